@@ -8,6 +8,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 use super::args_access::{Export, Kubeconfig, LockCommand};
 use super::args_catalog::{CatalogCommand, InitProfile};
 use super::args_etcd::{CertsCommand, EtcdCommand};
+use super::args_lab::LabCommand;
 use super::args_node::{NodeCommand, Reset};
 use super::args_plan::{PlanCommand, Request};
 pub use super::args_registry::{Push, Serve};
@@ -237,6 +238,16 @@ pub enum Command {
     /// Run a real cluster on this machine, in containers or virtual machines
     #[command(subcommand)]
     Lab(LabCommand),
+    /// Print the script that completes commands and options in a shell
+    Completion {
+        /// The shell
+        shell: clap_complete::Shell,
+    },
+    /// Write a man page for each command
+    Man {
+        /// The directory, like /usr/local/share/man/man1
+        dir: PathBuf,
+    },
 }
 
 /// `provision bundle`
@@ -436,56 +447,4 @@ pub enum JournalCommand {
         #[arg(short, long, value_name = "FILE")]
         inventory: Option<PathBuf>,
     },
-}
-
-/// `provision lab`
-#[derive(Debug, Subcommand)]
-pub enum LabCommand {
-    /// Create a lab and install its cluster
-    Up(LabUp),
-    /// Remove a lab completely
-    Down {
-        /// The name of the lab
-        #[arg(long, default_value = "lab")]
-        name: String,
-    },
-    /// List labs
-    List,
-}
-
-/// `provision lab up`
-#[derive(Debug, Clone, Args)]
-pub struct LabUp {
-    /// The name of the lab
-    #[arg(long, default_value = "lab")]
-    pub name: String,
-    /// Control planes [default: 3, with --vm 1]
-    #[arg(long, value_name = "N")]
-    pub control_planes: Option<u8>,
-    /// Workers [default: 2, with --vm 0]
-    #[arg(long, value_name = "N")]
-    pub workers: Option<u8>,
-    /// Where Kubernetes comes from: upstream, debian, or dir:PATH; by default the first that answers
-    #[arg(long, value_name = "SOURCE")]
-    pub source: Option<String>,
-    /// How the API is reached: haproxy, first-node or keepalived-haproxy
-    #[arg(long, default_value = "haproxy", value_name = "MODE")]
-    pub endpoint: String,
-    /// More inventory, merged over that of the lab: charts, packages, settings to try
-    #[arg(long, value_name = "FILE")]
-    pub with: Option<PathBuf>,
-    /// The operating system of the nodes
-    #[arg(long, value_enum, value_name = "OS", default_value_t)]
-    pub os: crate::lab::Os,
-    /// Use virtual machines instead of containers, as root, with qemu: for cgroup v2, a kernel per node, reboots
-    #[arg(long)]
-    pub vm: bool,
-    /// Stop before apply: hosts, inventory and bundle are ready
-    #[arg(long)]
-    pub no_apply: bool,
-    /// Also write an inventory and a bundle of this Kubernetes version, to upgrade to, in a directory of its name. With
-    /// Debian's source this is the same program under another version; with dir:PATH, PATH needs one directory a
-    /// version
-    #[arg(long, value_name = "VERSION")]
-    pub also: Option<String>,
 }

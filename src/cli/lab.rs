@@ -7,7 +7,8 @@ use std::time::Instant;
 use chrono::Utc;
 
 use super::apply::apply_to_new_hosts;
-use super::args::{Global, Inputs, InventoryArg, LabCommand, LabUp};
+use super::args::{Global, Inputs, InventoryArg};
+use super::args_lab::{LabCommand, LabUp};
 use super::bundle::sink;
 use super::survey::load;
 use crate::bundle::{self, ArtifactKind, Bundle, Form, Hashed, Maker, Output};

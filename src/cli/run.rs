@@ -12,7 +12,7 @@ use super::args_plan::PlanCommand;
 use super::confirm::Consent;
 use super::{
     apply, audit, bundle, catalog, certs, certs_csr, certs_encryption, certs_install, certs_keys, certs_renew,
-    certs_rotate, etcd_drill, etcd_restore, etcd_signers, etcd_snapshot, init, journal, kubeconfig, lab, lock,
+    certs_rotate, etcd_drill, etcd_restore, etcd_signers, etcd_snapshot, help, init, journal, kubeconfig, lab, lock,
     node_remove, node_replace, plan, plan_saved, preflight, reset, serve, status, validate,
 };
 use crate::core::error::{Context as _, Result};
@@ -89,6 +89,8 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
             }
             Command::Journal(command) => journal::journal(command, &global).await,
             Command::Lab(command) => lab::lab(command, &global).await,
+            Command::Completion { shell } => Ok(help::completion(shell)),
+            Command::Man { dir } => help::man(&dir),
         }
     });
     if result.is_err() {

@@ -1,0 +1,57 @@
+//! The arguments of `provision lab`.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+
+/// `provision lab`
+#[derive(Debug, Subcommand)]
+pub enum LabCommand {
+    /// Create a lab and install its cluster
+    Up(LabUp),
+    /// Remove a lab completely
+    Down {
+        /// The name of the lab
+        #[arg(long, default_value = "lab")]
+        name: String,
+    },
+    /// List labs
+    List,
+}
+
+/// `provision lab up`
+#[derive(Debug, Clone, Args)]
+pub struct LabUp {
+    /// The name of the lab
+    #[arg(long, default_value = "lab")]
+    pub name: String,
+    /// Control planes [default: 3, with --vm 1]
+    #[arg(long, value_name = "N")]
+    pub control_planes: Option<u8>,
+    /// Workers [default: 2, with --vm 0]
+    #[arg(long, value_name = "N")]
+    pub workers: Option<u8>,
+    /// Where Kubernetes comes from: upstream, debian, or dir:PATH; by default the first that answers
+    #[arg(long, value_name = "SOURCE")]
+    pub source: Option<String>,
+    /// How the API is reached: haproxy, first-node or keepalived-haproxy
+    #[arg(long, default_value = "haproxy", value_name = "MODE")]
+    pub endpoint: String,
+    /// More inventory, merged over that of the lab: charts, packages, settings to try
+    #[arg(long, value_name = "FILE")]
+    pub with: Option<PathBuf>,
+    /// The operating system of the nodes
+    #[arg(long, value_enum, value_name = "OS", default_value_t)]
+    pub os: crate::lab::Os,
+    /// Use virtual machines instead of containers, as root, with qemu: for cgroup v2, a kernel per node, reboots
+    #[arg(long)]
+    pub vm: bool,
+    /// Stop before apply: hosts, inventory and bundle are ready
+    #[arg(long)]
+    pub no_apply: bool,
+    /// Also write an inventory and a bundle of this Kubernetes version, to upgrade to, in a directory of its name. With
+    /// Debian's source this is the same program under another version; with dir:PATH, PATH needs one directory a
+    /// version
+    #[arg(long, value_name = "VERSION")]
+    pub also: Option<String>,
+}

@@ -1,0 +1,25 @@
+//! `provision completion` and `provision man`
+
+use std::path::Path;
+use std::process::ExitCode;
+
+use clap::CommandFactory as _;
+use clap_complete::Shell;
+
+use super::args::Cli;
+use crate::core::error::{Context as _, Result};
+
+pub(super) fn completion(shell: Shell) -> ExitCode {
+    let mut script = Vec::new();
+    clap_complete::generate(shell, &mut Cli::command(), "provision", &mut script);
+    print!("{}", String::from_utf8_lossy(&script));
+    ExitCode::SUCCESS
+}
+
+pub(super) fn man(dir: &Path) -> Result<ExitCode> {
+    std::fs::create_dir_all(dir)
+        .and_then(|()| clap_mangen::generate_to(Cli::command(), dir))
+        .context(|| format!("failed to write the man pages to {}", dir.display()))?;
+    println!("{}", dir.join("provision.1").display());
+    Ok(ExitCode::SUCCESS)
+}
