@@ -23,9 +23,9 @@ all() { # FUNCTION HOST...: in parallel
 kubectl_() { ssh_ "$(address "$first")" sudo kubectl --kubeconfig /etc/kubernetes/admin.conf "$@"; }
 
 binaries=$(jq -r '.artifacts[] | select(.kind == "binary") | "\(.name) \(.digest[7:])"' "$bundle/bundle.json" | grep -E '^(kubeadm|kubelet|kubectl) ')
-images=$(jq -r --arg v ":$version" '.artifacts[] | select(.kind == "image" and (.name | endswith($v))) |
+images=$(jq -r --slurpfile old "$lab/bundle/bundle.json" '.artifacts[] | select(.kind == "image" and (.name | IN($old[0].artifacts[].name) | not)) |
     "\(.name) \(.digest[7:]) \(.blobs[0].size) \(.blobs[0].media_type) \([.blobs[].digest[7:]] | join(","))"' "$bundle/bundle.json")
-images_of() { case $1 in w*) grep -E '/kube-proxy:' <<<"$images" ;; *) echo "$images" ;; esac; }
+images_of() { case $1 in w*) grep -E '/(kube-proxy|coredns|pause):' <<<"$images" ;; *) echo "$images" ;; esac; }
 send() {
     { cut -d' ' -f2 <<<"$binaries"; images_of "$1" | cut -d' ' -f5 | tr , '\n'; } | sort -u |
         tar -C "$bundle/blobs/sha256" -cf - -T - | ssh_ "$(address "$1")" 'sudo mkdir -p /var/lib/floor && sudo tar -C /var/lib/floor -xf -'
