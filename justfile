@@ -20,13 +20,13 @@ vm *ARGS:
 quick:
     cargo fmt --check
     cargo clippy --all-targets -- -D warnings
-    cargo test
+    PROVISION_TEST_CALLS=32 cargo test
 
 # Every fault at every call, which takes long, and the table of it in the manual
 faults:
     rm -rf target/faults
     cargo test --lib lease
-    cargo test --test convergence --test etcd_restore --test ssh_loopback
+    CARGO_PROFILE_DEV_OPT_LEVEL=2 cargo test --test suite -- convergence:: backup::restore:: ssh::
     tests/faults/table.sh --write
 
 # The lab against a hand-written kubeadm script, the bundle against other tools, planning of 5,000 nodes

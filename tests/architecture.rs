@@ -1,9 +1,6 @@
 //! Checks the dependencies that the design allows: russh only under host/ssh, indicatif only under report, no I/O and
 //! no clock in the pure modules. Also checks the words of messages.
 
-#![expect(clippy::unwrap_used, reason = "a test")]
-
-#[path = "architecture/links.rs"]
 mod links;
 
 use std::path::{Path, PathBuf};

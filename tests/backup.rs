@@ -1,12 +1,8 @@
 //! Backups: written and read by `provision` and by the real age and tar, taken from machines in memory, and the
 //! refusals of the command.
 
-#![expect(clippy::unwrap_used, reason = "a test")]
-
-#[path = "backup/drill.rs"]
 mod drill;
-#[path = "backup/running_cluster.rs"]
-mod running_cluster;
+mod restore;
 
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
@@ -23,7 +19,9 @@ use provision::engine::Cancel;
 use provision::fake::{FakeCluster, Fault};
 use provision::inventory::{Signer, recipient};
 use provision::ops::etcd;
-use running_cluster::{INVENTORY, KEY, running_cluster};
+
+use crate::support::running_cluster;
+use crate::support::running_cluster::{INVENTORY, KEY, running_cluster};
 
 fn sh(dir: &Path, line: &str) -> Output {
     let out = Command::new("sh").args(["-ec", line]).current_dir(dir).stdin(Stdio::null()).output().unwrap();

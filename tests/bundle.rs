@@ -1,18 +1,21 @@
 //! `provision bundle` as a user runs it, against an upstream on loopback that fails on demand.
 
-#![expect(clippy::unwrap_used, reason = "a test")]
-
-#[path = "bundle/memory.rs"]
-mod memory;
-#[path = "bundle/site.rs"]
-mod site;
+mod delta;
+mod formats;
+mod full;
+mod once;
+mod sbom;
+mod sign;
+mod upstream;
+mod web;
 
 use std::process::Stdio;
 
-use memory::peak_mib;
 use provision::core::Digest;
-use site::server::Fault;
-use site::{Site, text, tree};
+
+use crate::support::memory::peak_mib;
+use crate::support::server::Fault;
+use crate::support::site::{Site, text, tree};
 
 const KUBELET: &str = "/k8s/v1.36.2/bin/linux/amd64/kubelet";
 

@@ -1,20 +1,17 @@
 //! The catalogue: its pages in the manual, the walkthrough, and its real charts.
 
-#![expect(clippy::unwrap_used, reason = "a test")]
-
-#[path = "bundle/site.rs"]
-mod site;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use clap::Parser as _;
 use provision::bundle::Lock;
 use provision::cli::args::Cli;
 use provision::inventory::{CatalogEntry, ChartFrom, as_toml, catalog, component_page, parse};
-use site::{Site, text};
+
+use crate::support::manual::{book, same};
+use crate::support::site::{Site, text};
 
 /// The marks in docs/src/platform.md around the table of components.
 const BEGIN: &str = "<!-- components: UPDATE_PAGES=1 writes this table -->\n";
@@ -23,19 +20,6 @@ const END: &str = "<!-- end -->\n";
 /// The registries of the catalogue's images, besides docker.io and registry.k8s.io.
 const REGISTRIES: [&str; 7] =
     ["quay.io", "ghcr.io", "registry.istio.io", "reg.kyverno.io", "cr.l5d.io", "cr.fluentbit.io", "ecr-public.aws.com"];
-
-fn book() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/src")
-}
-
-/// Compares a page with what it should be, or writes it with UPDATE_PAGES=1.
-fn same(path: &Path, wanted: &str) {
-    if std::env::var_os("UPDATE_PAGES").is_some() {
-        std::fs::write(path, wanted).unwrap();
-    }
-    let found = std::fs::read_to_string(path).unwrap_or_default();
-    assert!(found == wanted, "{} is out of date; UPDATE_PAGES=1 rewrites it", path.display());
-}
 
 #[test]
 fn every_component_has_a_page_that_is_up_to_date() {

@@ -1,6 +1,6 @@
 //! `provision certs check`: the certificates of machines in memory, and the command itself.
 
-#![expect(clippy::unwrap_used, reason = "a test")]
+mod renew;
 
 use std::collections::BTreeMap;
 use std::process::Command;

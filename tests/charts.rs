@@ -2,10 +2,9 @@
 //! registry and the project's own sample, rendered by the real helm (tests/charts/helm.sh fetches it; Debian packages
 //! python3-pip and unzip).
 
-#![expect(clippy::unwrap_used, reason = "a test")]
-
-#[path = "bundle/site.rs"]
-mod site;
+mod lenient;
+mod possible;
+mod rendering;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
@@ -14,7 +13,8 @@ use std::sync::OnceLock;
 use provision::bundle::{ArtifactKind, BundleManifest, Lock};
 use provision::core::Digest;
 use serde_json::json;
-use site::{Site, stored, targz, text, tree};
+
+use crate::support::site::{Site, stored, targz, text, tree};
 
 const CONFIG: &str = "application/vnd.cncf.helm.config.v1+json";
 const CONTENT: &str = "application/vnd.cncf.helm.chart.content.v1.tar+gzip";

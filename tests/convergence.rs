@@ -1,52 +1,24 @@
 //! The real planner and engine with machines in memory: after any failure, the next runs of apply converge.
-#![allow(clippy::unwrap_used, reason = "tests")]
-
-#[path = "convergence/backups.rs"]
 mod backups;
-#[path = "convergence/dns.rs"]
 mod dns;
-#[path = "convergence/drift.rs"]
 mod drift;
-#[path = "convergence/encryption.rs"]
 mod encryption;
-#[path = "convergence/expired.rs"]
 mod expired;
-#[path = "convergence/external.rs"]
 mod external;
-#[path = "convergence/faults.rs"]
 mod faults;
-#[path = "convergence/firewall.rs"]
 mod firewall;
-#[path = "convergence/kubeconfig.rs"]
 mod kubeconfig;
-#[path = "convergence/leaving.rs"]
-mod leaving;
-#[path = "convergence/monitoring.rs"]
 mod monitoring;
-#[path = "convergence/names.rs"]
 mod names;
-#[path = "convergence/nodes.rs"]
 mod nodes;
-#[path = "convergence/recorded.rs"]
 mod recorded;
-#[path = "recorded/probes.rs"]
-mod recorded_probes;
-#[path = "convergence/rotation.rs"]
 mod rotation;
-#[path = "convergence/runtime.rs"]
 mod runtime;
-#[path = "convergence/secrets.rs"]
 mod secrets;
-#[path = "convergence/serving.rs"]
 mod serving;
-#[path = "convergence/settings.rs"]
 mod settings;
-#[path = "convergence/upgrade.rs"]
 mod upgrade;
-#[path = "convergence/upgrade_drains.rs"]
 mod upgrade_drains;
-#[path = "convergence/world.rs"]
-mod world;
 
 use proptest::prelude::*;
 use provision::action::{self, Action};
@@ -55,12 +27,12 @@ use provision::core::error::Kind;
 use provision::fake::{Fault, FaultRow};
 use tokio::sync::OnceCell;
 
-use world::{
+use crate::support::world::{
     Snapshot, apply_once, assert_sound, bundle, connect, converge, execute, fresh, in_words, inventory, plan, plan_ids,
     record_killed, sampled, snapshot, undisturbed,
 };
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn plan_after_a_successful_apply_is_empty() {
     let inv = inventory();
     let bundle = bundle(&inv);
@@ -92,12 +64,12 @@ async fn every_call_killed(fault: Fault, step: usize) {
     record_killed("install", &plan_ids(&fresh(&inv, &bundle), &inv, &bundle).await.unwrap());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn install_killed_before_any_call_converges_in_the_second_run() {
     every_call_killed(Fault::Kill, 1).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn install_killed_after_any_call_converges_in_the_second_run() {
     every_call_killed(Fault::KillAfterEffect, 1).await;
 }
@@ -123,7 +95,7 @@ proptest! {
     fn install_with_random_faults_converges_to_the_same_state(
         faults in prop::collection::btree_map(0u64..700, fault(), 0..10),
     ) {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
         runtime.block_on(async {
             let inv = inventory();
             let bundle = bundle(&inv);
@@ -146,7 +118,7 @@ proptest! {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn stopped_kubelet_is_started_and_nothing_else_is_changed() {
     let inv = inventory();
     let bundle = bundle(&inv);
@@ -157,7 +129,7 @@ async fn stopped_kubelet_is_started_and_nothing_else_is_changed() {
     converge(&fake, &inv, &bundle, 1).await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn edited_containerd_configuration_is_restored_and_nothing_else_is_changed() {
     let inv = inventory();
     let bundle = bundle(&inv);
@@ -171,7 +143,7 @@ async fn edited_containerd_configuration_is_restored_and_nothing_else_is_changed
     assert_eq!(snapshot(&fake), before);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn chart_release_with_changed_values_is_upgraded_and_nothing_else_is_changed() {
     let mut inv = inventory();
     let bundle = bundle(&inv);
@@ -192,7 +164,7 @@ async fn chart_release_with_changed_values_is_upgraded_and_nothing_else_is_chang
     converge(&fake, &inv, &bundle, 2).await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn newer_package_of_the_bundle_is_installed_only_where_it_is_older_or_missing() {
     let inv = inventory();
     let mut bundle = bundle(&inv);
@@ -215,7 +187,7 @@ async fn newer_package_of_the_bundle_is_installed_only_where_it_is_older_or_miss
     converge(&fake, &inv, &bundle, 1).await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn host_of_another_cluster_is_refused_and_no_host_is_changed() {
     let inv = inventory();
     let bundle = bundle(&inv);
@@ -228,7 +200,7 @@ async fn host_of_another_cluster_is_refused_and_no_host_is_changed() {
     assert_eq!(fake.world().machines, before);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn full_disk_is_reported_and_the_other_hosts_complete_the_phase() {
     let inv = inventory();
     let bundle = bundle(&inv);
@@ -253,7 +225,7 @@ async fn full_disk_is_reported_and_the_other_hosts_complete_the_phase() {
 
 /// The run was killed after `kubeadm init` and before the host was marked as joined, and then the API went down. The
 /// host looks like one with a failed init. Its data is kept, because it may be all that is left of a cluster.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn etcd_data_and_ca_key_of_a_failed_init_are_kept() {
     let mut inv = inventory();
     inv.hosts.retain(|h| h.name == "cp1");
@@ -280,7 +252,7 @@ async fn etcd_data_and_ca_key_of_a_failed_init_are_kept() {
 
 /// etcd may still count the member of a failed join. Without the data of that member, a cluster of two would lose its
 /// quorum for good.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn failed_join_is_not_reset_while_no_api_server_answers() {
     let inv = inventory();
     let bundle = bundle(&inv);
@@ -309,7 +281,7 @@ async fn failed_join_is_not_reset_while_no_api_server_answers() {
 }
 
 /// An interrupted restore leaves a control plane that `apply` must not treat like a failed init.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn apply_is_refused_after_an_interrupted_restore() {
     let inv = inventory();
     let bundle = bundle(&inv);

@@ -1,7 +1,5 @@
 //! The firewall rules of hosts, loaded by the real `nft` in network namespaces, with real connections between them.
 
-#![expect(clippy::unwrap_used, reason = "a test")]
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 

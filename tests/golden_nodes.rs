@@ -1,8 +1,6 @@
 //! Golden files of everything that is written to nodes: kubeadm's configuration in its three API versions, and every
 //! template.
 
-#![expect(clippy::unwrap_used, reason = "a test")]
-
 use std::net::TcpListener;
 use std::process::{Command, Stdio};
 

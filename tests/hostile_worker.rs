@@ -2,14 +2,6 @@
 //! itself. These tests check that such data reaches no other node and no terminal, and that the error or the plan names
 //! the worker. They run as root, because sshd needs it.
 
-#![expect(clippy::unwrap_used, reason = "a test")]
-
-#[path = "ssh/sshd.rs"]
-mod sshd;
-#[path = "convergence/world.rs"]
-#[expect(dead_code, reason = "other tests use the rest")]
-mod world;
-
 use std::os::unix::fs::symlink;
 use std::process::Stdio;
 use std::sync::Arc;
@@ -28,8 +20,11 @@ use provision::host::{Answer, Command, Connector as _, FileSpec, Host, Output, P
 use provision::inventory::Inventory;
 use serde_json::json;
 
-use sshd::Sshd;
-use world::{Hosts, apply_once, assert_sound, bundle, connect, converge, fresh, inventory, plan, undisturbed};
+use crate::support::sshd::Sshd;
+use crate::support::world;
+use crate::support::world::{
+    Hosts, apply_once, assert_sound, bundle, connect, converge, fresh, inventory, plan, undisturbed,
+};
 
 /// Sets the title of a terminal, clears it, changes its colour with a C1 control, reverses text, and returns to the
 /// start of the line.

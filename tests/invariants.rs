@@ -1,23 +1,11 @@
 //! Random clusters, changes and failures with the real planner and engine, on machines in memory. At every point of
 //! every plan, etcd has its quorum, at most one control plane is unavailable, every pool has its minimum of nodes, and
 //! no minor version is skipped.
-#![allow(clippy::unwrap_used, reason = "tests")]
-
-#[path = "invariants/checker.rs"]
 mod checker;
-#[path = "invariants/checker_tests.rs"]
 mod checker_tests;
-#[path = "convergence/leaving.rs"]
-mod leaving;
-#[path = "invariants/operation.rs"]
 mod operation;
-#[path = "invariants/play.rs"]
 mod play;
-#[path = "invariants/scenario.rs"]
 mod scenario;
-#[allow(dead_code, reason = "shared with the convergence tests, which need all of it")]
-#[path = "convergence/world.rs"]
-mod world;
 
 use proptest::prelude::*;
 use proptest::test_runner::{FileFailurePersistence, RngSeed};
@@ -38,7 +26,7 @@ proptest! {
     })]
     #[test]
     fn random_changes_and_faults_keep_the_invariants_and_converge(scenario in scenario::scenario()) {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
         let checked = runtime.block_on(play::play(&scenario));
         prop_assert!(checked.is_ok(), "{}", checked.unwrap_err());
     }

@@ -1,7 +1,5 @@
 //! `provision journal export` to the real rsyslog over TLS, and messages to a webhook.
 
-#![expect(clippy::unwrap_used, reason = "a test")]
-
 use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};

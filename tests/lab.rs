@@ -3,51 +3,27 @@
 //!
 //! The lab needs root and podman's packages; `tests/run` runs it. It never skips a test: what cannot run fails.
 
-#![expect(clippy::unwrap_used, reason = "a test")]
-
-#[path = "lab/audit.rs"]
 mod audit;
-#[path = "lab/chart.rs"]
 mod chart;
-#[path = "lab/drift.rs"]
 mod drift;
-#[path = "lab/endpoint.rs"]
 mod endpoint;
-#[path = "lab/etcd.rs"]
 mod etcd;
-#[path = "lab/external.rs"]
 mod external;
-#[path = "lab/firewall.rs"]
 mod firewall;
-#[path = "lab/harness.rs"]
 mod harness;
-#[path = "lab/login.rs"]
 mod login;
-#[path = "lab/nodes.rs"]
 mod nodes;
-#[path = "lab/operators.rs"]
 mod operators;
-#[path = "lab/pki.rs"]
+mod pages;
 mod pki;
-#[path = "lab/platform.rs"]
 mod platform;
-#[path = "lab/record.rs"]
 mod record;
-#[path = "recorded/probes.rs"]
-mod recorded;
-#[path = "lab/registry.rs"]
 mod registry;
-#[path = "lab/release.rs"]
 mod release;
-#[path = "lab/rotation.rs"]
 mod rotation;
-#[path = "lab/serving.rs"]
 mod serving;
-#[path = "lab/settings.rs"]
 mod settings;
-#[path = "lab/upgrade.rs"]
 mod upgrade;
-#[path = "lab/watch.rs"]
 mod watch;
 
 use harness::{Lab, same, stderr, stdout, wait_for};
@@ -66,6 +42,7 @@ fn a_cluster_lives() {
     whole(&lab);
     audit::passes(&lab);
     drift::by_hand(&lab);
+    pages::work_in_a_browser(&lab);
     other_cluster_is_refused(&lab);
     kubeconfig(&lab);
     reset_and_rejoin(&lab, &before);

@@ -1,8 +1,5 @@
 //! The metrics that both writers produce, and the alert rules and dashboards for them, checked by the real promtool.
 
-#![expect(clippy::unwrap_used, reason = "a test")]
-
-#[path = "monitoring/promql.rs"]
 mod promql;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,8 +1,5 @@
 //! Scripts for nodes that need a kernel, run with the real programs in a network namespace.
 
-#![expect(clippy::unwrap_used, reason = "a test")]
-
-#[path = "node_scripts/etcd_drill.rs"]
 mod etcd_drill;
 
 use std::process::Command;

@@ -1,16 +1,9 @@
 //! Packages of the operating system: from real repositories with real signatures, installed by the real apt and dnf
 //! without a network.
 
-#![expect(clippy::unwrap_used, reason = "a test")]
-
-#[path = "packages/repository.rs"]
 mod repository;
-#[path = "packages/root.rs"]
 mod root;
-#[path = "packages/signed.rs"]
 mod signed;
-#[path = "bundle/site.rs"]
-mod site;
 
 use std::cmp::Ordering;
 use std::process::Command;
@@ -21,7 +14,8 @@ use provision::bundle::{Bundle, Lock};
 use provision::inventory::{self, Inventory, PackageKind};
 use repository::{Debs, Key, Rpms};
 use root::Root;
-use site::{Site, text, tree};
+
+use crate::support::site::{Site, text, tree};
 
 /// A site whose inventory lists packages of the deb repository.
 fn deb_site(key: &Key, names: &str) -> Site {

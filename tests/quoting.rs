@@ -1,9 +1,6 @@
 //! Hostile values in everything that is written to nodes, read back by a real parser. The value must be unchanged, and
 //! the document must have no more keys, lines or words than with a harmless value.
 
-#![expect(clippy::unwrap_used, reason = "a test")]
-
-#[path = "quoting/readers.rs"]
 mod readers;
 
 use std::collections::BTreeSet;

@@ -11,8 +11,8 @@ use provision::engine::Cancel;
 use provision::fake::FakeCluster;
 use provision::ops::etcd;
 
-use super::running_cluster::{INVENTORY, running_cluster};
 use super::{at, written};
+use crate::support::running_cluster::{INVENTORY, running_cluster};
 
 const ETCD: &str = "/usr/local/bin/etcd";
 

@@ -3,7 +3,7 @@
 use provision::bundle::ArtifactKind;
 use provision::fake::{FakeCluster, Fault};
 
-use super::world::{
+use crate::support::world::{
     INVENTORY, artifact, assert_sound, bundle, every_call_faulted, inventory, plan_ids, read, undisturbed,
 };
 
@@ -13,7 +13,7 @@ recipients = ["age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"]
 schedule = "02:30"
 "#;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn backup_timer_and_drill_programs_are_installed_after_a_kill_at_any_call() {
     let inv = read(&(INVENTORY.to_owned() + BACKUPS));
     let mut bundle = bundle(&inv);

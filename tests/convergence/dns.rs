@@ -2,7 +2,7 @@
 
 use provision::fake::{FakeCluster, Fault};
 
-use super::world::{
+use crate::support::world::{
     apply_once, assert_sound, bundle, converge, every_call_faulted, fresh, inventory, plan_ids, undisturbed,
 };
 
@@ -12,7 +12,7 @@ fn all_on(fake: &FakeCluster, node: &str) {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn coredns_pods_run_on_two_nodes_after_an_installation() {
     let inv = inventory();
     let fake = undisturbed(&inv, &bundle(&inv)).await;
@@ -22,7 +22,7 @@ async fn coredns_pods_run_on_two_nodes_after_an_installation() {
     assert_eq!(dns.pods["coredns-001"], "cp1");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn coredns_pods_on_one_node_are_spread_after_a_fault_at_any_call() {
     let inv = inventory();
     let bundle = bundle(&inv);
@@ -39,7 +39,7 @@ async fn coredns_pods_on_one_node_are_spread_after_a_fault_at_any_call() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn coredns_pods_are_not_moved_when_no_other_node_can_run_them() {
     let inv = inventory();
     let bundle = bundle(&inv);
@@ -54,7 +54,7 @@ async fn coredns_pods_are_not_moved_when_no_other_node_can_run_them() {
     assert_eq!(plan_ids(&fake, &inv, &bundle).await.unwrap(), Vec::<String>::new(), "all others are cordoned");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn coredns_pods_that_the_scheduler_keeps_on_one_node_are_not_moved_again() {
     let inv = inventory();
     let bundle = bundle(&inv);
@@ -71,7 +71,7 @@ async fn coredns_pods_that_the_scheduler_keeps_on_one_node_are_not_moved_again()
     assert_eq!(fake.world().dns.nodes(), 2);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn coredns_check_is_omitted_when_kubeadm_skips_the_coredns_phase() {
     let mut inv = inventory();
     inv.kubeadm.skip_phases.push("addon/coredns".into());

@@ -11,7 +11,7 @@ use provision::plan::{Step, drift};
 use provision::status::{Health, Seen, Status};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, Issuer, KeyPair};
 
-use crate::world::{assert_sound, bundle, connect, converge, inventory, plan, snapshot, undisturbed};
+use crate::support::world::{assert_sound, bundle, connect, converge, inventory, plan, snapshot, undisturbed};
 
 async fn installed_cluster() -> (Inventory, BundleManifest, FakeCluster) {
     let inv = inventory();
@@ -69,7 +69,7 @@ fn write(fake: &FakeCluster, host: &str, path: &str, content: &[u8]) {
     fake.world().machines.get_mut(host).unwrap().write(path, content, 0o644, 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn changed_image_under_a_tag_is_imported_again() {
     let name = "registry.k8s.io/pause:3.10";
     let spoil = |fake: &FakeCluster| {
@@ -84,7 +84,7 @@ async fn changed_image_under_a_tag_is_imported_again() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn changed_label_and_missing_taint_are_restored() {
     let changed = |fake: &FakeCluster| {
         fake.world().nodes.get_mut("w1").unwrap().labels.insert("disk".into(), "hdd".into());
@@ -96,7 +96,7 @@ async fn changed_label_and_missing_taint_are_restored() {
     assert_corrected_by(lost, "label/cp1/w2", "taint dedicated=db:NoSchedule is missing").await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn changed_sysctl_is_restored() {
     let spoil = |fake: &FakeCluster| {
         fake.world().machines.get_mut("cp2").unwrap().sysctls.insert("net.ipv4.ip_forward".into(), "0".into());
@@ -104,7 +104,7 @@ async fn changed_sysctl_is_restored() {
     assert_corrected_by(spoil, "prepare/cp2/sysctl-net.ipv4.ip_forward", "net.ipv4.ip_forward is 0, not 1").await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn inotify_limits_are_raised_and_a_higher_one_is_kept() {
     let key = "fs.inotify.max_user_instances";
     let set = |fake: &FakeCluster, value: &str| {
@@ -132,7 +132,7 @@ async fn inotify_limits_are_raised_and_a_higher_one_is_kept() {
     assert_eq!((value(&fake), kept(&fake)), ("20000".into(), "20000".into()));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn changed_binary_is_installed_again() {
     let (inv, bundle, fake) = installed_cluster().await;
     write(&fake, "w1", "/usr/local/bin/kubectl", b"another");
@@ -142,14 +142,14 @@ async fn changed_binary_is_installed_again() {
     converge(&fake, &inv, &bundle, 1).await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn unknown_static_pod_is_reported_and_not_removed() {
     let path = "/etc/kubernetes/manifests/miner.yaml";
     let spoil = |fake: &FakeCluster| write(fake, "w1", path, b"pod");
     assert_only_reported(spoil, DriftKind::StaticPod, "w1", &[path, "remove the file"]).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn unknown_systemd_drop_in_is_reported_and_not_removed() {
     let path = "/etc/systemd/system/kubelet.service.d/99-debug.conf";
     let spoil = |fake: &FakeCluster| {
@@ -159,7 +159,7 @@ async fn unknown_systemd_drop_in_is_reported_and_not_removed() {
     assert_only_reported(spoil, DriftKind::DropIn, "cp1", &[path, "systemctl cat"]).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn foreign_taints_labels_and_cordons_are_reported_and_not_changed() {
     let taint = |fake: &FakeCluster| {
         fake.world().nodes.get_mut("w1").unwrap().taints.insert("by=hand:NoExecute".into());
@@ -175,7 +175,7 @@ async fn foreign_taints_labels_and_cordons_are_reported_and_not_changed() {
     assert_only_reported(cordon, DriftKind::Cordon, "w2", &["kubectl uncordon w2"]).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn node_missing_in_the_inventory_is_reported() {
     let spoil = |fake: &FakeCluster| {
         let node = fake.world().nodes["w1"].clone();
@@ -189,7 +189,7 @@ async fn node_missing_in_the_inventory_is_reported() {
 
 /// Nothing is planned for this host, because it may be leaving the cluster, and a second join could fail. The report
 /// names a remedy.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn member_without_a_node_object_is_reported_and_apply_is_refused() {
     let (inv, bundle, fake) = installed_cluster().await;
     fake.world().nodes.remove("w1");
@@ -216,7 +216,7 @@ fn certificate(by: &Issuer<'_, KeyPair>, until: i32) -> String {
 /// 1 January 2027.
 const NOW: i64 = 1_798_761_600;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn expired_certificate_and_certificate_of_another_ca_are_reported() {
     let (inv, bundle, fake) = installed_cluster().await;
     let key = KeyPair::from_pem(include_str!("../../src/fake/key.pem")).unwrap();
@@ -260,7 +260,7 @@ async fn status(fake: &FakeCluster, inv: &Inventory) -> Status {
     Status::new(Seen { inv, facts: &facts, answers: &answers, errors: Vec::new(), inventory, last: None, checked_at })
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn status_reports_a_stopped_kubelet_and_control_planes_without_containerd() {
     let (inv, _, fake) = installed_cluster().await;
     let seen = status(&fake, &inv).await;

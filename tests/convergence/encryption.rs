@@ -15,7 +15,7 @@ use provision::inventory::Inventory;
 use provision::ops::{encryption_configuration, encryption_rotation};
 
 use super::rotation::Recorded;
-use super::world::{
+use crate::support::world::{
     INVENTORY, apply_once, assert_sound, bundle, connect, copy, need, plan_ids, read, run, sampled, undisturbed,
 };
 
@@ -115,7 +115,7 @@ async fn assert_ended(fake: &FakeCluster, dir: &Path, what: &str) {
     assert_eq!(plan_ids(fake, &inv, &bundle(&inv)).await.unwrap(), Vec::<String>::new(), "{what}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn encryption_key_is_rotated_and_the_next_plan_is_empty() {
     let dir = directory();
     let fake = running(dir.path()).await;
@@ -134,7 +134,7 @@ async fn encryption_key_is_rotated_and_the_next_plan_is_empty() {
     assert_eq!(world.values.keys.iter().collect::<Vec<_>>(), [&new[0]]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn key_rotation_killed_at_any_call_is_completed_by_the_next_run() {
     let dir = directory();
     let start = running(dir.path()).await;
@@ -170,7 +170,7 @@ proptest! {
             Fault::Refuse, Fault::DropBefore, Fault::DropAfterEffect, Fault::Kill, Fault::KillAfterEffect, Fault::Reboot,
         ]), 1..7),
     ) {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
         runtime.block_on(async {
             let dir = directory();
             let fake = running(dir.path()).await;
@@ -189,7 +189,7 @@ proptest! {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn old_encryption_key_is_kept_while_a_secret_is_encrypted_with_it() {
     let dir = directory();
     let fake = running(dir.path()).await;
@@ -206,7 +206,7 @@ async fn old_encryption_key_is_kept_while_a_secret_is_encrypted_with_it() {
     assert_ended(&fake, dir.path(), "accepted").await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn key_rotation_is_refused_while_a_control_plane_differs_from_the_inventory() {
     type Change = fn(&FakeCluster, &mut Inventory);
     let dir = directory();
@@ -258,7 +258,7 @@ async fn key_rotation_is_refused_while_a_control_plane_differs_from_the_inventor
 }
 
 /// A colleague applies another copy of the inventory, with the file from before the rotation.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn apply_with_the_key_file_from_before_the_rotation_is_refused() {
     let dir = directory();
     let earlier = same(dir.path());
@@ -277,7 +277,7 @@ async fn apply_with_the_key_file_from_before_the_rotation_is_refused() {
     assert_sound(&fake, "earlier file");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn control_plane_that_joins_after_the_rotation_has_the_new_key() {
     let dir = directory();
     let all = inventory(dir.path());

@@ -13,7 +13,7 @@ use provision::ops::renewal::{Renewed, placement, renewal};
 use provision::plan::Plan;
 
 use super::rotation::{context, leaf, running_cluster};
-use super::world::{
+use crate::support::world::{
     ONE_BY_ONE, assert_sound, bundle, connect, copy, in_words, inventory, plan_ids, run as execute, sampled,
 };
 
@@ -104,7 +104,7 @@ async fn refused(fake: &FakeCluster, inv: &Inventory) -> String {
     error.report()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn plan_reports_expired_certificates_and_the_renewal_restores_the_cluster() {
     let inv = inventory();
     let fake = whole(&inv).await;
@@ -130,7 +130,7 @@ async fn plan_reports_expired_certificates_and_the_renewal_restores_the_cluster(
     assert!(signed.len() == 1 && signed[0].starts_with("cp1: "), "{signed:?}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn control_plane_with_expired_certificates_is_renewed_while_the_others_serve() {
     let inv = inventory();
     let fake = whole(&inv).await;
@@ -149,7 +149,7 @@ async fn control_plane_with_expired_certificates_is_renewed_while_the_others_ser
     assert_eq!(renewals, ["cp2", "cp1", "cp3"].map(|host| format!("{host}: kubeadm certs renew all")));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn expired_certificate_of_one_kubelet_is_renewed() {
     let inv = inventory();
     for host in ["w1", "cp3"] {
@@ -166,7 +166,7 @@ async fn expired_certificate_of_one_kubelet_is_renewed() {
 }
 
 /// The kubelet of the first control plane may have its certificate inside of its kubeconfig.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn expired_kubelet_certificate_inside_its_kubeconfig_is_renewed() {
     let inv = inventory();
     let fake = whole(&inv).await;
@@ -189,7 +189,7 @@ async fn expired_kubelet_certificate_inside_its_kubeconfig_is_renewed() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn renewal_of_expired_certificates_is_completed_after_any_fault() {
     let inv = inventory();
     let fresh = whole(&inv).await;
@@ -228,7 +228,7 @@ fn self_signed(name: &str, group: Option<&str>, ca: bool) -> String {
 
 /// Root on a worker replaces the certificate of the kubelet. Only a certificate of this kubelet by this CA is renewed,
 /// and the other nodes are not affected.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn worker_that_replaces_its_kubelet_certificate_gets_no_new_certificate() {
     let inv = inventory();
     let (node, nodes) = ("system:node:w1", Some("system:nodes"));
@@ -296,7 +296,7 @@ fn assert_all_serve(fake: &FakeCluster) {
     assert!(world.machines.values().all(|m| !m.has("/etc/provision/renewing")));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn certs_install_restores_a_cluster_with_expired_certificates_of_external_cas() {
     let (fake, result) = install_external_certificates(true).await;
     result.unwrap_or_else(|e| panic!("{}", e.report()));
@@ -311,7 +311,7 @@ async fn certs_install_restores_a_cluster_with_expired_certificates_of_external_
 
 /// Otherwise neither could be repaired first: `node remove` is refused while certificates of a remaining control plane
 /// have expired.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn control_plane_is_renewed_while_etcd_on_another_control_plane_is_down() {
     let mut inv = inventory();
     let fake = whole(&inv).await;
@@ -325,7 +325,7 @@ async fn control_plane_is_renewed_while_etcd_on_another_control_plane_is_down() 
     assert_eq!(expired_certificates(&fake, &inv).await, [""; 0]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn renewal_is_refused_for_an_expired_ca_or_a_failed_control_plane() {
     let inv = inventory();
     // A control plane is down for another reason, while another one serves.

@@ -6,7 +6,9 @@ use provision::core::Digest;
 use provision::fake::{FakeCluster, Fault};
 use provision::inventory::Inventory;
 
-use crate::world::{apply_once, assert_sound, bundle, connect, converge, fresh, need, plan, plan_ids, read, sampled};
+use crate::support::world::{
+    apply_once, assert_sound, bundle, connect, converge, fresh, need, plan, plan_ids, read, sampled,
+};
 
 const UNIT: &str = "provision-etcd.service";
 
@@ -81,7 +83,7 @@ fn assert_complete(fake: &FakeCluster, what: &str) {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn external_etcd_is_installed_and_the_next_plan_is_empty() {
     let inv = inventory();
     let bundle = parts(&inv);
@@ -90,7 +92,7 @@ async fn external_etcd_is_installed_and_the_next_plan_is_empty() {
     assert_eq!(plan_ids(&fake, &inv, &bundle).await.unwrap(), Vec::<String>::new());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn installation_with_external_etcd_converges_after_a_fault_at_any_call() {
     let inv = inventory();
     let bundle = parts(&inv);
@@ -107,7 +109,7 @@ async fn installation_with_external_etcd_converges_after_a_fault_at_any_call() {
 }
 
 /// The changes that a new argument causes, in order. The run is killed at every call.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn changed_argument_restarts_external_etcd_members_one_at_a_time() {
     let inv = inventory();
     let bundle = parts(&inv);
@@ -151,7 +153,7 @@ fn lose(fake: &FakeCluster, name: &str) {
 }
 
 /// A member that lost its disk joins etcd again. The run is killed at every call.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn external_etcd_member_that_lost_its_data_joins_again() {
     let inv = inventory();
     let bundle = parts(&inv);
@@ -174,7 +176,7 @@ async fn external_etcd_member_that_lost_its_data_joins_again() {
 }
 
 /// The control planes run this etcd, and a failed init or join never costs a member.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn external_etcd_on_control_planes_keeps_all_members_after_any_fault() {
     let names = ["cp1", "cp2", "cp3"];
     let text = names
@@ -208,7 +210,7 @@ async fn external_etcd_on_control_planes_keeps_all_members_after_any_fault() {
 }
 
 /// An upgrade of Kubernetes: the snapshot is saved through the control plane, and etcd itself does not change.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn kubernetes_upgrade_does_not_change_external_etcd() {
     let old = inventory();
     let fake = installed_cluster(&old, &parts(&old)).await;
@@ -227,7 +229,7 @@ async fn kubernetes_upgrade_does_not_change_external_etcd() {
     assert_eq!(plan_ids(&fake, &inv, &new).await.unwrap(), Vec::<String>::new());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn external_etcd_member_missing_in_the_inventory_is_refused() {
     let inv = inventory();
     let bundle = parts(&inv);

@@ -12,7 +12,7 @@ use provision::inventory::Inventory;
 
 use super::settings;
 use super::upgrade;
-use super::world::{
+use crate::support::world::{
     Snapshot, apply_once, assert_sound, bundle, converge, copy, fresh, in_words, inventory, plan_ids, sampled,
     snapshot, undisturbed,
 };
@@ -96,34 +96,34 @@ async fn upgrade() -> Operation<'static> {
     Operation::new("upgrade", start, inv, bundle).await
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn install_converges_after_any_fault_of_a_host() {
     install().await.survives_all(&OF_HOSTS, 1).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn upgrade_converges_after_any_fault_of_a_host() {
     upgrade().await.survives_all(&OF_HOSTS, 1).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn change_of_settings_converges_after_any_fault_of_a_host() {
     let (start, bundle) = settings::start().await;
     Operation::new("settings", start, settings::after(), bundle).await.survives_all(&OF_HOSTS, 1).await;
 }
 
 /// provision reaches every host, but one host and the other nodes do not reach each other.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn install_and_joins_pause_while_nodes_do_not_reach_each_other() {
     install().await.survives_all(&[Fault::CutOff], 5).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn upgrade_pauses_while_nodes_do_not_reach_each_other() {
     upgrade().await.survives_all(&[Fault::CutOff], 5).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn host_whose_clock_is_ten_minutes_off_is_reported_and_nothing_is_changed() {
     let inv = inventory();
     let bundle = bundle(&inv);
@@ -147,7 +147,7 @@ async fn host_whose_clock_is_ten_minutes_off_is_reported_and_nothing_is_changed(
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn apply_is_refused_while_the_file_system_of_a_node_is_read_only() {
     let inv = inventory();
     let bundle = bundle(&inv);

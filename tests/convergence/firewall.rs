@@ -6,7 +6,7 @@ use provision::core::node_paths::FIREWALL_RULES;
 use provision::fake::{FakeCluster, Fault};
 use provision::inventory::Inventory;
 
-use super::world::{
+use crate::support::world::{
     INVENTORY, apply_once, assert_sound, bundle, connect, converge, copy, every_call_faulted, fresh, need, plan,
     plan_ids, read, snapshot, undisturbed,
 };
@@ -23,7 +23,7 @@ fn loaded(fake: &FakeCluster) -> Vec<String> {
     world.machines.values().filter(|m| m.firewall.loaded.is_some()).map(|m| m.name.clone()).collect()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn firewall_rules_are_loaded_one_control_plane_at_a_time_and_removed_when_off() {
     let (on, off) = (with_rules("nftables", "10.0.0.0/8"), with_rules("off", "10.0.0.0/8"));
     let bundle = bundle(&on);
@@ -55,7 +55,7 @@ async fn firewall_rules_are_loaded_one_control_plane_at_a_time_and_removed_when_
     assert_eq!(snapshot(&fake), before);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn firewalls_of_all_nodes_accept_a_new_host_before_it_joins() {
     let all = with_rules("nftables", "10.0.0.0/8");
     let mut small = all.clone();
@@ -86,7 +86,7 @@ async fn firewalls_of_all_nodes_accept_a_new_host_before_it_joins() {
     assert_sound(&fake, "a new worker");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn firewall_rules_that_block_provision_are_rolled_back_by_the_host() {
     let (bad, good) = (with_rules("nftables", "10.9.0.0/16"), with_rules("nftables", "10.0.0.0/8"));
     let bundle = bundle(&bad);
@@ -108,7 +108,7 @@ async fn firewall_rules_that_block_provision_are_rolled_back_by_the_host() {
     assert_eq!(fake.world().machines["cp1"].firewall.loaded, before);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn firewall_rules_are_complete_in_the_run_after_a_fault_at_any_call() {
     let (on, off) = (with_rules("nftables", "10.0.0.0/8"), with_rules("off", "10.0.0.0/8"));
     let bundle = bundle(&on);

@@ -3,7 +3,7 @@
 use provision::cluster::facts::kubeconfig;
 use provision::inventory::{EndpointMode, Inventory};
 
-use super::world::{bundle, connect, inventory, undisturbed};
+use crate::support::world::{bundle, connect, inventory, undisturbed};
 
 /// As kubeadm writes it.
 const KUBECONFIG: &str = "apiVersion: v1
@@ -41,12 +41,12 @@ async fn fetched(inv: &Inventory, edit: impl Fn(&provision::fake::FakeCluster)) 
     kubeconfig(inv, &hosts).await.unwrap().unwrap()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn kubeconfig_has_a_context_per_control_plane_when_each_node_runs_haproxy() {
     insta::assert_snapshot!("kubeconfig-haproxy", fetched(&inventory(), |_| {}).await);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn current_context_of_the_kubeconfig_is_a_ready_control_plane() {
     let stopped = fetched(&inventory(), |fake| {
         let mut world = fake.world();
@@ -65,7 +65,7 @@ async fn current_context_of_the_kubeconfig_is_a_ready_control_plane() {
     assert_eq!(none, all);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn kubeconfig_with_a_virtual_ip_has_only_that_server() {
     let mut inv = inventory();
     inv.endpoint.mode = EndpointMode::KubeVip;

@@ -3,7 +3,7 @@
 use provision::core::node_paths::{METRICS_PROGRAM, METRICS_SERVICE_FILE, METRICS_TIMER_FILE};
 use provision::fake::{FakeCluster, Fault};
 
-use crate::world::{bundle, converge, copy, every_call_faulted, inventory, undisturbed};
+use crate::support::world::{bundle, converge, copy, every_call_faulted, inventory, undisturbed};
 
 const TIMER: &str = "provision-node-metrics.timer";
 
@@ -16,7 +16,7 @@ fn found(fake: &FakeCluster, name: &str) -> (usize, bool) {
     (files.into_iter().filter(|path| machine.has(path)).count(), runs)
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn metrics_timer_is_installed_and_removed_after_a_kill_at_any_call() {
     let mut inv = inventory();
     let bundle = bundle(&inv);

@@ -3,8 +3,8 @@
 use provision::inventory::Inventory;
 use provision::plan::without;
 
-use super::leaving::Command;
-use super::world::{INVENTORY, apply_once, assert_sound, bundle, need, plan_ids, read};
+use crate::support::leaving::Command;
+use crate::support::world::{INVENTORY, apply_once, assert_sound, bundle, need, plan_ids, read};
 use provision::fake::FakeCluster;
 
 const SPARE: &str =
@@ -17,7 +17,7 @@ fn inventory(spare: bool) -> Inventory {
     read(&if spare { text + SPARE } else { text })
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn hosts_with_domain_names_can_join_be_removed_and_be_replaced() {
     let inv = inventory(false);
     let bundle = bundle(&inv);

@@ -6,8 +6,8 @@ use provision::fake::{Cause, FakeCluster, Fault, FaultRow, Machine, Watch, World
 use provision::inventory::Inventory;
 use provision::plan::without;
 
-use super::leaving::Command;
-use super::world::{
+use crate::support::leaving::Command;
+use crate::support::world::{
     INVENTORY, ONE_BY_ONE, apply_once, assert_sound, bundle, converge, copy, in_words, need, plan_ids, read, sampled,
     snapshot,
 };
@@ -78,7 +78,7 @@ async fn assert_removed(fake: &FakeCluster, inv: &Inventory, bundle: &BundleMani
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn node_remove_removes_a_worker_and_a_control_plane() {
     let (fake, bundle) = whole().await;
     for gone in ["w1", "cp1"] {
@@ -92,7 +92,7 @@ async fn node_remove_removes_a_worker_and_a_control_plane() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn node_remove_is_refused_for_a_node_with_pods_without_a_controller() {
     let (fake, bundle) = whole().await;
     fake.world().bare.insert("web-1".into());
@@ -106,7 +106,7 @@ async fn node_remove_is_refused_for_a_node_with_pods_without_a_controller() {
     remove(&fake, &bundle, &["w2"]).await.unwrap_or_else(|e| panic!("{}", e.report()));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn node_remove_deletes_the_control_plane_from_the_cluster_status_of_kubeadm() {
     let (fake, bundle) = whole().await;
     let entry = |n: u8| format!("  cp{n}:\n    advertiseAddress: 192.168.10.1{n}\n    bindPort: 6443\n");
@@ -169,14 +169,14 @@ async fn assert_completed_after_any_fault(
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn interrupted_node_remove_is_completed_by_the_next_run() {
     let (fake, bundle) = whole().await;
     assert_completed_after_any_fault("worker", &fake, &inventory("-"), &bundle, "w1", false).await;
     assert_completed_after_any_fault("control plane", &fake, &inventory("-"), &bundle, "cp1", false).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn interrupted_node_replace_is_completed_by_the_next_run() {
     let (fake, bundle) = whole().await;
     fake.world().machines.get_mut("cp1").unwrap().dead = true;
@@ -198,7 +198,7 @@ fn keep_voters(fake: &FakeCluster) {
     });
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn node_replace_of_a_healthy_control_plane_keeps_the_number_of_healthy_voters() {
     let (fake, bundle) = whole().await;
     fake.world().control_planes = 4;
@@ -217,7 +217,7 @@ async fn node_replace_of_a_healthy_control_plane_keeps_the_number_of_healthy_vot
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn node_replace_is_refused_when_the_old_host_still_uses_the_same_address() {
     let (fake, bundle) = whole().await;
     let mut inv = inventory("cp1");
@@ -233,7 +233,7 @@ async fn node_replace_is_refused_when_the_old_host_still_uses_the_same_address()
     assert_removed(&fake, &inv, &bundle, "cp1", "the same address").await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn healthy_control_plane_is_not_replaced_while_another_etcd_member_is_down() {
     let (fake, bundle) = whole().await;
     fake.world().control_planes = 4;
@@ -247,7 +247,7 @@ async fn healthy_control_plane_is_not_replaced_while_another_etcd_member_is_down
 }
 
 /// A dead control plane leaves etcd before its successor joins, whichever one it is and wherever it is listed.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn dead_control_plane_is_replaced() {
     let (fake, bundle) = whole().await;
     for old in ["cp1", "cp3"] {
@@ -261,7 +261,7 @@ async fn dead_control_plane_is_replaced() {
 }
 
 /// `apply` with the successor in the inventory cannot join it while the dead member is still in etcd.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn control_plane_does_not_join_while_an_etcd_member_is_down() {
     let (fake, bundle) = whole().await;
     fake.world().machines.get_mut("cp1").unwrap().dead = true;
@@ -276,7 +276,7 @@ async fn control_plane_does_not_join_while_an_etcd_member_is_down() {
 
 /// A control plane with a new disk has nothing of the cluster, but etcd still lists its member, and `kubeadm join`
 /// fails while a member does not answer.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn reinstalled_control_plane_joins_after_its_old_etcd_member_is_removed() {
     let (fake, bundle) = whole().await;
     let (old, address) = {
@@ -291,7 +291,7 @@ async fn reinstalled_control_plane_joins_after_its_old_etcd_member_is_removed() 
 }
 
 /// A control plane that the inventory does not list is not changed, and neither is its member.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn control_plane_missing_in_the_inventory_stays_a_member_and_can_be_removed() {
     let (fake, bundle) = whole().await;
     let rest = without(&inventory("-"), &names(&["cp2"])).unwrap();
@@ -304,7 +304,7 @@ async fn control_plane_missing_in_the_inventory_stays_a_member_and_can_be_remove
     assert_sound(&fake, "unknown");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn node_whose_drain_times_out_is_not_removed_and_is_uncordoned() {
     let (fake, bundle) = whole().await;
     fake.world().stuck.insert("web-1".into());
@@ -322,7 +322,7 @@ async fn node_whose_drain_times_out_is_not_removed_and_is_uncordoned() {
     assert_sound(&fake, "yielded");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn node_remove_that_would_lose_the_etcd_quorum_is_refused() {
     let refused = async |fake: &FakeCluster, bundle: &BundleManifest, gone: &[&str]| -> Error {
         let before = snapshot(fake);
@@ -349,7 +349,7 @@ async fn node_remove_that_would_lose_the_etcd_quorum_is_refused() {
     assert!(error.hints().iter().any(|h| h.contains("etcd restore")), "{}", error.report());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn changed_role_is_refused_until_the_node_is_removed() {
     let (fake, bundle) = whole().await;
     for (name, from, to) in [("w1", "worker", "control-plane"), ("cp3", "control-plane", "worker")] {

@@ -8,9 +8,9 @@ use provision::cluster::kubeadm::{self, Members};
 use provision::cluster::state::{Membership, control_plane_health, membership, node_state, shell_probe, upgrade_state};
 use provision::host::Answer;
 
-use super::recorded_probes::shape::{lost, nearest, recordings, shape_of};
-use super::recorded_probes::{RECORDED, file};
-use super::world::{INVENTORY, bundle, connect, read, undisturbed};
+use crate::support::recorded::shape::{lost, nearest, recordings, shape_of};
+use crate::support::recorded::{RECORDED, file};
+use crate::support::world::{INVENTORY, bundle, connect, read, undisturbed};
 
 /// Fields of cordoned nodes, and of taints with a value. No recorded cluster has them.
 const OF_OTHER_STATES: [&str; 2] = [".items[].spec.unschedulable: bool", ".items[].spec.taints[].value: text"];
@@ -25,7 +25,7 @@ fn text(dir: &Path, host: &str, probe: &str) -> String {
     stdout
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn answers_of_the_fake_cluster_have_the_fields_of_recorded_clusters() {
     let all = recordings();
     assert!(!all.is_empty());

@@ -15,7 +15,7 @@ use provision::inventory::Inventory;
 use provision::ops::rotation::{Done, Wish, rotation};
 use rcgen::{CertificateParams, DnType, ExtendedKeyUsagePurpose, Issuer, KeyPair};
 
-use super::world::{
+use crate::support::world::{
     INVENTORY, ONE_BY_ONE, assert_sound, bundle, connect, copy, in_words, plan_ids, read, run as execute, undisturbed,
 };
 
@@ -162,7 +162,7 @@ fn assert_complete(fake: &FakeCluster, inv: &Inventory, seen: &BTreeMap<String, 
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn ca_rotation_completes_and_does_not_change_the_next_plan() {
     let inv = inventory();
     let fake = running_cluster(&inv).await;
@@ -184,7 +184,7 @@ async fn ca_rotation_completes_and_does_not_change_the_next_plan() {
 }
 
 /// No request is needed: the rotation issues these certificates for the existing keys.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn kubelet_serving_certificates_are_signed_by_the_new_ca_after_a_rotation() {
     let mut inv = inventory();
     inv.security.kubelet_certificates = provision::inventory::KubeletCertificates::Cluster;
@@ -198,7 +198,7 @@ async fn kubelet_serving_certificates_are_signed_by_the_new_ca_after_a_rotation(
     assert_sound(&fake, "rotated");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn ca_rotation_is_completed_after_any_fault() {
     let inv = inventory();
     let fresh = running_cluster(&inv).await;
@@ -231,7 +231,7 @@ async fn ca_rotation_is_completed_after_any_fault() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn ca_rotation_stops_while_pods_trust_only_the_old_ca() {
     let inv = inventory();
     let mount = "/var/run/secrets/kubernetes.io/serviceaccount";
@@ -257,7 +257,7 @@ async fn ca_rotation_stops_while_pods_trust_only_the_old_ca() {
     assert!(run(&fake, &inv, Phase::Drop, Workloads::Leave).await.unwrap().whole);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn ca_rotation_is_refused_without_a_ca_key_or_with_an_unhealthy_control_plane() {
     let inv = inventory();
     for path in ["/etc/kubernetes/pki/ca.key", "/etc/kubernetes/manifests/kube-scheduler.yaml"] {
@@ -305,7 +305,7 @@ fn signed_by(ca: &str, fake: &FakeCluster, host: &str) -> Vec<String> {
 
 /// Root on a worker replaces certificates that the rotation reads. In every case the worker gets only what it had: a
 /// certificate of its own kubelet.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn ca_rotation_issues_a_worker_only_certificates_of_its_own_kubelet() {
     const KUBELET: &str = "/var/lib/kubelet/pki/kubelet-client-current.pem";
     let inv = inventory();

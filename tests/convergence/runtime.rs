@@ -5,7 +5,7 @@ use provision::core::Digest;
 use provision::fake::{FakeCluster, Fault};
 use provision::inventory::Inventory;
 
-use super::world::{
+use crate::support::world::{
     INVENTORY, apply_once, assert_sound, bundle, converge, every_call_faulted, plan_ids, read, snapshot, undisturbed,
 };
 
@@ -70,7 +70,7 @@ fn assert_rolled(fake: &FakeCluster, what: &str) {
     assert_eq!(world.pods.len(), 3, "{what}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn new_containerd_and_runc_are_installed_on_one_drained_node_at_a_time() {
     let (fake, inv, new) = start().await;
     apply_once(&fake, &inv, &new).await.unwrap_or_else(|e| panic!("{}", e.report()));
@@ -103,12 +103,12 @@ async fn every_call_killed(fault: Fault) {
     every_call_faulted(&start, &inv, &new, fault, assert_rolled).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn runtime_upgrade_killed_before_any_call_converges_in_the_second_run() {
     every_call_killed(Fault::Kill).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn runtime_upgrade_killed_after_any_call_converges_in_the_second_run() {
     every_call_killed(Fault::KillAfterEffect).await;
 }
@@ -126,7 +126,7 @@ fn assert_old(fake: &FakeCluster, names: &[&str]) {
     assert!(world.nodes.values().all(|n| !n.unschedulable), "{:?}", world.nodes);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn canary_with_a_failed_gate_gets_the_previous_runtime_and_stops_the_upgrade() {
     let (fake, inv, new) = start().await;
     fake.world().gate_closed = true;
@@ -140,7 +140,7 @@ async fn canary_with_a_failed_gate_gets_the_previous_runtime_and_stops_the_upgra
 }
 
 /// The version of Kubernetes does not change, so a control plane is rolled back too.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn runtime_is_rolled_back_on_a_node_that_does_not_become_ready() {
     let broken = Digest::of(b"new bin/containerd").hex().to_owned();
     for name in ["cp2", "w1"] {
@@ -176,7 +176,7 @@ fn assert_changed(fake: &FakeCluster, what: &str) {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn changed_containerd_settings_are_applied_node_by_node_without_a_drain() {
     let (fake, inv, bundle) = other_settings().await;
     apply_once(&fake, &inv, &bundle).await.unwrap_or_else(|e| panic!("{}", e.report()));
@@ -195,7 +195,7 @@ async fn changed_containerd_settings_are_applied_node_by_node_without_a_drain() 
 }
 
 /// containerd and the kubelet must have the same cgroup driver, so a node changes both together.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn containerd_and_kubelet_settings_change_together_on_a_drained_node() {
     let (fake, mut inv, bundle) = other_settings().await;
     inv.kubelet.config.insert("maxPods".into(), 90.into());
@@ -214,7 +214,7 @@ async fn containerd_and_kubelet_settings_change_together_on_a_drained_node() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn change_of_containerd_settings_killed_at_any_call_converges_in_the_second_run() {
     let (start, inv, bundle) = other_settings().await;
     for fault in [Fault::Kill, Fault::KillAfterEffect] {
@@ -222,7 +222,7 @@ async fn change_of_containerd_settings_killed_at_any_call_converges_in_the_secon
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn invalid_containerd_settings_are_rolled_back_and_reach_no_other_node() {
     let (fake, inv, bundle) = other_settings().await;
     let calm = snapshot(&fake);
@@ -238,7 +238,7 @@ async fn invalid_containerd_settings_are_rolled_back_and_reach_no_other_node() {
 
 /// A containerd that does not run is corrected first: there are no containers to protect, and images cannot be imported
 /// without it.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn stopped_containerd_is_started_before_settings_are_rolled_out() {
     let (fake, inv, bundle) = other_settings().await;
     fake.world().machines.get_mut("w2").unwrap().units.get_mut("containerd.service").unwrap().active = false;

@@ -3,11 +3,11 @@
 use provision::inventory::RegistryMode;
 use provision::plan::{Plan, render};
 
-use super::world::{apply_once, bundle, connect, fresh, inventory, plan, plan_ids};
+use crate::support::world::{apply_once, bundle, connect, fresh, inventory, plan, plan_ids};
 
 const FILE: &str = "/etc/containerd/certs.d/registry.k8s.io/hosts.toml";
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn registry_login_is_written_to_the_nodes_and_not_shown_in_any_plan() {
     let mut inv = inventory();
     inv.registry.mode = RegistryMode::External;

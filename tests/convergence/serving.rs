@@ -6,7 +6,7 @@ use provision::fake::{FakeCluster, Fault, Machine, signing_request};
 use provision::inventory::Inventory;
 use provision::ops::renewal::renewal;
 
-use super::world::{
+use crate::support::world::{
     INVENTORY, apply_once, assert_sound, bundle, connect, converge, copy, every_call_faulted, fresh, plan_ids, read,
     run, undisturbed,
 };
@@ -31,7 +31,7 @@ fn assert_signed(fake: &FakeCluster, what: &str) {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn kubelets_of_a_new_cluster_get_serving_certificates_after_a_kill_at_any_call() {
     let inv = signed();
     let bundle = bundle(&inv);
@@ -42,7 +42,7 @@ async fn kubelets_of_a_new_cluster_get_serving_certificates_after_a_kill_at_any_
 }
 
 /// `kubectl logs` works all the time: the world records a violation when a kubelet has no certificate at all.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn kubelets_of_a_running_cluster_change_to_ca_certificates_one_at_a_time() {
     let (old, inv) = (self_signed(), signed());
     let bundle = bundle(&inv);
@@ -70,7 +70,7 @@ async fn kubelets_of_a_running_cluster_change_to_ca_certificates_one_at_a_time()
     assert!(fake.world().machines.values().all(|m| !m.has(CURRENT)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn apply_approves_only_requests_of_renewing_kubelets_and_new_hosts() {
     let inv = signed();
     let bundle = bundle(&inv);

@@ -5,7 +5,7 @@ use provision::core::error::Kind;
 use provision::fake::{FakeCluster, Fault};
 use provision::inventory::Inventory;
 
-use super::world::{
+use crate::support::world::{
     INVENTORY, apply_once, assert_sound, bundle, converge, copy, every_call_faulted, plan_ids, read, sampled, snapshot,
     undisturbed,
 };
@@ -93,7 +93,7 @@ fn assert_changed(fake: &FakeCluster, what: &str) {
     assert!(world.proxy.contains("ipvs"), "{what}: {}", world.proxy);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn changed_settings_are_applied_and_the_next_plan_is_empty() {
     let (fake, bundle) = start().await;
     let inv = after();
@@ -113,7 +113,7 @@ async fn changed_settings_are_applied_and_the_next_plan_is_empty() {
     assert!(world.nodes.values().all(|n| !n.unschedulable && n.marks.is_empty()), "{:?}", world.nodes);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn changed_scheduler_argument_changes_only_the_scheduler() {
     let (fake, bundle) = start().await;
     let mut inv = before();
@@ -135,7 +135,7 @@ async fn changed_scheduler_argument_changes_only_the_scheduler() {
     assert!(lines.iter().all(|l| l.contains(" no kube-scheduler ")), "{lines:?}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn manually_changed_kubelet_configuration_is_restored_on_that_node_only() {
     let (fake, bundle) = start().await;
     let inv = before();
@@ -154,19 +154,19 @@ async fn every_call_killed(fault: Fault) {
     every_call_faulted(&start, &after(), &bundle, fault, assert_changed).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn change_of_settings_killed_before_any_call_converges_in_the_second_run() {
     every_call_killed(Fault::Kill).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn change_of_settings_killed_after_any_call_converges_in_the_second_run() {
     every_call_killed(Fault::KillAfterEffect).await;
 }
 
 /// The systemd unit of a killed run changed the settings for that run, or failed. provision reads its result, and then
 /// makes the changes of this run.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn unread_result_of_a_killed_run_does_not_replace_a_change_of_settings() {
     let (fake, bundle) = start().await;
     for (host, unit, status) in [
@@ -182,7 +182,7 @@ async fn unread_result_of_a_killed_run_does_not_replace_a_change_of_settings() {
 }
 
 /// The user reverts the settings after the run was killed. Nothing of the reverted settings remains.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn reverting_settings_after_a_kill_at_any_call_restores_the_previous_state() {
     let (start, bundle) = start().await;
     let reference = copy(&start);
@@ -199,7 +199,7 @@ async fn reverting_settings_after_a_kill_at_any_call_restores_the_previous_state
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn invalid_api_server_argument_is_rolled_back_on_the_first_control_plane() {
     let (fake, bundle) = start().await;
     let inv = after();
@@ -221,7 +221,7 @@ async fn invalid_api_server_argument_is_rolled_back_on_the_first_control_plane()
     assert_changed(&fake, "mended argument");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn invalid_kubelet_configuration_is_rolled_back_and_reaches_no_other_node() {
     let (fake, bundle) = start().await;
     let inv = after();
@@ -239,7 +239,7 @@ async fn invalid_kubelet_configuration_is_rolled_back_and_reaches_no_other_node(
     assert!(fake.world().nodes.values().all(|n| !n.unschedulable && n.marks.is_empty()));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn settings_are_not_changed_while_another_control_plane_is_unhealthy() {
     let (fake, bundle) = start().await;
     fake.world().broken_arguments.insert("other=1".into());
@@ -255,7 +255,7 @@ async fn settings_are_not_changed_while_another_control_plane_is_unhealthy() {
 }
 
 /// Settings that no rolling change supports are refused before anything else is done, even together with other changes.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn changed_networks_domain_endpoint_or_etcd_mode_is_refused_before_any_change() {
     type Change = fn(&mut Inventory);
     let (fake, bundle) = start().await;

@@ -11,7 +11,7 @@ use provision::core::error::Kind;
 use provision::fake::{FakeCluster, Fault};
 use provision::inventory::Inventory;
 
-use super::world::{
+use crate::support::world::{
     self, INVENTORY, apply_once, assert_sound, bundle, connect, converge, copy, every_call_faulted, execute, need,
     plan, plan_ids, read, undisturbed,
 };
@@ -139,7 +139,7 @@ fn upgrades(fake: &FakeCluster) -> Vec<String> {
         .collect()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn kubeadm_upgrades_the_addons_before_and_since_kubernetes_1_28() {
     for (from, to) in [("1.26.5", "1.27.4"), ("1.27.4", "1.28.2"), ("1.35.6", "1.36.3")] {
         let (fake, inv, bundle) = minor(from, to).await;
@@ -152,7 +152,7 @@ async fn kubeadm_upgrades_the_addons_before_and_since_kubernetes_1_28() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn outdated_addons_are_upgraded_in_a_separate_step() {
     let (fake, inv, bundle) = minor("1.35.6", "1.36.3").await;
     converge(&fake, &inv, &bundle, 1).await.unwrap();
@@ -168,7 +168,7 @@ async fn outdated_addons_are_upgraded_in_a_separate_step() {
     assert_eq!(plan_ids(&fake, &inv, &bundle).await.unwrap(), Vec::<String>::new());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn addons_are_upgraded_after_a_reboot_during_any_control_plane_upgrade() {
     for plane in ["cp1", "cp2", "cp3"] {
         let (fake, inv, bundle) = minor("1.35.6", "1.36.3").await;
@@ -191,7 +191,7 @@ async fn addons_are_upgraded_after_a_reboot_during_any_control_plane_upgrade() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn minor_upgrade_killed_before_any_call_converges_in_the_second_run() {
     for (from, to) in [("1.35.6", "1.36.3"), ("1.26.5", "1.27.4")] {
         let (start, inv, bundle) = minor(from, to).await;
@@ -200,7 +200,7 @@ async fn minor_upgrade_killed_before_any_call_converges_in_the_second_run() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn minor_upgrade_killed_after_any_call_converges_in_the_second_run() {
     for (from, to) in [("1.35.6", "1.36.3"), ("1.26.5", "1.27.4")] {
         let (start, inv, bundle) = minor(from, to).await;
@@ -209,7 +209,7 @@ async fn minor_upgrade_killed_after_any_call_converges_in_the_second_run() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn next_control_plane_is_upgraded_only_after_the_kubelet_restarted_static_pods() {
     let (fake, inv, bundle) = minor("1.35.6", "1.36.3").await;
     let hosts = connect(&fake, &inv).await.unwrap();
@@ -237,7 +237,7 @@ async fn next_control_plane_is_upgraded_only_after_the_kubelet_restarted_static_
     assert_at(&fake, "v1.36.3", "with the wait");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn patch_upgrade_completes_and_the_next_plan_is_empty() {
     let (fake, inv, bundle) = before().await;
     apply_once(&fake, &inv, &bundle).await.unwrap_or_else(|e| panic!("{}", e.report()));
@@ -261,17 +261,17 @@ async fn every_call_killed(fault: Fault) {
     every_call_faulted(&start, &inv, &bundle, fault, assert_upgraded).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn patch_upgrade_killed_before_any_call_converges_in_the_second_run() {
     every_call_killed(Fault::Kill).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn patch_upgrade_killed_after_any_call_converges_in_the_second_run() {
     every_call_killed(Fault::KillAfterEffect).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn unread_result_of_an_earlier_upgrade_is_not_used_for_the_next_upgrade() {
     let (fake, inv, bundle) = minor("1.35.6", "1.36.3").await;
     for (host, status) in [("cp1", "0\n"), ("cp2", "1\n"), ("w1", "0\n")] {
@@ -283,7 +283,7 @@ async fn unread_result_of_an_earlier_upgrade_is_not_used_for_the_next_upgrade() 
 }
 
 /// `kubeadm upgrade` continues after provision was killed, and stops the only API server for a while.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn gathering_facts_waits_for_the_kubeadm_upgrade_of_a_killed_run() {
     let mut inv = world::inventory();
     inv.hosts.retain(|h| h.name == "cp1");
@@ -305,7 +305,7 @@ async fn gathering_facts_waits_for_the_kubeadm_upgrade_of_a_killed_run() {
     assert_eq!(facts.api_host.as_deref(), Some("cp1"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn canary_with_a_failed_gate_is_rolled_back_and_stops_the_upgrade() {
     let (fake, inv, bundle) = before().await;
     fake.world().gate_closed = true;
@@ -329,7 +329,7 @@ async fn canary_with_a_failed_gate_is_rolled_back_and_stops_the_upgrade() {
     assert_upgraded(&fake, "opened gate");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn worker_whose_new_kubelet_does_not_start_is_rolled_back() {
     let (fake, inv, bundle) = before().await;
     let kubelet = Digest::of(b"kubelet 1.36.3").hex().to_owned();
@@ -345,7 +345,7 @@ async fn worker_whose_new_kubelet_does_not_start_is_rolled_back() {
     assert_upgraded(&fake, "mended kubelet");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn upgrade_with_a_new_etcd_image_plans_no_change_of_settings() {
     let (fake, inv, bundle) = minor("1.35.6", "1.36.3").await;
     let steps = plan_ids(&fake, &inv, &bundle).await.unwrap();
@@ -361,7 +361,7 @@ async fn upgrade_with_a_new_etcd_image_plans_no_change_of_settings() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn failed_upgrade_reports_the_log_of_the_failed_container() {
     let (fake, inv, bundle) = minor("1.35.6", "1.36.3").await;
     {

@@ -4,9 +4,9 @@ use provision::core::error::Kind;
 use provision::inventory::{LostPods, Unfinished};
 
 use super::upgrade::{assert_at, assert_upgraded, at, before};
-use super::world::{apply_once, assert_sound, bundle, connect, converge, copy, plan, snapshot};
+use crate::support::world::{apply_once, assert_sound, bundle, connect, converge, copy, plan, snapshot};
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn upgrade_pauses_and_uncordons_the_node_when_a_pod_is_not_evicted() {
     let (fake, inv, bundle) = before().await;
     fake.world().stuck.insert("web-2".into());
@@ -25,7 +25,7 @@ async fn upgrade_pauses_and_uncordons_the_node_when_a_pod_is_not_evicted() {
     assert_upgraded(&fake, "after the pause");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn node_cordoned_by_a_user_stays_cordoned_after_an_upgrade() {
     let (fake, inv, bundle) = before().await;
     fake.world().nodes.get_mut("w3").unwrap().unschedulable = true;
@@ -36,7 +36,7 @@ async fn node_cordoned_by_a_user_stays_cordoned_after_an_upgrade() {
     assert_eq!(world.kubelet_version("w3"), "v1.36.3");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn upgrade_of_an_unhealthy_cluster_is_refused_before_any_change() {
     let (fake, inv, bundle) = before().await;
     fake.world().machines.get_mut("w4").unwrap().units.get_mut("kubelet.service").unwrap().active = false;
@@ -47,7 +47,7 @@ async fn upgrade_of_an_unhealthy_cluster_is_refused_before_any_change() {
     assert_eq!(snapshot(&fake), before);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn node_that_cannot_be_drained_is_skipped_with_the_policy_skip() {
     let (fake, mut inv, bundle) = before().await;
     inv.upgrade.drain.unfinished = Unfinished::Skip;
@@ -68,7 +68,7 @@ async fn node_that_cannot_be_drained_is_skipped_with_the_policy_skip() {
     assert_upgraded(&fake, "after it was left out");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn upgrade_is_refused_for_a_disruption_budget_that_never_allows_an_eviction() {
     let (fake, mut inv, bundle) = before().await;
     let pods =
@@ -88,7 +88,7 @@ async fn upgrade_is_refused_for_a_disruption_budget_that_never_allows_an_evictio
     assert_upgraded(&fake, "forced");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn downgrade_is_refused() {
     let (fake, ..) = before().await;
     for version in ["1.36.1", "1.35.9"] {
@@ -99,7 +99,7 @@ async fn downgrade_is_refused() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn upgrade_is_refused_when_a_drain_would_delete_pods_without_a_controller() {
     let (start, mut inv, bundle) = before().await;
     start.world().bare.extend(["web-2".to_owned(), "web-4".to_owned()]);
@@ -132,7 +132,7 @@ async fn upgrade_is_refused_when_a_drain_would_delete_pods_without_a_controller(
     assert_eq!(fake.world().pods.keys().collect::<Vec<_>>(), ["web-1", "web-3", "web-5"]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn node_with_pods_without_a_controller_is_skipped_with_the_policy_skip() {
     let (fake, mut inv, bundle) = before().await;
     inv.upgrade.drain.unfinished = Unfinished::Skip;

@@ -8,10 +8,10 @@ use provision::core::error::{Error, Kind};
 use provision::core::{Blob, NullSink};
 use provision::ops::renewal::renewal;
 
-use super::leaving::Command;
 use super::play::{Play, RUNS};
 use super::scenario::{Change, Round};
-use super::world::{bundle, connect, run};
+use crate::support::leaving::Command;
+use crate::support::world::{bundle, connect, run};
 
 impl Play {
     /// Runs a command and repeats it until it succeeds. Nothing else is in progress.

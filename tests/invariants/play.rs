@@ -9,7 +9,7 @@ use provision::fake::{Cause, FakeCluster, Machine, Watch, World};
 
 use super::checker::{Checker, Policy, see};
 use super::scenario::{Change, Drift, Round, Scenario, Shape, Trouble};
-use super::world::{apply_once, bundle, fresh, need, plan_ids, snapshot};
+use crate::support::world::{apply_once, bundle, fresh, need, plan_ids, snapshot};
 
 /// After this many runs without a failure, the plan must be empty.
 pub(super) const RUNS: usize = 4;

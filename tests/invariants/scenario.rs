@@ -8,7 +8,7 @@ use proptest::sample::select;
 use provision::fake::Fault;
 use provision::inventory::{Inventory, Unfinished};
 
-use super::world::read;
+use crate::support::world::read;
 
 /// The content of an inventory.
 #[derive(Debug, Clone, PartialEq)]

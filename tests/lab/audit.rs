@@ -6,12 +6,13 @@ use super::release;
 /// Every item that can be read passes or has a reason.
 pub fn passes(lab: &Lab) {
     println!("-- audit");
+    let page = lab.file("audit.html");
+    let out = lab.provision(&["audit", "-i", &lab.inventory(), "--html", &page]);
     if release::minor(lab) < 33 {
+        assert!(matches!(out.status.code(), Some(0 | 2)), "{}", stderr(&out));
         println!("   the profile omits parts that this version does not have");
         return;
     }
-    let page = lab.file("audit.html");
-    let out = lab.provision(&["audit", "-i", &lab.inventory(), "--html", &page]);
     assert_eq!(out.status.code(), Some(0), "{}{}", stdout(&out), stderr(&out));
     println!("   {}", stdout(&out).lines().last().unwrap_or_default());
     assert!(std::fs::read_to_string(&page).unwrap().contains("mode 600, owner 0:0"));

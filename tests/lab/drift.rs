@@ -1,6 +1,6 @@
 //! Manual changes on a real cluster.
 
-use crate::harness::{Lab, stderr, stdout};
+use super::harness::{Lab, stderr, stdout};
 
 /// Manual changes are named and corrected exactly.
 pub fn by_hand(lab: &Lab) {
@@ -104,9 +104,6 @@ fn beside_ours(lab: &Lab) {
     print!("{said}");
     assert!(said.contains("3 of 3 voters answer, quorum 2"), "{said}");
     assert!(std::fs::read_to_string(&page).unwrap().contains("by-hand.yaml"));
-    if let Some(keep) = std::env::var_os("PROVISION_LAB_PAGE") {
-        std::fs::copy(&page, keep).unwrap();
-    }
     lab.must("w2", &format!("rm {path}"));
     lab.must("cp1", &format!("{kubectl} taint node w2 by=hand:PreferNoSchedule-"));
     let out = lab.provision(&["plan", "-i", &lab.inventory(), "-b", &lab.bundle()]);

@@ -1,6 +1,6 @@
 //! An external etcd on real systemd.
 
-use crate::harness::{Lab, stderr};
+use super::harness::{Lab, stderr};
 
 const KUBECTL: &str = "kubectl --kubeconfig /etc/kubernetes/admin.conf";
 const UNIT: &str = "provision-etcd.service";

@@ -1,33 +1,12 @@
 //! People log in at a real `OpenID Connect` provider.
 
 use std::io::{BufRead as _, BufReader};
-use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use super::harness::{Lab, stderr};
+use crate::support::npm;
 
-const PACKAGE: &str = "oidc-provider";
-const VERSION: &str = "8.8.1";
 const PORT: &str = "9443";
-
-/// The directory with the provider's npm package, which is kept for later runs.
-fn package() -> PathBuf {
-    let cache = std::env::var_os("XDG_CACHE_HOME")
-        .map_or_else(|| PathBuf::from(std::env::var_os("HOME").unwrap()).join(".cache"), PathBuf::from);
-    let dir = cache.join(format!("provision/tests/{PACKAGE}-{VERSION}"));
-    let modules = dir.join("node_modules");
-    if !modules.join(PACKAGE).exists() {
-        std::fs::create_dir_all(&dir).unwrap();
-        let package = format!("{PACKAGE}@{VERSION}");
-        let out = Command::new("npm")
-            .args(["install", "--no-audit", "--no-fund", "--ignore-scripts", "--prefix"])
-            .args([dir.as_os_str(), package.as_ref()])
-            .output()
-            .unwrap();
-        assert!(out.status.success(), "this test needs node and npm: {}", stderr(&out));
-    }
-    modules
-}
 
 /// A group of the provider gets a role. The provider runs in the network of `node`, because the lab's nodes reach only
 /// each other.
@@ -43,7 +22,7 @@ pub fn with_a_provider(lab: &Lab, node: &str, inventory: &str, bundle: &str) {
         .unwrap();
     assert!(out.status.success(), "{}", stderr(&out));
     // Modules are searched beside the program.
-    std::os::unix::fs::symlink(package(), lab.file("node_modules")).unwrap();
+    std::os::unix::fs::symlink(npm::install(&["oidc-provider@8.8.1"]), lab.file("node_modules")).unwrap();
     std::fs::write(at("issuer.mjs"), include_str!("issuer.mjs")).unwrap();
     let mut provider = Command::new("nsenter")
         .args(["--net", "--target", &lab.pid(node), "node", &at("issuer.mjs"), &address, PORT])

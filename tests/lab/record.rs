@@ -8,8 +8,8 @@ use provision::cluster::state::shell_probe;
 use provision::host::Probe;
 
 use super::harness::{Lab, wait_for};
-use super::recorded::shape::{lost, nearest};
-use super::recorded::{RECORDED, file};
+use crate::support::recorded::shape::{lost, nearest};
+use crate::support::recorded::{RECORDED, file};
 
 /// The name and shell line of what the product runs on cp1 in addition to its probes. A recording contains no token.
 const COMMANDS: [(&str, &str); 4] = [

@@ -1,14 +1,12 @@
 //! Real package repositories: built by dpkg-deb and apt-ftparchive, or rpmbuild and createrepo_c, signed by gpg with
 //! throw-away keys, and served from memory.
 
-#![allow(dead_code, reason = "not every test uses all of it")]
-
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use provision::core::Digest;
 
-use crate::site::server::Server;
+use crate::support::server::Server;
 
 /// Runs a tool that must succeed, and returns its standard output.
 pub fn tool(package: &str, command: &mut Command) -> Vec<u8> {

@@ -19,7 +19,7 @@ use provision::host::{Answer, Command, ExitState, FileSpec, Host, Output, Probe,
 use provision::inventory::{Arch, Inventory, PackageKind};
 use provision::plan::{Fingerprints, PLAN_FORMAT, Plan, assemble, desired, questions};
 
-use crate::repository::tool;
+use super::repository::tool;
 
 /// A root file system, which is deleted when this is dropped.
 pub struct Root {

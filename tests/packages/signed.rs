@@ -4,10 +4,10 @@ use provision::bundle::{Bundle, Lock};
 use provision::core::Digest;
 use provision::inventory::Signed;
 
-use crate::repository::{Key, Rpms};
-use crate::root::Root;
-use crate::site::{Site, text};
-use crate::{inventory_of, write_repository};
+use super::repository::{Key, Rpms};
+use super::root::Root;
+use super::{inventory_of, write_repository};
+use crate::support::site::{Site, text};
 
 const SIGNED: &str = "signed = \"packages\"\n";
 

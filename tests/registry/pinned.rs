@@ -6,10 +6,10 @@ use provision::bundle::{Bundle, BundleManifest, Lock, addon_gaps, closure};
 use provision::core::Digest;
 use serde_json::json;
 
-use super::bundle_site::{Site, text, tree};
 use super::faulty::{Fault, Faulty};
 use super::running::{docker_registry, serve_dir};
 use super::tools::skopeo;
+use crate::support::site::{Site, text, tree};
 
 const NAME: &str = "docker.io/library/busybox";
 

@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 use provision::cluster::state::template::{Mirror, hosts_toml};
 use provision::core::Digest;
 
-use super::bundle_site::Site;
 use super::made::Made;
 use super::running::{certificates, containerd, must, serve, serve_dir, tool};
+use crate::support::site::Site;
 
 /// Compares the blobs of a `dir:` copy with the files of the bundle.
 pub fn same_as_bundle(made: &Made, copy: &Path, manifest: &str) {

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use futures::StreamExt as _;
+use tokio::time::Instant;
 
 use super::model::{Facts, HostFacts, answer_to, budgets_probe, fact_probes, host_facts};
 use super::preflight::Finding;

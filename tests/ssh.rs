@@ -1,32 +1,16 @@
 //! The SSH adapter with a real sshd on loopback. This runs as root, because sshd needs it.
 
-#![expect(clippy::unwrap_used, reason = "a test")]
-
-#[path = "ssh/agent.rs"]
 mod agent;
-#[path = "ssh/config.rs"]
 mod config;
-#[path = "ssh/disks.rs"]
 mod disks;
-#[path = "ssh/given_up.rs"]
 mod given_up;
-#[path = "ssh/known_hosts.rs"]
 mod known_hosts;
-#[path = "ssh/lease.rs"]
 mod lease;
-#[path = "ssh/lines.rs"]
 mod lines;
-#[path = "ssh/login_limits.rs"]
 mod login_limits;
-#[path = "ssh/passwords.rs"]
 mod passwords;
-#[path = "ssh/proxy.rs"]
 mod proxy;
-#[path = "ssh/silent.rs"]
 mod silent;
-#[path = "ssh/sshd.rs"]
-mod sshd;
-#[path = "ssh/sudo.rs"]
 mod sudo;
 
 use std::path::PathBuf;
@@ -38,7 +22,8 @@ use provision::core::{Blob, Digest, Piece};
 use provision::host::ssh::{SshConnector, SshOptions};
 use provision::host::{Answer, Command, Connector, ExitState, FileSpec, Host, Probe};
 use provision::inventory::{Jump, Node, Role, SshTarget, Sudo, SudoMethod};
-use sshd::Sshd;
+
+use crate::support::sshd::Sshd;
 
 fn node(sshd: &Sshd) -> Node {
     Node {
@@ -294,6 +279,14 @@ async fn uploads_are_complete_or_leave_no_file() {
 /// This process with all its tests needs less than 100 MB while a blob of 1 GiB is sent.
 #[tokio::test(flavor = "multi_thread")]
 async fn memory_use_does_not_grow_with_the_size_of_an_uploaded_blob() {
+    // The peak is that of the whole process, so the test runs again in a process without other tests.
+    if std::env::var_os("PROVISION_TEST_ALONE").is_none() {
+        let mut alone = std::process::Command::new(std::env::current_exe().unwrap());
+        alone.args(["--exact", std::thread::current().name().unwrap()]).env("PROVISION_TEST_ALONE", "1");
+        let printed = String::from_utf8(alone.output().unwrap().stdout).unwrap();
+        assert!(printed.contains("ok. 1 passed"), "{printed}");
+        return;
+    }
     let sshd = Sshd::start();
     let host = connect(&node(&sshd)).await.unwrap();
     let local = sshd.file("big");

@@ -1,15 +1,11 @@
 //! Full disks: each case has a small tmpfs of its own. This needs root, which CI has.
 
-#![expect(clippy::unwrap_used, reason = "a test")]
-
-#[path = "bundle/site.rs"]
-mod site;
-
 use std::path::PathBuf;
 use std::process::Command;
 
 use provision::core::Digest;
-use site::{Site, text, tree};
+
+use crate::support::site::{Site, text, tree};
 
 const KUBELET: &str = "/k8s/v1.36.2/bin/linux/amd64/kubelet";
 

@@ -1,14 +1,10 @@
 //! How often a build reads and writes the bytes of a bundle, as counted by the kernel.
 
-#![expect(clippy::unwrap_used, reason = "a test")]
-
-#[path = "bundle/site.rs"]
-mod site;
-
 use std::process::Stdio;
 
 use provision::core::Digest;
-use site::{Site, text, tree};
+
+use crate::support::site::{Site, text, tree};
 
 const KUBELET: &str = "/k8s/v1.36.2/bin/linux/amd64/kubelet";
 /// So large that all other data is negligible.

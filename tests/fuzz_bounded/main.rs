@@ -1,13 +1,10 @@
 //! The entry points of `fuzz/` with proptest for a few seconds: arbitrary bytes, and valid inputs with a few changed
 //! bytes. cargo-fuzz finds more, but this test runs always.
 
-#![expect(clippy::unwrap_used, reason = "a test")]
+#![expect(clippy::unwrap_used, reason = "tests")]
 
-#[path = "fuzz_bounded/forms.rs"]
 mod forms;
-#[path = "fuzz_bounded/metadata.rs"]
 mod metadata;
-#[path = "fuzz_bounded/signatures.rs"]
 mod signatures;
 
 use std::io::Write as _;

@@ -1,8 +1,6 @@
 //! The upstream of a small cluster on loopback, and `provision bundle` in a directory of its own. The kubeadm of this
 //! upstream is a script that lists images; the lab's tests use the real one.
 
-#![allow(dead_code, reason = "shared by several test files, none of which uses all of it")]
-
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::sync::LazyLock;
@@ -11,10 +9,7 @@ use flate2::Compression;
 use provision::core::Digest;
 use serde_json::json;
 
-use server::Server;
-
-#[path = "server.rs"]
-pub mod server;
+use crate::support::server::Server;
 
 /// An upstream, and a directory with an inventory that fetches from it.
 pub struct Site {

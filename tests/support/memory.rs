@@ -2,7 +2,7 @@
 
 use std::process::Stdio;
 
-use crate::site::Site;
+use crate::support::site::Site;
 
 /// Runs `provision bundle ARGS` and returns its peak memory in MiB.
 pub fn peak_mib(site: &Site, args: &[&str]) -> u64 {

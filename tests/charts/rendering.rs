@@ -1,16 +1,12 @@
 //! How charts are rendered: the API versions that they detect, and the schema of their values. These tests use the real
 //! helm (tests/charts/helm.sh).
 
-#![expect(clippy::unwrap_used, reason = "a test")]
-
-#[path = "bundle/site.rs"]
-mod site;
-
 use std::path::Path;
 use std::process::Command;
 
 use provision::bundle::Lock;
-use site::{Site, text};
+
+use crate::support::site::{Site, text};
 
 /// The real helm of this major version.
 fn helm(major: &str) -> Vec<u8> {
@@ -179,7 +175,7 @@ fn platform_component_is_locked_as_a_chart_and_its_objects() {
 #[test]
 fn lab_charts_are_locked_with_all_images_and_have_no_external_address() {
     let charts = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/lab/platform");
-    let more = include_str!("lab/platform/inventory.toml").replace("CHARTS", &charts.display().to_string());
+    let more = include_str!("../lab/platform/inventory.toml").replace("CHARTS", &charts.display().to_string());
     let site = Site::with_helm(&helm("4"), "4.2.3", &more);
     let registry = format!("[sources.registries]\n\"quay.io\" = \"{}\"\n", site.upstream.base);
     site.edit("[sources.registries]\n", &registry);

@@ -1,14 +1,10 @@
 //! Deltas as a user creates, carries and merges them, and `prune` and `diff`.
 
-#![expect(clippy::unwrap_used, reason = "a test")]
-
-#[path = "bundle/site.rs"]
-mod site;
-
 use std::process::Command;
 
 use provision::core::Digest;
-use site::{Site, text, tree};
+
+use crate::support::site::{Site, text, tree};
 
 const BIN: &str = "/k8s/v1.36.2/bin/linux/amd64";
 

@@ -8,7 +8,7 @@ use provision::host::Connector as _;
 use provision::inventory::Inventory;
 use provision::plan::{Order, Stage, beyond, has_joined, may_replace, nobody_answers, order, removal, without};
 
-use super::world::{Hosts, connect, drains, execute, plan};
+use crate::support::world::{Hosts, connect, drains, execute, plan};
 
 /// What `node remove` and `node replace` do, without the confirmation.
 pub struct Command<'a> {

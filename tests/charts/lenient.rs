@@ -1,14 +1,10 @@
 //! Defects of chart repositories and charts that are not errors, and texts that only look like images.
 
-#![expect(clippy::unwrap_used, reason = "a test")]
-
-#[path = "bundle/site.rs"]
-mod site;
-
 use provision::bundle::Lock;
 use provision::core::Digest;
 use serde_json::json;
-use site::{Site, targz, text};
+
+use crate::support::site::{Site, targz, text};
 
 /// A helm that prints the only template of a chart.
 const HELM: &[u8] = b"#!/bin/sh\ntar -xzOf \"$3\" web/templates/all.yaml\n";

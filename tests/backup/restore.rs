@@ -1,13 +1,5 @@
 //! A restore and a renewal, step by step, on machines in memory, and the refusals of the commands.
 
-#![expect(clippy::unwrap_used, reason = "a test")]
-
-#[path = "backup/running_cluster.rs"]
-mod running_cluster;
-#[path = "convergence/world.rs"]
-#[expect(dead_code, reason = "other tests use the rest")]
-mod world;
-
 use std::process::Command;
 use std::sync::{Arc, Mutex};
 
@@ -24,7 +16,9 @@ use provision::fake::{FakeCluster, Fault, FaultRow, NodeRecord};
 use provision::inventory::Inventory;
 use provision::ops::etcd::{self, Restoration};
 use provision::plan::{Restore, Step, restore_steps};
-use running_cluster::{INVENTORY, KEY, running_cluster};
+
+use crate::support::running_cluster::{INVENTORY, KEY, running_cluster};
+use crate::support::world;
 
 const ASIDE: &str = "/var/lib/provision/before-restore-x";
 
@@ -57,7 +51,7 @@ fn text(cluster: &FakeCluster, host: &str, path: &str) -> String {
     cluster.world().machines[host].text(path)
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn restore_writes_the_snapshot_to_one_member_and_keeps_the_old_data() {
     let (cluster, mut ctx, recorded) = running_cluster().await;
     let kept = backup(&ctx).await;
@@ -105,7 +99,7 @@ async fn restore_writes_the_snapshot_to_one_member_and_keeps_the_old_data() {
 }
 
 /// A probe without an answer does not prove that the quorum is lost.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn etcd_quorum_is_lost_only_when_two_of_three_members_are_down() {
     let (cluster, ctx, _) = running_cluster().await;
     let nodes = ctx.inventory.control_planes();
@@ -119,7 +113,7 @@ async fn etcd_quorum_is_lost_only_when_two_of_three_members_are_down() {
 }
 
 /// When another control plane cannot be cleaned up, the chosen one must still be unchanged.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn restore_changes_the_chosen_control_plane_last() {
     let (cluster, mut ctx, _) = running_cluster().await;
     let kept = backup(&ctx).await;
@@ -133,7 +127,7 @@ async fn restore_changes_the_chosen_control_plane_last() {
     assert_eq!(text(&cluster, "cp1", "/var/lib/etcd/member"), "old");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn restore_deletes_node_objects_of_lost_hosts_and_keeps_running_workers() {
     let (cluster, ctx, _) = running_cluster().await;
     {
@@ -166,7 +160,7 @@ async fn restore_deletes_node_objects_of_lost_hosts_and_keeps_running_workers() 
 
 /// Components that ran during the restore have later revisions than etcd. The kubelets and the pods of kube-system
 /// restart, and the pods of users are reported.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn kubelets_and_system_pods_that_ran_during_a_restore_are_restarted() {
     let (cluster, ctx, _) = running_cluster().await;
     let mount = "/var/run/secrets/kubernetes.io/serviceaccount";
@@ -202,7 +196,7 @@ async fn kubelets_and_system_pods_that_ran_during_a_restore_are_restarted() {
 }
 
 /// No host of the new inventory was part of the cluster: the CAs and all data come from the backup.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn backup_is_restored_on_hosts_that_were_not_in_the_cluster() {
     let kept = backup(&running_cluster().await.1).await;
     let changed = world::INVENTORY.replace("name = \"cp", "name = \"new").replace("192.168.10.1", "192.168.20.1");
@@ -270,7 +264,7 @@ async fn restore_first(fake: &FakeCluster, inv: &Inventory, bundle: &BundleManif
     world::run(ctx, &plan).await.map(drop)
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn restore_is_completed_after_any_fault() {
     let (_, ctx, _) = running_cluster().await;
     let mut writer = Writer::new(Vec::new(), &[]).unwrap();

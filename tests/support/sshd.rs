@@ -37,7 +37,6 @@ impl Sshd {
 
     /// The same on a machine with other file systems: sshd and its commands see the mounts that `mounts` makes, and no
     /// other process does. `$1` is the directory of this sshd. /run is empty, as after a boot.
-    #[allow(dead_code, reason = "not every test that shares this file needs it")]
     pub fn start_on(mounts: &str) -> Self {
         let run = "mount -t tmpfs tmpfs /run && mkdir /run/sshd";
         Self::start_after("PasswordAuthentication no\nUsePAM no\n", &format!("{run} && {mounts}"))

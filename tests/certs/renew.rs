@@ -1,10 +1,5 @@
 //! A rolling renewal of certificates on machines in memory, and the refusals of the command.
 
-#![expect(clippy::unwrap_used, reason = "a test")]
-
-#[path = "backup/running_cluster.rs"]
-mod running_cluster;
-
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 
@@ -16,7 +11,8 @@ use provision::engine::{Cancel, Options, RetryPolicy, Summary};
 use provision::fake::{FakeCluster, Fault};
 use provision::ops::renewal::{Renewed, placement, renewal};
 use provision::plan::Plan;
-use running_cluster::{INVENTORY, KEY, running_cluster};
+
+use crate::support::running_cluster::{INVENTORY, KEY, running_cluster};
 
 /// This file marks a node on which a renewal has begun.
 const MARK: &str = "/etc/provision/renewing";
@@ -57,7 +53,7 @@ async fn renew(ctx: Context) -> Result<Renewed> {
     renew_until(ctx, Cancel::new()).await
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn etcd_and_api_server_that_reload_certificates_are_not_restarted_by_a_renewal() {
     let (cluster, ctx, recorded) = running_cluster().await;
     renew(ctx).await.unwrap();
@@ -72,7 +68,7 @@ async fn etcd_and_api_server_that_reload_certificates_are_not_restarted_by_a_ren
     assert!(recorded.text().contains("kubeadm certs renew all") && !recorded.text().contains(KEY));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn etcd_and_api_server_that_still_serve_the_old_certificate_are_restarted() {
     let (cluster, ctx, _) = running_cluster().await;
     cluster.world().reads_once = ["etcd", "kube-apiserver"].map(str::to_owned).into();
@@ -89,7 +85,7 @@ async fn etcd_and_api_server_that_still_serve_the_old_certificate_are_restarted(
     assert_eq!(steps(&cluster), wanted);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn static_pod_that_the_kubelet_restarts_only_after_a_delay_is_recreated() {
     let (cluster, ctx, _) = running_cluster().await;
     cluster.world().held_back.insert("kube-scheduler".into());
@@ -98,7 +94,7 @@ async fn static_pod_that_the_kubelet_restarts_only_after_a_delay_is_recreated() 
     assert_eq!(recreated, on_each(&["static-pod-recreate kube-scheduler"]));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn renewal_is_refused_while_a_control_plane_component_is_down() {
     // These run at the same time, because each one waits for a timeout.
     let each = ["etcd", "kube-apiserver", "kube-scheduler"].map(|path| async move {
@@ -130,7 +126,7 @@ fn has_mark(cluster: &FakeCluster) -> bool {
     cluster.world().machines.values().any(|m| m.has(MARK))
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn renewal_after_a_killed_renewal_does_not_restart_etcd_of_a_healthy_cluster() {
     let (cluster, ctx) = cluster_with_interrupted_renewal().await;
     let done = renew(ctx).await;
@@ -142,7 +138,7 @@ async fn renewal_after_a_killed_renewal_does_not_restart_etcd_of_a_healthy_clust
     assert!(!has_mark(&cluster));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn certs_install_after_a_killed_run_restarts_etcd_one_control_plane_at_a_time() {
     let (cluster, ctx) = cluster_with_interrupted_renewal().await;
     let given = ctx.inventory.control_planes();
@@ -159,7 +155,7 @@ async fn certs_install_after_a_killed_run_restarts_etcd_one_control_plane_at_a_t
 }
 
 /// After any failure on one control plane, the next one is not changed.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn renewal_that_fails_on_one_control_plane_does_not_change_the_next_one() {
     for call in 0..9 {
         let (cluster, ctx, _) = running_cluster().await;
@@ -188,8 +184,8 @@ fn certs_sign_issues_a_kubelet_certificate_only_for_the_same_node_and_key() {
         assert!(out.status.success(), "{args:?}: {}", String::from_utf8_lossy(&out.stderr));
         String::from_utf8(out.stdout).unwrap()
     };
-    std::fs::write(dir.path().join("ca.crt"), include_str!("../src/fake/ca.pem")).unwrap();
-    std::fs::write(dir.path().join("ca.key"), include_str!("../src/fake/key.pem")).unwrap();
+    std::fs::write(dir.path().join("ca.crt"), include_str!("../../src/fake/ca.pem")).unwrap();
+    std::fs::write(dir.path().join("ca.key"), include_str!("../../src/fake/key.pem")).unwrap();
     openssl(&["ecparam", "-genkey", "-name", "prime256v1", "-noout", "-out", "own.key"]);
     openssl(&["req", "-new", "-key", "own.key", "-subj", "/O=system:nodes/CN=system:node:cp1", "-out", "own.csr"]);
     let sign =
@@ -236,10 +232,10 @@ fn certs_sign_issues_a_kubelet_certificate_only_for_the_same_node_and_key() {
 fn certs_renew_with_external_cas_is_refused_with_a_hint() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("inventory.toml");
-    std::fs::write(&path, include_str!("../inventories/external-ca.toml")).unwrap();
+    std::fs::write(&path, include_str!("../../inventories/external-ca.toml")).unwrap();
     std::fs::create_dir(dir.path().join("pki")).unwrap();
     for ca in ["ca", "front-proxy-ca", "etcd-ca"] {
-        std::fs::write(dir.path().join(format!("pki/{ca}.crt")), include_str!("../src/fake/ca.pem")).unwrap();
+        std::fs::write(dir.path().join(format!("pki/{ca}.crt")), include_str!("../../src/fake/ca.pem")).unwrap();
     }
     let mut command = Command::new(env!("CARGO_BIN_EXE_provision"));
     let command = command.args(["certs", "renew", "--yes", "-i"]).arg(&path);

@@ -1,11 +1,6 @@
 //! Upstream signatures: created by the real openssl, minisign and gpg in the formats that upstreams publish, and
 //! verified both when they are locked and in the bundle.
 
-#![expect(clippy::unwrap_used, reason = "a test")]
-
-#[path = "bundle/site.rs"]
-mod site;
-
 use std::path::Path;
 use std::process::Command;
 
@@ -14,7 +9,8 @@ use base64::engine::general_purpose::STANDARD;
 use provision::bundle::{BundleManifest, Lock};
 use provision::core::Digest;
 use serde_json::json;
-use site::{Site, text, tree};
+
+use crate::support::site::{Site, text, tree};
 
 const SIMPLE_SIGNING: &str = "application/vnd.dev.cosign.simplesigning.v1+json";
 const SIGSTORE: &str = "application/vnd.dev.sigstore.bundle.v0.3+json";

@@ -1,7 +1,5 @@
 //! TLS servers of the real openssl, and curl for comparison.
 
-#![allow(dead_code, reason = "shared by several test files, none of which uses all of it")]
-
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};

@@ -1,11 +1,6 @@
 //! Signatures of bundles and the trust of plan and apply, as a user sees them, with the real minisign (Debian package
 //! minisign).
 
-#![expect(clippy::unwrap_used, reason = "a test")]
-
-#[path = "bundle/site.rs"]
-mod site;
-
 use std::fs;
 use std::io::Write as _;
 use std::os::unix::fs::PermissionsExt as _;
@@ -13,8 +8,9 @@ use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
 
 use provision::bundle::{Bundle, SigningKey};
-use site::server::Fault;
-use site::{Site, text};
+
+use crate::support::server::Fault;
+use crate::support::site::{Site, text};
 
 const WORDS: &str = "allow_unsigned_bundle = \"I accept unsigned bundles\"";
 const PASSWORD: &str = "a s3cret pass phrase";

@@ -1,13 +1,9 @@
 //! Images that the objects of charts and manifests name outside of the containers of pods: included, dismissed or
 //! refused.
 
-#![expect(clippy::unwrap_used, reason = "a test")]
-
-#[path = "bundle/site.rs"]
-mod site;
-
 use provision::bundle::Lock;
-use site::{Site, text};
+
+use crate::support::site::{Site, text};
 
 /// A helm that prints the only template of a chart.
 const HELM: &[u8] = b"#!/bin/sh\nfor f in \"$3\"; do name=$(tar -tzf \"$f\" | grep templates/all.yaml); tar -xzOf \"$f\" \"$name\"; done\n";

@@ -1,19 +1,13 @@
 //! The forms of a bundle as a user creates and uses them: directory, tar, volumes.
 
-#![expect(clippy::unwrap_used, reason = "a test")]
-
-#[path = "bundle/memory.rs"]
-mod memory;
-#[path = "bundle/site.rs"]
-mod site;
-
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use memory::peak_mib;
 use provision::core::Digest;
-use site::{Site, text, tree};
+
+use crate::support::memory::peak_mib;
+use crate::support::site::{Site, text, tree};
 
 const KUBELET: &str = "/k8s/v1.36.2/bin/linux/amd64/kubelet";
 const VOLUME: usize = 1_000_000;

@@ -389,9 +389,9 @@ pub async fn every_call_faulted(
     apply_once(&reference, inv, bundle).await.unwrap();
     let calls = reference.world().calls;
     let wanted = snapshot(&reference);
-    // The name of the thread is that of the test, which begins with its module.
+    // The name of the thread is that of the test, like `convergence::upgrade::NAME`.
     let test = std::thread::current().name().unwrap_or_default().to_owned();
-    let operation = test.split("::").next().unwrap_or_default();
+    let operation = test.split("::").nth(1).unwrap_or_default();
     let mut row = FaultRow::new(operation, in_words(fault));
     for k in sampled(0..calls) {
         row.begin();

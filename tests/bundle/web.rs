@@ -1,19 +1,12 @@
 //! Downloads: logins that expire, files behind a login, CAs that the user specifies, limits, and errors that name their
 //! cause.
 
-#![expect(clippy::unwrap_used, reason = "a test")]
-
-#[path = "bundle/site.rs"]
-mod site;
-#[path = "bundle/tls.rs"]
-mod tls;
-
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use site::server::{Fault, Server};
-use site::{KUBELET_BYTES, Site, text};
-use tls::{Signed, TlsServer};
+use crate::support::server::{Fault, Server};
+use crate::support::site::{KUBELET_BYTES, Site, text};
+use crate::support::tls::{Signed, TlsServer};
 
 /// The base64 text of `me:s3cret words`.
 const BASIC: &str = "bWU6czNjcmV0IHdvcmRz";

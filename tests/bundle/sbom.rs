@@ -1,10 +1,5 @@
 //! Bills of materials, provenance and inspection of a bundle, read by common tools.
 
-#![expect(clippy::unwrap_used, reason = "a test")]
-
-#[path = "bundle/site.rs"]
-mod site;
-
 use std::collections::BTreeSet;
 use std::io::Read as _;
 use std::path::Path;
@@ -12,7 +7,8 @@ use std::process::Command;
 
 use provision::core::Digest;
 use serde_json::{Value, json};
-use site::{Site, targz, text};
+
+use crate::support::site::{Site, targz, text};
 
 /// An image with a licence label, and with a package database in its layer that scanners can find.
 fn labelled_image(site: &Site, name: &str, licence: &str) {

@@ -1,0 +1,27 @@
+//! The integration tests as one program: it is linked once, and tests that wait run beside tests that compute.
+//! `cargo test --test suite bundle::` runs one topic.
+
+#![expect(clippy::unwrap_used, reason = "tests")]
+
+mod architecture;
+mod backup;
+mod bundle;
+mod catalog;
+mod certs;
+mod charts;
+mod convergence;
+mod firewall;
+mod golden_nodes;
+mod hostile_worker;
+mod invariants;
+mod inventory;
+mod journal_export;
+mod lab;
+mod monitoring;
+mod node_scripts;
+mod packages;
+mod quoting;
+mod registry;
+mod report_golden;
+mod ssh;
+mod support;

@@ -1,0 +1,13 @@
+//! Servers, clusters and helpers that the tests of several topics use.
+
+pub mod leaving;
+pub mod manual;
+pub mod memory;
+pub mod npm;
+pub mod recorded;
+pub mod running_cluster;
+pub mod server;
+pub mod site;
+pub mod sshd;
+pub mod tls;
+pub mod world;
