@@ -15,7 +15,7 @@ mod golden_nodes;
 mod hostile_worker;
 mod invariants;
 mod inventory;
-mod journal_export;
+mod journal;
 mod lab;
 mod monitoring;
 mod node_scripts;

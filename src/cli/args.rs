@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use chrono::NaiveDate;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
-use super::args_access::{Export, Kubeconfig, LockCommand};
+use super::args_access::{Export, Kubeconfig, LockCommand, VerifyJournal};
 use super::args_catalog::{CatalogCommand, InitProfile};
 use super::args_etcd::{CertsCommand, EtcdCommand};
 use super::args_lab::LabCommand;
@@ -49,6 +49,9 @@ pub struct Global {
     /// Change a cluster without the approvals that its inventory requires; the journal records this reason
     #[arg(long, global = true, value_name = "REASON", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub without_approval: Option<String>,
+    /// Sign the journal with this secret key; PROVISION_OPERATOR_PASSWORD replaces the prompt for its password
+    #[arg(long, global = true, value_name = "FILE", env = "PROVISION_OPERATOR_KEY")]
+    pub operator_key: Option<PathBuf>,
     /// The permission of a saved plan.
     #[arg(skip)]
     pub approval: Option<Approval>,
@@ -435,16 +438,9 @@ pub enum JournalCommand {
     },
     /// Print a journal for a log server, or send it there
     Export(Export),
-    /// Check a journal's chain of hashes
+    /// Check a journal's chain of hashes and its signatures
     ///
-    /// With an inventory, also compare the last hash with the copies that the hosts keep. This detects a journal that was
-    /// written again, or that lost its end.
-    Verify {
-        /// The journal's file; with --inventory by default every journal of the cluster on this machine
-        #[arg(required_unless_present = "inventory")]
-        file: Option<PathBuf>,
-        /// The inventory of the cluster
-        #[arg(short, long, value_name = "FILE")]
-        inventory: Option<PathBuf>,
-    },
+    /// With an inventory, also check that one of its operators signed, and compare the last hash with the copies that the
+    /// hosts keep. This detects a journal that was written again, or that lost its end.
+    Verify(VerifyJournal),
 }

@@ -115,3 +115,20 @@ mod tests {
         }
     }
 }
+
+/// The arguments of `journal verify`.
+#[derive(Debug, Clone, Args)]
+pub struct VerifyJournal {
+    /// The journal's file; with --inventory by default every journal of the cluster on this machine
+    #[arg(required_unless_present = "inventory")]
+    pub file: Option<PathBuf>,
+    /// The inventory of the cluster
+    #[arg(short, long, value_name = "FILE")]
+    pub inventory: Option<PathBuf>,
+    /// Do not connect to the hosts
+    #[arg(long)]
+    pub offline: bool,
+    /// Accept journals without a signature, although the inventory lists operators
+    #[arg(long)]
+    pub allow_unsigned: bool,
+}

@@ -1,17 +1,15 @@
 //! `provision journal`
 
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::ExitCode;
 
 use super::args::{Global, JournalCommand};
-use super::args_access::Export;
+use super::args_access::{Export, VerifyJournal};
 use super::survey::{connect_some, load};
-use crate::core::error::{Error, Result};
-use crate::core::node_paths::JOURNAL_HEADS;
-use crate::engine::{Verified, list_journals, verify_journal};
-use crate::host::{Answer, Probe};
+use crate::core::error::{Context as _, Error, Result};
+use crate::engine::{list_journals, verify_journal};
 use crate::inventory::Inventory;
+use crate::ops::journal::{Heads, signer};
 use crate::ops::send_syslog;
 use crate::report::{ExportFormat, messages, render_journal};
 
@@ -27,7 +25,7 @@ pub(super) async fn journal(command: JournalCommand, global: &Global) -> Result<
             print!("{}", render_journal(&verify_journal(&path)?));
         }
         JournalCommand::Export(args) => export(&args).await?,
-        JournalCommand::Verify { file, inventory } => verify(file, inventory.as_deref(), global).await?,
+        JournalCommand::Verify(args) => verify(&args, global).await?,
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -47,96 +45,52 @@ async fn export(args: &Export) -> Result<()> {
     Ok(())
 }
 
-async fn verify(file: Option<PathBuf>, inventory: Option<&Path>, global: &Global) -> Result<()> {
-    let inv = inventory.map(load).transpose()?;
-    let files = match (file, &inv) {
-        (Some(file), _) => vec![file],
-        (None, Some(inv)) => list_journals(&inv.cluster.name)?,
-        (None, None) => Vec::new(),
+/// Prints a line for each journal. One that is not valid does not hide the others.
+async fn verify(args: &VerifyJournal, global: &Global) -> Result<()> {
+    let inv = args.inventory.as_deref().map(load).transpose()?;
+    let heads = match &inv {
+        Some(inv) if !args.offline => Some(heads(inv, global).await?),
+        _ => None,
     };
-    let copies = match &inv {
-        Some(inv) => Some(copies(inv, global).await?),
-        None => None,
+    let check = |file: &Path| -> Result<String> {
+        let (journal, name) = (verify_journal(file)?, file.display());
+        let not_valid = || format!("the journal {name} is not valid");
+        let signer = signer(&journal, inv.as_ref(), args.allow_unsigned).context(not_valid)?;
+        let head = match &heads {
+            Some(heads) => heads.compare(&journal).context(not_valid)?,
+            None => format!("the chain of hashes is valid, last hash {}", journal.head),
+        };
+        println!("{name}: {} entries, {signer}, {head}", journal.entries.len());
+        if !journal.ended {
+            println!("  the end of the operation is not recorded: it still runs, it was killed, or lines were removed");
+        }
+        Ok(journal.header.operation)
     };
-    for file in files {
-        let verified = verify_journal(&file)?;
-        let (name, count) = (file.display(), verified.entries.len());
-        match &copies {
-            None => println!("{name}: {count} entries, the chain of hashes is valid, last hash {}", verified.head),
-            Some(copies) => println!("{name}: {count} entries, {}", compared(&file, &verified, copies)?),
+    let (None, Some(inv)) = (&args.file, &inv) else { return args.file.as_deref().map(check).transpose().map(drop) };
+    let files = list_journals(&inv.cluster.name)?;
+    let reported = |error: &Error| eprintln!("{}", error.report());
+    let valid: Vec<String> = files.iter().filter_map(|file| check(file).inspect_err(reported).ok()).collect();
+    for operation in heads.iter().flat_map(|heads| heads.operations(inv)) {
+        if !valid.iter().any(|id| id == operation) {
+            println!(
+                "{operation:.60}: the cluster records this operation, but this machine has no valid journal of it"
+            );
         }
     }
-    Ok(())
+    match files.len() - valid.len() {
+        0 if files.is_empty() => Err(Error::failed(format!("there is no journal of cluster {}", inv.cluster.name))
+            .hint("pass the file of a journal, or run the command on the machine of the operator")),
+        0 => Ok(()),
+        count => Err(Error::invalid(format!("failed to verify {count} of {} journals", files.len()))),
+    }
 }
 
-/// The last hashes by operation and host.
-type Copies = BTreeMap<String, BTreeMap<String, String>>;
-
 /// Reads the copies of the last hashes on the hosts that answer.
-async fn copies(inv: &Inventory, global: &Global) -> Result<Copies> {
+async fn heads(inv: &Inventory, global: &Global) -> Result<Heads> {
     let (hosts, mut errors) = connect_some(&inv.machines(), global).await;
     if hosts.is_empty() && !errors.is_empty() {
         return Err(errors.remove(0));
     }
     errors.iter().for_each(|error| eprintln!("Warning: {error}"));
-    let mut copies = Copies::new();
-    for (name, host) in &hosts {
-        let answers = host.probe(&[Probe::Content(JOURNAL_HEADS.into())]).await?;
-        let Some(Answer::File(file)) = answers.first() else { continue };
-        for line in String::from_utf8_lossy(file.content.as_deref().unwrap_or_default()).lines() {
-            if let Some((operation, head)) = line.split_once(' ') {
-                copies.entry(operation.to_owned()).or_default().insert(name.clone(), head.to_owned());
-            }
-        }
-    }
-    Ok(copies)
-}
-
-/// Compares a journal with the copies of its last hash.
-///
-/// Errors (`Invalid`): a host has another hash.
-fn compared(file: &Path, journal: &Verified, copies: &Copies) -> Result<String> {
-    let Some(own) = copies.get(&journal.header.operation) else {
-        return Ok("the chain of hashes is valid; no host has a copy of its last hash".into());
-    };
-    let head = journal.head.to_string();
-    let others: Vec<&str> = own.iter().filter(|(_, copy)| **copy != head).map(|(host, _)| host.as_str()).collect();
-    if others.is_empty() {
-        let hosts: Vec<&str> = own.keys().map(String::as_str).collect();
-        return Ok(format!("the last hash is that on {}", hosts.join(", ")));
-    }
-    Err(Error::invalid(format!(
-        "the journal {} was changed after its operation: its last hash differs from that on {}",
-        file.display(),
-        others.join(", ")
-    ))
-    .hint("search for a copy of the journal in a backup of the machine that ran the operation"))
-}
-
-#[cfg(test)]
-#[expect(clippy::unwrap_used, reason = "a test")]
-mod tests {
-    use super::*;
-    use crate::core::{Event, Sink as _};
-    use crate::engine::Journal;
-
-    #[test]
-    fn truncated_journal_is_detected_by_the_digest_on_the_hosts() {
-        let dir = tempfile::tempdir().unwrap();
-        let journal = Journal::create_in(dir.path(), "t", "op-1", "apply").unwrap();
-        for steps in 0..3 {
-            journal.event(&Event::Started { operation: "op-1".into(), command: "apply".into(), steps });
-        }
-        journal.finish().unwrap();
-        let path = journal.path();
-        let whole = verify_journal(path).unwrap();
-        let copies = Copies::from([("op-1".into(), BTreeMap::from([("cp1".to_owned(), whole.head.to_string())]))]);
-        assert!(compared(path, &whole, &copies).unwrap().contains("that on cp1"));
-        let text = std::fs::read_to_string(path).unwrap();
-        let cut = text.lines().take(3).map(|line| format!("{line}\n")).collect::<String>();
-        std::fs::write(path, cut).unwrap();
-        let cut = verify_journal(path).unwrap();
-        let error = compared(path, &cut, &copies).unwrap_err().to_string();
-        assert!(error.contains("was changed after its operation") && error.contains("cp1"), "{error}");
-    }
+    Heads::read(&hosts).await
 }

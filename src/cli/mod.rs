@@ -60,6 +60,7 @@ mod node;
 mod node_remove;
 mod node_replace;
 mod operation;
+mod operator;
 mod plan;
 mod plan_file;
 mod plan_saved;

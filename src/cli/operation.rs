@@ -12,6 +12,7 @@ use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 
 use super::args::Global;
+use super::operator;
 use crate::action::execute::Context;
 use crate::bundle::Bundle;
 use crate::core::error::{Error, Kind, Result};
@@ -39,11 +40,12 @@ pub(super) struct Operation {
 impl Operation {
     /// Creates the journal. From now on a signal stops the operation between steps.
     pub(super) fn begin(command: &'static str, inv: &Inventory, global: &Global) -> Result<Self> {
+        let key = operator::key(inv, global)?;
         let webhook = Webhook::of(inv)?;
         // Several operations may start in the same second.
         let number = NUMBER.fetch_add(1, Ordering::Relaxed);
         let id = format!("{}-{number}", new_operation_id());
-        let journal = Arc::new(Journal::create(&inv.cluster.name, &id, command)?);
+        let journal = Arc::new(Journal::create(&inv.cluster.name, &id, command, key)?);
         let shown = reporter(global.format, global.verbose, std::io::stderr().is_terminal());
         let sink: Arc<dyn Sink> = Arc::new(Tee(vec![shown, Arc::clone(&journal) as Arc<dyn Sink>]));
         let cancel = Cancel::new();
@@ -193,9 +195,11 @@ impl Sink for Part {
 
 /// Takes the lease on the hosts, for a command that may change them.
 ///
-/// Errors (`Refused`): the inventory requires approvals, and there is none; another operation has the lease.
+/// Errors (`Refused`): the inventory requires approvals or an operator's key, and there is none; another operation has
+/// the lease.
 pub(super) async fn enter(lease: &mut Lease, inv: &Inventory, hosts: &Hosts, global: &Global) -> Result<()> {
     approved(inv, global)?;
+    operator::key(inv, global)?;
     lease.enter(inv, hosts).await
 }
 

@@ -1,4 +1,5 @@
-//! The record of an operation: one JSON line per event, each with the digest of the previous line.
+//! The record of an operation: one JSON line per event, each with the digest of the previous line. With the
+//! key of an operator, each of these lines is signed.
 //!
 //! The journal is for audit and display only. It never decides whether a step is executed.
 
@@ -6,17 +7,19 @@ use std::fs::{File, OpenOptions};
 use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use chrono::Utc;
 use serde::{Deserialize, Serialize};
 
 use super::cancel::Cancel;
+use super::signed_line;
+use crate::bundle::SigningKey;
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
-
 use crate::core::event::{Event, Sink};
 use crate::core::state::{path_part, private_dir, state_dir, timestamp, user_and_host};
+use crate::inventory::PublicKey;
 
 /// The version of the journal's format that this program writes, and the newest one that it reads.
 pub const JOURNAL_FORMAT: u32 = 1;
@@ -40,6 +43,9 @@ pub struct Header {
     pub started: String,
     /// The command, like `apply`.
     pub command: String,
+    /// The public key that signs all other lines, in minisign's format.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
 }
 
 /// Every line after the first.
@@ -64,6 +70,7 @@ pub struct Journal {
 struct State {
     file: File,
     prev: Digest,
+    key: Option<Arc<SigningKey>>,
     /// The first write error.
     failed: Option<Error>,
     /// The operation to stop after a write error. Its running steps end.
@@ -71,15 +78,21 @@ struct State {
 }
 
 impl Journal {
-    /// Creates `<state dir>/journal/<cluster>/<operation>.jsonl` with mode 0600.
+    /// Creates `<state dir>/journal/<cluster>/<operation>.jsonl` with mode 0600. `key` signs its entries.
     ///
     /// Errors: the file exists already or cannot be written.
-    pub fn create(cluster: &str, operation: &str, command: &str) -> Result<Self> {
-        Self::create_in(&state_dir()?, cluster, operation, command)
+    pub fn create(cluster: &str, operation: &str, command: &str, key: Option<Arc<SigningKey>>) -> Result<Self> {
+        Self::create_in(&state_dir()?, cluster, operation, command, key)
     }
 
     /// Like [`Journal::create`], with another state directory.
-    pub fn create_in(state_dir: &Path, cluster: &str, operation: &str, command: &str) -> Result<Self> {
+    pub fn create_in(
+        state_dir: &Path,
+        cluster: &str,
+        operation: &str,
+        command: &str,
+        key: Option<Arc<SigningKey>>,
+    ) -> Result<Self> {
         let dir = state_dir.join("journal").join(path_part(cluster)?);
         private_dir(&dir)?;
         let path = dir.join(format!("{}.jsonl", path_part(operation)?));
@@ -93,11 +106,12 @@ impl Journal {
             host,
             started: timestamp(Utc::now()),
             command: command.to_owned(),
+            key: key.as_ref().map(|key| key.public().to_string()),
         };
         let attempted = || format!("failed to create the journal {}", path.display());
         let line = serde_json::to_vec(&header).context(attempted)?;
         let file = OpenOptions::new().append(true).create_new(true).mode(0o600).open(&path).context(attempted)?;
-        let mut state = State { file, prev: Digest::of(&line), failed: None, cancel: None };
+        let mut state = State { file, prev: Digest::of(&line), key, failed: None, cancel: None };
         state.write(line).context(attempted)?;
         Ok(Self { path: path.clone(), state: Mutex::new(state) })
     }
@@ -145,11 +159,19 @@ impl State {
         if self.failed.is_some() {
             return;
         }
-        let entry = Entry { at: timestamp(Utc::now()), prev: self.prev.clone(), event: event.clone() };
-        let result = serde_json::to_vec(&entry).map_err(std::io::Error::from).and_then(|line| self.write(line));
-        if let Err(error) = result {
-            self.fail(Error::failed("failed to write an event").source(error));
+        if let Err(error) = self.write_entry(event) {
+            self.fail(error);
         }
+    }
+
+    fn write_entry(&mut self, event: &Event) -> Result<()> {
+        let attempted = || "failed to write an event".to_owned();
+        let entry = Entry { at: timestamp(Utc::now()), prev: self.prev.clone(), event: event.clone() };
+        let mut line = serde_json::to_string(&entry).context(attempted)?;
+        if let Some(key) = &self.key {
+            line = signed_line::sign(&line, key)?;
+        }
+        self.write(line.into_bytes()).context(attempted)
     }
 
     fn fail(&mut self, error: Error) {
@@ -219,9 +241,12 @@ pub struct Verified {
     pub ended: bool,
     /// Whether the file ends with an incomplete line, as after a crash. That line is not in `entries`.
     pub torn: bool,
+    /// The key that signed every entry. It comes from the journal itself: the caller decides whether to trust it.
+    pub signer: Option<PublicKey>,
 }
 
-/// Reads a journal and verifies that each line contains the digest of the previous line.
+/// Reads a journal and verifies that each line contains the digest of the previous line, and a signature when the
+/// header has a key.
 ///
 /// Errors: the file cannot be read, or (`Invalid`) its content is not valid.
 pub fn verify(path: &Path) -> Result<Verified> {
@@ -238,6 +263,7 @@ fn check(bytes: &[u8]) -> Result<Verified> {
     if header.journal_format > JOURNAL_FORMAT {
         return Err(Error::invalid(format!("its format {} is newer than this program", header.journal_format)));
     }
+    let key: Option<PublicKey> = header.key.as_deref().map(str::parse).transpose()?;
     let mut head = Digest::of(first);
     let mut entries = Vec::with_capacity(rest.len());
     for (line, number) in rest.iter().zip(2..) {
@@ -249,11 +275,16 @@ fn check(bytes: &[u8]) -> Result<Verified> {
                 "line {number} does not follow line {before}: a line was changed, added, moved or removed"
             )));
         }
+        if key.is_some_and(|key| !signed_line::is_signed(line, &key)) {
+            return Err(Error::invalid(format!("line {number} has no valid signature: the journal was changed")));
+        }
         head = Digest::of(line);
         entries.push(entry);
     }
     let ended = entries.last().is_some_and(|e| matches!(e.event, Event::Ended { .. }));
-    Ok(Verified { header, entries, head, ended, torn })
+    // Only the signature of an entry covers the header.
+    let signer = key.filter(|_| !entries.is_empty());
+    Ok(Verified { header, entries, head, ended, torn, signer })
 }
 
 #[cfg(test)]

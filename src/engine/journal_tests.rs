@@ -24,7 +24,7 @@ fn events() -> Vec<Event> {
 
 fn written() -> (tempfile::TempDir, PathBuf) {
     let dir = tempfile::tempdir().unwrap();
-    let journal = Journal::create_in(dir.path(), "prod", "op", "apply").unwrap();
+    let journal = Journal::create_in(dir.path(), "prod", "op", "apply", None).unwrap();
     for event in events() {
         journal.event(&event);
     }
@@ -47,15 +47,15 @@ fn written_journal_is_valid_and_has_all_events_except_progress() {
 #[test]
 fn second_journal_of_the_same_operation_is_refused() {
     let (dir, _) = written();
-    assert!(Journal::create_in(dir.path(), "prod", "op", "apply").is_err());
-    assert!(Journal::create_in(dir.path(), "../prod", "op", "apply").is_err());
+    assert!(Journal::create_in(dir.path(), "prod", "op", "apply", None).is_err());
+    assert!(Journal::create_in(dir.path(), "../prod", "op", "apply", None).is_err());
 }
 
 #[test]
 fn journals_are_listed_by_age() {
     let (dir, first) = written();
     assert!(list_in(dir.path(), "other").unwrap().is_empty());
-    let second = Journal::create_in(dir.path(), "prod", "oq", "apply").unwrap();
+    let second = Journal::create_in(dir.path(), "prod", "oq", "apply", None).unwrap();
     assert_eq!(list_in(dir.path(), "prod").unwrap(), [first.as_path(), second.path()]);
 }
 
@@ -122,7 +122,7 @@ proptest! {
 #[test]
 fn full_disk_stops_the_operation_before_the_next_step() {
     let dir = tempfile::tempdir().unwrap();
-    let journal = Journal::create_in(dir.path(), "prod", "op", "apply").unwrap();
+    let journal = Journal::create_in(dir.path(), "prod", "op", "apply", None).unwrap();
     let cancel = Cancel::new();
     journal.stops(cancel.clone());
     journal.event(&events()[0]);

@@ -8,6 +8,7 @@ mod retry;
 pub mod run;
 mod runner;
 mod schedule;
+mod signed_line;
 mod tally;
 
 pub use cancel::Cancel;

@@ -17,7 +17,7 @@ pub struct Backup {
     /// The age public keys, like "age1...", that a backup is encrypted to. The owner of any of these keys can read the
     /// backup.
     pub recipients: Vec<String>,
-    /// Allows backups without encryption, which everybody who has the file can read. Each run prints a warning.
+    /// Allows backups without encryption, which anyone who has the file can read. Each run prints a warning.
     pub allow_unencrypted: Option<UnencryptedBackup>,
     /// How many backups of the cluster to keep in a directory. Older ones are deleted after the new backup is verified.
     pub keep: u32,

@@ -31,6 +31,17 @@ pub struct Trust {
     pub approvals: u32,
     /// The people who may approve plans.
     pub approvers: Vec<Signer>,
+    /// The people who operate the cluster. When there are any, every journal must be signed with one of their keys.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub operators: Vec<Signer>,
+}
+
+impl Trust {
+    /// The name of the operator with this key.
+    #[must_use]
+    pub fn operator(&self, key: &PublicKey) -> Option<&str> {
+        self.operators.iter().find(|o| o.key.parse().is_ok_and(|own: PublicKey| own == *key)).map(|o| o.name.as_str())
+    }
 }
 
 impl Default for Trust {
@@ -43,11 +54,12 @@ impl Default for Trust {
             upstream: Vec::new(),
             approvals: 0,
             approvers: Vec::new(),
+            operators: Vec::new(),
         }
     }
 }
 
-/// `[[trust.signers]]`, `[[trust.approvers]]`
+/// `[[trust.signers]]`, `[[trust.approvers]]`, `[[trust.operators]]`
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Signer {

@@ -5,6 +5,7 @@ mod approval;
 mod encryption;
 pub mod etcd;
 mod health;
+pub mod journal;
 mod notify;
 pub mod pki;
 pub mod renewal;

@@ -145,9 +145,10 @@ mod tests {
             host: "jump 1".into(),
             started: "2027-01-31T00:00:00.000Z".into(),
             command: "apply".into(),
+            key: None,
         };
         let entry = Entry { at: "2027-01-31T00:00:01.000Z".into(), prev: Digest::of(b""), event };
-        Verified { header, entries: vec![entry], head: Digest::of(b""), ended: false, torn: false }
+        Verified { header, entries: vec![entry], head: Digest::of(b""), ended: false, torn: false, signer: None }
     }
 
     #[test]

@@ -39,5 +39,32 @@ pub fn exclude_each_other(lab: &Lab, inventory: &str, bundle: &str) {
     assert!(said.contains("another operation took over the lock of the cluster"), "{said}");
     let out = lab.provision(&[&["plan", "--detailed-exitcode"][..], &both].concat());
     assert_eq!(out.status.code(), Some(0), "{}{}", stdout(&out), stderr(&out));
-    lab.done(&[&["apply", "-y", "-i", inventory, "-b", bundle][..]].concat());
+    change_is_signed(lab, &text, bundle);
+}
+
+/// The first operator restores the settings of the inventory `text`, which now requires signed journals.
+fn change_is_signed(lab: &Lab, text: &str, bundle: &str) {
+    println!("-- signed journal");
+    let password = "password of the operator";
+    let (public, key, _) = provision::bundle::keygen(lab.file("operator").as_ref(), &password.into()).unwrap();
+    let signed = lab.file("signed.toml");
+    std::fs::write(&signed, format!("{text}\n[[trust.operators]]\nname = \"on-call\"\nkey = \"{public}\"\n")).unwrap();
+    let apply = ["apply", "-y", "-i", &signed, "-b", bundle];
+    let out = lab.provision(&apply);
+    assert!(out.status.code() == Some(5) && stderr(&out).contains("must be signed"), "{}", stderr(&out));
+    let env = [("PROVISION_OPERATOR_KEY", key.to_str().unwrap()), ("PROVISION_OPERATOR_PASSWORD", password)];
+    let out = lab.provision_env(&apply, &env);
+    assert!(out.status.success(), "{}", stderr(&out));
+    let verify = ["journal", "verify", "-i", &signed, "--allow-unsigned"];
+    let report = lab.done(&verify);
+    assert!(report.contains("signed by on-call, the last hash is that on cp1"), "{report}");
+    assert!(report.contains("no valid journal of it"), "the change of the second operator is missing: {report}");
+
+    let journal = lab.journals().pop().unwrap();
+    let whole = std::fs::read_to_string(&journal).unwrap();
+    assert!(!whole.contains(password));
+    std::fs::write(&journal, whole.split_inclusive('\n').take(3).collect::<String>()).unwrap();
+    let out = lab.provision(&verify);
+    assert!(out.status.code() == Some(3) && stderr(&out).contains("differs from that on cp1"), "{}", stderr(&out));
+    std::fs::write(&journal, whole).unwrap();
 }

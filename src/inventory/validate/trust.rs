@@ -12,6 +12,7 @@ const LONGEST_SHOWN: usize = 60;
 pub(super) fn check(inventory: &Inventory, json: &serde_json::Value, found: &mut Vec<Finding>) {
     let trust = &inventory.trust;
     check_signers(&trust.signers, &at(["trust", "signers"]), found);
+    check_signers(&trust.operators, &at(["trust", "operators"]), found);
     check_approvers(trust, found);
     let count = u32::try_from(trust.signers.len()).unwrap_or(u32::MAX);
     if trust.threshold == 0 {

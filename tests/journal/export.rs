@@ -14,7 +14,7 @@ fn provision(args: &[&str]) -> Output {
 
 /// A journal of three events.
 fn journal(dir: &Path) -> String {
-    let journal = Journal::create_in(dir, "prod", "op-1", "apply").unwrap();
+    let journal = Journal::create_in(dir, "prod", "op-1", "apply", None).unwrap();
     journal.event(&Event::Started { operation: "op-1".into(), command: "apply".into(), steps: 1 });
     journal.event(&Event::PhaseStarted { phase: PhaseId::Init, steps: 1 });
     let outcome = Outcome::Failed { error: "an error with \"quotes\"".into() };

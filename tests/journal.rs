@@ -1,0 +1,118 @@
+//! Signed journals, with keys of the real minisign.
+
+mod export;
+
+use std::process::{Command, Stdio};
+use std::sync::Arc;
+
+use provision::bundle::SigningKey;
+use provision::core::{Digest, Event, Sink as _};
+use provision::engine::Journal;
+
+/// A directory with the keys `operator` and `other`, and an inventory that lists the first one.
+struct Desk(tempfile::TempDir);
+
+impl Desk {
+    fn new() -> Self {
+        let desk = Self(tempfile::tempdir().unwrap());
+        let (code, text) = desk.sh(r#"set -e
+            for name in operator other; do minisign -G -W -p $name.pub -s $name.key; done
+            cat >inventory.toml <<END
+cluster = { name = "prod", version = "1.36.3" }
+endpoint = { mode = "haproxy" }
+trust.signers = [{ name = "release", key = "$(tail -n 1 other.pub)" }]
+trust.operators = [{ name = "on-call", key = "$(tail -n 1 operator.pub)" }]
+hosts = [{ name = "cp1", role = "both", address = "192.0.2.1", user = "root", key_file = "/nonexistent" }]
+END"#);
+        assert_eq!(code, 0, "{text}");
+        desk
+    }
+
+    /// Runs a script in the directory with the program as `$0`. Returns the exit code and all output.
+    fn sh(&self, script: &str) -> (i32, String) {
+        let mut sh = Command::new("sh");
+        sh.args(["-c", &format!("exec 2>&1\n{script}"), env!("CARGO_BIN_EXE_provision")]).stdin(Stdio::null());
+        let out = sh.current_dir(self.0.path()).env("PROVISION_STATE", self.0.path()).output().unwrap();
+        (out.status.code().unwrap(), String::from_utf8(out.stdout).unwrap())
+    }
+
+    /// Writes a journal, signed with the key of this name, and returns its lines.
+    fn journal(&self, cluster: &str, key: Option<&str>) -> Vec<String> {
+        let open = |name| Arc::new(SigningKey::open(&self.0.path().join(format!("{name}.key")), &"".into()).unwrap());
+        let journal =
+            Journal::create_in(self.0.path(), cluster, key.unwrap_or("none"), "apply", key.map(open)).unwrap();
+        for line in ["swapoff -a", "kubeadm reset", r#"echo ,"signature":"x"}"#] {
+            journal.event(&Event::Command { host: "cp1".into(), line: line.into(), ended: "exit 0".into() });
+        }
+        journal.event(&Event::Ended { ok: true, error: None, seconds: 1.0 });
+        journal.finish().unwrap();
+        std::fs::read_to_string(journal.path()).unwrap().lines().map(str::to_owned).collect()
+    }
+
+    /// Verifies these lines after their chain of hashes was computed again, as a forger does it.
+    fn verify(&self, mut lines: Vec<String>) -> (i32, String) {
+        for n in 1..lines.len() {
+            let (digest, at) = (Digest::of(lines[n - 1].as_bytes()).to_string(), lines[n].find("sha256:").unwrap());
+            lines[n].replace_range(at..at + digest.len(), &digest);
+        }
+        std::fs::write(self.0.path().join("journal.jsonl"), lines.join("\n") + "\n").unwrap();
+        self.sh("$0 journal verify journal.jsonl -i inventory.toml --offline")
+    }
+}
+
+#[track_caller]
+fn ends((code, output): (i32, String), wanted: i32, text: &str) {
+    assert!(code == wanted && output.contains(text), "exit {code}: {output}");
+}
+
+#[test]
+fn signed_journal_names_its_operator_and_minisign_verifies_it_as_the_manual_describes() {
+    let desk = Desk::new();
+    ends(desk.verify(desk.journal("prod", Some("operator"))), 0, "signed by on-call");
+    ends(desk.sh("$0 journal verify journal.jsonl"), 0, "signed by the unverified key RW");
+    let page = include_str!("../docs/src/day-two/journal.md");
+    let script = page.split("```sh\n").nth(1).unwrap().split("```").next().unwrap();
+    ends(desk.sh(script), 0, "verified");
+    ends(desk.sh(&script.replace("operator.pub", "other.pub")), 1, "");
+}
+
+#[test]
+fn forged_journal_with_a_valid_chain_of_hashes_is_refused_offline() {
+    let desk = Desk::new();
+    let lines = desk.journal("prod", Some("operator"));
+    let forged = |line: usize, forge: fn(&mut Vec<String>)| {
+        let mut lines = lines.clone();
+        forge(&mut lines);
+        ends(desk.verify(lines), 3, &format!("line {line} has no valid signature"));
+    };
+    forged(2, |lines| lines[0] = lines[0].replace("apply", "reset"));
+    forged(2, |lines| lines.swap(1, 2));
+    forged(3, |lines| drop(lines.remove(2)));
+    forged(3, |lines| lines[2] = lines[2].replace("reset", "version"));
+    forged(5, |lines| lines[4] = lines[4].replace("\"ok\":true", "\"ok\":false"));
+    forged(5, |lines| lines[4] = lines[4].replace("\"}", "\",\"added\":\"later\"}"));
+    forged(6, |lines| lines.push(lines[1].clone()));
+    ends(desk.verify(lines[..3].to_vec()), 0, "the end of the operation is not recorded");
+    ends(desk.verify(lines[..1].to_vec()), 3, "it is not signed");
+    ends(desk.verify(desk.journal("test", Some("operator"))), 3, "a journal of cluster \"test\"");
+}
+
+#[test]
+fn journals_without_the_key_of_an_operator_are_all_reported() {
+    let desk = Desk::new();
+    for key in [None, Some("operator"), Some("other")] {
+        desk.journal("prod", key);
+    }
+    let all = "$0 journal verify -i inventory.toml --offline";
+    for text in ["it is not signed", "signed by on-call", "not in [[trust.operators]]", "2 of 3 journals"] {
+        ends(desk.sh(all), 3, text);
+    }
+    ends(desk.sh(&format!("{all} --allow-unsigned")), 3, "1 of 3 journals");
+}
+
+#[test]
+fn operation_without_the_key_of_an_operator_is_refused() {
+    let desk = Desk::new();
+    ends(desk.sh("$0 lock break --confirm prod"), 5, "must be signed; nothing was changed");
+    ends(desk.sh("$0 lock break --confirm prod --operator-key other.key"), 5, "not the key of an operator");
+}
