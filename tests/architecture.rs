@@ -256,9 +256,9 @@ const GONE: [&str; 21] = [
     "whoever",
 ];
 
-/// The string literals of these tokens, without those of tests. Documentation is included only where it is the help of
-/// a command. Raw strings are omitted, because they are scripts and formats.
-fn literals(tokens: TokenStream, help: bool, all: &mut Vec<String>) {
+/// The string literals of these tokens, without those of tests. Documentation is included.
+/// Raw strings are omitted, because they are scripts and formats.
+fn literals(tokens: TokenStream, all: &mut Vec<String>) {
     let mut test = false;
     for token in tokens {
         match token {
@@ -267,8 +267,8 @@ fn literals(tokens: TokenStream, help: bool, all: &mut Vec<String>) {
                 let attribute = group.delimiter() == Delimiter::Bracket;
                 if attribute && inner.starts_with("cfg") && inner.contains("test") {
                     test = true;
-                } else if !test && (help || !inner.starts_with("doc =")) {
-                    literals(group.stream(), help, all);
+                } else if !test {
+                    literals(group.stream(), all);
                 }
                 // More attributes may follow, and then the item itself.
                 test &= attribute;
@@ -282,34 +282,42 @@ fn literals(tokens: TokenStream, help: bool, all: &mut Vec<String>) {
     }
 }
 
-/// Whether the text contains the phrase as whole words.
-fn has(text: &str, phrase: &str) -> bool {
-    let words = |text: &str| {
-        let plain = text.replace("\\n", " ");
-        let words = plain.split(|c: char| !c.is_ascii_alphanumeric() && c != '-').filter(|w| !w.is_empty());
-        words.map(str::to_lowercase).collect::<Vec<_>>()
-    };
-    let phrase = words(phrase);
-    words(text).windows(phrase.len()).any(|found| found == phrase)
+/// The first phrase of [`GONE`] that the text contains as whole words.
+fn discouraged(text: &str) -> Option<&'static str> {
+    let plain = text.replace("\\n", " ").to_lowercase();
+    let words = plain.split(|c: char| !c.is_ascii_alphanumeric() && c != '-').filter(|word| !word.is_empty());
+    let words = format!(" {} ", words.collect::<Vec<_>>().join(" "));
+    GONE.into_iter().find(|phrase| words.contains(&format!(" {phrase} ")))
 }
 
 #[test]
-fn messages_contain_none_of_the_discouraged_words() {
+fn messages_and_documentation_contain_none_of_the_discouraged_words() {
     let (root, mut all, mut read) = (Path::new(env!("CARGO_MANIFEST_DIR")).join("src"), Vec::new(), 0);
     sources(&root, &mut all);
     let mut found = Vec::new();
     for path in all.iter().filter(|path| !path.to_string_lossy().ends_with("tests.rs")) {
         let mut texts = Vec::new();
-        let help = path.ends_with("cli/args.rs");
-        literals(std::fs::read_to_string(path).unwrap().parse().unwrap(), help, &mut texts);
+        literals(std::fs::read_to_string(path).unwrap().parse().unwrap(), &mut texts);
         read += texts.len();
         for text in texts {
-            found.extend(
-                GONE.iter().filter(|phrase| has(&text, phrase)).map(|p| format!("{p}: {} {text}", path.display())),
-            );
+            found.extend(discouraged(&text).map(|p| format!("{p}: {} {text}", path.display())));
         }
     }
     assert!(read > 2000, "only {read} texts were read");
     assert!(found.is_empty(), "{}", found.join("\n"));
-    assert!(has("\"not\\nmade Anew.\"", "made anew") && !has("a new one", "anew"));
+    assert_eq!((discouraged("\"made\\nAnew.\""), discouraged("a new one")), (Some("anew"), None));
+}
+
+#[test]
+fn manual_and_comments_of_scripts_contain_none_of_the_discouraged_words() {
+    for (dir, kind, prefix) in [("src", "sh", "# "), ("docs/src", "md", "")] {
+        let mut all = Vec::new();
+        of_kind(&Path::new(env!("CARGO_MANIFEST_DIR")).join(dir), kind, &mut all);
+        assert!(all.len() > 50, "only {} files were read", all.len());
+        for path in all {
+            let text = std::fs::read_to_string(&path).unwrap();
+            let text = text.lines().filter(|line| line.trim_start().starts_with(prefix)).collect::<Vec<_>>().join(" ");
+            assert_eq!(discouraged(&text), None, "{}", path.display());
+        }
+    }
 }

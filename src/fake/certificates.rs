@@ -200,7 +200,7 @@ impl World {
     }
 }
 
-/// The files that a word of `place_words` stands for, with their content.
+/// The files that a word of `place_words` describes, with their content.
 fn placed(m: &Machine, dir: &str, word: &str) -> Vec<(String, String)> {
     let copy = |from: &str, to: &str, ends: &[&str]| -> Vec<(String, String)> {
         ends.iter().map(|e| (format!("{to}{e}"), m.text(&format!("{dir}/{from}{e}")))).collect()

@@ -7,8 +7,7 @@ up=0.00
 [ ! -r /proc/uptime ] || read -r up _ </proc/uptime
 now_us=$(date +%s%6N)
 boot_us=$((now_us - ${up%.*} * 1000000 - 1${up#*.} * 10000 + 1000000))
-# A digest of a large file is reused in the same ten minutes, as long as nothing of the file changes that changes with its
-# content.
+# The digest of a large file is cached for up to ten minutes, as long as its metadata does not change.
 digests=/run/provision/digests period=$((now_us / 600000000))
 for d in "$digests"/*; do [ "$d" = "$digests/$period" ] || [ ! -e "$d" ] || rm -rf -- "$d"; done
 b64() { base64 -w0; }

@@ -1,8 +1,8 @@
-# beside PATH: makes an empty file for root alone next to PATH and prints its name. No other program gets the same file, and a
-# directory that is read for its files (static pods, units) does not count one whose name begins with a dot.
+# beside PATH: creates a unique empty file in the directory of PATH that only root can read, and prints its name. The
+# name begins with a dot, so the kubelet and systemd ignore the file.
 beside() { mktemp "${1%/*}/.${1##*/}.provision-XXXXXX"; }
-# put FILE PATH [MODE]: makes PATH a copy of FILE, whole or not at all: root's with MODE, or with the owner and mode of FILE.
-# A link at PATH is replaced (-T); without -T the copy would go into a directory that the link leads to.
+# put FILE PATH [MODE]: copies FILE to PATH atomically, owned by root with MODE, or with the owner and mode of FILE. A
+# link at PATH is replaced (-T); without -T the copy would be written to the directory that the link refers to.
 put() {
     put_new=$(beside "$2") || return 1
     if [ -n "$3" ]; then cp -- "$1" "$put_new" && chown 0:0 "$put_new" && chmod "$3" "$put_new"; else cp -p -- "$1" "$put_new"; fi &&

@@ -1,5 +1,5 @@
-# sha256 FILE [SIZE]: its digest in hex. openssl uses the processor's own instructions where coreutils may not: three times
-# as fast on large files; it is asked only when it is there.
+# sha256 FILE [SIZE]: prints the digest in hex. Uses openssl where it is installed: with the SHA instructions of the
+# processor it is three times as fast as coreutils on large files.
 sha256() {
     if [ "${2:-$(stat -Lc %s -- "$1")}" -gt 1000000 ] && command -v openssl >/dev/null 2>&1; then
         _h=$(openssl dgst -sha256 -r <"$1" 2>/dev/null) _h=${_h%% *}

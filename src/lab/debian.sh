@@ -4,7 +4,7 @@
 # Usage: debian.sh CACHE RECIPE VERSION [DIST]   (CACHE is ours alone; RECIPE names this script's own version; VERSION is
 # the stamp, like 1.20.2; DIST is a directory with the seven Kubernetes binaries, and perhaps etcd, etcdctl, etcdutl,
 # containerd, ctr, containerd-shim-runc-v2, coredns, crictl and pause, that are taken in place of Debian's or beside them)
-# Every part is made in a partial place and renamed when whole, so an interrupted run goes on where it was.
+# Each part is renamed when it is complete, so an interrupted run can continue.
 set -eu
 cache=$1 recipe=$2 version=$3 dist=${4:-}
 # The packages of Debian are the same for all versions and sources.

@@ -1,5 +1,5 @@
-# Takes away all that provision put on this host. Runs after reset.sh. $1 units, $2 files, $3 directories (white space
-# between names; none of ours has any in it).
+# Uninstalls everything that provision installed on this host. Runs after reset.sh.
+# $1 units, $2 files, $3 directories. White space separates the names; no name contains any.
 export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 for u in $1; do systemctl disable --now "$u" >/dev/null 2>&1; done
 # Firewall rules that were not confirmed have a timer in place of the unit.
@@ -19,20 +19,20 @@ if grep -q '^# BEGIN provision' /etc/hosts; then
     new=$(beside /etc/hosts) && sed '/^# BEGIN provision/,/^# END provision/d' /etc/hosts >"$new" &&
         chmod --reference=/etc/hosts "$new" && mv -fT "$new" /etc/hosts
 fi
-# Only what provision itself left when it was killed in the middle of an installation.
+# Temporary files of an interrupted installation.
 grep -qs '^# provision' /usr/sbin/policy-rc.d && rm -f /usr/sbin/policy-rc.d
 rm -f /etc/provision/restoring
 # The socket on which containerd 2 waits for plugins (NRI).
 rm -f /run/nri/nri.sock
 rm -f /var/lib/apt/lists/*_var_lib_provision_repo_deb_*
 for f in $2; do rm -f -- "$f"; done
-# What a copy that was cut off left.
+# Temporary files of an interrupted copy.
 find /etc /usr/local /opt/cni /opt/containerd -xdev -type f -name '.*.provision-??????' -exec rm -f {} + 2>/dev/null
 for f in /etc/containerd/certs.d/*/hosts.toml; do
     head -n 1 "$f" 2>/dev/null | grep -q '^# Written by provision' && rm -f -- "$f" && rmdir "${f%/*}" 2>/dev/null
 done
 for d in $3; do rm -rf -- "$d"; done
-# Directories that others may use too go only when nothing is left in them.
+# Directories that other software may use are removed only when they are empty.
 for d in /etc/systemd/system/kubelet.service.d /etc/kubernetes/manifests /etc/kubernetes /etc/cni/net.d /etc/cni /opt/cni/bin /opt/cni \
     /etc/containerd/certs.d /etc/containerd /etc/modules-load.d /etc/provision /opt/containerd/bin /opt/containerd/lib \
     /opt/containerd /usr/libexec/kubernetes/kubelet-plugins/volume/exec /usr/libexec/kubernetes/kubelet-plugins/volume \

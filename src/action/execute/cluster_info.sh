@@ -1,6 +1,7 @@
 # apply:cluster-info
-# What a joining host is told of the API, in kube-public, names the endpoint that the snapshot's cluster had; kubeadm init
-# leaves it as it finds it. $1 the endpoint's URL now.
+# Sets the endpoint in the ConfigMap cluster-info, which joining hosts read. After a restore it names the endpoint of
+# the snapshot, and kubeadm init does not update it.
+# $1 the URL of the endpoint.
 export PATH=$PATH:/usr/local/bin
 k="kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=20s -n kube-public"
 now=$($k get configmap cluster-info -o 'jsonpath={.data.kubeconfig}') || exit 1

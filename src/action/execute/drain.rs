@@ -21,28 +21,13 @@ const SLACK: Duration = Duration::from_secs(60);
 /// stays cordoned after the upgrade.
 pub(crate) async fn cordon(ctx: &Context, through: &str, node: &str, version: &str) -> Result<()> {
     // One patch sets the cordon and records that `provision` set it. After an interruption the next run can read this.
-    const TEXT: &str = r#"# apply:cordon
-k="kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=20s"
-off=$($k get node "$1" -o 'jsonpath={.spec.unschedulable}') || exit 1
-if [ "$off" = true ]; then
-    $k annotate node "$1" --overwrite "provision.dev/upgrading-to=$2" >/dev/null
-else
-    $k patch node "$1" --type merge -p "{\"metadata\":{\"annotations\":{\"provision.dev/upgrading-to\":\"$2\",\"provision.dev/cordoned-by\":\"upgrade\"}},\"spec\":{\"unschedulable\":true}}" >/dev/null
-fi
-"#;
+    const TEXT: &str = include_str!("cordon.sh");
     ctx.script(through, "cordon", TEXT, &[node, version], SHORT, &format!("cordon {node}")).await.map(drop)
 }
 
 /// Uncordons the node if `provision` cordoned it. With `ends` the mark of the upgrade is removed too.
 pub(crate) async fn uncordon(ctx: &Context, through: &str, node: &str, ends: bool) -> Result<()> {
-    const TEXT: &str = r#"# apply:uncordon
-k="kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=20s"
-by=$($k get node "$1" -o 'jsonpath={.metadata.annotations.provision\.dev/cordoned-by}') || exit 1
-if [ -n "$by" ]; then
-    $k patch node "$1" --type merge -p '{"metadata":{"annotations":{"provision.dev/cordoned-by":null}},"spec":{"unschedulable":null}}' >/dev/null || exit 1
-fi
-if [ "$2" = ends ]; then $k annotate node "$1" provision.dev/upgrading-to- >/dev/null; fi
-"#;
+    const TEXT: &str = include_str!("uncordon.sh");
     let ends = if ends { "ends" } else { "goes-on" };
     ctx.script(through, "uncordon", TEXT, &[node, ends], SHORT, &format!("uncordon {node}")).await.map(drop)
 }
@@ -73,12 +58,7 @@ pub(crate) async fn drain(ctx: &Context, action: &Drain) -> Result<()> {
 pub(crate) async fn evacuate(ctx: &Context, through: &str, action: &Evacuate) -> Result<()> {
     let Evacuate { node, timeout_s, grace_s, unfinished } = action;
     // One patch sets the cordon and records who set it, as for an upgrade. The record of an earlier run is kept.
-    const CORDON: &str = r#"# apply:leave-cordon
-k="kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=20s"
-off=$($k get node "$1" -o 'jsonpath={.spec.unschedulable}') && by=$($k get node "$1" -o 'jsonpath={.metadata.annotations.provision\.dev/leaving}') || exit 1
-if [ -z "$by" ]; then if [ "$off" = true ]; then by=others; else by=us; fi; fi
-$k patch node "$1" --type merge -p "{\"metadata\":{\"annotations\":{\"provision.dev/leaving\":\"$by\"}},\"spec\":{\"unschedulable\":true}}" >/dev/null
-"#;
+    const CORDON: &str = include_str!("leave_cordon.sh");
     ctx.script(through, "leave-cordon", CORDON, &[node], SHORT, &format!("cordon {node}")).await?;
     let force = *unfinished == Unfinished::Force;
     let Some(error) = empty(ctx, through, node, *timeout_s, *grace_s, force).await? else { return Ok(()) };
@@ -90,14 +70,7 @@ $k patch node "$1" --type merge -p "{\"metadata\":{\"annotations\":{\"provision.
 
 /// Undoes the cordon of [`evacuate`].
 async fn stay(ctx: &Context, through: &str, node: &str) -> Result<()> {
-    const TEXT: &str = r#"# apply:leave-uncordon
-k="kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=20s"
-by=$($k get node "$1" -o 'jsonpath={.metadata.annotations.provision\.dev/leaving}') || exit 1
-case $by in
-us) $k patch node "$1" --type merge -p '{"metadata":{"annotations":{"provision.dev/leaving":null}},"spec":{"unschedulable":null}}' >/dev/null ;;
-?*) $k annotate node "$1" provision.dev/leaving- >/dev/null ;;
-esac
-"#;
+    const TEXT: &str = include_str!("leave_uncordon.sh");
     ctx.script(through, "leave-uncordon", TEXT, &[node], SHORT, &format!("uncordon {node}")).await.map(drop)
 }
 

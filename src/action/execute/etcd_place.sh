@@ -1,5 +1,5 @@
 # apply:etcd-place
-# Puts the data that was made in $1 where etcd will look for it.
+# Moves the restored data from $1 to the data directory of etcd.
 umask 077
 [ ! -e /var/lib/etcd/member ] || { echo "/var/lib/etcd/member exists already" >&2; exit 1; }
 mkdir -p /var/lib/etcd && chmod 700 /var/lib/etcd && mv -- "$1/data/member" /var/lib/etcd/member && rm -rf -- "$1"

@@ -1,11 +1,11 @@
-# Makes etcd's data out of the snapshot $1/snapshot.db, for an etcd whose only member is $2 with peer URL $3, in $1/data.
-# $4 the snapshot's sha256. Nothing that runs is touched.
+# Restores $1/snapshot.db to $1/data for an etcd with one member. Changes nothing that runs.
+# $2 the name of the member, $3 its peer URL, $4 the sha256 of the snapshot.
 export PATH=$PATH:/usr/local/bin ETCDCTL_API=3
 d=$1
 umask 077
 util version >/dev/null || exit
 [ "$(sha256sum <"$d/snapshot.db" | cut -c1-64)" = "$4" ] || { echo "the snapshot changed during the transfer" >&2; exit 65; }
-# Watchers must not take the past for the present: where etcd can, it goes on with revisions that nobody has seen.
+# Where etcd supports it, the revision is increased, so that watchers discard their caches.
 bump=
 util snapshot restore --help 2>&1 | grep -q -- --bump-revision && bump="--bump-revision 1000000000 --mark-compacted"
 rm -rf -- "$d/data"

@@ -1,5 +1,5 @@
-# util ARGUMENTS...: what is done with the file of a snapshot. etcd 3.6 moved it from etcdctl to etcdutl, and an etcdctl that
-# lacks a command prints its help and exits with 0.
+# util ARGUMENTS...: runs a command for snapshot files. etcd 3.6 moved these from etcdctl to etcdutl, and an etcdctl
+# that lacks a command prints its help and exits with 0.
 util() {
     if command -v etcdutl >/dev/null 2>&1; then etcdutl "$@"; return; fi
     v=$(etcdctl version 2>/dev/null | sed -n 's/^etcdctl version: //p')

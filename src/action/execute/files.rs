@@ -85,18 +85,7 @@ pub(crate) async fn install(ctx: &Context, host: &str, action: &InstallBlob) -> 
 
 pub(crate) async fn unpack(ctx: &Context, host: &str, action: &UnpackBlob) -> Result<()> {
     let UnpackBlob { digest, members } = action;
-    let text = format!(
-        r#"# apply:unpack
-{CHECK}b=$1; check "$b" "$2"; shift 2
-t=$(mktemp -d /var/lib/provision/unpack.XXXXXX) || exit 1
-trap 'rm -rf "$t"' EXIT
-tar -xzf "$b" -m --no-same-owner -C "$t" || exit 1
-while [ $# -gt 0 ]; do
-    mkdir -p -- "$(dirname -- "$2")" && put "$t/$1" "$2" "$4" || exit 1
-    shift 4
-done
-"#
-    );
+    let text = format!("# apply:unpack\n{CHECK}{}", include_str!("unpack.sh"));
     let mut args = vec![blob_path(digest), digest.hex().to_owned()];
     for m in members {
         args.extend([m.member.clone(), m.path.clone(), m.digest.hex().to_owned(), format!("{:04o}", m.mode)]);

@@ -98,12 +98,7 @@ async fn check(ctx: &Context, host: &str, nodes: &[&str], wave: &Gate) -> Result
 
 /// Checks that the pods of kube-system on the node are ready.
 async fn system_pods(ctx: &Context, host: &str, node: &str) -> Result<()> {
-    const TEXT: &str = r#"# apply:system-pods
-all=$(kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=10s -n kube-system get pods --field-selector "spec.nodeName=$1" \
-    -o 'jsonpath={range .items[*]}{.metadata.name} {.status.phase} {.status.conditions[?(@.type=="Ready")].status}{"\n"}{end}') || exit 1
-bad=$(printf %s "$all" | grep -v -e ' Succeeded' -e ' Running True$')
-[ -z "$bad" ] || { printf '%s\n' "$bad" >&2; exit 1; }
-"#;
+    const TEXT: &str = include_str!("system_pods.sh");
     ctx.script(host, "system-pods", TEXT, &[node], ANSWER, &format!("find all system pods of {node} ready"))
         .await
         .map(drop)

@@ -137,15 +137,7 @@ async fn upload_certs(ctx: &Context, sponsor: &str) -> Result<SecretString> {
 async fn answers(ctx: &Context, host: &str, endpoint: &str) -> Result<()> {
     // A refusal is also an answer. Without any token kubectl would prompt for a user name
     // and not connect to the server.
-    const TEXT: &str = r#"# apply:api-answers
-n=0
-until said=$(kubectl --kubeconfig /dev/null --token none --server "https://$1" --insecure-skip-tls-verify --request-timeout=5s get --raw /version 2>&1 </dev/null) ||
-    printf %s "$said" | grep -qiE 'unauthorized|forbidden|logged in'; do
-    n=$((n + 1))
-    [ "$n" -lt 5 ] || { printf '%s\n' "$said" >&2; exit 1; }
-    sleep 3
-done
-"#;
+    const TEXT: &str = include_str!("api_answers.sh");
     let attempted = format!("reach the API at https://{endpoint} from {host}");
     let asked = ctx.script(host, "api-answers", TEXT, &[endpoint], Duration::from_secs(60), &attempted).await;
     asked.map(drop).map_err(|e| {

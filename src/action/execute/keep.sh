@@ -1,5 +1,6 @@
-# Keeps the binaries and the kubelet's configuration of now in the content store ($1), and writes a list of them to $2:
-# digest, mode and path of each. With $3 = runtime containerd and runc and what containerd reads are among them.
+# Backs up the current binaries and the configuration of the kubelet for a rollback.
+# $1 the content store, $2 the list to write (digest, mode and path of each file), $3 "runtime" to include containerd,
+# runc and their configuration.
 umask 077
 mkdir -p "$1" "$(dirname "$2")" || exit 1
 list=$(beside "$2") || exit 1

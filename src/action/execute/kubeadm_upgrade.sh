@@ -1,9 +1,9 @@
-# `kubeadm upgrade apply` ($1 = apply) or `node` ($1 = node) to version $2, ignoring the preflight errors $3; $4 = no leaves
-# the certificates as they are. That it ended well is kept: of a worker nothing else tells.
+# Runs `kubeadm upgrade` and records its success, which nothing else shows on a worker.
+# $1 "apply" or "node", $2 the version, $3 the preflight errors to ignore, $4 "no" to keep the certificates.
 mode=$1 version=$2 ignore=$3 renewal=$4
 export KUBECONFIG=/etc/kubernetes/admin.conf PATH=$PATH:/usr/local/bin
 if ! command -v crictl >/dev/null; then
-    # kubeadm before 1.31 asks a crictl whether the images are there. Where the bundle has none, containerd is asked; it
+    # kubeadm before 1.31 checks images with crictl. When the bundle has none, a replacement queries containerd and
     # pulls nothing.
     d=/run/provision/bin
     mkdir -p "$d" || exit 1
@@ -25,7 +25,7 @@ case $mode in
 apply) kubeadm upgrade apply "$version" --yes "$@" ;;
 node) kubeadm upgrade node "$@" ;;
 esac || exit
-# What a change of settings that was cut off would go back to is of the version before.
+# The rollback files of an interrupted change of settings belong to the previous version.
 rm -rf /var/lib/provision/settings/before
 m=/var/lib/provision/upgrade/kubeadm
 mkdir -p "${m%/*}" && echo "$version" | put /dev/stdin "$m" 644

@@ -1,6 +1,6 @@
 # apply:rotation-kubeconfig
-# Gives the kubeconfig $1 the CAs, and with a second line the client certificate, that come on stdin as base64. Its key
-# stays, and with an empty first line its CAs.
+# Updates the kubeconfig $1 and keeps its key. Standard input has two lines of base64: the CAs and the client
+# certificate. An empty or missing line keeps the current value.
 umask 077
 read -r ca || exit 1
 read -r cert || cert=

@@ -1,6 +1,6 @@
 # apply:rotation-kubelet-pem
-# Gives the kubelet the certificate that comes on stdin with the key that is in $1 (a link to the file it uses), the way
-# the kubelet does: in a file of its own, to which the link then leads.
+# Installs the certificate on standard input for the kubelet, with its current key. Like the kubelet, it writes a new
+# file and changes the link $1 to that file.
 umask 077
 new=${1%-current.pem}-$(date -u +%Y-%m-%d-%H-%M-%S).pem
 part=$(beside "$new") || exit 1

@@ -1,4 +1,4 @@
-# A kubelet that runs well tells so by its lease at once, and every 10 s from then on.
+# A healthy kubelet renews its lease when it starts, and then every 10 s.
 up() {
     begun=$(date +%s)
     systemctl reset-failed kubelet 2>/dev/null

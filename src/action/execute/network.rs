@@ -9,44 +9,9 @@ use crate::cluster::state::VERIFY_NAMESPACE;
 use crate::core::StepNote;
 use crate::core::error::{Error, Result};
 
-/// Arguments: `$1` the namespace, `$2` the timeout in seconds, `$3` the number of pods. Waits until all pods run, then
-/// connects from each pod to each pod.
-const TEST: &str = r#"# apply:test-pod-network
-export KUBECONFIG=/etc/kubernetes/admin.conf
-ns=$1 until=$(($(date +%s) + $2)) want=$3
-pods() { kubectl -n "$ns" get pods -l app=provision-verify -o 'jsonpath={range .items[*]}{.metadata.name} {.status.podIP} {.status.phase}{"\n"}{end}'; }
-while :; do
-    list=$(pods) && [ "$(printf '%s\n' "$list" | grep -c ' Running$')" = "$want" ] && break
-    if [ "$(date +%s)" -ge "$until" ]; then
-        echo "not all test pods run:" >&2; printf '%s\n' "$list" >&2
-        kubectl -n "$ns" get events --sort-by=.lastTimestamp 2>/dev/null | tail -n 8 >&2
-        exit 1
-    fi
-    sleep 0.5
-done
-ips=$(printf '%s\n' "$list" | cut -d' ' -f2)
-# The Service is asked from every node too: what makes it work there sees no news for ever when its watch is lost.
-ips="$ips $(kubectl -n "$ns" get service provision-verify -o 'jsonpath={.spec.clusterIP}')" || exit 1
-for pod in $(printf '%s\n' "$list" | cut -d' ' -f1); do
-    until kubectl -n "$ns" exec "$pod" -- /bin/sh -c 'for ip in "$@"; do case $ip in *:*) u="[$ip]" ;; *) u=$ip ;; esac
-            busybox timeout 5 busybox wget -q -O - "http://$u:8080/hostname" >/dev/null || { echo "no answer from $ip" >&2; exit 1; }; done' sh $ips; do
-        if [ "$(date +%s)" -ge "$until" ]; then echo "from pod $pod" >&2; printf '%s\n' "$list" >&2; exit 1; fi
-        sleep 1
-    done
-done
-"#;
+const TEST: &str = include_str!("test_pod_network.sh");
 
-/// Arguments: `$1` the namespace, `$2` the timeout in seconds. A pod needs a service account, which the
-/// controller manager creates. A controller manager that just started waits up to 15 s until the lease
-/// of the previous one expires.
-const ACCOUNT: &str = r#"# apply:test-account
-export KUBECONFIG=/etc/kubernetes/admin.conf
-until=$(($(date +%s) + $2))
-until said=$(kubectl -n "$1" get serviceaccount default -o name 2>&1); do
-    [ "$(date +%s)" -lt "$until" ] || { echo "$said" >&2; exit 1; }
-    sleep 0.5
-done
-"#;
+const ACCOUNT: &str = include_str!("test_account.sh");
 
 pub(crate) async fn test(
     ctx: &Context,

@@ -13,42 +13,11 @@ use crate::inventory::PackageKind;
 /// The time to unpack and configure many packages on a slow disk.
 const TIMEOUT: Duration = Duration::from_secs(1200);
 
-/// Arguments: `$1` the directory of the repository, `$2` the names of the packages that have to be installed, separated
-/// by white space, then for each package its path, digest, name and version. Fills the pool with links to the content
-/// store, and hashes each file again immediately before.
-const POOL: &str = r#"repo=$1 install=$2; shift 2
-export LC_ALL=C PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
-umask 022
-rm -rf -- "$repo/pool" && mkdir -p -- "$repo/pool" || exit 1
-# apt reads as a user of its own.
-chmod 755 -- "${repo%/*/*}" "${repo%/*}" "$repo" "$repo/pool" || exit 1
-while [ $# -gt 0 ]; do
-    check "$store/$2" "$2"
-    ln -f -- "$store/$2" "$repo/$1" 2>/dev/null || cp -- "$store/$2" "$repo/$1" || exit 1
-    if older "$3" "$4"; then install="$install $3"; fi
-    shift 4
-done
-"#;
+const POOL: &str = include_str!("packages_pool.sh");
 
-/// apt uses only the local repository, so it needs no network. A policy file of `provision` prevents packages from
-/// starting their services; an existing policy file of another origin is not changed. An interrupted installation is
-/// completed first. No package is removed to install another one.
-const APT: &str = r##"p=/usr/sbin/policy-rc.d made=
-if [ ! -e $p ] || grep -q '^# provision' $p; then printf '#!/bin/sh\n# provision\nexit 101\n' >$p && chmod 755 $p && made=1 || exit 1; fi
-trap '[ -z "$made" ] || rm -f $p' EXIT
-trap 'exit 1' HUP INT TERM
-export DEBIAN_FRONTEND=noninteractive
-apt() {
-    apt-get -q -o Dir::Etc::sourcelist=/etc/apt/sources.list.d/provision.sources -o Dir::Etc::sourceparts=- \
-        -o APT::Get::List-Cleanup=0 -o Acquire::Languages=none -o DPkg::Lock::Timeout=120 \
-        -o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold "$@" </dev/null
-}
-# apt says on stdout which dependencies are not met; an error shows stderr.
-{ dpkg --configure -a </dev/null && apt update && apt install -y --no-install-recommends --no-remove $install; } >&2
-"##;
+const APT: &str = include_str!("packages_apt.sh");
 
-const DNF: &str = r#"dnf -y --disablerepo='*' --enablerepo=provision --setopt=install_weak_deps=False install $install </dev/null >&2
-"#;
+const DNF: &str = include_str!("packages_dnf.sh");
 
 pub(crate) async fn install(ctx: &Context, host: &str, action: &InstallPackages) -> Result<()> {
     let InstallPackages { manager, names, set } = action;

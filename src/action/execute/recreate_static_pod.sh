@@ -18,7 +18,7 @@ signer=
 sed -e "$signer" -e "\\|^    $key: |d" -e "\\|$at|a\\$put" "$m" >"$new" || exit 1
 [ "$(grep -c "^    $key: " "$new")" = 1 ] || { echo "$m is not as kubeadm writes it; it was not changed" >&2; rm -f "$new"; exit 1; }
 sync "$new" && mv -T -- "$new" "$m" || exit 1
-# What a change of settings that was cut off would go back to has other certificates.
+# The rollback files of an interrupted change of settings contain the previous certificates.
 rm -rf /var/lib/provision/settings/before
 n=0
 while :; do

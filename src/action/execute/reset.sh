@@ -1,14 +1,15 @@
 # apply:clear
-# Clears what kubeadm made on this host. Ours (containerd, binaries, unit files) stays. Safe to run on a bare host. With a
-# directory $1, etcd's data and the certificates are moved there, for root's eyes only, and "kept" is printed.
+# Removes what kubeadm created on this host, if anything. Keeps containerd, the binaries and the unit files.
+# $1 (optional) a directory that only root can read: the data of etcd and the certificates are moved there, and "kept"
+# is printed.
 export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
-# One that was cut off goes on: what comes after it must not begin before it has ended.
+# The command of an interrupted operation may still run, and must end first.
 mkdir -p /run/provision && exec 9>/run/provision/clear.lock || exit 1
 flock -w 200 9 || { echo 'another run is still clearing this host: wait until it has ended' >&2; exit 1; }
 systemctl stop provision-kubeadm-init.service provision-kubeadm-join.service 2>/dev/null
 systemctl stop kubelet.service 2>/dev/null
 rm -f /run/provision/provision-kubeadm-*
-# Our own static pods stay on disk but must not come back before kubeadm starts the kubelet again.
+# The static pods of provision stay on disk, but must not start before kubeadm starts the kubelet again.
 if command -v ctr >/dev/null 2>&1 && timeout 10 ctr -n k8s.io version >/dev/null 2>&1; then
     for i in 1 2 3; do
         tasks=$(ctr -n k8s.io tasks ls -q 2>/dev/null)
@@ -19,8 +20,8 @@ if command -v ctr >/dev/null 2>&1 && timeout 10 ctr -n k8s.io version >/dev/null
     done
     for c in $(ctr -n k8s.io containers ls -q 2>/dev/null); do timeout 10 ctr -n k8s.io containers rm "$c" >/dev/null 2>&1; done
     for s in $(ctr -n k8s.io snapshots ls 2>/dev/null | tail -n +2 | grep ' Active ' | cut -d' ' -f1); do ctr -n k8s.io snapshots rm "$s" >/dev/null 2>&1; done
-    # Its part for Kubernetes keeps a list of its own, and would tell the next kubelet of containers that are no more: their
-    # pods could never be ended.
+    # The CRI plugin of containerd caches its containers. It would report deleted ones to the next kubelet, which could
+    # never terminate their pods.
     systemctl -q is-active containerd && systemctl restart containerd
     for i in $(seq 20); do timeout 10 ctr -n k8s.io version >/dev/null 2>&1 && break; sleep 0.5; done
 fi
@@ -29,7 +30,7 @@ grep -o ' /run/netns/cni-[^ ]*' /proc/mounts | sort -r | while read -r m; do umo
 for m in etcd kube-apiserver kube-controller-manager kube-scheduler; do rm -f "/etc/kubernetes/manifests/$m.yaml"; done
 if [ -n "$1" ]; then
     umask 077
-    # The data directory may be a mount of its own: what is in it is moved.
+    # The data directory may be a mount point, so its content is moved.
     if [ -e /var/lib/etcd/member ]; then
         mkdir -p -- "$1/etcd" && mv -- /var/lib/etcd/member "$1/etcd/member" || exit 1
         echo kept

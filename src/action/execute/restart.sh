@@ -1,6 +1,6 @@
 # apply:static-pod-restart
-# Ends the container $1 of kube-system on this host and waits until the kubelet has started another. The kubelet waits
-# longer and longer for one that ended often: with a limit $2 in seconds, "waiting" is printed when that is over and none runs.
+# Stops the container $1 of kube-system on this host, and waits until the kubelet has started a new one.
+# $2 (optional) a timeout in seconds: "waiting" is printed when the restart backoff of the kubelet takes longer.
 export PATH=$PATH:/usr/local/bin
 c=$1 limit=${2:-200}
 ids() { ctr -n k8s.io containers ls -q "labels.\"io.kubernetes.container.name\"==$c,labels.\"io.kubernetes.pod.namespace\"==kube-system"; }

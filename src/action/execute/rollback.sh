@@ -1,7 +1,7 @@
-# Puts a node back to what the list $2 names out of the content store ($1), and starts the kubelet of it; before that
-# containerd, when that is in the list. Prints the kubelet's version.
+# Rolls back the files in the list $2 from the content store $1. Restarts containerd when it is in the list, and then
+# the kubelet. Prints the version of the kubelet.
 [ -s "$2" ] || { echo "there is no $2: the previous version was not kept" >&2; exit 1; }
-# All of it is there and whole, or nothing is touched.
+# Nothing is changed unless all files are present and intact.
 while read -r h _ f; do
     [ "$(sha256 "$1/$h" 2>/dev/null)" = "$h" ] || { echo "$f of the previous version is damaged or missing in the node's store" >&2; exit 1; }
 done <"$2"

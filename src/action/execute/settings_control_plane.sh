@@ -1,14 +1,15 @@
-# Creates static pods of a control plane again from $1 (a file of kubeadm's) and waits until the kubelet runs them: those
-# named in $3, and with $2 = yes the API server with a new certificate. What they were is kept in $4/before.
+# Creates static pods of a control plane again, and waits until the kubelet runs them.
+# $1 the kubeadm configuration, $2 "yes" for a new certificate of the API server, $3 the components, $4 a directory:
+# $4/before has the files for a rollback.
 export PATH=$PATH:/usr/local/bin
 config=$1 certificate=$2 components=$3 kept=$4
 pki=/etc/kubernetes/pki manifests=/etc/kubernetes/manifests
 umask 077
 mkdir -p "$kept/before" || exit 1
-# Killed from here on, the next run knows that all of it has to be done again.
+# After an interruption from here on, the next run repeats the whole change.
 echo unfinished | put /dev/stdin "$kept/control-plane.yaml" 600 || exit 1
 if [ "$certificate" = yes ]; then
-    # Beside the one that serves, which stays whole until the new one is.
+    # The current certificate stays in place until the new one is complete.
     new=${config%/*}/pki
     rm -rf "$new" && mkdir -p "$new" && ln -s "$pki/ca.crt" "$pki/ca.key" "$new/" || exit 1
     { cat "$config" && echo "certificatesDir: $new"; } >"$config.pki" || exit 1
@@ -19,8 +20,8 @@ if [ "$certificate" = yes ]; then
     put "$new/apiserver.key" "$pki/apiserver.key" && put "$new/apiserver.crt" "$pki/apiserver.crt" && chmod 644 "$pki/apiserver.crt" || exit 1
     rm -rf "$new" "$config.pki"
 fi
-# While the kubelet does not run: it would find its own API server without etcd, or gone, and wait 34 s for it, and 10 to 15 s
-# more before it starts a pod whose manifest changed. Pods go on without it. Whatever happens, it runs again at the end.
+# The kubelet is stopped meanwhile. It would wait 34 s for its unavailable API server, and 10 to 15 s more before it
+# starts a changed pod. Pods keep running without it. It is started at the end, also after a failure.
 trap 'systemctl start kubelet' EXIT
 trap 'exit 1' HUP INT TERM
 systemctl stop kubelet || exit 1
@@ -40,12 +41,12 @@ own=$(sed -n 's/^ *- --advertise-address=//p' "$manifests/kube-apiserver.yaml")
 case $own in *:*) own="[$own]" ;; esac
 case " $changed " in
 *" etcd "*)
-    # A kubelet that asks this host's own API server (from 1.35 on always) would wait for that one, which waits for etcd. It is
-    # of no use without etcd: it ends first, with the requests that it has.
+    # A kubelet that uses the local API server (always from 1.35 on) would wait for it, while that server waits for
+    # etcd. So the API server completes its requests and stops first.
     ! grep -q "server: https://$own:" /etc/kubernetes/kubelet.conf || end kube-apiserver 10
     ;;
 esac
-# The kubelet gives 30 s.
+# The grace period of the kubelet is 30 s.
 for c in $changed; do end "$c" 30; done
 old=
 for c in $changed; do old="$old $(ids "$c")"; done

@@ -1,11 +1,12 @@
-# Gives the kubelet of node $1 the cluster's configuration and the arguments in $2, and puts both back when it does not
-# come up with them. $3 keeps what was. With $4, the cluster signs the certificate with which the kubelet serves.
+# Applies the configuration of the cluster and new arguments to the kubelet, and rolls both back when it does not start.
+# $1 the node, $2 the arguments, $3 the directory for the rollback, $4 not empty when the cluster signs the serving
+# certificate.
 export PATH=$PATH:/usr/local/bin
 node=$1 flags=$2 kept=$3 k=/var/lib/kubelet
 umask 077
 [ -z "$4" ] || keep_serving "$k" || { echo "the kubelet did not create a certificate" >&2; exit 1; }
 mkdir -p "$kept/before" || exit 1
-# Killed from here on, the next run knows that all of it has to be done again.
+# After an interruption from here on, the next run repeats the whole change.
 echo unfinished | put /dev/stdin "$kept/kubelet.yaml" 600 || exit 1
 for f in config.yaml kubeadm-flags.env; do
     [ -e "$kept/before/$f" ] || put "$k/$f" "$kept/before/$f" || exit 1

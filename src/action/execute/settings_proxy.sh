@@ -1,6 +1,6 @@
 # apply:proxy-settings
-# Gives kube-proxy the configuration in $1 (a file of kubeadm's), marks its pods with $2 so that they restart one
-# after the other, and waits $3 seconds for that.
+# Applies a configuration to kube-proxy, and restarts its pods one after the other.
+# $1 the kubeadm configuration, $2 the mark of the new pods, $3 the timeout in seconds.
 export PATH=$PATH:/usr/local/bin KUBECONFIG=/etc/kubernetes/admin.conf
 kept=/var/lib/provision/settings/kube-proxy.yaml
 umask 077

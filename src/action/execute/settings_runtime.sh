@@ -1,10 +1,11 @@
 # apply:runtime-settings
-# Gives containerd the configuration $3 and the unit $4 (mode try), gives it back what it had (back), or forgets that
-# (done). $2 keeps it.
+# Changes the settings of containerd.
+# $1 "try" to install the configuration $3 and the unit $4, "back" to roll back, "done" to delete the rollback files; $2
+# the directory of these files.
 export PATH=$PATH:/usr/local/bin
 mode=$1 kept=$2 config=/etc/containerd/config.toml unit=/etc/systemd/system/containerd.service
 umask 077
-# It answers, and its part for Kubernetes did not fail for what its configuration says.
+# containerd answers, and its CRI plugin accepted the configuration.
 up() {
     systemctl daemon-reload || return 1
     systemctl -q enable containerd
@@ -24,7 +25,7 @@ up() {
 }
 case $mode in
 try)
-    # Killed from here on, the next run knows that all of it has to be done again, and what was there before.
+    # After an interruption from here on, the next run repeats the whole change and keeps the rollback files.
     if [ ! -e "$kept" ]; then
         mkdir -p "${kept%/*}" && new=$(mktemp -d "$kept.provision-XXXXXX") || exit 1
         for f in "$config" "$unit"; do
@@ -45,6 +46,6 @@ back)
     up || { echo "containerd does not answer with the previous settings either" >&2; exit 1; }
     ;;
 esac
-# Its name goes first: half of what was before is never what a node goes back to.
+# The directory is renamed first, so that a rollback never uses a partly deleted one.
 [ ! -e "$kept" ] || mv -T "$kept" "$(mktemp -d "$kept.provision-XXXXXX")" || exit 1
 rm -rf "$kept".provision-*

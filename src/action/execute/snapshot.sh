@@ -1,10 +1,10 @@
-# Saves etcd's data to $1 through a member that this host reaches: beside its place first, renamed when it is whole.
+# Saves a snapshot of etcd as $1, through a member that this host reaches. The file is renamed when it is complete.
 umask 077
-# What a snapshot that was cut off left may fill the disk.
+# The files of interrupted snapshots may fill the disk.
 rm -rf "$1".provision-*
 mkdir -p "${1%/*}" && new=$(mktemp -d "$1.provision-XXXXXX") || exit 1
 trap 'rm -rf "$new"' EXIT
-# A snapshot is one member's: of several the first that answers.
+# A snapshot comes from one member: the first that answers.
 set -- "$1" $a
 to=$1 all=$3
 shift 3

@@ -4,7 +4,7 @@ runs() { ctr -n k8s.io tasks ls | grep -q "^$1 .*RUNNING"; }
 tasks() { for i in $(ids "$1"); do runs "$i" && echo "$i"; done; }
 end() { # COMPONENT SECONDS: ends its containers; what does not end in that time is killed
     for s in TERM KILL; do
-        # One that ends by itself meanwhile cannot be killed.
+        # The container may have exited meanwhile.
         for i in $(tasks "$1"); do ctr -n k8s.io tasks kill -s "SIG$s" "$i" || :; done
         n=0
         while [ -n "$(tasks "$1")" ] && [ $n -lt $((5 * $2)) ]; do

@@ -17,19 +17,12 @@ pub(crate) async fn load_module(ctx: &Context, host: &str, module: &str) -> Resu
 
 pub(crate) async fn set_sysctl(ctx: &Context, host: &str, key: &str, value: &str) -> Result<()> {
     // The value before the first change is stored, so that a reset can restore it.
-    const TEXT: &str = r#"# apply:sysctl
-d=/var/lib/provision; mkdir -p "$d" || exit 1
-f="/proc/sys/$(printf %s "$1" | tr . /)"
-grep -q "^$1=" "$d/sysctl.before" 2>/dev/null || echo "$1=$(tr -s '\t\n ' '   ' <"$f" | sed 's/ *$//')" >>"$d/sysctl.before"
-printf %s "$2" >"$f"
-"#;
+    const TEXT: &str = include_str!("sysctl.sh");
     ctx.script(host, "sysctl", TEXT, &[key, value], SHORT, &format!("set {key}")).await.map(drop)
 }
 
 pub(crate) async fn swap_off(ctx: &Context, host: &str) -> Result<()> {
-    const TEXT: &str = r#"# apply:swapoff
-swapoff -a && sed -i.provision-before -E 's|^([^#].*[[:space:]]swap[[:space:]].*)$|# provision: \1|' /etc/fstab
-"#;
+    const TEXT: &str = include_str!("swapoff.sh");
     ctx.script(host, "swapoff", TEXT, &[], SHORT, "turn swap off")
         .await
         .map(drop)

@@ -1,5 +1,5 @@
-# Gives kube-proxy ($2 = yes) and CoreDNS ($3 = yes) the version in $1 (a file of kubeadm's), and waits up to $4 seconds for
-# the pods of each. Where the cluster has none, none is made.
+# Upgrades the add-ons that the cluster has, and waits for their pods.
+# $1 the kubeadm configuration, $2 "yes" for kube-proxy, $3 "yes" for CoreDNS, $4 the timeout for each in seconds.
 export PATH=$PATH:/usr/local/bin KUBECONFIG=/etc/kubernetes/admin.conf
 k="kubectl -n kube-system --request-timeout=20s"
 addon() { # PHASE OBJECT SECONDS

@@ -1,4 +1,4 @@
-# What the planner needs to know of a host, as key=value lines. Read-only; coreutils, systemd and iproute2 only.
+# Prints the facts of a host for the planner as key=value lines. Read-only; coreutils, systemd and iproute2 only.
 # A name server that does not answer delays every program that resolves a name. The answer itself does not matter.
 (timeout 5 getent -s dns hosts "$3" >/dev/null 2>&1; [ $? != 124 ] || echo name_server=silent) &
 echo "hostname=$(uname -n)"
@@ -33,7 +33,7 @@ echo "missing_for_kubeadm=$missing"
 missing=
 for f in $5; do [ -e "$f" ] || missing="$missing$f,"; done
 echo "missing_files=$missing"
-# Where kubeadm's SystemVerification looks for the kernel's configuration, and what it wants of it.
+# The files and options of the kernel configuration that SystemVerification of kubeadm checks.
 config='' options='' release=$(uname -r)
 for f in /proc/config.gz "/boot/config-$release" "/usr/src/linux-$release/.config" /usr/src/linux/.config \
     "/usr/lib/modules/$release/config" "/usr/lib/ostree-boot/config-$release" "/usr/lib/kernel/config-$release" \

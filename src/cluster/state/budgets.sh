@@ -1,5 +1,5 @@
-# When some node is not of version $1: the PodDisruptionBudgets, and on a second line the pods, both as JSON. Nothing asks
-# for them otherwise, and in a large cluster they are long.
+# Prints the PodDisruptionBudgets and the pods as two lines of JSON. They are long in a large cluster, so they are read
+# only for an upgrade: when a node does not have version $1.
 export PATH=$PATH:/usr/local/bin
 k="kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=10s get"
 versions=$($k nodes -o 'jsonpath={range .items[*]}{.status.nodeInfo.kubeletVersion}{"\n"}{end}') || exit 1

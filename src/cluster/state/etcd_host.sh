@@ -1,4 +1,4 @@
-# What of an etcd member run as a unit is on this host.
+# Prints the state of the etcd member that runs as a systemd unit on this host.
 yes_no() { if "$@"; then echo yes; else echo no; fi; }
 echo "data=$(yes_no test -d /var/lib/provision-etcd/member)"
 echo "formed=$(yes_no test -e /etc/provision/etcd/formed)"

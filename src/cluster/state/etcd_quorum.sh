@@ -1,5 +1,5 @@
-# What the member of etcd on this host says of its quorum: key=value. A member answers for its own status without quorum.
-# One that restarts is not stopped: it counts as running when it was seen in ten seconds.
+# Prints the quorum as the local etcd member reports it: key=value. A member reports its own status without a quorum. A
+# member that restarts counts as running when it appears within ten seconds.
 running=no
 for i in 1 2 3 4 5; do
     for c in /proc/[0-9]*/comm; do

@@ -1,5 +1,5 @@
-# Which etcd answers at the endpoints of an etcd that is not ours: prints endpoint=version lines. $1 CA, $2 certificate, $3 key
-# (paths on this host), then the endpoints. Nothing is printed for one that does not answer or where no client is at hand.
+# Prints endpoint=version for each endpoint of an unmanaged etcd that answers, when this host has a client.
+# $1 CA, $2 certificate, $3 key (paths on this host), then the endpoints.
 export PATH=$PATH:/usr/local/bin
 ca=$1 cert=$2 key=$3
 shift 3

@@ -1,5 +1,5 @@
-# Whether applying the file of this digest would change anything: 0 when not. One that is not in the node's store has
-# not been applied from here.
+# Exits with 0 when applying the manifest with this digest would change nothing. A manifest that is not in the content
+# store was not applied from this node.
 export KUBECONFIG=/etc/kubernetes/admin.conf PATH=$PATH:/usr/local/bin
 f=/var/lib/provision/blobs/sha256/$1
 [ -f "$f" ] || exit 3

@@ -1,5 +1,4 @@
-# What a node holds in $1 of keys that never leave it: the names of the keys that root alone can read, and the requests
-# and certificates beside them. Never a key itself.
+# Prints the names of the keys in $1 that only root can read, and their requests and certificates. Never prints a key.
 for f in "$1"/*.key; do
     [ "$(stat -c '%a %u' "$f" 2>/dev/null)" = "600 0" ] || continue
     f=${f##*/}

@@ -1,4 +1,4 @@
-# Tells whether this host is a member of a cluster, of which, and how whole. Prints key=value lines.
+# Prints the cluster of this host and whether its membership is complete, as key=value lines.
 export PATH=$PATH:/usr/local/bin
 yes_no() { if "$@"; then echo yes; else echo no; fi; }
 echo "kubelet_conf=$(yes_no test -s /etc/kubernetes/kubelet.conf)"

@@ -1,5 +1,6 @@
-# What the rotation of a CA left on this host, but for certificates: key=value, and "data KUBECONFIG BASE64" of the CAs in
-# each kubeconfig. $1 the rotation's directory, $2 the CA's key.
+# Prints the state of a CA rotation on this host: key=value, and "data KUBECONFIG BASE64" for the CAs in each
+# kubeconfig.
+# $1 the directory of the rotation, $2 the key of the CA.
 if [ -d "$1" ]; then echo begun=yes; fi
 if [ -s "$2" ]; then echo key=yes; fi
 if [ -s "$1/old.crt" ] && [ -s "$1/old.key" ] && [ -s "$1/new.crt" ] && [ -s "$1/new.key" ]; then echo staged=yes; fi

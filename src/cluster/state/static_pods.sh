@@ -1,5 +1,5 @@
-# The static pods of this host as its own kubelet, that of node $1, has them. Asked by way of the API server: what the API
-# itself says of static pods is late. Prints key=value lines; pods is the kubelet's list in JSON, on one line.
+# Prints the static pods of node $1 as key=value lines; pods is the list of the kubelet as one line of JSON. It queries
+# the kubelet through the API server, because the status of mirror pods is delayed.
 export PATH=$PATH:/usr/local/bin
 k="kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=8s get --raw /api/v1/nodes/$1/proxy"
 echo "now=$(date +%s)"

@@ -1,5 +1,5 @@
-# Files that change what runs here and that somebody may have put beside ours: static pods and drop-ins of our units.
-# "pod PATH IMAGE" or "dropin PATH", one a line. The kubelet takes every file there whose name begins with no dot.
+# Lists static pods and drop-ins of the units of provision, to find unmanaged ones: "pod PATH IMAGE" or "dropin PATH".
+# The kubelet reads every manifest whose name does not begin with a dot.
 for f in /etc/kubernetes/manifests/*; do
     [ -f "$f" ] || continue
     i=$(sed -n 's/^[- ]*"\{0,1\}image"\{0,1\}: *"\{0,1\}\([^", ]*\).*/\1/p' "$f" | head -n 1)

@@ -1,5 +1,4 @@
-# Which version this host was taken to: prints key=value lines. What belongs to the whole cluster is said where
-# admin.conf is.
+# Prints the upgrade state of this host as key=value lines. A host with admin.conf also prints that of the cluster.
 export PATH=$PATH:/usr/local/bin
 echo "mark=$(cat /var/lib/provision/upgrade/kubeadm 2>/dev/null)"
 case $(systemctl is-active provision-kubeadm-upgrade.service 2>/dev/null) in active | activating) echo running=yes ;; esac

@@ -17,14 +17,7 @@ use crate::host::Command;
 
 const GROUP: &str = "drill";
 const DRILL: &str = include_str!("drill.sh");
-/// Makes the directory $1, if three times $2 bytes are free there: for the snapshot, the data from it, and the etcd that
-/// serves.
-const MAKE_ROOM: &str = r#"# apply:etcd-drill-room
-umask 077
-mkdir -p -- "$1" || exit 1
-room=$(($(df -Pk -- "$1" | tail -n 1 | tr -s ' ' | cut -d' ' -f4) * 1024))
-[ "$room" -ge $(($2 * 3)) ] || { echo "$room bytes are free below $1, $(($2 * 3)) are needed" >&2; exit 28; }
-"#;
+const MAKE_ROOM: &str = include_str!("drill_space.sh");
 /// Long enough for a slow disk to write 8 GiB, the limit of etcd, and for etcd to start.
 const TIMEOUT: Duration = Duration::from_secs(1200);
 

@@ -1,9 +1,9 @@
-# A snapshot of the etcd on this control plane as $1/snapshot.db, for root's eyes only, proved with etcd's own tool. Prints
-# what `snapshot status` says as one line of JSON, then size and sha256.
+# Saves a snapshot of the local etcd as $1/snapshot.db, which only root can read, and verifies it. Prints the output of
+# `snapshot status` as one line of JSON, then the size and the sha256.
 export PATH=$PATH:/usr/local/bin ETCDCTL_API=3
 d=$1 p=/etc/kubernetes/pki/etcd
 umask 077
-# Before anything is written: without it no snapshot can be proved.
+# This is checked first, because no snapshot can be verified without the tool.
 util version >/dev/null || exit
 rm -rf -- "$d" && mkdir -p -- "$d" || exit 1
 needed=$(stat -c %s /var/lib/etcd/member/snap/db 2>/dev/null || echo 0)

@@ -1,4 +1,4 @@
 # apply:rotation-place-key
-# Makes $1 the CA's key $2.
+# Installs the file $1 as the key $2 of the CA.
 umask 077
 put "$1" "$2"

@@ -1,7 +1,7 @@
 # apply:rotation-publish
-# Tells the cluster of the certificates in $2, those of its CA $1, and waits up to $4 s until service accounts have them.
-# With $3 = alone what aggregated API servers were told of the old one is taken back; the API servers only ever add to it.
-# Prints the time.
+# Publishes CA certificates in the cluster, waits until service accounts have them, and prints the time.
+# $1 the CA, $2 the file of its certificates, $3 "alone" to remove the old CA for aggregated API servers (the API
+# servers only add CAs there), $4 the timeout in seconds.
 export PATH=$PATH:/usr/local/bin
 k="kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=20s"
 quoted="\"$(sed 's/$/\\n/' "$2" | tr -d '\n')\""
@@ -25,13 +25,13 @@ if [ "$now" != "$new" ]; then
 fi
 until=$(($(date +%s) + $4))
 while :; do
-    # In each namespace, and in the Secrets of clusters that have such.
+    # The CA is in each namespace, and in older clusters also in the Secrets of service accounts.
     maps=$($k get configmaps --all-namespaces --field-selector metadata.name=kube-root-ca.crt -o 'go-template={{range .items}}{{index .data "ca.crt" | printf "%q"}}{{"\n"}}{{end}}') &&
         secrets=$($k get secrets --all-namespaces --field-selector type=kubernetes.io/service-account-token -o 'jsonpath={range .items[*]}{.data.ca\.crt}{"\n"}{end}') &&
         ! printf '%s\n' "$maps" | grep -v '^$' | grep -qvxF -- "$quoted" && ! printf '%s\n' "$secrets" | grep -v '^$' | grep -qvxF -- "$plain" && break
     [ "$(date +%s)" -lt "$until" ] || { echo "service accounts did not get the CA within $4 s: check that the controller manager runs" >&2; exit 1; }
     sleep 1
 done
-# A pod of this very second may have been made before.
+# Creation times have whole seconds: a pod of the current second may have the old CA.
 sleep 1.1
 date -u +%Y-%m-%dT%H:%M:%SZ

@@ -1,0 +1,61 @@
+# Arguments: $1 the chart, $2 its sha256, $3 the release, $4 the namespace, $5 the description, $6 the
+# label, $7 the timeout in seconds, $8 whether a failed change is rolled back, $9 whether the API server applies
+# the objects, $10 whether to skip the check of the values against the chart's schema, $11 the Pod Security Standard
+# of the namespace or nothing. Each line on standard input is one file of values in base64. The values are stored only
+# in memory.
+#
+# A pending revision blocks every later one. If the mark of an installation by `provision` exists, that
+# installation was interrupted on this host, for example by a power cut. Its record is removed, and the next
+# revision adopts its objects.
+export KUBECONFIG=/etc/kubernetes/admin.conf PATH=$PATH:/usr/local/bin
+chart=$1 sum=$2 release=$3 ns=$4 mark=$5 label=$6 seconds=$7 atomic=$8 server=$9 skip_schema=${10} standard=${11}
+check "$chart" "$sum"
+umask 077
+t=/run/provision/helm-$ns.$release
+mkdir -p /run/provision && rm -rf "$t" && mkdir "$t" || exit 1
+trap 'rm -rf "$t"' EXIT
+trap 'exit 143' TERM INT HUP
+# No plugin or setting of the administrator's.
+export HOME="$t"
+ln -s "$chart" "$t/chart.tgz" || exit 1
+set --; n=0
+while read -r line; do
+    n=$((n + 1)); printf %s "$line" | base64 -d >"$t/$n.yaml" && set -- "$@" -f "$t/$n.yaml" || exit 1
+done
+newest() { helm history "$release" -n "$ns" --max 1 -o json 2>/dev/null; }
+begun=/var/lib/provision/helm/$ns.$release
+case $(newest) in *'"status":"pending-'*)
+    [ -e "$begun" ] || { echo "the newest revision of $release is pending" >&2; exit 83; }
+    for s in pending-install pending-upgrade pending-rollback; do
+        kubectl -n "$ns" delete secret -l "owner=helm,name=$release,status=$s" >/dev/null || exit 1
+    done ;;
+esac
+# helm 4 has another name for --atomic, and uses server-side apply for new releases by default.
+case $(helm version --template '{{.Version}}') in
+    v3.*) undo=--atomic ;;
+    *) undo=--rollback-on-failure; [ "$server" = true ] || set -- "$@" --server-side=false ;;
+esac
+[ "$atomic" = true ] && set -- "$@" "$undo"
+[ "$skip_schema" = true ] && set -- "$@" --skip-schema-validation
+if [ -n "$standard" ]; then
+    kubectl get namespace "$ns" >/dev/null 2>&1 || kubectl create namespace "$ns" >/dev/null || exit 1
+    kubectl label namespace "$ns" --overwrite "pod-security.kubernetes.io/enforce=$standard" >/dev/null || exit 1
+fi
+before=$(newest)
+mkdir -p "${begun%/*}" && : >"$begun" || exit 1
+helm upgrade --install "$release" "$t/chart.tgz" -n "$ns" --create-namespace --reset-values --wait \
+    --timeout "${seconds}s" --description "$mark" --labels "$label" "$@" >"$t/out" 2>&1
+code=$?
+rm -f "$begun"
+[ $code = 0 ] && exit 0
+kubectl -n "$ns" get events --field-selector type=Warning --sort-by=.lastTimestamp \
+    -o 'custom-columns=OBJECT:.involvedObject.name,REASON:.reason,MESSAGE:.message' --no-headers 2>/dev/null | tail -n 6 >&2
+tail -n 8 "$t/out" >&2
+[ "$atomic" = true ] || exit 1
+# helm reports only that it tried to roll back. The history shows the result.
+case $(newest) in
+    '' | '[]') exit 82 ;;
+    "$before") ;;
+    *'"status":"deployed"'*'"description":"Rollback to '*) exit 81 ;;
+esac
+exit 1
