@@ -21,6 +21,7 @@ mod monitoring;
 mod node_scripts;
 mod packages;
 mod quoting;
+mod reference;
 mod registry;
 mod report_golden;
 mod ssh;
