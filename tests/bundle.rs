@@ -295,6 +295,9 @@ fn registry_login_is_sent_and_never_printed_or_stored() {
 /// A kubelet of 1 GiB needs no more memory than one of 8 MB: less than 100 MB in both cases.
 #[test]
 fn build_and_verify_use_constant_memory_for_a_large_bundle() {
+    if crate::support::memory::passed_in_own_process() {
+        return;
+    }
     let site = Site::new();
     let big = vec![3_u8; 1 << 30];
     site.upstream.put(&format!("{KUBELET}.sha256"), "text/plain", Digest::of(&big).hex());

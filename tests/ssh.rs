@@ -276,15 +276,10 @@ async fn uploads_are_complete_or_leave_no_file() {
     assert!(!stored.exists() && !stored.with_extension("partial").exists());
 }
 
-/// This process with all its tests needs less than 100 MB while a blob of 1 GiB is sent.
+/// The process needs less than 100 MB while a blob of 1 GiB is sent.
 #[tokio::test(flavor = "multi_thread")]
 async fn memory_use_does_not_grow_with_the_size_of_an_uploaded_blob() {
-    // The peak is that of the whole process, so the test runs again in a process without other tests.
-    if std::env::var_os("PROVISION_TEST_ALONE").is_none() {
-        let mut alone = std::process::Command::new(std::env::current_exe().unwrap());
-        alone.args(["--exact", std::thread::current().name().unwrap()]).env("PROVISION_TEST_ALONE", "1");
-        let printed = String::from_utf8(alone.output().unwrap().stdout).unwrap();
-        assert!(printed.contains("ok. 1 passed"), "{printed}");
+    if crate::support::memory::passed_in_own_process() {
         return;
     }
     let sshd = Sshd::start();

@@ -174,6 +174,8 @@ impl FakeHost {
         let mut world = self.cluster.world();
         let restarts = world.generation == self.generation && world.restarts(&self.name, command);
         if restarts {
+            let call = world.host_calls.get(&self.name).map_or(0, |count| count - 1);
+            world.restart_calls.insert((self.name.clone(), call));
             world.restarting.insert(self.name.clone());
             world.check_invariants();
         }

@@ -140,6 +140,8 @@ pub struct World {
     pub host_faults: BTreeMap<(String, u64), Fault>,
     /// The number of calls by host.
     pub host_calls: BTreeMap<String, u64>,
+    /// The calls that replaced static pods, as in `host_faults`.
+    pub restart_calls: BTreeSet<(String, u64)>,
     /// Machines that may be reset although they joined the cluster.
     pub may_go: BTreeSet<String>,
     /// The ClusterStatus of versions of kubeadm that have one.

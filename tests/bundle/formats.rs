@@ -260,6 +260,9 @@ fn skopeo_reads_a_bundle_as_tar_and_as_directory() {
 /// A kubelet of 1 GiB is packed, split, verified in place and unpacked with less than 95 MiB.
 #[test]
 fn tar_and_volume_commands_use_constant_memory_for_a_large_bundle() {
+    if crate::support::memory::passed_in_own_process() {
+        return;
+    }
     let site = Site::new();
     let big = vec![3_u8; 1 << 30];
     site.upstream.put(&format!("{KUBELET}.sha256"), "text/plain", Digest::of(&big).hex());

@@ -174,11 +174,11 @@ async fn addons_are_upgraded_after_a_reboot_during_any_control_plane_upgrade() {
         let (fake, inv, bundle) = minor("1.35.6", "1.36.3").await;
         let reference = copy(&fake);
         apply_once(&reference, &inv, &bundle).await.unwrap();
-        // All calls of the host are tried, because the number of the call that runs the upgrade is not known.
         let calls = reference.world().host_calls[plane];
         let before = fake.world().host_calls[plane];
         let mut broken = 0;
-        for call in before..calls {
+        let restarts = (before..calls).filter(|call| reference.world().restart_calls.contains(&(plane.into(), *call)));
+        for call in crate::support::world::sampled(before..calls).chain(restarts) {
             let fake = copy(&fake);
             fake.world().host_faults.insert((plane.into(), call), Fault::Reboot);
             let _ = apply_once(&fake, &inv, &bundle).await;

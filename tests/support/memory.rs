@@ -1,4 +1,4 @@
-//! The peak memory of a run of `provision bundle`.
+//! Tests that measure memory.
 
 use std::process::Stdio;
 
@@ -21,4 +21,20 @@ pub fn peak_mib(site: &Site, args: &[&str]) -> u64 {
     assert!(ended.success(), "{args:?}");
     assert!(peak > 0, "never seen running");
     peak / 1024
+}
+
+/// Runs the calling test in a new process without other tests, and returns true. In that process it returns false.
+///
+/// This is for a test that measures its own process, or that holds much memory: a static program starts commands with
+/// `fork`, which would copy the page tables of that memory for each command of the other tests.
+pub fn passed_in_own_process() -> bool {
+    const ALONE: &str = "PROVISION_TEST_ALONE";
+    if std::env::var_os(ALONE).is_some() {
+        return false;
+    }
+    let mut alone = std::process::Command::new(std::env::current_exe().unwrap());
+    alone.args(["--exact", std::thread::current().name().unwrap()]).env(ALONE, "1");
+    let printed = String::from_utf8(alone.output().unwrap().stdout).unwrap();
+    assert!(printed.contains("ok. 1 passed"), "{printed}");
+    true
 }
