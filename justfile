@@ -36,3 +36,7 @@ bench:
     tests/lab/bench_upgrade.sh
     tests/lab/bench_changes.sh
     tests/bundle/bench.sh
+
+# The diagram of the manual; needs Graphviz
+diagram:
+    dot -Tsvg docs/bundle-path.dot -o docs/src/examples/bundle-path.svg
