@@ -20,6 +20,7 @@ vm *ARGS:
 quick:
     cargo fmt --check
     cargo clippy --all-targets -- -D warnings
+    RUSTDOCFLAGS=-Dwarnings cargo doc --no-deps
     PROVISION_TEST_CALLS=32 cargo test
 
 # Every fault at every call, which takes long, and the table of it in the manual

@@ -1,6 +1,7 @@
 //! Checks the dependencies that the design allows: russh only under host/ssh, indicatif only under report, no I/O and
 //! no clock in the pure modules. Also checks the words of messages.
 
+mod cycles;
 mod links;
 
 use std::path::{Path, PathBuf};
@@ -118,7 +119,6 @@ fn modules_use_only_modules_of_lower_layers() {
 #[test]
 fn pure_modules_use_no_io_and_no_clock() {
     let with_io = [
-        "action/execute/",
         "bundle/",
         "cli/",
         "cluster/facts/gather.rs",
@@ -137,7 +137,11 @@ fn pure_modules_use_no_io_and_no_clock() {
         "registry/",
         "report/",
     ];
-    only_in(&["tokio::", "std::fs", "std::net::Tcp", "SystemTime", "Instant::now", "std::process"], &with_io);
+    let mut found =
+        offenders(&["tokio::", "std::fs", "std::net::Tcp", "SystemTime", "Instant::now", "std::process"], &with_io);
+    // The file of an action is pure. The files in its folder change hosts.
+    found.retain(|line| !line.split(':').next().unwrap().strip_prefix("action/").is_some_and(|f| f.contains('/')));
+    assert!(found.is_empty(), "{}", found.join("\n"));
 }
 
 /// The names and the numbers of lines of the functions in formatted code.

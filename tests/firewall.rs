@@ -261,13 +261,13 @@ rules() { printf 'table inet provision\ndelete table inet provision\ntable inet 
 
 /// The scripts that load and keep rules, as shell functions. Their files are in a directory of the test.
 fn functions(dir: &str) -> String {
-    let previous = include_str!("../src/action/execute/firewall_previous.sh");
+    let previous = include_str!("../src/action/firewall/firewall_previous.sh");
     let put = include_str!("../src/host/put.sh");
     let all = [
-        ("try", include_str!("../src/action/execute/firewall_try.sh")),
-        ("confirm", include_str!("../src/action/execute/firewall_confirm.sh")),
-        ("undo", include_str!("../src/action/execute/firewall_undo.sh")),
-        ("remove", include_str!("../src/action/execute/firewall_remove.sh")),
+        ("try", include_str!("../src/action/firewall/firewall_try.sh")),
+        ("confirm", include_str!("../src/action/firewall/firewall_confirm.sh")),
+        ("undo", include_str!("../src/action/firewall/firewall_undo.sh")),
+        ("remove", include_str!("../src/action/firewall/firewall_remove.sh")),
     ];
     let functions = all.map(|(name, text)| format!("{name}() (\nset +e\n{put}{previous}{text}\n)\n")).concat();
     let functions = functions.replace("/etc/provision", dir).replace("/etc/systemd/system", dir);

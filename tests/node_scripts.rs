@@ -4,7 +4,7 @@ mod etcd_drill;
 
 use std::process::Command;
 
-const IPTABLES: &str = include_str!("../src/action/execute/iptables.sh");
+const IPTABLES: &str = include_str!("../src/action/reset/iptables.sh");
 
 /// Runs a script as root in a new network namespace.
 fn in_namespace(text: &str) -> String {
@@ -162,10 +162,8 @@ fn etcd_member_change_without_an_answer_succeeds_when_the_member_list_shows_it()
     let members = dir.path().join("members");
     std::fs::write(&members, "aa, started, w1, https://a:2380, x, false\nbb, started, w2, https://b:2380, y, false\n")
         .unwrap();
-    let text = concat!(
-        include_str!("../src/cluster/state/etcd_access.sh"),
-        include_str!("../src/action/execute/etcd_member.sh")
-    );
+    let text =
+        concat!(include_str!("../src/cluster/state/etcd_access.sh"), include_str!("../src/action/etcd/etcd_member.sh"));
     for args in [&["remove", "bb"][..], &["add", "w3", "--peer-urls=https://c:2380"]] {
         let out = Command::new("timeout")
             .args(["10", "sh", "-ec", text, "etcd-member", "member"])
@@ -235,7 +233,7 @@ fn secrets_with_another_key_are_encrypted_again_and_only_names_are_printed() {
     std::fs::write(at("store"), &store).unwrap();
     let text = concat!(
         include_str!("../src/cluster/state/etcd_access.sh"),
-        include_str!("../src/action/execute/encryption/objects.sh")
+        include_str!("../src/action/encryption/execute/objects.sh")
     );
     let run = |mode: &str| {
         let out = Command::new("sh")
@@ -330,7 +328,7 @@ fn newest_certificate_request_of_each_kubelet_is_found_among_thousands() {
 
 #[test]
 fn approval_sends_the_checked_request_and_reports_refusals_of_the_api_server() {
-    const APPROVE: &str = include_str!("../src/action/execute/approve_certificates.sh");
+    const APPROVE: &str = include_str!("../src/action/serving/approve_certificates.sh");
     let dir = tempfile::tempdir().unwrap();
     let input = "csr-1 eyJhIjoxfQo=\ncsr-2 eyJhIjoyfQo=\n";
     let (ok, _, stderr) = with_kubectl(APPROVE, &[], dir.path(), input);
@@ -348,7 +346,7 @@ fn approval_sends_the_checked_request_and_reports_refusals_of_the_api_server() {
 
 #[test]
 fn kubelet_that_requests_a_certificate_keeps_its_current_serving_certificate() {
-    const KEEP: &str = include_str!("../src/action/execute/keep_serving.sh");
+    const KEEP: &str = include_str!("../src/action/settings/keep_serving.sh");
     let dir = tempfile::tempdir().unwrap();
     let at = |name: &str| dir.path().join(name);
     std::fs::create_dir(at("pki")).unwrap();

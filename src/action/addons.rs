@@ -1,9 +1,11 @@
 //! Manifests and Helm releases.
 
+pub(super) mod execute;
+
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
-use super::execute::{Context, addons};
+use super::execute::Context;
 use super::{Notes, Spec};
 use crate::cluster::state::addons::{is_released, manifest_probe, release_probe};
 use crate::core::Digest;
@@ -35,7 +37,7 @@ impl Spec for ApplyManifest {
         matches!(first, Answer::Shell { code: 0, .. })
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        addons::manifest(ctx, host, self).await
+        execute::manifest(ctx, host, self).await
     }
 }
 
@@ -78,6 +80,6 @@ impl Spec for HelmRelease {
         is_released(first, &self.mark)
     }
     async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
-        addons::release(ctx, host, self, notes).await
+        execute::release(ctx, host, self, notes).await
     }
 }

@@ -1,9 +1,12 @@
 //! Certificates of external CAs.
 
+pub(super) mod execute;
+pub(super) mod keys;
+
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
-use super::execute::{Context, keys, place, share_service_accounts};
+use super::execute::{Context, place, share_service_accounts};
 use super::{Notes, Spec};
 use crate::cluster::kubeadm::{Placed, Request, checked_csr};
 use crate::cluster::state::pki::{is_placed, placed_probe};

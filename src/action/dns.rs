@@ -1,9 +1,11 @@
 //! CoreDNS.
 
+pub(super) mod execute;
+
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
-use super::execute::{Context, dns};
+use super::execute::Context;
 use super::{Notes, Spec};
 use crate::cluster::state::cluster::nodes_probe;
 use crate::cluster::state::dns::{dns_probe, is_spread};
@@ -30,6 +32,6 @@ impl Spec for SpreadDns {
         is_spread(answers)
     }
     async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
-        dns::spread(ctx, host, self, notes).await
+        execute::spread(ctx, host, self, notes).await
     }
 }

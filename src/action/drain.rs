@@ -1,9 +1,12 @@
 //! Cordons, drains and uncordons nodes.
 
+pub(super) mod availability;
+pub(super) mod execute;
+
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
-use super::execute::{Context, availability, drain};
+use super::execute::Context;
 use super::{Notes, Spec};
 use crate::cluster::state::cluster::nodes_probe;
 use crate::cluster::state::leave::is_evacuated;
@@ -78,7 +81,7 @@ impl Spec for Drain {
         self.unfinished == Unfinished::Skip
     }
     async fn execute(&self, ctx: &Context, _: &str, _: Notes<'_>) -> Result<()> {
-        drain::drain(ctx, self).await
+        execute::drain(ctx, self).await
     }
 }
 
@@ -110,7 +113,7 @@ impl Spec for Uncordon {
         Some(&self.through)
     }
     async fn execute(&self, ctx: &Context, _: &str, _: Notes<'_>) -> Result<()> {
-        drain::uncordon(ctx, &self.through, &self.node, self.ends).await
+        execute::uncordon(ctx, &self.through, &self.node, self.ends).await
     }
 }
 
@@ -142,6 +145,6 @@ impl Spec for Evacuate {
         is_evacuated(answers, &self.node)
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        drain::evacuate(ctx, host, self).await
+        execute::evacuate(ctx, host, self).await
     }
 }

@@ -1,10 +1,12 @@
 //! The replacement of the key with which the API servers encrypt objects in etcd. No action contains a key. The plan has
 //! these actions only for the hosts that need them, and each one checks itself what it changed.
 
+pub mod execute;
+
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
-use super::execute::{Context, encryption};
+use super::execute::Context;
 use super::{Notes, Spec};
 use crate::cluster::encryption::Keys;
 use crate::core::error::Result;
@@ -20,7 +22,7 @@ impl Spec for StoreEncryptionKeys {
         "store the old and the new key".to_owned()
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        encryption::store(ctx, host).await
+        execute::store(ctx, host).await
     }
 }
 
@@ -44,7 +46,7 @@ impl Spec for UseEncryptionKeys {
         title.to_owned()
     }
     async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
-        encryption::use_keys(ctx, host, self.keys, notes).await
+        execute::use_keys(ctx, host, self.keys, notes).await
     }
 }
 
@@ -59,7 +61,7 @@ impl Spec for EncryptObjects {
         "encrypt all Secrets with the new key".to_owned()
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        encryption::encrypt_again(ctx, host).await
+        execute::encrypt_again(ctx, host).await
     }
 }
 
@@ -74,7 +76,7 @@ impl Spec for CheckEncryption {
         "check the key of all Secrets in etcd".to_owned()
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        encryption::check(ctx, host).await
+        execute::check(ctx, host).await
     }
 }
 
@@ -89,7 +91,7 @@ impl Spec for SaveEncryptionKey {
         "write the new key beside the inventory".to_owned()
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        encryption::save(ctx, host).await
+        execute::save(ctx, host).await
     }
 }
 
@@ -104,6 +106,6 @@ impl Spec for RemoveEncryptionKey {
         "delete the old key".to_owned()
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        encryption::remove(ctx, host).await
+        execute::remove(ctx, host).await
     }
 }

@@ -1,10 +1,12 @@
 //! Members of etcd, their certificates and their data.
 
+pub(super) mod execute;
+
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
-use super::execute::{Context, cluster, etcd, upgrade};
-use super::{Notes, Spec};
+use super::execute::{Context, cluster};
+use super::{Notes, Spec, upgrade};
 use crate::cluster::kubeadm::{etcd_health, etcd_members};
 use crate::cluster::state::cluster::etcd_probe;
 use crate::cluster::state::etcd::{
@@ -43,7 +45,7 @@ impl Spec for EtcdIdentity {
         true
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        etcd::identity(ctx, host, &self.names, &self.peers, self.ca.as_ref()).await
+        execute::identity(ctx, host, &self.names, &self.peers, self.ca.as_ref()).await
     }
 }
 
@@ -76,7 +78,7 @@ impl Spec for EtcdClient {
         self.ca.is_some()
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        etcd::client(ctx, host, &self.peers, self.ca.as_ref()).await
+        execute::client(ctx, host, &self.peers, self.ca.as_ref()).await
     }
 }
 
@@ -105,7 +107,7 @@ impl Spec for EtcdEnter {
         is_entered(first)
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        etcd::enter(ctx, host, &self.member, &self.peer_url, &self.peers).await
+        execute::enter(ctx, host, &self.member, &self.peer_url, &self.peers).await
     }
 }
 
@@ -172,6 +174,6 @@ impl Spec for EtcdSnapshot {
         matches!(first, Answer::Shell { code: 0, .. })
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        upgrade::snapshot(ctx, host, &self.path).await
+        upgrade::execute::snapshot(ctx, host, &self.path).await
     }
 }

@@ -1,11 +1,13 @@
 //! Files on a host: text, blocks in files of others, and blobs of the bundle.
 
+pub(super) mod execute;
+
 use std::collections::BTreeSet;
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
-use super::execute::{Context, files};
+use super::execute::Context;
 use super::{Notes, Spec};
 use crate::cluster::state::file::{block_of, is_file, text};
 use crate::core::Digest;
@@ -42,7 +44,7 @@ impl Spec for WriteFile {
         true
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        files::write(ctx, host, &self.path, &self.content, self.mode).await
+        execute::write(ctx, host, &self.path, &self.content, self.mode).await
     }
 }
 
@@ -73,7 +75,7 @@ impl Spec for WriteSecretFile {
         true
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        files::write(ctx, host, &self.path, self.content.expose(), self.mode).await
+        execute::write(ctx, host, &self.path, self.content.expose(), self.mode).await
     }
 }
 
@@ -100,7 +102,7 @@ impl Spec for RemoveFile {
         true
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        files::remove(ctx, host, &self.path).await
+        execute::remove(ctx, host, &self.path).await
     }
 }
 
@@ -143,7 +145,7 @@ impl Spec for RemoveOtherFiles {
         true
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        files::remove_others(ctx, host, self).await
+        execute::remove_others(ctx, host, self).await
     }
 }
 
@@ -174,7 +176,7 @@ impl Spec for WriteBlock {
         true
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        files::write_block(ctx, host, self).await
+        execute::write_block(ctx, host, self).await
     }
 }
 
@@ -209,7 +211,7 @@ impl Spec for PutBlob {
         false
     }
     async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
-        files::put_blob(ctx, host, self, notes).await
+        execute::put_blob(ctx, host, self, notes).await
     }
 }
 
@@ -245,7 +247,7 @@ impl Spec for InstallBlob {
         true
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        files::install(ctx, host, self).await
+        execute::install(ctx, host, self).await
     }
 }
 
@@ -300,7 +302,7 @@ impl Spec for UnpackBlob {
         true
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        files::unpack(ctx, host, self).await
+        execute::unpack(ctx, host, self).await
     }
 }
 

@@ -1,11 +1,13 @@
 //! The firewall rules of a host.
 
+pub(super) mod execute;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
-use super::execute::{Context, firewall};
+use super::execute::Context;
 use super::{Notes, Spec};
 use crate::cluster::state::file::text;
 use crate::cluster::state::firewall::{loaded, loaded_probe, version_of};
@@ -62,7 +64,7 @@ impl Spec for LoadFirewall {
         true
     }
     async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
-        firewall::load(ctx, host, self, notes).await
+        execute::load(ctx, host, self, notes).await
     }
 }
 
@@ -86,6 +88,6 @@ impl Spec for RemoveFirewall {
         true
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        firewall::remove(ctx, host).await
+        execute::remove(ctx, host).await
     }
 }

@@ -1,9 +1,11 @@
 //! The health gate after a wave of upgraded workers.
 
+pub(super) mod execute;
+
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
-use super::execute::{Context, gate};
+use super::execute::Context;
 use super::{Notes, Spec};
 use crate::cluster::state::cluster::nodes_probe;
 use crate::cluster::state::upgrade::are_through;
@@ -40,6 +42,6 @@ impl Spec for Gate {
         are_through(first, &self.nodes)
     }
     async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
-        gate::pass(ctx, host, self, notes).await
+        execute::pass(ctx, host, self, notes).await
     }
 }

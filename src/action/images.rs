@@ -1,9 +1,11 @@
 //! Images of containers.
 
+pub(super) mod execute;
+
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
-use super::execute::{Context, images};
+use super::execute::Context;
 use super::{Notes, Spec};
 use crate::core::Digest;
 use crate::core::error::Result;
@@ -47,6 +49,6 @@ impl Spec for ImportImage {
         true
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        images::import(ctx, host, self).await
+        execute::import(ctx, host, self).await
     }
 }

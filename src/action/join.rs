@@ -1,9 +1,11 @@
 //! `kubeadm init` and `kubeadm join`.
 
+pub(super) mod execute;
+
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
-use super::execute::{Context, join};
+use super::execute::Context;
 use super::{Notes, Spec};
 use crate::cluster::state::node_state::{Membership, membership, node_state, node_state_probe};
 use crate::core::error::Result;
@@ -39,7 +41,7 @@ impl Spec for KubeadmInit {
         membership(&node_state(first), &self.cluster, true, self.stacked) == Membership::Member
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        join::init(ctx, host, self).await
+        execute::init(ctx, host, self).await
     }
 }
 
@@ -77,6 +79,6 @@ impl Spec for KubeadmJoin {
         membership(&node_state(first), &self.cluster, self.control_plane, self.stacked) == Membership::Member
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        join::join(ctx, host, self).await
+        execute::join(ctx, host, self).await
     }
 }

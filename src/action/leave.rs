@@ -1,11 +1,13 @@
 //! Removes a node from etcd and from the cluster.
 
+pub(super) mod execute;
+
 use std::net::IpAddr;
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
-use super::execute::{Context, leave};
+use super::execute::Context;
 use super::{Notes, Spec};
 use crate::cluster::state::cluster::{etcd_probe, nodes_probe};
 use crate::cluster::state::leave::{has_left_etcd, is_forgotten, kubeadm_status_probe};
@@ -41,7 +43,7 @@ impl Spec for LeaveEtcd {
         has_left_etcd(first, &self.node, self.address, &self.healthy)
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        leave::etcd(ctx, host, self).await
+        execute::etcd(ctx, host, self).await
     }
 }
 
@@ -66,6 +68,6 @@ impl Spec for ForgetNode {
         is_forgotten(answers, &self.node)
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        leave::forget(ctx, host, &self.node).await
+        execute::forget(ctx, host, &self.node).await
     }
 }

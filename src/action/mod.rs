@@ -1,14 +1,14 @@
 //! The actions of a plan: what each one probes, when it has nothing left to do, and what it changes.
 //!
-//! The file of an action holds its data and its pure part, [`Spec`]. The file of the same name in [`execute`] changes
-//! hosts. A new action needs a struct that implements [`Spec`], and a line in the table below.
+//! The file of an action holds its data and its pure part, [`Spec`]. The folder of the same name has the code and the
+//! scripts that change hosts. A new action needs a struct that implements [`Spec`], and a line in the table below.
 
 mod addons;
 mod certificates;
 mod control_plane;
 mod dns;
 mod drain;
-mod encryption;
+pub mod encryption;
 mod etcd;
 pub mod execute;
 mod files;
@@ -24,7 +24,7 @@ mod registry;
 mod renewal;
 mod reset;
 mod restore;
-mod rotation;
+pub mod rotation;
 mod serving;
 mod settings;
 mod spec;

@@ -1,9 +1,11 @@
 //! The test of the pod network.
 
+pub(super) mod execute;
+
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
-use super::execute::{Context, network};
+use super::execute::Context;
 use super::{Notes, Spec};
 use crate::cluster::state::shell::shell_probe;
 use crate::cluster::state::upgrade::VERIFY_NAMESPACE;
@@ -41,6 +43,6 @@ impl Spec for TestPodNetwork {
         true
     }
     async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
-        network::test(ctx, host, self, notes).await
+        execute::test(ctx, host, self, notes).await
     }
 }

@@ -1,5 +1,7 @@
 //! Node objects: labels, taints and readiness.
 
+pub(super) mod execute;
+
 use std::collections::BTreeMap;
 
 use async_trait::async_trait;
@@ -7,7 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use super::execute::{Context, cluster};
 use super::{Notes, Spec};
-use crate::cluster::kubeadm::{self, NodeObject};
+use crate::cluster::kubeadm;
+use crate::cluster::kubeadm::NodeObject;
 use crate::cluster::state::cluster::nodes_probe;
 use crate::core::error::Result;
 use crate::host::{Answer, Probe};
@@ -56,7 +59,7 @@ impl Spec for NodeMeta {
         (!differences.is_empty()).then(|| differences.join(", "))
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        cluster::node_meta(ctx, host, self).await
+        execute::node_meta(ctx, host, self).await
     }
 }
 

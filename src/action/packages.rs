@@ -1,11 +1,13 @@
 //! Packages of the operating system.
 
+pub(super) mod execute;
+
 use std::collections::BTreeMap;
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
-use super::execute::{Context, packages};
+use super::execute::Context;
 use super::{Notes, Spec};
 use crate::bundle::os_packages::compare;
 use crate::cluster::state::shell::shell_probe;
@@ -60,7 +62,7 @@ impl Spec for InstallPackages {
         true
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        packages::install(ctx, host, self).await
+        execute::install(ctx, host, self).await
     }
 }
 

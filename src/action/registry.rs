@@ -1,9 +1,11 @@
 //! Certificates of the built-in registry.
 
+pub(super) mod execute;
+
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
-use super::execute::{Context, registry};
+use super::execute::Context;
 use super::{Notes, Spec};
 use crate::cluster::state::file::is_file;
 use crate::cluster::state::registry::{is_whole, registry_probe};
@@ -40,7 +42,7 @@ impl Spec for RegistryIdentity {
         true
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        registry::identity(ctx, host, &self.names, &self.peers, self.ca.as_ref()).await
+        execute::identity(ctx, host, &self.names, &self.peers, self.ca.as_ref()).await
     }
 }
 
@@ -74,6 +76,6 @@ impl Spec for RegistryTrust {
         self.ca.is_some()
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        registry::trust(ctx, host, &self.peers, self.ca.as_ref()).await
+        execute::trust(ctx, host, &self.peers, self.ca.as_ref()).await
     }
 }

@@ -1,11 +1,13 @@
 //! New certificates of a running cluster: issues them, and has the components use them.
 
+pub(super) mod execute;
+
 use std::collections::BTreeMap;
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
-use super::execute::{Context, renewal};
+use super::execute::Context;
 use super::{Notes, Spec};
 use crate::cluster::kubeadm::{Certificate, MemberState, Request, certificates, member_state};
 use crate::cluster::state::{certs_probe, etcd_quorum_probe};
@@ -55,7 +57,7 @@ impl Spec for RenewCertificates {
         false
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        renewal::renew(ctx, host, self).await
+        execute::renew(ctx, host, self).await
     }
 }
 
@@ -79,7 +81,7 @@ impl Spec for RestartStaticPods {
         format!("restart {}", self.components.join(" and "))
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        renewal::restart(ctx, host, self).await
+        execute::restart(ctx, host, self).await
     }
 }
 
@@ -101,7 +103,7 @@ impl Spec for ServeCertificates {
         "wait until the new certificates are served".to_owned()
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        renewal::serve(ctx, host, self).await
+        execute::serve(ctx, host, self).await
     }
 }
 
@@ -125,7 +127,7 @@ impl Spec for WaitEtcdLeader {
         matches!(first, Answer::Shell { code: 0, stdout, .. } if member_state(stdout) == MemberState::Led)
     }
     async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
-        renewal::leader(ctx, host, self, notes).await
+        execute::leader(ctx, host, self, notes).await
     }
 }
 
@@ -160,7 +162,7 @@ impl Spec for SignKubeletCertificates {
         "sign client certificates of kubelets".to_owned()
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        renewal::sign(ctx, host, self).await
+        execute::sign(ctx, host, self).await
     }
 }
 
@@ -181,7 +183,7 @@ impl Spec for RenewKubelet {
         "install the kubelet's client certificate and restart the kubelet".to_owned()
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        renewal::renew_kubelet(ctx, host, &self.paths).await
+        execute::renew_kubelet(ctx, host, &self.paths).await
     }
 }
 

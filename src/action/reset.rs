@@ -1,9 +1,11 @@
 //! Removes Kubernetes from hosts.
 
+pub(super) mod execute;
+
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
-use super::execute::{Context, reset};
+use super::execute::Context;
 use super::{Notes, Spec};
 use crate::cluster::state::node_state::{is_complete, node_state, node_state_probe};
 use crate::core::error::Result;
@@ -43,7 +45,7 @@ impl Spec for ResetPartial {
             && state.manifests.is_empty()
     }
     async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
-        reset::partial(ctx, host, &self.node, self.control_plane, notes).await
+        execute::partial(ctx, host, &self.node, self.control_plane, notes).await
     }
 }
 
@@ -76,6 +78,6 @@ impl Spec for ResetHost {
         !state.kubelet_conf && state.manifests.is_empty() && answers[1..].iter().all(|a| *a == Answer::Absent)
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        reset::host(ctx, host, self).await
+        execute::host(ctx, host, self).await
     }
 }

@@ -1,9 +1,11 @@
 //! The restore of etcd from a backup. The backup itself is in the [`Context`], because a plan contains no secrets.
 
+pub(super) mod execute;
+
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
-use super::execute::{Context, restore};
+use super::execute::Context;
 use super::{Notes, Spec};
 use crate::core::Digest;
 use crate::core::error::Result;
@@ -25,7 +27,7 @@ impl Spec for StageSnapshot {
         "create etcd's data from the snapshot".to_owned()
     }
     async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
-        restore::stage(ctx, host, self, notes).await
+        execute::stage(ctx, host, self, notes).await
     }
 }
 
@@ -43,7 +45,7 @@ impl Spec for ClearControlPlane {
         "back up and clear the old control plane".to_owned()
     }
     async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
-        restore::clear_plane(ctx, host, self, notes).await
+        execute::clear_plane(ctx, host, self, notes).await
     }
 }
 
@@ -61,7 +63,7 @@ impl Spec for PlaceBackup {
         "put the data and the CAs into place".to_owned()
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        restore::place(ctx, host, self).await
+        execute::place(ctx, host, self).await
     }
 }
 
@@ -82,7 +84,7 @@ impl Spec for ForgetLostNodes {
         "delete the node objects of lost hosts".to_owned()
     }
     async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
-        restore::forget_lost(ctx, host, self, notes).await
+        execute::forget_lost(ctx, host, self, notes).await
     }
 }
 
@@ -100,7 +102,7 @@ impl Spec for PublishEndpoint {
         "publish the API endpoint to joining hosts".to_owned()
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        restore::publish_endpoint(ctx, host, self).await
+        execute::publish_endpoint(ctx, host, self).await
     }
 }
 
@@ -118,6 +120,6 @@ impl Spec for RestartOlderPods {
         "restart pods of kube-system that are older than the restore".to_owned()
     }
     async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
-        restore::restart_older(ctx, host, self, notes).await
+        execute::restart_older(ctx, host, self, notes).await
     }
 }

@@ -1,10 +1,12 @@
 //! The rotation of a CA in a running cluster. The plan has these actions only for the hosts that need them, and each one
 //! checks itself what it changed.
 
+pub mod execute;
+
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
-use super::execute::{Context, restart_kubelet, rotation};
+use super::execute::{Context, restart_kubelet};
 use super::{Notes, Spec};
 use crate::cluster::rotation::{Family, Phase, Workloads};
 use crate::core::error::Result;
@@ -23,7 +25,7 @@ impl Spec for StoreCas {
         format!("store the old and the new {} CA", self.ca.name())
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        rotation::store(ctx, host, self.ca).await
+        execute::store(ctx, host, self.ca).await
     }
 }
 
@@ -38,7 +40,7 @@ impl Spec for CheckControlPlanes {
         "check the other control planes".to_owned()
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        rotation::others_are_healthy(ctx, host).await
+        execute::others_are_healthy(ctx, host).await
     }
 }
 
@@ -63,7 +65,7 @@ impl Spec for WriteTrust {
         trusted.to_owned()
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        rotation::write_trust(ctx, host, self.ca, self.phase).await
+        execute::write_trust(ctx, host, self.ca, self.phase).await
     }
 }
 
@@ -103,7 +105,7 @@ impl Spec for RecordPhase {
         format!("record that the phase {} is complete", self.phase.word())
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        rotation::record(ctx, host, self.ca, self.phase).await
+        execute::record(ctx, host, self.ca, self.phase).await
     }
 }
 
@@ -126,7 +128,7 @@ impl Spec for PublishCas {
         "publish the CAs to joining hosts and service accounts, and restart older pods".to_owned()
     }
     async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
-        rotation::publish(ctx, host, self, notes).await
+        execute::publish(ctx, host, self, notes).await
     }
 }
 
@@ -144,6 +146,6 @@ impl Spec for RemoveOldCa {
         format!("delete the old {} CA", self.ca.name())
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        rotation::remove(ctx, host, self.ca).await
+        execute::remove(ctx, host, self.ca).await
     }
 }

@@ -1,9 +1,11 @@
 //! The serving certificates of kubelets, when the CA of the cluster signs them.
 
+pub(super) mod execute;
+
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
-use super::execute::{Context, serving};
+use super::execute::Context;
 use super::{Notes, Spec};
 use crate::cluster::state::{Kubelet, Serving, serving_probe};
 use crate::core::error::Result;
@@ -45,6 +47,6 @@ impl Spec for ApproveServing {
         Some(&self.through)
     }
     async fn execute(&self, ctx: &Context, _: &str, notes: Notes<'_>) -> Result<()> {
-        serving::approve(ctx, self, notes).await
+        execute::approve(ctx, self, notes).await
     }
 }

@@ -1,13 +1,17 @@
 //! Settings of a running cluster: the control plane, the kubelets, containerd and kube-proxy.
 
+pub(super) mod execute;
+pub(super) mod runtime;
+
 use std::collections::BTreeMap;
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
-use super::execute::{Context, encryption, runtime, settings};
-use super::{Notes, Spec};
-use crate::cluster::kubeadm::{self, ClusterSettings, StaticPods, has_all};
+use super::execute::Context;
+use super::{Notes, Spec, encryption};
+use crate::cluster::kubeadm;
+use crate::cluster::kubeadm::{ClusterSettings, StaticPods, has_all};
 use crate::cluster::state::file::{is_file, text};
 use crate::cluster::state::shell::shell_probe;
 use crate::cluster::state::unit::is_as_wanted;
@@ -90,8 +94,8 @@ impl Spec for UploadSettings {
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
         // This step comes before all others that use the new settings.
-        encryption::refuse_lost_key(ctx, host).await?;
-        settings::upload(ctx, host, self).await
+        encryption::execute::refuse_lost_key(ctx, host).await?;
+        execute::upload(ctx, host, self).await
     }
 }
 
@@ -129,8 +133,8 @@ impl Spec for ControlPlaneSettings {
                 .is_some_and(|(certificate, pods)| !certificate && pods.is_empty())
     }
     async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
-        encryption::refuse_lost_key(ctx, host).await?;
-        settings::control_plane(ctx, host, self, notes).await
+        encryption::execute::refuse_lost_key(ctx, host).await?;
+        execute::control_plane(ctx, host, self, notes).await
     }
 }
 
@@ -163,7 +167,7 @@ impl Spec for KubeletSettings {
         agrees(Some(first), &self.wanted) && wanted.is_some_and(|w| w.is_on(&of(1), &of(2)))
     }
     async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
-        settings::kubelet(ctx, host, self, notes).await
+        execute::kubelet(ctx, host, self, notes).await
     }
 }
 
@@ -240,7 +244,7 @@ impl Spec for ProxySettings {
         agrees(answers.get(1), &self.wanted) && proxy_has(&self.wanted, first)
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        settings::proxy(ctx, host, self).await
+        execute::proxy(ctx, host, self).await
     }
 }
 

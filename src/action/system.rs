@@ -1,9 +1,11 @@
 //! Settings of the kernel.
 
+pub(super) mod execute;
+
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
-use super::execute::{Context, system};
+use super::execute::Context;
 use super::{Notes, Spec};
 use crate::cluster::state::shell::shell_probe;
 use crate::cluster::state::system::{ModuleState, module_probe, module_state, swap_is_off};
@@ -33,7 +35,7 @@ impl Spec for LoadModule {
         true
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        system::load_module(ctx, host, &self.module).await
+        execute::load_module(ctx, host, &self.module).await
     }
 }
 
@@ -70,7 +72,7 @@ impl Spec for SetSysctl {
         true
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        system::set_sysctl(ctx, host, &self.key, &self.value).await
+        execute::set_sysctl(ctx, host, &self.key, &self.value).await
     }
 }
 
@@ -94,6 +96,6 @@ impl Spec for SwapOff {
         true
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        system::swap_off(ctx, host).await
+        execute::swap_off(ctx, host).await
     }
 }

@@ -1,9 +1,11 @@
 //! Units of systemd.
 
+pub(super) mod execute;
+
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
-use super::execute::{Context, units};
+use super::execute::Context;
 use super::{Notes, Spec};
 use crate::cluster::state::unit::is_as_wanted;
 use crate::core::error::Result;
@@ -53,6 +55,6 @@ impl Spec for Unit {
         true
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        units::set_unit(ctx, host, &self.name, self.enabled, self.active).await
+        execute::set_unit(ctx, host, &self.name, self.enabled, self.active).await
     }
 }

@@ -1,9 +1,11 @@
 //! The upgrade of a host.
 
+pub(super) mod execute;
+
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
-use super::execute::{Context, upgrade};
+use super::execute::Context;
 use super::{Notes, Spec};
 use crate::cluster::kubeadm::ImageNames;
 use crate::cluster::state::cluster::nodes_probe;
@@ -37,7 +39,7 @@ impl Spec for KeepVersion {
         true
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        upgrade::keep(ctx, host, &self.version, self.runtime).await
+        execute::keep(ctx, host, &self.version, self.runtime).await
     }
 }
 
@@ -79,9 +81,9 @@ impl Spec for KubeadmUpgrade {
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
         if let Some(images) = &self.images {
-            upgrade::images(ctx, host, images).await?;
+            execute::images(ctx, host, images).await?;
         }
-        upgrade::kubeadm(ctx, host, self).await
+        execute::kubeadm(ctx, host, self).await
     }
 }
 
@@ -114,7 +116,7 @@ impl Spec for UpgradeAddons {
         upgrade_state(first).addons_are(self.proxy_tag.as_deref(), self.coredns_tag.as_deref())
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        upgrade::addons(ctx, host, self).await
+        execute::addons(ctx, host, self).await
     }
 }
 
@@ -149,6 +151,6 @@ impl Spec for WaitNodeVersion {
         Some(&self.through)
     }
     async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
-        upgrade::wait(ctx, host, self, notes).await
+        execute::wait(ctx, host, self, notes).await
     }
 }

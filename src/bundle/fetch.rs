@@ -13,18 +13,12 @@ use sha2::{Digest as _, Sha256};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::{Mutex, MutexGuard};
 
+use super::cache::cache_dir;
 use super::full::Writing as _;
 use super::http::{Ask, Attempts, Failure};
 use super::proven::hash_copy;
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
-
-/// The directory of the cache: `$PROVISION_CACHE`, or `~/.cache/provision` without it.
-#[must_use]
-pub fn cache_dir() -> PathBuf {
-    std::env::var_os("PROVISION_CACHE")
-        .map_or_else(|| std::env::home_dir().unwrap_or_default().join(".cache/provision"), PathBuf::from)
-}
 
 /// The directory of the blobs in the cache.
 fn blob_dir() -> PathBuf {

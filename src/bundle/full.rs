@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use super::fetch::cache_dir;
+use super::cache::cache_dir;
 use crate::core::error::{Error, Result};
 
 /// Adds the path to an error of a write.

@@ -9,13 +9,15 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use super::charts::{Asked, lock_addons};
 use super::checksum::find_checksum;
 use super::fetch::fetch;
-use super::http::{Ask, Attempts, Failure, Web};
+use super::http::Web;
 use super::limit::MAX_TEXT;
 use super::lockfile::{LOCK_FORMAT, Lock, LockedFile, LockedImage};
 use super::manifest::ArtifactKind;
 use super::program::{PROGRAM, lock_program};
+use super::progress::reported;
 use super::proven::{Proven, not_started, read_cached};
 use super::registry::{INDEX_TYPES, ImageName, MANIFEST_TYPES, Registries};
+use super::remote_digest::hash_remote;
 use super::wanted::{FileWant, control_plane_images, wanted};
 use crate::core::error::{Context as _, Error, FailedCommand, Result};
 use crate::core::{Digest, Outcome, Sink};
@@ -53,16 +55,6 @@ pub async fn lock(inv: &Inventory, sink: Arc<dyn Sink>) -> Result<Lock> {
     };
     lock.sort();
     Ok(lock)
-}
-
-/// Reports the start and the end of work that belongs to no host to `sink`.
-pub(crate) async fn reported<T>(
-    sink: &dyn Sink,
-    step: &str,
-    title: String,
-    work: impl Future<Output = Result<(T, Outcome)>>,
-) -> Result<T> {
-    crate::core::reported(sink, step, "-", title, work).await
 }
 
 /// Locks these files.
@@ -154,31 +146,6 @@ async fn lock_file(web: &Web<'_>, want: &FileWant, sink: &dyn Sink) -> Result<Lo
         Ok((locked, Outcome::Changed))
     })
     .await
-}
-
-/// The digest of the file that `ask` requests. The file is not stored.
-pub(super) async fn hash_remote(ask: &Ask<'_>) -> Result<Digest> {
-    let mut attempts = Attempts::default();
-    while attempts.next().await {
-        match hash_once(ask).await {
-            Ok(digest) => return Ok(digest),
-            Err(failure) => attempts.failed(failure)?,
-        }
-    }
-    Err(attempts.over(&ask.url))
-}
-
-async fn hash_once(ask: &Ask<'_>) -> Result<Digest, Failure> {
-    use sha2::Digest as _;
-    let (mut hasher, mut body, mut have) = (sha2::Sha256::new(), ask.good().await?.bytes_stream(), 0);
-    while let Some(piece) = body.next().await {
-        let broke = |e: reqwest::Error| Error::failed(format!("{} was interrupted", ask.url)).source(e.without_url());
-        let piece = piece.map_err(|e| Failure::passing(broke(e)))?;
-        have += piece.len() as u64;
-        ask.fits(have)?;
-        hasher.update(piece);
-    }
-    Ok(Digest::from_hash(hasher.finalize().as_ref()))
 }
 
 /// The images of the control plane, as the kubeadm in `files` lists them.

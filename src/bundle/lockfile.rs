@@ -8,7 +8,7 @@ use chrono::{Datelike as _, NaiveDate};
 use serde::{Deserialize, Serialize};
 
 use super::limit::read_text;
-use super::manifest::{ArtifactKind, NamedImage};
+use super::manifest::{ArtifactKind, NamedImage, is_zero};
 use super::os_packages::LockedPackage;
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
@@ -46,11 +46,6 @@ pub struct Lock {
     /// Signatures by the upstream projects of files and images. They were verified when they were locked.
     #[serde(rename = "signature", default, skip_serializing_if = "Vec::is_empty")]
     pub signatures: Vec<LockedSignature>,
-}
-
-/// Whether a bundle or lock has no serial number.
-pub(super) fn is_zero(serial: &u64) -> bool {
-    *serial == 0
 }
 
 /// A locked signature by an upstream project.

@@ -4,9 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::lockfile::is_zero;
 use crate::core::digest::Digest;
-use crate::core::error::Error;
+use crate::core::error::{Error, Result};
 use crate::inventory::{Arch, SignatureScheme};
 
 /// The version of `bundle.json` that this program writes, and the newest that it reads.
@@ -315,6 +314,11 @@ impl BundleManifest {
     pub fn find(&self, kind: ArtifactKind, name: &str, arch: Arch) -> Option<&Artifact> {
         self.artifacts.iter().find(|a| a.kind == kind && a.name == name && a.arch.is_none_or(|a| a == arch))
     }
+}
+
+/// Whether a bundle or lock has no serial number.
+pub(super) fn is_zero(serial: &u64) -> bool {
+    *serial == 0
 }
 
 #[cfg(test)]

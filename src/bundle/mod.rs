@@ -2,10 +2,12 @@
 
 mod archive;
 mod build;
+mod cache;
 mod charts;
 mod checksum;
 mod chosen;
 mod delta;
+mod delta_file;
 mod diff;
 mod documents;
 mod fetch;
@@ -24,16 +26,19 @@ pub mod os_packages;
 mod pack;
 mod place;
 mod program;
+mod progress;
 mod proven;
 mod provenance;
 mod prune;
 mod reach;
 mod registry;
 mod relock;
+mod remote_digest;
 #[cfg(test)]
 mod sample;
 mod sbom;
 mod sign;
+mod signature_files;
 mod store;
 mod trust;
 mod upstream;
@@ -43,16 +48,17 @@ mod wanted;
 
 pub use archive::archive_members;
 pub use build::build;
+pub use cache::cache_dir;
 pub(crate) use charts::check_yaml;
 pub use charts::{
     Copies, Naming, Outside, Pods, Resources, Toleration, Why, addon_gaps, addon_inputs, chart_warnings, egress,
     keep_local, known_addons, naming, requests, why,
 };
 pub use checksum::find_checksum;
-pub use delta::{Base, DELTA_FORMAT, Delta, delta, merge};
+pub use delta::{delta, merge};
+pub use delta_file::{Base, DELTA_FORMAT, Delta};
 pub use diff::{Change, Diff, Entry as DiffEntry, diff};
 pub use documents::{Maker, image_labels, write_documents};
-pub use fetch::cache_dir;
 pub use form::{Form, Output, Written, parse_size};
 pub(crate) use full::Writing;
 pub use http::tls_init;
@@ -67,21 +73,23 @@ pub use layout::index_digests;
 pub(crate) use layout::{OCI_MANIFEST, is_of_image, listed};
 pub use licences::{Labels, Licence, LicenceBasis, NO_ASSERTION, licence};
 pub use lock::lock;
-pub(crate) use lock::reported;
 pub use lockfile::{LOCK_FORMAT, Lock, LockedChart, LockedFile, LockedImage, LockedManifest, LockedSignature};
 pub use manifest::{
     Addon, Artifact, ArtifactKind, BUNDLE_FORMAT, BlobRef, BundleManifest, Member, NamedBy, NamedImage, Verified,
 };
 pub use pack::pack;
 pub use program::{ProgramCopy, keep_program};
+pub(crate) use progress::reported;
 pub(crate) use proven::Hashed;
 pub use provenance::{Provenance, provenance, provenance_problems};
 pub use prune::prune;
 pub(crate) use registry::{INDEX_TYPES, ImageName, MANIFEST_TYPES};
 pub use relock::relock;
 pub use sbom::{cyclonedx, spdx};
-pub(crate) use sign::{MAX_SIGNATURE, SIGNATURE_SUFFIX, write_new};
-pub use sign::{SIGNATURES, SigningKey, keygen};
+pub(crate) use sign::write_new;
+pub use sign::{SigningKey, keygen};
+pub use signature_files::SIGNATURES;
+pub(crate) use signature_files::{MAX_SIGNATURE, SIGNATURE_SUFFIX};
 pub use store::Bundle;
 pub use trust::{Policy, Seen, SignatureStatus, Verdict, absent, count, date, judge, look};
 pub(crate) use trust::{parse_minisig, verify_minisig};

@@ -11,21 +11,13 @@ use minisign::{KeyPair, PublicKey as Key, SecretKey, SecretKeyBox};
 use secrecy::zeroize::Zeroizing;
 use secrecy::{ExposeSecret as _, SecretString};
 
-use super::form::Contents;
 use super::full::Writing as _;
+use super::signature_files::{SIGNATURE_SUFFIX, SIGNATURES};
 use super::store::Bundle;
 use super::trust;
 use crate::core::error::{Context as _, Error, Result};
 use crate::inventory::PublicKey;
 
-/// The directory of a bundle for its signatures. Their names are `KEYID.minisig`.
-pub const SIGNATURES: &str = "signatures";
-/// The suffix of a signature's file name.
-pub(crate) const SIGNATURE_SUFFIX: &str = ".minisig";
-/// The largest signature that is read, in bytes. minisign writes at most 9 KiB of comments.
-pub(crate) const MAX_SIGNATURE: u64 = 16 << 10;
-/// The largest number of signatures of a bundle.
-const MAX_FILES: usize = 100;
 /// The key derivation algorithm in a minisign secret key without a password.
 const NO_PASSWORD: [u8; 2] = [0, 0];
 
@@ -168,25 +160,6 @@ pub fn keygen(name: &Path, password: &SecretString) -> Result<(PublicKey, PathBu
         return Err(error).context(making);
     }
     Ok((public, secret_path, public_path))
-}
-
-/// Reads the signatures of a bundle, by name.
-pub(super) fn stored(contents: &Contents) -> Result<Vec<(String, Vec<u8>)>> {
-    let mut all = Vec::new();
-    for (name, item) in &contents.files {
-        let own =
-            name.strip_prefix(SIGNATURES).and_then(|n| n.strip_prefix('/')).filter(|n| n.ends_with(SIGNATURE_SUFFIX));
-        let Some(own) = own else { continue };
-        if all.len() == MAX_FILES {
-            let place = contents.place.display();
-            return Err(Error::invalid(format!("the bundle {place} contains more than {MAX_FILES} signatures")));
-        }
-        let mut bytes = Vec::new();
-        let read = item.reader().take(MAX_SIGNATURE).read_to_end(&mut bytes);
-        read.context(|| format!("failed to read {name} of the bundle {}", contents.place.display()))?;
-        all.push((own.to_owned(), bytes));
-    }
-    Ok(all)
 }
 
 /// Reads the file of a secret key. Returns its text and the decoded key.

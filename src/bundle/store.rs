@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use super::delta::{DELTA, Delta};
+use super::delta_file::{DELTA, Delta};
 use super::form::{Contents, MANIFEST};
 use super::manifest::BundleManifest;
 use crate::core::Digest;
@@ -50,7 +50,7 @@ impl Bundle {
 
     /// The files in `signatures/` by name, with their bytes; empty for an unsigned bundle. Blocks.
     pub fn signatures(&self) -> Result<Vec<(String, Vec<u8>)>> {
-        super::sign::stored(&self.contents)
+        super::signature_files::stored(&self.contents)
     }
 
     /// The blobs that a delta omits; `None` for a complete bundle.

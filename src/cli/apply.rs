@@ -5,7 +5,8 @@ use std::process::ExitCode;
 
 use chrono::Utc;
 
-use super::args::{Global, Inputs};
+use super::args::Global;
+use super::args_common::Inputs;
 use super::confirm;
 use super::operation::{approved, carry_out, enter};
 use super::survey::{bundle_of, connect, load, open_bundle, survey};

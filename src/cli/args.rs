@@ -7,13 +7,15 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 
 use super::args_access::{Export, Kubeconfig, LockCommand, VerifyJournal};
 use super::args_catalog::{CatalogCommand, InitProfile};
+use super::args_common::{Inputs, InventoryArg, PasswordArg};
 use super::args_etcd::{CertsCommand, EtcdCommand};
 use super::args_lab::LabCommand;
 use super::args_node::{NodeCommand, Reset};
 use super::args_plan::{PlanCommand, Request};
-pub use super::args_registry::{Push, Serve};
 use crate::core::Approval;
 use crate::report::Format;
+
+pub use super::args_registry::{Push, Serve};
 
 /// Build offline bundles, and install highly available kubeadm clusters on Linux hosts over SSH.
 #[derive(Debug, Parser)]
@@ -57,25 +59,6 @@ pub struct Global {
     pub approval: Option<Approval>,
 }
 
-/// The inventory.
-#[derive(Debug, Clone, Args)]
-pub struct InventoryArg {
-    /// The inventory
-    #[arg(short, long, value_name = "FILE", default_value = "inventory.toml", env = "PROVISION_INVENTORY")]
-    pub inventory: PathBuf,
-}
-
-/// Inventory and bundle.
-#[derive(Debug, Clone, Args)]
-pub struct Inputs {
-    /// The inventory
-    #[command(flatten)]
-    pub inventory: InventoryArg,
-    /// The bundle: a directory, a tar, or a volume of a split tar [default: `bundle` next to the inventory]
-    #[arg(short, long, value_name = "PATH", env = "PROVISION_BUNDLE")]
-    pub bundle: Option<PathBuf>,
-}
-
 /// Where a bundle is written to.
 #[derive(Debug, Clone, Args)]
 pub struct OutArg {
@@ -99,28 +82,6 @@ pub enum FormArg {
     Tar,
 }
 
-/// Source of the password of a secret key; without it, provision prompts for the password.
-#[derive(Debug, Clone, Args)]
-pub struct PasswordArg {
-    /// The environment variable that contains the password
-    #[arg(long, value_name = "VAR", conflicts_with = "password_file")]
-    pub password_env: Option<String>,
-    /// The file that contains the password
-    #[arg(long, value_name = "FILE")]
-    pub password_file: Option<PathBuf>,
-}
-
-/// The confirmation of a command that a plain --yes does not confirm.
-#[derive(Debug, Clone, Args)]
-pub struct ConfirmArg {
-    /// Confirm without a prompt: the names of the nodes with commas, or the name of the cluster, as the prompt asks
-    #[arg(id = "confirm", long = "confirm", value_name = "TEXT")]
-    pub text: Option<String>,
-    /// Only so that the error names --confirm
-    #[arg(short, long, hide = true, requires = "confirm")]
-    pub yes: bool,
-}
-
 fn date(text: &str) -> Result<NaiveDate, String> {
     crate::bundle::date(text).map_err(|e| e.hints().iter().fold(e.to_string(), |all, hint| format!("{all}: {hint}")))
 }
@@ -138,7 +99,7 @@ pub enum Command {
         #[arg(long, value_enum, default_value = "cluster")]
         profile: InitProfile,
     },
-    /// Show the components that [platform] of the inventory can install
+    /// Show the components that `[platform]` of the inventory can install
     #[command(subcommand)]
     Catalog(CatalogCommand),
     /// Check an inventory and list every problem
@@ -274,7 +235,7 @@ pub enum BundleCommand {
     },
     /// Fetch what is locked and write the bundle
     Build {
-        /// The inventory (its [sources])
+        /// The inventory (its `[sources]`)
         #[command(flatten)]
         inventory: InventoryArg,
         /// The lock
@@ -374,7 +335,7 @@ pub enum BundleCommand {
         /// The bundle
         #[arg(value_name = "BUNDLE")]
         bundle: PathBuf,
-        /// The inventory, whose [trust] names the signers
+        /// The inventory, whose `[trust]` names the signers
         #[arg(short, long, value_name = "FILE")]
         inventory: Option<PathBuf>,
         /// Refuse artifacts that only the lock pins, and upstream signatures whose key is not available

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 
-use super::args::InventoryArg;
+use super::args_common::InventoryArg;
 use crate::report::ExportFormat;
 
 /// `provision kubeconfig`

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-use super::args::{ConfirmArg, Inputs, InventoryArg, PasswordArg};
+use super::args_common::{ConfirmArg, Inputs, InventoryArg, PasswordArg};
 use super::args_plan::PlanFile;
 use crate::cluster::rotation::{Family, Phase, Workloads};
 
@@ -44,7 +44,7 @@ pub enum CertsCommand {
     /// Existing keys are kept, and no key leaves its node. DIR gets one HOST/NAME.csr for each key, and a README.txt
     /// and an index.json that describe which CA has to sign which request.
     Csr {
-        /// The inventory, with [certificates] mode = "external"
+        /// The inventory, with `[certificates]` mode = "external"
         #[command(flatten)]
         inventory: InventoryArg,
         /// The directory to write the requests to
@@ -60,7 +60,7 @@ pub enum CertsCommand {
     /// no node is changed. Hosts without a directory in DIR are skipped. In a running cluster one control plane after
     /// the other restarts with the new certificates, with health checks between.
     Install {
-        /// The inventory, with [certificates] mode = "external"
+        /// The inventory, with `[certificates]` mode = "external"
         #[command(flatten)]
         inventory: InventoryArg,
         /// The directory that `certs csr` wrote
@@ -158,7 +158,7 @@ pub enum EtcdCommand {
     Restore(Restore),
     /// Print the public keys of the control planes for scheduled backups, for [[backup.signers]] of the inventory
     Signers {
-        /// The inventory, with [backup] schedule
+        /// The inventory, with `[backup]` schedule
         #[command(flatten)]
         inventory: InventoryArg,
     },
@@ -170,7 +170,7 @@ pub enum EtcdCommand {
 /// `provision etcd snapshot`
 #[derive(Debug, Clone, Args)]
 pub struct Snapshot {
-    /// The inventory; its [backup] names who can read it
+    /// The inventory; its `[backup]` names who can read it
     #[command(flatten)]
     pub inventory: InventoryArg,
     /// The directory of the backups

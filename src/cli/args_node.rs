@@ -2,7 +2,7 @@
 
 use clap::{Args, Subcommand};
 
-use super::args::{ConfirmArg, Inputs, InventoryArg};
+use super::args_common::{ConfirmArg, Inputs, InventoryArg};
 use super::args_plan::PlanFile;
 
 /// `provision node`

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use chrono::{DateTime, Utc};
 use clap::{Args, Subcommand};
 
-use super::args::PasswordArg;
+use super::args_common::PasswordArg;
 use crate::core::error::{Error, Kind, Result};
 use crate::plan::Change;
 
@@ -26,7 +26,7 @@ pub struct Show {
     /// The saved plan
     #[arg(value_name = "PLAN")]
     pub plan: PathBuf,
-    /// The inventory, whose [trust] names the approvers
+    /// The inventory, whose `[trust]` names the approvers
     #[arg(short, long, value_name = "FILE")]
     pub inventory: Option<PathBuf>,
     /// Write one HTML page that works offline, for the ticket of the change

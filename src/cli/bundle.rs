@@ -1,21 +1,15 @@
 //! `provision bundle`
 
-use std::io::IsTerminal as _;
 use std::process::ExitCode;
-use std::sync::Arc;
 
 use super::args::{BundleCommand, Global};
 use super::bundle_verify::Asked;
+use super::progress::sink;
 use super::survey::load;
 use super::{bundle_lock, bundle_sign, bundle_verify};
-use crate::bundle::{self, Lock, Maker, addon_gaps, closure};
-use crate::core::Sink;
+use crate::bundle;
+use crate::bundle::{Lock, Maker, addon_gaps, closure};
 use crate::core::error::{Error, Result};
-use crate::report::reporter;
-
-pub(super) fn sink(global: &Global) -> Arc<dyn Sink> {
-    reporter(global.format, global.verbose, std::io::stderr().is_terminal())
-}
 
 pub(super) async fn bundle(command: BundleCommand, global: &Global) -> Result<ExitCode> {
     match command {

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use super::args::{Global, OutArg};
-use super::bundle::sink;
 use super::bundle_pack::{output, tell};
+use super::progress::sink;
 use crate::bundle;
 use crate::core::error::Result;
 

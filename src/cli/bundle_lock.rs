@@ -5,10 +5,11 @@ use std::path::Path;
 use chrono::Utc;
 
 use super::args::Global;
-use super::bundle::sink;
 use super::bundle_diff::text;
 use super::bundle_inspect::{how, write_whole};
-use crate::bundle::{self, Known, Lock, Naming};
+use super::progress::sink;
+use crate::bundle;
+use crate::bundle::{Known, Lock, Naming};
 use crate::core::error::{Context as _, Result};
 use crate::inventory::Inventory;
 use crate::report::Format;

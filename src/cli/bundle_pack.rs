@@ -3,8 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use super::args::{FormArg, Global, OutArg};
-use super::bundle::sink;
-use crate::bundle::{self, Form, Output, Written};
+use super::progress::sink;
+use crate::bundle;
+use crate::bundle::{Form, Output, Written};
 use crate::core::error::{Error, Kind, Result};
 
 /// The path and the form of the output. `--split`, or a path that ends in `.tar`, selects a tar.

@@ -3,11 +3,12 @@
 use std::process::ExitCode;
 
 use super::args::{Global, Push};
-use super::bundle::sink;
+use super::progress::sink;
 use super::survey::open_for;
 use crate::bundle::read_password;
 use crate::core::error::{Error, Kind, Result};
-use crate::registry::{self, PushOptions};
+use crate::registry;
+use crate::registry::PushOptions;
 
 pub(super) async fn push(args: &Push, global: &Global) -> Result<ExitCode> {
     let login = match &args.user {

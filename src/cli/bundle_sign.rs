@@ -5,9 +5,11 @@ use std::path::Path;
 use chrono::{NaiveDate, Utc};
 use secrecy::{ExposeSecret as _, SecretString};
 
-use super::args::{Global, PasswordArg};
-use super::bundle::sink;
-use crate::bundle::{self, Bundle, SigningKey};
+use super::args::Global;
+use super::args_common::PasswordArg;
+use super::progress::sink;
+use crate::bundle;
+use crate::bundle::{Bundle, SigningKey};
 use crate::core::error::{Context as _, Error, Kind, Result};
 
 pub(super) async fn keygen(name: &Path, password: &PasswordArg) -> Result<()> {

@@ -9,8 +9,7 @@ use serde_json::json;
 
 use super::args::Global;
 use super::args_etcd::Drill;
-use super::etcd_restore::{Opening, of_cluster, open};
-use super::etcd_snapshot::OF_HOSTS;
+use super::etcd_backup::{OF_HOSTS, Opening, of_cluster, open};
 use super::operation::Operation;
 use super::survey::{connect_some, load};
 use crate::action::execute::Context;

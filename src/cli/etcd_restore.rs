@@ -1,8 +1,5 @@
 //! `provision etcd restore`
 
-use std::fs::File;
-use std::io::{BufReader, Read as _};
-use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -13,23 +10,23 @@ use super::apply::print_text;
 use super::args::Global;
 use super::args_etcd::Restore;
 use super::confirm;
-use super::etcd_snapshot::{OF_HOSTS, signature_of};
+use super::etcd_backup::{OF_HOSTS, Opening, of_cluster, open};
 use super::operation::{Operation, enter};
 use super::plan_file::Saved;
 use super::survey::{bundle_of, connect, load, open_bundle, survey};
 use crate::action::Action;
 use crate::action::execute::{Context, RestoreSource, older_workloads};
-use crate::backup::{Backup, BackupManifest, ENCRYPTION_CONFIG, Signed, identities, read, verify_signature};
-use crate::bundle::{Bundle, Hashed, MAX_SIGNATURE};
+use crate::backup::{BackupManifest, ENCRYPTION_CONFIG};
+use crate::bundle::Bundle;
 use crate::cluster::facts::{Facts, Finding, gather, preflight};
 use crate::cluster::kubeadm::Quorum;
 use crate::cluster::state::Membership;
-use crate::core::error::{Context as _, Error, Kind, Result};
+use crate::core::error::{Error, Kind, Result};
 use crate::core::node_paths::BEFORE_RESTORE;
 use crate::engine::Lease;
-use crate::inventory::{EtcdMode, Inventory, Node, Signer, expand_home};
-use crate::ops::etcd::{self, Restoration};
-use crate::ops::{Hosts, refuse, refuse_other_keys};
+use crate::inventory::{EtcdMode, Inventory, Node};
+use crate::ops::etcd::Restoration;
+use crate::ops::{Hosts, etcd, refuse, refuse_other_keys};
 use crate::plan::{Plan, render};
 
 const COMMAND: &str = "etcd restore";
@@ -157,95 +154,6 @@ fn chosen(inv: &Inventory, on: Option<&str>) -> Result<Node> {
     found.ok_or_else(|| {
         Error::new(Kind::Usage, format!("{} is not a control plane of the inventory", on.unwrap_or("the first host")))
     })
-}
-
-/// How to open a backup.
-pub(super) struct Opening<'a> {
-    /// The file with the secret age key.
-    pub identity: Option<&'a Path>,
-    /// Whether a backup without a signature of `signers` is accepted.
-    pub allow_unsigned: bool,
-    pub signers: &'a [Signer],
-}
-
-impl<'a> Opening<'a> {
-    /// With the signers of the inventory.
-    pub(super) fn new(identity: Option<&'a Path>, allow_unsigned: bool, inv: &'a Inventory) -> Self {
-        Self { identity, allow_unsigned, signers: &inv.backup.signers }
-    }
-}
-
-/// Reads the backup and writes its snapshot to an unnamed temporary file. The digest of the bytes that were read must
-/// match the verified one. Also returns who signed the backup, as text.
-pub(super) fn open(path: &Path, opening: &Opening<'_>) -> Result<(Backup, File, String)> {
-    let Opening { identity, allow_unsigned, signers } = *opening;
-    let reading = |path: &Path| format!("failed to read {}", path.display());
-    let keys = match identity {
-        Some(file) => {
-            let file = expand_home(file);
-            let text = std::fs::read_to_string(&file).map_err(|e| Error::invalid(reading(&file)).source(e))?;
-            identities(&text)?
-        }
-        None => Vec::new(),
-    };
-    let opened = || File::open(path).map_err(|e| Error::invalid(reading(path)).source(e));
-    let signed = signature(path, opened()?, signers)?;
-    let mut input = Hashed::new(opened()?);
-    let mut snapshot = tempfile::tempfile().context(|| "failed to create a file for the snapshot".into())?;
-    let (words, wanted) = match signed {
-        Some(Signed::By(name, digest)) => (format!("signed by {name}"), Some(digest)),
-        unsigned => {
-            let words = not_signed(&unsigned, signers);
-            if !allow_unsigned {
-                return Err(Error::refused(format!("{} is {words}; no host was changed", path.display()))
-                    .hint("anyone who has a public key of [backup] recipients can create such a file; pass --allow-unsigned if you verified its origin by other means")
-                    .hint("add the signer to [[backup.signers]] of the inventory: `provision etcd signers` prints the keys of the control planes"));
-            }
-            (words, None)
-        }
-    };
-    let backup = read(BufReader::new(&mut input), &keys, &mut snapshot)?;
-    let digest = input.finish().context(|| reading(path))?;
-    if wanted.is_some_and(|wanted| wanted != digest) {
-        return Err(Error::invalid(format!("{} was changed while it was read; no host was changed", path.display())));
-    }
-    Ok((backup, snapshot, words))
-}
-
-/// Verifies the signature file of a backup. `None` when there is no such file.
-fn signature(path: &Path, backup: File, signers: &[Signer]) -> Result<Option<Signed>> {
-    let beside = signature_of(path);
-    let reading = || format!("failed to read {}", beside.display());
-    let file = match File::open(&beside) {
-        Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-        other => other.context(reading)?,
-    };
-    let mut bytes = Vec::new();
-    file.take(MAX_SIGNATURE).read_to_end(&mut bytes).context(reading)?;
-    let verified = verify_signature(BufReader::new(backup), &bytes, signers);
-    verified.context(|| format!("{} does not sign this backup; no host was changed", beside.display())).map(Some)
-}
-
-fn not_signed(found: &Option<Signed>, signers: &[Signer]) -> String {
-    match found {
-        Some(Signed::UnknownKey(id)) if signers.is_empty() => {
-            format!("signed by key {id}, and the inventory has no [[backup.signers]]")
-        }
-        Some(Signed::UnknownKey(id)) => format!("signed by key {id}, which is not in [[backup.signers]]"),
-        _ => "not signed".into(),
-    }
-}
-
-/// Refuses the backup of another cluster.
-pub(super) fn of_cluster(manifest: &BackupManifest, inv: &Inventory) -> Result<()> {
-    if manifest.cluster != inv.cluster.name {
-        return Err(Error::refused(format!(
-            "the backup is of cluster `{}`, the inventory's is `{}`",
-            manifest.cluster, inv.cluster.name
-        ))
-        .hint("use the inventory of that cluster, with the hosts that it has to run on now"));
-    }
-    Ok(())
 }
 
 fn fits(manifest: &BackupManifest, inv: &Inventory) -> Result<()> {

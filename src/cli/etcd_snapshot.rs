@@ -15,6 +15,7 @@ use sha2::{Digest as _, Sha256};
 use super::args::Global;
 use super::args_etcd::Snapshot;
 use super::bundle_sign::open_key;
+use super::etcd_backup::{OF_HOSTS, signature_of};
 use super::etcd_drill::{prove, reported};
 use super::operation::Operation;
 use super::survey::{connect_some, load};
@@ -28,8 +29,7 @@ use crate::core::{Digest, hash_file};
 use crate::engine::{Cancel, Lease};
 use crate::host::{Host, LocalHost};
 use crate::inventory::{EtcdMode, Inventory, recipient};
-use crate::ops::Hosts;
-use crate::ops::etcd;
+use crate::ops::{Hosts, etcd};
 use crate::report::Format;
 
 /// The prefix of incomplete backups.
@@ -109,9 +109,6 @@ pub(super) async fn snapshot(args: &Snapshot, global: &Global) -> Result<ExitCod
     }
     Ok(drill.map_or(ExitCode::SUCCESS, |drill| reported(&drill.drilled)))
 }
-
-/// The hint for an etcd that does not run on the control planes.
-pub(super) const OF_HOSTS: &str = "`provision etcd` is for etcd on the control planes. On a host of [etcd] hosts, `etcdctl snapshot save` works with --endpoints https://127.0.0.1:2379 and the certificates of /etc/provision/etcd (--cacert ca.crt --cert server.crt --key server.key); for another external etcd, contact its operator";
 
 /// The recipients that can decrypt the backup.
 ///
@@ -205,13 +202,6 @@ fn sign(target: &Path, partial: &Path, manifest: &BackupManifest, key: &SigningK
     let untrusted = format!("signature of a provision backup by key {}", key.public().id());
     let signature = key.sign_reader(BufReader::new(file), &trusted, &untrusted)?;
     write_new(&path, &signature, 0o600).context(attempted)
-}
-
-/// The path of a backup's signature.
-pub(super) fn signature_of(backup: &Path) -> PathBuf {
-    let mut name = backup.file_name().unwrap_or_default().to_owned();
-    name.push(SIGNATURE_SUFFIX);
-    backup.with_file_name(name)
 }
 
 /// Removes partial backups of runs that were killed.

@@ -7,15 +7,18 @@ use std::time::Instant;
 use chrono::Utc;
 
 use super::apply::apply_to_new_hosts;
-use super::args::{Global, Inputs, InventoryArg};
+use super::args::Global;
+use super::args_common::{Inputs, InventoryArg};
 use super::args_lab::{LabCommand, LabUp};
-use super::bundle::sink;
+use super::progress::sink;
 use super::survey::load;
-use crate::bundle::{self, ArtifactKind, Bundle, Form, Hashed, Maker, Output};
+use crate::bundle;
+use crate::bundle::{ArtifactKind, Bundle, Form, Hashed, Maker, Output};
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::escape::shell_quote;
 use crate::inventory::{Arch, Inventory};
-use crate::lab::{self, LabFiles, LabOptions, LabState};
+use crate::lab;
+use crate::lab::{LabFiles, LabOptions, LabState};
 
 pub(super) async fn lab(command: LabCommand, global: &Global) -> Result<ExitCode> {
     match command {

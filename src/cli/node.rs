@@ -4,7 +4,8 @@ use std::path::Path;
 
 use serde::Serialize;
 
-use super::args::{Global, Inputs};
+use super::args::Global;
+use super::args_common::Inputs;
 use super::operation::{Operation, enter};
 use super::plan_file::Saved;
 use super::reset::refuse_foreign;

@@ -3,7 +3,8 @@
 use std::path::Path;
 use std::process::ExitCode;
 
-use super::args::{Global, Inputs};
+use super::args::Global;
+use super::args_common::Inputs;
 use super::args_plan::Request;
 use super::survey::{bundle_of, connect, load, open_bundle, survey};
 use crate::core::error::{Context as _, Result};

@@ -2,7 +2,8 @@
 
 use std::process::ExitCode;
 
-use super::args::{Global, Inputs};
+use super::args::Global;
+use super::args_common::Inputs;
 use super::survey::{bundle_of, connect, load, open_bundle, probing};
 use crate::bundle::{Bundle, requests};
 use crate::cluster::facts::{Between, Facts, Finding, Severity, capacity, gather, observe, preflight as check, reach};

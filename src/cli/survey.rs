@@ -5,15 +5,18 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 
-use super::args::{Global, Inputs};
-use super::bundle_verify::trusted;
+use super::args::Global;
+use super::args_common::Inputs;
+use super::bundle_trust::trusted;
 use crate::bundle::{Bundle, addon_gaps, closure, known_addons};
 use crate::cluster::facts::Patience;
 use crate::core::error::{Error, Result};
 use crate::host::Connector;
 use crate::host::ssh::{SshConnector, SshOptions};
-use crate::inventory::{self, Inventory, Node};
-use crate::ops::{self, Hosts, Probing};
+use crate::inventory;
+use crate::inventory::{Inventory, Node};
+use crate::ops;
+use crate::ops::{Hosts, Probing};
 use crate::plan::Plan;
 
 /// How long provision waits until a `kubeadm upgrade` of an earlier run has ended.
@@ -131,7 +134,7 @@ pub(super) async fn survey(inv: &Inventory, bundle: &Bundle, hosts: &Hosts, glob
 
 #[cfg(test)]
 mod tests {
-    use super::super::args::InventoryArg;
+    use super::super::args_common::InventoryArg;
     use super::*;
 
     #[test]

@@ -15,7 +15,7 @@ use crate::plan::{Plan, Step};
 /// How many of the next uploads are probed in one round trip.
 const UPLOADS_AHEAD: usize = 64;
 
-/// Executes a plan on the hosts of `context`. See [`run`].
+/// Executes a plan on the hosts of `context`. See [`run()`].
 pub async fn execute(context: Context, plan: &Plan, options: &Options, cancel: Cancel) -> Result<Summary> {
     let sink = Arc::clone(&context.sink);
     run(plan, Arc::new(HostRunner::new(context, &plan.steps)), options, sink, cancel).await

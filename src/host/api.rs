@@ -36,7 +36,7 @@ pub trait Host: Send + Sync {
     /// to disk, and renames it. Creates missing parent directories.
     async fn write_file(&self, file: &FileSpec) -> Result<()>;
 
-    /// Writes a blob of the bundle into the node's content store ([`NODE_BLOB_DIR`]) under its digest. The blob is
+    /// Writes a blob of the bundle into the node's content store (`NODE_BLOB_DIR`) under its digest. The blob is
     /// streamed, hashed on the node, and renamed only when the digest matches. `sent` is called with the number of
     /// bytes sent since the last call.
     async fn put_blob(

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::charts::Chart;
-use super::platform::{KUBE_SYSTEM, objects_chart};
+use super::objects_chart::{KUBE_SYSTEM, objects_chart};
 
 /// `[[security.access]]`: the role of a group. People get the group with `provision kubeconfig --group` or from the
 /// identity provider.

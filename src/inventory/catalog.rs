@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::charts::{ChartSource, IgnoredImage};
-use super::security::PodSecurity;
+use super::pod_security::PodSecurity;
 
 /// A component: a chart with values for a cluster without internet access.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -59,10 +59,10 @@ pub struct CatalogEntry {
     /// What the inventory can set besides `values`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub settings: BTreeMap<String, CatalogSetting>,
-    /// The values of the chart. See [`fill`].
+    /// The values of the chart. See `fill`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub values: BTreeMap<String, Value>,
-    /// Objects that are installed once the chart runs. See [`fill`].
+    /// Objects that are installed once the chart runs. See `fill`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub objects: Vec<Value>,
 }
@@ -84,7 +84,7 @@ pub struct CatalogPart {
     /// Images that the rendered chart does not show.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub images: Vec<String>,
-    /// The values of the chart. See [`fill`].
+    /// The values of the chart. See `fill`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub values: BTreeMap<String, Value>,
 }

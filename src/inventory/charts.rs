@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::security::PodSecurity;
+use super::pod_security::PodSecurity;
 use crate::core::image::full_name;
 
 /// `[tools]`: programs that only some inventories need.

@@ -6,9 +6,6 @@ use std::path::PathBuf;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::model::Inventory;
-use super::parse::expand_home;
-use super::security::ENCRYPTION;
 use crate::core::Digest;
 use crate::core::node_paths::COMPONENT_FILES;
 use crate::core::secret::SecretText;
@@ -29,46 +26,6 @@ pub struct Component {
     /// do not exist.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub directories: Vec<String>,
-}
-
-impl Inventory {
-    /// The components of the control plane: the table of the inventory, the name in messages, and the settings.
-    #[must_use]
-    pub fn components(&self) -> [(&'static str, &'static str, &Component); 3] {
-        [
-            ("apiserver", "the API server", &self.apiserver),
-            ("controller_manager", "the controller manager", &self.controller_manager),
-            ("scheduler", "the scheduler", &self.scheduler),
-        ]
-    }
-
-    /// The file with the keys with which the API servers encrypt objects in etcd. `None` when `apply` copies no such file.
-    #[must_use]
-    pub fn encryption_file(&self) -> Option<&ComponentFile> {
-        let path = self.apiserver.extra_args.get(ENCRYPTION)?;
-        self.apiserver.files.iter().find(|file| file.path == *path)
-    }
-
-    /// The same inventory with other content of [`encryption_file`](Self::encryption_file).
-    #[must_use]
-    pub fn with_encryption(&self, content: &SecretText) -> Self {
-        let mut inv = self.clone();
-        let path = inv.apiserver.extra_args.get(ENCRYPTION).cloned();
-        for file in inv.apiserver.files.iter_mut().filter(|file| Some(&file.path) == path.as_ref()) {
-            file.content = Some(content.clone());
-        }
-        inv
-    }
-
-    /// The path on the operator's machine of a file of a component.
-    #[must_use]
-    pub fn source_of(&self, file: &ComponentFile) -> PathBuf {
-        self.dir.join(expand_home(&file.source))
-    }
-
-    pub(super) fn components_mut(&mut self) -> [&mut Component; 3] {
-        [&mut self.apiserver, &mut self.controller_manager, &mut self.scheduler]
-    }
 }
 
 /// A file that a component reads.

@@ -4,8 +4,6 @@ use ipnet::IpNet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::model::Inventory;
-
 /// `[security.firewall]`: rules for the connections that the hosts accept. They do not filter the traffic of pods.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -14,15 +12,15 @@ pub struct Firewall {
     pub mode: FirewallMode,
     /// The networks from which people and provision log in over SSH. Without this key: all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(with = "Vec<super::schema::CidrText>")]
+    #[schemars(with = "Vec<super::formats::CidrText>")]
     pub ssh_sources: Vec<IpNet>,
     /// The networks outside the cluster that use the Kubernetes API. Without this key: all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(with = "Vec<super::schema::CidrText>")]
+    #[schemars(with = "Vec<super::formats::CidrText>")]
     pub api_sources: Vec<IpNet>,
     /// The networks outside the cluster that use NodePorts. Without this key: all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(with = "Vec<super::schema::CidrText>")]
+    #[schemars(with = "Vec<super::formats::CidrText>")]
     pub node_port_sources: Vec<IpNet>,
     /// Other connections that all hosts accept.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -45,7 +43,7 @@ pub enum FirewallMode {
 pub struct Allow {
     /// Where the connections come from. Without this key: everywhere.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(with = "Vec<super::schema::CidrText>")]
+    #[schemars(with = "Vec<super::formats::CidrText>")]
     pub sources: Vec<IpNet>,
     /// TCP ports. Without `tcp` and `udp`: everything that comes from `sources`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -53,25 +51,4 @@ pub struct Allow {
     /// UDP ports.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub udp: Vec<u16>,
-}
-
-/// The first and the last port for NodePorts when the API server has no argument for them.
-const NODE_PORTS: (u16, u16) = (30_000, 32_767);
-
-impl Inventory {
-    /// The firewall, if provision writes its rules.
-    #[must_use]
-    pub fn own_firewall(&self) -> Option<&Firewall> {
-        self.security.firewall.as_ref().filter(|firewall| firewall.mode == FirewallMode::Nftables)
-    }
-
-    /// The first and the last port for NodePorts. `None` when `service-node-port-range` has another form than
-    /// `FIRST-LAST`.
-    #[must_use]
-    pub fn node_ports(&self) -> Option<(u16, u16)> {
-        let Some(range) = self.apiserver.extra_args.get("service-node-port-range") else { return Some(NODE_PORTS) };
-        let (first, last) = range.split_once('-')?;
-        let ports = (first.trim().parse().ok()?, last.trim().parse().ok()?);
-        (0 < ports.0 && ports.0 <= ports.1).then_some(ports)
-    }
 }

@@ -44,11 +44,11 @@ pub struct Host {
     /// characters (253 on a host of role "etcd").
     pub name: String,
     /// The address at which nodes and `provision` reach the host.
-    #[schemars(with = "super::schema::IpText")]
+    #[schemars(with = "super::formats::IpText")]
     pub address: IpAddr,
     /// The host's second address, for dual stack: IPv6 when `address` is IPv4, or IPv4 when it is IPv6.
     #[serde(default)]
-    #[schemars(with = "Option<super::schema::IpText>")]
+    #[schemars(with = "Option<super::formats::IpText>")]
     pub second_address: Option<IpAddr>,
     /// The host's role.
     pub role: Role,
@@ -187,7 +187,7 @@ impl JsonSchema for Jumps {
         "Jumps".into()
     }
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
-        super::schema::one_or_more(generator.subschema_for::<Jump>())
+        super::formats::one_or_more(generator.subschema_for::<Jump>())
     }
 }
 
@@ -245,4 +245,19 @@ impl Jump {
     pub fn password(&self) -> Option<LoginPassword> {
         LoginPassword::of(self.password_env.as_ref(), self.password_file.as_ref(), self.password_prompt)
     }
+}
+
+/// The SSH settings that an inventory contains for a host. `None` where it sets nothing.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub(crate) struct Written {
+    pub(super) address: Option<String>,
+    pub(super) port: Option<u16>,
+    pub(super) user: Option<String>,
+    pub(super) key_file: Option<PathBuf>,
+    pub(super) password: Option<LoginPassword>,
+    pub(super) jumps: Option<Vec<Jump>>,
+    /// The OpenSSH client configuration that supplies the other settings.
+    pub(super) config: Option<PathBuf>,
+    /// Why `config` cannot be used on this machine.
+    pub(super) unusable: Option<String>,
 }

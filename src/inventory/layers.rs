@@ -1,13 +1,13 @@
 //! The layers of `[platform]`: which components a layer can have together, and which of them is the default.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
-use schemars::{JsonSchema, Schema, SchemaGenerator};
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::platform::PlatformComponent;
-use super::schema::one_or_more;
+use super::formats::one_or_more;
 
 /// The components of a layer. An inventory may contain a single one without a list.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
@@ -80,6 +80,42 @@ pub(super) fn marked(component: &PlatformComponent) -> Option<bool> {
 pub(super) fn is_default(components: &[PlatformComponent], index: usize) -> bool {
     let first = |wanted: &dyn Fn(Option<bool>) -> bool| components.iter().position(|c| wanted(marked(c)));
     first(&|mark| mark == Some(true)).or_else(|| first(&|mark| mark.is_none())) == Some(index)
+}
+
+/// A component: its name, or a table with `name` and settings.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum PlatformComponent {
+    /// The name in the catalogue.
+    Name(String),
+    /// `name`, `Common`, and the settings of the component.
+    Table(BTreeMap<String, Value>),
+}
+
+impl PlatformComponent {
+    /// The name in the catalogue. A table without one has an empty name.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        match self {
+            Self::Name(name) => name,
+            Self::Table(table) => table.get("name").and_then(Value::as_str).unwrap_or_default(),
+        }
+    }
+}
+
+impl JsonSchema for PlatformComponent {
+    fn schema_name() -> Cow<'static, str> {
+        "PlatformComponent".into()
+    }
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        json_schema!({
+            "description": "A component of `provision catalog list`: its name, or a table with `name`, its settings as \
+                            `provision catalog show NAME` lists them, and `version`, `source`, `timeout_s`, `images`, \
+                            `values` and `values_files` as for charts, `part_values` for its other charts, and \
+                            `default`: whether its StorageClass or IngressClass is the default one.",
+            "anyOf": [{ "type": "string" }, { "type": "object" }]
+        })
+    }
 }
 
 #[cfg(test)]

@@ -184,10 +184,10 @@ fn default_arch() -> Vec<Arch> {
 #[serde(deny_unknown_fields, default)]
 pub struct Network {
     /// Pod networks: one, or one IPv4 and one IPv6 for dual stack.
-    #[schemars(with = "Vec<super::schema::CidrText>")]
+    #[schemars(with = "Vec<super::formats::CidrText>")]
     pub pods: Vec<IpNet>,
     /// Service networks: one, or one IPv4 and one IPv6 for dual stack.
-    #[schemars(with = "Vec<super::schema::CidrText>")]
+    #[schemars(with = "Vec<super::formats::CidrText>")]
     pub services: Vec<IpNet>,
     /// The prefix length of each node's share of the (IPv4) pod network.
     pub node_prefix: u8,

@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::catalog::CatalogEntry;
-use super::model::Inventory;
 
 /// `[monitoring]`: the metrics that control planes write for Prometheus. `[platform] monitoring` installs Prometheus
 /// itself.
@@ -18,14 +17,6 @@ pub struct Monitoring {
     /// textfile collector of node_exporter. Default: whether `[platform]` has `monitoring`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node_metrics: Option<bool>,
-}
-
-impl Inventory {
-    /// Whether control planes write metrics for Prometheus.
-    #[must_use]
-    pub fn has_node_metrics(&self) -> bool {
-        self.monitoring.node_metrics.unwrap_or(self.platform.monitoring.is_some())
-    }
 }
 
 /// The files of alert and recording rules: name and text, in the format of Prometheus.
@@ -72,6 +63,7 @@ pub(super) fn rules_and_dashboards(entry: &CatalogEntry) -> Vec<Value> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::inventory::model::Inventory;
     use crate::inventory::{catalog, parse};
 
     fn with(more: &str) -> Inventory {

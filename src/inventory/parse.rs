@@ -11,15 +11,16 @@ use toml::de::DeTable;
 
 use super::component::ComponentFile;
 use super::diagnostic::{Diagnostic, Severity, render_for_stderr};
+use super::home::expand_home;
 use super::model::Inventory;
-use super::platform::install_platform;
+use super::platform_charts::install_platform;
+use super::profile::apply_profile;
 use super::registry::RegistryMode;
 use super::schema::schema;
-use super::security::apply_profile;
 use super::sources::RegistryAuth;
-use super::ssh_config::{self, Files, NoFiles, matches};
+use super::ssh_config::{Files, NoFiles, matches};
 use super::tree::{Finding, Tree};
-use super::{structure, validate};
+use super::{ssh_config, structure, validate};
 use crate::core::error::{Error, Result};
 use crate::core::secret::SecretText;
 
@@ -262,15 +263,6 @@ fn judge(
             Ok(Loaded { inventory, warnings: diagnostics, text: text.to_owned() })
         }
         _ => Err(diagnostics),
-    }
-}
-
-/// Replaces a leading `~` with the home directory, as a shell does.
-#[must_use]
-pub fn expand_home(path: &Path) -> PathBuf {
-    match (path.strip_prefix("~"), std::env::home_dir()) {
-        (Ok(rest), Some(home)) => home.join(rest),
-        _ => path.to_owned(),
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
-use super::host::{Host, HostSettings, Jump, LoginPassword, Role, Sudo, SudoMethod};
+use super::host::{Host, HostSettings, Jump, LoginPassword, Role, Sudo, SudoMethod, Written};
 use super::model::{EndpointMode, Inventory, Network};
 use crate::core::node_paths::ETCD_CLIENT_DIR;
 
@@ -256,19 +256,4 @@ impl Inventory {
             unusable: None,
         }
     }
-}
-
-/// The SSH settings that an inventory contains for a host. `None` where it sets nothing.
-#[derive(Debug, Clone, PartialEq, Default)]
-pub(crate) struct Written {
-    pub(super) address: Option<String>,
-    pub(super) port: Option<u16>,
-    pub(super) user: Option<String>,
-    pub(super) key_file: Option<PathBuf>,
-    pub(super) password: Option<LoginPassword>,
-    pub(super) jumps: Option<Vec<Jump>>,
-    /// The OpenSSH client configuration that supplies the other settings.
-    pub(super) config: Option<PathBuf>,
-    /// Why `config` cannot be used on this machine.
-    pub(super) unusable: Option<String>,
 }

@@ -11,11 +11,11 @@ use serde_json::{Map, Value as Json, json};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::schema::{FORMAT_CIDR, FORMAT_IP, FORMAT_ONE_OR_MORE, FORMAT_SHARE};
+use super::formats::{FORMAT_CIDR, FORMAT_IP, FORMAT_ONE_OR_MORE, FORMAT_SHARE};
+use super::redact::shown;
 use super::tree::{Finding, Path};
 use super::upgrade::Share;
-use super::validate::{is_secret_key, secret, userinfo};
-use crate::core::escape::comment;
+use super::validate::{is_secret_key, secret};
 use crate::core::nearest::nearest;
 
 /// The result of [`check`].
@@ -390,16 +390,6 @@ fn choices(schema: &Json) -> Option<Vec<&str>> {
 
 fn quoted(words: &[&str]) -> String {
     words.iter().map(|w| format!("\"{w}\"")).collect::<Vec<_>>().join(", ")
-}
-
-/// Text of the inventory for a message: at most 80 characters, with hidden characters as escapes, and without a
-/// password in a URL.
-pub(super) fn shown(text: &str) -> String {
-    let mut open = text.to_owned();
-    for range in userinfo(text).into_iter().rev() {
-        open.replace_range(range, "***");
-    }
-    comment(&open).chars().take(80).collect()
 }
 
 fn in_words(kind: &str) -> (&'static str, &'static str) {

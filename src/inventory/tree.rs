@@ -98,3 +98,15 @@ impl Tree<'_> {
         (key_span, value_span)
     }
 }
+
+/// Creates a path from its parts.
+pub(super) fn at<const N: usize>(parts: [&str; N]) -> Path {
+    parts.iter().map(|p| (*p).to_owned()).collect()
+}
+
+/// Returns `path` with one more part.
+pub(super) fn under(path: &Path, part: impl ToString) -> Path {
+    let mut longer = path.clone();
+    longer.push(part.to_string());
+    longer
+}

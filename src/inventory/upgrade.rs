@@ -14,7 +14,7 @@ pub struct Upgrade {
     pub canary: u32,
     /// How many workers of a pool may be unavailable at the same time: a number, or a share of the pool like "20%",
     /// which is rounded down to at least one worker.
-    #[schemars(with = "super::schema::ShareText")]
+    #[schemars(with = "super::formats::ShareText")]
     pub max_unavailable: Share,
     /// How long a cluster has to stay healthy after a wave before the next one, in seconds.
     pub soak_s: u64,

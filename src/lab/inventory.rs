@@ -2,8 +2,8 @@
 
 use std::fmt::Write as _;
 
+use super::model::{LabOptions, Made};
 use super::source::Parts;
-use super::up::{LabOptions, Made};
 use super::upstream::Upstream;
 use crate::core::escape::toml_string;
 use crate::core::version::KubeVersion;
@@ -190,8 +190,8 @@ fn kubeadm(minor: u32, vm: bool, parts: Option<&Parts>) -> String {
 
 #[cfg(test)]
 mod tests {
+    use super::super::model::MadeNode;
     use super::super::source::Parts;
-    use super::super::up::MadeNode;
     use super::*;
     use crate::inventory::{Inventory, parse};
 

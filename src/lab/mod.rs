@@ -3,6 +3,7 @@
 //! hosts.
 
 mod inventory;
+mod model;
 mod needs;
 mod node;
 mod overlay;
@@ -15,8 +16,9 @@ mod up;
 mod upstream;
 mod vm;
 
+pub use model::{LabOptions, Made};
 pub use node::{NODE_LABEL, NewNode, Os, destroy, list, remove, start};
 pub use source::Source;
 pub use state::{LabState, lab_dir};
-pub use up::{LabFiles, LabOptions, Made, another, prepare, sign};
+pub use up::{LabFiles, another, prepare, sign};
 pub use upstream::Upstream;

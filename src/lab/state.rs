@@ -88,6 +88,11 @@ impl LabState {
     }
 }
 
+/// The directory with the machines of a lab.
+pub(super) fn machines(lab: &str) -> Result<PathBuf> {
+    Ok(lab_dir(lab)?.join("machines"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::lab_dir;

@@ -1,13 +1,14 @@
 //! Creates the hosts, the upstream and the inventory of a lab. From there on the lab uses the same commands as every
 //! user.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use futures::{StreamExt as _, TryStreamExt as _};
 
 use super::inventory::inventory;
+use super::model::{LabOptions, Made, MadeNode};
 use super::needs::ensure;
-use super::node::{NewNode, Os, image, list, network, reach, remove, start};
+use super::node::{NewNode, image, list, network, reach, remove, start};
 use super::part::part;
 use super::process::run;
 use super::resources::{Wanted, check};
@@ -19,51 +20,6 @@ use crate::bundle::{Bundle, SigningKey};
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::{Sink, write_private};
 use crate::ops::encryption_configuration;
-
-/// The options of a lab.
-#[derive(Debug, Clone)]
-pub struct LabOptions {
-    /// The name: a DNS label.
-    pub name: String,
-    /// The number of control planes.
-    pub control_planes: u8,
-    /// The number of workers.
-    pub workers: u8,
-    /// The source of Kubernetes, see [`Source::choose`].
-    pub source: Option<String>,
-    /// The endpoint mode: `haproxy`, `first-node` or `keepalived-haproxy`.
-    pub endpoint: String,
-    /// A file with more settings, which is merged into the inventory of the lab.
-    pub with: Option<PathBuf>,
-    /// The operating system of the nodes.
-    pub os: Os,
-    /// Whether the nodes are virtual machines and not containers.
-    pub vm: bool,
-}
-
-/// A node that was created.
-pub(super) struct MadeNode {
-    pub(super) name: String,
-    pub(super) address: String,
-    pub(super) role: &'static str,
-    pub(super) host_key: String,
-}
-
-/// The parts of a lab that stay the same when its hosts get another version of Kubernetes.
-pub struct Made {
-    pub(super) nodes: Vec<MadeNode>,
-    /// The path of the private SSH key.
-    pub(super) key_file: String,
-    /// The public key that verifies the signatures of the bundle.
-    pub(super) signer: String,
-}
-
-impl Made {
-    /// The file with the key for Secrets, which is next to the key of SSH.
-    pub(super) fn encryption_file(&self) -> PathBuf {
-        Path::new(&self.key_file).with_file_name("encryption.yaml")
-    }
-}
 
 /// A lab that is ready for `bundle lock`.
 pub struct LabFiles {

@@ -1,6 +1,6 @@
 //! Plans the replacement of the key with which the API servers encrypt Secrets in etcd.
 
-use crate::action::execute::encryption::look;
+use crate::action::encryption::execute::look;
 use crate::action::execute::{Context, is_healthy};
 use crate::backup::Backup;
 use crate::cluster::encryption::{EncryptionConfig, missing_keys};

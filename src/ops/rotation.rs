@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::action::execute::Context;
-use crate::action::execute::rotation::{look, nodes_of};
+use crate::action::rotation::execute::{look, nodes_of};
 use crate::cluster::rotation::{Family, Pair, Phase, Seen, Workloads, pair};
 use crate::core::error::{Error, Result};
 use crate::engine::Summary;
 use crate::inventory::{EtcdMode, Inventory};
-use crate::plan::{self, Plan, rotation_steps};
+use crate::plan;
+use crate::plan::{Plan, rotation_steps};
 
 /// The options of a rotation.
 #[derive(Debug, Clone, Copy)]

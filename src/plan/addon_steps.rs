@@ -1,9 +1,10 @@
 //! The steps that apply manifests and install charts through a control plane. Pure.
 
 use super::desired::{Desired, HostSteps, When};
+use super::input::Input;
 use super::model::StepId;
-use super::planner::Input;
-use crate::action::{self, Action};
+use crate::action;
+use crate::action::Action;
 use crate::bundle::{Addon, ArtifactKind};
 use crate::cluster::state::release_mark;
 use crate::core::PhaseId;

@@ -5,9 +5,10 @@ use ipnet::IpNet;
 use serde_json::json;
 
 use super::desired::HostSteps;
+use super::input::Input;
 use super::model::StepId;
-use super::planner::Input;
-use crate::action::{self, Action};
+use crate::action;
+use crate::action::Action;
 use crate::backup::ENCRYPTION_CONFIG;
 use crate::cluster::state::template::{snapshot_service, snapshot_timer};
 use crate::core::PhaseId;

@@ -4,9 +4,10 @@
 use std::collections::BTreeMap;
 
 use super::desired::{Desired, HostSteps, When};
+use super::input::{Input, Joined};
 use super::model::StepId;
-use super::planner::{Input, Joined};
-use crate::action::{self, Action};
+use crate::action;
+use crate::action::Action;
 use crate::cluster::state::{Kubelet, Membership};
 use crate::core::PhaseId;
 use crate::core::version::KubeVersion;

@@ -2,9 +2,10 @@
 //! at a time. Pure.
 
 use super::desired::{Desired, HostSteps, When};
+use super::input::Input;
 use super::model::StepId;
-use super::planner::Input;
-use crate::action::{self, Action};
+use crate::action;
+use crate::action::Action;
 use crate::cluster::state::{ETCD_UNIT, EtcdHost, template};
 use crate::core::PhaseId;
 use crate::core::error::{Error, Result};

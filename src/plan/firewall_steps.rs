@@ -4,9 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::desired::HostSteps;
+use super::input::Input;
 use super::model::StepId;
-use super::planner::Input;
-use crate::action::{self, Action};
+use crate::action;
+use crate::action::Action;
 use crate::cluster::facts::needed;
 use crate::cluster::state::{Membership, firewall_rules, firewall_unit};
 use crate::core::PhaseId;

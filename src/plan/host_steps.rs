@@ -5,16 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::backup_steps::drills;
 use super::desired::{HostSteps, When};
 use super::firewall_steps::firewall;
+use super::input::{Input, has_runtime_turn};
 use super::mirrors::HostsFile;
 use super::model::StepId;
 use super::package_steps::packages;
-use super::planner::Input;
 use super::registry_steps;
 use super::serial::record;
-use super::settings_steps::has_runtime_turn;
 use super::sysctls::{Sysctl, sysctls};
-use super::upgrade::steps::phase_of;
-use crate::action::{self, Action, UnpackMember};
+use crate::action;
+use crate::action::{Action, UnpackMember};
 use crate::bundle::{Artifact, ArtifactKind};
 use crate::cluster::facts::{HostFacts, RUNTIME_FILES};
 use crate::cluster::state::{Membership, ModuleState, template};
@@ -479,4 +478,9 @@ pub(super) fn images(input: &Input<'_>, node: &Node, steps: &mut HostSteps<'_>) 
         );
     }
     Ok(())
+}
+
+/// The phase in which a host in this role is upgraded.
+pub(crate) fn phase_of(node: &Node) -> PhaseId {
+    if node.role.is_control_plane() { PhaseId::UpgradeControlPlane } else { PhaseId::UpgradeWorker }
 }

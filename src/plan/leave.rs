@@ -1,15 +1,18 @@
 //! The order in which nodes leave the cluster, so that etcd keeps its quorum and no pods are lost. Pure.
 
+pub(super) mod refusals;
+
 use std::net::IpAddr;
 
-use super::leave_refusals::{hides, loses_quorum, not_joined, unknown};
 use super::model::Step;
 use super::reset::bare;
-use crate::action::{self, Action};
+use crate::action;
+use crate::action::Action;
 use crate::cluster::facts::ClusterState;
 use crate::core::PhaseId;
 use crate::core::error::Result;
 use crate::inventory::{CniPlugin, Host, Inventory};
+use refusals::{hides, loses_quorum, not_joined, unknown};
 
 /// A part of a removal. Each stage starts when the previous one has succeeded. A stage changes nothing when it was
 /// completed before.

@@ -1,8 +1,9 @@
 //! The metrics that every control plane writes for Prometheus. Pure.
 
 use super::desired::HostSteps;
-use super::planner::Input;
-use crate::action::{self, Action};
+use super::input::Input;
+use crate::action;
+use crate::action::Action;
 use crate::cluster::state::node_metrics::{metrics_program, metrics_service, metrics_timer};
 use crate::core::PhaseId;
 use crate::core::error::Result;

@@ -2,8 +2,9 @@
 //! Pure.
 
 use super::desired::{HostSteps, When};
-use super::planner::Input;
-use crate::action::{self, Action, LocalFile};
+use super::input::Input;
+use crate::action;
+use crate::action::{Action, LocalFile};
 use crate::bundle::ArtifactKind;
 use crate::bundle::os_packages::{index_name, index_path, local_release, local_source, pool_path, repository_dir};
 use crate::core::PhaseId;

@@ -2,8 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ipnet::IpNet;
-
 use super::addon_steps::addon_steps;
 use super::backup_steps::snapshots;
 use super::certificates::{place, refuse_certificates};
@@ -13,6 +11,7 @@ use super::etcd_steps::etcd_steps;
 use super::firewall_steps::in_turn;
 use super::foundation_refusals::refuse_foundation;
 use super::host_steps::{before_join, cni, etcd_alone, new_runtime};
+use super::input::{Input, Joined, ignored_checks};
 use super::metrics_steps::node_metrics;
 use super::model::StepId;
 use super::parts::Parts;
@@ -22,10 +21,11 @@ use super::serial::refuse_older;
 use super::settings_steps::{component_files, keep_settings, settings_steps};
 use super::upgrade::refusals::refuse_upgrade;
 use super::upgrade::steps::{upgrade_steps, upgrading};
-use crate::action::{self, Action};
+use crate::action;
+use crate::action::Action;
 use crate::bundle::BundleManifest;
 use crate::cluster::facts::Facts;
-use crate::cluster::kubeadm::{ClusterImages, init_documents, join_document};
+use crate::cluster::kubeadm::{init_documents, join_document};
 use crate::cluster::state::Membership;
 use crate::core::error::{Error, Result};
 use crate::core::escape::plain_word;
@@ -38,20 +38,6 @@ const PLACED_BEFORE_JOIN: [&str; 2] =
 
 /// The marker of provision's block in /etc/hosts.
 pub const HOSTS_MARKER: &str = "provision api endpoint";
-/// The input for planning the steps of a host.
-pub(crate) struct Input<'a> {
-    pub inv: &'a Inventory,
-    pub facts: &'a Facts,
-    /// The control planes of the inventory.
-    pub planes: Vec<Node>,
-    pub parts: Parts<'a>,
-    pub images: ClusterImages,
-    pub pod_cidrs: BTreeMap<String, Vec<IpNet>>,
-    /// The names of the members that are not completely upgraded to the version of the inventory.
-    pub upgrading: BTreeSet<String>,
-    /// The names of the members whose containerd or runc differs from the bundle's.
-    pub new_runtime: BTreeSet<String>,
-}
 
 /// Every action that the hosts of the inventory may need. Each action comes after those that it depends on.
 ///
@@ -201,21 +187,6 @@ fn in_order(all: &mut [Desired], inv: &Inventory, first: &Node, nodes: &[Node]) 
         _ => None,
     };
     all.sort_by_key(|d| (d.phase, place(d)));
-}
-
-/// The preflight errors that kubeadm ignores: `own` and `more`. kubeadm does not accept `all` together with other
-/// names.
-pub(super) fn ignored_checks(own: &[String], more: &[&str]) -> Vec<String> {
-    if own.iter().any(|check| check.eq_ignore_ascii_case("all")) {
-        return vec!["all".into()];
-    }
-    own.iter().cloned().chain(more.iter().map(|check| (*check).to_owned())).collect()
-}
-
-/// The ids of the steps that join a host and that write [`JOINED_FILE`].
-pub(super) struct Joined {
-    pub step: StepId,
-    pub marker: StepId,
 }
 
 fn join(

@@ -2,9 +2,10 @@
 
 use super::backup_steps::takes_backups;
 use super::desired::{HostSteps, When};
+use super::input::Input;
 use super::model::StepId;
-use super::planner::Input;
-use crate::action::{self, Action};
+use crate::action;
+use crate::action::Action;
 use crate::bundle::{Artifact, ArtifactKind};
 use crate::cluster::state::template::registry_unit;
 use crate::core::error::{Error, Result};

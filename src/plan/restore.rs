@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use super::assemble::Observations;
+use super::input::ignored_checks;
 use super::model::Step;
-use super::planner::ignored_checks;
 use super::steps::Steps;
-use crate::action::{self, Action};
+use crate::action;
+use crate::action::Action;
 use crate::backup::BackupManifest;
 use crate::cluster::facts::Facts;
 use crate::cluster::state::NodeState;

@@ -5,10 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::desired::{Desired, HostSteps, When};
 use super::host_steps::containerd_texts;
+use super::input::{Input, has_runtime_turn};
 use super::model::StepId;
-use super::planner::Input;
 use super::upgrade::steps::{kubeadm_will_upgrade, worker_waves};
-use crate::action::{self, Action};
+use crate::action;
+use crate::action::Action;
 use crate::cluster::kubeadm::{ClusterSettings, ControlPlaneSettings, KubeletSettings, settings_documents};
 use crate::cluster::state::{Kubelet, Membership, is_marked};
 use crate::core::PhaseId;
@@ -63,17 +64,6 @@ pub(super) fn keep_settings(input: &Input<'_>, node: &Node, steps: &mut HostStep
         keep("kept-kube-proxy", PROXY_KEPT, ClusterSettings::proxy_text(input.inv)?);
     }
     Ok(())
-}
-
-/// Whether the configuration of containerd changes only when it is the node's turn in the rolling change. This requires
-/// a member whose containerd runs, and a member that answers for the cluster. Where containerd does not run, an
-/// immediate change disrupts nothing.
-pub(super) fn has_runtime_turn(input: &Input<'_>, node: &Node) -> bool {
-    let member = |n: &Node| input.facts.membership(input.inv, n) == Membership::Member;
-    let speaks = |api_host: &String| input.planes.iter().any(|n| n.name == *api_host && member(n));
-    input.facts.hosts.get(&node.name).is_some_and(|h| h.runs_containers)
-        && input.facts.api_host.as_ref().is_some_and(speaks)
-        && member(node)
 }
 
 /// The steps for all members whose settings may differ, in order.

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::model::Seen;
+use super::input::Seen;
 use crate::backup::{DrillRecord, Drilled, time_of};
 use crate::core::node_paths::{BACKUP_DIR, DRILL_RESULT};
 use crate::host::{Answer, Probe};

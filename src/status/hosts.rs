@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use super::backups::{Backups, backups};
-use super::model::Seen;
+use super::input::Seen;
 use crate::cluster::facts::HostFacts;
 use crate::cluster::kubeadm::{NodeObject, UPGRADING_TO, days_left};
 use crate::cluster::state::{

@@ -3,6 +3,7 @@
 mod backups;
 mod hosts;
 mod html;
+mod input;
 mod metrics;
 mod model;
 mod picture;
@@ -13,6 +14,7 @@ mod text;
 pub use backups::{Backups, LastDrill, age, backup_probes};
 pub use hosts::{Health, HostRow};
 pub use html::html;
+pub use input::{LastOperation, Seen};
 pub use metrics::metrics;
-pub use model::{Etcd, LastOperation, LeastCertificate, Seen, Status};
+pub use model::{Etcd, LeastCertificate, Status};
 pub use text::text;

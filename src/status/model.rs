@@ -3,30 +3,12 @@
 use serde::Serialize;
 
 use super::hosts::{Health, HostRow, row, with_serving};
-use crate::cluster::facts::Facts;
+use super::input::{LastOperation, Seen};
 use crate::cluster::kubeadm::days_left;
 use crate::cluster::state::{cluster_status, cluster_status_probe};
 use crate::core::Drift;
-use crate::inventory::{Inventory, Role};
-use crate::plan::{Observations, drift};
-
-/// The observations from which a status is created.
-pub struct Seen<'a> {
-    pub inv: &'a Inventory,
-    /// The facts of the hosts that were reached.
-    pub facts: &'a Facts,
-    /// The answers to the probe `cluster-status` of the control plane that reports the state of the cluster, and to the
-    /// probe `control-plane` and to [`super::backup_probes`] of every control plane.
-    pub answers: &'a Observations,
-    /// The hosts that could not be reached or probed, and why.
-    pub errors: Vec<String>,
-    /// The digest of the inventory as resolved, as in a plan.
-    pub inventory: String,
-    /// The last operation for which the operator's machine has a journal.
-    pub last: Option<LastOperation>,
-    /// When the hosts were probed, RFC 3339 in UTC.
-    pub checked_at: String,
-}
+use crate::inventory::Role;
+use crate::plan::drift;
 
 /// The status of a cluster. Programs read it as JSON, so fields may be added, but neither renamed nor removed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -92,25 +74,6 @@ pub struct LeastCertificate {
     pub path: String,
     /// Whole days until the certificate expires, by the host's clock; negative when it has expired.
     pub days_left: i64,
-}
-
-/// An operation that has a journal.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct LastOperation {
-    /// The id of the operation.
-    pub operation: String,
-    /// `apply`, `reset` ...
-    pub command: String,
-    /// The user who ran the operation.
-    pub user: String,
-    /// The machine on which it was run.
-    pub host: String,
-    /// When it started, RFC 3339 in UTC.
-    pub started: String,
-    /// Whether it succeeded; `None` when its end is not recorded.
-    pub ok: Option<bool>,
-    /// The error with which it ended.
-    pub error: Option<String>,
 }
 
 impl Status {

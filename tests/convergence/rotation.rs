@@ -6,7 +6,7 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use provision::action::execute::Context;
-use provision::action::execute::rotation::look;
+use provision::action::rotation::execute::look;
 use provision::cluster::rotation::{Family, Phase, Seen, Workloads};
 use provision::core::error::{Error, Kind, Result};
 use provision::core::{Blob, Digest, Event, Sink};

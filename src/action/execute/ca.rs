@@ -10,7 +10,7 @@ use rcgen::{
 use secrecy::{ExposeSecret as _, SecretString};
 
 use super::context::Context;
-use super::files::write;
+use crate::action::files::execute::write;
 use crate::cluster::kubeadm::{Request, purpose, subject};
 use crate::cluster::state::is_valid_ca;
 use crate::core::Digest;
@@ -21,22 +21,22 @@ use crate::host::{Answer, FileSpec, Probe};
 /// The validity of a CA in days, for the whole life of a cluster.
 const CA_DAYS: i64 = 3650;
 /// The validity of a host's certificate in days. `apply` renews it before it expires.
-pub(super) const LEAF_DAYS: i64 = 825;
+pub(crate) const LEAF_DAYS: i64 = 825;
 /// The validity in days of a kubeadm certificate that another CA issues again. It is the same as in kubeadm.
 const REISSUED_DAYS: i64 = 365;
 /// How far the clock of a node may be behind that of the operator's machine, in seconds.
 const BACKDATED: i64 = 3600;
 
 /// The CA of a service, and its place on the hosts.
-pub(super) struct Authority<'a> {
+pub(crate) struct Authority<'a> {
     /// The name in messages, like "the registry's CA".
-    pub(super) title: &'a str,
+    pub(crate) title: &'a str,
     /// The common name of the CA.
-    pub(super) name: String,
+    pub(crate) name: String,
     /// The directory of `ca.crt` and `ca.key`.
-    pub(super) dir: &'a str,
+    pub(crate) dir: &'a str,
     /// The hosts that have the CA, in the order in which they are probed.
-    pub(super) peers: &'a [String],
+    pub(crate) peers: &'a [String],
 }
 
 /// A CA with its key.
@@ -46,18 +46,18 @@ pub(crate) struct Ca {
 }
 
 /// A certificate to issue.
-pub(super) struct Leaf<'a> {
-    pub(super) name: &'a str,
+pub(crate) struct Leaf<'a> {
+    pub(crate) name: &'a str,
     /// DNS names and IP addresses.
-    pub(super) sans: &'a [String],
-    pub(super) usages: &'a [ExtendedKeyUsagePurpose],
+    pub(crate) sans: &'a [String],
+    pub(crate) usages: &'a [ExtendedKeyUsagePurpose],
 }
 
 impl Authority<'_> {
     /// The existing CA of the hosts. When there is none, a new CA, which `host` is the first to receive.
     ///
     /// Errors: no host has the planned CA `wanted`.
-    pub(super) async fn obtain(&self, ctx: &Context, host: &str, wanted: Option<&Digest>) -> Result<Ca> {
+    pub(crate) async fn obtain(&self, ctx: &Context, host: &str, wanted: Option<&Digest>) -> Result<Ca> {
         match self.existing(ctx, wanted).await? {
             Some((peer, cert)) => self.with_key(ctx, peer, cert).await,
             None if wanted.is_none() => Ca::new(&self.name),
@@ -70,13 +70,13 @@ impl Authority<'_> {
     }
 
     /// The existing CA, to sign a certificate for a host that does not receive the CA's key.
-    pub(super) async fn of_hosts(&self, ctx: &Context, host: &str, wanted: Option<&Digest>) -> Result<Ca> {
+    pub(crate) async fn of_hosts(&self, ctx: &Context, host: &str, wanted: Option<&Digest>) -> Result<Ca> {
         let (peer, cert) = self.existing(ctx, wanted).await?.ok_or_else(|| self.missing(host))?;
         self.with_key(ctx, peer, cert).await
     }
 
     /// The certificate of the existing CA, without its key.
-    pub(super) async fn certificate(&self, ctx: &Context, host: &str, wanted: Option<&Digest>) -> Result<String> {
+    pub(crate) async fn certificate(&self, ctx: &Context, host: &str, wanted: Option<&Digest>) -> Result<String> {
         Ok(self.existing(ctx, wanted).await?.ok_or_else(|| self.missing(host))?.1)
     }
 
@@ -119,7 +119,7 @@ impl Ca {
     }
 
     /// Issues a certificate for a new key. Returns both in PEM.
-    pub(super) fn issue(&self, leaf: &Leaf<'_>) -> Result<(String, SecretString)> {
+    pub(crate) fn issue(&self, leaf: &Leaf<'_>) -> Result<(String, SecretString)> {
         let making = || format!("failed to create a certificate for {}", leaf.name);
         let signer = KeyPair::from_pem(self.key.expose_secret()).context(making)?;
         let issuer = Issuer::from_ca_cert_pem(&self.cert, signer).context(making)?;
@@ -180,13 +180,13 @@ impl Ca {
 
     /// Writes the CA to a host of its service. The certificates that it signs are written later, so a probe detects an
     /// interrupted run, and the next run repeats the change.
-    pub(super) async fn put(&self, ctx: &Context, host: &str, dir: &str) -> Result<()> {
+    pub(crate) async fn put(&self, ctx: &Context, host: &str, dir: &str) -> Result<()> {
         secret(ctx, host, &format!("{dir}/ca.key"), &self.key).await?;
         write(ctx, host, &format!("{dir}/ca.crt"), &self.cert, 0o644).await
     }
 
     /// Issues a certificate and writes it to the host as `DIR/FILE.crt`, after its key.
-    pub(super) async fn put_leaf(
+    pub(crate) async fn put_leaf(
         &self,
         ctx: &Context,
         host: &str,
@@ -213,7 +213,7 @@ pub(crate) async fn content(ctx: &Context, host: &str, path: &str) -> Result<Opt
 }
 
 /// The current time in seconds since the epoch.
-pub(super) fn now() -> i64 {
+pub(crate) fn now() -> i64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |d| i64::try_from(d.as_secs()).unwrap_or(i64::MAX))
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::context::Context;
-use crate::action::{NodeMeta, Spec};
+use crate::action::Spec;
 use crate::core::StepNote;
 use crate::core::error::{Error, Result};
 use crate::host::{Answer, Command};
@@ -14,7 +14,7 @@ const KUBECTL: [&str; 3] = ["kubectl", "--kubeconfig", "/etc/kubernetes/admin.co
 /// The pause between two probes. A probe is one round trip.
 const PAUSE: Duration = Duration::from_millis(700);
 /// The pause between two probes during an upgrade, which are slower and are repeated for longer.
-pub(super) const UPGRADE_PAUSE: Duration = Duration::from_secs(1);
+pub(crate) const UPGRADE_PAUSE: Duration = Duration::from_secs(1);
 
 /// A command of `kubectl` with the administrator's kubeconfig on a control plane.
 pub(crate) fn kubectl<'a>(args: impl IntoIterator<Item = &'a str>) -> Command {
@@ -45,29 +45,6 @@ pub(crate) async fn restart_within(ctx: &Context, host: &str, component: &str, l
     let args = [component, &limit_s.to_string()];
     let ended = ctx.script(host, "static-pod-restart", RESTART, &args, RESTART_TIMEOUT, &attempted).await?;
     Ok(ended.text().trim() != "waiting")
-}
-
-/// Sets labels and taints of a node object, and removes taints.
-pub(crate) async fn node_meta(ctx: &Context, host: &str, action: &NodeMeta) -> Result<()> {
-    let NodeMeta { node, labels, taints, remove_taints } = action;
-    if !labels.is_empty() {
-        let pairs: Vec<String> = labels.iter().map(|(k, v)| format!("{k}={v}")).collect();
-        let args = ["label", "node", node.as_str(), "--overwrite"].into_iter().chain(pairs.iter().map(String::as_str));
-        ctx.must(host, kubectl(args), &format!("label node {node}")).await?;
-    }
-    if !taints.is_empty() {
-        let args = ["taint", "node", node.as_str(), "--overwrite"].into_iter().chain(taints.iter().map(String::as_str));
-        ctx.must(host, kubectl(args), &format!("taint node {node}")).await?;
-    }
-    for taint in remove_taints {
-        let command = kubectl(["taint", "node", node, &format!("{taint}-")]);
-        let output = ctx.run(host, &command).await?;
-        // A missing taint is the planned state.
-        if !output.ok() && !String::from_utf8_lossy(&output.stderr).contains("not found") {
-            output.check(host, &command, &format!("remove a taint from node {node}"))?;
-        }
-    }
-    Ok(())
 }
 
 /// Waits until the probes of `action` are satisfied. `what` is the condition that does not hold yet.
@@ -105,11 +82,6 @@ pub(crate) async fn wait(
         }
         tokio::time::sleep(PAUSE).await;
     }
-}
-
-/// The node object with this name in the first answer, which is a list of nodes.
-pub(crate) fn node_object(answers: &[Answer], name: &str) -> Option<crate::cluster::kubeadm::NodeObject> {
-    crate::action::node_object(answers.first()?, name)
 }
 
 fn last_seen(answers: &[Answer]) -> String {

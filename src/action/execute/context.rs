@@ -1,11 +1,12 @@
 //! The environment of the functions that change hosts.
 
 use std::collections::BTreeMap;
+use std::fs::File;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use super::restore::RestoreSource;
+use crate::backup::Backup;
 use crate::core::error::{Error, Result};
 use crate::core::{Blob, Digest, Event, NullSink, Sink};
 use crate::host::{Answer, Command, Host, Output, Probe};
@@ -118,4 +119,12 @@ pub(crate) fn script_command(text: &str, args: &[&str]) -> Command {
     let (name, rest) = text.split_once('\n').filter(|(first, _)| first.starts_with('#')).unwrap_or(("", text));
     let text = format!("{name}\n{}{rest}", include_str!("../../host/put.sh"));
     Command::new(["sh", "-c", &text, "sh"].into_iter().chain(args.iter().copied()))
+}
+
+/// A backup that was verified.
+pub struct RestoreSource {
+    /// The manifest and the secret files.
+    pub backup: Backup,
+    /// The snapshot of etcd.
+    pub snapshot: File,
 }

@@ -18,13 +18,13 @@ const WHY: &str = include_str!("why.sh");
 const WHY_JOB: &str = include_str!("why_job.sh");
 
 /// The last lines of the kubelet, and of the containers of kube-system on the host that do not run.
-pub(super) async fn containers(ctx: &Context, host: &str) -> String {
+pub(crate) async fn containers(ctx: &Context, host: &str) -> String {
     said(ctx, host, WHY, &[POD_LOG_DIR]).await
 }
 
 /// Describes a failed kubeadm command, with information that kubeadm does not print: the pods and events of its health
 /// check if that failed, otherwise the last lines of the kubelet and of containers that do not run.
-pub(super) async fn kubeadm(ctx: &Context, host: &str, shown: &Command, output: &Output) -> FailedCommand {
+pub(crate) async fn kubeadm(ctx: &Context, host: &str, shown: &Command, output: &Output) -> FailedCommand {
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
     let own = if stderr.trim().is_empty() { output.text() } else { stderr };
     let more = if JOB.iter().any(|name| own.contains(name)) {

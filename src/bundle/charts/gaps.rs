@@ -18,7 +18,7 @@ use crate::core::image::full_name;
 use crate::inventory::{Arch, Chart, IgnoredImage, Inventory, RawManifest};
 
 /// The digest of the settings that determine the images of a release, without the content of the chart. `apis` are the
-/// APIs of the cluster in addition to those of Kubernetes ([`apis_for`]).
+/// APIs of the cluster in addition to those of Kubernetes (`apis_for`).
 #[must_use]
 pub fn addon_inputs(chart: &Chart, kubernetes: &str, apis: &[String]) -> Digest {
     let all = serde_json::json!([

@@ -5,6 +5,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use super::tar_index;
+use super::tar_index::fits;
 use super::volumes::VolumeSet;
 use crate::core::Digest;
 use crate::core::blob::Blob;
@@ -158,12 +159,4 @@ fn walk(root: &Path) -> Result<BTreeMap<String, Blob>> {
         }
     }
     Ok(files)
-}
-
-/// Whether a name is valid in a bundle: relative, without `.` and `..`, without control characters, and at most 255
-/// bytes long. Pure.
-pub(crate) fn fits(name: &str) -> bool {
-    name.len() <= 255
-        && !name.chars().any(char::is_control)
-        && name.split('/').all(|part| !part.is_empty() && part != "." && part != "..")
 }

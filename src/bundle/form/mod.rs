@@ -13,6 +13,7 @@ mod write_tar;
 
 pub(super) use contents::{BLOBS, Contents, Item, MANIFEST, blob_name, promised};
 pub use output::{Form, Output, Written};
-pub(super) use output::{Hashing, staged, write};
+pub(super) use output::{staged, write};
+pub(super) use pour::Hashing;
 pub use size::parse_size;
 pub(super) use write_dir::claim;

@@ -6,12 +6,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::contents::{Contents, MANIFEST};
+use super::pour::Hashing;
 use super::volume_list::VolumeList;
 use super::volumes::{list_path, volume_path};
 use super::{write_dir, write_tar};
 use crate::bundle::full::Writing as _;
 use crate::bundle::limit::read_text;
-use crate::bundle::lock::reported;
+use crate::bundle::progress::reported;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::{Event, Outcome, Sink};
 
@@ -42,15 +43,6 @@ pub struct Written {
     pub bytes: u64,
     /// The number of volumes; 1 when the bundle is not split.
     pub volumes: u64,
-}
-
-/// Which blobs to hash while a bundle is written.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Hashing {
-    /// All of them.
-    All,
-    /// None. This run hashed them already when it downloaded them.
-    None,
 }
 
 impl Output {

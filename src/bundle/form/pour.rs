@@ -5,7 +5,6 @@ use std::io::Read as _;
 use sha2::{Digest as _, Sha256};
 
 use super::contents::{Item, promised};
-use super::output::Hashing;
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
 
@@ -45,6 +44,15 @@ pub(super) fn same(wanted: &Digest, found: &Digest, item: &Item) -> Result<()> {
     };
     Err(Error::invalid(format!("the blob {wanted}{place} hashes to {found}: it is damaged"))
         .hint("copy the bundle again from its medium or build it again; `provision bundle verify` lists every problem"))
+}
+
+/// Which blobs to hash while a bundle is written.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Hashing {
+    /// All of them.
+    All,
+    /// None. This run hashed them already when it downloaded them.
+    None,
 }
 
 #[cfg(test)]

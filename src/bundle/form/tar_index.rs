@@ -12,8 +12,6 @@ use tar::{EntryType, Header, PaxExtensions};
 use crate::core::blob::Blob;
 use crate::core::error::{Context as _, Error, Result};
 
-use super::contents::fits;
-
 /// The block size of a tar, in bytes.
 pub(super) const BLOCK: u64 = 512;
 /// The size of the end marker of a tar, in bytes: two blocks of zeros.
@@ -123,6 +121,14 @@ fn overrides(extended: &[u8]) -> bool {
             p.key().map_or(true, |k| matches!(k, "path" | "size" | "linkpath") || k.starts_with("GNU."))
         })
     })
+}
+
+/// Whether a name is valid in a bundle: relative, without `.` and `..`, without control characters, and at most 255
+/// bytes long. Pure.
+pub(crate) fn fits(name: &str) -> bool {
+    name.len() <= 255
+        && !name.chars().any(char::is_control)
+        && name.split('/').all(|part| !part.is_empty() && part != "." && part != "..")
 }
 
 #[cfg(test)]

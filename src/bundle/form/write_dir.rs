@@ -5,8 +5,7 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use super::contents::{Contents, Item, MANIFEST, promised};
-use super::output::Hashing;
-use super::pour::{pour, same};
+use super::pour::{Hashing, pour, same};
 use super::volumes::with_suffix;
 use super::write_tar::sync_parent;
 use crate::bundle::full::Writing as _;

@@ -10,8 +10,7 @@ use sha2::{Digest as _, Sha256};
 use tar::{EntryType, Header};
 
 use super::contents::Contents;
-use super::output::Hashing;
-use super::pour::pour;
+use super::pour::{Hashing, pour};
 use super::tar_index::{BLOCK, END};
 use super::volume_list::{MAX_VOLUMES, VolumeList};
 use super::volumes::{list_path, volume_path, with_suffix};

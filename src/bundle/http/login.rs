@@ -9,9 +9,9 @@ use reqwest::{Client, RequestBuilder};
 use secrecy::{ExposeSecret as _, SecretString};
 
 use super::answer::{LoggedIn, Refused};
+use super::body::body;
 use super::fault::{Settings, unreachable};
 use super::retry::Failure;
-use super::web::body;
 use crate::core::error::{Error, Result};
 
 /// The largest response of a token service that is read, in bytes.

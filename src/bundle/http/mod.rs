@@ -1,6 +1,7 @@
 //! The HTTP client: connections, logins, retries and error messages.
 
 mod answer;
+mod body;
 mod cause;
 mod client;
 mod fault;

@@ -9,6 +9,7 @@ use secrecy::SecretString;
 use tokio::sync::Mutex;
 
 use super::answer::{LoggedIn, Refused, same_server};
+use super::body::body;
 use super::client::{builder, certificates};
 use super::fault::{Settings, unreachable};
 use super::login::{Login, authorized, base64_basic, read_password};
@@ -263,19 +264,6 @@ impl Ask<'_> {
 
 fn key(registry: &str, repository: &str) -> String {
     format!("{registry}/{repository}")
-}
-
-/// Reads a body of at most `max` bytes. A larger one is an error (`Invalid`), whatever length the server declares.
-pub(super) async fn body(mut answer: Response, max: usize, url: &str) -> Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    let broken = |e: reqwest::Error| Error::failed(format!("{url} was interrupted")).source(e.without_url());
-    while let Some(piece) = answer.chunk().await.map_err(broken)? {
-        if bytes.len() + piece.len() > max {
-            return Err(Error::invalid(format!("{url} is larger than {} MiB", max >> 20)));
-        }
-        bytes.extend_from_slice(&piece);
-    }
-    Ok(bytes)
 }
 
 #[cfg(test)]

@@ -9,9 +9,9 @@ use super::model::{DEB_PACKAGE_TYPE, INDEX_TYPE, LockedPackage, RPM_PACKAGE_TYPE
 use super::{LocalPackage, index_path, local_index};
 use crate::bundle::http::Web;
 use crate::bundle::layout::artifact_manifest;
-use crate::bundle::lock::reported;
 use crate::bundle::manifest::{Artifact, ArtifactKind, BlobRef, BundleManifest, Verified};
 use crate::bundle::place::{fetch_into, write_blob};
+use crate::bundle::progress::reported;
 use crate::core::error::{Error, Result};
 use crate::core::{Event, Outcome, Sink};
 use crate::inventory::{Arch, Inventory, PackageKind, Signed};

@@ -1,7 +1,7 @@
 //! Reads a deb repository: its signature, its Release file and its indices.
 
 use super::fetch::{MAX_INDEX, MAX_SMALL, unpack};
-use super::lock::Origin;
+use super::origin::Origin;
 use super::{Catalog, Keyring, Release, parse_release, read_index};
 use crate::bundle::fetch::fetch;
 use crate::bundle::http::Web;

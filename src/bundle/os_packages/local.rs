@@ -6,8 +6,7 @@
 //! /var/lib/provision. A signature by a key that is distributed with the repository would add no protection. Therefore
 //! apt trusts only this path (`Trusted: yes` in a separate source).
 
-use std::collections::BTreeMap;
-
+use super::pool::{LocalPackage, pool_path};
 use super::stanza::render;
 use crate::core::Digest;
 use crate::inventory::{Arch, PackageKind};
@@ -16,31 +15,6 @@ use crate::inventory::{Arch, PackageKind};
 #[must_use]
 pub fn repository_dir(kind: PackageKind) -> String {
     format!("/var/lib/provision/repo/{}", kind.as_str())
-}
-
-/// A package in the local repository.
-#[derive(Debug, Clone)]
-pub struct LocalPackage<'a> {
-    /// Its name.
-    pub name: &'a str,
-    /// Its version, with an epoch when it has one.
-    pub version: &'a str,
-    /// Its digest.
-    pub sha256: &'a Digest,
-    /// Its size in bytes.
-    pub size: u64,
-    /// The fields for apt or dnf.
-    pub control: &'a BTreeMap<String, String>,
-}
-
-/// The path of a package, relative to [`repository_dir`].
-#[must_use]
-pub fn pool_path(kind: PackageKind, name: &str, version: &str, arch: Arch) -> String {
-    // Many tools cannot handle a colon in a file name.
-    let plain = |text: &str| -> String {
-        text.chars().map(|c| if c.is_ascii_alphanumeric() || "+-.~_".contains(c) { c } else { '_' }).collect()
-    };
-    format!("pool/{}_{}_{}.{}", plain(name), plain(version), arch.as_str(), kind.as_str())
 }
 
 /// The path of the index, relative to [`repository_dir`].

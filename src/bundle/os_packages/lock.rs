@@ -4,24 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::model::LockedPackage;
+use super::origin::Origin;
 use super::{Catalog, Keyring, deb, resolve, rpm, signed};
 use crate::bundle::http::Web;
-use crate::bundle::lock::reported;
+use crate::bundle::progress::reported;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::{Outcome, Sink};
 use crate::inventory::{Arch, Inventory, PackageKind, PackageRepository, Signed, expand_home};
-
-/// The origin of a repository's packages, and the key that signed them.
-#[derive(Debug, Clone)]
-pub(super) struct Origin {
-    pub(super) repository: String,
-    /// The URL that the packages' paths are relative to.
-    pub(super) base: String,
-    /// The URL of its metadata.
-    pub(super) release: String,
-    /// The fingerprint of the key that signed the metadata; `None` when the packages are signed instead.
-    pub(super) key: Option<String>,
-}
 
 /// Resolves `[packages]` to packages with all their dependencies. For each repository the signature of its metadata is
 /// verified. The metadata contain the digest of the index, and the index those of the packages. Where only the packages

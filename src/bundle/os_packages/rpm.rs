@@ -3,7 +3,7 @@
 use std::io::{BufRead, Read as _};
 
 use super::fetch::{MAX_INDEX, MAX_SMALL, unpack};
-use super::lock::Origin;
+use super::origin::Origin;
 use super::{Catalog, Index, Keyring, Modules, parse_repomd, read_primary};
 use crate::bundle::fetch::fetch;
 use crate::bundle::http::Web;

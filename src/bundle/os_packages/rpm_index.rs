@@ -275,7 +275,8 @@ fn entry(element: &Element) -> String {
 mod tests {
     use proptest::prelude::*;
 
-    use super::super::local::{LocalPackage, local_index, local_release, pool_path};
+    use super::super::local::{local_index, local_release};
+    use super::super::pool::{LocalPackage, pool_path};
     use super::super::resolve::resolve;
     use super::*;
     use crate::inventory::{Arch, PackageKind};

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use quick_xml::escape::escape;
 
-use super::local::{LocalPackage, pool_path};
+use super::pool::{LocalPackage, pool_path};
 use crate::core::Digest;
 use crate::inventory::{Arch, PackageKind};
 

@@ -5,13 +5,14 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use super::lock::{MAX_SIGNATURE, signature_tag};
+use super::cosign::MAX_SIGNATURE;
+use super::lock::signature_tag;
 use crate::bundle::http::Web;
 use crate::bundle::layout::signature_manifest;
-use crate::bundle::lock::reported;
 use crate::bundle::lockfile::{Lock, LockedSignature};
 use crate::bundle::manifest::{Artifact, ArtifactKind, BlobRef, Verified};
 use crate::bundle::place::{fetch_into, write_blob};
+use crate::bundle::progress::reported;
 use crate::bundle::registry::{ImageName, Registries};
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::{Digest, Outcome, Sink};

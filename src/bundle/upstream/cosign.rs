@@ -13,7 +13,6 @@ use x509_parser::pem::Pem;
 use x509_parser::prelude::FromDer as _;
 use x509_parser::x509::SubjectPublicKeyInfo;
 
-use super::lock::MAX_SIGNATURE;
 use super::sigstore::envelope;
 use crate::core::Digest;
 use crate::core::error::{Error, Result};
@@ -234,6 +233,9 @@ fn by<'k>(keys: &'k [CosignKey], signature: &CosignSignature, blob: &[u8]) -> Re
         }
     })
 }
+
+/// The largest detached signature or signed cosign document that is read, in bytes.
+pub(super) const MAX_SIGNATURE: usize = 64 << 10;
 
 #[cfg(test)]
 #[path = "cosign_tests.rs"]

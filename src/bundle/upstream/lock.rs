@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use futures::{StreamExt as _, TryStreamExt as _};
 
-use super::cosign::{CosignKey, CosignSignature, CosignWorth, cosign_signatures, cosign_worth};
+use super::cosign::{CosignKey, CosignSignature, CosignWorth, MAX_SIGNATURE, cosign_signatures, cosign_worth};
 use super::files::{minisign_holds, openpgp_holds};
 use super::rules::{Key, Rules};
 use crate::bundle::fetch::fetch;
 use crate::bundle::http::Web;
-use crate::bundle::lock::reported;
 use crate::bundle::lockfile::{Lock, LockedFile, LockedImage, LockedSignature};
 use crate::bundle::manifest::ArtifactKind;
+use crate::bundle::progress::reported;
 use crate::bundle::proven::{Proven, read_cached};
 use crate::bundle::registry::{ImageName, Pulled, Registries};
 use crate::core::error::{Context as _, Error, Kind, Result};
@@ -19,8 +19,6 @@ use crate::core::{Digest, Event, Outcome, Sink};
 use crate::inventory::{Inventory, SignatureScheme};
 
 const CONCURRENCY: usize = 8;
-/// The largest detached signature or signed cosign document that is read, in bytes.
-pub(super) const MAX_SIGNATURE: usize = 64 << 10;
 /// The artifact types of cosign signatures in a registry's list of referrers. cosign uses the last one in the list that
 /// it writes itself when the registry does not support referrers.
 const REFERRERS: [&str; 3] = [

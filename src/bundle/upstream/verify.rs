@@ -4,9 +4,8 @@ use std::io::Read as _;
 
 use serde_json::Value;
 
-use super::cosign::{CosignKey, CosignSignature, CosignWorth, cosign_signatures, cosign_worth};
+use super::cosign::{CosignKey, CosignSignature, CosignWorth, MAX_SIGNATURE, cosign_signatures, cosign_worth};
 use super::files::{minisign_holds, openpgp_holds};
-use super::lock::MAX_SIGNATURE;
 use super::rules::{Key, Rules};
 use crate::bundle::lock::of_arch;
 use crate::bundle::manifest::{Artifact, ArtifactKind, BundleManifest, Verified};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::state::Mark;
+use super::mark::Mark;
 use crate::core::Digest;
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::KEY_ROTATION;

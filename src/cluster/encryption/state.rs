@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_yaml_ng::Value;
 
+use super::mark::Mark;
 use super::moves::{Keys, Record, Seen};
 use crate::cluster::kubeadm::{ClusterImages, ControlPlaneSettings, StaticPods};
 use crate::cluster::state::file::{is_file, text};
@@ -13,30 +14,6 @@ use crate::core::node_paths::{CONTROL_PLANE_KEPT, KEY_ROTATION, MANIFEST_DIR};
 use crate::core::secret::SecretText;
 use crate::host::{Answer, Probe};
 use crate::inventory::Inventory;
-
-/// What the whole cluster has completed, in the file `cluster` of the first control plane.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Mark {
-    /// Every object is encrypted with the new key.
-    Encrypted,
-    /// The inventory's directory has the new key.
-    Saved,
-}
-
-impl Mark {
-    /// The content of the file.
-    #[must_use]
-    pub fn word(self) -> &'static str {
-        match self {
-            Self::Encrypted => "encrypted",
-            Self::Saved => "saved",
-        }
-    }
-
-    fn read(text: &str) -> Option<Self> {
-        [Self::Encrypted, Self::Saved].into_iter().find(|mark| mark.word() == text.trim())
-    }
-}
 
 /// The configurations of a rotation. Without one, there is only that of the inventory as [`Keys::Old`].
 pub type Configs = BTreeMap<Keys, SecretText>;

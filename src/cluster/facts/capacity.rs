@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
+use super::finding::{Finding, Severity};
 use super::model::Facts;
-use super::preflight::{Finding, Severity};
 use crate::bundle::{Copies, Pods, Resources};
 use crate::inventory::{Inventory, Node, Role};
 

@@ -1,7 +1,7 @@
 //! The check that the firewall rules of provision do not close ports that are in use. Pure.
 
+use super::finding::Severity;
 use super::model::HostFacts;
-use super::preflight::Severity;
 use crate::inventory::{Inventory, Node};
 
 /// Ports of Kubernetes and etcd that only the host itself, other hosts of the cluster, or users of the API need.

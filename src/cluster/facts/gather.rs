@@ -7,8 +7,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use futures::StreamExt as _;
 use tokio::time::Instant;
 
+use super::finding::Finding;
 use super::model::{Facts, HostFacts, answer_to, budgets_probe, fact_probes, host_facts};
-use super::preflight::Finding;
 use super::reach::{Between, reach_findings, reach_questions};
 use crate::cluster::state::{etcd_probe, is_unanswered, nodes_probe};
 use crate::cluster::{Budget, budgets, kubeadm};

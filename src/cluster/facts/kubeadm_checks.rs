@@ -6,8 +6,8 @@
 //! skips or ignores is skipped here too. What `provision` itself sets up on a host (programs, sysctls, swap, the
 //! runtime) is not checked, because that is done before kubeadm runs.
 
-use super::model::{CgroupVersion, HostFacts};
-use super::preflight::Severity;
+use super::finding::Severity;
+use super::model::{CgroupVersion, HostFacts, KERNEL_OPTIONS};
 use crate::core::kubernetes::external_etcd_floor;
 use crate::core::version::{KubeVersion, Release};
 use crate::inventory::{EtcdMode, Inventory, Node};
@@ -19,30 +19,6 @@ const CONTROL_PLANE_MEMORY_MIB: u64 = 1700;
 /// versions only the checks are made that all versions have in common.
 const LIST_FROM: u32 = 35;
 
-/// Kernel options that `SystemVerification` requires, built in or as modules.
-pub(super) const KERNEL_OPTIONS: [&str; 21] = [
-    "NAMESPACES",
-    "NET_NS",
-    "PID_NS",
-    "IPC_NS",
-    "UTS_NS",
-    "CPUSETS",
-    "MEMCG",
-    "INET",
-    "EXT4_FS",
-    "PROC_FS",
-    "NETFILTER_XT_TARGET_REDIRECT",
-    "IP_NF_TARGET_REDIRECT",
-    "NETFILTER_XT_MATCH_COMMENT",
-    "FAIR_GROUP_SCHED",
-    "CGROUPS",
-    "CGROUP_PIDS",
-    "CGROUP_SCHED",
-    "CGROUP_CPUACCT",
-    "CGROUP_DEVICE",
-    "CGROUP_FREEZER",
-    "CGROUP_BPF",
-];
 const ONLY_CGROUP_V1: [&str; 3] = ["CGROUP_CPUACCT", "CGROUP_DEVICE", "CGROUP_FREEZER"];
 const ONLY_CGROUP_V2: [&str; 1] = ["CGROUP_BPF"];
 /// One of these two is sufficient.

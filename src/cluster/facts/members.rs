@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use super::finding::{Finding, Severity};
 use super::model::Facts;
-use super::preflight::{Finding, Severity};
 use crate::cluster::state::Membership;
 use crate::core::node_paths::CNI_CONF;
 use crate::inventory::{CniPlugin, EtcdMode, Inventory, Node};

@@ -92,7 +92,7 @@ pub struct HostFacts {
     pub swap: u64,
     /// `systemctl is-system-running`
     pub systemd: String,
-    /// The [`NEEDED_COMMANDS`] that the host does not have.
+    /// The `NEEDED_COMMANDS` that the host does not have.
     pub missing_commands: Vec<String>,
     /// TCP ports on which something listens.
     pub ports: Vec<u16>,
@@ -250,7 +250,7 @@ impl Facts {
 #[must_use]
 pub fn fact_probes(inv: &Inventory, node: &Node) -> Vec<Probe> {
     let files: Vec<&str> = external_files(inv, node).into_iter().filter(|f| !f.contains(char::is_whitespace)).collect();
-    let options = super::kubeadm_checks::KERNEL_OPTIONS.join(" ");
+    let options = KERNEL_OPTIONS.join(" ");
     let commands = format!("{NEEDED_COMMANDS}{}", if needs_nft(inv) { " nft" } else { "" });
     let words = [&*commands, NEEDED_MODULES, &node.name, KUBEADM_COMMANDS, &files.join(" "), &options];
     let mut probes = vec![
@@ -424,3 +424,28 @@ fn conflist_cidrs(answer: &Answer) -> Vec<String> {
     let subnet = |set: &serde_json::Value| set.pointer("/0/subnet")?.as_str()?.parse::<ipnet::IpNet>().ok();
     ranges.iter().filter_map(subnet).map(|net| net.trunc().to_string()).collect()
 }
+
+/// Kernel options that `SystemVerification` requires, built in or as modules.
+pub(super) const KERNEL_OPTIONS: [&str; 21] = [
+    "NAMESPACES",
+    "NET_NS",
+    "PID_NS",
+    "IPC_NS",
+    "UTS_NS",
+    "CPUSETS",
+    "MEMCG",
+    "INET",
+    "EXT4_FS",
+    "PROC_FS",
+    "NETFILTER_XT_TARGET_REDIRECT",
+    "IP_NF_TARGET_REDIRECT",
+    "NETFILTER_XT_MATCH_COMMENT",
+    "FAIR_GROUP_SCHED",
+    "CGROUPS",
+    "CGROUP_PIDS",
+    "CGROUP_SCHED",
+    "CGROUP_CPUACCT",
+    "CGROUP_DEVICE",
+    "CGROUP_FREEZER",
+    "CGROUP_BPF",
+];

@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
-
 use super::certificate_checks::{expired_certificates, remedy_of_silence};
+use super::finding::{Finding, Severity};
 use super::firewall_checks::closed_ports;
 use super::kubeadm_checks::{etcd_data, external_etcd, kubeadm_checks, refused_by_kubeadm};
 use super::members::{members, shares};
@@ -15,28 +14,6 @@ use crate::core::kubernetes::CGROUP_V2_FROM;
 use crate::core::version::KubeVersion;
 use crate::host::DiskFault;
 use crate::inventory::{CHECKS, CgroupDriver, EndpointMode, Inventory, Node, Role};
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Severity {
-    /// The finding is for information only.
-    Warning,
-    /// No host is changed as long as the check finds this.
-    Error,
-}
-
-/// One result of a check.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Finding {
-    /// The name of the check, as in `preflight.ignore`.
-    pub check: String,
-    pub host: String,
-    pub severity: Severity,
-    /// The description of the problem.
-    pub message: String,
-    /// What the user can do about it.
-    pub remedy: String,
-}
 
 /// Ports that must be free before a host joins.
 fn needed_ports(inv: &Inventory, node: &Node, host: &HostFacts) -> Vec<u16> {

@@ -23,7 +23,7 @@ fn healthy_host() -> HostFacts {
         disk_free_mib: 90_000,
         cpus: 4,
         kernel_config: "/boot/config-6.1".into(),
-        kernel_options: super::super::kubeadm_checks::KERNEL_OPTIONS.map(str::to_owned).into(),
+        kernel_options: super::super::model::KERNEL_OPTIONS.map(str::to_owned).into(),
         controllers: words("cpuset cpu io memory hugetlb pids"),
         inotify: [("max_user_instances", 128), ("max_user_watches", 8192)].map(|(k, v)| (k.to_owned(), v)).into(),
         ..HostFacts::default()

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::finding::{Finding, Severity};
 use super::model::Facts;
-use super::preflight::{Finding, Severity};
 use crate::cluster::kubeadm::API_PORT;
 use crate::cluster::ports::ports;
 use crate::cluster::state::{Membership, shell_probe};

@@ -8,13 +8,15 @@ mod family;
 mod moves;
 #[cfg(test)]
 mod moves_tests;
+mod phase;
 mod seen;
 mod unfinished;
 mod workloads;
 
 pub use family::Family;
 pub(crate) use moves::signs_with;
-pub use moves::{Move, Pair, Phase, all_moves, lacks, moves, pair};
+pub use moves::{Move, Pair, all_moves, lacks, moves, pair};
+pub use phase::Phase;
 pub use seen::{Leaf, Seen, resolve, rotation_probes, seen};
 pub use unfinished::{ENCRYPTION_KEY, continue_with, unfinished};
 pub use workloads::{Behind, Workloads, behind};

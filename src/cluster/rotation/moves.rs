@@ -2,46 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use clap::ValueEnum;
-use serde::{Deserialize, Serialize};
-
 use super::family::Family;
+use super::phase::Phase;
 use super::seen::Seen;
 use crate::core::Digest;
 use crate::core::error::{Error, Result};
-
-/// A phase of a rotation. Each phase ends on all nodes before the next one starts on any node.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Phase {
-    /// Every node trusts both CAs, and the old one still signs
-    Trust,
-    /// The new CA signs, and all certificates in use are from it; the old one is still trusted
-    Switch,
-    /// Only the new CA is trusted
-    Drop,
-}
-
-impl Phase {
-    /// All phases, in their order.
-    pub const ALL: [Self; 3] = [Self::Trust, Self::Switch, Self::Drop];
-
-    /// The name of the phase in the files on the nodes.
-    #[must_use]
-    pub fn word(self) -> &'static str {
-        match self {
-            Self::Trust => "trust",
-            Self::Switch => "switch",
-            Self::Drop => "drop",
-        }
-    }
-
-    /// Reads [`word`](Self::word).
-    #[must_use]
-    pub fn read(word: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|p| p.word() == word.trim())
-    }
-}
 
 /// The two CAs of a rotation.
 #[derive(Debug, Clone, PartialEq, Eq)]

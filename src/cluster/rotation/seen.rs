@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use x509_parser::pem::Pem;
 
 use super::family::Family;
-use super::moves::Phase;
+use super::phase::Phase;
 use crate::cluster::kubeadm::{Request, pem_blocks, unreadable};
 use crate::cluster::state::{certs_probe, shell_probe};
 use crate::core::Digest;

@@ -1,5 +1,5 @@
-//! Compares the desired with the observed state: the read-only probes of an action ([`probes`]), and whether their
-//! answers show that nothing is left to do ([`satisfied`]). Pure: the planner and the engine call the same functions.
+//! Compares the desired with the observed state: the read-only probes of an action (`probes`), and whether their
+//! answers show that nothing is left to do (`satisfied`). Pure: the planner and the engine call the same functions.
 
 pub(crate) mod addons;
 pub(crate) mod cluster;

@@ -10,32 +10,18 @@ use russh::client::{AuthResult, Handle};
 use russh::keys::agent::AgentIdentity;
 use russh::keys::agent::client::AgentClient;
 use russh::keys::{HashAlg, PrivateKey, PrivateKeyWithHashAlg, PublicKey, load_secret_key};
-use secrecy::{ExposeSecret, SecretString};
+use secrecy::ExposeSecret;
 use tokio::net::UnixStream;
 
 use super::deadline::{Deadline, silent};
+use super::login::{Login, lost};
 use super::login_password::with_password;
-use super::password::Password;
 use super::trust::Verifier;
 use crate::core::error::{Error, Result};
 use crate::inventory::expand_home;
 
 const UNLOCK: &str = "load the key into an SSH agent with `ssh-add`, or, when it has a passphrase, name the environment variable \
                       that holds it in key_passphrase_env";
-
-/// The credentials of one login.
-pub(super) struct Login<'a> {
-    pub(super) node: &'a str,
-    /// The machine to which a password is sent: the node, or a jump host, which many nodes share.
-    pub(super) machine: &'a str,
-    pub(super) user: &'a str,
-    pub(super) key_file: Option<&'a Path>,
-    pub(super) passphrase: Option<SecretString>,
-    pub(super) password: Option<&'a Password>,
-    /// The socket of the SSH agent. The agent is used when there is neither a key file nor a password, and when the key
-    /// file cannot sign without it.
-    pub(super) agent: Option<&'a Path>,
-}
 
 /// Logs in with the key file if one is set, then with the password if one is set. Without either, tries each key of the
 /// agent. When a key file is set, no other key is offered, because sshd counts every offered key against MaxAuthTries.
@@ -243,10 +229,6 @@ fn agent_denied(login: &Login<'_>, offered: usize, all: usize, closed: bool) -> 
         "set key_file for the host (or in [defaults]), and only that key is offered: sshd accepts few of an agent \
          (MaxAuthTries, by default 6)",
     )
-}
-
-pub(super) fn lost(login: &Login<'_>, e: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Error {
-    Error::unreachable(format!("the connection broke while logging in as {}", login.user)).on(login.node).source(e)
 }
 
 fn denied(login: &Login<'_>, tried: &str) -> Error {

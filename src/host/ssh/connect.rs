@@ -7,22 +7,21 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use async_trait::async_trait;
-use russh::client::{self, Handle};
+use russh::client;
+use russh::client::Handle;
 use secrecy::SecretString;
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use tokio_io_timeout::TimeoutWriter;
 use tokio_util::sync::DropGuard;
 
-use super::auth::{Login, login};
+use super::auth::login;
 use super::deadline::{Cuttable, Deadline, silent};
-use super::password::Passwords;
-use super::session::SshHost;
+use super::login::Login;
+use super::password::sources::Passwords;
 use super::trust::{GLOBAL_KNOWN_HOSTS, Trust, Verifier};
 use crate::core::error::{Error, Result};
-use crate::host::{Connector, Host};
-use crate::inventory::{Jump, LoginPassword, Node, SshTarget, expand_home};
+use crate::inventory::{Jump, LoginPassword, SshTarget, expand_home};
 
 /// The time limit for the TCP connection, and for the exchange of keys.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -349,16 +348,3 @@ fn jump_end<'a>(node: &'a str, target: &'a SshTarget, jump: &'a Jump, passphrase
 /// A connection over TCP or through a jump host.
 trait Duplex: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin + Send {}
 impl<T: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin + Send> Duplex for T {}
-
-#[async_trait]
-impl Connector for Arc<SshConnector> {
-    async fn connect(&self, node: &Node) -> Result<Arc<dyn Host>> {
-        if let Some(why) = &node.ssh.unusable {
-            return Err(Error::unreachable(format!("failed to follow the host's ssh_config: {why}"))
-                .on(&node.name)
-                .hint("correct that file, or set ssh_address, user, port, key_file and jump in place of ssh_config"));
-        }
-        let host = SshHost::connect(Arc::clone(self), node).await?;
-        Ok(Arc::new(host))
-    }
-}

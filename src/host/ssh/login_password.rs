@@ -7,9 +7,8 @@ use russh::client::{AuthResult, Handle, KeyboardInteractiveAuthResponse as Respo
 use russh::{MethodKind, MethodSet};
 use secrecy::ExposeSecret as _;
 
-use super::auth::{Login, lost};
-use super::password::Password;
-use super::sudo::Verdict;
+use super::login::{Login, lost};
+use super::password::{Password, Verdict};
 use super::trust::Verifier;
 use crate::core::error::{Error, Result};
 use crate::core::escape::visible;

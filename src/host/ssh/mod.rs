@@ -6,6 +6,7 @@ mod deadline;
 mod exec;
 mod known_hosts;
 mod limit;
+mod login;
 mod login_password;
 mod password;
 mod session;

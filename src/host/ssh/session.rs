@@ -13,14 +13,17 @@ use super::connect::{Session, SshConnector};
 use super::deadline::silent;
 use super::exec::{Broken, Limits, Ran, exec};
 use super::limit::limited;
-use super::sudo::{self, Root, Verdict, Wrapped};
-use super::transient;
+use super::password::Verdict;
+use super::sudo::{Root, Wrapped};
 use super::upload::{PUT_BLOB, WRITE_FILE, WRONG_CONTENT, not_stored};
+use super::{sudo, transient};
 use crate::core::error::{Context as _, Error, FailedCommand, Result};
 use crate::core::escape::shell_line;
 use crate::core::node_paths::NODE_BLOB_DIR;
 use crate::core::{Blob, Digest};
-use crate::host::{Answer, Command, DEFAULT_TIMEOUT, ExitState, Fence, FileSpec, Host, Output, Probe, script};
+use crate::host::{
+    Answer, Command, Connector, DEFAULT_TIMEOUT, ExitState, Fence, FileSpec, Host, Output, Probe, script,
+};
 use crate::inventory::{Node, SshTarget};
 
 /// The environment of every command. kubectl keeps a cache in HOME, which is therefore on tmpfs.
@@ -358,5 +361,18 @@ impl Host for SshHost {
 
     fn round_trips(&self) -> u64 {
         self.trips.load(Ordering::Relaxed)
+    }
+}
+
+#[async_trait]
+impl Connector for Arc<SshConnector> {
+    async fn connect(&self, node: &Node) -> Result<Arc<dyn Host>> {
+        if let Some(why) = &node.ssh.unusable {
+            return Err(Error::unreachable(format!("failed to follow the host's ssh_config: {why}"))
+                .on(&node.name)
+                .hint("correct that file, or set ssh_address, user, port, key_file and jump in place of ssh_config"));
+        }
+        let host = SshHost::connect(Arc::clone(self), node).await?;
+        Ok(Arc::new(host))
     }
 }

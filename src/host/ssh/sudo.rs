@@ -6,7 +6,7 @@ use std::sync::Arc;
 use secrecy::ExposeSecret as _;
 use secrecy::zeroize::Zeroizing;
 
-use super::password::Password;
+use super::password::{Password, Verdict};
 use crate::core::error::{Error, FailedCommand, Result};
 use crate::host::ExitState;
 
@@ -53,13 +53,6 @@ pub(super) struct Wrapped {
     /// The standard input for sudo: the password and a line feed, or nothing.
     pub(super) password: Zeroizing<Vec<u8>>,
     pub(super) start: Start,
-}
-
-/// Whether a password was accepted, or was not requested at all.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Verdict {
-    Accepted,
-    NotAsked,
 }
 
 impl Root {

@@ -1,23 +1,7 @@
 //! Looks up a name in a configuration. As in ssh, the first value of a setting is used.
 
-use std::fmt;
-use std::rc::Rc;
-
 use super::pattern::{in_list, matches};
-use super::text::{Config, Item};
-
-/// A line of a configuration file.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place {
-    pub(super) file: Rc<str>,
-    pub(super) line: usize,
-}
-
-impl fmt::Display for Place {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}", self.file, self.line)
-    }
-}
+use super::text::{Config, Item, Place};
 
 /// The lookup of one name.
 #[derive(Debug, Clone, Default)]

@@ -3,12 +3,14 @@
 //! not read files itself: the caller provides them.
 
 mod answer;
+mod found;
 mod pattern;
 mod read;
 mod text;
 
-pub use answer::{Decided, Found, Place, Query, find};
+pub use answer::{Decided, Found, Query, find};
+pub use found::SshFound;
 pub use pattern::{glob, matches};
 pub(super) use read::read;
-pub use read::{Files, NoFiles, SshFound};
-pub use text::{Config, parse};
+pub use read::{Files, NoFiles};
+pub use text::{Config, Place, parse};

@@ -7,7 +7,7 @@ pub fn matches(pattern: &str, name: &str) -> bool {
     glob(&chars(pattern), &chars(name))
 }
 
-/// As [`matches`], for a pattern and a name of characters or of bytes.
+/// As [`matches()`], for a pattern and a name of characters or of bytes.
 #[must_use]
 pub fn glob<T: PartialEq + From<u8>>(pattern: &[T], name: &[T]) -> bool {
     let (any, one) = (T::from(b'*'), T::from(b'?'));

@@ -6,11 +6,11 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use super::answer::{Decided, Found, Query, find};
+use super::found::SshFound;
 use super::text::{Config, parse};
-use crate::inventory::host::{Host, Jump};
+use crate::inventory::host::{Host, Jump, Written};
 use crate::inventory::model::Inventory;
-use crate::inventory::resolve::Written;
-use crate::inventory::structure::shown;
+use crate::inventory::redact::shown;
 use crate::inventory::tree::{Finding, Path as Place};
 use crate::inventory::validate::{is_login, is_ssh_host};
 
@@ -53,36 +53,6 @@ impl Files for NoFiles {
     }
     fn local_user(&self) -> String {
         String::new()
-    }
-}
-
-/// The settings of a host that its configuration supplies.
-#[derive(Debug, Clone, PartialEq, Default)]
-pub struct SshFound {
-    address: Option<String>,
-    port: Option<u16>,
-    user: Option<String>,
-    key_file: Option<PathBuf>,
-    jumps: Vec<Jump>,
-    /// Why this machine cannot connect to the host.
-    unusable: Option<String>,
-}
-
-impl SshFound {
-    /// Adds the settings that the inventory does not contain. The jump hosts of the inventory are already part of
-    /// `self.jumps`.
-    pub(crate) fn fill(&self, written: &mut Written) {
-        written.unusable.clone_from(&self.unusable);
-        if self.unusable.is_some() {
-            return;
-        }
-        written.address = self.address.clone().or(written.address.take());
-        written.port = written.port.or(self.port);
-        written.user = written.user.take().or(self.user.clone());
-        if written.key_file.is_none() && written.password.is_none() {
-            written.key_file.clone_from(&self.key_file);
-        }
-        written.jumps = Some(self.jumps.clone());
     }
 }
 

@@ -1,8 +1,7 @@
 //! Parses the text of a configuration into items.
 
+use std::fmt;
 use std::rc::Rc;
-
-use super::answer::Place;
 
 /// The maximum depth of `Include`, as in OpenSSH.
 const MAX_DEPTH: usize = 16;
@@ -113,6 +112,19 @@ fn words(text: &str) -> Option<Vec<String>> {
             return None;
         }
         all.push(word);
+    }
+}
+
+/// A line of a configuration file.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Place {
+    pub(super) file: Rc<str>,
+    pub(super) line: usize,
+}
+
+impl fmt::Display for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.file, self.line)
     }
 }
 

@@ -1,13 +1,12 @@
 //! Validates arguments of components, names that kubeadm accepts, and alternative names in the API server's
 //! certificate.
 
-use super::judge::{at, under};
 use super::syntax::{
     is_address, is_argument_name, is_check_name, is_gate_name, is_host_name, is_phase_name, is_repository,
 };
 use crate::inventory::model::Inventory;
-use crate::inventory::structure::shown;
-use crate::inventory::tree::{Finding, Path};
+use crate::inventory::redact::shown;
+use crate::inventory::tree::{Finding, Path, at, under};
 
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
     for (name, args) in [

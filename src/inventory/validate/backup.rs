@@ -1,10 +1,9 @@
 //! Validates `[backup]`.
 
 use super::calendar;
-use super::judge::{at, under};
 use super::trust::check_signers;
-use crate::inventory::structure::shown;
-use crate::inventory::tree::Finding;
+use crate::inventory::redact::shown;
+use crate::inventory::tree::{Finding, at, under};
 use crate::inventory::trust::{PublicKey, Signer};
 use crate::inventory::{EtcdMode, Inventory, recipient};
 

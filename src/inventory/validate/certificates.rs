@@ -3,10 +3,9 @@
 use std::io;
 use std::path::Path as FilePath;
 
-use super::judge::at;
 use crate::inventory::certificates::authority;
-use crate::inventory::structure::shown;
-use crate::inventory::tree::Finding;
+use crate::inventory::redact::shown;
+use crate::inventory::tree::{Finding, at};
 use crate::inventory::{EtcdMode, Inventory};
 
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {

@@ -1,14 +1,13 @@
 //! Validates the cluster's name, architectures, preflight checks and versions.
 
-use super::judge::{at, under};
 use super::syntax::{is_dns_label, is_dns_name, is_image_tag, is_release};
 use crate::core::kubernetes::CONTAINERD_2_FROM;
 use crate::core::nearest::nearest;
 use crate::core::version::{KubeVersion, NEWEST_MINOR, OLDEST_MINOR};
 use crate::inventory::CHECKS;
 use crate::inventory::model::Inventory;
-use crate::inventory::structure::shown;
-use crate::inventory::tree::{Finding, Path};
+use crate::inventory::redact::shown;
+use crate::inventory::tree::{Finding, Path, at, under};
 
 /// The first minor version whose kubelet uses CRI v1. Earlier ones use v1alpha2, which containerd 2.0 removed. Source:
 /// the changelog of Kubernetes 1.23, and the list of removed features in containerd's docs/containerd-2.0.md.

@@ -3,11 +3,10 @@
 use std::collections::BTreeSet;
 use std::path::Path as FilePath;
 
-use super::judge::{at, under};
 use super::syntax::is_node_path;
 use crate::inventory::Inventory;
-use crate::inventory::structure::shown;
-use crate::inventory::tree::{Finding, Path};
+use crate::inventory::redact::shown;
+use crate::inventory::tree::{Finding, Path, at, under};
 
 /// Directories that kubeadm mounts into the components read-only, so that nothing can be mounted inside them.
 const MOUNTED: [&str; 6] = [

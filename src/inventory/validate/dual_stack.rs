@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use super::judge::{at, under};
 use super::syntax::is_node_address;
 use crate::core::version::KubeVersion;
-use crate::inventory::structure::shown;
-use crate::inventory::tree::{Finding, Path};
+use crate::inventory::redact::shown;
+use crate::inventory::tree::{Finding, Path, at, under};
 use crate::inventory::{Host, Inventory, Role};
 
 /// The feature gate for dual stack in Kubernetes before [`STABLE`]: alpha in 1.20, on by default from [`BETA`] on

@@ -2,12 +2,11 @@
 
 use std::net::IpAddr;
 
-use super::judge::at;
 use super::syntax::{is_host_name, is_interface};
 use crate::inventory::host::Host;
 use crate::inventory::model::{EndpointMode, Inventory};
-use crate::inventory::structure::shown;
-use crate::inventory::tree::Finding;
+use crate::inventory::redact::shown;
+use crate::inventory::tree::{Finding, at};
 
 /// The port of the API servers themselves.
 const API_PORT: u16 = 6443;

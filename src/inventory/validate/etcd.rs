@@ -1,10 +1,9 @@
 //! Validates `[etcd]` for its mode.
 
-use super::judge::{at, under};
 use super::syntax::{is_base_url, is_node_path};
 use crate::inventory::host::Role;
-use crate::inventory::structure::shown;
-use crate::inventory::tree::Finding;
+use crate::inventory::redact::shown;
+use crate::inventory::tree::{Finding, at, under};
 use crate::inventory::{EtcdMode, Inventory};
 
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {

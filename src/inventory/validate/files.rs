@@ -2,9 +2,8 @@
 
 use std::path::Path as FilePath;
 
-use super::judge::{at, under};
-use crate::inventory::structure::shown;
-use crate::inventory::tree::{Finding, Path};
+use crate::inventory::redact::shown;
+use crate::inventory::tree::{Finding, Path, at, under};
 use crate::inventory::{Inventory, Jumps};
 
 /// Returns a warning for each private key file and each password file for which `there` returns `false`. A missing file

@@ -2,10 +2,9 @@
 
 use ipnet::IpNet;
 
-use super::judge::{at, under};
 use crate::inventory::EndpointMode;
 use crate::inventory::model::Inventory;
-use crate::inventory::tree::{Finding, Path};
+use crate::inventory::tree::{Finding, Path, at, under};
 
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
     let Some(firewall) = &inventory.security.firewall else { return };

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::core::escape::is_hidden;
 use crate::inventory::Severity;
-use crate::inventory::structure::shown;
+use crate::inventory::redact::shown;
 use crate::inventory::tree::{Finding, Path, each};
 
 /// Places where a string may have several lines: values that are passed on unchanged, and shell commands. `*` matches

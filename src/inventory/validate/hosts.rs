@@ -5,13 +5,12 @@ use std::path::Path as FilePath;
 
 use base64::Engine as _;
 
-use super::judge::{at, under};
 use super::syntax::{
     is_dns_name, is_env_name, is_label_key, is_label_value, is_login, is_node_address, is_pool_name, is_ssh_host,
     is_taint,
 };
-use crate::inventory::structure::shown;
-use crate::inventory::tree::{Finding, Path};
+use crate::inventory::redact::shown;
+use crate::inventory::tree::{Finding, Path, at, under};
 use crate::inventory::{EndpointMode, EtcdMode, Host, Inventory, Jumps, Node, Role, Sudo, SudoMethod};
 
 /// The maximum length of a label's value.

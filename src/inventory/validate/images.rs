@@ -1,10 +1,9 @@
 //! Validates the names of images.
 
-use super::judge::{at, under};
 use crate::core::image::full_name;
 use crate::inventory::model::Inventory;
-use crate::inventory::structure::shown;
-use crate::inventory::tree::{Finding, Path};
+use crate::inventory::redact::shown;
+use crate::inventory::tree::{Finding, Path, at, under};
 
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
     let endpoint = &inventory.endpoint;

@@ -1,13 +1,12 @@
 //! Runs all rules.
 
-use crate::inventory::model::Inventory;
-use crate::inventory::tree::{Finding, Path};
-
 use super::{
     arguments, backup, certificates, charts, cluster, component_files, dual_stack, endpoint, firewall, hidden, hosts,
     images, kubernetes, network, packages, platform, registry, secrets, security, sources, spans, trust, upgrade,
     upstream, weak,
 };
+use crate::inventory::model::Inventory;
+use crate::inventory::tree::Finding;
 
 /// Returns every problem of `inventory`, in no particular order. `json` is the same inventory as written, without
 /// defaults, for rules that apply only to what the user wrote.
@@ -41,16 +40,4 @@ pub(crate) fn validate(inventory: &Inventory, json: &serde_json::Value) -> Vec<F
     // This rule must be the last one, because it skips places where another rule reports an error.
     hidden::check(json, &mut found);
     found
-}
-
-/// Creates a path from its parts.
-pub(super) fn at<const N: usize>(parts: [&str; N]) -> Path {
-    parts.iter().map(|p| (*p).to_owned()).collect()
-}
-
-/// Returns `path` with one more part.
-pub(super) fn under(path: &Path, part: impl ToString) -> Path {
-    let mut longer = path.clone();
-    longer.push(part.to_string());
-    longer
 }

@@ -2,7 +2,6 @@
 
 use serde_json::Value;
 
-use super::judge::at;
 use super::syntax::go_bool;
 use crate::core::error::Result;
 use crate::core::kubernetes::{
@@ -10,8 +9,8 @@ use crate::core::kubernetes::{
     stacked_etcd_floor, table, unknown_flag,
 };
 use crate::core::version::{KubeVersion, Release};
-use crate::inventory::structure::shown;
-use crate::inventory::tree::{Finding, Path};
+use crate::inventory::redact::shown;
+use crate::inventory::tree::{Finding, Path, at};
 use crate::inventory::{EtcdMode, Inventory};
 
 /// The documentation of feature gates and their stages.

@@ -32,13 +32,14 @@ mod upgrade;
 mod upstream;
 mod weak;
 
+pub(super) use super::redact::{is_secret_key, userinfo};
 pub(super) use calendar::longest_interval_s;
 pub(super) use certificates::read_authorities;
 pub(super) use charts::missing_files;
 pub(super) use component_files::missing_component_files;
 pub(super) use files::missing_key_files;
 pub(super) use judge::validate;
-pub(super) use secrets::{is_secret_key, secret, userinfo};
+pub(super) use secrets::secret;
 pub(super) use security::read_oidc_ca;
 pub(super) use sources::missing_ca;
 pub(super) use syntax::{is_login, is_ssh_host};

@@ -4,10 +4,9 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 
-use super::judge::{at, under};
 use crate::inventory::model::Inventory;
-use crate::inventory::structure::shown;
-use crate::inventory::tree::{Finding, Path};
+use crate::inventory::redact::shown;
+use crate::inventory::tree::{Finding, Path, at, under};
 
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
     let network = &inventory.network;

@@ -1,11 +1,10 @@
 //! Validates package repositories and the names of packages.
 
-use super::judge::{at, under};
 use super::syntax::{is_base_url, is_dns_label};
 use crate::inventory::model::Inventory;
 use crate::inventory::packages::{PackageKind, PackageRepository, Signed};
-use crate::inventory::structure::shown;
-use crate::inventory::tree::{Finding, Path};
+use crate::inventory::redact::shown;
+use crate::inventory::tree::{Finding, Path, at, under};
 
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
     let all = &inventory.packages.repository;

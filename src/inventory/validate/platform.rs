@@ -2,14 +2,14 @@
 
 use serde_json::Value;
 
-use super::judge::{at, under};
 use super::syntax::is_dns_label;
 use crate::inventory::catalog::catalog;
 use crate::inventory::layers::{class, marked, single};
 use crate::inventory::model::{CniPlugin, Inventory};
-use crate::inventory::platform::{Placed, charts_of, platform_charts};
-use crate::inventory::structure::shown;
-use crate::inventory::tree::{Finding, Path};
+use crate::inventory::platform::Placed;
+use crate::inventory::platform_charts::{charts_of, platform_charts};
+use crate::inventory::redact::shown;
+use crate::inventory::tree::{Finding, Path, at, under};
 
 /// Rules for the components of one layer. Each problem is reported once, at the later component.
 fn check_neighbours(placed: Placed<'_>, path: &Path, found: &mut Vec<Finding>) {

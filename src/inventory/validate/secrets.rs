@@ -1,16 +1,9 @@
 //! Refuses secrets in an inventory, because inventories are committed, copied and printed.
 
-use std::ops::Range;
-
 use serde_json::Value;
 
-use crate::inventory::structure::shown;
+use crate::inventory::redact::{is_secret_key, shown, userinfo};
 use crate::inventory::tree::{Finding, Path, each};
-
-/// Ends of keys whose values are secrets, in lower case and without punctuation. Keys that name the place of a secret,
-/// like `password_env`, have other ends.
-const ENDS: [&str; 8] =
-    ["password", "passwd", "passphrase", "secret", "token", "privatekey", "clientkeydata", "authorization"];
 
 pub(super) fn check(json: &Value, found: &mut Vec<Finding>) {
     each(json, &mut |path, value| {
@@ -35,12 +28,6 @@ pub(super) fn check(json: &Value, found: &mut Vec<Finding>) {
         }
         true
     });
-}
-
-/// Whether a value of `key` would be a secret.
-pub(crate) fn is_secret_key(key: &str) -> bool {
-    let letters: String = key.chars().filter(char::is_ascii_alphanumeric).collect::<String>().to_ascii_lowercase();
-    ENDS.iter().any(|end| letters.ends_with(end))
 }
 
 /// Whether the value is only a name: charts expect the names of Secret objects under keys like `existingSecret`, and
@@ -78,36 +65,6 @@ pub(crate) fn secret(path: Path) -> Finding {
     finding.secret = true;
     finding.on_key = true;
     finding
-}
-
-/// The ranges of `user:password` in `text`, for every `scheme://user:password@host`. The ranges do not overlap.
-pub(crate) fn userinfo(text: &str) -> Vec<Range<usize>> {
-    let mut found: Vec<Range<usize>> = Vec::new();
-    for (at, mark) in text.match_indices("://") {
-        let start = at + mark.len();
-        // A `://` inside of a password does not begin another URL.
-        if found.last().is_none_or(|before| before.end <= start) {
-            found.extend(credentials(text.get(start..).unwrap_or_default()).map(|length| start..start + length));
-        }
-    }
-    found
-}
-
-/// The length of the `user:password` at the start of `rest`, which follows a `://`.
-fn credentials(rest: &str) -> Option<usize> {
-    let authority = rest.split(['/', '?', '#', '"', '\'', '\n']).next()?;
-    let user = if let Some((user, _)) = authority.rsplit_once('@') {
-        user
-    } else {
-        // A password that is not percent-encoded may contain a character that ends the authority. Then the text after
-        // the colon is not a port.
-        let (_, port) = authority.rsplit_once(':').filter(|_| !authority.ends_with(']'))?;
-        if !port.is_empty() && port.bytes().all(|b| b.is_ascii_digit()) {
-            return None;
-        }
-        rest.split(|c: char| c.is_whitespace() || c == '"').next()?.rsplit_once('@')?.0
-    };
-    user.contains(':').then_some(user.len())
 }
 
 #[cfg(test)]

@@ -6,11 +6,10 @@ use std::path::Path;
 use chrono::NaiveDate;
 use serde_json::Value;
 
-use super::judge::{at, under};
 use super::syntax::{is_base_url, is_dns_label, is_env_name};
 use crate::inventory::model::Inventory;
-use crate::inventory::structure::shown;
-use crate::inventory::tree::Finding;
+use crate::inventory::redact::shown;
+use crate::inventory::tree::{Finding, at, under};
 use crate::inventory::{Access, AccessRole, KubeletCertificates};
 
 /// Validates `[notify]`.

@@ -2,12 +2,11 @@
 
 use std::path::Path as FilePath;
 
-use super::judge::{at, under};
 use super::syntax::{is_base_url, is_env_name, is_registry};
 use crate::inventory::model::Inventory;
+use crate::inventory::redact::shown;
 use crate::inventory::sources::RegistryAuth;
-use crate::inventory::structure::shown;
-use crate::inventory::tree::{Finding, Path};
+use crate::inventory::tree::{Finding, Path, at, under};
 
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
     let sources = &inventory.sources;

@@ -1,9 +1,8 @@
 //! Validates `[trust]` and lists of signers.
 
-use super::judge::{at, under};
 use crate::inventory::model::Inventory;
-use crate::inventory::structure::shown;
-use crate::inventory::tree::{Finding, Path};
+use crate::inventory::redact::shown;
+use crate::inventory::tree::{Finding, Path, at, under};
 use crate::inventory::trust::{PublicKey, Signer, Trust};
 
 /// Longer than any public key. A longer text may be a secret key, so it is not printed.

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use super::judge::at;
 use super::syntax::go_bool;
 use crate::inventory::Profile;
 use crate::inventory::model::Inventory;
-use crate::inventory::tree::Finding;
+use crate::inventory::tree::{Finding, at};
 
 /// The component, the argument, whether a value is weak, and its effect.
 type Rule = (&'static str, &'static str, fn(&str) -> bool, &'static str);

@@ -4,10 +4,10 @@
 use std::path::Path;
 use std::time::Duration;
 
-use super::super::part::part;
-use super::super::process::run;
 use crate::core::error::{Error, Result};
 use crate::core::{Event, Sink};
+use crate::lab::part::part;
+use crate::lab::process::run;
 
 /// With KVM on an idle machine, a kernel without a disk boots and restarts within two seconds.
 const PROBE: Duration = Duration::from_secs(30);
@@ -64,7 +64,7 @@ impl Accelerator {
 /// A command that runs qemu with KVM and a kernel. The kernel finds no disk and restarts, and that ends qemu.
 fn probe(kernel: &str) -> Vec<&str> {
     let mut words = vec!["qemu-system-x86_64", "-accel", "kvm", "-m", "256", "-nodefaults", "-no-reboot"];
-    words.extend(super::machine::PROCESSOR);
+    words.extend(PROCESSOR);
     words.extend(["-display", "none", "-serial", "stdio", "-kernel", kernel, "-append", "console=ttyS0 panic=-1"]);
     words
 }
@@ -77,6 +77,10 @@ async fn boots(argv: &[&str], limit: Duration) -> Result<()> {
         .map_err(|_| Error::failed(format!("a kernel does not boot within {} s", limit.as_secs())))??;
     if console.contains(FIRST_LINE) { Ok(()) } else { Err(Error::failed("a kernel ends before its console begins")) }
 }
+
+/// The processor of a machine. Without `arch-capabilities`, the list of the processor's vulnerabilities, because the
+/// hypervisor of this machine may refuse it.
+pub(super) const PROCESSOR: [&str; 2] = ["-cpu", "max,arch-capabilities=off"];
 
 #[cfg(test)]
 mod tests {

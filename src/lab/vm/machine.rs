@@ -1,16 +1,16 @@
 //! A virtual machine: its disk and its process.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
-use super::super::node::NewNode;
-use super::super::part::part;
-use super::super::process::run;
-use super::super::state::{lab_dir, labs_dir};
-use super::accelerator::Accelerator;
+use super::accelerator::{Accelerator, PROCESSOR};
 use super::shared::Shared;
 use crate::core::Sink;
 use crate::core::error::{Context as _, Error, FailedCommand, Result};
+use crate::lab::node::NewNode;
+use crate::lab::part::part;
+use crate::lab::process::run;
+use crate::lab::state::{lab_dir, labs_dir, machines};
 
 const DISK: &str = include_str!("disk.sh");
 const CPUS: &str = "2";
@@ -18,9 +18,6 @@ const CPUS: &str = "2";
 pub(in super::super) const MEMORY_MIB: u64 = 3072;
 /// The disk space that a machine may need, in MiB.
 pub(in super::super) const DISK_MIB: u64 = 8 * 1024;
-/// The processor of a machine. Without `arch-capabilities`, the list of the processor's vulnerabilities, because the
-/// hypervisor of this machine may refuse it.
-pub(super) const PROCESSOR: [&str; 2] = ["-cpu", "max,arch-capabilities=off"];
 
 /// Creates and starts a machine. Returns its SSH host key when its sshd answers.
 pub(in super::super) async fn start(node: &NewNode<'_>, shared: &Shared, sink: &dyn Sink) -> Result<String> {
@@ -95,11 +92,6 @@ async fn wait_for_sshd(node: &NewNode<'_>, console: &Path, limit: Duration) -> R
 /// The name of a machine, which also identifies its process.
 fn machine(lab: &str, node: &str) -> String {
     format!("provision-{lab}-{node}")
-}
-
-/// The directory with the machines of a lab.
-pub(super) fn machines(lab: &str) -> Result<PathBuf> {
-    Ok(lab_dir(lab)?.join("machines"))
 }
 
 /// The machines of all labs: the lab, the machine and its state.

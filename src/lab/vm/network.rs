@@ -3,9 +3,9 @@
 
 use std::path::Path;
 
-use super::super::process::run;
-use super::machine::machines;
 use crate::core::error::{Context as _, Error, Result};
+use crate::lab::process::run;
+use crate::lab::state::machines;
 
 /// A bridge on this machine.
 pub(super) struct Network {

@@ -8,7 +8,7 @@ use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
 use super::step;
-use crate::action::execute::encryption::mounted;
+use crate::action::encryption::execute::mounted;
 use crate::action::execute::{Context, fetch, kubectl, snapshot_script};
 use crate::backup::{
     BACKUP_FORMAT, BackupManifest, ENCRYPTION_CONFIG, KUBEADM_CONFIG, Kept, PKI_FILES, SNAPSHOT, Snapshot, Writer,

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::{Presence, Wave, Worker, waves};
-use crate::action::{self, Action, kept_path};
+use crate::action;
+use crate::action::{Action, kept_path};
 use crate::cluster::facts::Facts;
 use crate::cluster::kubeadm::{ImageNames, NodeObject, settings_documents};
 use crate::cluster::state::{Membership, is_marked, plain_version};
@@ -11,20 +12,15 @@ use crate::core::PhaseId;
 use crate::core::error::Result;
 use crate::inventory::{Inventory, Node};
 use crate::plan::desired::{Desired, HostSteps, When};
-use crate::plan::host_steps::{containerd_service, kube_installs, kubelet_unit, runtime_installs};
+use crate::plan::host_steps::{containerd_service, kube_installs, kubelet_unit, phase_of, runtime_installs};
+use crate::plan::input::{Input, ignored_checks};
 use crate::plan::model::StepId;
-use crate::plan::planner::{Input, ignored_checks};
 
 /// The programs that [`runtime_installs`] installs.
 const RUNTIME: [&str; 2] = ["containerd", "runc"];
 
 /// How long the static pods of a control plane must have run under a new kubelet before the next step, in seconds.
 const STABLE_S: u64 = 15;
-
-/// The phase in which a host in this role is upgraded.
-pub(crate) fn phase_of(node: &Node) -> PhaseId {
-    if node.role.is_control_plane() { PhaseId::UpgradeControlPlane } else { PhaseId::UpgradeWorker }
-}
 
 /// The names of the members that are not completely upgraded to the version of the inventory.
 pub(crate) fn upgrading(inv: &Inventory, facts: &Facts) -> BTreeSet<String> {

@@ -1,0 +1,143 @@
+//! Applies manifests and Helm releases from the content store of a control plane.
+
+use std::time::Duration;
+
+use base64::Engine as _;
+
+use crate::action::execute::context::{Context, script_command};
+use crate::action::execute::left_over::left_over;
+use crate::action::files::execute::CHECK;
+use crate::action::{ApplyManifest, HelmRelease, blob_path};
+use crate::cluster::state::{RELEASE_LABEL, release_mark};
+use crate::core::StepNote;
+use crate::core::error::{Error, Result};
+use crate::host::{Command, ExitState};
+use crate::inventory::PodSecurity;
+
+/// Admission webhooks may delay each object.
+const MANIFEST_TIMEOUT: Duration = Duration::from_secs(180);
+
+const MANIFEST: &str = include_str!("manifest.sh");
+
+pub(crate) async fn manifest(ctx: &Context, host: &str, action: &ApplyManifest) -> Result<()> {
+    let ApplyManifest { name, digest, server_side } = action;
+    let text = format!("# apply:manifest\n{CHECK}{MANIFEST}");
+    let blob = blob_path(digest);
+    let args = [blob.as_str(), digest.hex(), if *server_side { "true" } else { "false" }];
+    ctx.script(host, "manifest", &text, &args, MANIFEST_TIMEOUT, &format!("apply manifest {name}"))
+        .await
+        .map(drop)
+        .map_err(|e| e.hint("repair the cause and run apply again; the objects before the failed one are applied"))
+}
+
+/// The exit status when helm rolled back an upgrade.
+const ROLLED_BACK: u32 = 81;
+/// The exit status when helm removed a failed installation.
+const TAKEN_AWAY: u32 = 82;
+/// The exit status when another helm changes the release, or was interrupted.
+const BUSY: u32 = 83;
+
+const RELEASE: &str = include_str!("release.sh");
+
+pub(crate) async fn release(
+    ctx: &Context,
+    host: &str,
+    action: &HelmRelease,
+    notes: &(dyn Fn(StepNote) + Send + Sync),
+) -> Result<()> {
+    let HelmRelease { release, namespace, digest, mark, timeout_s, atomic, server_side, skip_schema, pod_security } =
+        action;
+    let chart = ctx.inventory.charts.iter().find(|c| c.name == *release && c.namespace == *namespace);
+    let Some(chart) = chart.filter(|chart| release_mark(digest, chart) == *mark) else {
+        return Err(Error::refused(format!("the values of release {release} are not those of the plan"))
+            .hint("create a new plan"));
+    };
+    let texts = chart.values_texts();
+    let input: String = texts.iter().map(|t| base64::engine::general_purpose::STANDARD.encode(t) + "\n").collect();
+    let flag = |set: bool| if set { "true" } else { "false" };
+    let (blob, seconds) = (blob_path(digest), timeout_s.to_string());
+    let args = [
+        blob.as_str(),
+        digest.hex(),
+        release,
+        namespace,
+        mark,
+        RELEASE_LABEL,
+        &seconds,
+        flag(*atomic),
+        flag(*server_side),
+        flag(*skip_schema),
+        pod_security.map_or("", PodSecurity::as_str),
+    ];
+    let text = format!("# apply:release\n{CHECK}{RELEASE}");
+    // A rollback may take as long as the change itself.
+    let time_limit = Duration::from_secs(timeout_s.saturating_mul(2).saturating_add(120));
+    let unit = format!("provision-helm-{namespace}-{release}");
+    let command = script_command(&text, &args).stdin(input).unit(&unit).timeout(time_limit);
+    let shown = Command::new(["helm", "upgrade", "--install", release, &blob, "--namespace", namespace]);
+    notes(StepNote::Text(format!("helm waits up to {timeout_s} s until {release} runs")));
+    // A command of an earlier run may use older values.
+    left_over(ctx, host, &unit, time_limit).await?;
+    let output = ctx.run_shown(host, &command, &shown).await?;
+    let (what, hint) = match output.exit {
+        ExitState::Code(ROLLED_BACK) => (
+            format!("upgrade release {release}: helm rolled it back to the previous revision"),
+            "the lines above show what did not start; `atomic = false` keeps a failed release for inspection",
+        ),
+        ExitState::Code(TAKEN_AWAY) => (
+            format!("install release {release}: helm removed it again"),
+            "the lines above show what did not start; `atomic = false` keeps a failed release for inspection",
+        ),
+        ExitState::Code(BUSY) => (
+            format!("upgrade release {release}: another helm changes it, or was interrupted"),
+            "wait until it has ended; if none runs, run `helm rollback` or `helm uninstall`",
+        ),
+        _ => (
+            format!("install or upgrade release {release}"),
+            "read `helm status` and `kubectl get events` on a control plane, repair the cause and run apply again",
+        ),
+    };
+    output.check(host, &shown, &what).map(drop).map_err(|e| e.hint(hint))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt as _;
+
+    use super::*;
+
+    /// The arguments that the script passes to `helm upgrade` and `kubectl label`, with replacements for both programs.
+    fn upgrade(skip_schema: &str, standard: &str) -> std::io::Result<String> {
+        let dir = tempfile::tempdir()?;
+        let at = |name: &str| dir.path().join(name).display().to_string();
+        let helm =
+            format!("#!/bin/sh\ncase $1 in version) echo v4.2.3 ;; upgrade) echo \"$@\" >>{} ;; esac\n", at("upgrade"));
+        let kubectl = format!("#!/bin/sh\ncase $1 in label) echo \"$@\" >>{} ;; esac\n", at("upgrade"));
+        for (name, body) in [("helm", &helm), ("kubectl", &kubectl)] {
+            std::fs::write(at(name), body)?;
+            std::fs::set_permissions(at(name), std::fs::Permissions::from_mode(0o755))?;
+        }
+        let script = RELEASE.replace("/run/provision", &at("run")).replace("/var/lib/provision", &at("lib"));
+        let path = format!("{}:{}", dir.path().display(), std::env::var("PATH").unwrap_or_default());
+        let args = ["chart", "00", "web", "shop", "mark", "a=b", "60", "true", "true", skip_schema, standard];
+        let out = std::process::Command::new("sh")
+            .args(["-c", &format!("check() {{ :; }}\n{script}"), "sh"])
+            .args(args)
+            .env("PATH", path)
+            .stdin(std::process::Stdio::null())
+            .output()?;
+        assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
+        Ok(std::fs::read_to_string(at("upgrade"))?.replace(&dir.path().display().to_string(), ""))
+    }
+
+    #[test]
+    fn helm_skips_schema_validation_only_when_the_inventory_sets_it() -> std::io::Result<()> {
+        let (with, without) = (upgrade("true", "")?, upgrade("false", "")?);
+        assert!(with.starts_with("upgrade --install web ") && with.contains(" --skip-schema-validation"), "{with}");
+        assert_eq!(without, with.replace(" --skip-schema-validation", ""));
+        let labelled = upgrade("false", "privileged")?;
+        let label = "label namespace shop --overwrite pod-security.kubernetes.io/enforce=privileged\n";
+        assert_eq!(labelled, format!("{label}{without}"));
+        Ok(())
+    }
+}

@@ -1,0 +1,109 @@
+//! Checks whether one more node may be unavailable: a worker of its pool, or a control plane.
+
+use std::collections::HashSet;
+
+use tokio::sync::Mutex;
+
+use super::execute;
+use crate::action::execute::context::Context;
+use crate::action::{Spec as _, WaitControlPlane};
+use crate::cluster::kubeadm::{NodeObject, etcd_health, nodes};
+use crate::cluster::state::{etcd_probe, nodes_probe};
+use crate::core::error::{Error, Result};
+use crate::host::Answer;
+use crate::inventory::{CniPlugin, EtcdMode, Inventory, Node};
+
+/// Without this lock two checks at the same time could both allow the last node.
+static ONE_AT_A_TIME: Mutex<()> = Mutex::const_new(());
+
+/// Cordons a node for its upgrade, unless its pool would have too few workers then. This is checked again here, because
+/// workers may have failed since the plan was created.
+pub(crate) async fn cordon(ctx: &Context, through: &str, node: &str, version: &str) -> Result<()> {
+    let _turn = ONE_AT_A_TIME.lock().await;
+    let answer = ctx.ask(through, nodes_probe()).await?;
+    if let Answer::Shell { code: 0, stdout, .. } = &answer {
+        let objects = nodes(stdout)?;
+        if let Some(other) = other_plane_away(&ctx.inventory, &objects, node) {
+            return Err(Error::refused(format!("{node} is not drained: the control plane {other} is not Ready"))
+                .on(node)
+                .hint(format!("repair {other} first, then run apply again: it continues here")));
+        }
+        if let Some(away) = missing(&ctx.inventory, &objects, node) {
+            return Err(Error::failed(format!("{node} is not cordoned: its pool lacks {away} already"))
+                .hint("repair or uncordon these nodes, then run apply again; upgrade.max_unavailable allows no more, so the upgrade pauses here"));
+        }
+    }
+    execute::cordon(ctx, through, node, version).await
+}
+
+/// Another control plane that is not Ready. Without a CNI plugin of `provision` nodes may not
+/// be Ready yet, so it is `None`.
+fn other_plane_away(inv: &Inventory, objects: &[NodeObject], node: &str) -> Option<String> {
+    let planes: HashSet<String> = inv.control_planes().into_iter().map(|n| n.name).collect();
+    if !planes.contains(node) || inv.cni.plugin == CniPlugin::None {
+        return None;
+    }
+    objects.iter().find(|o| !o.ready && o.name != node && planes.contains(&o.name)).map(|o| o.name.clone())
+}
+
+/// The unavailable workers of the node's pool, if no further one may be unavailable. A node that is
+/// unavailable itself is always allowed.
+fn missing(inv: &Inventory, objects: &[NodeObject], node: &str) -> Option<String> {
+    let host = inv.hosts.iter().find(|h| h.name == node && !h.role.is_control_plane())?;
+    let mates = inv.hosts.iter().filter(|h| h.pool == host.pool && !h.role.is_control_plane());
+    let mates: HashSet<&str> = mates.map(|h| h.name.as_str()).collect();
+    let pool: Vec<&NodeObject> = objects.iter().filter(|o| mates.contains(o.name.as_str())).collect();
+    let away: Vec<&str> = pool.iter().filter(|o| !o.ready || o.unschedulable).map(|o| o.name.as_str()).collect();
+    let full = away.len() >= inv.upgrade.max_unavailable.of(pool.len()) && !away.contains(&node);
+    full.then(|| away.join(", "))
+}
+
+/// Checks that all other control planes are healthy before `host` restarts, because etcd needs them for its quorum. The
+/// state of `host` itself does not count: the change may repair it.
+///
+/// Errors: `Refused` when another control plane is not healthy.
+pub(crate) async fn others_are_healthy(ctx: &Context, host: &str) -> Result<()> {
+    let planes = ctx.inventory.control_planes();
+    let Some(own) = planes.iter().find(|n| n.name == host).filter(|_| planes.len() > 1) else { return Ok(()) };
+    let mut objects = None;
+    for plane in &planes {
+        if let Answer::Shell { code: 0, stdout, .. } = ctx.ask(&plane.name, nodes_probe()).await? {
+            objects = Some(nodes(&stdout)?);
+            break;
+        }
+    }
+    let objects = objects.ok_or_else(|| Error::unreachable("the API does not answer on any control plane"))?;
+    let members = planes.iter().filter(|n| n.name != host && objects.iter().any(|o| o.name == n.name));
+    for plane in members {
+        if let Some(why) = why_unhealthy(ctx, plane, own).await? {
+            return Err(Error::refused(format!("nothing was restarted on {host}: {why}"))
+                .on(host)
+                .hint(format!("repair {} first, then run apply again: it continues here", plane.name)));
+        }
+    }
+    Ok(())
+}
+
+/// Whether the API server, the controller manager and the scheduler of a control plane are healthy now.
+pub(crate) async fn is_healthy(ctx: &Context, plane: &Node) -> Result<bool> {
+    let health = WaitControlPlane::of(plane, 0);
+    Ok(health.satisfied(&ctx.host(&plane.name)?.probe(&health.probes()).await?))
+}
+
+/// Why a control plane is not healthy, or why etcd is not, according to this control plane. The
+/// member of `own` may be missing.
+async fn why_unhealthy(ctx: &Context, plane: &Node, own: &Node) -> Result<Option<String>> {
+    if !is_healthy(ctx, plane).await? {
+        return Ok(Some(format!("the control plane on {} is not healthy", plane.name)));
+    }
+    if ctx.inventory.etcd.mode != EtcdMode::Stacked {
+        return Ok(None);
+    }
+    let Answer::Shell { code: 0, stdout, .. } = ctx.ask(&plane.name, etcd_probe()).await? else {
+        return Ok(Some(format!("etcd does not answer on {}", plane.name)));
+    };
+    let mine = std::net::SocketAddr::new(own.address, 2379).to_string();
+    let all = stdout.lines().filter(|l| !l.trim().is_empty()).nth(1).map(etcd_health).transpose()?.unwrap_or_default();
+    let bad = all.iter().find(|e| !e.healthy && !e.endpoint.ends_with(&mine));
+    Ok(bad.map(|e| format!("etcd's member {} is not healthy", e.endpoint)))
+}

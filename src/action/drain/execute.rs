@@ -1,0 +1,144 @@
+//! Cordons, drains and uncordons nodes.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::action::execute::cluster::kubectl;
+use crate::action::execute::context::Context;
+use crate::action::{Drain, Evacuate, network};
+use crate::cluster::state::{VERIFY_NAMESPACE, movable_pods, pods_probe};
+use crate::core::error::{Error, FailedCommand, Result};
+use crate::host::Answer;
+use crate::inventory::{LostPods, Unfinished};
+
+const SHORT: Duration = Duration::from_secs(60);
+/// The time that kubectl may take in addition to the timeout of its drain.
+const SLACK: Duration = Duration::from_secs(60);
+
+/// Cordons a node and marks it as being upgraded. If someone else cordoned the node, it
+/// stays cordoned after the upgrade.
+pub(crate) async fn cordon(ctx: &Context, through: &str, node: &str, version: &str) -> Result<()> {
+    // One patch sets the cordon and records that `provision` set it. After an interruption the next run can read this.
+    const TEXT: &str = include_str!("cordon.sh");
+    ctx.script(through, "cordon", TEXT, &[node, version], SHORT, &format!("cordon {node}")).await.map(drop)
+}
+
+/// Uncordons the node if `provision` cordoned it. With `ends` the mark of the upgrade is removed too.
+pub(crate) async fn uncordon(ctx: &Context, through: &str, node: &str, ends: bool) -> Result<()> {
+    const TEXT: &str = include_str!("uncordon.sh");
+    let ends = if ends { "ends" } else { "goes-on" };
+    ctx.script(through, "uncordon", TEXT, &[node, ends], SHORT, &format!("uncordon {node}")).await.map(drop)
+}
+
+/// Evicts the pods of the node as their disruption budgets allow, for at most `timeout_s` seconds of the action.
+///
+/// Errors: pods are left, and `unfinished` does not force their deletion. Then the cordon of `provision` is removed.
+pub(crate) async fn drain(ctx: &Context, action: &Drain) -> Result<()> {
+    let Drain { node, through, timeout_s, grace_s, unfinished } = action;
+    let force = *unfinished == Unfinished::Force;
+    let Some(error) = empty(ctx, through, node, *timeout_s, *grace_s, force).await? else { return Ok(()) };
+    // Nothing that runs on the node was changed yet, so the node can serve until the cause is removed.
+    uncordon(ctx, through, node, true).await.map_err(|e| {
+        Error::unreachable("the API does not answer")
+            .source(e)
+            .hint(format!("{node} stays cordoned: run apply again when the API answers, or `kubectl uncordon {node}`"))
+    })?;
+    if *unfinished == Unfinished::Skip {
+        return Err(error.hint(format!("upgrade.drain.unfinished is `skip`: {node} is schedulable again and stays at its version; run apply again to upgrade it")));
+    }
+    Err(error
+        .hint(format!("the upgrade pauses here: {node} is schedulable again, and nothing that runs on it was changed; run apply again when the pods can be evicted"))
+        .hint("run more replicas, allow one disruption in the budget, or reschedule pods without a controller yourself; or set upgrade.drain.unfinished = \"skip\" or \"force\""))
+}
+
+/// Evicts the pods of a node that leaves the cluster. If pods are left, the node stays in the cluster, and the
+/// cordon of `provision` is removed.
+pub(crate) async fn evacuate(ctx: &Context, through: &str, action: &Evacuate) -> Result<()> {
+    let Evacuate { node, timeout_s, grace_s, unfinished } = action;
+    // One patch sets the cordon and records who set it, as for an upgrade. The record of an earlier run is kept.
+    const CORDON: &str = include_str!("leave_cordon.sh");
+    ctx.script(through, "leave-cordon", CORDON, &[node], SHORT, &format!("cordon {node}")).await?;
+    let force = *unfinished == Unfinished::Force;
+    let Some(error) = empty(ctx, through, node, *timeout_s, *grace_s, force).await? else { return Ok(()) };
+    stay(ctx, through, node).await.map_err(|e| Error::unreachable("the API does not answer").source(e))?;
+    Err(error
+        .hint(format!("{node} stays in the cluster and is schedulable again; the evicted pods run on other nodes"))
+        .hint("run more replicas, allow one disruption in the budget, or reschedule pods without a controller yourself, then run the command again; or set upgrade.drain.unfinished = \"force\""))
+}
+
+/// Undoes the cordon of [`evacuate`].
+async fn stay(ctx: &Context, through: &str, node: &str) -> Result<()> {
+    const TEXT: &str = include_str!("leave_uncordon.sh");
+    ctx.script(through, "leave-uncordon", TEXT, &[node], SHORT, &format!("uncordon {node}")).await.map(drop)
+}
+
+/// Drains the node. `Some` is the error when pods are left: it lists these pods, and the
+/// budgets that allow no disruption.
+async fn empty(
+    ctx: &Context,
+    through: &str,
+    node: &str,
+    timeout_s: u64,
+    grace_s: Option<u32>,
+    force: bool,
+) -> Result<Option<Error>> {
+    // Test pods that an earlier run kept for inspection have no controller, so they would block the drain.
+    let own = format!("{VERIFY_NAMESPACE}/");
+    if left(ctx, through, node).await.unwrap_or_default().iter().any(|pod| pod.starts_with(&own)) {
+        network::execute::remove(ctx, through).await?;
+    }
+    let timeout = format!("--timeout={timeout_s}s");
+    let grace = grace_s.map(|s| format!("--grace-period={s}"));
+    let policy = &ctx.inventory.upgrade.drain;
+    let mut words = vec!["drain", node, "--ignore-daemonsets", timeout.as_str()];
+    words.extend(grace.as_deref());
+    if policy.local_data == LostPods::Delete {
+        words.push("--delete-emptydir-data");
+    }
+    // Here `--force` only allows the eviction of pods without a controller. Disruption budgets still apply.
+    let bare = (policy.bare_pods == LostPods::Delete).then_some("--force");
+    let limit = Duration::from_secs(timeout_s) + SLACK;
+    let command = kubectl(words.iter().copied().chain(bare)).timeout(limit);
+    let begun = Instant::now();
+    let output = ctx.run(through, &command).await?;
+    if output.ok() {
+        return Ok(None);
+    }
+    let left = left(ctx, through, node).await?;
+    if left.is_empty() {
+        return Ok(None);
+    }
+    if force {
+        let command = kubectl(words.into_iter().chain(["--force", "--disable-eviction"])).timeout(limit);
+        let attempted = format!("delete the pods that are left on {node}: {}", left.join(", "));
+        return ctx.must(through, command, &attempted).await.map(|_| None);
+    }
+    let budgets = blocking(ctx, through).await.unwrap_or_default();
+    let said = String::from_utf8_lossy(&output.stderr).into_owned();
+    // kubectl refuses some pods at once, and others only after its timeout.
+    let after = begun.elapsed().as_secs();
+    let error = Error::failed(format!("{node} is not empty after {after} s: {} left", left.join(", ")))
+        .command(FailedCommand::new(command.line(), output.exit.to_string(), &format!("{said}{budgets}")));
+    Ok(Some(error))
+}
+
+/// The pods on the node that a drain still has to evict.
+async fn left(ctx: &Context, through: &str, node: &str) -> Result<Vec<String>> {
+    let answer = ctx.ask(through, pods_probe(node)).await?;
+    movable_pods(&answer).ok_or_else(|| {
+        let stderr = if let Answer::Shell { stderr, .. } = &answer { stderr.as_str() } else { "" };
+        Error::failed(format!("failed to list the pods of {node}")).on(through).command(FailedCommand::new(
+            "kubectl get pods",
+            "failed",
+            stderr,
+        ))
+    })
+}
+
+/// The disruption budgets that currently allow no disruption, one per line.
+async fn blocking(ctx: &Context, through: &str) -> Result<String> {
+    let format = "jsonpath={range .items[?(@.status.disruptionsAllowed==0)]}budget {.metadata.namespace}/{.metadata.name} allows no disruption: {.status.currentHealthy} healthy, {.status.desiredHealthy} wanted{\"\\n\"}{end}";
+    let command = kubectl(["get", "poddisruptionbudgets", "--all-namespaces", "-o", format, "--request-timeout=10s"]);
+    Ok(ctx.run(through, &command).await?.text())
+}

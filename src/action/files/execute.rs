@@ -1,0 +1,98 @@
+//! Writes files and blocks in files, and installs files from the content store.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use crate::action::execute::context::Context;
+use crate::action::{InstallBlob, PutBlob, RemoveOtherFiles, UnpackBlob, WriteBlock, blob_path};
+use crate::cluster::state::with_block;
+use crate::core::StepNote;
+use crate::core::error::{Error, Result};
+use crate::host::{Answer, Command, FileSpec, Probe};
+
+/// The time limit to hash and copy the largest blob.
+const INSTALL_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// Writes a file that belongs to root.
+pub(crate) async fn write(ctx: &Context, host: &str, path: &str, content: &str, mode: u32) -> Result<()> {
+    ctx.host(host)?.write_file(&FileSpec { path: path.into(), content: content.into(), mode }).await
+}
+
+pub(crate) async fn remove(ctx: &Context, host: &str, path: &str) -> Result<()> {
+    ctx.must(host, Command::new(["rm", "-f", "--", path]), &format!("remove {path}")).await.map(drop)
+}
+
+pub(crate) async fn remove_others(ctx: &Context, host: &str, action: &RemoveOtherFiles) -> Result<()> {
+    let listed = ctx.ask(host, Probe::Dir(action.dir.clone())).await?;
+    let unknown = || Error::failed(format!("failed to list {}", action.dir)).on(host);
+    for path in action.others(&listed).ok_or_else(unknown)? {
+        remove(ctx, host, &path).await?;
+    }
+    Ok(())
+}
+
+pub(crate) async fn write_block(ctx: &Context, host: &str, action: &WriteBlock) -> Result<()> {
+    let WriteBlock { path, marker, lines } = action;
+    let (old, mode) = match ctx.ask(host, Probe::Content(path.into())).await? {
+        Answer::File(file) => {
+            let content =
+                file.content.ok_or_else(|| Error::failed(format!("{path} is not a regular file")).on(host))?;
+            let text = String::from_utf8(content)
+                .map_err(|e| Error::failed(format!("{path} is not UTF-8 text; it is unchanged")).on(host).source(e))?;
+            (text, file.mode)
+        }
+        _ => (String::new(), 0o644),
+    };
+    write(ctx, host, path, &with_block(&old, marker, lines), mode).await
+}
+
+pub(crate) async fn put_blob(
+    ctx: &Context,
+    host: &str,
+    action: &PutBlob,
+    notes: &(dyn Fn(StepNote) + Send + Sync),
+) -> Result<()> {
+    let PutBlob { digest, size, .. } = action;
+    let done = AtomicU64::new(0);
+    let sent = |bytes: u64| {
+        let done = done.fetch_add(bytes, Ordering::Relaxed) + bytes;
+        notes(StepNote::Bytes { done, total: *size });
+    };
+    ctx.host(host)?.put_blob(&(ctx.blob)(digest)?, digest, *size, &sent).await
+}
+
+/// Defines the shell function `check`, which compares the blob `$1` (a path) with the sha256 `$2`. A damaged blob is
+/// removed, so that the next run sends it again.
+pub(crate) const CHECK: &str = concat!(
+    include_str!("../../host/sha256.sh"),
+    r#"check() { [ "$(sha256 "$1")" = "$2" ] || { rm -f -- "$1"; echo "blob $2 in the node's store is damaged or missing; it was removed" >&2; exit 65; }; }
+"#
+);
+
+pub(crate) async fn install(ctx: &Context, host: &str, action: &InstallBlob) -> Result<()> {
+    let InstallBlob { digest, path, mode } = action;
+    // A running binary cannot be overwritten, but another file can be renamed to its path.
+    let text = format!(
+        "# apply:install\n{CHECK}check \"$1\" \"$2\"\nmkdir -p -- \"$(dirname -- \"$3\")\" && put \"$1\" \"$3\" \"$4\"\n"
+    );
+    let mode = format!("{mode:04o}");
+    let args = [&blob_path(digest), digest.hex(), path, mode.as_str()];
+    ctx.script(host, "install", &text, &args, INSTALL_TIMEOUT, &format!("install {path}"))
+        .await
+        .map(drop)
+        .map_err(|e| e.hint("run apply again: it sends a damaged blob again; if the disk is full, free space first"))
+}
+
+pub(crate) async fn unpack(ctx: &Context, host: &str, action: &UnpackBlob) -> Result<()> {
+    let UnpackBlob { digest, members } = action;
+    let text = format!("# apply:unpack\n{CHECK}{}", include_str!("unpack.sh"));
+    let mut args = vec![blob_path(digest), digest.hex().to_owned()];
+    for m in members {
+        args.extend([m.member.clone(), m.path.clone(), m.digest.hex().to_owned(), format!("{:04o}", m.mode)]);
+    }
+    let args: Vec<&str> = args.iter().map(String::as_str).collect();
+    ctx.script(host, "unpack", &text, &args, INSTALL_TIMEOUT, "unpack an archive")
+        .await
+        .map(drop)
+        .map_err(|e| e.hint("run apply again: it sends a damaged blob again; if the disk is full, free space first"))
+}

@@ -1,0 +1,124 @@
+//! Checks a wave of upgraded workers before the next wave starts.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::action::execute::cluster::UPGRADE_PAUSE;
+use crate::action::execute::context::Context;
+use crate::action::nodes::execute::node_object;
+use crate::action::{Gate, drain, kept_path, upgrade};
+use crate::cluster::kubeadm::UPGRADING_TO;
+use crate::cluster::state::{nodes_probe, plain_version};
+use crate::core::StepNote;
+use crate::core::error::{Context as _, Error, FailedCommand, Result};
+use crate::host::Command;
+use crate::inventory::GateCheck;
+
+/// The time limit of one check.
+const ANSWER: Duration = Duration::from_secs(30);
+
+/// Waits until all workers of the wave and all gates are healthy for `soak_s` seconds, then uncordons the workers.
+///
+/// Errors: they are not healthy within `timeout_s` seconds. The workers were rolled back, or the error says why not.
+pub(crate) async fn pass(
+    ctx: &Context,
+    host: &str,
+    wave: &Gate,
+    notes: &(dyn Fn(StepNote) + Send + Sync),
+) -> Result<()> {
+    // A node that was excluded from the wave no longer has the mark.
+    let answers = ctx.host(host)?.probe(&[nodes_probe()]).await?;
+    let marked = |name: &&String| node_object(&answers, name).is_some_and(|n| n.marks.contains_key(UPGRADING_TO));
+    let nodes: Vec<&str> = wave.nodes.iter().filter(marked).map(String::as_str).collect();
+    let begun = Instant::now();
+    let (limit, soak) = (Duration::from_secs(wave.timeout_s), Duration::from_secs(wave.soak_s));
+    let mut well_since: Option<Instant> = None;
+    let mut reported = String::new();
+    loop {
+        match check(ctx, host, &nodes, wave).await {
+            Ok(()) => {
+                let since = *well_since.get_or_insert_with(Instant::now);
+                if since.elapsed() >= soak {
+                    break;
+                }
+            }
+            Err(error) if begun.elapsed() >= limit => return Err(all_back(ctx, host, &nodes, wave, error).await),
+            Err(error) => {
+                well_since = None;
+                let why = error.to_string();
+                if why != reported {
+                    notes(StepNote::Text(why.clone()));
+                    reported = why;
+                }
+            }
+        }
+        tokio::time::sleep(UPGRADE_PAUSE).await;
+    }
+    for node in nodes {
+        // The upgrade cannot be rolled back any more, and a later change must not roll back to these files.
+        let kept = Command::new(["rm", "-f", "--", &kept_path(&wave.version)]);
+        ctx.must(node, kept, "remove the binaries kept for rollback").await?;
+        drain::execute::uncordon(ctx, host, node, true).await?;
+    }
+    Ok(())
+}
+
+async fn all_back(ctx: &Context, host: &str, nodes: &[&str], wave: &Gate, error: Error) -> Error {
+    let mut error =
+        Error::failed(format!("{} was not healthy {} s after its upgrade: {error}", nodes.join(", "), wave.timeout_s))
+            .on(host)
+            .source(error);
+    for node in nodes {
+        error = upgrade::execute::back(ctx, host, node, &wave.version, error).await;
+    }
+    error
+}
+
+async fn check(ctx: &Context, host: &str, nodes: &[&str], wave: &Gate) -> Result<()> {
+    let answers = ctx.host(host)?.probe(&[nodes_probe()]).await?;
+    for name in nodes {
+        let well =
+            node_object(&answers, name).is_some_and(|n| n.ready && plain_version(&n.kubelet_version) == wave.version);
+        if !well {
+            return Err(Error::failed(format!("{name} is not Ready at {}", wave.version)));
+        }
+        system_pods(ctx, host, name).await?;
+    }
+    for gate in &wave.gates {
+        let named = |e: Error| Error::failed(format!("gate {} did not pass", gate.name)).source(e);
+        match gate.check() {
+            Some(GateCheck::Command(line)) => command(ctx, host, line).await.map_err(named)?,
+            Some(GateCheck::Http { url, status }) => http(url, status).await.map_err(named)?,
+            None => return Err(Error::invalid(format!("gate {} has neither a command nor a URL", gate.name))),
+        }
+    }
+    Ok(())
+}
+
+/// Checks that the pods of kube-system on the node are ready.
+async fn system_pods(ctx: &Context, host: &str, node: &str) -> Result<()> {
+    const TEXT: &str = include_str!("system_pods.sh");
+    ctx.script(host, "system-pods", TEXT, &[node], ANSWER, &format!("find all system pods of {node} ready"))
+        .await
+        .map(drop)
+}
+
+async fn command(ctx: &Context, host: &str, line: &str) -> Result<()> {
+    const TEXT: &str = "# apply:gate\nexport KUBECONFIG=/etc/kubernetes/admin.conf PATH=$PATH:/usr/local/bin\nexec sh -c \"$1\" </dev/null\n";
+    ctx.script(host, "gate", TEXT, &[line], ANSWER, "run the gate's command").await.map(drop)
+}
+
+async fn http(url: &str, wanted: u16) -> Result<()> {
+    crate::bundle::tls_init();
+    let client = reqwest::Client::builder().timeout(ANSWER).build().context(|| "failed to set up HTTP".into())?;
+    let status = client.get(url).send().await.context(|| format!("failed to request {url}"))?.status().as_u16();
+    if status == wanted {
+        return Ok(());
+    }
+    Err(Error::failed(format!("{url} answered {status}, expected {wanted}")).command(FailedCommand::new(
+        format!("GET {url}"),
+        status.to_string(),
+        "",
+    )))
+}

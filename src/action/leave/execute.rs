@@ -1,0 +1,140 @@
+//! Removes a node from etcd and from the cluster.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::action::execute::cluster::kubectl;
+use crate::action::execute::context::Context;
+use crate::action::{LeaveEtcd, Spec as _};
+use crate::cluster::kubeadm::{Members, without_endpoint};
+use crate::cluster::state::{etcd_probe, kubeadm_status, kubeadm_status_probe};
+use crate::core::error::{Error, Kind, Result};
+use crate::host::{Answer, Command};
+use crate::inventory::EtcdMode;
+
+/// The pause between two probes of etcd.
+const PAUSE: Duration = Duration::from_secs(1);
+/// The time limit to delete pods by force.
+const PODS: Duration = Duration::from_secs(120);
+
+/// Removes the node's member from etcd, and waits until it is gone and the other members are
+/// healthy as `action` requires.
+pub(crate) async fn etcd(ctx: &Context, through: &str, action: &LeaveEtcd) -> Result<()> {
+    let LeaveEtcd { node, address, healthy, timeout_s } = action;
+    let until = Instant::now() + Duration::from_secs(*timeout_s);
+    others_are_healthy(ctx, through, node, healthy, until).await?;
+    remove_member(ctx, through, node, *address).await?;
+    let questions = action.probes();
+    loop {
+        // etcd may have no leader for a moment. Then it does not answer, and the next probe follows.
+        if action.satisfied(&ctx.host(through)?.probe(&questions).await?) {
+            return Ok(());
+        }
+        if Instant::now() >= until {
+            return Err(Error::failed(format!(
+                "etcd is not healthy {timeout_s} s after {node} was removed from it: see `etcdctl member list` and `etcdctl endpoint health --cluster`"
+            ))
+            .on(through)
+            .hint("run the command again: it continues from what it finds"));
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+}
+
+/// Waits until all members in `wanted` are healthy. These members were healthy in the plan and stay. If one of them is
+/// not healthy any more, etcd would lose two voters with the removal.
+///
+/// Errors: one of them is not healthy at `until`. The member was not removed.
+async fn others_are_healthy(ctx: &Context, through: &str, node: &str, wanted: &[String], until: Instant) -> Result<()> {
+    loop {
+        let members = match ctx.ask(through, etcd_probe()).await? {
+            Answer::Shell { code: 0, stdout, .. } => Members::read(&stdout).map_err(|e| e.on(through))?,
+            _ => Members::default(),
+        };
+        let is_healthy = |name: &&String| members.names(true).any(|n| n == name.as_str());
+        let bad: Vec<&str> = wanted.iter().filter(|name| !is_healthy(name)).map(String::as_str).collect();
+        if bad.is_empty() {
+            return Ok(());
+        }
+        if Instant::now() >= until {
+            return Err(Error::failed(format!(
+                "etcd member {node} was not removed: {} is not healthy any more",
+                bad.join(", ")
+            ))
+            .on(through)
+            .hint("`provision status` shows etcd's members; run the command again when the others are healthy"));
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+}
+
+/// Removes the node's member from etcd, if there is one.
+///
+/// Errors: `Refused` when etcd would lose its quorum, `Failed` when etcd does not answer.
+pub(crate) async fn remove_member(ctx: &Context, through: &str, node: &str, address: Option<IpAddr>) -> Result<()> {
+    let Answer::Shell { code: 0, stdout, .. } = ctx.ask(through, etcd_probe()).await? else {
+        return Err(Error::new(Kind::Failed, format!("etcd does not answer, so {node} cannot be removed from it"))
+            .on(through)
+            .hint("`provision status` shows which members are healthy; if a majority is lost for good, run `provision etcd restore`"));
+    };
+    let members = Members::read(&stdout).map_err(|e| e.on(through))?;
+    let Some(member) = members.of(node, address) else { return Ok(()) };
+    let left = members.without(member.id);
+    if !left.has_quorum() {
+        return Err(Error::refused(format!(
+            "removing etcd member {node} would lose quorum: {} of the {} others are healthy",
+            left.healthy, left.voters
+        ))
+        .on(through)
+        .hint("repair the other members first"));
+    }
+    if ctx.inventory.etcd.mode == EtcdMode::External {
+        let args = ["member", "remove", &format!("{:x}", member.id)];
+        return crate::action::etcd::execute::change(ctx, through, &args, &format!("remove etcd member {node}")).await;
+    }
+    let p = "/etc/kubernetes/pki/etcd";
+    let argv = [
+        "etcdctl".to_owned(),
+        "--endpoints=https://127.0.0.1:2379".into(),
+        format!("--cacert={p}/ca.crt"),
+        format!("--cert={p}/healthcheck-client.crt"),
+        format!("--key={p}/healthcheck-client.key"),
+        "member".into(),
+        "remove".into(),
+        format!("{:x}", member.id),
+    ];
+    ctx.must(through, Command::new(argv).env("ETCDCTL_API", "3"), &format!("remove etcd member {node}")).await.map(drop)
+}
+
+/// Removes the unhealthy member that an earlier installation of this host left in etcd. The host has no data of that
+/// member, and kubeadm joins no control plane while a member is dead.
+pub(crate) async fn remove_stale(ctx: &Context, through: &str, node: &str) -> Result<()> {
+    let address = ctx.inventory.hosts.iter().find(|h| h.name == node).map(|h| h.address);
+    let Answer::Shell { code: 0, stdout, .. } = ctx.ask(through, etcd_probe()).await? else { return Ok(()) };
+    let members = Members::read(&stdout).map_err(|e| e.on(through))?;
+    match members.of(node, address) {
+        Some(member) if !member.healthy => remove_member(ctx, through, node, address).await,
+        _ => Ok(()),
+    }
+}
+
+/// Removes the node's endpoint from the configuration of kubeadm, then its node object and its pods. Otherwise
+/// the pods would be listed for another minute, and the annotations of the etcd pod would lead kubeadm to a
+/// member that no longer exists.
+pub(crate) async fn forget(ctx: &Context, through: &str, node: &str) -> Result<()> {
+    let answer = ctx.ask(through, kubeadm_status_probe()).await?;
+    let status = kubeadm_status(&answer).unwrap_or_default();
+    let without = without_endpoint(status, node);
+    if without != status {
+        let patch = serde_json::json!({ "data": { "ClusterStatus": without } }).to_string();
+        let args = ["-n", "kube-system", "patch", "configmap", "kubeadm-config", "--type", "merge", "-p", &patch];
+        ctx.must(through, kubectl(args), &format!("remove {node} from kubeadm's ClusterStatus")).await?;
+    }
+    let object = kubectl(["delete", "node", node, "--ignore-not-found", "--timeout=30s"]);
+    ctx.must(through, object, &format!("delete the node object {node}")).await?;
+    let field = format!("spec.nodeName={node}");
+    let args = ["delete", "pods", "--all-namespaces", "--field-selector", &field, "--force", "--grace-period=0"];
+    ctx.must(through, kubectl(args).timeout(PODS), &format!("delete the pods of {node}")).await.map(drop)
+}

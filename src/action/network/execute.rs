@@ -1,0 +1,86 @@
+//! Tests the pod network: a test pod on every node connects to all test pods, directly and through a Service.
+
+use std::time::Duration;
+
+use crate::action::TestPodNetwork;
+use crate::action::execute::cluster::kubectl;
+use crate::action::execute::context::Context;
+use crate::cluster::state::VERIFY_NAMESPACE;
+use crate::core::StepNote;
+use crate::core::error::{Error, Result};
+
+const TEST: &str = include_str!("test_pod_network.sh");
+
+const ACCOUNT: &str = include_str!("test_account.sh");
+
+pub(crate) async fn test(
+    ctx: &Context,
+    host: &str,
+    action: &TestPodNetwork,
+    notes: &(dyn Fn(StepNote) + Send + Sync),
+) -> Result<()> {
+    let TestPodNetwork { image, nodes, timeout_s } = action;
+    remove(ctx, host).await?;
+    let limit = timeout_s.to_string();
+    let time_limit = Duration::from_secs(timeout_s + 60);
+    ctx.must(host, kubectl(["create", "namespace", VERIFY_NAMESPACE]), "create a namespace for the test pods").await?;
+    let args = [VERIFY_NAMESPACE, &limit];
+    ctx.script(host, "test-account", ACCOUNT, &args, time_limit, "get the test pods' service account").await.map_err(|e| {
+        e.hint("the controller manager creates it: `kubectl -n kube-system logs -l component=kube-controller-manager` shows the cause")
+    })?;
+    let manifest = manifest(image, nodes);
+    ctx.must(host, kubectl(["apply", "-f", "-"]).stdin(manifest), "create the test pods").await?;
+    notes(StepNote::Text(format!("{} test pods connect to each other", nodes.len())));
+    let count = nodes.len().to_string();
+    // After a failure the namespace remains for inspection. The next plan detects it and repeats the test.
+    ctx.script(
+        host,
+        "test-pod-network",
+        TEST,
+        &[VERIFY_NAMESPACE, &limit, &count],
+        time_limit,
+        "reach every test pod, and their Service, from every other",
+    )
+    .await
+    .map_err(|e: Error| e.hint(format!("the pods are kept: run `kubectl -n {VERIFY_NAMESPACE} get pods -o wide`")))?;
+    remove(ctx, host).await
+}
+
+/// Removes the test pods and their namespace.
+pub(crate) async fn remove(ctx: &Context, host: &str) -> Result<()> {
+    let command = kubectl(["delete", "namespace", VERIFY_NAMESPACE, "--ignore-not-found", "--timeout=90s"])
+        .timeout(Duration::from_secs(120));
+    ctx.must(host, command, "remove the test pods").await.map(drop)
+}
+
+fn manifest(image: &str, nodes: &[String]) -> String {
+    let mut items = vec![serde_json::json!({
+        "apiVersion": "v1", "kind": "Service",
+        "metadata": { "name": "provision-verify", "namespace": VERIFY_NAMESPACE },
+        "spec": { "selector": { "app": "provision-verify" }, "ports": [{ "port": 8080 }] },
+    })];
+    items.extend(nodes.iter().map(|node| {
+        serde_json::json!({
+            "apiVersion": "v1", "kind": "Pod",
+            "metadata": { "name": format!("verify-{node}"), "namespace": VERIFY_NAMESPACE, "labels": { "app": "provision-verify" } },
+            "spec": {
+                // A label selects the node, not `nodeName`, so that the scheduler is tested too.
+                "nodeSelector": { "kubernetes.io/hostname": node },
+                "tolerations": [{ "operator": "Exists" }],
+                "terminationGracePeriodSeconds": 0,
+                "automountServiceAccountToken": false,
+                // The Pod Security Standard "restricted" allows these pods.
+                "securityContext": {
+                    "runAsNonRoot": true, "runAsUser": 65534, "runAsGroup": 65534,
+                    "seccompProfile": { "type": "RuntimeDefault" },
+                },
+                "containers": [{
+                    "name": "http", "image": image, "imagePullPolicy": "Never",
+                    "securityContext": { "allowPrivilegeEscalation": false, "capabilities": { "drop": ["ALL"] } },
+                    "command": ["/bin/sh", "-c", "exec busybox httpd -f -p 8080 -h /etc"],
+                }],
+            },
+        })
+    }));
+    serde_json::json!({ "apiVersion": "v1", "kind": "List", "items": items }).to_string()
+}

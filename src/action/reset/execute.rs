@@ -1,0 +1,238 @@
+//! Cleans up after a failed join, and resets hosts.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::action::ResetHost;
+use crate::action::execute::cluster::kubectl;
+use crate::action::execute::context::Context;
+use crate::action::leave::execute::remove_member;
+use crate::core::error::{Error, Kind, Result};
+use crate::core::node_paths::STATE_DIR;
+use crate::core::{JOINED_FILE, StepNote};
+use crate::host::{Answer, Command, Probe};
+use crate::inventory::EtcdMode;
+
+const TIMEOUT: Duration = Duration::from_secs(240);
+/// How long to wait for a control plane that does not answer before the clean-up after a failed join, in seconds. Its
+/// API server restarts when its etcd was not available.
+const ANSWER_S: u64 = 60;
+const PAUSE: Duration = Duration::from_secs(1);
+const CLEAR: &str = include_str!("reset.sh");
+/// The prefix of the directories with the files of failed joins, during which another control plane answered.
+const OF_JOIN: &str = "before-clear-join-";
+const BARE: &str = concat!("# apply:bare\n", include_str!("iptables.sh"), include_str!("bare.sh"));
+
+/// Cleans up after a failed join or init. The data of etcd is kept, because a cluster that is down
+/// can look like a failed init.
+pub(crate) async fn partial(
+    ctx: &Context,
+    host: &str,
+    node: &str,
+    control_plane: bool,
+    notes: &(dyn Fn(StepNote) + Send + Sync),
+) -> Result<()> {
+    // A member that runs as a systemd unit is not part of the failed join.
+    let member = control_plane && ctx.inventory.etcd.mode == EtcdMode::Stacked;
+    let until = Instant::now() + Duration::from_secs(ctx.inventory.verify.timeout_s.min(ANSWER_S));
+    let joins = loop {
+        match leave(ctx, node, member, true).await {
+            Err(error) if error.kind() == Kind::Failed && Instant::now() < until => tokio::time::sleep(PAUSE).await,
+            result => break result?,
+        }
+    };
+    let name = if joins { OF_JOIN } else { "before-clear-" };
+    let aside = format!("{STATE_DIR}/{name}{}", chrono::Utc::now().format("%Y%m%dT%H%M%SZ"));
+    clear(ctx, host, &aside, "clean up after a failed join", notes).await?;
+    if joins { forget_older_joins(ctx, host).await } else { Ok(()) }
+}
+
+/// Removes the files kept of failed joins, except the newest. The control plane that answered has the same data and
+/// keys. The files of a failed init are kept, because they may be all that remains of a cluster.
+async fn forget_older_joins(ctx: &Context, host: &str) -> Result<()> {
+    let Answer::Dir(mut names) = ctx.ask(host, Probe::Dir(STATE_DIR.into())).await? else { return Ok(()) };
+    names.retain(|name| name.starts_with(OF_JOIN));
+    names.sort();
+    names.pop();
+    if names.is_empty() {
+        return Ok(());
+    }
+    let older = names.iter().map(|name| format!("{STATE_DIR}/{name}"));
+    let remove = Command::new(["rm", "-rf", "--"].map(str::to_owned).into_iter().chain(older));
+    ctx.must(host, remove, "remove the files kept of earlier joins").await.map(drop)
+}
+
+/// Removes what kubeadm created on a node. If `aside` is not empty, etcd's data and the certificates
+/// are moved to this directory.
+pub(crate) async fn clear(
+    ctx: &Context,
+    host: &str,
+    aside: &str,
+    attempted: &str,
+    notes: &(dyn Fn(StepNote) + Send + Sync),
+) -> Result<()> {
+    let output = ctx.script(host, "clear", CLEAR, &[aside], TIMEOUT, attempted).await?;
+    if output.text().lines().any(|line| line == "kept") {
+        notes(StepNote::Text(format!("the data of etcd that was on {host} is kept in {aside}/etcd")));
+    }
+    Ok(())
+}
+
+/// Removes a node from its cluster, then removes Kubernetes and everything of `provision` from the host.
+pub(crate) async fn host(ctx: &Context, host: &str, action: &ResetHost) -> Result<()> {
+    let ResetHost { node, files, units, dirs } = action;
+    let control_plane = ctx.inventory.control_planes().iter().any(|n| n.name == *node);
+    let etcd = &ctx.inventory.etcd;
+    let member = control_plane && etcd.mode == EtcdMode::Stacked || etcd.runs_on(node);
+    leave(ctx, node, member, false).await?;
+    clear(ctx, host, "", "clear the node", &|_| {}).await?;
+    let (units, files, dirs) = (units.join(" "), files.join(" "), dirs.join(" "));
+    ctx.script(host, "bare", BARE, &[&units, &files, &dirs], TIMEOUT, "reset the host").await.map(drop)
+}
+
+fn unanswered(node: &str, through: &str) -> Error {
+    Error::failed(format!("the API does not answer, so the failed join of {node} was not cleaned up"))
+        .on(through)
+        .hint("run apply again when `provision status` shows that a control plane answers")
+        .hint("if a majority of etcd is lost for good, run `provision etcd restore`")
+}
+
+/// Removes the node from the cluster through another control plane: its etcd member, then its node object. Returns
+/// whether such a control plane answered.
+///
+/// Errors: `Refused` when etcd would lose its quorum. With `must_tell` also when a control plane that has
+/// joined the cluster does not answer: the cluster may count the etcd member of this node, and would lose its
+/// quorum without the node's data.
+async fn leave(ctx: &Context, node: &str, member: bool, must_tell: bool) -> Result<bool> {
+    let others: Vec<_> = ctx
+        .inventory
+        .control_planes()
+        .into_iter()
+        .filter(|n| n.name != node && ctx.hosts.contains_key(&n.name))
+        .collect();
+    let mut silent = None;
+    for other in others {
+        let object = ctx
+            .run(
+                &other.name,
+                &kubectl(["get", "node", node, "--ignore-not-found", "-o", "name", "--request-timeout=8s"]),
+            )
+            .await?;
+        if !object.ok() {
+            if must_tell
+                && member
+                && matches!(ctx.ask(&other.name, Probe::File(JOINED_FILE.into())).await?, Answer::File(_))
+            {
+                silent = Some(unanswered(node, &other.name));
+            }
+            continue;
+        }
+        if member {
+            let address = ctx.inventory.hosts.iter().find(|h| h.name == node).map(|h| h.address);
+            match remove_member(ctx, &other.name, node, address).await {
+                // kubectl may have reached the API server of another control plane, while the etcd member
+                // of this one does not answer.
+                Err(error) if error.kind() == Kind::Failed => {
+                    silent = Some(error);
+                    continue;
+                }
+                done => done?,
+            }
+        }
+        if !object.text().trim().is_empty() {
+            let delete = kubectl(["delete", "node", node, "--ignore-not-found", "--timeout=30s"]);
+            ctx.must(&other.name, delete, &format!("delete the node object {node}")).await?;
+        }
+        return Ok(true);
+    }
+    silent.map_or(Ok(false), Err)
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "a test")]
+mod tests {
+    use std::collections::BTreeMap;
+    use std::sync::Arc;
+
+    use rustix::fs::{FlockOperation, flock};
+
+    use super::*;
+    use crate::core::{Digest, NullSink};
+    use crate::fake::{FakeCluster, FakeConnector};
+    use crate::host::Connector as _;
+
+    /// Hosts with these names and roles. cp1 serves the API.
+    async fn served(mode: &str, all: &[(&str, &str)]) -> (FakeCluster, Context) {
+        let mut text = format!("[cluster]\nname = \"t\"\nversion = \"1.36.2\"\n[endpoint]\nmode = \"{mode}\"\n");
+        for (n, (name, role)) in (1..).zip(all) {
+            text += &format!("[[hosts]]\nname = \"{name}\"\naddress = \"192.0.2.{n}\"\nrole = \"{role}\"\n");
+        }
+        let inv = crate::inventory::parse(&text).unwrap().inventory;
+        let cluster = FakeCluster::new(&inv.nodes(), &inv.cluster.version);
+        let mut hosts = BTreeMap::new();
+        for node in inv.nodes() {
+            hosts.insert(node.name.clone(), FakeConnector(cluster.clone()).connect(&node).await.unwrap());
+        }
+        {
+            let mut world = cluster.world();
+            world.etcd.insert("cp1".into(), 1);
+            let cp1 = world.machines.get_mut("cp1").unwrap();
+            for path in ["/usr/local/bin/kubectl", "/usr/local/bin/etcdctl", "/etc/kubernetes/admin.conf"] {
+                cp1.write(path, b"", 0o700, 1);
+            }
+            for pod in ["etcd", "kube-apiserver"] {
+                cp1.write(&format!("/etc/kubernetes/manifests/{pod}.yaml"), b"", 0o600, 1);
+            }
+            cp1.start("containerd.service", 1);
+        }
+        let blob = Box::new(|_: &Digest| Err(Error::failed("no blobs here")));
+        (cluster, Context::new(hosts, blob, Arc::new(inv), Arc::new(NullSink)))
+    }
+
+    #[tokio::test]
+    async fn incomplete_join_is_cleaned_up_after_a_restarting_control_plane_responds() {
+        let planes = ["cp1", "cp2", "cp3"].map(|name| (name, "control-plane"));
+        let (cluster, ctx) = served("haproxy", &planes).await;
+        {
+            let mut world = cluster.world();
+            world.machines.get_mut("cp1").unwrap().write(JOINED_FILE, b"t\n", 0o644, 1);
+            world.machines.get_mut("cp2").unwrap().write("/etc/kubernetes/pki/ca.crt", b"", 0o600, 1);
+            // Each call takes a second, so the API answers again after the first round of probes.
+            let back = world.seconds + 4;
+            world.etcd_starting.insert("cp1".into(), back);
+        }
+        partial(&ctx, "cp2", "cp2", true, &|_| {}).await.unwrap();
+        assert!(!cluster.world().machines["cp2"].has("/etc/kubernetes/pki/ca.crt"));
+    }
+
+    #[tokio::test]
+    async fn cleanup_keeps_all_backups_of_inits_and_only_the_newest_backup_of_joins() {
+        let (cluster, ctx) = served("first-node", &[("cp1", "control-plane"), ("w1", "worker")]).await;
+        let (init, join) =
+            ("before-clear-20260101T000000Z/etcd/member", "before-clear-join-20260101T000000Z/pki/ca.crt");
+        for path in [format!("{STATE_DIR}/{init}"), format!("{STATE_DIR}/{join}"), "/etc/kubernetes/pki/ca.crt".into()]
+        {
+            cluster.world().machines.get_mut("w1").unwrap().write(&path, b"", 0o600, 1);
+        }
+        partial(&ctx, "w1", "w1", false, &|_| {}).await.unwrap();
+        let world = cluster.world();
+        let kept: Vec<&str> =
+            world.machines["w1"].files.keys().filter_map(|path| path.strip_prefix(STATE_DIR)).collect();
+        assert!(kept.len() == 2 && kept[0].ends_with(init) && kept[1].contains(OF_JOIN), "{kept:?}");
+        assert!(!kept[1].ends_with(join), "the older one was kept: {kept:?}");
+    }
+
+    #[test]
+    fn cleanup_fails_and_names_the_cause_when_another_run_holds_the_lock() {
+        let dir = tempfile::tempdir().unwrap();
+        let lock = std::fs::File::create(dir.path().join("clear.lock")).unwrap();
+        flock(&lock, FlockOperation::LockExclusive).unwrap();
+        // The part of the script before the first change of the host.
+        let (begins, _) = CLEAR.split_once("systemctl stop").unwrap();
+        let text = begins.replace("/run/provision", &dir.path().display().to_string()).replace("-w 200", "-n");
+        let out = std::process::Command::new("sh").args(["-c", &text]).output().unwrap();
+        let said = String::from_utf8_lossy(&out.stderr);
+        assert!(!out.status.success() && said.contains("another run is still clearing this host"), "{said}");
+    }
+}

@@ -1,0 +1,116 @@
+//! Creates a new etcd with one member from the snapshot of a backup, and connects the remaining nodes to it.
+//!
+//! Clients of the API that kept running have seen later revisions than etcd has now. A watch from such a revision receives
+//! no events until etcd reaches it again: kubelets would start no pod, and kube-proxy would receive no new addresses.
+//! Source: kubernetes.io, "Operating etcd clusters for Kubernetes", on restoring: restart the components.
+
+use std::time::Duration;
+
+use crate::action::execute::cluster::kubectl;
+use crate::action::execute::context::{Context, RestoreSource};
+use crate::action::execute::etcd_util::snapshot_script;
+use crate::action::execute::older_pods::{older_pods, restart_owners};
+use crate::action::execute::transfer::send;
+use crate::action::files::execute::write;
+use crate::action::leave::execute::forget;
+use crate::action::reset::execute::clear;
+use crate::action::{
+    ClearControlPlane, ForgetLostNodes, Notes, PlaceBackup, PublishEndpoint, RestartOlderPods, Spec as _, StageSnapshot,
+};
+use crate::backup::{ENCRYPTION_CONFIG, is_key};
+use crate::cluster::kubeadm::NodeObject;
+use crate::cluster::rotation::Behind;
+use crate::core::StepNote;
+use crate::core::error::{Error, Result};
+use crate::core::node_paths::{ETCD_RESTORE_DIR, RESTORING};
+use crate::host::{Command, FileSpec};
+
+const TIMEOUT: Duration = Duration::from_secs(600);
+
+fn source(ctx: &Context) -> Result<&RestoreSource> {
+    ctx.restore.as_ref().ok_or_else(|| Error::failed("the step needs a backup, and none was opened"))
+}
+
+pub(crate) async fn stage(ctx: &Context, host: &str, action: &StageSnapshot, notes: Notes<'_>) -> Result<()> {
+    let RestoreSource { backup, snapshot } = source(ctx)?;
+    let encryption = ctx.inventory.apiserver.extra_args.get(ENCRYPTION_CONFIG);
+    backup.manifest.holds_only_known_files(encryption.map(String::as_str))?;
+    let make = Command::new(["mkdir", "-p", "-m", "0700", "--", ETCD_RESTORE_DIR]);
+    ctx.must(host, make, "create a directory for the snapshot").await?;
+    let path = format!("{ETCD_RESTORE_DIR}/snapshot.db");
+    send(ctx, host, &path, snapshot, notes).await?;
+    let args = [ETCD_RESTORE_DIR, host, &action.peer, action.snapshot.hex()];
+    let text = include_str!("etcd_stage.sh");
+    snapshot_script(ctx, host, ("etcd-stage", text), &args, TIMEOUT, "restore the snapshot").await.map(drop)
+}
+
+pub(crate) async fn clear_plane(ctx: &Context, host: &str, action: &ClearControlPlane, notes: Notes<'_>) -> Result<()> {
+    clear(ctx, host, &action.aside, &action.title(), notes).await
+}
+
+pub(crate) async fn place(ctx: &Context, host: &str, action: &PlaceBackup) -> Result<()> {
+    // The file stops `apply` from installing a control plane until the restore has ended: there is no cluster to join yet.
+    write(ctx, host, RESTORING, &format!("{}\n", action.taken_at), 0o644).await?;
+    for (path, content) in &source(ctx)?.backup.files {
+        let mode = if is_key(path) { 0o600 } else { 0o644 };
+        ctx.host(host)?.write_file(&FileSpec { path: path.clone(), content: content.clone(), mode }).await?;
+    }
+    let (text, attempted) = (include_str!("etcd_place.sh"), "put etcd's data into place");
+    ctx.script(host, "etcd-place", text, &[ETCD_RESTORE_DIR], TIMEOUT, attempted).await.map(drop)
+}
+
+pub(crate) async fn forget_lost(ctx: &Context, host: &str, action: &ForgetLostNodes, notes: Notes<'_>) -> Result<()> {
+    let list = kubectl(["get", "nodes", "-o", "json", "--request-timeout=20s"]);
+    let listed = ctx.must(host, list, "list the nodes").await?;
+    for name in lost(&crate::cluster::kubeadm::nodes(&listed.text())?, host, &action.bare) {
+        notes(StepNote::Text(format!("deleting {name}")));
+        forget(ctx, host, &name).await?;
+    }
+    Ok(())
+}
+
+/// The nodes of the snapshot that cannot be the current hosts of the same name. `restored` is the control plane that runs.
+fn lost(nodes: &[NodeObject], restored: &str, bare: &[String]) -> Vec<String> {
+    let roles = ["node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master"];
+    let plane = |n: &NodeObject| roles.iter().any(|role| n.labels.contains_key(*role));
+    nodes
+        .iter()
+        .filter(|n| n.name != restored && (plane(n) || bare.contains(&n.name)))
+        .map(|n| n.name.clone())
+        .collect()
+}
+
+pub(crate) async fn publish_endpoint(ctx: &Context, host: &str, action: &PublishEndpoint) -> Result<()> {
+    let (text, attempted) = (include_str!("cluster_info.sh"), action.title());
+    ctx.script(host, "cluster-info", text, &[&action.url], TIMEOUT, &attempted).await.map(drop)
+}
+
+/// Whether `provision` restarts the pod. The user decides when the others restart.
+fn is_ours(pod: &Behind) -> bool {
+    pod.namespace == "kube-system" && pod.owner.is_some()
+}
+
+pub(crate) async fn restart_older(
+    ctx: &Context,
+    host: &str,
+    action: &RestartOlderPods,
+    notes: Notes<'_>,
+) -> Result<()> {
+    let older = older_pods(ctx, host, &action.since).await?;
+    for left in restart_owners(ctx, host, older.into_iter().filter(is_ours), notes).await? {
+        notes(StepNote::Text(format!("{left} did not restart: restart it manually")));
+    }
+    Ok(())
+}
+
+/// The workloads that may use the API, were created before `since` (RFC 3339 in UTC) and are restarted by the user.
+///
+/// # Errors
+/// The pods cannot be listed.
+pub async fn older_workloads(ctx: &Context, host: &str, since: &str) -> Result<Vec<String>> {
+    let mut all: Vec<String> =
+        older_pods(ctx, host, since).await?.iter().filter(|pod| !is_ours(pod)).map(Behind::words).collect();
+    all.sort();
+    all.dedup();
+    Ok(all)
+}

@@ -1,0 +1,201 @@
+//! Upgrades a host to another version: runs kubeadm, and backs up and restores the previous version.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::action::drain::availability;
+use crate::action::execute::cluster::{UPGRADE_PAUSE, kubectl};
+use crate::action::execute::context::{Context, script_command};
+use crate::action::execute::left_over::left_over;
+use crate::action::execute::why;
+use crate::action::nodes::execute::node_object;
+use crate::action::{KubeadmUpgrade, Spec as _, UpgradeAddons, WaitNodeVersion, drain, kept_path, settings};
+use crate::cluster::kubeadm::{ImageNames, with_image_names};
+use crate::cluster::state::{upgrade_probe, upgrade_state};
+use crate::core::StepNote;
+use crate::core::error::{Context as _, Error, FailedCommand, Kind, Result};
+use crate::core::node_paths::NODE_BLOB_DIR;
+
+/// kubeadm waits up to 5 minutes for each static pod.
+const KUBEADM_TIMEOUT: Duration = Duration::from_secs(1800);
+/// The unit of `kubeadm upgrade`. Probes and later runs find the command by this name.
+const UNIT: &str = "provision-kubeadm-upgrade";
+/// The time to hash and copy a few binaries on a slow disk.
+const COPY_TIMEOUT: Duration = Duration::from_secs(300);
+/// How long the kubelet of the previous version may take to be Ready again.
+const BACK_TIMEOUT: Duration = Duration::from_secs(180);
+
+const SHA256: &str = include_str!("../../host/sha256.sh");
+
+pub(crate) async fn snapshot(ctx: &Context, host: &str, path: &str) -> Result<()> {
+    let text =
+        concat!("# apply:snapshot\n", include_str!("../../cluster/state/etcd_access.sh"), include_str!("snapshot.sh"));
+    ctx.script(host, "snapshot", text, &[path], COPY_TIMEOUT, "save etcd's data").await.map(drop).map_err(|e| {
+        e.hint(
+            "make sure etcd is healthy and /var/lib/provision on the host has space for its data; nothing was upgraded",
+        )
+    })
+}
+
+pub(crate) async fn keep(ctx: &Context, host: &str, version: &str, runtime: bool) -> Result<()> {
+    let text = format!("# apply:keep\n{SHA256}{}", include_str!("keep.sh"));
+    let args = [NODE_BLOB_DIR, &kept_path(version), if runtime { "runtime" } else { "" }];
+    ctx.script(host, "keep", &text, &args, COPY_TIMEOUT, "back up the current binaries").await.map(drop)
+}
+
+/// Writes the names of the images in the bundle to the cluster's configuration, because kubeadm uses these names.
+pub(crate) async fn images(ctx: &Context, host: &str, images: &ImageNames) -> Result<()> {
+    let text = stored_configuration(ctx, host).await?;
+    let Some(text) = with_image_names(&text, images)? else { return Ok(()) };
+    store_configuration(ctx, host, &text, "write the images' names into the cluster's kubeadm configuration").await
+}
+
+/// The ClusterConfiguration that the cluster stores for kubeadm.
+pub(crate) async fn stored_configuration(ctx: &Context, host: &str) -> Result<String> {
+    let get =
+        kubectl(["-n", "kube-system", "get", "configmap", "kubeadm-config", "-o", "json", "--request-timeout=20s"]);
+    let attempted = "read the cluster's kubeadm configuration";
+    let object = ctx.must(host, get, attempted).await?.text();
+    let object: serde_json::Value = serde_json::from_str(&object).context(|| format!("failed to {attempted}"))?;
+    match object.pointer("/data/ClusterConfiguration").and_then(|t| t.as_str()) {
+        Some(text) => Ok(text.to_owned()),
+        None => Err(Error::failed("the ConfigMap kubeadm-config has no ClusterConfiguration").on(host)),
+    }
+}
+
+/// Replaces what [`stored_configuration`] returns. `attempted` completes "failed to" in the error.
+pub(crate) async fn store_configuration(ctx: &Context, host: &str, text: &str, attempted: &str) -> Result<()> {
+    let patch = serde_json::json!({ "data": { "ClusterConfiguration": text } }).to_string();
+    let patch = ["patch", "configmap", "kubeadm-config", "--type=merge", "-p", &patch, "--request-timeout=20s"];
+    let patch = kubectl(["-n", "kube-system"].into_iter().chain(patch));
+    ctx.must(host, patch, attempted).await.map(drop)
+}
+
+pub(crate) async fn kubeadm(ctx: &Context, host: &str, action: &KubeadmUpgrade) -> Result<()> {
+    let KubeadmUpgrade { version, first, control_plane, ignore_preflight_errors: ignore, images: _ } = action;
+    if *control_plane {
+        availability::others_are_healthy(ctx, host).await?;
+    }
+    let text = concat!("# apply:kubeadm-upgrade\n", include_str!("kubeadm_upgrade.sh"));
+    let mode = if *first { "apply" } else { "node" };
+    let ignore = ignore.join(",");
+    // kubeadm cannot renew certificates of external CAs.
+    let renewal = if ctx.inventory.certificates.is_external() { "no" } else { "" };
+    let command = script_command(text, &[mode, version, &ignore, renewal]).timeout(KUBEADM_TIMEOUT).unit(UNIT);
+    let shown = crate::host::Command::new(["kubeadm", "upgrade", mode, version.as_str()]);
+    // A command of an earlier run may upgrade to another version, or may have failed for a cause that no longer exists.
+    left_over(ctx, host, UNIT, KUBEADM_TIMEOUT).await?;
+    let output = ctx.run_shown(host, &command, &shown).await?;
+    let forward = if *control_plane {
+        "repair the cause and run apply again: it continues here; a control plane is never rolled back, but kubeadm itself restores a static pod that does not start"
+    } else {
+        "repair the cause and run apply again: it continues here; the kubelet still runs the previous version"
+    };
+    let Err(error) = output.clone().check(host, &shown, &format!("upgrade to {version}")) else { return Ok(()) };
+    if error.kind() == Kind::Unreachable {
+        return Err(error.hint(forward));
+    }
+    Err(error.command(why::kubeadm(ctx, host, &shown, &output).await).hint(forward))
+}
+
+/// Upgrades kube-proxy and CoreDNS with the phases that `kubeadm upgrade` of the last control plane runs.
+pub(crate) async fn addons(ctx: &Context, host: &str, action: &UpgradeAddons) -> Result<()> {
+    let UpgradeAddons { config, proxy_tag, coredns_tag, timeout_s } = action;
+    let path = settings::execute::stage(ctx, host, config).await?;
+    let word = |wanted: &Option<String>| if wanted.is_some() { "yes" } else { "no" };
+    let timeout = timeout_s.to_string();
+    let args = [path.as_str(), word(proxy_tag), word(coredns_tag), timeout.as_str()];
+    let limit = Duration::from_secs(timeout_s.saturating_mul(2)) + COPY_TIMEOUT;
+    let text = concat!("# apply:upgrade-addons\n", include_str!("upgrade_addons.sh"));
+    let hint = "check with `kubectl -n kube-system get pods` which pod does not start, then run apply again";
+    ctx.script(host, "upgrade-addons", text, &args, limit, "upgrade kube-proxy and CoreDNS")
+        .await
+        .map_err(|e| e.hint(hint))?;
+    let state = upgrade_state(&ctx.ask(host, upgrade_probe()).await?);
+    let (Some(have), Some(wanted)) = (&state.coredns, coredns_tag) else { return Ok(()) };
+    if have == wanted {
+        return Ok(());
+    }
+    Err(Error::failed(format!(
+        "failed to upgrade CoreDNS: CoreDNS is still {} and not {wanted}: kubeadm keeps it where it cannot migrate the Corefile",
+        have.escape_debug()
+    ))
+    .on(host)
+    .hint("change the ConfigMap kube-system/coredns to what the new CoreDNS supports, then run apply again"))
+}
+
+/// Waits until the node is Ready at the new version. A worker that is not Ready in time is rolled back.
+pub(crate) async fn wait(
+    ctx: &Context,
+    host: &str,
+    action: &WaitNodeVersion,
+    notes: &(dyn Fn(StepNote) + Send + Sync),
+) -> Result<()> {
+    let WaitNodeVersion { node, version, through, timeout_s, rollback } = action;
+    let questions = action.probes();
+    let until = Instant::now() + Duration::from_secs(*timeout_s);
+    notes(StepNote::Text(format!("waiting for {node} at {version}")));
+    let last = loop {
+        // The API may not answer for a moment while a control plane restarts. The next probe follows.
+        let answers = ctx.host(through)?.probe(&questions).await?;
+        if action.satisfied(&answers) {
+            return Ok(());
+        }
+        if Instant::now() >= until {
+            let seen = node_object(&answers, node);
+            break seen.map_or_else(
+                || "the API does not answer".to_owned(),
+                |n| format!("{} is {} at {}", n.name, if n.ready { "Ready" } else { "not Ready" }, n.kubelet_version),
+            );
+        }
+        tokio::time::sleep(UPGRADE_PAUSE).await;
+    };
+    let why = why::containers(ctx, host).await;
+    let error = Error::failed(format!("{node} is not Ready at {version} after {timeout_s} s"))
+        .on(host)
+        .command(FailedCommand::new("read-only probe", "last seen", &format!("{why}{last}")));
+    if *rollback {
+        return Err(back(ctx, through, node, version, error).await);
+    }
+    Err(error.hint(
+        "repair the kubelet of this node and run apply again; a control plane is never rolled back, and the node stays cordoned until apply succeeds or you run `kubectl uncordon`",
+    ))
+}
+
+/// Rolls a worker back to the previous version, and adds the result to the error.
+pub(crate) async fn back(ctx: &Context, through: &str, node: &str, version: &str, error: Error) -> Error {
+    match try_back(ctx, through, node, version).await {
+        Ok(before) => error
+            .hint(format!(
+                "{node} was rolled back to {before} and is Ready; the upgrade pauses here, and no further node was changed"
+            ))
+            .hint("repair the cause and run apply again: it continues with this node"),
+        Err(failed) => error
+            .hint(format!("{node} could not be rolled back either: {}; it stays cordoned", failed.in_short()))
+            .hint("read `journalctl -u kubelet` there, then run apply again"),
+    }
+}
+
+async fn try_back(ctx: &Context, through: &str, node: &str, version: &str) -> Result<String> {
+    // The pods stay on the node: the kubelet of the previous version continues to manage them.
+    drain::execute::cordon(ctx, through, node, version).await?;
+    let text = format!("# apply:rollback\n{SHA256}{}", include_str!("rollback.sh"));
+    let args = [NODE_BLOB_DIR, &kept_path(version)];
+    let before = ctx.script(node, "rollback", &text, &args, COPY_TIMEOUT, "restore the previous version").await?.text();
+    let until = Instant::now() + BACK_TIMEOUT;
+    loop {
+        let answers = ctx.host(through)?.probe(&[crate::cluster::state::nodes_probe()]).await?;
+        if let Some(found) = node_object(&answers, node).filter(|n| n.ready && n.kubelet_version == before.trim()) {
+            drain::execute::uncordon(ctx, through, node, true).await?;
+            return Ok(found.kubelet_version);
+        }
+        if Instant::now() >= until {
+            return Err(Error::failed(format!(
+                "{node} is not Ready {} s after it was rolled back",
+                BACK_TIMEOUT.as_secs()
+            )));
+        }
+        tokio::time::sleep(UPGRADE_PAUSE).await;
+    }
+}

@@ -1,0 +1,37 @@
+//! The signature files of a bundle.
+
+use std::io::Read as _;
+
+use super::form::Contents;
+use crate::core::error::{Context as _, Error, Result};
+
+/// The directory of a bundle for its signatures. Their names are `KEYID.minisig`.
+pub const SIGNATURES: &str = "signatures";
+
+/// The suffix of a signature's file name.
+pub(crate) const SIGNATURE_SUFFIX: &str = ".minisig";
+
+/// The largest signature that is read, in bytes. minisign writes at most 9 KiB of comments.
+pub(crate) const MAX_SIGNATURE: u64 = 16 << 10;
+
+/// The largest number of signatures of a bundle.
+const MAX_FILES: usize = 100;
+
+/// Reads the signatures of a bundle, by name.
+pub(super) fn stored(contents: &Contents) -> Result<Vec<(String, Vec<u8>)>> {
+    let mut all = Vec::new();
+    for (name, item) in &contents.files {
+        let own =
+            name.strip_prefix(SIGNATURES).and_then(|n| n.strip_prefix('/')).filter(|n| n.ends_with(SIGNATURE_SUFFIX));
+        let Some(own) = own else { continue };
+        if all.len() == MAX_FILES {
+            let place = contents.place.display();
+            return Err(Error::invalid(format!("the bundle {place} contains more than {MAX_FILES} signatures")));
+        }
+        let mut bytes = Vec::new();
+        let read = item.reader().take(MAX_SIGNATURE).read_to_end(&mut bytes);
+        read.context(|| format!("failed to read {name} of the bundle {}", contents.place.display()))?;
+        all.push((own.to_owned(), bytes));
+    }
+    Ok(all)
+}

@@ -1,0 +1,25 @@
+//! The result of a preflight check.
+
+use serde::{Deserialize, Serialize};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Severity {
+    /// The finding is for information only.
+    Warning,
+    /// No host is changed as long as the check finds this.
+    Error,
+}
+
+/// One result of a check.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Finding {
+    /// The name of the check, as in `preflight.ignore`.
+    pub check: String,
+    pub host: String,
+    pub severity: Severity,
+    /// The description of the problem.
+    pub message: String,
+    /// What the user can do about it.
+    pub remedy: String,
+}

@@ -1,0 +1,75 @@
+//! Settings that depend on several tables of the inventory.
+
+use std::path::PathBuf;
+
+use super::component::{Component, ComponentFile};
+use super::firewall::{Firewall, FirewallMode};
+use super::home::expand_home;
+use super::model::Inventory;
+use super::security::ENCRYPTION;
+use crate::core::secret::SecretText;
+
+/// The first and the last port for NodePorts when the API server has no argument for them.
+const NODE_PORTS: (u16, u16) = (30_000, 32_767);
+
+impl Inventory {
+    /// The components of the control plane: the table of the inventory, the name in messages, and the settings.
+    #[must_use]
+    pub fn components(&self) -> [(&'static str, &'static str, &Component); 3] {
+        [
+            ("apiserver", "the API server", &self.apiserver),
+            ("controller_manager", "the controller manager", &self.controller_manager),
+            ("scheduler", "the scheduler", &self.scheduler),
+        ]
+    }
+
+    /// The file with the keys with which the API servers encrypt objects in etcd. `None` when `apply` copies no such file.
+    #[must_use]
+    pub fn encryption_file(&self) -> Option<&ComponentFile> {
+        let path = self.apiserver.extra_args.get(ENCRYPTION)?;
+        self.apiserver.files.iter().find(|file| file.path == *path)
+    }
+
+    /// The same inventory with other content of [`encryption_file`](Self::encryption_file).
+    #[must_use]
+    pub fn with_encryption(&self, content: &SecretText) -> Self {
+        let mut inv = self.clone();
+        let path = inv.apiserver.extra_args.get(ENCRYPTION).cloned();
+        for file in inv.apiserver.files.iter_mut().filter(|file| Some(&file.path) == path.as_ref()) {
+            file.content = Some(content.clone());
+        }
+        inv
+    }
+
+    /// The path on the operator's machine of a file of a component.
+    #[must_use]
+    pub fn source_of(&self, file: &ComponentFile) -> PathBuf {
+        self.dir.join(expand_home(&file.source))
+    }
+
+    pub(super) fn components_mut(&mut self) -> [&mut Component; 3] {
+        [&mut self.apiserver, &mut self.controller_manager, &mut self.scheduler]
+    }
+
+    /// The firewall, if provision writes its rules.
+    #[must_use]
+    pub fn own_firewall(&self) -> Option<&Firewall> {
+        self.security.firewall.as_ref().filter(|firewall| firewall.mode == FirewallMode::Nftables)
+    }
+
+    /// The first and the last port for NodePorts. `None` when `service-node-port-range` has another form than
+    /// `FIRST-LAST`.
+    #[must_use]
+    pub fn node_ports(&self) -> Option<(u16, u16)> {
+        let Some(range) = self.apiserver.extra_args.get("service-node-port-range") else { return Some(NODE_PORTS) };
+        let (first, last) = range.split_once('-')?;
+        let ports = (first.trim().parse().ok()?, last.trim().parse().ok()?);
+        (0 < ports.0 && ports.0 <= ports.1).then_some(ports)
+    }
+
+    /// Whether control planes write metrics for Prometheus.
+    #[must_use]
+    pub fn has_node_metrics(&self) -> bool {
+        self.monitoring.node_metrics.unwrap_or(self.platform.monitoring.is_some())
+    }
+}

@@ -1,0 +1,339 @@
+//! Creates the charts of the components in `[platform]`.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::access::access_charts;
+use super::catalog::{CatalogEntry, CatalogPart, CatalogSetting, catalog, fill, lacks};
+use super::charts::{Chart, ChartSource};
+use super::host::Role;
+use super::layers::{PlatformComponent, class, is_default};
+use super::model::{CniPlugin, Inventory};
+use super::monitoring::rules_and_dashboards;
+use super::objects_chart::{KUBE_SYSTEM, objects_chart};
+use super::platform::Placed;
+use crate::core::nearest::nearest;
+use crate::core::version::KubeVersion;
+
+/// The port of the API servers behind the Service `kubernetes`.
+const API_PORT: u16 = 6443;
+
+/// The keys that every component has.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
+struct Common {
+    name: String,
+    version: Option<String>,
+    source: Option<ChartSource>,
+    timeout_s: Option<u64>,
+    images: Vec<String>,
+    values: BTreeMap<String, Value>,
+    values_files: Vec<PathBuf>,
+    /// The values of the other charts of the component, by the name of their release.
+    part_values: BTreeMap<String, BTreeMap<String, Value>>,
+    /// Whether its class is the default one.
+    default: Option<bool>,
+    #[serde(flatten)]
+    settings: BTreeMap<String, Value>,
+}
+
+/// A problem of a component.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Wrong {
+    /// The key in its table; `None` for the component itself.
+    pub key: Option<String>,
+    pub message: String,
+    pub help: String,
+}
+
+impl Wrong {
+    fn new(key: Option<&str>, message: impl Into<String>, help: impl Into<String>) -> Vec<Self> {
+        vec![Self { key: key.map(str::to_owned), message: message.into(), help: help.into() }]
+    }
+}
+
+/// The charts of a component.
+///
+/// Errors: all problems of its settings.
+pub(super) fn charts_of(inv: &Inventory, placed: Placed<'_>) -> Result<Vec<Chart>, Vec<Wrong>> {
+    let common = common(placed.component)?;
+    let entry = entry(placed.layer, &common.name)?;
+    let minor = inv.cluster.version.parse::<KubeVersion>().map_or(u32::MAX, |version| version.minor);
+    if minor < entry.kubernetes_from && common.version.is_none() {
+        let message = format!("{} {} needs Kubernetes 1.{} or later", entry.name, entry.version, entry.kubernetes_from);
+        return Err(Wrong::new(None, message, "set the `version` of a chart that supports this cluster, or remove it"));
+    }
+    if common.default.is_some() && class(placed.layer).is_none() {
+        let message = format!("{} has no class that can be the default one", entry.name);
+        return Err(Wrong::new(Some("default"), message, "remove it; components of `storage` and `ingress` have one"));
+    }
+    unknown_parts(entry, &common)?;
+    let mut known = site(inv);
+    let default = is_default(placed.components, placed.index);
+    // The values of annotations are texts.
+    known.extend([("default", json!(default)), ("default-text", json!(default.to_string()))]);
+    known.extend(settings(entry, &common.settings)?);
+    let source = common.source.clone().unwrap_or_else(|| entry.source.clone());
+    let version = Some(common.version.clone().unwrap_or_else(|| entry.version.clone()));
+    let chart = |name: &str, source: ChartSource| Chart {
+        // kube-system has pods of Kubernetes itself.
+        pod_security: Some(entry.pod_security).filter(|_| entry.namespace != KUBE_SYSTEM),
+        version: version.clone().filter(|_| source.path.is_none()),
+        timeout_s: common.timeout_s.unwrap_or(entry.timeout_s),
+        ..Chart::new(name, &entry.namespace, source)
+    };
+    let part = |part: &CatalogPart| Chart {
+        version: part.version.clone().or_else(|| version.clone()).filter(|_| source.path.is_none()),
+        images: part.images.clone(),
+        defaults: filled(&part.values, &known),
+        values: common.part_values.get(&part.name).cloned().unwrap_or_default(),
+        ..chart(&part.name, source.beside(&part.chart))
+    };
+    let main = Chart {
+        images: entry.images.iter().cloned().chain(common.images.clone()).collect(),
+        ignore_images: entry.ignore_images.clone(),
+        defaults: filled(&entry.values, &known),
+        values: common.values.clone(),
+        values_files: common.values_files.clone(),
+        ..chart(&entry.name, source.clone())
+    };
+    let objects = entry.objects.iter().filter(|object| !lacks(object, &known));
+    let mut objects: Vec<Value> = objects.filter_map(|object| fill(object, &known)).collect();
+    if entry.rules {
+        objects.extend(rules_and_dashboards(entry));
+    }
+    let more =
+        (!objects.is_empty()).then(|| objects_chart(&format!("{}-objects", entry.name), &entry.namespace, objects));
+    let before = entry.parts.iter().filter(|part| !part.after).map(part);
+    let after = entry.parts.iter().filter(|part| part.after).map(part);
+    Ok(before.chain([main]).chain(after).chain(more).collect())
+}
+
+fn unknown_parts(entry: &CatalogEntry, common: &Common) -> Result<(), Vec<Wrong>> {
+    let names: Vec<&str> = entry.parts.iter().map(|part| part.name.as_str()).collect();
+    let Some(name) = common.part_values.keys().find(|name| !names.contains(&name.as_str())) else { return Ok(()) };
+    let help = match names.len() {
+        0 => "it has one chart: use `values`".to_owned(),
+        _ => format!("its other charts are {}", names.join(", ")),
+    };
+    Err(Wrong::new(Some("part_values"), format!("{} has no other chart `{name}`", entry.name), help))
+}
+
+fn common(component: &PlatformComponent) -> Result<Common, Vec<Wrong>> {
+    let table = match component {
+        PlatformComponent::Name(name) => return Ok(Common { name: name.clone(), ..Common::default() }),
+        PlatformComponent::Table(table) => table,
+    };
+    let common: Common = serde_json::from_value(json!(table))
+        .map_err(|e| Wrong::new(None, format!("a key has a wrong type: {e}"), "write it as in [[charts]]"))?;
+    if common.name.is_empty() {
+        return Err(Wrong::new(None, "`name` is missing", "add the name of a component, like name = \"metallb\""));
+    }
+    Ok(common)
+}
+
+fn entry(layer: &str, name: &str) -> Result<&'static CatalogEntry, Vec<Wrong>> {
+    let of_layer: Vec<&CatalogEntry> = catalog().iter().filter(|entry| entry.layer == layer).collect();
+    of_layer.iter().find(|entry| entry.name == name).copied().ok_or_else(|| {
+        let names: Vec<&str> = of_layer.iter().map(|entry| entry.name.as_str()).collect();
+        let message = format!("\"{name}\" is not a component for `{layer}`");
+        Wrong::new(Some("name"), message, format!("known here: {}; install others with [[charts]]", names.join(", ")))
+    })
+}
+
+/// The settings of a component with their defaults. `Null` marks a setting without a value.
+fn settings<'a>(
+    entry: &'a CatalogEntry,
+    given: &BTreeMap<String, Value>,
+) -> Result<BTreeMap<&'a str, Value>, Vec<Wrong>> {
+    let names: Vec<&str> = entry.settings.keys().map(String::as_str).collect();
+    let mut wrong = Vec::new();
+    for key in given.keys().filter(|key| !entry.settings.contains_key(*key)) {
+        let help = match nearest(key, &names) {
+            Some(near) => format!("did you mean `{near}`?"),
+            None => format!("`provision catalog show {}` lists its settings; others belong in `values`", entry.name),
+        };
+        wrong.extend(Wrong::new(Some(key), format!("{} has no setting `{key}`", entry.name), help));
+    }
+    let mut all = BTreeMap::new();
+    for (name, setting) in &entry.settings {
+        let CatalogSetting { help, example, required, default } = setting;
+        let value = given.get(name).or(default.as_ref()).cloned().unwrap_or(Value::Null);
+        if value.is_null() && *required {
+            let message = format!("{} needs `{name}`: {help}", entry.name);
+            wrong.extend(Wrong::new(None, message, format!("add it like {name} = {example}")));
+        } else if !value.is_null() && std::mem::discriminant(&value) != std::mem::discriminant(example) {
+            let message = format!("`{name}` has the wrong type");
+            wrong.extend(Wrong::new(Some(name), message, format!("write it like {name} = {example}")));
+        }
+        all.insert(name.as_str(), value);
+    }
+    if wrong.is_empty() { Ok(all) } else { Err(wrong) }
+}
+
+/// What the catalogue knows of the cluster.
+fn site(inv: &Inventory) -> BTreeMap<&'static str, Value> {
+    let nodes = inv.hosts.iter().filter(|host| matches!(host.role, Role::Worker | Role::Both)).count();
+    let pods = |ipv4: bool| inv.network.pods.iter().find(|network| network.addr().is_ipv4() == ipv4);
+    let service = if inv.platform.load_balancer.is_some() { "LoadBalancer" } else { "NodePort" };
+    BTreeMap::from([
+        ("cluster", json!(inv.cluster.name)),
+        ("domain", json!(inv.network.domain)),
+        ("dual-stack", json!(inv.network.pods.len() > 1)),
+        ("pods-v4", json!(pods(true))),
+        ("pods-v6", json!(pods(false))),
+        ("snapshots", json!(inv.platform.snapshots.is_some())),
+        ("no-mesh", json!(inv.platform.mesh.is_none())),
+        // Replicas of a component that tolerates the loss of a node, and of one that votes.
+        ("replicas", json!(nodes.clamp(1, 2))),
+        ("votes", json!(if nodes < 3 { 1 } else { 3 })),
+        ("service-type", json!(service)),
+    ])
+}
+
+fn filled(values: &BTreeMap<String, Value>, known: &BTreeMap<&str, Value>) -> BTreeMap<String, Value> {
+    values.iter().filter_map(|(key, value)| Some((key.clone(), fill(value, known)?))).collect()
+}
+
+/// Denies all connections of the pods of a namespace except those to DNS and to the API servers.
+fn isolation(inv: &Inventory, namespace: &str) -> Chart {
+    let planes: Vec<Value> = inv
+        .control_planes()
+        .iter()
+        .flat_map(|node| std::iter::once(node.address).chain(node.second_address))
+        .map(|ip| json!({ "ipBlock": { "cidr": format!("{ip}/{}", if ip.is_ipv4() { 32 } else { 128 }) } }))
+        .collect();
+    let dns = json!({
+        "namespaceSelector": { "matchLabels": { "kubernetes.io/metadata.name": "kube-system" } },
+        "podSelector": { "matchLabels": { "k8s-app": "kube-dns" } },
+    });
+    let policy = json!({
+        "apiVersion": "networking.k8s.io/v1",
+        "kind": "NetworkPolicy",
+        "metadata": { "name": "default-deny", "namespace": namespace },
+        "spec": {
+            "podSelector": {},
+            "policyTypes": ["Ingress", "Egress"],
+            "egress": [
+                { "to": [dns], "ports": [{ "protocol": "UDP", "port": 53 }, { "protocol": "TCP", "port": 53 }] },
+                { "to": planes, "ports": [{ "protocol": "TCP", "port": API_PORT }] },
+            ],
+        },
+    });
+    objects_chart("isolation", namespace, vec![policy])
+}
+
+/// The charts of the platform and of `[[security.access]]`.
+pub(super) fn platform_charts(inv: &Inventory) -> Vec<Chart> {
+    let components = inv.platform.components();
+    let mut charts: Vec<Chart> = components.filter_map(|placed| charts_of(inv, placed).ok()).flatten().collect();
+    charts.extend(access_charts(&inv.security.access));
+    charts.extend(inv.platform.isolated_namespaces.iter().map(|namespace| isolation(inv, namespace)));
+    charts
+}
+
+/// Adds the charts of the platform before those of the inventory.
+pub(super) fn install_platform(inv: &mut Inventory) {
+    let mut charts = platform_charts(inv);
+    charts.append(&mut inv.charts);
+    inv.charts = charts;
+    if inv.platform.cni.is_some() {
+        inv.cni.plugin = CniPlugin::None;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::inventory::{Loaded, parse};
+
+    fn read(platform: &str) -> Result<Loaded, String> {
+        let text = format!(
+            "[cluster]\nname = \"t\"\nversion = \"1.36.2\"\n[endpoint]\nmode = \"haproxy\"\n[platform]\n{platform}\n\
+             [[hosts]]\nname = \"cp1\"\naddress = \"192.0.2.11\"\nrole = \"control-plane\"\n\
+             [[hosts]]\nname = \"w1\"\naddress = \"192.0.2.21\"\nrole = \"worker\"\n"
+        );
+        parse(&text)
+            .map_err(|all| all.iter().map(|d| format!("{}:{} {}: {}\n", d.line, d.column, d.message, d.help)).collect())
+    }
+
+    fn charts(platform: &str) -> Vec<Chart> {
+        read(platform).unwrap_or_else(|e| panic!("{e}")).inventory.charts
+    }
+
+    #[test]
+    fn platform_components_become_charts_in_installation_order() {
+        let all = charts(
+            "ingress = { name = \"traefik\", version = \"1.2.3\", values = { logs.general.level = \"DEBUG\" } }\n\
+             load_balancer = { name = \"metallb\", pools = [\"192.0.2.64/27\"] }\ncni = \"cilium\"\n\
+             isolated_namespaces = [\"shop\"]\n[[charts]]\nname = \"own\"\nsource = { path = \"own\" }",
+        );
+        let names: Vec<String> = all.iter().map(|c| format!("{}/{}", c.namespace, c.name)).collect();
+        assert_eq!(
+            names,
+            [
+                "kube-system/cilium",
+                "metallb-system/metallb",
+                "metallb-system/metallb-objects",
+                "traefik/traefik",
+                "shop/isolation",
+                "default/own"
+            ]
+        );
+        // kube-system is not labelled: a standard there would refuse pods of Kubernetes.
+        assert_eq!((all[0].pod_security.is_some(), all[1].pod_security.is_some()), (false, true));
+        let pool = all[2].values_texts().concat();
+        assert!(pool.contains("\"addresses\":[\"192.0.2.64/27\"]"), "{pool}");
+        // The values of the inventory come after those of the catalogue, so they override them.
+        let texts = all[3].values_texts();
+        assert!(texts[0].contains("\"type\":\"LoadBalancer\"") && texts[1].contains("DEBUG"), "{texts:?}");
+        assert_eq!(all[3].version.as_deref(), Some("1.2.3"));
+        let policy = all[4].values_texts().concat();
+        assert!(policy.contains("\"cidr\":\"192.0.2.11/32\"") && policy.contains("\"port\":6443"), "{policy}");
+    }
+
+    #[test]
+    fn platform_pod_network_replaces_the_default_bridge_plugin() {
+        let of = |platform: &str| read(platform).unwrap_or_else(|e| panic!("{e}")).inventory.cni.plugin;
+        assert_eq!((of("cni = \"cilium\""), of("")), (CniPlugin::None, CniPlugin::Bridge));
+        let wrong = read("cni = \"cilium\"\n[cni]\nplugin = \"bridge\"").err().unwrap_or_default();
+        assert!(wrong.contains("9:10 the cluster has two pod networks"), "{wrong}");
+    }
+
+    #[test]
+    fn component_objects_without_their_settings_are_omitted() {
+        let with = charts("certificates = { name = \"cert-manager\", ca = \"ca\" }");
+        let without = charts("certificates = \"cert-manager\"");
+        assert_eq!((with.len(), without.len()), (2, 1));
+    }
+
+    #[test]
+    fn platform_errors_are_reported_with_their_position() {
+        for (platform, wanted) in [
+            (
+                "load_balancer = \"metallb\"",
+                "7:17 metallb needs `pools`: the addresses, as networks or ranges: add it like pools = [",
+            ),
+            ("load_balancer = { name = \"metallb\", pool = [] }", "did you mean `pools`?"),
+            (
+                "load_balancer = { name = \"metallb\", pools = \"192.0.2.64/27\" }",
+                "7:45 `pools` has the wrong type: write it like pools = [",
+            ),
+            ("ingress = \"metallb\"", "\"metallb\" is not a component for `ingress`: known here: traefik"),
+            ("ingress = { values = {} }", "`name` is missing"),
+            ("ingress = { name = \"traefik\", timeout_s = \"x\" }", "a key has a wrong type"),
+            ("ingres = \"traefik\"", "did you mean `ingress`?"),
+            ("isolated_namespaces = [\"shop\"]", "the pod network \"bridge\" does not enforce network policies"),
+            (
+                "ingress = \"traefik\"\n[[charts]]\nname = \"traefik\"\nnamespace = \"traefik\"\nsource = { path = \"x\" }",
+                "[platform] installs release \"traefik\" too",
+            ),
+        ] {
+            let said = read(platform).err().unwrap_or_default();
+            assert!(said.contains(wanted), "{platform}: {said}");
+        }
+    }
+}

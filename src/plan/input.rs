@@ -1,0 +1,53 @@
+//! What the planners of all phases read.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ipnet::IpNet;
+
+use super::model::StepId;
+use super::parts::Parts;
+use crate::cluster::facts::Facts;
+use crate::cluster::kubeadm::ClusterImages;
+use crate::cluster::state::Membership;
+use crate::inventory::{Inventory, Node};
+
+/// The input for planning the steps of a host.
+pub(crate) struct Input<'a> {
+    pub inv: &'a Inventory,
+    pub facts: &'a Facts,
+    /// The control planes of the inventory.
+    pub planes: Vec<Node>,
+    pub parts: Parts<'a>,
+    pub images: ClusterImages,
+    pub pod_cidrs: BTreeMap<String, Vec<IpNet>>,
+    /// The names of the members that are not completely upgraded to the version of the inventory.
+    pub upgrading: BTreeSet<String>,
+    /// The names of the members whose containerd or runc differs from the bundle's.
+    pub new_runtime: BTreeSet<String>,
+}
+
+/// The preflight errors that kubeadm ignores: `own` and `more`. kubeadm does not accept `all` together with other
+/// names.
+pub(super) fn ignored_checks(own: &[String], more: &[&str]) -> Vec<String> {
+    if own.iter().any(|check| check.eq_ignore_ascii_case("all")) {
+        return vec!["all".into()];
+    }
+    own.iter().cloned().chain(more.iter().map(|check| (*check).to_owned())).collect()
+}
+
+/// The ids of the steps that join a host and that write [`JOINED_FILE`].
+pub(super) struct Joined {
+    pub step: StepId,
+    pub marker: StepId,
+}
+
+/// Whether the configuration of containerd changes only when it is the node's turn in the rolling change. This requires
+/// a member whose containerd runs, and a member that answers for the cluster. Where containerd does not run, an
+/// immediate change disrupts nothing.
+pub(super) fn has_runtime_turn(input: &Input<'_>, node: &Node) -> bool {
+    let member = |n: &Node| input.facts.membership(input.inv, n) == Membership::Member;
+    let speaks = |api_host: &String| input.planes.iter().any(|n| n.name == *api_host && member(n));
+    input.facts.hosts.get(&node.name).is_some_and(|h| h.runs_containers)
+        && input.facts.api_host.as_ref().is_some_and(speaks)
+        && member(node)
+}

@@ -1,0 +1,44 @@
+//! The observations from which the status is computed.
+
+use serde::Serialize;
+
+use crate::cluster::facts::Facts;
+use crate::inventory::Inventory;
+use crate::plan::Observations;
+
+/// The observations from which a status is created.
+pub struct Seen<'a> {
+    pub inv: &'a Inventory,
+    /// The facts of the hosts that were reached.
+    pub facts: &'a Facts,
+    /// The answers to the probe `cluster-status` of the control plane that reports the state of the cluster, and to the
+    /// probe `control-plane` and to [`super::backup_probes`] of every control plane.
+    pub answers: &'a Observations,
+    /// The hosts that could not be reached or probed, and why.
+    pub errors: Vec<String>,
+    /// The digest of the inventory as resolved, as in a plan.
+    pub inventory: String,
+    /// The last operation for which the operator's machine has a journal.
+    pub last: Option<LastOperation>,
+    /// When the hosts were probed, RFC 3339 in UTC.
+    pub checked_at: String,
+}
+
+/// An operation that has a journal.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct LastOperation {
+    /// The id of the operation.
+    pub operation: String,
+    /// `apply`, `reset` ...
+    pub command: String,
+    /// The user who ran the operation.
+    pub user: String,
+    /// The machine on which it was run.
+    pub host: String,
+    /// When it started, RFC 3339 in UTC.
+    pub started: String,
+    /// Whether it succeeded; `None` when its end is not recorded.
+    pub ok: Option<bool>,
+    /// The error with which it ended.
+    pub error: Option<String>,
+}
