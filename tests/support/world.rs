@@ -277,6 +277,11 @@ impl Snapshot {
     pub fn forget_kept(&mut self) {
         let kept = ["clear", "restore"].map(|what| format!("/var/lib/provision/before-{what}-"));
         self.files.retain(|(_, path), _| !kept.iter().any(|kept| path.starts_with(kept)));
+        // The snapshot before an upgrade must exist, but on any control plane that answered at that time.
+        for ((host, path), file) in std::mem::take(&mut self.files) {
+            let host = if path.starts_with("/var/lib/provision/snapshots/") { String::new() } else { host };
+            self.files.insert((host, path), file);
+        }
     }
 }
 
