@@ -2,8 +2,6 @@
 
 use std::collections::HashSet;
 
-use tokio::sync::Mutex;
-
 use super::execute;
 use crate::action::execute::context::Context;
 use crate::action::{Spec as _, WaitControlPlane};
@@ -13,13 +11,10 @@ use crate::core::error::{Error, Result};
 use crate::host::Answer;
 use crate::inventory::{CniPlugin, EtcdMode, Inventory, Node};
 
-/// Without this lock two checks at the same time could both allow the last node.
-static ONE_AT_A_TIME: Mutex<()> = Mutex::const_new(());
-
 /// Cordons a node for its upgrade, unless its pool would have too few workers then. This is checked again here, because
 /// workers may have failed since the plan was created.
 pub(crate) async fn cordon(ctx: &Context, through: &str, node: &str, version: &str) -> Result<()> {
-    let _turn = ONE_AT_A_TIME.lock().await;
+    let _turn = ctx.cordoning.lock().await;
     let answer = ctx.ask(through, nodes_probe()).await?;
     if let Answer::Shell { code: 0, stdout, .. } = &answer {
         let objects = nodes(stdout)?;

@@ -29,6 +29,8 @@ pub struct Context {
     pub program: Option<PathBuf>,
     /// The backup that the steps of a restore use.
     pub restore: Option<RestoreSource>,
+    /// Held from the check of a pool until its node is cordoned, so that two steps cannot both take the last node.
+    pub(crate) cordoning: tokio::sync::Mutex<()>,
     signed: Mutex<Signed>,
 }
 
@@ -44,7 +46,16 @@ impl Context {
         inventory: Arc<Inventory>,
         sink: Arc<dyn Sink>,
     ) -> Self {
-        Self { hosts, blob, inventory, sink, program: None, restore: None, signed: Mutex::default() }
+        Self {
+            hosts,
+            blob,
+            inventory,
+            sink,
+            program: None,
+            restore: None,
+            cordoning: Default::default(),
+            signed: Mutex::default(),
+        }
     }
 
     /// A context that only probes hosts. It has no blobs and records nothing.
