@@ -90,7 +90,7 @@ fn fault() -> impl Strategy<Value = Fault> {
 static WANTED: OnceCell<Snapshot> = OnceCell::const_new();
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: crate::support::world::cases(64), failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 64, failure_persistence: None, ..ProptestConfig::default() })]
     #[test]
     fn install_with_random_faults_converges_to_the_same_state(
         faults in prop::collection::btree_map(0u64..700, fault(), 0..10),

@@ -163,7 +163,7 @@ async fn key_rotation_killed_at_any_call_is_completed_by_the_next_run() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: crate::support::world::cases(12), failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 12, failure_persistence: None, ..ProptestConfig::default() })]
     #[test]
     fn key_rotation_with_random_faults_keeps_every_secret_readable(
         faults in prop::collection::btree_map(0u64..200, prop::sample::select(vec![

@@ -361,11 +361,6 @@ pub fn sampled(calls: Range<u64>) -> StepBy<Range<u64>> {
     (calls.start + number(first) % every..calls.end).step_by(usize::try_from(every).unwrap())
 }
 
-/// The number of cases for a property test of whole operations: a quarter of `all` when calls are [`sampled`].
-pub fn cases(all: u32) -> u32 {
-    if std::env::var_os("PROVISION_TEST_CALLS").is_some() { all / 4 } else { all }
-}
-
 /// Faults that take turns at the calls of operations that take long here.
 pub const ONE_BY_ONE: [Fault; 5] =
     [Fault::Kill, Fault::KillAfterEffect, Fault::DropAfterEffect, Fault::Reboot, Fault::DiskFull];
