@@ -57,9 +57,10 @@ impl Sshd {
         std::fs::set_permissions(dir.path(), std::fs::Permissions::from_mode(0o711)).unwrap();
         let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
         let d = dir.path().display();
+        // With the real HOME, bash would run the user's .bashrc before each command, which can take any time.
         let config = format!(
             "{settings}ListenAddress 127.0.0.1\nPort {port}\nHostKey {d}/host\nAuthorizedKeysFile {d}/authorized\nPidFile {d}/pid\n\
-             StrictModes no\nPermitRootLogin yes\nAllowTcpForwarding yes\n"
+             StrictModes no\nPermitRootLogin yes\nAllowTcpForwarding yes\nSetEnv HOME={d}\n"
         );
         std::fs::write(path("config"), config).unwrap();
         std::fs::create_dir_all("/run/sshd").unwrap();
