@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 
 use super::wire::{
     Args, BootstrapToken, ClusterConfiguration, Component, Dns, Etcd, ExternalEtcd, HostPathMount, InitConfiguration,
-    JoinConfiguration, JoinControlPlane, LocalApiEndpoint, LocalEtcd, Networking, NodeRegistration, Taint,
+    JoinConfiguration, JoinControlPlane, LocalApiEndpoint, LocalEtcd, Networking, NodeRegistration, Taint, Timeouts,
 };
 use crate::core::Digest;
 use crate::core::error::{Context as _, Result};
@@ -37,6 +37,9 @@ pub(crate) const API_PORT: u16 = 6443;
 /// The lifetime of the bootstrap token that `kubeadm init` always creates. No host joins with this token, and kubeadm's
 /// default is 24 h.
 const FIRST_TOKEN_TTL: &str = "1m0s";
+/// How long `kubeadm init` repeats a request. kubeadm 1.35.6 and 1.36 send the first one before they wait for the control
+/// plane (`runWaitControlPlanePhase`). With the default, a slow host has one minute to start it instead of four.
+const FIRST_REQUEST_TIMEOUT: &str = "4m0s";
 
 fn init_configuration(inv: &Inventory, node: &Node, api: KubeadmApi) -> Result<InitConfiguration> {
     Ok(InitConfiguration {
@@ -45,6 +48,7 @@ fn init_configuration(inv: &Inventory, node: &Node, api: KubeadmApi) -> Result<I
         bootstrap_tokens: Vec::new(),
         local_api_endpoint: local_endpoint(node),
         node_registration: registration(inv, node, api)?,
+        timeouts: None,
     })
 }
 
@@ -54,6 +58,7 @@ pub fn init_documents(inv: &Inventory, node: &Node, images: &ClusterImages) -> R
     let api = api(inv)?;
     let init = InitConfiguration {
         bootstrap_tokens: vec![BootstrapToken { ttl: FIRST_TOKEN_TTL }],
+        timeouts: (api == KubeadmApi::V1Beta4).then_some(Timeouts { api_call: FIRST_REQUEST_TIMEOUT }),
         ..init_configuration(inv, node, api)?
     };
     let mut documents = vec![yaml(&init)?, yaml(&cluster_configuration(inv, images, api))?];

@@ -77,6 +77,15 @@ pub(super) struct InitConfiguration {
     #[serde(rename = "localAPIEndpoint")]
     pub local_api_endpoint: LocalApiEndpoint,
     pub node_registration: NodeRegistration,
+    /// From v1beta4 on.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub timeouts: Option<Timeouts>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub(super) struct Timeouts {
+    #[serde(rename = "kubernetesAPICall")]
+    pub api_call: &'static str,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize)]
