@@ -33,6 +33,25 @@ impl Accelerator {
         }
     }
 
+    /// The processor of a machine, as a value of qemu's `-cpu`.
+    pub(super) fn processor(self) -> &'static str {
+        match self {
+            // The hypervisor of this machine may refuse the list of the processor's vulnerabilities.
+            Self::Kvm => "max,arch-capabilities=off",
+            // x86-64-v2. Programs use newer vector instructions where they exist, and qemu emulates those slowly.
+            Self::Software => "Nehalem",
+        }
+    }
+
+    /// The command line of a machine's kernel.
+    pub(super) fn kernel_arguments(self) -> &'static str {
+        match self {
+            Self::Kvm => "root=/dev/vda rw console=ttyS0 net.ifnames=0",
+            // Page table isolation would make qemu discard its cache of addresses at every system call.
+            Self::Software => "root=/dev/vda rw console=ttyS0 net.ifnames=0 mitigations=off",
+        }
+    }
+
     /// How long a machine may take until its sshd answers. Without KVM, an idle machine boots in 34 s.
     pub(super) fn boot(self) -> Duration {
         match self {
@@ -64,7 +83,7 @@ impl Accelerator {
 /// A command that runs qemu with KVM and a kernel. The kernel finds no disk and restarts, and that ends qemu.
 fn probe(kernel: &str) -> Vec<&str> {
     let mut words = vec!["qemu-system-x86_64", "-accel", "kvm", "-m", "256", "-nodefaults", "-no-reboot"];
-    words.extend(PROCESSOR);
+    words.extend(["-cpu", Accelerator::Kvm.processor()]);
     words.extend(["-display", "none", "-serial", "stdio", "-kernel", kernel, "-append", "console=ttyS0 panic=-1"]);
     words
 }
@@ -77,10 +96,6 @@ async fn boots(argv: &[&str], limit: Duration) -> Result<()> {
         .map_err(|_| Error::failed(format!("a kernel does not boot within {} s", limit.as_secs())))??;
     if console.contains(FIRST_LINE) { Ok(()) } else { Err(Error::failed("a kernel ends before its console begins")) }
 }
-
-/// The processor of a machine. Without `arch-capabilities`, the list of the processor's vulnerabilities, because the
-/// hypervisor of this machine may refuse it.
-pub(super) const PROCESSOR: [&str; 2] = ["-cpu", "max,arch-capabilities=off"];
 
 #[cfg(test)]
 mod tests {

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use super::accelerator::{Accelerator, PROCESSOR};
+use super::accelerator::Accelerator;
 use super::shared::Shared;
 use crate::core::Sink;
 use crate::core::error::{Context as _, Error, FailedCommand, Result};
@@ -44,8 +44,8 @@ pub(in super::super) async fn start(node: &NewNode<'_>, shared: &Shared, sink: &
 fn qemu(name: &str, dir: &Path, tap: &str, last: u8, accelerator: Accelerator) -> Vec<String> {
     let path = |file: &str| dir.join(file).to_string_lossy().into_owned();
     let mut words = vec!["qemu-system-x86_64".to_owned()];
-    words.extend(PROCESSOR.map(str::to_owned));
     let pairs = [
+        ("-cpu", accelerator.processor().to_owned()),
         ("-accel", accelerator.name().to_owned()),
         ("-name", name.to_owned()),
         ("-smp", CPUS.to_owned()),
@@ -56,7 +56,7 @@ fn qemu(name: &str, dir: &Path, tap: &str, last: u8, accelerator: Accelerator) -
         ("-device", format!("virtio-net-pci,netdev=lab,mac=52:54:00:59:00:{last:02x}")),
         ("-kernel", path("kernel")),
         ("-initrd", path("initrd")),
-        ("-append", "root=/dev/vda rw console=ttyS0 net.ifnames=0".to_owned()),
+        ("-append", accelerator.kernel_arguments().to_owned()),
         ("-display", "none".to_owned()),
         ("-serial", format!("file:{}", path("console.log"))),
         ("-pidfile", path("pid")),
