@@ -8,9 +8,8 @@ use std::sync::Arc;
 
 use provision::cluster::facts::gather_certificates;
 use provision::cluster::kubeadm::{Validity, certificates, validity};
-use provision::cluster::state::SHELL_PROBES;
 use provision::fake::{FakeCluster, FakeConnector, Fault};
-use provision::host::{Connector as _, Host};
+use provision::host::{Connector as _, Host, Query};
 use provision::inventory::{self, Inventory};
 
 const INVENTORY: &str = r#"
@@ -131,7 +130,7 @@ fn certificate_probe_prints_all_certificates_and_no_private_key() {
     for (path, text) in &files {
         put(path, text).unwrap();
     }
-    let (_, body) = SHELL_PROBES.iter().find(|(name, _)| *name == "certs").copied().unwrap_or_default();
+    let body = Query::Certs.text();
     let body = ["/etc/kubernetes", "/var/lib/kubelet"]
         .iter()
         .fold(body.to_owned(), |body, path| body.replace(path, &format!("{root}{path}")));

@@ -10,9 +10,8 @@ use proptest::prelude::*;
 use proptest::strategy::ValueTree as _;
 use provision::cluster::kubeadm::{ClusterImages, init_documents, join_document};
 use provision::cluster::state::template::{self, Mirror};
-use provision::cluster::state::{SHELL_PROBES, shell_probe};
 use provision::core::escape;
-use provision::host::Probe;
+use provision::host::Query;
 use provision::inventory::{Inventory, Node, parse};
 
 use readers::{environment, haproxy_words, shape, unit_commands, unit_keys};
@@ -274,19 +273,13 @@ fn hostile_shell_words_are_passed_as_single_arguments_and_not_executed() {
     let quoted: Vec<String> = words.iter().map(|w| escape::shell_quote(w)).collect();
     assert_eq!(printed(&format!("printf '%s\\0' {}", quoted.join(" "))), words);
 
-    // The script of a probe contains its arguments in a comment too.
-    let (name, body) = SHELL_PROBES.iter().find(|(name, _)| *name == "namespace").unwrap();
-    let arguments: Vec<&str> = words.iter().map(String::as_str).collect();
-    let Probe::Shell(script) = shell_probe(name, &arguments) else { panic!("no script") };
-    assert!(script.lines().nth(1).unwrap().starts_with("set -- "));
-    let start = script.strip_suffix(body).unwrap();
+    let script = Query::Namespace.text_with(&words);
+    let start = script.strip_suffix(Query::Namespace.text()).unwrap();
     assert_eq!(printed(&format!("{start}printf '%s\\0' \"$@\"")), words);
     let checked = Command::new("sh").args(["-n", "-c", &script]).output().unwrap();
     assert!(checked.status.success());
-    let Probe::Shell(script) = shell_probe(name, &["x\ntouch /tmp/owned\n"]) else { panic!("no script") };
-    assert_eq!(script.lines().next().unwrap(), "# probe:namespace 'x\\u{a}touch /tmp/owned\\u{a}'");
-    let Probe::Shell(script) = shell_probe(name, &[]) else { panic!("no script") };
-    assert_eq!(script, format!("# probe:namespace \n{body}"));
+    let script = Query::Namespace.text_with(&["x\ntouch /tmp/owned\n"]);
+    assert_eq!(script, format!("set -- 'x\ntouch /tmp/owned\n'\n{}", Query::Namespace.text()));
 }
 
 /// Checks the unit with systemd's own parser, where it is installed.

@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 use provision::core::error::{Error, Kind};
 use provision::core::{Blob, Digest, Piece};
 use provision::host::ssh::{SshConnector, SshOptions};
-use provision::host::{Answer, Command, Connector, ExitState, FileSpec, Host, Probe};
+use provision::host::{Answer, Command, Connector, ExitState, FileSpec, Host, Probe, Query};
 use provision::inventory::{Jump, Node, Role, SshTarget, Sudo, SudoMethod};
 
 use crate::support::sshd::Sshd;
@@ -226,7 +226,7 @@ async fn probes_are_answered_in_one_round_trip() {
         Probe::Content(path),
         Probe::File("/nonexistent".into()),
         Probe::Sysctl("kernel.ostype".into()),
-        Probe::Shell("exit 3".into()),
+        Query::Manifest.probe(&["missing"]),
     ];
     let answers = host.probe(&probes).await.unwrap();
     assert_eq!(host.round_trips(), 1);

@@ -7,10 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use super::execute::Context;
 use super::{Notes, Spec};
-use crate::cluster::state::shell::shell_probe;
 use crate::cluster::state::upgrade::VERIFY_NAMESPACE;
 use crate::core::error::Result;
-use crate::host::{Answer, Probe};
+use crate::host::{Answer, Probe, Query};
 
 /// Run a test pod on every node, and send requests between all of them over the pod network.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,7 +29,7 @@ impl Spec for TestPodNetwork {
         format!("test the pod network on {} nodes", self.nodes.len())
     }
     fn probes(&self) -> Vec<Probe> {
-        vec![shell_probe("namespace", &[VERIFY_NAMESPACE])]
+        vec![Query::Namespace.probe(&[VERIFY_NAMESPACE])]
     }
     fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
         matches!(first, Answer::Shell { code: 0, stdout, .. } if stdout.trim().is_empty())

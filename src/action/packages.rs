@@ -10,10 +10,9 @@ use serde::{Deserialize, Serialize};
 use super::execute::Context;
 use super::{Notes, Spec};
 use crate::bundle::os_packages::compare;
-use crate::cluster::state::shell::shell_probe;
 use crate::core::Digest;
 use crate::core::error::Result;
-use crate::host::{Answer, Probe};
+use crate::host::{Answer, Probe, Query};
 use crate::inventory::PackageKind;
 
 /// Install packages of the operating system from the local repository of the node, and from no other source.
@@ -51,8 +50,8 @@ impl Spec for InstallPackages {
     fn probes(&self) -> Vec<Probe> {
         let names: Vec<&str> = self.set.iter().map(|p| p.name.as_str()).collect();
         vec![match self.manager {
-            PackageKind::Deb => shell_probe("packages-deb", &names),
-            PackageKind::Rpm => shell_probe("packages-rpm", &names),
+            PackageKind::Deb => Query::PackagesDeb.probe(&names),
+            PackageKind::Rpm => Query::PackagesRpm.probe(&names),
         }]
     }
     fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {

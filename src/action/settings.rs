@@ -13,7 +13,6 @@ use super::{Notes, Spec, encryption};
 use crate::cluster::kubeadm;
 use crate::cluster::kubeadm::{ClusterSettings, StaticPods, has_all};
 use crate::cluster::state::file::{is_file, text};
-use crate::cluster::state::shell::shell_probe;
 use crate::cluster::state::unit::is_as_wanted;
 use crate::core::Digest;
 use crate::core::error::Result;
@@ -21,7 +20,7 @@ use crate::core::node_paths::{
     CONTAINERD_CONFIG, CONTAINERD_PROGRAM, CONTAINERD_UNIT, CONTROL_PLANE_KEPT, KUBELET_KEPT, PROXY_KEPT,
     RUNTIME_BEFORE,
 };
-use crate::host::{Answer, Probe};
+use crate::host::{Answer, Probe, Query};
 
 const COMPONENTS: [&str; 4] = ["etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler"];
 
@@ -81,7 +80,7 @@ impl Spec for UploadSettings {
         "write the cluster's configuration".to_owned()
     }
     fn probes(&self) -> Vec<Probe> {
-        vec![shell_probe("cluster-settings", &[&self.kubelet_map]), content(CONTROL_PLANE_KEPT), content(KUBELET_KEPT)]
+        vec![Query::ClusterSettings.probe(&[&self.kubelet_map]), content(CONTROL_PLANE_KEPT), content(KUBELET_KEPT)]
     }
     fn is_done(&self, first: &Answer, answers: &[Answer]) -> bool {
         planes_agree(answers.get(1), &self.control_plane)
@@ -238,7 +237,7 @@ impl Spec for ProxySettings {
         "change settings of kube-proxy".to_owned()
     }
     fn probes(&self) -> Vec<Probe> {
-        vec![shell_probe("cluster-settings", &[&self.kubelet_map]), content(PROXY_KEPT)]
+        vec![Query::ClusterSettings.probe(&[&self.kubelet_map]), content(PROXY_KEPT)]
     }
     fn is_done(&self, first: &Answer, answers: &[Answer]) -> bool {
         agrees(answers.get(1), &self.wanted) && proxy_has(&self.wanted, first)
@@ -276,7 +275,7 @@ pub(crate) fn control_plane_behind(wanted: &str, answers: &[Answer]) -> Option<(
 
 /// The probe for the readiness of a node and its pods, on a control plane.
 pub(crate) fn ready_pods_probe(node: &str) -> Probe {
-    shell_probe("ready-pods", &[node])
+    Query::ReadyPods.probe(&[node])
 }
 
 /// Reads the answer to [`ready_pods_probe`]. Static pods are not included: the API reports their readiness up to a

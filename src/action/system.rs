@@ -7,10 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use super::execute::Context;
 use super::{Notes, Spec};
-use crate::cluster::state::shell::shell_probe;
 use crate::cluster::state::system::{ModuleState, module_probe, module_state, swap_is_off};
 use crate::core::error::Result;
-use crate::host::{Answer, Probe};
+use crate::host::{Answer, Probe, Query};
 
 /// Load a kernel module. A module that is built into the kernel needs no change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -87,7 +86,7 @@ impl Spec for SwapOff {
         "turn swap off".to_owned()
     }
     fn probes(&self) -> Vec<Probe> {
-        vec![shell_probe("swap", &[])]
+        vec![Query::Swap.probe(&[])]
     }
     fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
         swap_is_off(first)

@@ -7,9 +7,8 @@ use serde_json::Value;
 use super::catalogue::{Argument, Catalogue, Item, On, Owner};
 use super::report::{Evidence, Finding, Report, Status};
 use super::value::passes;
-use crate::cluster::state::shell_probe;
 use crate::core::node_paths::MANIFEST_DIR;
-use crate::host::{Answer, FileState, Probe};
+use crate::host::{Answer, FileState, Probe, Query};
 use crate::inventory::{Inventory, Node, Waiver};
 
 /// The answers to the probes, by host.
@@ -20,11 +19,11 @@ fn manifest(component: &str) -> Probe {
 }
 
 fn script(name: &str) -> Probe {
-    shell_probe("audit", &[name])
+    Query::Audit.probe(&[name])
 }
 
 fn configz(node: &str) -> Probe {
-    shell_probe("configz", &[node])
+    Query::Configz.probe(&[node])
 }
 
 fn hosts(item: &Item, inv: &Inventory) -> Vec<Node> {

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::*;
 use crate::core::Digest;
-use crate::host::{Answer, FileKind, FileState, Probe};
+use crate::host::{Answer, FileKind, FileState, Probe, Query};
 use crate::inventory::{Inventory, parse};
 
 fn inventory(more: &str) -> Inventory {
@@ -49,7 +49,7 @@ fn answer(inv: &Inventory, probe: &Probe) -> Answer {
         }
         Probe::File(path) if path.ends_with(".key") => Answer::Absent,
         Probe::File(_) => file(0o600, 0, ""),
-        Probe::Shell(text) if text.starts_with("# probe:configz") => {
+        Probe::Shell(Query::Configz, _) => {
             shell(&serde_json::json!({ "kubeletconfig": inv.kubelet.config }).to_string())
         }
         _ => shell("Unauthorized\n"),
@@ -161,7 +161,7 @@ fn html_junit_and_oscal_reports_agree_with_the_counts_and_escape_node_output() {
     let hostile = "<script>alert(1)</script>";
     let inv = inventory("");
     let evil = |_: &str, probe: &Probe| {
-        matches!(probe, Probe::Shell(t) if t.starts_with("# probe:audit")).then(|| Answer::Shell {
+        matches!(probe, Probe::Shell(Query::Audit, _)).then(|| Answer::Shell {
             code: 0,
             stdout: hostile.into(),
             stderr: String::new(),

@@ -3,7 +3,7 @@
 use super::machine::{FakeFile, Machine};
 use super::world::World;
 use crate::core::Digest;
-use crate::host::{Command, ExitState, Output};
+use crate::host::{Command, ExitState, Output, Script};
 
 pub(super) fn done(text: impl Into<String>) -> Output {
     Output { exit: ExitState::Code(0), stdout: text.into().into_bytes(), stderr: Vec::new() }
@@ -14,21 +14,21 @@ pub(super) fn broken(code: u32, text: impl Into<String>) -> Output {
 }
 
 /// Scripts that write nothing to the disk of their machine.
-const WITHOUT_DISK: [&str; 14] = [
-    "api-answers",
-    "cluster-info",
-    "cordon",
-    "gate",
-    "leave-cordon",
-    "leave-uncordon",
-    "left-over",
-    "manifest",
-    "served-certificates",
-    "system-pods",
-    "test-pod-network",
-    "uncordon",
-    "upgrade-addons",
-    "why",
+const WITHOUT_DISK: [Script; 14] = [
+    Script::ApiAnswers,
+    Script::ClusterInfo,
+    Script::Cordon,
+    Script::Gate,
+    Script::LeaveCordon,
+    Script::LeaveUncordon,
+    Script::LeftOver,
+    Script::Manifest,
+    Script::ServedCertificates,
+    Script::SystemPods,
+    Script::TestPodNetwork,
+    Script::Uncordon,
+    Script::UpgradeAddons,
+    Script::Why,
 ];
 
 impl World {
@@ -37,29 +37,27 @@ impl World {
         if let Some(code) = self.unread_status(name, command) {
             return broken(code, "");
         }
-        let argv: Vec<&str> = command.argv.iter().map(String::as_str).collect();
         let now = self.tick();
-        match argv.as_slice() {
-            ["sh", "-c", text, "sh", args @ ..] => {
-                if text.starts_with("# apply:append") {
-                    return self.append(name, args, &command.stdin, now);
-                }
-                let script = text.lines().next().unwrap_or_default().strip_prefix("# apply:").unwrap_or_default();
-                self.log.push(format!("{name}: {script} {}", args.join(" ")));
-                if script.starts_with("rotation-") || script == "kubelet-restart" {
-                    return self.rotation_script(name, script, args, &command.stdin, now);
-                }
-                if script == "lease" {
-                    return self.lease(name, args);
-                }
-                if script == "approve-certificates" {
-                    return self.approve_certificates(name, &command.stdin, now);
-                }
-                if script == "sign-certificates" {
-                    return self.sign_certificates(name, &command.stdin);
-                }
-                self.script(name, script, args, now, half)
+        if let Some((script, args)) = command.as_script() {
+            if script == Script::Append {
+                return self.append(name, &args, &command.stdin, now);
             }
+            self.log.push(format!("{name}: {} {}", script.name(), args.join(" ")));
+            return match script {
+                Script::KubeletRestart
+                | Script::RotationKeep
+                | Script::RotationKubeconfig
+                | Script::RotationKubeletPem
+                | Script::RotationPlaceKey
+                | Script::RotationPublish => self.rotation_script(name, script, &args, &command.stdin, now),
+                Script::Lease => self.lease(name, &args),
+                Script::ApproveCertificates => self.approve_certificates(name, &command.stdin, now),
+                Script::SignCertificates => self.sign_certificates(name, &command.stdin),
+                _ => self.script(name, script, &args, now, half),
+            };
+        }
+        let argv: Vec<&str> = command.argv.iter().map(String::as_str).collect();
+        match argv.as_slice() {
             ["rm" | "mkdir", ..] if self.machines.get(name).is_some_and(|m| m.read_only) => {
                 broken(1, "Read-only file system")
             }
@@ -116,7 +114,7 @@ impl World {
         String::from_utf8_lossy(&file.content).trim().parse().ok()
     }
 
-    fn script(&mut self, name: &str, script: &str, args: &[&str], now: u64, half: bool) -> Output {
+    fn script(&mut self, name: &str, script: Script, args: &[&str], now: u64, half: bool) -> Output {
         if self.machines.get(name).is_some_and(|m| m.read_only) && !WITHOUT_DISK.contains(&script) {
             return broken(1, "Read-only file system");
         }
@@ -125,77 +123,75 @@ impl World {
     }
 
     /// A script that concerns more than its own machine. `None` for any other script.
-    fn cluster_script(&mut self, name: &str, script: &str, args: &[&str], now: u64, half: bool) -> Option<Output> {
+    fn cluster_script(&mut self, name: &str, script: Script, args: &[&str], now: u64, half: bool) -> Option<Output> {
         let output = match (script, args) {
-            ("clear", [dir]) => self.clear(name, dir, now),
-            ("api-answers" | "test-account", _) => {
+            (Script::Clear, [dir]) => self.clear(name, dir, now),
+            (Script::ApiAnswers | Script::TestAccount, _) => {
                 if self.api_answers(name) {
                     done("")
                 } else {
                     broken(1, "connection refused")
                 }
             }
-            ("static-pod-restart" | "static-pod-recreate", [_, ..]) => {
-                // A control plane with expired certificates does not serve anyway, so it does not count as down.
-                let ended = |plane: &str| !self.api_server_is_accepted(plane) || !self.etcd_is_accepted(plane);
-                let away = |plane: &String| *plane != name && !self.api_up(plane) && !ended(plane);
-                if self.api_answers(name) && self.etcd.keys().any(away) {
-                    self.violations.push(format!("a restart on {name} while another control plane is down"));
-                }
-                if !self.kubelet_works(name) {
-                    return Some(broken(1, format!("no new container of {} runs", args[0])));
-                }
-                self.signs_by(name, args, now);
-                let held_back = script == "static-pod-restart" && args.len() > 1 && self.held_back.contains(args[0]);
-                done(if held_back { "waiting\n" } else { "" })
+            (Script::StaticPodRestart | Script::StaticPodRecreate, [_, ..]) => {
+                self.restart_static_pod(name, script, args, now)
             }
-            ("served-certificates", [_, _, etcd]) => {
+            (Script::ServedCertificates, [_, _, etcd]) => {
                 let etcd = if etcd.is_empty() { None } else { Some("etcd") };
                 let old = ["kube-apiserver"].into_iter().chain(etcd).filter(|c| self.reads_once.contains(*c));
                 done(old.map(|c| format!("{c}\n")).collect::<String>())
             }
-            ("cluster-info", [_]) => done(""),
-            ("encrypted-objects", [_, prefix, mode]) => self.encrypted_objects(name, prefix, mode),
-            ("place-certificates", ["place", dir, words @ ..]) => self.place_certificates(name, dir, words, now),
-            ("etcd-stage", [dir, member, _, hex]) => self.stage(name, dir, member, hex, now),
-            ("etcd-place", [dir]) => self.place_etcd(name, dir, now),
-            ("etcd-snapshot", [dir]) => self.snapshot(name, dir, now),
-            ("etcd-drill-room", _) => done(""),
-            ("etcd-drill", [_, path, hex]) => self.drill(name, path, hex),
-            ("etcd-member", _) => self.change_members(args),
-            ("systemctl", [crate::cluster::state::ETCD_UNIT, _, "run"]) => {
+            (Script::ClusterInfo, [_]) => done(""),
+            (Script::EncryptedObjects, [_, prefix, mode]) => self.encrypted_objects(name, prefix, mode),
+            (Script::PlaceCertificates, ["place", dir, words @ ..]) => self.place_certificates(name, dir, words, now),
+            (Script::EtcdStage, [dir, member, _, hex]) => self.stage(name, dir, member, hex, now),
+            (Script::EtcdPlace, [dir]) => self.place_etcd(name, dir, now),
+            (Script::EtcdSnapshot, [dir]) => self.snapshot(name, dir, now),
+            (Script::EtcdDrillRoom, _) => done(""),
+            (Script::EtcdDrill, [_, path, hex]) => self.drill(name, path, hex),
+            (Script::EtcdMember, _) => self.change_members(args),
+            (Script::Systemctl, [crate::cluster::state::ETCD_UNIT, _, "run"]) => {
                 let Some(m) = self.machines.get_mut(name) else { return Some(broken(255, "no machine")) };
                 m.reloaded = now;
                 m.units.entry(crate::cluster::state::ETCD_UNIT.into()).or_default().enabled = true;
                 self.start_etcd(name, now)
             }
-            ("bare", [units, files, dirs]) => {
+            (Script::Bare, [units, files, dirs]) => {
                 if let Some(m) = self.machines.get_mut(name) {
                     m.wipe(units, files, dirs);
                 }
                 done("")
             }
-            ("leave-cordon" | "leave-uncordon", [node]) => self.leaving(name, node, script == "leave-cordon"),
+            (Script::LeaveCordon | Script::LeaveUncordon, [node]) => {
+                self.leaving(name, node, script == Script::LeaveCordon)
+            }
             (
-                "upload-settings"
-                | "control-plane-settings"
-                | "settings-back"
-                | "kubelet-settings"
-                | "proxy-settings"
-                | "runtime-settings",
+                Script::UploadSettings
+                | Script::ControlPlaneSettings
+                | Script::SettingsBack
+                | Script::KubeletSettings
+                | Script::ProxySettings
+                | Script::RuntimeSettings,
                 _,
             ) => self.settings_script(name, script, args, now),
-            ("firewall-try" | "firewall-confirm" | "firewall-undo" | "firewall-remove", _) => {
+            (Script::FirewallTry | Script::FirewallConfirm | Script::FirewallUndo | Script::FirewallRemove, _) => {
                 self.firewall_script(name, script, args, now)
             }
-            ("release", _) => self.release(name, args),
-            ("manifest", _) => self.manifest(name, args),
+            (Script::Release, _) => self.release(name, args),
+            (Script::Manifest, _) => self.manifest(name, args),
             (
-                "cordon" | "uncordon" | "kubeadm-upgrade" | "upgrade-addons" | "system-pods" | "gate" | "snapshot"
-                | "keep" | "rollback",
+                Script::Cordon
+                | Script::Uncordon
+                | Script::KubeadmUpgrade
+                | Script::UpgradeAddons
+                | Script::SystemPods
+                | Script::Gate
+                | Script::Snapshot
+                | Script::Keep
+                | Script::Rollback,
                 _,
             ) => self.upgrade_script(name, script, args, now, half),
-            ("test-pod-network", [_, _, count]) => {
+            (Script::TestPodNetwork, [_, _, count]) => {
                 // `count` has only the nodes that the inventory lists. Others may be down.
                 let ready = self.nodes.keys().filter(|n| self.ready(n)).count();
                 let well = self.test_namespace && count.parse().is_ok_and(|count: usize| ready >= count);
@@ -206,26 +202,41 @@ impl World {
         Some(output)
     }
 
-    fn machine_script(&mut self, name: &str, script: &str, args: &[&str], now: u64) -> Output {
+    fn restart_static_pod(&mut self, name: &str, script: Script, args: &[&str], now: u64) -> Output {
+        // A control plane with expired certificates does not serve anyway, so it does not count as down.
+        let ended = |plane: &str| !self.api_server_is_accepted(plane) || !self.etcd_is_accepted(plane);
+        let away = |plane: &String| *plane != name && !self.api_up(plane) && !ended(plane);
+        if self.api_answers(name) && self.etcd.keys().any(away) {
+            self.violations.push(format!("a restart on {name} while another control plane is down"));
+        }
+        if !self.kubelet_works(name) {
+            return broken(1, format!("no new container of {} runs", args[0]));
+        }
+        self.signs_by(name, args, now);
+        let held_back = script == Script::StaticPodRestart && args.len() > 1 && self.held_back.contains(args[0]);
+        done(if held_back { "waiting\n" } else { "" })
+    }
+
+    fn machine_script(&mut self, name: &str, script: Script, args: &[&str], now: u64) -> Output {
         let Some(m) = self.machines.get_mut(name) else { return broken(255, "no machine") };
-        let writes = matches!(script, "install" | "unpack" | "import" | "packages-deb");
+        let writes = matches!(script, Script::Install | Script::Unpack | Script::Import | Script::PackagesDeb);
         if writes && m.disk_full {
             return broken(1, "No space left on device");
         }
         match (script, args) {
-            ("install", [_, hex, path, mode]) => {
+            (Script::Install, [_, hex, path, mode]) => {
                 if !stored(m, hex) {
                     return broken(65, "blob is damaged or missing");
                 }
                 place(m, path, hex, mode, now)
             }
-            ("unpack", [_, hex, members @ ..]) => {
+            (Script::Unpack, [_, hex, members @ ..]) => {
                 if !stored(m, hex) {
                     return broken(65, "blob is damaged or missing");
                 }
                 members.chunks_exact(4).map(|c| place(m, c[1], c[2], c[3], now)).find(|o| !o.ok()).unwrap_or(done(""))
             }
-            ("import", [image, manifest, _, _, blobs @ ..]) => {
+            (Script::Import, [image, manifest, _, _, blobs @ ..]) => {
                 if !m.runs("containerd.service") {
                     return broken(1, "containerd does not run");
                 }
@@ -235,20 +246,20 @@ impl World {
                 m.images.insert((*image).to_owned(), format!("sha256:{manifest}"));
                 done("")
             }
-            ("packages-deb", [_, _, files @ ..]) => packages(m, files),
-            ("sysctl", [key, value]) => {
+            (Script::PackagesDeb, [_, _, _, files @ ..]) => packages(m, files),
+            (Script::Sysctl, [key, value]) => {
                 if !m.sysctls.contains_key(*key) {
                     return broken(1, "no such key");
                 }
                 m.sysctls.insert((*key).to_owned(), (*value).to_owned());
                 done("")
             }
-            ("swapoff", []) => {
+            (Script::Swapoff, []) => {
                 m.swap = false;
                 m.write("/etc/fstab.provision-before", b"", 0o644, now);
                 done("")
             }
-            ("systemctl", [unit, enabled, wanted]) => {
+            (Script::Systemctl, [unit, enabled, wanted]) => {
                 m.reloaded = now;
                 if !m.has_unit(unit) {
                     return broken(1, format!("Unit {unit} not found"));
@@ -264,12 +275,12 @@ impl World {
             }
             // Every unit ends within its call here, so an earlier run leaves one only when a test writes its exit
             // status.
-            ("left-over", [unit]) => {
+            (Script::LeftOver, [unit]) => {
                 let status = m.files.remove(&status_file(unit));
                 done(String::from_utf8_lossy(&status.map(|f| f.content).unwrap_or_default()))
             }
-            ("why" | "why-job", _) => done(self.evidence.get(script).cloned().unwrap_or_default()),
-            _ => broken(127, format!("the fake knows no script {script}")),
+            (Script::Why | Script::WhyJob, _) => done(self.evidence.get(script.name()).cloned().unwrap_or_default()),
+            _ => broken(127, format!("the fake knows no script {script:?}")),
         }
     }
 

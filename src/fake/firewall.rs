@@ -6,7 +6,7 @@ use super::world::World;
 use crate::action::FIREWALL_UNIT;
 use crate::cluster::state::firewall::version_of;
 use crate::core::node_paths::{FIREWALL_RULES, FIREWALL_UNIT_FILE};
-use crate::host::Output;
+use crate::host::{Output, Script};
 
 /// A timer ends after this number of calls to the machine.
 const TIMER: u32 = 12;
@@ -53,15 +53,15 @@ impl Machine {
 }
 
 impl World {
-    pub(super) fn firewall_script(&mut self, name: &str, script: &str, args: &[&str], now: u64) -> Output {
+    pub(super) fn firewall_script(&mut self, name: &str, script: Script, args: &[&str], now: u64) -> Output {
         let Some(m) = self.machines.get_mut(name) else { return broken(255, "no machine") };
         match (script, args) {
-            ("firewall-try", [file, ..]) => {
+            (Script::FirewallTry, [file, ..]) => {
                 let text = m.text(file);
                 m.load_rules(&text);
                 m.firewall.undo_in = Some(TIMER);
             }
-            ("firewall-confirm", [file, version]) => {
+            (Script::FirewallConfirm, [file, version]) => {
                 if m.firewall.loaded.as_deref() != Some(*version) {
                     return broken(1, "the tests took too long");
                 }
@@ -73,13 +73,13 @@ impl World {
                 m.start(FIREWALL_UNIT, now);
                 m.units.entry(FIREWALL_UNIT.into()).or_default().enabled = true;
             }
-            ("firewall-undo", _) => m.kept_rules(),
-            ("firewall-remove", _) => {
+            (Script::FirewallUndo, _) => m.kept_rules(),
+            (Script::FirewallRemove, _) => {
                 m.units.remove(FIREWALL_UNIT);
                 m.files.retain(|path, _| path != FIREWALL_RULES && path != FIREWALL_UNIT_FILE);
                 m.kept_rules();
             }
-            _ => return broken(127, format!("the fake knows no script {script}")),
+            _ => return broken(127, format!("the fake knows no script {script:?}")),
         }
         done("")
     }

@@ -4,7 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
 use super::world::World;
-use crate::host::{Answer, FileKind, FileState, Probe, UnitState};
+use crate::host::{Answer, FileKind, FileState, Probe, Query, UnitState};
 
 impl World {
     /// Returns the answer of machine `name`.
@@ -56,71 +56,67 @@ impl World {
             Probe::Blob(digest) => m.blobs.get(digest).map_or(Answer::Absent, |size| Answer::Blob(*size)),
             Probe::Images if m.runs("containerd.service") => Answer::Images(m.images.clone()),
             Probe::Images => Answer::Absent,
-            Probe::Shell(text) => self.shell(name, text),
+            Probe::Shell(query, args) => self.shell(name, *query, args),
         }
     }
 
-    fn shell(&self, name: &str, text: &str) -> Answer {
-        let first = text.lines().next().unwrap_or_default().strip_prefix("# probe:").unwrap_or_default();
-        let mut words = first.split(' ');
-        let which = words.next().unwrap_or_default();
+    fn shell(&self, name: &str, query: Query, args: &[String]) -> Answer {
+        let mut words = args.iter().map(String::as_str);
         let arg = words.next().unwrap_or_default();
-        let result = match which {
-            "facts" => Ok(self.facts(name)),
-            "node-state" => Ok(self.node_state(name, arg)),
-            "module" => Ok(self.module(name, arg)),
-            "swap" => Ok(if self.machines.get(name).is_some_and(|m| m.swap) {
+        let result = match query {
+            Query::Facts => Ok(self.facts(name)),
+            Query::NodeState => Ok(self.node_state(name, arg)),
+            Query::Module => Ok(self.module(name, arg)),
+            Query::Swap => Ok(if self.machines.get(name).is_some_and(|m| m.swap) {
                 "/dev/sda2 partition 1 0 -2\n".into()
             } else {
                 String::new()
             }),
-            "packages-deb" => {
+            Query::PackagesDeb => {
                 let have = |n: &str| self.machines.get(name)?.packages.get(n).map(|v| format!("{n} {v}\n"));
                 Ok(std::iter::once(arg).chain(words).filter_map(have).collect())
             }
-            "budgets" => self.through_admin(name).map(|()| format!("{}\n{}\n", self.budgets, self.pods_json)),
-            "upgrade" => Ok(self.upgrade_text(name)),
-            "cluster-settings" => self.through_admin(name).map(|()| self.settings_text()),
-            "ready-pods" => {
+            Query::Budgets => self.through_admin(name).map(|()| format!("{}\n{}\n", self.budgets, self.pods_json)),
+            Query::Upgrade => Ok(self.upgrade_text(name)),
+            Query::ClusterSettings => self.through_admin(name).map(|()| self.settings_text()),
+            Query::ReadyPods => {
                 self.through_admin(name).map(|()| format!("node {}\n", if self.ready(arg) { "True" } else { "False" }))
             }
-            "pods" => self.through_admin(name).map(|()| self.pods_text(arg)),
-            "snapshot" => {
+            Query::Pods => self.through_admin(name).map(|()| self.pods_text(arg)),
+            Query::Snapshot => {
                 let has = self.machines.get(name).is_some_and(|m| m.has(arg));
                 if has { Ok(String::new()) } else { Err("no snapshot".into()) }
             }
-            "kubelet" => match self.ready(arg) {
+            Query::Kubelet => match self.ready(arg) {
                 true => self.through_admin(name).map(|()| "ok".into()),
                 false => Err("dial tcp: no route to host".into()),
             },
-            "kubeadm-status" => self.through_admin(name).map(|()| self.cluster_status.clone()),
-            "dns" => self.through_admin(name).map(|()| self.dns_json()),
-            "serving" => self.serving(name, &std::iter::once(arg).chain(words).collect::<Vec<_>>()),
-            "nodes" => self.through_admin(name).map(|()| self.nodes_json()),
-            "static-pods" => Ok(self.static_pods(name)),
-            "control-plane" => Ok(self.control_plane(name)),
-            "etcd" => self.etcd_json(name),
-            "etcd-quorum" => Ok(self.etcd_quorum(name)),
-            "identity" => Ok(self.identity(name, arg, &words.collect::<Vec<_>>())),
-            "etcd-host" => Ok(self.etcd_host(name)),
-            "cluster-status" => Ok(self.cluster_status(name)),
-            "unmanaged" => Ok(self.unmanaged(name)),
-            "certs" => Ok(self.certificates(name) + &self.client_certificates(name)),
-            "rotation" => Ok(self.rotation(name, arg, words.next().unwrap_or_default())),
-            "place-certificates" => {
-                // The arguments are quoted for the shell.
-                let mut words = words.map(|word| word.trim_matches('\''));
+            Query::KubeadmStatus => self.through_admin(name).map(|()| self.cluster_status.clone()),
+            Query::Dns => self.through_admin(name).map(|()| self.dns_json()),
+            Query::Serving => self.serving(name, &std::iter::once(arg).chain(words).collect::<Vec<_>>()),
+            Query::Nodes => self.through_admin(name).map(|()| self.nodes_json()),
+            Query::StaticPods => Ok(self.static_pods(name)),
+            Query::ControlPlane => Ok(self.control_plane(name)),
+            Query::Etcd => self.etcd_json(name),
+            Query::EtcdQuorum => Ok(self.etcd_quorum(name)),
+            Query::Identity => Ok(self.identity(name, arg, &words.collect::<Vec<_>>())),
+            Query::EtcdHost => Ok(self.etcd_host(name)),
+            Query::ClusterStatus => Ok(self.cluster_status(name)),
+            Query::Unmanaged => Ok(self.unmanaged(name)),
+            Query::Certs => Ok(self.certificates(name) + &self.client_certificates(name)),
+            Query::Rotation => Ok(self.rotation(name, arg, words.next().unwrap_or_default())),
+            Query::PlaceCertificates => {
                 let (dir, words) = (words.next().unwrap_or_default(), words.collect::<Vec<_>>());
                 Ok(self.not_placed(name, dir, &words))
             }
-            "firewall-table" => Ok(self.firewall_table(name, arg)),
-            "token-pods" => self.through_admin(name).map(|()| self.token_pods.clone()),
-            "release" => self.release_json(name, arg, words.next().unwrap_or_default()),
-            "manifest" => self.applied(name, arg),
-            "namespace" => self
+            Query::FirewallTable => Ok(self.firewall_table(name, arg)),
+            Query::TokenPods => self.through_admin(name).map(|()| self.token_pods.clone()),
+            Query::Release => self.release_json(name, arg, words.next().unwrap_or_default()),
+            Query::Manifest => self.applied(name, arg),
+            Query::Namespace => self
                 .through_admin(name)
                 .map(|()| if self.test_namespace { format!("namespace/{arg}\n") } else { String::new() }),
-            _ => return Answer::Shell { code: 127, stdout: String::new(), stderr: format!("unknown probe {first}") },
+            _ => return Answer::Shell { code: 127, stdout: String::new(), stderr: format!("unknown probe {query:?}") },
         };
         match result {
             Ok(stdout) => Answer::Shell { code: 0, stdout, stderr: String::new() },

@@ -2,7 +2,7 @@
 
 use super::effect::{broken, done};
 use super::world::World;
-use crate::host::Output;
+use crate::host::{Output, Script};
 
 const MANAGER: &str = "/etc/kubernetes/manifests/kube-controller-manager.yaml";
 const SIGNER: &str = "    - --cluster-signing-cert-file=";
@@ -69,7 +69,7 @@ impl World {
     pub(super) fn rotation_script(
         &mut self,
         name: &str,
-        script: &str,
+        script: Script,
         args: &[&str],
         stdin: &[u8],
         now: u64,
@@ -78,17 +78,17 @@ impl World {
         let Some(m) = self.machines.get_mut(name) else { return broken(255, "no machine") };
         let input = String::from_utf8_lossy(stdin).into_owned();
         match (script, args) {
-            ("rotation-keep", [dir, cert, key]) => {
+            (Script::RotationKeep, [dir, cert, key]) => {
                 for (from, to) in [(key, "old.key"), (cert, "old.crt")] {
                     let content = m.text(from);
                     m.write(&format!("{dir}/{to}"), content.as_bytes(), 0o600, now);
                 }
             }
-            ("rotation-place-key", [from, to]) => {
+            (Script::RotationPlaceKey, [from, to]) => {
                 let content = m.text(from);
                 m.write(to, content.as_bytes(), 0o600, now);
             }
-            ("rotation-kubeconfig", [path]) => {
+            (Script::RotationKubeconfig, [path]) => {
                 let mut lines = input.lines();
                 let mut text = m.text(path);
                 if let Some(ca) = lines.next().filter(|ca| !ca.is_empty()) {
@@ -99,17 +99,17 @@ impl World {
                 }
                 m.write(path, text.as_bytes(), 0o600, now);
             }
-            ("rotation-kubelet-pem", [path]) => {
+            (Script::RotationKubeletPem, [path]) => {
                 let old = m.text(path);
                 let key = old.find("-----BEGIN PRIVATE KEY").map(|at| old[at..].to_owned()).unwrap_or_default();
                 m.write(path, format!("{input}{key}").as_bytes(), 0o600, now);
             }
-            ("rotation-publish", [_, cert, ..]) if up => {
+            (Script::RotationPublish, [_, cert, ..]) if up => {
                 self.accounts = m.text(cert);
                 return done("2026-01-01T00:00:09Z\n");
             }
-            ("kubelet-restart", [_]) => m.start("kubelet.service", now),
-            _ => return broken(1, format!("the fake cannot do {script} here")),
+            (Script::KubeletRestart, [_]) => m.start("kubelet.service", now),
+            _ => return broken(1, format!("the fake cannot do {script:?} here")),
         }
         done("")
     }

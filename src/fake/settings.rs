@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::effect::{broken, done};
 use super::world::World;
 use crate::core::node_paths::RUNTIME_BEFORE;
-use crate::host::Output;
+use crate::host::{Output, Script};
 
 const UNFINISHED: &[u8] = b"unfinished\n";
 const PKI: &str = "/etc/kubernetes/pki";
@@ -151,10 +151,10 @@ impl World {
             + &say("proxy", "KubeProxyConfiguration")
     }
 
-    pub(super) fn settings_script(&mut self, name: &str, script: &str, args: &[&str], now: u64) -> Output {
+    pub(super) fn settings_script(&mut self, name: &str, script: Script, args: &[&str], now: u64) -> Output {
         let read = |path: &str| self.machines.get(name).map(|m| m.text(path)).unwrap_or_default();
         match (script, args) {
-            ("upload-settings", [path, dns]) => {
+            (Script::UploadSettings, [path, dns]) => {
                 let text = read(path);
                 if let Err(e) = self.through_admin(name) {
                     return broken(1, e);
@@ -166,11 +166,11 @@ impl World {
                 self.upgrade_addons(|addon| addon == "coredns" && *dns == "yes");
                 done("")
             }
-            ("control-plane-settings", [path, certificate, components, kept]) => {
+            (Script::ControlPlaneSettings, [path, certificate, components, kept]) => {
                 let text = read(path);
                 self.new_pods(name, &text, *certificate == "yes", components, kept, now)
             }
-            ("settings-back", [before]) => {
+            (Script::SettingsBack, [before]) => {
                 let Some(m) = self.machines.get_mut(name) else { return broken(255, "no machine") };
                 let old: Vec<(String, Vec<u8>)> = m
                     .files
@@ -183,13 +183,13 @@ impl World {
                 }
                 done("")
             }
-            ("kubelet-settings", [_, flags, kept, requests]) => {
+            (Script::KubeletSettings, [_, flags, kept, requests]) => {
                 let flags = read(flags);
                 self.keep_serving(name, !requests.is_empty(), now);
                 self.new_kubelet(name, &flags, kept, now)
             }
-            ("runtime-settings", [mode, kept, rest @ ..]) => self.new_containerd(name, mode, kept, rest, now),
-            ("proxy-settings", [path, ..]) => {
+            (Script::RuntimeSettings, [mode, kept, rest @ ..]) => self.new_containerd(name, mode, kept, rest, now),
+            (Script::ProxySettings, [path, ..]) => {
                 if let Err(e) = self.through_admin(name) {
                     return broken(1, e);
                 }
@@ -200,7 +200,7 @@ impl World {
                 self.proxy = text;
                 done("")
             }
-            _ => broken(127, format!("the fake knows no script {script}")),
+            _ => broken(127, format!("the fake knows no script {script:?}")),
         }
     }
 

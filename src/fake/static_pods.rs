@@ -4,7 +4,7 @@ use chrono::DateTime;
 
 use super::world::World;
 use crate::core::version::KubeVersion;
-use crate::host::Probe;
+use crate::host::{Probe, Query};
 
 /// The time from the start of a new kubelet until it restarts its static pods, in seconds.
 const RESYNC_AFTER: u64 = 12;
@@ -37,7 +37,7 @@ impl World {
 
     /// Advances the time when the probes include one of static pods, which is repeated after a pause.
     pub(super) fn time_passes(&mut self, probes: &[Probe]) {
-        if probes.iter().any(|p| matches!(p, Probe::Shell(text) if text.starts_with("# probe:static-pods "))) {
+        if probes.iter().any(|p| matches!(p, Probe::Shell(Query::StaticPods, _))) {
             self.seconds += LOOK;
         }
     }

@@ -10,7 +10,7 @@ use super::settings::static_pod;
 use super::world::World;
 use crate::core::Digest;
 use crate::core::version::KubeVersion;
-use crate::host::Output;
+use crate::host::{Output, Script};
 
 const COMPONENTS: [&str; 3] = ["kube-apiserver", "kube-controller-manager", "kube-scheduler"];
 const KEPT: [&str; 5] = [
@@ -98,9 +98,9 @@ impl World {
             .collect()
     }
 
-    pub(super) fn upgrade_script(&mut self, name: &str, script: &str, args: &[&str], now: u64, half: bool) -> Output {
+    pub(super) fn upgrade_script(&mut self, name: &str, script: Script, args: &[&str], now: u64, half: bool) -> Output {
         match (script, args) {
-            ("upgrade-addons", [_, proxy, dns, _]) => {
+            (Script::UpgradeAddons, [_, proxy, dns, _]) => {
                 if let Err(e) = self.through_admin(name) {
                     return broken(1, e);
                 }
@@ -109,20 +109,20 @@ impl World {
                 self.upgrade_addons(|addon| wanted(addon) && there.iter().any(|a| a == addon));
                 done("")
             }
-            ("cordon", [node, version]) => self.cordon(name, node, version),
-            ("uncordon", [node, ends]) => self.uncordon(name, node, *ends == "ends"),
-            ("kubeadm-upgrade", [mode, version, ..]) => self.kubeadm_upgrade(name, mode, version, now, half),
-            ("system-pods", _) => self.through_admin(name).map_or_else(|e| broken(1, e), |()| done("")),
-            ("gate", _) if self.gate_closed => broken(1, "the gate is closed"),
-            ("gate", _) => done(""),
-            ("snapshot", [path]) => {
+            (Script::Cordon, [node, version]) => self.cordon(name, node, version),
+            (Script::Uncordon, [node, ends]) => self.uncordon(name, node, *ends == "ends"),
+            (Script::KubeadmUpgrade, [mode, version, ..]) => self.kubeadm_upgrade(name, mode, version, now, half),
+            (Script::SystemPods, _) => self.through_admin(name).map_or_else(|e| broken(1, e), |()| done("")),
+            (Script::Gate, _) if self.gate_closed => broken(1, "the gate is closed"),
+            (Script::Gate, _) => done(""),
+            (Script::Snapshot, [path]) => {
                 if !self.reaches_etcd(name) || !self.quorum() {
                     return broken(1, "etcd does not answer");
                 }
                 self.write(name, path, b"etcd", now);
                 done("")
             }
-            ("keep", [_, list, what]) => {
+            (Script::Keep, [_, list, what]) => {
                 let Some(m) = self.machines.get_mut(name) else { return broken(255, "no machine") };
                 let files: Vec<(String, Digest)> = KEPT
                     .iter()
@@ -134,8 +134,8 @@ impl World {
                 m.write(list, text.as_bytes(), 0o600, now);
                 done("")
             }
-            ("rollback", [_, list]) => self.rollback(name, list, now),
-            _ => broken(127, format!("the fake knows no script {script}")),
+            (Script::Rollback, [_, list]) => self.rollback(name, list, now),
+            _ => broken(127, format!("the fake knows no script {script:?}")),
         }
     }
 

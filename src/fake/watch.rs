@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use super::world::World;
-use crate::host::Command;
+use crate::host::{Command, Script};
 
 /// What changed the world.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,12 +68,10 @@ impl World {
 
     /// Whether a command stops the API server or etcd of a control plane while it runs.
     pub(super) fn restarts(&self, name: &str, command: &Command) -> bool {
-        let argv: Vec<&str> = command.argv.iter().map(String::as_str).collect();
-        let ["sh", "-c", text, "sh", args @ ..] = argv.as_slice() else { return false };
-        let script = text.lines().next().and_then(|l| l.strip_prefix("# apply:")).unwrap_or_default();
-        let down = match (script, args) {
-            ("kubeadm-upgrade", _) => true,
-            ("static-pod-restart", [component, ..]) => matches!(*component, "etcd" | "kube-apiserver"),
+        let Some((script, args)) = command.as_script() else { return false };
+        let down = match (script, args.as_slice()) {
+            (Script::KubeadmUpgrade, _) => true,
+            (Script::StaticPodRestart, [component, ..]) => matches!(*component, "etcd" | "kube-apiserver"),
             _ => false,
         };
         down && self.etcd.contains_key(name)

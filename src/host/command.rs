@@ -3,6 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use super::node_scripts::Script;
 use crate::core::error::{Error, FailedCommand};
 use crate::core::escape::{shell_line, visible};
 
@@ -26,6 +27,7 @@ pub struct Command {
     pub unit: Option<String>,
     /// The standard output may contain a secret, so no error shows it.
     pub secret: bool,
+    script: Option<Script>,
 }
 
 /// The time limit of a command that sets none.
@@ -41,7 +43,19 @@ impl Command {
             timeout: DEFAULT_TIMEOUT,
             unit: None,
             secret: false,
+            script: None,
         }
+    }
+    /// Creates the command `sh -c TEXT sh ARGS...`. The script can use the functions of `put.sh`.
+    #[must_use]
+    pub fn script(script: Script, args: &[&str]) -> Self {
+        let text = format!("{}{}", include_str!("put.sh"), script.text());
+        Self { script: Some(script), ..Self::new(["sh", "-c", &text, "sh"].into_iter().chain(args.iter().copied())) }
+    }
+    /// Returns the script and its arguments, if the command runs one.
+    #[must_use]
+    pub fn as_script(&self) -> Option<(Script, Vec<&str>)> {
+        Some((self.script?, self.argv.iter().skip(4).map(String::as_str).collect()))
     }
     /// Sets the standard input.
     #[must_use]
@@ -73,10 +87,13 @@ impl Command {
         self.unit = Some(name.into());
         self
     }
-    /// Returns the command line as shown to users and written to the journal.
+    /// Returns the command line as shown to users and written to the journal. A script is shown by its name.
     #[must_use]
     pub fn line(&self) -> String {
-        shell_line(&self.argv)
+        match self.as_script() {
+            Some((script, args)) => shell_line(&[&[script.name()], args.as_slice()].concat()),
+            None => shell_line(&self.argv),
+        }
     }
 }
 
@@ -228,6 +245,11 @@ mod tests {
             Ok(_) => panic!("it failed"),
             Err(error) => error,
         }
+    }
+
+    #[test]
+    fn script_is_shown_by_its_name_and_arguments() {
+        assert_eq!(Command::script(Script::Cordon, &["w1", "a b"]).line(), "cordon w1 'a b'");
     }
 
     #[test]

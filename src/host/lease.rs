@@ -2,12 +2,11 @@
 //! the one before, and the host refuses changes with another token. So an operation that was suspended cannot
 //! change anything after another one has started.
 
+use super::node_scripts::Script;
 use super::{Command, ExitState, Output};
 use crate::core::error::{Error, Result};
 use crate::core::escape::shell_line;
 use crate::core::node_paths::{CLAIM_FILE, LEASE_DIR};
-
-const SCRIPT: &str = include_str!("lease.sh");
 
 /// The exit status of a change that the host refused.
 const LOST: u32 = 97;
@@ -102,7 +101,7 @@ impl LeaseRequest<'_> {
             Self::Show => ["show".into(), text(0), none(), none(), text(0), none()],
         };
         let arguments = [dir, CLAIM_FILE, &action, &token, &id, &earlier, &seconds, &description];
-        Command::new(["sh", "-c", SCRIPT, "sh"].into_iter().chain(arguments))
+        Command::script(Script::Lease, &arguments)
     }
 }
 

@@ -1,4 +1,3 @@
-# apply:lease
 # The lease of this host: only the operation that holds it may change the host.
 # $1 the directory of the lease, $2 the file that names the host's cluster, $3 take, follow, renew, release, break or
 # show, $4 token, $5 id of the operation, $6 ids of the operator's earlier operations, $7 seconds, $8 description.

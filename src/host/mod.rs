@@ -1,9 +1,10 @@
-//! Machines: the [`Host`] interface, its implementations over SSH and on this machine, and a fake for tests.
+//! Machines: the [`Host`] interface, and its implementations over SSH and on this machine.
 
 mod api;
 mod command;
 mod lease;
 mod local;
+mod node_scripts;
 mod probe;
 pub mod script;
 pub mod ssh;
@@ -12,4 +13,5 @@ pub use api::{Connector, FileSpec, Host};
 pub use command::{Command, DEFAULT_TIMEOUT, DiskFault, ExitState, Output};
 pub use lease::{Fence, LeaseReply, LeaseRequest, LeaseState};
 pub use local::LocalHost;
+pub use node_scripts::{Query, Script};
 pub use probe::{Answer, FileKind, FileState, Probe, UnitState};

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::node_scripts::Query;
 use crate::core::Digest;
+use crate::core::escape::shell_line;
 
 /// One read-only probe.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -25,8 +27,22 @@ pub enum Probe {
     Blob(Digest),
     /// The images in containerd's namespace `k8s.io`: name to digest.
     Images,
-    /// The result of a read-only shell snippet, which `sh -c` runs as root for at most 60 seconds.
-    Shell(String),
+    /// The result of a read-only script with these arguments. It runs as root for at most 60 seconds.
+    Shell(Query, Vec<String>),
+}
+
+impl Query {
+    /// The probe that runs this script with these arguments.
+    #[must_use]
+    pub fn probe(self, arguments: &[&str]) -> Probe {
+        Probe::Shell(self, arguments.iter().map(|&word| word.to_owned()).collect())
+    }
+
+    /// The text for `sh -c`, after a line that sets the arguments.
+    #[must_use]
+    pub fn text_with(self, arguments: &[impl AsRef<str>]) -> String {
+        format!("set -- {}\n{}", shell_line(arguments), self.text())
+    }
 }
 
 /// The answer to a [`Probe`].

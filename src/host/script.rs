@@ -40,7 +40,7 @@ pub fn render(probes: &[Probe]) -> String {
             }
             Probe::Blob(digest) => write!(blobs, " {}", digest.hex()),
             Probe::Images => writeln!(script, "images {n}"),
-            Probe::Shell(text) => writeln!(script, "shell {n} {}", shell_quote(text)),
+            Probe::Shell(query, args) => writeln!(script, "shell {n} {}", shell_quote(&query.text_with(args))),
         };
     }
     script + &blobs + "\necho end\n"
@@ -186,8 +186,13 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::host::Query;
 
     fn run_here(probes: &[Probe]) -> Result<Vec<Answer>> {
+        run_text(probes, &render(probes))
+    }
+
+    fn run_text(probes: &[Probe], text: &str) -> Result<Vec<Answer>> {
         let mut child = std::process::Command::new("sh")
             .arg("-s")
             .stdin(std::process::Stdio::piped())
@@ -195,7 +200,7 @@ mod tests {
             .spawn()
             .map_err(|e| Error::failed(e.to_string()))?;
         if let Some(mut stdin) = child.stdin.take() {
-            stdin.write_all(render(probes).as_bytes()).map_err(|e| Error::failed(e.to_string()))?;
+            stdin.write_all(text.as_bytes()).map_err(|e| Error::failed(e.to_string()))?;
         }
         let out = child.wait_with_output().map_err(|e| Error::failed(e.to_string()))?;
         parse(probes, &String::from_utf8_lossy(&out.stdout))
@@ -212,11 +217,13 @@ mod tests {
             Probe::Content(path.clone()),
             Probe::File("/nonexistent".into()),
             Probe::Dir(dir.path().to_string_lossy().into_owned()),
-            Probe::Shell("echo \"it's $1\"; echo err >&2; exit 7".into()),
+            Query::Module.probe(&["x"]),
             Probe::Sysctl("kernel.ostype".into()),
             Probe::Blob(Digest::of(b"not there")),
         ];
-        let answers = run_here(&probes)?;
+        let failing = shell_quote("echo \"it's $1\"; echo err >&2; exit 7");
+        let text = render(&probes).replace(&shell_quote(&Query::Module.text_with(&["x"])), &failing);
+        let answers = run_text(&probes, &text)?;
         let Answer::File(file) = &answers[0] else { return Err(Error::failed("no file")) };
         assert_eq!(file.content.as_deref(), Some(odd.as_slice()));
         assert_eq!(file.digest, Some(Digest::of(odd)));

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use provision::bundle::BundleManifest;
 use provision::cluster::kubeadm::{self, Members};
-use provision::cluster::state::{Membership, control_plane_health, membership, node_state, shell_probe, upgrade_state};
+use provision::cluster::state::{Membership, control_plane_health, membership, node_state, upgrade_state};
 use provision::host::Answer;
 
 use crate::support::recorded::shape::{lost, nearest, recordings, shape_of};
@@ -36,9 +36,10 @@ async fn answers_of_the_fake_cluster_have_the_fields_of_recorded_clusters() {
         let hosts = connect(&fake, &inv).await.unwrap();
         // The lab with Debian's packages has no CoreDNS.
         let has_dns = !text(&dir, "cp1", "dns").contains("\"items\": []");
-        for (host, probe, args) in RECORDED {
+        for (host, query, args) in RECORDED {
+            let probe = query.name();
             let args: Vec<&str> = args.iter().map(|a| if *a == "@cp1" { "192.168.10.11" } else { a }).collect();
-            let answers = hosts[host].probe(&[shell_probe(probe, &args)]).await.unwrap();
+            let answers = hosts[host].probe(&[query.probe(&args)]).await.unwrap();
             let [Answer::Shell { code: 0, stdout, .. }] = answers.as_slice() else {
                 panic!("{host} {probe}: {answers:?}")
             };
@@ -133,7 +134,8 @@ fn version_without_a_recording_is_compared_with_the_nearest_version() {
     }
     for pair in recordings().windows(2) {
         let [(older, before), (newer, after)] = pair else { unreachable!() };
-        for (host, probe, _) in RECORDED {
+        for (host, query, _) in RECORDED {
+            let probe = query.name();
             let lost = lost(probe, &text(before, host, probe), &text(after, host, probe));
             assert!(lost.is_empty(), "{host} {probe}: {lost:?} is read of {older} and not of {newer}");
         }

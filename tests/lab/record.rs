@@ -4,8 +4,7 @@
 
 use std::path::{Path, PathBuf};
 
-use provision::cluster::state::shell_probe;
-use provision::host::Probe;
+use provision::host::Query;
 
 use super::harness::{Lab, wait_for};
 use crate::support::recorded::shape::{lost, nearest};
@@ -23,7 +22,7 @@ const COMMANDS: [(&str, &str); 4] = [
         concat!(
             "set -- /run/recorded\n",
             include_str!("../../src/action/execute/etcd_util.sh"),
-            include_str!("../../src/ops/etcd/snapshot.sh"),
+            include_str!("../../src/action/backup/snapshot.sh"),
             "rm -rf /run/recorded\n"
         ),
     ),
@@ -45,10 +44,9 @@ pub fn cluster(lab: &Lab) {
 /// The host, name and shell line of everything that is recorded.
 fn questions(lab: &Lab) -> Vec<(&'static str, &'static str, String)> {
     let address = lab.address("cp1");
-    let probe = |(host, probe, args): (&'static str, &'static str, &[&'static str])| {
+    let probe = |(host, query, args): (&'static str, Query, &[&'static str])| {
         let args: Vec<&str> = args.iter().map(|a| if *a == "@cp1" { address.as_str() } else { a }).collect();
-        let Probe::Shell(text) = shell_probe(probe, &args) else { panic!("{probe} is no shell probe") };
-        (host, probe, text)
+        (host, query.name(), query.text_with(&args))
     };
     let commands = COMMANDS.into_iter().map(|(name, line)| ("cp1", name, line.to_owned()));
     RECORDED.into_iter().map(probe).chain(commands).collect()

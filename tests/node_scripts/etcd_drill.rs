@@ -7,7 +7,7 @@ use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 const DRILL: &str =
-    concat!(include_str!("../../src/action/execute/etcd_util.sh"), include_str!("../../src/ops/etcd/drill.sh"));
+    concat!(include_str!("../../src/action/execute/etcd_util.sh"), include_str!("../../src/action/backup/drill.sh"));
 
 /// Restores a snapshot only when it contains `whole`.
 const ETCDUTL: &str = r#"case "$1 $2" in

@@ -125,7 +125,7 @@ async fn assert_runs_as_root(what: &str, node: &Node) {
     }
     let out = host.run(&sh("cat /proc/[0-9]*/cmdline | tr '\\0' ' '").timeout(patience(20))).await.unwrap();
     assert!(!out.text().contains(PASSWORD), "{what}: the password is in a command line");
-    assert_eq!(host.probe(&[Probe::Shell("id -u".into())]).await.unwrap().len(), 1, "{what}");
+    assert_eq!(host.probe(&[Query::Swap.probe(&[])]).await.unwrap().len(), 1, "{what}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

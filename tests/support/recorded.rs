@@ -2,19 +2,21 @@
 
 pub mod shape;
 
+use provision::host::Query;
+
 /// Host, probe and arguments.
-pub const RECORDED: [(&str, &str, &[&str]); 11] = [
-    ("cp1", "cluster-settings", &["kubelet-config"]),
-    ("cp1", "cluster-status", &[]),
-    ("cp1", "control-plane", &["@cp1"]),
-    ("cp1", "dns", &[]),
-    ("cp1", "etcd", &[]),
-    ("cp1", "node-state", &["cp1"]),
-    ("cp1", "nodes", &[]),
-    ("cp1", "static-pods", &["cp1"]),
-    ("cp1", "upgrade", &[]),
-    ("w1", "node-state", &["w1"]),
-    ("w1", "upgrade", &[]),
+pub const RECORDED: [(&str, Query, &[&str]); 11] = [
+    ("cp1", Query::ClusterSettings, &["kubelet-config"]),
+    ("cp1", Query::ClusterStatus, &[]),
+    ("cp1", Query::ControlPlane, &["@cp1"]),
+    ("cp1", Query::Dns, &[]),
+    ("cp1", Query::Etcd, &[]),
+    ("cp1", Query::NodeState, &["cp1"]),
+    ("cp1", Query::Nodes, &[]),
+    ("cp1", Query::StaticPods, &["cp1"]),
+    ("cp1", Query::Upgrade, &[]),
+    ("w1", Query::NodeState, &["w1"]),
+    ("w1", Query::Upgrade, &[]),
 ];
 
 /// The name of the file that contains the answer.

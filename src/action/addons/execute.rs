@@ -4,27 +4,23 @@ use std::time::Duration;
 
 use base64::Engine as _;
 
-use crate::action::execute::context::{Context, script_command};
+use crate::action::execute::context::Context;
 use crate::action::execute::left_over::left_over;
-use crate::action::files::execute::CHECK;
 use crate::action::{ApplyManifest, HelmRelease, blob_path};
 use crate::cluster::state::{RELEASE_LABEL, release_mark};
 use crate::core::StepNote;
 use crate::core::error::{Error, Result};
-use crate::host::{Command, ExitState};
+use crate::host::{Command, ExitState, Script};
 use crate::inventory::PodSecurity;
 
 /// Admission webhooks may delay each object.
 const MANIFEST_TIMEOUT: Duration = Duration::from_secs(180);
 
-const MANIFEST: &str = include_str!("manifest.sh");
-
 pub(crate) async fn manifest(ctx: &Context, host: &str, action: &ApplyManifest) -> Result<()> {
     let ApplyManifest { name, digest, server_side } = action;
-    let text = format!("# apply:manifest\n{CHECK}{MANIFEST}");
     let blob = blob_path(digest);
     let args = [blob.as_str(), digest.hex(), if *server_side { "true" } else { "false" }];
-    ctx.script(host, "manifest", &text, &args, MANIFEST_TIMEOUT, &format!("apply manifest {name}"))
+    ctx.script(host, Script::Manifest, &args, MANIFEST_TIMEOUT, &format!("apply manifest {name}"))
         .await
         .map(drop)
         .map_err(|e| e.hint("repair the cause and run apply again; the objects before the failed one are applied"))
@@ -36,8 +32,6 @@ const ROLLED_BACK: u32 = 81;
 const TAKEN_AWAY: u32 = 82;
 /// The exit status when another helm changes the release, or was interrupted.
 const BUSY: u32 = 83;
-
-const RELEASE: &str = include_str!("release.sh");
 
 pub(crate) async fn release(
     ctx: &Context,
@@ -69,11 +63,10 @@ pub(crate) async fn release(
         flag(*skip_schema),
         pod_security.map_or("", PodSecurity::as_str),
     ];
-    let text = format!("# apply:release\n{CHECK}{RELEASE}");
     // A rollback may take as long as the change itself.
     let time_limit = Duration::from_secs(timeout_s.saturating_mul(2).saturating_add(120));
     let unit = format!("provision-helm-{namespace}-{release}");
-    let command = script_command(&text, &args).stdin(input).unit(&unit).timeout(time_limit);
+    let command = Command::script(Script::Release, &args).stdin(input).unit(&unit).timeout(time_limit);
     let shown = Command::new(["helm", "upgrade", "--install", release, &blob, "--namespace", namespace]);
     notes(StepNote::Text(format!("helm waits up to {timeout_s} s until {release} runs")));
     // A command of an earlier run may use older values.
@@ -104,8 +97,6 @@ pub(crate) async fn release(
 mod tests {
     use std::os::unix::fs::PermissionsExt as _;
 
-    use super::*;
-
     /// The arguments that the script passes to `helm upgrade` and `kubectl label`, with replacements for both programs.
     fn upgrade(skip_schema: &str, standard: &str) -> std::io::Result<String> {
         let dir = tempfile::tempdir()?;
@@ -117,7 +108,8 @@ mod tests {
             std::fs::write(at(name), body)?;
             std::fs::set_permissions(at(name), std::fs::Permissions::from_mode(0o755))?;
         }
-        let script = RELEASE.replace("/run/provision", &at("run")).replace("/var/lib/provision", &at("lib"));
+        let script =
+            include_str!("release.sh").replace("/run/provision", &at("run")).replace("/var/lib/provision", &at("lib"));
         let path = format!("{}:{}", dir.path().display(), std::env::var("PATH").unwrap_or_default());
         let args = ["chart", "00", "web", "shop", "mark", "a=b", "60", "true", "true", skip_schema, standard];
         let out = std::process::Command::new("sh")

@@ -9,16 +9,15 @@ use crate::cluster::kubeadm::Placed;
 use crate::cluster::state::{SERVICE_ACCOUNTS, place_words};
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::NODE_KEYS;
+use crate::host::Script;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Copies the node's keys and certificates to the places where Kubernetes reads them.
 pub(crate) async fn place(ctx: &Context, host: &str, placed: &[Placed]) -> Result<()> {
-    const TEXT: &str =
-        concat!("# apply:place-certificates\n", include_str!("../../cluster/state/place_certificates.sh"));
     let words = place_words(placed);
     let args: Vec<&str> = ["place", NODE_KEYS].into_iter().chain(words.iter().map(String::as_str)).collect();
-    ctx.script(host, "place-certificates", TEXT, &args, TIMEOUT, "put the certificates into place").await.map(drop)
+    ctx.script(host, Script::PlaceCertificates, &args, TIMEOUT, "put the certificates into place").await.map(drop)
 }
 
 /// Copies the key for service account tokens from one control plane to another.
@@ -62,9 +61,8 @@ mod tests {
             config("out/k.conf", Some(at("out/etcd/a"))),
         ];
         let run = |mode: &str| -> std::result::Result<String, std::io::Error> {
-            let text = include_str!("../../cluster/state/place_certificates.sh");
             let from = dir.path().to_string_lossy().into_owned();
-            let command = crate::action::execute::context::script_command(text, &[mode, &from]);
+            let command = crate::host::Command::script(super::Script::PlaceCertificates, &[mode, &from]);
             let out = Command::new(&command.argv[0]).args(&command.argv[1..]).args(place_words(&all)).output()?;
             Ok(String::from_utf8_lossy(&out.stdout).into_owned() + &String::from_utf8_lossy(&out.stderr))
         };

@@ -21,8 +21,9 @@ use crate::cluster::state::SERVICE_ACCOUNTS;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::node_paths::NODE_KEYS;
 use crate::core::write_private;
+use crate::host::Script;
 
-const KEYS: Task = Task { verb: "keys", shown: "make-keys", attempted: "create the keys" };
+const KEYS: Task = Task { verb: "keys", script: Script::MakeKeys, attempted: "create the keys" };
 
 /// kubeadm before 1.22 accepts only RSA keys for service accounts. kubeadm itself uses this length.
 const RSA_BITS: usize = 2048;

@@ -1,4 +1,3 @@
-# apply:cordon
 # Cordons the node $1 for the upgrade to version $2, and records whether provision cordoned it.
 k="kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=20s"
 off=$($k get node "$1" -o 'jsonpath={.spec.unschedulable}') || exit 1

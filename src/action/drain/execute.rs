@@ -9,7 +9,7 @@ use crate::action::execute::context::Context;
 use crate::action::{Drain, Evacuate, network};
 use crate::cluster::state::{VERIFY_NAMESPACE, movable_pods, pods_probe};
 use crate::core::error::{Error, FailedCommand, Result};
-use crate::host::Answer;
+use crate::host::{Answer, Script};
 use crate::inventory::{LostPods, Unfinished};
 
 const SHORT: Duration = Duration::from_secs(60);
@@ -20,15 +20,13 @@ const SLACK: Duration = Duration::from_secs(60);
 /// stays cordoned after the upgrade.
 pub(crate) async fn cordon(ctx: &Context, through: &str, node: &str, version: &str) -> Result<()> {
     // One patch sets the cordon and records that `provision` set it. After an interruption the next run can read this.
-    const TEXT: &str = include_str!("cordon.sh");
-    ctx.script(through, "cordon", TEXT, &[node, version], SHORT, &format!("cordon {node}")).await.map(drop)
+    ctx.script(through, Script::Cordon, &[node, version], SHORT, &format!("cordon {node}")).await.map(drop)
 }
 
 /// Uncordons the node if `provision` cordoned it. With `ends` the mark of the upgrade is removed too.
 pub(crate) async fn uncordon(ctx: &Context, through: &str, node: &str, ends: bool) -> Result<()> {
-    const TEXT: &str = include_str!("uncordon.sh");
     let ends = if ends { "ends" } else { "goes-on" };
-    ctx.script(through, "uncordon", TEXT, &[node, ends], SHORT, &format!("uncordon {node}")).await.map(drop)
+    ctx.script(through, Script::Uncordon, &[node, ends], SHORT, &format!("uncordon {node}")).await.map(drop)
 }
 
 /// Evicts the pods of the node as their disruption budgets allow, for at most `timeout_s` seconds of the action.
@@ -57,8 +55,7 @@ pub(crate) async fn drain(ctx: &Context, action: &Drain) -> Result<()> {
 pub(crate) async fn evacuate(ctx: &Context, through: &str, action: &Evacuate) -> Result<()> {
     let Evacuate { node, timeout_s, grace_s, unfinished } = action;
     // One patch sets the cordon and records who set it, as for an upgrade. The record of an earlier run is kept.
-    const CORDON: &str = include_str!("leave_cordon.sh");
-    ctx.script(through, "leave-cordon", CORDON, &[node], SHORT, &format!("cordon {node}")).await?;
+    ctx.script(through, Script::LeaveCordon, &[node], SHORT, &format!("cordon {node}")).await?;
     let force = *unfinished == Unfinished::Force;
     let Some(error) = empty(ctx, through, node, *timeout_s, *grace_s, force).await? else { return Ok(()) };
     stay(ctx, through, node).await.map_err(|e| Error::unreachable("the API does not answer").source(e))?;
@@ -69,8 +66,7 @@ pub(crate) async fn evacuate(ctx: &Context, through: &str, action: &Evacuate) ->
 
 /// Undoes the cordon of [`evacuate`].
 async fn stay(ctx: &Context, through: &str, node: &str) -> Result<()> {
-    const TEXT: &str = include_str!("leave_uncordon.sh");
-    ctx.script(through, "leave-uncordon", TEXT, &[node], SHORT, &format!("uncordon {node}")).await.map(drop)
+    ctx.script(through, Script::LeaveUncordon, &[node], SHORT, &format!("uncordon {node}")).await.map(drop)
 }
 
 /// Drains the node. `Some` is the error when pods are left: it lists these pods, and the

@@ -1,4 +1,3 @@
-# apply:leave-cordon
 # Cordons the node $1 before its removal, and records whether it was cordoned already.
 k="kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=20s"
 off=$($k get node "$1" -o 'jsonpath={.spec.unschedulable}') && by=$($k get node "$1" -o 'jsonpath={.metadata.annotations.provision\.dev/leaving}') || exit 1

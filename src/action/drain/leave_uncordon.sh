@@ -1,4 +1,3 @@
-# apply:leave-uncordon
 # Cancels the removal of the node $1, and uncordons it if provision cordoned it.
 k="kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=20s"
 by=$($k get node "$1" -o 'jsonpath={.metadata.annotations.provision\.dev/leaving}') || exit 1

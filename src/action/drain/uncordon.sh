@@ -1,4 +1,3 @@
-# apply:uncordon
 # Uncordons the node $1 if provision cordoned it. With $2 = ends, also removes the annotation of the upgrade.
 k="kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=20s"
 by=$($k get node "$1" -o 'jsonpath={.metadata.annotations.provision\.dev/cordoned-by}') || exit 1

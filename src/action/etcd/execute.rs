@@ -12,7 +12,7 @@ use crate::cluster::state::{ETCD_CLIENT, etcd_probe, template};
 use crate::core::Digest;
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::{ETCD_CLIENT_DIR, ETCD_DIR, ETCD_INITIAL};
-use crate::host::Answer;
+use crate::host::{Answer, Script};
 
 const TIMEOUT: Duration = Duration::from_secs(150);
 
@@ -100,10 +100,5 @@ pub(crate) async fn enter(ctx: &Context, host: &str, member: &str, peer_url: &st
 
 /// Changes the list of etcd members. `through` is the host that runs the command.
 pub(crate) async fn change(ctx: &Context, through: &str, args: &[&str], attempted: &str) -> Result<()> {
-    const TEXT: &str = concat!(
-        "# apply:etcd-member\n",
-        include_str!("../../cluster/state/etcd_access.sh"),
-        include_str!("etcd_member.sh")
-    );
-    ctx.script(through, "etcd-member", TEXT, args, TIMEOUT, attempted).await.map(drop)
+    ctx.script(through, Script::EtcdMember, args, TIMEOUT, attempted).await.map(drop)
 }

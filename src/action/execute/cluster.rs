@@ -8,7 +8,7 @@ use super::context::Context;
 use crate::action::Spec;
 use crate::core::StepNote;
 use crate::core::error::{Error, Result};
-use crate::host::{Answer, Command};
+use crate::host::{Answer, Command, Script};
 
 const KUBECTL: [&str; 3] = ["kubectl", "--kubeconfig", "/etc/kubernetes/admin.conf"];
 /// The pause between two probes. A probe is one round trip.
@@ -21,7 +21,6 @@ pub(crate) fn kubectl<'a>(args: impl IntoIterator<Item = &'a str>) -> Command {
     Command::new(KUBECTL.into_iter().chain(args))
 }
 
-const RESTART: &str = include_str!("restart.sh");
 /// Longer than the delay of the kubelet before it starts a container that ended twice.
 const RESTART_TIMEOUT: Duration = Duration::from_secs(240);
 
@@ -30,7 +29,7 @@ const RESTART_TIMEOUT: Duration = Duration::from_secs(240);
 pub(crate) async fn restart_pods(ctx: &Context, host: &str, components: &[String]) -> Result<()> {
     let restarts = components.iter().map(|component| async move {
         let attempted = format!("restart {component}");
-        ctx.script(host, "static-pod-restart", RESTART, &[component], RESTART_TIMEOUT, &attempted).await
+        ctx.script(host, Script::StaticPodRestart, &[component], RESTART_TIMEOUT, &attempted).await
     });
     futures::future::try_join_all(restarts)
         .await
@@ -43,7 +42,7 @@ pub(crate) async fn restart_pods(ctx: &Context, host: &str, components: &[String
 pub(crate) async fn restart_within(ctx: &Context, host: &str, component: &str, limit_s: u64) -> Result<bool> {
     let attempted = format!("restart {component}");
     let args = [component, &limit_s.to_string()];
-    let ended = ctx.script(host, "static-pod-restart", RESTART, &args, RESTART_TIMEOUT, &attempted).await?;
+    let ended = ctx.script(host, Script::StaticPodRestart, &args, RESTART_TIMEOUT, &attempted).await?;
     Ok(ended.text().trim() != "waiting")
 }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::backup::Backup;
 use crate::core::error::{Error, Result};
 use crate::core::{Blob, Digest, Event, NullSink, Sink};
-use crate::host::{Answer, Command, Host, Output, Probe};
+use crate::host::{Answer, Command, Host, Output, Probe, Script};
 use crate::inventory::Inventory;
 
 /// Returns a blob on the operator's machine.
@@ -79,13 +79,7 @@ impl Context {
 
     /// Runs a command and records it. The result is `Ok` also when the command ran and failed.
     pub(crate) async fn run(&self, host: &str, command: &Command) -> Result<Output> {
-        let result = self.host(host)?.run(command).await;
-        let ended = match &result {
-            Ok(output) => output.exit.to_string(),
-            Err(error) => error.to_string(),
-        };
-        self.sink.event(&Event::Command { host: host.to_owned(), line: command.line(), ended });
-        result
+        self.run_shown(host, command, command).await
     }
 
     /// Runs a command. `attempted` completes "failed to" in the error when the command fails.
@@ -93,20 +87,16 @@ impl Context {
         self.run(host, &command).await?.check(host, &command, attempted)
     }
 
-    /// Runs a constant shell script with positional arguments. The journal shows `name` instead of the script.
-    /// `attempted` completes "failed to" in the error when the script fails.
+    /// Runs a script. `attempted` completes "failed to" in the error when the script fails.
     pub(crate) async fn script(
         &self,
         host: &str,
-        name: &str,
-        text: &str,
+        script: Script,
         args: &[&str],
         timeout: Duration,
         attempted: &str,
     ) -> Result<Output> {
-        let command = script_command(text, args).timeout(timeout);
-        let shown = Command::new(std::iter::once(name).chain(args.iter().copied()));
-        self.run_shown(host, &command, &shown).await?.check(host, &shown, attempted)
+        self.must(host, Command::script(script, args).timeout(timeout), attempted).await
     }
 
     /// Runs a command that is recorded as `shown`. The result is `Ok` also when the command ran and failed.
@@ -122,14 +112,6 @@ impl Context {
         let mut answers = self.host(host)?.probe(&[probe]).await?;
         answers.pop().ok_or_else(|| Error::failed("the host gave no answer").on(host))
     }
-}
-
-/// The command `sh -c TEXT sh ARGS...`. The functions of `put.sh` are defined in it.
-pub(crate) fn script_command(text: &str, args: &[&str]) -> Command {
-    // The first line may be a comment with the name of the script. It has to stay the first line.
-    let (name, rest) = text.split_once('\n').filter(|(first, _)| first.starts_with('#')).unwrap_or(("", text));
-    let text = format!("{name}\n{}{rest}", include_str!("../../host/put.sh"));
-    Command::new(["sh", "-c", &text, "sh"].into_iter().chain(args.iter().copied()))
 }
 
 /// A backup that was verified.

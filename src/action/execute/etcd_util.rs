@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use super::context::{Context, script_command};
+use super::context::Context;
 use crate::core::error::Result;
-use crate::host::{Command, ExitState, Output};
+use crate::host::{Command, ExitState, Output, Script};
 
 /// The exit status of a script that finds neither `etcdutl` nor an `etcdctl` with the same functions.
 const NO_ETCDUTL: u32 = 69;
@@ -14,16 +14,15 @@ const NO_ETCDUTL: u32 = 69;
 pub(crate) async fn snapshot_script(
     ctx: &Context,
     host: &str,
-    (name, text): (&str, &str),
+    script: Script,
     args: &[&str],
     timeout: Duration,
     attempted: &str,
 ) -> Result<Output> {
-    let text = format!("# apply:{name}\n{}{text}", include_str!("etcd_util.sh"));
-    let shown = Command::new(std::iter::once(name).chain(args.iter().copied()));
-    let output = ctx.run_shown(host, &script_command(&text, args).timeout(timeout), &shown).await?;
+    let command = Command::script(script, args).timeout(timeout);
+    let output = ctx.run(host, &command).await?;
     let lacks = output.exit == ExitState::Code(NO_ETCDUTL);
-    output.check(host, &shown, attempted).map_err(|error| {
+    output.check(host, &command, attempted).map_err(|error| {
         if !lacks {
             return error;
         }

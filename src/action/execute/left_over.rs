@@ -6,9 +6,7 @@ use tokio::time::Instant;
 
 use super::context::Context;
 use crate::core::error::{Error, Result};
-use crate::host::DEFAULT_TIMEOUT;
-
-const LEFT_OVER: &str = include_str!("left_over.sh");
+use crate::host::{DEFAULT_TIMEOUT, Script};
 
 /// How the command of an earlier run ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,7 +24,7 @@ pub(crate) async fn left_over(ctx: &Context, host: &str, unit: &str, limit: Dura
     let until = Instant::now() + limit;
     loop {
         let attempted = "check for a command of an earlier run";
-        let said = ctx.script(host, "left-over", LEFT_OVER, &[unit], DEFAULT_TIMEOUT, attempted).await?;
+        let said = ctx.script(host, Script::LeftOver, &[unit], DEFAULT_TIMEOUT, attempted).await?;
         match said.text().trim() {
             "" => return Ok(None),
             "0" => return Ok(Some(Ended::Well)),
@@ -91,7 +89,7 @@ mod tests {
         // systemd reports a unit as active for a moment after its command has ended.
         std::fs::write(at("systemctl"), "#!/bin/sh\necho deactivating\n").unwrap();
         std::fs::set_permissions(at("systemctl"), std::fs::Permissions::from_mode(0o755)).unwrap();
-        let script = LEFT_OVER.replace("/run/provision", &dir.path().display().to_string());
+        let script = Script::LeftOver.text().replace("/run/provision", &dir.path().display().to_string());
         let path = format!("{}:{}", dir.path().display(), std::env::var("PATH").unwrap_or_default());
         let look = || {
             let mut shell = std::process::Command::new("sh");

@@ -1,4 +1,3 @@
-# apply:left-over
 # Argument: $1 the unit. Prints `running`, or the exit status if no run has read it yet, and records that it was
 # read. A unit whose status was read has ended, even if systemd still reports it as active.
 f=/run/provision/$1

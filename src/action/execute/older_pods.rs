@@ -7,10 +7,9 @@ use super::cluster::kubectl;
 use super::context::Context;
 use crate::action::Notes;
 use crate::cluster::rotation::{Behind, behind};
-use crate::cluster::state::shell_probe;
 use crate::core::StepNote;
 use crate::core::error::{Error, FailedCommand, Result};
-use crate::host::Answer;
+use crate::host::{Answer, Query};
 
 /// The time limit of one rollout.
 const ROLLOUT: Duration = Duration::from_secs(1800);
@@ -20,7 +19,7 @@ const ROLLOUT: Duration = Duration::from_secs(1800);
 /// # Errors
 /// The pods cannot be listed.
 pub(crate) async fn older_pods(ctx: &Context, host: &str, since: &str) -> Result<Vec<Behind>> {
-    match ctx.ask(host, shell_probe("token-pods", &[])).await? {
+    match ctx.ask(host, Query::TokenPods.probe(&[])).await? {
         Answer::Shell { code: 0, stdout, .. } => Ok(behind(&stdout, since)),
         Answer::Shell { stderr, .. } => Err(Error::failed("failed to list the pods")
             .on(host)

@@ -6,24 +6,23 @@ use std::time::Duration;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::context::{Context, script_command};
+use super::context::Context;
 use crate::action::blob_path;
 use crate::bundle::ProgramCopy;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::node_paths::NODE_KEYS;
-use crate::host::{Answer, Command, Probe};
+use crate::host::{Answer, Command, Probe, Script};
 use crate::inventory::Arch;
 
 /// An RSA key on a slow machine takes the longest.
 const TIMEOUT: Duration = Duration::from_secs(180);
-const RUN: &str = include_str!("program.sh");
 
 /// A task of the program on a node.
 pub(crate) struct Task {
     /// The hidden command of `provision certs`.
     pub(crate) verb: &'static str,
-    /// The name of the task in the journal.
-    pub(crate) shown: &'static str,
+    /// The script that starts the program.
+    pub(crate) script: Script,
     /// Completes "failed to" in errors.
     pub(crate) attempted: &'static str,
 }
@@ -88,10 +87,9 @@ impl Program {
         }
         let stdin = serde_json::to_vec(order).context(|| format!("failed to write the order to {}", task.attempted))?;
         let blob = blob_path(digest);
-        let text = format!("# apply:{}\n{RUN}", task.shown);
         let args = [blob.as_str(), NODE_KEYS, if kept { "keep" } else { "remove" }, task.verb];
-        let command = script_command(&text, &args).stdin(stdin).timeout(TIMEOUT);
-        let shown = Command::new([task.shown, NODE_KEYS]);
+        let command = Command::script(task.script, &args).stdin(stdin).timeout(TIMEOUT);
+        let shown = Command::new([task.script.name(), NODE_KEYS]);
         let output = ctx.run_shown(host, &command, &shown).await?;
         let output = output.check(host, &shown, task.attempted).map_err(|e| {
             e.hint(format!(

@@ -1,4 +1,3 @@
-# apply:static-pod-restart
 # Stops the container $1 of kube-system on this host, and waits until the kubelet has started a new one.
 # $2 (optional) a timeout in seconds: "waiting" is printed when the restart backoff of the kubelet takes longer.
 export PATH=$PATH:/usr/local/bin

@@ -9,7 +9,7 @@ use super::context::Context;
 use crate::action::Notes;
 use crate::core::StepNote;
 use crate::core::error::{Context as _, Error, Result};
-use crate::host::Command;
+use crate::host::{Command, Script};
 
 /// The amount of data that one command transfers, in MiB.
 const PIECE_MIB: u64 = 16;
@@ -42,7 +42,6 @@ pub(crate) async fn fetch(
 
 /// Writes the content of `from` to a file on the host that only root can read. The caller verifies its digest there.
 pub(crate) async fn send(ctx: &Context, host: &str, path: &str, mut from: &File, notes: Notes<'_>) -> Result<()> {
-    const APPEND: &str = "# apply:append\numask 077\nif [ \"$2\" = first ]; then cat >\"$1\"; else cat >>\"$1\"; fi\n";
     let reading = || format!("failed to read the content for {path}");
     let total = from.metadata().context(reading)?.len();
     from.seek(SeekFrom::Start(0)).context(reading)?;
@@ -53,10 +52,8 @@ pub(crate) async fn send(ctx: &Context, host: &str, path: &str, mut from: &File,
         if piece.is_empty() && turn != "first" {
             return Ok(());
         }
-        let command = Command::new(["sh", "-c", APPEND, "sh", path, turn]).stdin(piece).timeout(PIECE_TIMEOUT);
-        let shown = Command::new(["append", path]);
-        let output = ctx.run_shown(host, &command, &shown).await?;
-        output.check(host, &shown, &format!("write {path}"))?;
+        let command = Command::script(Script::Append, &[path, turn]).stdin(piece).timeout(PIECE_TIMEOUT);
+        ctx.must(host, command, &format!("write {path}")).await?;
         notes(StepNote::Bytes { done, total });
         turn = "next";
     }

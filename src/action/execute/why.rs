@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use super::context::{Context, script_command};
+use super::context::Context;
 use crate::core::error::{FailedCommand, STDERR_TAIL_LINES};
 use crate::core::node_paths::POD_LOG_DIR;
-use crate::host::{Command, Output};
+use crate::host::{Command, Output, Script};
 
 /// The maximum number of lines from other components in an error. The other lines are from kubeadm.
 const LINES: usize = 14;
@@ -14,12 +14,9 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// The name of the job and of its check in the messages of kubeadm: cmd/kubeadm/app/phases/upgrade/health.go.
 const JOB: [&str; 2] = ["upgrade-health-check", "CreateJob"];
 
-const WHY: &str = include_str!("why.sh");
-const WHY_JOB: &str = include_str!("why_job.sh");
-
 /// The last lines of the kubelet, and of the containers of kube-system on the host that do not run.
 pub(crate) async fn containers(ctx: &Context, host: &str) -> String {
-    said(ctx, host, WHY, &[POD_LOG_DIR]).await
+    said(ctx, host, Script::Why, &[POD_LOG_DIR]).await
 }
 
 /// Describes a failed kubeadm command, with information that kubeadm does not print: the pods and events of its health
@@ -28,7 +25,7 @@ pub(crate) async fn kubeadm(ctx: &Context, host: &str, shown: &Command, output: 
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
     let own = if stderr.trim().is_empty() { output.text() } else { stderr };
     let more = if JOB.iter().any(|name| own.contains(name)) {
-        said(ctx, host, WHY_JOB, &[]).await
+        said(ctx, host, Script::WhyJob, &[]).await
     } else {
         containers(ctx, host).await
     };
@@ -38,8 +35,8 @@ pub(crate) async fn kubeadm(ctx: &Context, host: &str, shown: &Command, output: 
     FailedCommand::new(shown.line(), output.exit.to_string(), &format!("{more}{tail}"))
 }
 
-async fn said(ctx: &Context, host: &str, text: &str, args: &[&str]) -> String {
-    let output = ctx.run(host, &script_command(text, args).timeout(TIMEOUT)).await;
+async fn said(ctx: &Context, host: &str, script: Script, args: &[&str]) -> String {
+    let output = ctx.run(host, &Command::script(script, args).timeout(TIMEOUT)).await;
     bounded(&output.map(|o| o.text()).unwrap_or_default())
 }
 
@@ -113,7 +110,11 @@ mod tests {
             .and_then(|()| fs::set_permissions(&program, fs::Permissions::from_mode(0o755)))
             .unwrap_or_else(|e| panic!("{e}"));
         let path = format!("{}:{}", dir.path().display(), std::env::var("PATH").unwrap_or_default());
-        let output = std::process::Command::new("sh").args(["-c", WHY, "sh"]).arg(&logs).env("PATH", path).output();
+        let output = std::process::Command::new("sh")
+            .args(["-c", Script::Why.text(), "sh"])
+            .arg(&logs)
+            .env("PATH", path)
+            .output();
         String::from_utf8_lossy(&output.unwrap_or_else(|e| panic!("{e}")).stdout).into_owned()
     }
 }

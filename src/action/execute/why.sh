@@ -1,4 +1,3 @@
-# apply:why
 # The last lines of the kubelet, and of the containers of kube-system that do not run or ended in the last 3 minutes:
 # static pods write to files below $1.
 clean() { tr -cd '\11\12\40-\176' | cut -c1-300; }

@@ -1,4 +1,3 @@
-# apply:why-job
 # The pods of the job by which `kubeadm upgrade` checks that the cluster can run one, and their events.
 export PATH=$PATH:/usr/local/bin
 clean() { tr -cd '\11\12\40-\176' | cut -c1-300; }

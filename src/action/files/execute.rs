@@ -8,7 +8,7 @@ use crate::action::{InstallBlob, PutBlob, RemoveOtherFiles, UnpackBlob, WriteBlo
 use crate::cluster::state::with_block;
 use crate::core::StepNote;
 use crate::core::error::{Error, Result};
-use crate::host::{Answer, Command, FileSpec, Probe};
+use crate::host::{Answer, Command, FileSpec, Probe, Script};
 
 /// The time limit to hash and copy the largest blob.
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(300);
@@ -61,23 +61,12 @@ pub(crate) async fn put_blob(
     ctx.host(host)?.put_blob(&(ctx.blob)(digest)?, digest, *size, &sent).await
 }
 
-/// Defines the shell function `check`, which compares the blob `$1` (a path) with the sha256 `$2`. A damaged blob is
-/// removed, so that the next run sends it again.
-pub(crate) const CHECK: &str = concat!(
-    include_str!("../../host/sha256.sh"),
-    r#"check() { [ "$(sha256 "$1")" = "$2" ] || { rm -f -- "$1"; echo "blob $2 in the node's store is damaged or missing; it was removed" >&2; exit 65; }; }
-"#
-);
-
 pub(crate) async fn install(ctx: &Context, host: &str, action: &InstallBlob) -> Result<()> {
     let InstallBlob { digest, path, mode } = action;
     // A running binary cannot be overwritten, but another file can be renamed to its path.
-    let text = format!(
-        "# apply:install\n{CHECK}check \"$1\" \"$2\"\nmkdir -p -- \"$(dirname -- \"$3\")\" && put \"$1\" \"$3\" \"$4\"\n"
-    );
     let mode = format!("{mode:04o}");
     let args = [&blob_path(digest), digest.hex(), path, mode.as_str()];
-    ctx.script(host, "install", &text, &args, INSTALL_TIMEOUT, &format!("install {path}"))
+    ctx.script(host, Script::Install, &args, INSTALL_TIMEOUT, &format!("install {path}"))
         .await
         .map(drop)
         .map_err(|e| e.hint("run apply again: it sends a damaged blob again; if the disk is full, free space first"))
@@ -85,13 +74,12 @@ pub(crate) async fn install(ctx: &Context, host: &str, action: &InstallBlob) -> 
 
 pub(crate) async fn unpack(ctx: &Context, host: &str, action: &UnpackBlob) -> Result<()> {
     let UnpackBlob { digest, members } = action;
-    let text = format!("# apply:unpack\n{CHECK}{}", include_str!("unpack.sh"));
     let mut args = vec![blob_path(digest), digest.hex().to_owned()];
     for m in members {
         args.extend([m.member.clone(), m.path.clone(), m.digest.hex().to_owned(), format!("{:04o}", m.mode)]);
     }
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
-    ctx.script(host, "unpack", &text, &args, INSTALL_TIMEOUT, "unpack an archive")
+    ctx.script(host, Script::Unpack, &args, INSTALL_TIMEOUT, "unpack an archive")
         .await
         .map(drop)
         .map_err(|e| e.hint("run apply again: it sends a damaged blob again; if the disk is full, free space first"))

@@ -9,10 +9,9 @@ use crate::action::execute::context::Context;
 use crate::action::{LoadFirewall, files};
 use crate::cluster::facts::{filtered_ports, reach_probe};
 use crate::cluster::state::firewall::{loaded, loaded_probe, version_of};
-use crate::cluster::state::shell_probe;
 use crate::core::StepNote;
 use crate::core::error::{Error, Kind, Result};
-use crate::host::Answer;
+use crate::host::{Answer, Query, Script};
 
 /// The rules until they have passed the tests.
 const STAGED: &str = "/run/provision/firewall.nft";
@@ -21,12 +20,6 @@ const TRY_TIMEOUT: Duration = Duration::from_secs(180);
 const TIMEOUT: Duration = Duration::from_secs(60);
 const HINT: &str = "add the missing connections to `ssh_sources` or `allow` of [security.firewall]; see \"Firewall\" in the \
                     manual";
-
-macro_rules! script {
-    ($name:literal, $file:literal) => {
-        concat!("# apply:", $name, "\n", include_str!("firewall_previous.sh"), include_str!($file))
-    };
-}
 
 /// Loads the rules, tests them, and keeps them. After a failure the host has its previous rules.
 pub(crate) async fn load(
@@ -39,8 +32,7 @@ pub(crate) async fn load(
     let before = failing(ctx, host, action).await;
     files::execute::write(ctx, host, STAGED, &action.rules, 0o600).await?;
     let args = [STAGED, &action.undo_s.to_string()];
-    let text = script!("firewall-try", "firewall_try.sh");
-    ctx.script(host, "firewall-try", text, &args, TRY_TIMEOUT, "load the firewall rules").await?;
+    ctx.script(host, Script::FirewallTry, &args, TRY_TIMEOUT, "load the firewall rules").await?;
     notes(StepNote::Text(format!("the previous rules return after {} s unless the tests pass", action.undo_s)));
     let error = match test(ctx, host, action, &before).await {
         Ok(()) => return confirm(ctx, host, action).await,
@@ -49,15 +41,13 @@ pub(crate) async fn load(
     if error.kind() == Kind::Unreachable {
         return Err(locked_out(ctx, host, action, error).await);
     }
-    let undo = script!("firewall-undo", "firewall_undo.sh");
-    ctx.script(host, "firewall-undo", undo, &[], TIMEOUT, "restore the previous firewall rules").await?;
+    ctx.script(host, Script::FirewallUndo, &[], TIMEOUT, "restore the previous firewall rules").await?;
     Err(error.hint(HINT))
 }
 
 async fn confirm(ctx: &Context, host: &str, action: &LoadFirewall) -> Result<()> {
-    let text = script!("firewall-confirm", "firewall_confirm.sh");
     let args = [STAGED, version_of(&action.rules)];
-    ctx.script(host, "firewall-confirm", text, &args, TIMEOUT, "keep the new firewall rules")
+    ctx.script(host, Script::FirewallConfirm, &args, TIMEOUT, "keep the new firewall rules")
         .await
         .map(drop)
         .map_err(|e| e.hint("run apply again: it loads and tests the rules again"))
@@ -96,7 +86,7 @@ async fn failing(ctx: &Context, host: &str, action: &LoadFirewall) -> BTreeSet<S
     });
     let mut all: BTreeSet<String> = futures::future::join_all(tests).await.into_iter().flatten().collect();
     if let Some(through) = &action.through {
-        let kubelet = ctx.ask(through, shell_probe("kubelet", &[host])).await;
+        let kubelet = ctx.ask(through, Query::Kubelet.probe(&[host])).await;
         if matches!(kubelet, Ok(Answer::Shell { code, .. }) if code != 0) {
             all.insert(format!("the API server on {through} does not reach the kubelet"));
         }
@@ -132,6 +122,5 @@ async fn locked_out(ctx: &Context, host: &str, action: &LoadFirewall, error: Err
 
 /// Removes the rules and the unit that loads them.
 pub(crate) async fn remove(ctx: &Context, host: &str) -> Result<()> {
-    let text = script!("firewall-remove", "firewall_remove.sh");
-    ctx.script(host, "firewall-remove", text, &[], TIMEOUT, "remove the firewall rules").await.map(drop)
+    ctx.script(host, Script::FirewallRemove, &[], TIMEOUT, "remove the firewall rules").await.map(drop)
 }

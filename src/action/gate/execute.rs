@@ -12,7 +12,7 @@ use crate::cluster::kubeadm::UPGRADING_TO;
 use crate::cluster::state::{nodes_probe, plain_version};
 use crate::core::StepNote;
 use crate::core::error::{Context as _, Error, FailedCommand, Result};
-use crate::host::Command;
+use crate::host::{Command, Script};
 use crate::inventory::GateCheck;
 
 /// The time limit of one check.
@@ -98,15 +98,13 @@ async fn check(ctx: &Context, host: &str, nodes: &[&str], wave: &Gate) -> Result
 
 /// Checks that the pods of kube-system on the node are ready.
 async fn system_pods(ctx: &Context, host: &str, node: &str) -> Result<()> {
-    const TEXT: &str = include_str!("system_pods.sh");
-    ctx.script(host, "system-pods", TEXT, &[node], ANSWER, &format!("find all system pods of {node} ready"))
+    ctx.script(host, Script::SystemPods, &[node], ANSWER, &format!("find all system pods of {node} ready"))
         .await
         .map(drop)
 }
 
 async fn command(ctx: &Context, host: &str, line: &str) -> Result<()> {
-    const TEXT: &str = "# apply:gate\nexport KUBECONFIG=/etc/kubernetes/admin.conf PATH=$PATH:/usr/local/bin\nexec sh -c \"$1\" </dev/null\n";
-    ctx.script(host, "gate", TEXT, &[line], ANSWER, "run the gate's command").await.map(drop)
+    ctx.script(host, Script::Gate, &[line], ANSWER, "run the gate's command").await.map(drop)
 }
 
 async fn http(url: &str, wanted: u16) -> Result<()> {

@@ -1,4 +1,3 @@
-# apply:system-pods
 # Fails with the pods of kube-system on the node $1 that are neither ready nor completed.
 all=$(kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=10s -n kube-system get pods --field-selector "spec.nodeName=$1" \
     -o 'jsonpath={range .items[*]}{.metadata.name} {.status.phase} {.status.conditions[?(@.type=="Ready")].status}{"\n"}{end}') || exit 1

@@ -1,4 +1,3 @@
-# apply:api-answers
 # Waits until an API server answers at $1 (HOST:PORT). A refused login counts as an answer.
 n=0
 until said=$(kubectl --kubeconfig /dev/null --token none --server "https://$1" --insecure-skip-tls-verify --request-timeout=5s get --raw /version 2>&1 </dev/null) ||

@@ -12,7 +12,7 @@ use crate::action::{KubeadmInit, KubeadmJoin};
 use crate::cluster::kubeadm::{Discovery, ca_hash, certificate_key, token, upload_certs_document, with_discovery};
 use crate::core::error::{Error, Kind, Result};
 use crate::core::node_paths::CLUSTER_CA;
-use crate::host::{Answer, Command, FileSpec, Output, Probe};
+use crate::host::{Answer, Command, FileSpec, Output, Probe, Script};
 use crate::inventory::EtcdMode;
 
 /// kubeadm ends by itself after 4 to 5 minutes. A slow disk doubles that.
@@ -137,9 +137,8 @@ async fn upload_certs(ctx: &Context, sponsor: &str) -> Result<SecretString> {
 async fn answers(ctx: &Context, host: &str, endpoint: &str) -> Result<()> {
     // A refusal is also an answer. Without any token kubectl would prompt for a user name
     // and not connect to the server.
-    const TEXT: &str = include_str!("api_answers.sh");
     let attempted = format!("reach the API at https://{endpoint} from {host}");
-    let asked = ctx.script(host, "api-answers", TEXT, &[endpoint], Duration::from_secs(60), &attempted).await;
+    let asked = ctx.script(host, Script::ApiAnswers, &[endpoint], Duration::from_secs(60), &attempted).await;
     asked.map(drop).map_err(|e| {
         if e.kind() == Kind::Unreachable {
             // The connection to the host itself was lost.

@@ -8,10 +8,7 @@ use crate::action::execute::context::Context;
 use crate::cluster::state::VERIFY_NAMESPACE;
 use crate::core::StepNote;
 use crate::core::error::{Error, Result};
-
-const TEST: &str = include_str!("test_pod_network.sh");
-
-const ACCOUNT: &str = include_str!("test_account.sh");
+use crate::host::Script;
 
 pub(crate) async fn test(
     ctx: &Context,
@@ -25,7 +22,7 @@ pub(crate) async fn test(
     let time_limit = Duration::from_secs(timeout_s + 60);
     ctx.must(host, kubectl(["create", "namespace", VERIFY_NAMESPACE]), "create a namespace for the test pods").await?;
     let args = [VERIFY_NAMESPACE, &limit];
-    ctx.script(host, "test-account", ACCOUNT, &args, time_limit, "get the test pods' service account").await.map_err(|e| {
+    ctx.script(host, Script::TestAccount, &args, time_limit, "get the test pods' service account").await.map_err(|e| {
         e.hint("the controller manager creates it: `kubectl -n kube-system logs -l component=kube-controller-manager` shows the cause")
     })?;
     let manifest = manifest(image, nodes);
@@ -35,8 +32,7 @@ pub(crate) async fn test(
     // After a failure the namespace remains for inspection. The next plan detects it and repeats the test.
     ctx.script(
         host,
-        "test-pod-network",
-        TEST,
+        Script::TestPodNetwork,
         &[VERIFY_NAMESPACE, &limit, &count],
         time_limit,
         "reach every test pod, and their Service, from every other",

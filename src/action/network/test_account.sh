@@ -1,4 +1,3 @@
-# apply:test-account
 # Arguments: $1 the namespace, $2 the timeout in seconds. A pod needs a service account, which the
 # controller manager creates. A controller manager that just started waits up to 15 s until the lease
 # of the previous one expires.

@@ -1,4 +1,3 @@
-# apply:test-pod-network
 # Arguments: $1 the namespace, $2 the timeout in seconds, $3 the number of pods. Waits until all pods run, then
 # connects from each pod to each pod.
 export KUBECONFIG=/etc/kubernetes/admin.conf

@@ -1,7 +1,7 @@
-# Arguments: $1 the directory of the repository, $2 the names of the packages that have to be installed, separated
-# by white space, then for each package its path, digest, name and version. Fills the pool with links to the content
-# store, and hashes each file again immediately before.
-repo=$1 install=$2; shift 2
+# Arguments: $1 the content store, $2 the directory of the repository, $3 the names of the packages that have to be
+# installed, separated by white space, then for each package its path, digest, name and version. Fills the pool with
+# links to the content store, and hashes each file again immediately before.
+store=$1 repo=$2 install=$3; shift 3
 export LC_ALL=C PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 umask 022
 rm -rf -- "$repo/pool" && mkdir -p -- "$repo/pool" || exit 1

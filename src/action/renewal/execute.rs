@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::action::execute::ca::content;
 use crate::action::execute::cluster::{restart_within, wait};
-use crate::action::execute::context::{Context, script_command};
+use crate::action::execute::context::Context;
 use crate::action::execute::left_over::left_over;
 use crate::action::execute::program::{Program, Task};
 use crate::action::execute::sign::{Leaf, SignOrder, Signatures};
@@ -18,12 +18,10 @@ use crate::cluster::state::certs_probe;
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::CLUSTER_CA_KEY;
 use crate::core::pem::certificate_der;
-use crate::host::{Answer, Command};
+use crate::host::{Answer, Command, Script};
 
 const TIMEOUT: Duration = Duration::from_secs(240);
 const SHORT: Duration = Duration::from_secs(60);
-const RECREATE: &str = include_str!("recreate_static_pod.sh");
-const SERVED: &str = include_str!("served.sh");
 /// How long the kubelet may take to start a new container after the old one was stopped, in seconds. It does so at
 /// once, or after 10 s when another container ended shortly before.
 const SUCCESSOR_S: u64 = 20;
@@ -32,7 +30,8 @@ const SUCCESSOR_S: u64 = 20;
 const SERVED_S: u64 = 75;
 /// The unit of `kubeadm certs renew`.
 const UNIT: &str = "provision-kubeadm-renew";
-const SIGN: Task = Task { verb: "sign", shown: "sign-certificates", attempted: "sign client certificates of kubelets" };
+const SIGN: Task =
+    Task { verb: "sign", script: Script::SignCertificates, attempted: "sign client certificates of kubelets" };
 
 /// Renews the certificates that kubeadm created on the host, and checks that each one is new.
 pub(crate) async fn renew(ctx: &Context, host: &str, action: &RenewCertificates) -> Result<()> {
@@ -70,7 +69,7 @@ pub(crate) async fn restart(ctx: &Context, host: &str, action: &RestartStaticPod
 async fn recreate_pod(ctx: &Context, host: &str, component: &str, more: &[&str]) -> Result<()> {
     let attempted = format!("restart {component}");
     let args = [&[component], more].concat();
-    let made = ctx.script(host, "static-pod-recreate", RECREATE, &args, TIMEOUT, &attempted).await;
+    let made = ctx.script(host, Script::StaticPodRecreate, &args, TIMEOUT, &attempted).await;
     made.map(drop).map_err(|e| e.hint("run `ctr -n k8s.io tasks ls` and `journalctl -u kubelet` on the host"))
 }
 
@@ -80,7 +79,7 @@ pub(crate) async fn serve(ctx: &Context, host: &str, action: &ServeCertificates)
     let etcd = if action.members.is_empty() { "" } else { "stacked" };
     let args = [action.address.as_str(), &SERVED_S.to_string(), etcd];
     let attempted = "check which certificates are served";
-    let old = ctx.script(host, "served-certificates", SERVED, &args, TIMEOUT, attempted).await?.text();
+    let old = ctx.script(host, Script::ServedCertificates, &args, TIMEOUT, attempted).await?.text();
     if old.lines().any(|line| line == "etcd") {
         recreate_pod(ctx, host, "etcd", &[]).await?;
         // The API server cannot serve requests before its etcd is healthy.
@@ -146,8 +145,7 @@ pub(crate) async fn renew_kubelet(ctx: &Context, host: &str, paths: &[String]) -
 pub(crate) async fn give_to_kubelet(ctx: &Context, host: &str, path: &str, cert: &str) -> Result<()> {
     use base64::Engine as _;
     if path.ends_with(".pem") {
-        let text = include_str!("kubelet_pem.sh");
-        return with_input(ctx, host, ("rotation-kubelet-pem", text), path, cert.to_owned()).await;
+        return with_input(ctx, host, Script::RotationKubeletPem, path, cert.to_owned()).await;
     }
     // An empty first line keeps the CAs in the kubeconfig.
     let input = format!("\n{}\n", base64::engine::general_purpose::STANDARD.encode(cert));
@@ -157,14 +155,12 @@ pub(crate) async fn give_to_kubelet(ctx: &Context, host: &str, path: &str, cert:
 /// Replaces the CAs and the client certificate in a kubeconfig. `input` has each in one line of base64; an empty line
 /// keeps what the file has.
 pub(crate) async fn write_kubeconfig(ctx: &Context, host: &str, path: &str, input: String) -> Result<()> {
-    with_input(ctx, host, ("rotation-kubeconfig", include_str!("kubeconfig.sh")), path, input).await
+    with_input(ctx, host, Script::RotationKubeconfig, path, input).await
 }
 
-async fn with_input(ctx: &Context, host: &str, (name, text): (&str, &str), path: &str, input: String) -> Result<()> {
-    let command = script_command(text, &[path]).stdin(input).timeout(SHORT);
-    let shown = Command::new([name, path]);
-    let output = ctx.run_shown(host, &command, &shown).await?;
-    output.check(host, &shown, &format!("write {path}")).map(drop)
+async fn with_input(ctx: &Context, host: &str, script: Script, path: &str, input: String) -> Result<()> {
+    let command = Command::script(script, &[path]).stdin(input).timeout(SHORT);
+    ctx.run(host, &command).await?.check(host, &command, &format!("write {path}")).map(drop)
 }
 
 #[cfg(test)]
@@ -177,8 +173,8 @@ mod tests {
         "    certificate-authority-data: CA\n    client-certificate-data: OLD\n    client-key-data: KEY\n";
 
     /// The content of the file after the script has changed it.
-    fn run(script: &str, path: &std::path::Path, input: &str) -> String {
-        let argv = super::script_command(script, &[path.to_str().unwrap()]).argv;
+    fn run(script: super::Script, path: &std::path::Path, input: &str) -> String {
+        let argv = super::Command::script(script, &[path.to_str().unwrap()]).argv;
         let mut shell = Command::new(&argv[0]).args(&argv[1..]).stdin(Stdio::piped()).spawn().unwrap();
         shell.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
         assert!(shell.wait().unwrap().success());
@@ -196,7 +192,7 @@ mod tests {
         ];
         for (input, wanted) in cases {
             std::fs::write(&path, CONFIG).unwrap();
-            assert_eq!(run(include_str!("kubeconfig.sh"), &path, input), wanted);
+            assert_eq!(run(super::Script::RotationKubeconfig, &path, input), wanted);
         }
     }
 
@@ -208,7 +204,7 @@ mod tests {
         std::fs::write(dir.path().join("first.pem"), cert("T0xE") + key).unwrap();
         let link = dir.path().join("kubelet-client-current.pem");
         std::os::unix::fs::symlink("first.pem", &link).unwrap();
-        assert_eq!(run(include_str!("kubelet_pem.sh"), &link, &cert("TkVX")), cert("TkVX") + key);
+        assert_eq!(run(super::Script::RotationKubeletPem, &link, &cert("TkVX")), cert("TkVX") + key);
         let target = std::fs::read_link(&link).unwrap();
         assert!(target.to_string_lossy().contains("kubelet-client-2"), "{}", target.display());
     }

@@ -1,4 +1,3 @@
-# apply:rotation-kubeconfig
 # Updates the kubeconfig $1 and keeps its key. Standard input has two lines of base64: the CAs and the client
 # certificate. An empty or missing line keeps the current value.
 umask 077

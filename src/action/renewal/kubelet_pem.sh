@@ -1,4 +1,3 @@
-# apply:rotation-kubelet-pem
 # Installs the certificate on standard input for the kubelet, with its current key. Like the kubelet, it writes a new
 # file and changes the link $1 to that file.
 umask 077

@@ -1,4 +1,3 @@
-# apply:static-pod-recreate
 # Creates kubeadm's static pod $1 again, so that it reads its certificates, and waits until it runs. $2 and $3 are
 # optional: the certificate and the key with which the pod (the controller manager) signs from now on.
 # After a container has ended several times, the kubelet delays the next one by 10 s, then 20 s, 40 s, up to 5 minutes.

@@ -1,4 +1,3 @@
-# apply:served-certificates
 # Waits at most $2 seconds until the API server at $1 and, with $3 = stacked, etcd serve the certificates that lie in
 # kubeadm's files, and names on standard output those that do not: "kube-apiserver", "etcd". A client whose only trusted
 # certificate is the one in the file accepts no other from the server.

@@ -11,7 +11,7 @@ use crate::action::leave::execute::remove_member;
 use crate::core::error::{Error, Kind, Result};
 use crate::core::node_paths::STATE_DIR;
 use crate::core::{JOINED_FILE, StepNote};
-use crate::host::{Answer, Command, Probe};
+use crate::host::{Answer, Command, Probe, Script};
 use crate::inventory::EtcdMode;
 
 const TIMEOUT: Duration = Duration::from_secs(240);
@@ -19,10 +19,8 @@ const TIMEOUT: Duration = Duration::from_secs(240);
 /// API server restarts when its etcd was not available.
 const ANSWER_S: u64 = 60;
 const PAUSE: Duration = Duration::from_secs(1);
-const CLEAR: &str = include_str!("reset.sh");
 /// The prefix of the directories with the files of failed joins, during which another control plane answered.
 const OF_JOIN: &str = "before-clear-join-";
-const BARE: &str = concat!("# apply:bare\n", include_str!("iptables.sh"), include_str!("bare.sh"));
 
 /// Cleans up after a failed join or init. The data of etcd is kept, because a cluster that is down
 /// can look like a failed init.
@@ -72,7 +70,7 @@ pub(crate) async fn clear(
     attempted: &str,
     notes: &(dyn Fn(StepNote) + Send + Sync),
 ) -> Result<()> {
-    let output = ctx.script(host, "clear", CLEAR, &[aside], TIMEOUT, attempted).await?;
+    let output = ctx.script(host, Script::Clear, &[aside], TIMEOUT, attempted).await?;
     if output.text().lines().any(|line| line == "kept") {
         notes(StepNote::Text(format!("the data of etcd that was on {host} is kept in {aside}/etcd")));
     }
@@ -88,7 +86,7 @@ pub(crate) async fn host(ctx: &Context, host: &str, action: &ResetHost) -> Resul
     leave(ctx, node, member, false).await?;
     clear(ctx, host, "", "clear the node", &|_| {}).await?;
     let (units, files, dirs) = (units.join(" "), files.join(" "), dirs.join(" "));
-    ctx.script(host, "bare", BARE, &[&units, &files, &dirs], TIMEOUT, "reset the host").await.map(drop)
+    ctx.script(host, Script::Bare, &[&units, &files, &dirs], TIMEOUT, "reset the host").await.map(drop)
 }
 
 fn unanswered(node: &str, through: &str) -> Error {
@@ -229,7 +227,7 @@ mod tests {
         let lock = std::fs::File::create(dir.path().join("clear.lock")).unwrap();
         flock(&lock, FlockOperation::LockExclusive).unwrap();
         // The part of the script before the first change of the host.
-        let (begins, _) = CLEAR.split_once("systemctl stop").unwrap();
+        let (begins, _) = Script::Clear.text().split_once("systemctl stop").unwrap();
         let text = begins.replace("/run/provision", &dir.path().display().to_string()).replace("-w 200", "-n");
         let out = std::process::Command::new("sh").args(["-c", &text]).output().unwrap();
         let said = String::from_utf8_lossy(&out.stderr);

@@ -1,4 +1,3 @@
-# apply:clear
 # Removes what kubeadm created on this host, if anything. Keeps containerd, the binaries and the unit files.
 # $1 (optional) a directory that only root can read: the data of etcd and the certificates are moved there, and "kept"
 # is printed.

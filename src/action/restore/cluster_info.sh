@@ -1,4 +1,3 @@
-# apply:cluster-info
 # Sets the endpoint in the ConfigMap cluster-info, which joining hosts read. After a restore it names the endpoint of
 # the snapshot, and kubeadm init does not update it.
 # $1 the URL of the endpoint.

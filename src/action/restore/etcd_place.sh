@@ -1,4 +1,3 @@
-# apply:etcd-place
 # Moves the restored data from $1 to the data directory of etcd.
 umask 077
 [ ! -e /var/lib/etcd/member ] || { echo "/var/lib/etcd/member exists already" >&2; exit 1; }

@@ -23,7 +23,7 @@ use crate::cluster::rotation::Behind;
 use crate::core::StepNote;
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::{ETCD_RESTORE_DIR, RESTORING};
-use crate::host::{Command, FileSpec};
+use crate::host::{Command, FileSpec, Script};
 
 const TIMEOUT: Duration = Duration::from_secs(600);
 
@@ -40,8 +40,7 @@ pub(crate) async fn stage(ctx: &Context, host: &str, action: &StageSnapshot, not
     let path = format!("{ETCD_RESTORE_DIR}/snapshot.db");
     send(ctx, host, &path, snapshot, notes).await?;
     let args = [ETCD_RESTORE_DIR, host, &action.peer, action.snapshot.hex()];
-    let text = include_str!("etcd_stage.sh");
-    snapshot_script(ctx, host, ("etcd-stage", text), &args, TIMEOUT, "restore the snapshot").await.map(drop)
+    snapshot_script(ctx, host, Script::EtcdStage, &args, TIMEOUT, "restore the snapshot").await.map(drop)
 }
 
 pub(crate) async fn clear_plane(ctx: &Context, host: &str, action: &ClearControlPlane, notes: Notes<'_>) -> Result<()> {
@@ -55,8 +54,8 @@ pub(crate) async fn place(ctx: &Context, host: &str, action: &PlaceBackup) -> Re
         let mode = if is_key(path) { 0o600 } else { 0o644 };
         ctx.host(host)?.write_file(&FileSpec { path: path.clone(), content: content.clone(), mode }).await?;
     }
-    let (text, attempted) = (include_str!("etcd_place.sh"), "put etcd's data into place");
-    ctx.script(host, "etcd-place", text, &[ETCD_RESTORE_DIR], TIMEOUT, attempted).await.map(drop)
+    let attempted = "put etcd's data into place";
+    ctx.script(host, Script::EtcdPlace, &[ETCD_RESTORE_DIR], TIMEOUT, attempted).await.map(drop)
 }
 
 pub(crate) async fn forget_lost(ctx: &Context, host: &str, action: &ForgetLostNodes, notes: Notes<'_>) -> Result<()> {
@@ -81,8 +80,8 @@ fn lost(nodes: &[NodeObject], restored: &str, bare: &[String]) -> Vec<String> {
 }
 
 pub(crate) async fn publish_endpoint(ctx: &Context, host: &str, action: &PublishEndpoint) -> Result<()> {
-    let (text, attempted) = (include_str!("cluster_info.sh"), action.title());
-    ctx.script(host, "cluster-info", text, &[&action.url], TIMEOUT, &attempted).await.map(drop)
+    let attempted = action.title();
+    ctx.script(host, Script::ClusterInfo, &[&action.url], TIMEOUT, &attempted).await.map(drop)
 }
 
 /// Whether `provision` restarts the pod. The user decides when the others restart.

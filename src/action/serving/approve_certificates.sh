@@ -1,4 +1,3 @@
-# apply:approve-certificates
 # Approves CertificateSigningRequests. Standard input has a line for each: its name, and the object in base64.
 export PATH=$PATH:/usr/local/bin
 failed=0

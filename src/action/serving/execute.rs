@@ -8,15 +8,14 @@ use base64::engine::general_purpose::STANDARD;
 use tokio::time::Instant;
 
 use crate::action::execute::cluster::UPGRADE_PAUSE;
-use crate::action::execute::context::{Context, script_command};
+use crate::action::execute::context::Context;
 use crate::action::{ApproveServing, Notes};
 use crate::cluster::state::{Approval, Serving, serving_probe};
 use crate::core::StepNote;
 use crate::core::error::{Error, Result};
-use crate::host::Command;
+use crate::host::{Command, Script};
 
 const TIMEOUT: Duration = Duration::from_secs(120);
-const APPROVE: &str = include_str!("approve_certificates.sh");
 /// The maximum number of nodes that the error lists.
 const NAMED: usize = 12;
 
@@ -56,7 +55,7 @@ pub(crate) async fn approve(ctx: &Context, action: &ApproveServing, notes: Notes
 /// Sends the approvals. Returns the error of those that the API server refused.
 async fn send(ctx: &Context, through: &str, approvals: &[Approval]) -> Result<Option<Error>> {
     let lines: String = approvals.iter().map(|a| format!("{} {}\n", a.name, STANDARD.encode(&a.object))).collect();
-    let command = script_command(APPROVE, &[]).stdin(lines).timeout(TIMEOUT);
+    let command = Command::script(Script::ApproveCertificates, &[]).stdin(lines).timeout(TIMEOUT);
     let names = approvals.iter().map(|a| a.name.as_str());
     let shown = Command::new(std::iter::once("approve-certificates").chain(names));
     let output = ctx.run_shown(through, &command, &shown).await?;

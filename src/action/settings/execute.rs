@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::action::execute::cluster::UPGRADE_PAUSE;
-use crate::action::execute::context::{Context, script_command};
+use crate::action::execute::context::Context;
 use crate::action::execute::left_over::left_over;
 use crate::action::execute::why;
 use crate::action::{
@@ -18,7 +18,7 @@ use crate::cluster::state::starts::{failing, starts, starts_probe};
 use crate::core::error::{Error, FailedCommand, Kind, Result};
 use crate::core::node_paths::{CONTROL_PLANE_KEPT, KUBELET_KEPT, PROXY_KEPT, SETTINGS_DIR, SETTINGS_STAGE};
 use crate::core::{Digest, StepNote};
-use crate::host::{Answer, Command, Probe};
+use crate::host::{Answer, Command, Probe, Script};
 use crate::inventory::CniPlugin;
 
 /// The pause between two counts of the starts of a control plane's components.
@@ -37,21 +37,14 @@ pub(crate) async fn stage(ctx: &Context, host: &str, config: &str) -> Result<Str
 }
 
 /// Runs a script as a systemd unit, which continues when the connection is lost.
-pub(crate) async fn unit(
-    ctx: &Context,
-    host: &str,
-    name: &str,
-    text: &str,
-    args: &[&str],
-    limit: Duration,
-) -> Result<()> {
+pub(crate) async fn unit(ctx: &Context, host: &str, script: Script, args: &[&str], limit: Duration) -> Result<()> {
+    let name = script.name();
     let unit = format!("provision-{name}");
-    let command = script_command(text, args).timeout(limit).unit(&unit);
-    let shown = Command::new(std::iter::once(name).chain(args.iter().copied()));
+    let command = Command::script(script, args).timeout(limit).unit(&unit);
     // A command of an earlier run may use older settings.
     left_over(ctx, host, &unit, limit).await?;
     let attempted = format!("change settings ({name})");
-    ctx.run_shown(host, &command, &shown).await?.check(host, &shown, &attempted).map(drop)
+    ctx.must(host, command, &attempted).await.map(drop)
 }
 
 pub(crate) async fn upload(ctx: &Context, host: &str, action: &UploadSettings) -> Result<()> {
@@ -60,15 +53,7 @@ pub(crate) async fn upload(ctx: &Context, host: &str, action: &UploadSettings) -
     let seen = ctx.host(host)?.probe(&action.probes()).await?;
     let dns = coredns_tag.is_some() && !seen.first().is_some_and(|a| action.has_uploaded(a));
     let args = [path.as_str(), if dns { "yes" } else { "no" }];
-    ctx.script(
-        host,
-        "upload-settings",
-        include_str!("settings_upload.sh"),
-        &args,
-        SHORT,
-        "write the cluster's configuration",
-    )
-    .await?;
+    ctx.script(host, Script::UploadSettings, &args, SHORT, "write the cluster's configuration").await?;
     let seen = ctx.host(host)?.probe(&action.probes()).await?;
     if seen.first().is_some_and(|a| action.has_uploaded(a)) {
         return Ok(());
@@ -111,14 +96,9 @@ pub(crate) async fn control_plane(
     let path = stage(ctx, host, config).await?;
     let all = components.join(" ");
     let args = [path.as_str(), if certificate { "yes" } else { "no" }, &all, SETTINGS_DIR];
-    let text = concat!(
-        "# apply:control-plane-settings\n",
-        include_str!("static_pod_tasks.sh"),
-        include_str!("settings_control_plane.sh")
-    );
     let own = well(node, address);
     let done = async {
-        unit(ctx, host, "control-plane-settings", text, &args, PODS_TIMEOUT).await?;
+        unit(ctx, host, Script::ControlPlaneSettings, &args, PODS_TIMEOUT).await?;
         let healthy = tokio::select! {
             healthy = own.execute(ctx, host, notes) => healthy,
             error = keeps_failing(ctx, host, &components) => Err(error),
@@ -175,10 +155,8 @@ async fn back(
     notes: &(dyn Fn(StepNote) + Send + Sync),
 ) -> Error {
     let before = format!("{SETTINGS_DIR}/before");
-    let text =
-        concat!("# apply:settings-back\n", include_str!("static_pod_tasks.sh"), include_str!("settings_back.sh"));
     let again = async {
-        ctx.script(host, "settings-back", text, &[&before], PODS_TIMEOUT, "restore the previous settings").await?;
+        ctx.script(host, Script::SettingsBack, &[&before], PODS_TIMEOUT, "restore the previous settings").await?;
         own.execute(ctx, host, notes).await?;
         forget_before(ctx, host).await
     };
@@ -213,14 +191,8 @@ pub(crate) async fn kubelet(
     };
     let path = format!("{SETTINGS_STAGE}/kubeadm-flags.env");
     files::execute::write(ctx, host, &path, &settings.flags(&flags), 0o600).await?;
-    let text = concat!(
-        "# apply:kubelet-settings\n",
-        include_str!("kubelet_up.sh"),
-        include_str!("keep_serving.sh"),
-        include_str!("settings_kubelet.sh")
-    );
     let requests = if settings.config["serverTLSBootstrap"] == true { "requests" } else { "" };
-    unit(ctx, host, "kubelet-settings", text, &[node, &path, SETTINGS_DIR, requests], KUBELET_TIMEOUT)
+    unit(ctx, host, Script::KubeletSettings, &[node, &path, SETTINGS_DIR, requests], KUBELET_TIMEOUT)
         .await
         .map_err(|e| e.hint("correct the inventory and run apply again; no further node was changed"))?;
     // After its start a kubelet reports every pod as not ready until it has probed the pod.
@@ -238,13 +210,8 @@ pub(crate) async fn restart_kubelet(
     node: &str,
     timeout_s: u64,
 ) -> Result<()> {
-    let text = concat!(
-        "# apply:kubelet-restart\nexport PATH=$PATH:/usr/local/bin\nnode=$1\n",
-        include_str!("kubelet_up.sh"),
-        "up || { journalctl --no-pager -q -n 8 -o cat -u kubelet 2>/dev/null | cut -c1-300 >&2; exit 1; }\n"
-    );
     let served = ready(ctx, through, node).await?;
-    ctx.script(host, "kubelet-restart", text, &[node], KUBELET_TIMEOUT, "restart the kubelet")
+    ctx.script(host, Script::KubeletRestart, &[node], KUBELET_TIMEOUT, "restart the kubelet")
         .await
         .map_err(|e| e.hint("read `journalctl -u kubelet` on the host; no further node was changed"))?;
     ready_again(ctx, (through, node), &served, timeout_s, "its kubelet was restarted", &|_| {})
@@ -304,7 +271,7 @@ pub(crate) async fn proxy(ctx: &Context, host: &str, action: &ProxySettings) -> 
     let mark = Digest::of(wanted.as_bytes());
     let limit = Duration::from_secs(*timeout_s) + SHORT;
     let args = [path.as_str(), mark.short(), &timeout_s.to_string()];
-    unit(ctx, host, "proxy-settings", include_str!("settings_proxy.sh"), &args, limit).await.map_err(|e| {
+    unit(ctx, host, Script::ProxySettings, &args, limit).await.map_err(|e| {
         e.hint("`kubectl -n kube-system get pods -l k8s-app=kube-proxy` shows the pod that does not start")
     })?;
     files::execute::write(ctx, host, PROXY_KEPT, wanted, 0o600).await

@@ -9,6 +9,7 @@ use crate::action::{RuntimeSettings, files};
 use crate::core::StepNote;
 use crate::core::error::{Error, Kind, Result};
 use crate::core::node_paths::{RUNTIME_BEFORE, SETTINGS_STAGE};
+use crate::host::Script;
 
 /// The time to restart containerd once on a slow disk.
 const TIMEOUT: Duration = Duration::from_secs(400);
@@ -58,5 +59,5 @@ async fn script(ctx: &Context, host: &str, words: &[&str]) -> Result<()> {
     let kept = RUNTIME_BEFORE.rsplit_once('/').map_or(RUNTIME_BEFORE, |(dir, _)| dir);
     let (mode, rest) = words.split_first().ok_or_else(|| Error::failed("no mode"))?;
     let args: Vec<&str> = [*mode, kept].into_iter().chain(rest.iter().copied()).collect();
-    unit(ctx, host, "runtime-settings", include_str!("settings_runtime.sh"), &args, TIMEOUT).await
+    unit(ctx, host, Script::RuntimeSettings, &args, TIMEOUT).await
 }

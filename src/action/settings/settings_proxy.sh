@@ -1,4 +1,3 @@
-# apply:proxy-settings
 # Applies a configuration to kube-proxy, and restarts its pods one after the other.
 # $1 the kubeadm configuration, $2 the mark of the new pods, $3 the timeout in seconds.
 export PATH=$PATH:/usr/local/bin KUBECONFIG=/etc/kubernetes/admin.conf

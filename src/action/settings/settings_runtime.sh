@@ -1,4 +1,3 @@
-# apply:runtime-settings
 # Changes the settings of containerd.
 # $1 "try" to install the configuration $3 and the unit $4, "back" to roll back, "done" to delete the rollback files; $2
 # the directory of these files.

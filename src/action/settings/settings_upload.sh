@@ -1,4 +1,3 @@
-# apply:upload-settings
 # Uploads the kubeadm configuration $1 to the cluster. With $2 = yes it updates CoreDNS first, because the uploaded
 # configuration marks the step as done.
 export PATH=$PATH:/usr/local/bin KUBECONFIG=/etc/kubernetes/admin.conf

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::action::execute::context::Context;
 use crate::core::error::Result;
-use crate::host::Command;
+use crate::host::{Command, Script};
 
 const SHORT: Duration = Duration::from_secs(60);
 
@@ -17,13 +17,11 @@ pub(crate) async fn load_module(ctx: &Context, host: &str, module: &str) -> Resu
 
 pub(crate) async fn set_sysctl(ctx: &Context, host: &str, key: &str, value: &str) -> Result<()> {
     // The value before the first change is stored, so that a reset can restore it.
-    const TEXT: &str = include_str!("sysctl.sh");
-    ctx.script(host, "sysctl", TEXT, &[key, value], SHORT, &format!("set {key}")).await.map(drop)
+    ctx.script(host, Script::Sysctl, &[key, value], SHORT, &format!("set {key}")).await.map(drop)
 }
 
 pub(crate) async fn swap_off(ctx: &Context, host: &str) -> Result<()> {
-    const TEXT: &str = include_str!("swapoff.sh");
-    ctx.script(host, "swapoff", TEXT, &[], SHORT, "turn swap off")
+    ctx.script(host, Script::Swapoff, &[], SHORT, "turn swap off")
         .await
         .map(drop)
         .map_err(|e| e.hint("check with `free -m` that the memory can hold the content of the swap"))

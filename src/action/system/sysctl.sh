@@ -1,4 +1,3 @@
-# apply:sysctl
 # Sets the kernel parameter $1 to $2, and records its first value for `reset`.
 d=/var/lib/provision; mkdir -p "$d" || exit 1
 f="/proc/sys/$(printf %s "$1" | tr . /)"

@@ -1,4 +1,3 @@
-# apply:systemctl
 # $1 the unit, $2 "yes" to enable it (otherwise it is disabled), $3 "run" to restart it or "stop" to stop it.
 u=$1
 systemctl daemon-reload || exit 1

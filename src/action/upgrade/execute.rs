@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 use crate::action::drain::availability;
 use crate::action::execute::cluster::{UPGRADE_PAUSE, kubectl};
-use crate::action::execute::context::{Context, script_command};
+use crate::action::execute::context::Context;
 use crate::action::execute::left_over::left_over;
 use crate::action::execute::why;
 use crate::action::nodes::execute::node_object;
@@ -16,6 +16,7 @@ use crate::cluster::state::{upgrade_probe, upgrade_state};
 use crate::core::StepNote;
 use crate::core::error::{Context as _, Error, FailedCommand, Kind, Result};
 use crate::core::node_paths::NODE_BLOB_DIR;
+use crate::host::{Command, Script};
 
 /// kubeadm waits up to 5 minutes for each static pod.
 const KUBEADM_TIMEOUT: Duration = Duration::from_secs(1800);
@@ -26,12 +27,8 @@ const COPY_TIMEOUT: Duration = Duration::from_secs(300);
 /// How long the kubelet of the previous version may take to be Ready again.
 const BACK_TIMEOUT: Duration = Duration::from_secs(180);
 
-const SHA256: &str = include_str!("../../host/sha256.sh");
-
 pub(crate) async fn snapshot(ctx: &Context, host: &str, path: &str) -> Result<()> {
-    let text =
-        concat!("# apply:snapshot\n", include_str!("../../cluster/state/etcd_access.sh"), include_str!("snapshot.sh"));
-    ctx.script(host, "snapshot", text, &[path], COPY_TIMEOUT, "save etcd's data").await.map(drop).map_err(|e| {
+    ctx.script(host, Script::Snapshot, &[path], COPY_TIMEOUT, "save etcd's data").await.map(drop).map_err(|e| {
         e.hint(
             "make sure etcd is healthy and /var/lib/provision on the host has space for its data; nothing was upgraded",
         )
@@ -39,9 +36,8 @@ pub(crate) async fn snapshot(ctx: &Context, host: &str, path: &str) -> Result<()
 }
 
 pub(crate) async fn keep(ctx: &Context, host: &str, version: &str, runtime: bool) -> Result<()> {
-    let text = format!("# apply:keep\n{SHA256}{}", include_str!("keep.sh"));
     let args = [NODE_BLOB_DIR, &kept_path(version), if runtime { "runtime" } else { "" }];
-    ctx.script(host, "keep", &text, &args, COPY_TIMEOUT, "back up the current binaries").await.map(drop)
+    ctx.script(host, Script::Keep, &args, COPY_TIMEOUT, "back up the current binaries").await.map(drop)
 }
 
 /// Writes the names of the images in the bundle to the cluster's configuration, because kubeadm uses these names.
@@ -77,13 +73,13 @@ pub(crate) async fn kubeadm(ctx: &Context, host: &str, action: &KubeadmUpgrade) 
     if *control_plane {
         availability::others_are_healthy(ctx, host).await?;
     }
-    let text = concat!("# apply:kubeadm-upgrade\n", include_str!("kubeadm_upgrade.sh"));
     let mode = if *first { "apply" } else { "node" };
     let ignore = ignore.join(",");
     // kubeadm cannot renew certificates of external CAs.
     let renewal = if ctx.inventory.certificates.is_external() { "no" } else { "" };
-    let command = script_command(text, &[mode, version, &ignore, renewal]).timeout(KUBEADM_TIMEOUT).unit(UNIT);
-    let shown = crate::host::Command::new(["kubeadm", "upgrade", mode, version.as_str()]);
+    let command =
+        Command::script(Script::KubeadmUpgrade, &[mode, version, &ignore, renewal]).timeout(KUBEADM_TIMEOUT).unit(UNIT);
+    let shown = Command::new(["kubeadm", "upgrade", mode, version.as_str()]);
     // A command of an earlier run may upgrade to another version, or may have failed for a cause that no longer exists.
     left_over(ctx, host, UNIT, KUBEADM_TIMEOUT).await?;
     let output = ctx.run_shown(host, &command, &shown).await?;
@@ -107,9 +103,8 @@ pub(crate) async fn addons(ctx: &Context, host: &str, action: &UpgradeAddons) ->
     let timeout = timeout_s.to_string();
     let args = [path.as_str(), word(proxy_tag), word(coredns_tag), timeout.as_str()];
     let limit = Duration::from_secs(timeout_s.saturating_mul(2)) + COPY_TIMEOUT;
-    let text = concat!("# apply:upgrade-addons\n", include_str!("upgrade_addons.sh"));
     let hint = "check with `kubectl -n kube-system get pods` which pod does not start, then run apply again";
-    ctx.script(host, "upgrade-addons", text, &args, limit, "upgrade kube-proxy and CoreDNS")
+    ctx.script(host, Script::UpgradeAddons, &args, limit, "upgrade kube-proxy and CoreDNS")
         .await
         .map_err(|e| e.hint(hint))?;
     let state = upgrade_state(&ctx.ask(host, upgrade_probe()).await?);
@@ -180,9 +175,8 @@ pub(crate) async fn back(ctx: &Context, through: &str, node: &str, version: &str
 async fn try_back(ctx: &Context, through: &str, node: &str, version: &str) -> Result<String> {
     // The pods stay on the node: the kubelet of the previous version continues to manage them.
     drain::execute::cordon(ctx, through, node, version).await?;
-    let text = format!("# apply:rollback\n{SHA256}{}", include_str!("rollback.sh"));
     let args = [NODE_BLOB_DIR, &kept_path(version)];
-    let before = ctx.script(node, "rollback", &text, &args, COPY_TIMEOUT, "restore the previous version").await?.text();
+    let before = ctx.script(node, Script::Rollback, &args, COPY_TIMEOUT, "restore the previous version").await?.text();
     let until = Instant::now() + BACK_TIMEOUT;
     loop {
         let answers = ctx.host(through)?.probe(&[crate::cluster::state::nodes_probe()]).await?;

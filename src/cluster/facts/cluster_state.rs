@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use super::gather::{gather, observe};
 use crate::cluster::kubeadm::{self, Members, NodeObject};
-use crate::cluster::state::{etcd_probe, nodes_probe, shell_probe};
+use crate::cluster::state::{etcd_probe, nodes_probe};
 use crate::core::error::{Error, Result};
-use crate::host::{Answer, Host, Probe};
+use crate::host::{Answer, Host, Probe, Query};
 use crate::inventory::{EtcdMode, Inventory};
 
 /// The state of a cluster from which nodes are removed.
@@ -59,7 +59,7 @@ pub async fn cluster_state(
 ) -> Result<Option<ClusterState>> {
     let facts = gather(stay, hosts, concurrency).await?;
     let stacked = stay.etcd.mode == EtcdMode::Stacked;
-    let kubelet = |name: &String| shell_probe("kubelet", &[name]);
+    let kubelet = |name: &String| Query::Kubelet.probe(&[name]);
     let asked: Vec<Probe> = [nodes_probe(), etcd_probe()].into_iter().chain(leaving.iter().map(kubelet)).collect();
     let ours = |name: &String| {
         facts.hosts.get(name).is_some_and(|h| h.state.admin_conf && h.state.claim.as_ref() == Some(&stay.cluster.name))

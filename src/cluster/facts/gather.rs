@@ -223,10 +223,10 @@ mod tests {
             let shell =
                 |code, stdout: &str, stderr: &str| Answer::Shell { code, stdout: stdout.into(), stderr: stderr.into() };
             let answer = |probe: &Probe| match probe {
-                Probe::Shell(_) if busy => {
+                Probe::Shell(..) if busy => {
                     shell(1, "", "Unable to connect to the server: net/http: TLS handshake timeout")
                 }
-                Probe::Shell(_) => shell(0, "settings", ""),
+                Probe::Shell(..) => shell(0, "settings", ""),
                 _ => Answer::Absent,
             };
             Ok(probes.iter().map(answer).collect())
@@ -249,7 +249,7 @@ mod tests {
     async fn answers_and_round_trips(busy: u64, limit: Duration) -> (Vec<Answer>, u64) {
         let host: Arc<dyn Host> = Arc::new(Busy { busy, calls: AtomicU64::new(0) });
         let hosts = BTreeMap::from([("cp1".to_owned(), Arc::clone(&host))]);
-        let probes = vec![Probe::Shell("settings".into()), Probe::Content("/etc/hosts".into())];
+        let probes = vec![crate::host::Query::ClusterSettings.probe(&[]), Probe::Content("/etc/hosts".into())];
         let found = observe_answered(&hosts, &BTreeMap::from([("cp1".to_owned(), probes.clone())]), 1, limit).await;
         let found = found.unwrap_or_else(|e| panic!("{e}"));
         (probes.iter().map(|p| found["cp1"][p].clone()).collect(), host.round_trips())

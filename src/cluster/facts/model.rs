@@ -9,12 +9,12 @@ use crate::cluster::kubeadm::{Certificate, EtcdMember, Members, NodeObject, Stra
 use crate::cluster::state::{
     EtcdHost, Membership, ModuleState, NodeKeys, NodeState, Unmanaged, UpgradeState, certs_probe, etcd_host,
     etcd_host_probe, etcd_identity_probe, external_etcd, external_etcd_probe, membership, node_keys, node_keys_probe,
-    node_state, node_state_probe, registry_ca, registry_probe, shell_probe, unmanaged, unmanaged_probe, upgrade_probe,
+    node_state, node_state_probe, registry_ca, registry_probe, unmanaged, unmanaged_probe, upgrade_probe,
     upgrade_state,
 };
 use crate::core::Digest;
 use crate::core::node_paths::{CNI_CONF, FIREWALL_UNIT_FILE, METRICS_TIMER_FILE, SNAPSHOT_TIMER_FILE};
-use crate::host::{Answer, Probe};
+use crate::host::{Answer, Probe, Query};
 use crate::inventory::{Arch, EtcdMode, Inventory, Node};
 
 /// Commands that a host must have before provision changes it.
@@ -254,7 +254,7 @@ pub fn fact_probes(inv: &Inventory, node: &Node) -> Vec<Probe> {
     let commands = format!("{NEEDED_COMMANDS}{}", if needs_nft(inv) { " nft" } else { "" });
     let words = [&*commands, NEEDED_MODULES, &node.name, KUBEADM_COMMANDS, &files.join(" "), &options];
     let mut probes = vec![
-        shell_probe("facts", &words),
+        Query::Facts.probe(&words),
         node_state_probe(&node.name),
         Probe::Content(CNI_CONF.into()),
         Probe::File(SNAPSHOT_TIMER_FILE.into()),
@@ -307,7 +307,7 @@ fn asks_external_etcd(inv: &Inventory, node: &Node) -> bool {
 
 /// The probe for the disruption budgets. It returns them only when a node has another version than the inventory.
 pub(super) fn budgets_probe(inv: &Inventory) -> Probe {
-    shell_probe("budgets", &[&inv.version_name()])
+    Query::Budgets.probe(&[&inv.version_name()])
 }
 
 /// Reads the answers to `probes`, which are [`fact_probes`]. `sent_ms` and `received_ms` are the times of the
@@ -372,7 +372,7 @@ pub fn host_facts(probes: &[Probe], answers: &[Answer], sent_ms: i64, received_m
         inotify: prefixed("inotify.").into_iter().filter_map(|(k, v)| Some((k, v.trim().parse().ok()?))).collect(),
         inotify_read_only: text("inotify_read_only") == "yes",
         etcd_dir: text("etcd_dir"),
-        external_etcd: answers_of("external-etcd", probes, answers).map(external_etcd).unwrap_or_default(),
+        external_etcd: answers_of(Query::ExternalEtcd, probes, answers).map(external_etcd).unwrap_or_default(),
         state: answers.get(1).map(node_state).unwrap_or_default(),
         registry_ca: to(registry_probe()).and_then(registry_ca),
         etcd: to(etcd_host_probe()).zip(to(etcd_identity_probe())).map(|(host, identity)| etcd_host(host, identity)),
@@ -395,13 +395,9 @@ pub(super) fn answer_to<'a>(probes: &[Probe], answers: &'a [Answer], probe: &Pro
     probes.iter().position(|p| p == probe).and_then(|at| answers.get(at))
 }
 
-/// Returns the answer to the shell probe of this name, whatever its arguments are.
-fn answers_of<'a>(name: &str, probes: &[Probe], answers: &'a [Answer]) -> Option<&'a Answer> {
-    let head = format!("# probe:{name} ");
-    probes
-        .iter()
-        .position(|p| matches!(p, Probe::Shell(text) if text.starts_with(&head)))
-        .and_then(|at| answers.get(at))
+/// Returns the answer to the probe with this script, whatever its arguments are.
+fn answers_of<'a>(query: Query, probes: &[Probe], answers: &'a [Answer]) -> Option<&'a Answer> {
+    probes.iter().position(|p| matches!(p, Probe::Shell(other, _) if *other == query)).and_then(|at| answers.get(at))
 }
 
 fn digest_of(path: &str, answer: &Answer) -> Option<(String, Digest)> {

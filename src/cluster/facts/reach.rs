@@ -6,8 +6,8 @@ use super::finding::{Finding, Severity};
 use super::model::Facts;
 use crate::cluster::kubeadm::API_PORT;
 use crate::cluster::ports::ports;
-use crate::cluster::state::{Membership, shell_probe};
-use crate::host::{Answer, Probe};
+use crate::cluster::state::Membership;
+use crate::host::{Answer, Probe, Query};
 use crate::inventory::{EndpointMode, Inventory, Node, RegistryMode, Role};
 
 const CHECK: &str = "reach";
@@ -151,11 +151,11 @@ pub(crate) fn filtered_ports(answer: &Answer, address: &str) -> BTreeSet<u16> {
 fn probe(targets: &BTreeSet<Target>) -> Probe {
     let words: Vec<String> = targets.iter().map(|t| format!("{} {}", t.address, t.port)).collect();
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    shell_probe(CHECK, &words)
+    Query::Reach.probe(&words)
 }
 
 fn firewall_probe() -> Probe {
-    shell_probe("firewall", &[])
+    Query::Firewall.probe(&[])
 }
 
 /// Returns the probes for each host.

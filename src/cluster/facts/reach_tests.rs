@@ -1,5 +1,6 @@
 use super::*;
 use crate::cluster::facts::HostFacts;
+use crate::host::Query;
 use crate::inventory::parse;
 
 const HOSTS: &str = "[[hosts]]\nname = \"cp1\"\naddress = \"10.0.0.1\"\nrole = \"control-plane\"\n\
@@ -18,7 +19,7 @@ fn bare(inv: &Inventory) -> Facts {
 
 fn probe_line(inv: &Inventory, host: &str) -> String {
     match reach_questions(inv, &bare(inv), Between::Joining).get(host).and_then(|p| p.get(1)) {
-        Some(Probe::Shell(text)) => text.lines().next().unwrap_or_default().to_owned(),
+        Some(Probe::Shell(Query::Reach, args)) => crate::core::escape::shell_line(args),
         _ => String::new(),
     }
 }
@@ -42,18 +43,15 @@ fn host_probes_only_ports_that_its_role_connects_to() {
     let inv = inventory("mode = \"haproxy\"", "");
     assert_eq!(
         probe_line(&inv, "cp1"),
-        "# probe:reach '10.0.0.2 2379' '10.0.0.2 2380' '10.0.0.2 6443' '10.0.0.2 10250' '10.0.0.3 10250'"
+        "'10.0.0.2 2379' '10.0.0.2 2380' '10.0.0.2 6443' '10.0.0.2 10250' '10.0.0.3 10250'"
     );
-    assert_eq!(probe_line(&inv, "w1"), "# probe:reach '10.0.0.1 6443' '10.0.0.2 6443'");
+    assert_eq!(probe_line(&inv, "w1"), "'10.0.0.1 6443' '10.0.0.2 6443'");
     let inv = inventory(
         "mode = \"external\"\nhost = \"api.example\"\nport = 443",
         "[registry]\nmode = \"external\"\nurls = [\"https://harbor.example:5000\"]\n[etcd]\nmode = \"external\"\n\
          endpoints = [\"https://10.9.0.1:2379\"]\nca_file = \"/a\"\ncert_file = \"/b\"\nkey_file = \"/c\"",
     );
-    assert_eq!(
-        probe_line(&inv, "w1"),
-        "# probe:reach '10.0.0.1 6443' '10.0.0.2 6443' 'api.example 443' 'harbor.example 5000'"
-    );
+    assert_eq!(probe_line(&inv, "w1"), "'10.0.0.1 6443' '10.0.0.2 6443' 'api.example 443' 'harbor.example 5000'");
     assert!(probe_line(&inv, "cp1").contains("'10.9.0.1 2379'") && !probe_line(&inv, "cp1").contains("2380"));
     let inv = inventory("mode = \"haproxy\"", "[registry]\nmode = \"builtin\"\nhosts = [\"w1\", \"cp1\"]");
     assert!(probe_line(&inv, "cp2").contains("'10.0.0.3 5443'") && probe_line(&inv, "w1").contains("'10.0.0.1 5443'"));
@@ -145,7 +143,7 @@ fn host_of_large_cluster_probes_limited_number_of_addresses() {
     }
     let inv = parse(&text).unwrap_or_else(|d| panic!("{d:?}")).inventory;
     let most = reach_questions(&inv, &bare(&inv), Between::All).into_values().flatten().map(|probe| match probe {
-        Probe::Shell(text) => text.lines().next().unwrap_or_default().matches("'10.").count(),
+        Probe::Shell(_, args) => args.iter().filter(|target| target.starts_with("10.")).count(),
         _ => 0,
     });
     assert_eq!(most.max(), Some(181), "905 connections of a control plane, every fifth");

@@ -7,11 +7,11 @@ use x509_parser::pem::Pem;
 use super::family::Family;
 use super::phase::Phase;
 use crate::cluster::kubeadm::{Request, pem_blocks, unreadable};
-use crate::cluster::state::{certs_probe, shell_probe};
+use crate::cluster::state::certs_probe;
 use crate::core::Digest;
 use crate::core::error::{Error, Result};
 use crate::core::pem::certificate_pem;
-use crate::host::{Answer, Probe};
+use crate::host::{Answer, Probe, Query};
 
 /// The state of a CA and its rotation on one node. CAs are identified by the digests of their certificates.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -56,7 +56,7 @@ pub struct Leaf {
 pub fn rotation_probes(family: Family) -> [Probe; 2] {
     let dir = family.dir();
     let pairs = [format!("{dir}/old.crt"), format!("{dir}/new.crt")];
-    [certs_probe(&[&pairs[0], &pairs[1]]), shell_probe("rotation", &[&dir, family.key()])]
+    [certs_probe(&[&pairs[0], &pairs[1]]), Query::Rotation.probe(&[&dir, family.key()])]
 }
 
 /// Reads the answers to [`rotation_probes`]. `held` has the certificates that the node should have, by path.

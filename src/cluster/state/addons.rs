@@ -1,8 +1,7 @@
 //! Helm releases and manifests on the cluster.
 
-use super::shell::shell_probe;
 use crate::core::Digest;
-use crate::host::{Answer, Probe};
+use crate::host::{Answer, Probe, Query};
 use crate::inventory::{Chart, Inventory};
 
 /// The label of every release that provision installs. It separates them from the releases of others.
@@ -20,7 +19,7 @@ pub fn release_mark(digest: &Digest, chart: &Chart) -> String {
 
 /// The probe for the newest revision of a release.
 pub(crate) fn release_probe(release: &str, namespace: &str) -> Probe {
-    shell_probe("release", &[release, namespace])
+    Query::Release.probe(&[release, namespace])
 }
 
 /// Whether the newest revision is deployed and has this description.
@@ -33,13 +32,13 @@ pub(crate) fn is_released(answer: &Answer, mark: &str) -> bool {
 
 /// The probe whether `kubectl diff` shows a change for the manifest. The node's content store must have the file.
 pub(crate) fn manifest_probe(digest: &Digest, server_side: bool) -> Probe {
-    shell_probe("manifest", &[digest.hex(), if server_side { "true" } else { "false" }])
+    Query::Manifest.probe(&[digest.hex(), if server_side { "true" } else { "false" }])
 }
 
 /// The probe for all releases that provision installed.
 #[must_use]
 pub fn releases_probe() -> Probe {
-    shell_probe("releases", &[RELEASE_LABEL])
+    Query::Releases.probe(&[RELEASE_LABEL])
 }
 
 /// The releases, as `namespace/name`, that provision installed and the inventory does not list any more.

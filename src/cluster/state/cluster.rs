@@ -1,37 +1,36 @@
 //! Probes that only a control plane can answer.
 
-use super::shell::shell_probe;
 use crate::cluster::kubeadm::{EtcdStatus, etcd_status};
-use crate::host::{Answer, Probe};
+use crate::host::{Answer, Probe, Query};
 
 /// The probe for all node objects (`kubectl get nodes -o json`), on a control plane.
 #[must_use]
 pub fn nodes_probe() -> Probe {
-    shell_probe("nodes", &[])
+    Query::Nodes.probe(&[])
 }
 
 /// The probe for the members of etcd and their health, on a control plane.
 #[must_use]
 pub fn etcd_probe() -> Probe {
-    shell_probe("etcd", &[])
+    Query::Etcd.probe(&[])
 }
 
 /// The probe whether the host's member of etcd runs and has a leader.
 #[must_use]
 pub fn etcd_quorum_probe() -> Probe {
-    shell_probe("etcd-quorum", &[])
+    Query::EtcdQuorum.probe(&[])
 }
 
 /// The probe for all certificates of Kubernetes on a host, and those in the files `more`.
 #[must_use]
 pub fn certs_probe(more: &[&str]) -> Probe {
-    shell_probe("certs", more)
+    Query::Certs.probe(more)
 }
 
 /// The probe for the API at the cluster's endpoint and for the members of etcd, on a control plane.
 #[must_use]
 pub fn cluster_status_probe() -> Probe {
-    shell_probe("cluster-status", &[])
+    Query::ClusterStatus.probe(&[])
 }
 
 /// Reads the answer to [`cluster_status_probe`]: the answer of the endpoint (`ok` is healthy), and the members of etcd.
@@ -67,7 +66,7 @@ pub fn is_unanswered(answer: &Answer) -> bool {
 /// The probe for the health of the control plane at this address, on that host.
 #[must_use]
 pub fn control_plane_probe(address: &str) -> Probe {
-    shell_probe("control-plane", &[address])
+    Query::ControlPlane.probe(&[address])
 }
 
 /// The components of a control plane, each with its error (`ok` is healthy).

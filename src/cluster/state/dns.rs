@@ -5,10 +5,9 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use super::shell::shell_probe;
 use crate::cluster::kubeadm::{self, MARK_PREFIX, NodeObject};
 use crate::core::Digest;
-use crate::host::{Answer, Probe};
+use crate::host::{Answer, Probe, Query};
 
 /// The name of the Deployment that kubeadm creates.
 pub(crate) const DNS: &str = "coredns";
@@ -19,7 +18,7 @@ pub(crate) const DNS_MARK: &str = "dns-spread";
 /// The probe for the Deployment and the pods of CoreDNS, on a control plane.
 #[must_use]
 pub(crate) fn dns_probe() -> Probe {
-    shell_probe("dns", &[])
+    Query::Dns.probe(&[])
 }
 
 /// All pods of CoreDNS run on one node, while others could run some.

@@ -5,10 +5,9 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::identity::{Identity, identity_probe};
-use super::shell::shell_probe;
 use crate::core::Digest;
 use crate::core::node_paths::{ETCD_CLIENT_DIR, ETCD_DIR};
-use crate::host::{Answer, Probe};
+use crate::host::{Answer, Probe, Query};
 use crate::inventory::Etcd;
 
 /// The unit of a member.
@@ -49,7 +48,7 @@ pub fn etcd_client_probe() -> Probe {
 /// The probe for the state of a member on its host.
 #[must_use]
 pub fn etcd_host_probe() -> Probe {
-    shell_probe("etcd-host", &[])
+    Query::EtcdHost.probe(&[])
 }
 
 /// The probe for the versions at the endpoints of an etcd that provision does not build. It runs on a control plane,
@@ -59,7 +58,7 @@ pub fn external_etcd_probe(etcd: &Etcd) -> Probe {
     let file = |path: &Option<String>| path.clone().unwrap_or_default();
     let files = [file(&etcd.ca_file), file(&etcd.cert_file), file(&etcd.key_file)];
     let words: Vec<&str> = files.iter().chain(&etcd.endpoints).map(String::as_str).collect();
-    shell_probe("external-etcd", &words)
+    Query::ExternalEtcd.probe(&words)
 }
 
 /// Reads the answer to [`external_etcd_probe`]: the version of each endpoint that answered.

@@ -6,12 +6,11 @@ use ipnet::IpNet;
 use serde_json::{Value, json};
 
 use super::render::render;
-use super::shell::shell_probe;
 use crate::cluster::kubeadm::API_PORT;
 use crate::cluster::ports::{Peers, ports};
 use crate::core::Digest;
 use crate::core::error::{Error, Result};
-use crate::host::{Answer, Probe};
+use crate::host::{Answer, Probe, Query};
 use crate::inventory::{EndpointMode, Firewall, Inventory, Node, Role};
 
 /// The port on which sshd listens by default.
@@ -148,7 +147,7 @@ pub(crate) fn version_of(rules: &str) -> &str {
 
 /// The probe for the rules that are loaded. An empty `version` only asks for the table.
 pub(crate) fn loaded_probe(version: &str) -> Probe {
-    shell_probe("firewall-table", &[version])
+    Query::FirewallTable.probe(&[version])
 }
 
 /// The answer to [`loaded_probe`]: `None` without a table, else whether its rules have the version.

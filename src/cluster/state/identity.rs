@@ -6,10 +6,9 @@ use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
 use x509_parser::pem::parse_x509_pem;
 
-use super::shell::shell_probe;
 use crate::core::Digest;
 use crate::core::pem::address;
-use crate::host::{Answer, Probe};
+use crate::host::{Answer, Probe, Query};
 
 /// The next apply renews a certificate that expires in fewer days, because the next change window may be further away
 /// than that.
@@ -17,7 +16,7 @@ pub const RENEW_DAYS: i64 = 90;
 
 /// The probe for the certificates with these names in a directory.
 pub(super) fn identity_probe(dir: &str, names: &[&str]) -> Probe {
-    shell_probe("identity", &[&[dir], names].concat())
+    Query::Identity.probe(&[&[dir], names].concat())
 }
 
 /// The certificates of a host, and the names of the keys that it has.

@@ -2,16 +2,15 @@
 
 use std::net::IpAddr;
 
-use super::shell::shell_probe;
 use super::upgrade::movable_pods;
 use crate::cluster::kubeadm::{self, LEAVING, Members, names_endpoint};
-use crate::host::{Answer, Probe};
+use crate::host::{Answer, Probe, Query};
 
 /// The probe for kubeadm's ClusterStatus, on a control plane. kubeadm before 1.22 keeps the endpoints of all control
 /// planes there.
 #[must_use]
 pub fn kubeadm_status_probe() -> Probe {
-    shell_probe("kubeadm-status", &[])
+    Query::KubeadmStatus.probe(&[])
 }
 
 /// The answer to [`kubeadm_status_probe`]. Empty when kubeadm keeps no ClusterStatus, `None` when the probe failed.

@@ -7,9 +7,8 @@ use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use x509_parser::pem::Pem;
 
-use super::shell::shell_probe;
 use crate::core::Digest;
-use crate::host::{Answer, Probe};
+use crate::host::{Answer, Probe, Query};
 
 /// The answer of the node-state probe.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -56,7 +55,7 @@ pub struct NodeState {
 /// The probe for the state of a host whose node object is `node`.
 #[must_use]
 pub fn node_state_probe(node: &str) -> Probe {
-    shell_probe("node-state", &[node])
+    Query::NodeState.probe(&[node])
 }
 
 /// Reads the answer to [`node_state_probe`].

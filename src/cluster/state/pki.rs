@@ -2,10 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::shell::shell_probe;
 use crate::cluster::kubeadm::Placed;
 use crate::core::node_paths::NODE_KEYS;
-use crate::host::{Answer, Probe};
+use crate::host::{Answer, Probe, Query};
 
 /// The name of the key pair with which all control planes sign service account tokens.
 pub const SERVICE_ACCOUNTS: &str = "sa";
@@ -34,7 +33,7 @@ impl NodeKeys {
 /// The probe for the content of [`NODE_KEYS`].
 #[must_use]
 pub fn node_keys_probe() -> Probe {
-    shell_probe("node-keys", &[NODE_KEYS])
+    Query::NodeKeys.probe(&[NODE_KEYS])
 }
 
 /// Reads the answer to [`node_keys_probe`].
@@ -85,7 +84,7 @@ pub(crate) fn place_words(placed: &[Placed]) -> Vec<String> {
 pub(crate) fn placed_probe(placed: &[Placed]) -> Probe {
     let words = place_words(placed);
     let all: Vec<&str> = ["check", NODE_KEYS].into_iter().chain(words.iter().map(String::as_str)).collect();
-    shell_probe("place-certificates", &all)
+    Query::PlaceCertificates.probe(&all)
 }
 
 /// Reads the answer to [`placed_probe`].

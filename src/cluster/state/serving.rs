@@ -6,10 +6,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 
-use super::shell::shell_probe;
 use crate::cluster::kubeadm::{Request, approval, serving_request};
 use crate::core::escape::comment;
-use crate::host::{Answer, Probe};
+use crate::host::{Answer, Probe, Query};
 use crate::inventory::{Inventory, KubeletCertificates, Node};
 
 /// A kubelet whose serving certificate the CA of the cluster signs.
@@ -46,7 +45,7 @@ impl Kubelet {
 #[must_use]
 pub fn serving_probe(kubelets: &[Kubelet]) -> Probe {
     let words: Vec<String> = kubelets.iter().map(|k| format!("{}={}", k.node, k.address)).collect();
-    shell_probe("serving", &words.iter().map(String::as_str).collect::<Vec<_>>())
+    Query::Serving.probe(&words.iter().map(String::as_str).collect::<Vec<_>>())
 }
 
 /// What is left to do until kubelets serve with certificates of the cluster's CA.

@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::shell::shell_probe;
 use crate::core::node_paths::POD_LOG_DIR;
-use crate::host::{Answer, Probe};
+use crate::host::{Answer, Probe, Query};
 
 /// After this number of further failed starts, a component is not expected to start any more. The kubelet waits 10, 20
 /// and 40 s before them, which is longer than an API server waits for its etcd.
@@ -16,7 +15,7 @@ pub(crate) type Starts = BTreeMap<String, (u32, bool)>;
 /// The probe for the starts of these components.
 pub(crate) fn starts_probe(components: &[String]) -> Probe {
     let words: Vec<&str> = std::iter::once(POD_LOG_DIR).chain(components.iter().map(String::as_str)).collect();
-    shell_probe("starts", &words)
+    Query::Starts.probe(&words)
 }
 
 /// Reads the answer to [`starts_probe`]. `None` when the host did not answer.

@@ -10,8 +10,7 @@ use std::collections::BTreeMap;
 use chrono::DateTime;
 use serde::Deserialize;
 
-use super::shell::shell_probe;
-use crate::host::{Answer, Probe};
+use crate::host::{Answer, Probe, Query};
 
 /// The annotation with the source of a pod. `file` means a static pod.
 const SOURCE: &str = "kubernetes.io/config.source";
@@ -19,7 +18,7 @@ const MICROS: u64 = 1_000_000;
 
 /// The probes for the static pods of a node, in the order in which [`unsettled`] reads their answers.
 pub(crate) fn static_pods_probes(node: &str) -> Vec<Probe> {
-    vec![shell_probe("static-pods", &[node]), Probe::Unit("kubelet.service".into())]
+    vec![Query::StaticPods.probe(&[node]), Probe::Unit("kubelet.service".into())]
 }
 
 #[derive(Deserialize)]

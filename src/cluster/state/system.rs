@@ -1,7 +1,6 @@
 //! Kernel modules and swap.
 
-use super::shell::shell_probe;
-use crate::host::{Answer, Probe};
+use crate::host::{Answer, Probe, Query};
 
 /// The state of a kernel module.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -17,7 +16,7 @@ pub enum ModuleState {
 /// The probe for the state of a module.
 #[must_use]
 pub fn module_probe(module: &str) -> Probe {
-    shell_probe("module", &[module])
+    Query::Module.probe(&[module])
 }
 
 /// Reads the answer to [`module_probe`].

@@ -2,8 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::shell::shell_probe;
-use crate::host::{Answer, Probe};
+use crate::host::{Answer, Probe, Query};
 
 /// The static pods and drop-ins on a host, including those of provision.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -17,7 +16,7 @@ pub struct Unmanaged {
 /// The probe for the static pods and drop-ins on a host.
 #[must_use]
 pub fn unmanaged_probe() -> Probe {
-    shell_probe("unmanaged", &[])
+    Query::Unmanaged.probe(&[])
 }
 
 /// Reads the answer to [`unmanaged_probe`].

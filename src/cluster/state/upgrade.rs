@@ -6,10 +6,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 
-use super::shell::shell_probe;
 use crate::cluster::kubeadm::{self, CORDONED_BY, Foundation, NodeObject, UPGRADING_TO};
 use crate::core::version::KubeVersion;
-use crate::host::{Answer, Probe};
+use crate::host::{Answer, Probe, Query};
 
 /// The namespace of the test pods. It exists only while a test runs, or after a failed test.
 pub(crate) const VERIFY_NAMESPACE: &str = "provision-verify";
@@ -64,7 +63,7 @@ impl UpgradeState {
 /// The probe for the versions that a host runs.
 #[must_use]
 pub fn upgrade_probe() -> Probe {
-    shell_probe("upgrade", &[])
+    Query::Upgrade.probe(&[])
 }
 
 /// Reads the answer to [`upgrade_probe`].
@@ -126,7 +125,7 @@ pub fn is_marked(node: &NodeObject) -> bool {
 
 /// The probe for the pods of a node, on a control plane.
 pub(crate) fn pods_probe(node: &str) -> Probe {
-    shell_probe("pods", &[node])
+    Query::Pods.probe(&[node])
 }
 
 /// The pods that a drain evicts, as `namespace/name`. `None` when the probe failed.
@@ -177,7 +176,7 @@ fn movable(answer: &Answer) -> Option<Vec<Movable>> {
 
 /// The probe whether a complete snapshot exists that was created within the last hour.
 pub(crate) fn snapshot_probe(path: &str) -> Probe {
-    shell_probe("snapshot", &[path])
+    Query::Snapshot.probe(&[path])
 }
 
 fn node(answer: &Answer, name: &str) -> Option<NodeObject> {

@@ -13,11 +13,9 @@ use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Kind, Result};
 use crate::core::node_paths::ETCD_DRILL_DIR;
 use crate::engine::Cancel;
-use crate::host::Command;
+use crate::host::{Command, Script};
 
 const GROUP: &str = "drill";
-const DRILL: &str = include_str!("drill.sh");
-const MAKE_ROOM: &str = include_str!("drill_space.sh");
 /// Long enough for a slow disk to write 8 GiB, the limit of etcd, and for etcd to start.
 const TIMEOUT: Duration = Duration::from_secs(1200);
 
@@ -28,7 +26,7 @@ pub async fn drill(ctx: &Context, host: &str, path: &str, digest: &Digest) -> Re
     let args = [ETCD_DRILL_DIR, path, digest.hex()];
     let attempted = "restore the snapshot into an etcd of its own";
     let proving = async {
-        let said = snapshot_script(ctx, host, ("etcd-drill", DRILL), &args, TIMEOUT, attempted).await?;
+        let said = snapshot_script(ctx, host, Script::EtcdDrill, &args, TIMEOUT, attempted).await?;
         Drilled::of_script(&said.text())
             .ok_or_else(|| Error::failed("the restored etcd reported neither revision nor keys").on(host))
     };
@@ -45,7 +43,7 @@ pub async fn drill_with(
     let path = format!("{ETCD_DRILL_DIR}/snapshot.db");
     let sending = async {
         let (size, attempted) = (snapshot.size.to_string(), "make room for the snapshot");
-        ctx.script(host, "etcd-drill-room", MAKE_ROOM, &[ETCD_DRILL_DIR, &size], TIMEOUT, attempted).await?;
+        ctx.script(host, Script::EtcdDrillRoom, &[ETCD_DRILL_DIR, &size], TIMEOUT, attempted).await?;
         send(ctx, host, &path, file, &|_| {}).await
     };
     let working = async {

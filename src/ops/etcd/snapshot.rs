@@ -21,11 +21,10 @@ use crate::core::Digest;
 use crate::core::error::{Error, Kind, Result};
 use crate::core::node_paths::{ETCD_SNAPSHOT_DIR, ROTATIONS};
 use crate::engine::Cancel;
-use crate::host::{Answer, Command, Probe};
+use crate::host::{Answer, Command, Probe, Script};
 use crate::inventory::Node;
 
 const GROUP: &str = "snapshot";
-const TAKE: &str = include_str!("snapshot.sh");
 /// Long enough for a slow disk to write 8 GiB, the limit of etcd.
 const TIMEOUT: Duration = Duration::from_secs(600);
 
@@ -108,7 +107,7 @@ async fn taken<W: Write>(
             .hint(format!("run `{}` to its end, then run this command again", continue_with(name))));
     }
     let attempted = "take a snapshot of etcd";
-    let taking = snapshot_script(ctx, node, ("etcd-snapshot", TAKE), &[ETCD_SNAPSHOT_DIR], TIMEOUT, attempted);
+    let taking = snapshot_script(ctx, node, Script::EtcdSnapshot, &[ETCD_SNAPSHOT_DIR], TIMEOUT, attempted);
     let said = step(ctx, GROUP, node, "take a snapshot and verify it", taking).await?;
     let snapshot = status(&said.text()).map_err(|e| e.on(node))?;
     let mut paths: Vec<(String, String)> = PKI_FILES.map(|p| (p.to_owned(), p.to_owned())).into();

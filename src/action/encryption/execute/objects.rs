@@ -5,12 +5,11 @@ use std::time::Duration;
 use super::keys::{config_of, record};
 use super::look::look;
 use crate::action::execute::Context;
-use crate::action::execute::context::script_command;
 use crate::action::execute::left_over::left_over;
 use crate::cluster::encryption::{Encrypted, EncryptionConfig, Keys, Mark};
 use crate::core::error::{Error, Result};
 use crate::core::escape::shell_line;
-use crate::host::Command;
+use crate::host::{Command, Script};
 
 /// For a cluster with many thousand Secrets.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -19,12 +18,6 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(900);
 const UNIT: &str = "provision-encrypt-objects";
 /// The number of names in an error.
 const SHOWN: usize = 10;
-
-const TEXT: &str = concat!(
-    "# apply:encrypted-objects\n",
-    include_str!("../../../cluster/state/etcd_access.sh"),
-    include_str!("objects.sh")
-);
 
 /// The resources that the API servers encrypt, with the start of a value that the new key has encrypted.
 ///
@@ -42,7 +35,7 @@ pub(crate) async fn encrypt_again(ctx: &Context, host: &str) -> Result<()> {
     for Encrypted { resource, prefix } in wanted(ctx).await? {
         left_over(ctx, host, UNIT, WRITE_TIMEOUT).await?;
         let args = [resource.as_str(), &prefix, "encrypt"];
-        let command = script_command(TEXT, &args).timeout(WRITE_TIMEOUT).unit(UNIT);
+        let command = Command::script(Script::EncryptedObjects, &args).timeout(WRITE_TIMEOUT).unit(UNIT);
         let shown = Command::new(["encrypted-objects"].into_iter().chain(args));
         let attempted = format!("encrypt all {resource} again");
         ctx.run_shown(host, &command, &shown).await?.check(host, &shown, &attempted)?;
@@ -55,7 +48,7 @@ pub(crate) async fn check(ctx: &Context, host: &str) -> Result<()> {
     for Encrypted { resource, prefix } in wanted(ctx).await? {
         let args = [resource.as_str(), &prefix, "check"];
         let attempted = format!("read the keys of all {resource} in etcd");
-        let said = ctx.script(host, "encrypted-objects", TEXT, &args, CHECK_TIMEOUT, &attempted).await?.text();
+        let said = ctx.script(host, Script::EncryptedObjects, &args, CHECK_TIMEOUT, &attempted).await?.text();
         none_left(&resource, &said).map_err(|e| e.on(host))?;
     }
     record(ctx, host, Mark::Encrypted).await

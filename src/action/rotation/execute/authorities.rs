@@ -9,7 +9,7 @@ use super::look::around;
 use crate::action::execute::{Ca, Context, write};
 use crate::cluster::rotation::{Family, Seen};
 use crate::core::error::Result;
-use crate::host::Command;
+use crate::host::{Command, Script};
 
 const SHORT: Duration = Duration::from_secs(60);
 
@@ -34,8 +34,7 @@ pub(crate) async fn store(ctx: &Context, host: &str, family: Family) -> Result<(
         None => Ca::new(&format!("{}-ca {}", family.name(), OffsetDateTime::now_utc().date()))?,
     };
     let args = [dir.as_str(), family.cert(), family.key()];
-    let text = include_str!("keep.sh");
-    ctx.script(host, "rotation-keep", text, &args, SHORT, "keep a copy of the old CA").await?;
+    ctx.script(host, Script::RotationKeep, &args, SHORT, "keep a copy of the old CA").await?;
     ca.put_key(ctx, host, &format!("{dir}/new.key")).await?;
     write(ctx, host, &format!("{dir}/new.crt"), &ca.cert, 0o644).await
 }

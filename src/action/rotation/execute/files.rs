@@ -12,6 +12,7 @@ use crate::action::execute::{Context, give_to_kubelet, write, write_kubeconfig};
 use crate::cluster::kubeadm::{Request, held};
 use crate::cluster::rotation::{Family, Leaf, Pair, Phase, Seen, lacks, pair};
 use crate::core::error::{Error, Result};
+use crate::host::Script;
 use crate::inventory::Node;
 
 const SHORT: Duration = Duration::from_secs(60);
@@ -61,8 +62,7 @@ impl Work<'_> {
             // kubeadm signs with the key next to the CA's certificate. The key is written first, so the new certificate
             // shows that both are in place.
             let args = [&*format!("{}/new.key", self.family.dir()), self.family.key()];
-            let text = include_str!("place_key.sh");
-            ctx.script(host, "rotation-place-key", text, &args, SHORT, "put the CA's key into place").await?;
+            ctx.script(host, Script::RotationPlaceKey, &args, SHORT, "put the CA's key into place").await?;
         }
         write(ctx, host, self.family.cert(), &bundle, 0o644).await?;
         let left: BTreeMap<&String, &Leaf> = match self.phase {

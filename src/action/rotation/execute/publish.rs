@@ -11,6 +11,7 @@ use crate::action::execute::{Context, write};
 use crate::action::{Notes, PublishCas};
 use crate::cluster::rotation::{Behind, Family, Phase, Workloads};
 use crate::core::error::{Error, Result};
+use crate::host::Script;
 
 /// How long deleted pods may take to end.
 const ENDING: Duration = Duration::from_secs(300);
@@ -25,8 +26,7 @@ pub(crate) async fn publish(ctx: &Context, host: &str, action: &PublishCas, note
     let timeout = ctx.inventory.verify.timeout_s.max(120).to_string();
     let args = [ca.name(), ca.cert(), if *phase == Phase::Drop { "alone" } else { "both" }, &timeout];
     let limit = Duration::from_secs(ctx.inventory.verify.timeout_s + 300);
-    let text = include_str!("publish.sh");
-    let now = ctx.script(host, "rotation-publish", text, &args, limit, "publish the cluster's CAs").await?.text();
+    let now = ctx.script(host, Script::RotationPublish, &args, limit, "publish the cluster's CAs").await?.text();
     if *ca == Family::Kubernetes && *phase != Phase::Switch {
         // The time of the first run is kept: a run that continues does not restart the pods that were created since.
         let seen = around(ctx, *ca, host).await?;

@@ -1,4 +1,3 @@
-# apply:rotation-publish
 # Publishes CA certificates in the cluster, waits until service accounts have them, and prints the time.
 # $1 the CA, $2 the file of its certificates, $3 "alone" to remove the old CA for aggregated API servers (the API
 # servers only add CAs there), $4 the timeout in seconds.

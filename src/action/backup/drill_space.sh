@@ -1,4 +1,3 @@
-# apply:etcd-drill-room
 # Makes the directory $1, if three times $2 bytes are free there: for the snapshot, the data from it, and the etcd that
 # serves.
 umask 077

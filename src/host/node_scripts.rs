@@ -1,0 +1,176 @@
+//! The shell scripts that run on nodes. Each is in the folder of its topic, and describes its arguments at the top.
+//!
+//! A line of a table has the variant, the name in journals and errors, and the files below `src` that are joined.
+
+use serde::{Deserialize, Serialize};
+
+macro_rules! scripts {
+    ($(#[$doc:meta])* $kind:ident; $($variant:ident $name:literal: $($file:literal),+;)*) => {
+        $(#[$doc])*
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+        #[serde(rename_all = "kebab-case")]
+        pub enum $kind {
+            $($variant,)*
+        }
+
+        impl $kind {
+            /// All scripts of this kind.
+            pub const ALL: &[Self] = &[$(Self::$variant,)*];
+
+            /// The name in journals and errors.
+            #[must_use]
+            pub fn name(self) -> &'static str {
+                match self { $(Self::$variant => $name,)* }
+            }
+
+            /// The text, for a POSIX shell.
+            #[must_use]
+            pub fn text(self) -> &'static str {
+                match self { $(Self::$variant => concat!($(include_str!(concat!("../", $file)),)+),)* }
+            }
+        }
+    };
+}
+
+scripts! {
+    /// A script that runs as a command, and may change its host.
+    Script;
+    ApiAnswers "api-answers": "action/join/api_answers.sh";
+    Append "append": "action/execute/append.sh";
+    ApproveCertificates "approve-certificates": "action/serving/approve_certificates.sh";
+    Bare "bare": "action/reset/iptables.sh", "action/reset/bare.sh";
+    Clear "clear": "action/reset/reset.sh";
+    ClusterInfo "cluster-info": "action/restore/cluster_info.sh";
+    ControlPlaneSettings "control-plane-settings":
+        "action/settings/static_pod_tasks.sh",
+        "action/settings/settings_control_plane.sh";
+    Cordon "cordon": "action/drain/cordon.sh";
+    EncryptedObjects "encrypted-objects": "cluster/state/etcd_access.sh", "action/encryption/execute/objects.sh";
+    EtcdDrill "etcd-drill": "action/execute/etcd_util.sh", "action/backup/drill.sh";
+    EtcdDrillRoom "etcd-drill-room": "action/backup/drill_space.sh";
+    EtcdMember "etcd-member": "cluster/state/etcd_access.sh", "action/etcd/etcd_member.sh";
+    EtcdPlace "etcd-place": "action/restore/etcd_place.sh";
+    EtcdSnapshot "etcd-snapshot": "action/execute/etcd_util.sh", "action/backup/snapshot.sh";
+    EtcdStage "etcd-stage": "action/execute/etcd_util.sh", "action/restore/etcd_stage.sh";
+    FirewallConfirm "firewall-confirm": "action/firewall/firewall_previous.sh", "action/firewall/firewall_confirm.sh";
+    FirewallRemove "firewall-remove": "action/firewall/firewall_previous.sh", "action/firewall/firewall_remove.sh";
+    FirewallTry "firewall-try": "action/firewall/firewall_previous.sh", "action/firewall/firewall_try.sh";
+    FirewallUndo "firewall-undo": "action/firewall/firewall_previous.sh", "action/firewall/firewall_undo.sh";
+    Gate "gate": "action/gate/command.sh";
+    Import "import": "host/sha256.sh", "action/images/import.sh";
+    Install "install": "host/sha256.sh", "action/files/check_blob.sh", "action/files/install.sh";
+    Keep "keep": "host/sha256.sh", "action/upgrade/keep.sh";
+    KubeadmUpgrade "kubeadm-upgrade": "action/upgrade/kubeadm_upgrade.sh";
+    KubeletRestart "kubelet-restart": "action/settings/kubelet_up.sh", "action/settings/kubelet_restart.sh";
+    KubeletSettings "kubelet-settings":
+        "action/settings/kubelet_up.sh",
+        "action/settings/keep_serving.sh",
+        "action/settings/settings_kubelet.sh";
+    Lease "lease": "host/lease.sh";
+    LeaveCordon "leave-cordon": "action/drain/leave_cordon.sh";
+    LeaveUncordon "leave-uncordon": "action/drain/leave_uncordon.sh";
+    LeftOver "left-over": "action/execute/left_over.sh";
+    MakeKeys "make-keys": "action/execute/program.sh";
+    Manifest "manifest": "host/sha256.sh", "action/files/check_blob.sh", "action/addons/manifest.sh";
+    PackagesDeb "packages-deb":
+        "host/sha256.sh",
+        "action/files/check_blob.sh",
+        "action/packages/older_deb.sh",
+        "action/packages/packages_pool.sh",
+        "action/packages/packages_apt.sh";
+    PackagesRpm "packages-rpm":
+        "host/sha256.sh",
+        "action/files/check_blob.sh",
+        "action/packages/older_rpm.sh",
+        "action/packages/packages_pool.sh",
+        "action/packages/packages_dnf.sh";
+    PlaceCertificates "place-certificates": "cluster/state/place_certificates.sh";
+    ProxySettings "proxy-settings": "action/settings/settings_proxy.sh";
+    Release "release": "host/sha256.sh", "action/files/check_blob.sh", "action/addons/release.sh";
+    Rollback "rollback": "host/sha256.sh", "action/upgrade/rollback.sh";
+    RotationKeep "rotation-keep": "action/rotation/execute/keep.sh";
+    RotationKubeconfig "rotation-kubeconfig": "action/renewal/kubeconfig.sh";
+    RotationKubeletPem "rotation-kubelet-pem": "action/renewal/kubelet_pem.sh";
+    RotationPlaceKey "rotation-place-key": "action/rotation/execute/place_key.sh";
+    RotationPublish "rotation-publish": "action/rotation/execute/publish.sh";
+    RuntimeSettings "runtime-settings": "action/settings/settings_runtime.sh";
+    ServedCertificates "served-certificates": "action/renewal/served.sh";
+    SettingsBack "settings-back": "action/settings/static_pod_tasks.sh", "action/settings/settings_back.sh";
+    SignCertificates "sign-certificates": "action/execute/program.sh";
+    Snapshot "snapshot": "cluster/state/etcd_access.sh", "action/upgrade/snapshot.sh";
+    StaticPodRecreate "static-pod-recreate": "action/renewal/recreate_static_pod.sh";
+    StaticPodRestart "static-pod-restart": "action/execute/restart.sh";
+    Swapoff "swapoff": "action/system/swapoff.sh";
+    Sysctl "sysctl": "action/system/sysctl.sh";
+    SystemPods "system-pods": "action/gate/system_pods.sh";
+    Systemctl "systemctl": "action/units/systemctl.sh";
+    TestAccount "test-account": "action/network/test_account.sh";
+    TestPodNetwork "test-pod-network": "action/network/test_pod_network.sh";
+    Uncordon "uncordon": "action/drain/uncordon.sh";
+    Unpack "unpack": "host/sha256.sh", "action/files/check_blob.sh", "action/files/unpack.sh";
+    UpgradeAddons "upgrade-addons": "action/upgrade/upgrade_addons.sh";
+    UploadSettings "upload-settings": "action/settings/settings_upload.sh";
+    Why "why": "action/execute/why.sh";
+    WhyJob "why-job": "action/execute/why_job.sh";
+}
+
+scripts! {
+    /// A script that runs as a probe, and only reads.
+    Query;
+    Audit "audit": "cluster/state/audit.sh";
+    Budgets "budgets": "cluster/state/budgets.sh";
+    Certs "certs": "cluster/state/kubeconfigs.sh", "cluster/state/certs.sh";
+    ClusterSettings "cluster-settings": "cluster/state/cluster_settings.sh";
+    ClusterStatus "cluster-status": "cluster/state/etcd_access.sh", "cluster/state/status.sh";
+    Configz "configz": "cluster/state/configz.sh";
+    ControlPlane "control-plane": "cluster/state/control_plane.sh";
+    Dns "dns": "cluster/state/dns.sh";
+    Etcd "etcd": "cluster/state/etcd_access.sh", "cluster/state/etcd.sh";
+    EtcdHost "etcd-host": "cluster/state/etcd_host.sh";
+    EtcdQuorum "etcd-quorum": "cluster/state/etcd_access.sh", "cluster/state/etcd_quorum.sh";
+    ExternalEtcd "external-etcd": "cluster/state/external_etcd.sh";
+    Facts "facts": "cluster/state/module_state.sh", "cluster/facts/facts.sh";
+    Firewall "firewall": "cluster/state/firewall.sh";
+    FirewallTable "firewall-table": "cluster/state/firewall_table.sh";
+    Identity "identity": "cluster/state/identity.sh";
+    KubeadmStatus "kubeadm-status": "cluster/state/kubeadm_status.sh";
+    Kubelet "kubelet": "cluster/state/kubelet.sh";
+    Manifest "manifest": "cluster/state/manifest.sh";
+    Module "module": "cluster/state/module_state.sh", "cluster/state/module.sh";
+    Namespace "namespace": "cluster/state/namespace.sh";
+    NodeKeys "node-keys": "cluster/state/node_keys.sh";
+    NodeState "node-state": "cluster/state/node_state.sh";
+    Nodes "nodes": "cluster/state/nodes.sh";
+    PackagesDeb "packages-deb": "cluster/state/packages_deb.sh";
+    PackagesRpm "packages-rpm": "cluster/state/packages_rpm.sh";
+    PlaceCertificates "place-certificates": "cluster/state/place_certificates.sh";
+    Pods "pods": "cluster/state/pods.sh";
+    Reach "reach": "cluster/state/reach.sh";
+    ReadyPods "ready-pods": "cluster/state/ready_pods.sh";
+    Release "release": "cluster/state/release.sh";
+    Releases "releases": "cluster/state/releases.sh";
+    Rotation "rotation": "cluster/state/kubeconfigs.sh", "cluster/state/rotation.sh";
+    Serving "serving": "cluster/state/serving.sh";
+    Snapshot "snapshot": "cluster/state/snapshot.sh";
+    Starts "starts": "cluster/state/starts.sh";
+    StaticPods "static-pods": "cluster/state/static_pods.sh";
+    Swap "swap": "cluster/state/swap.sh";
+    TokenPods "token-pods": "cluster/state/token_pods.sh";
+    Unmanaged "unmanaged": "cluster/state/unmanaged.sh";
+    Upgrade "upgrade": "cluster/state/upgrade.sh";
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn joined_files_of_every_script_have_valid_syntax() -> std::io::Result<()> {
+        let scripts = Script::ALL.iter().map(|script| (script.name(), script.text()));
+        for (name, text) in scripts.chain(Query::ALL.iter().map(|query| (query.name(), query.text()))) {
+            let out = std::process::Command::new("sh").args(["-n", "-c", text]).output()?;
+            assert!(out.status.success(), "{name}: {}", String::from_utf8_lossy(&out.stderr));
+        }
+        Ok(())
+    }
+}
