@@ -21,6 +21,7 @@ pub mod fake;
 pub mod host;
 pub mod inventory;
 pub mod lab;
+pub mod oci;
 pub mod ops;
 pub mod plan;
 pub mod registry;

@@ -60,10 +60,11 @@ fn indicatif_is_used_only_under_report() {
 }
 
 /// The modules from the lowest to the highest. Each may use only those before it, so their graph has no cycle.
-const LAYERS: [&str; 17] = [
+const LAYERS: [&str; 18] = [
     "core",
     "inventory",
     "host",
+    "oci",
     "bundle",
     "registry",
     "backup",
@@ -133,6 +134,7 @@ fn pure_modules_use_no_io_and_no_clock() {
         "inventory/parse.rs",
         "lab/",
         "main.rs",
+        "oci/",
         "ops/",
         "registry/",
         "report/",

@@ -12,7 +12,6 @@ use super::charts::{add_addons, addons};
 use super::documents::{Maker, write_documents};
 use super::form::{Form, Output, claim, staged};
 use super::full::Writing as _;
-use super::http::Web;
 use super::layout::{artifact_manifest, index, listed};
 use super::lock::is_archive;
 use super::lockfile::{Lock, LockedFile, LockedImage};
@@ -20,11 +19,12 @@ use super::manifest::{Artifact, ArtifactKind, BUNDLE_FORMAT, BlobRef, BundleMani
 use super::os_packages::add_packages;
 use super::place::{fetch_into, write_blob};
 use super::progress::reported;
-use super::registry::{ImageName, Registries};
 use super::upstream::add_signatures;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::{Digest, Event, Outcome, Sink};
 use crate::inventory::Arch;
+use crate::oci::http::Web;
+use crate::oci::pull::{ImageName, Registries};
 
 /// The prefix of the directories in the cache in which a tar's layout is assembled.
 const STAGING: &str = "staging-";

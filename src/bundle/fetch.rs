@@ -15,10 +15,10 @@ use tokio::sync::{Mutex, MutexGuard};
 
 use super::cache::cache_dir;
 use super::full::Writing as _;
-use super::http::{Ask, Attempts, Failure};
 use super::proven::hash_copy;
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
+use crate::oci::http::{Ask, Attempts, Failure};
 
 /// The directory of the blobs in the cache.
 fn blob_dir() -> PathBuf {

@@ -9,19 +9,19 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use super::charts::{Asked, lock_addons};
 use super::checksum::find_checksum;
 use super::fetch::fetch;
-use super::http::Web;
 use super::limit::MAX_TEXT;
 use super::lockfile::{LOCK_FORMAT, Lock, LockedFile, LockedImage};
 use super::manifest::ArtifactKind;
 use super::program::{PROGRAM, lock_program};
 use super::progress::reported;
 use super::proven::{Proven, not_started, read_cached};
-use super::registry::{INDEX_TYPES, ImageName, MANIFEST_TYPES, Registries};
 use super::remote_digest::hash_remote;
 use super::wanted::{FileWant, control_plane_images, wanted};
 use crate::core::error::{Context as _, Error, FailedCommand, Result};
 use crate::core::{Digest, Outcome, Sink};
 use crate::inventory::{Arch, Inventory};
+use crate::oci::http::Web;
+use crate::oci::pull::{INDEX_TYPES, ImageName, MANIFEST_TYPES, Registries};
 
 const CONCURRENCY: usize = 8;
 /// The largest checksum file that is read, in bytes.

@@ -13,7 +13,6 @@ mod documents;
 mod fetch;
 mod form;
 mod full;
-mod http;
 mod inspect;
 mod known;
 mod layout;
@@ -31,7 +30,6 @@ mod proven;
 mod provenance;
 mod prune;
 mod reach;
-mod registry;
 mod relock;
 mod remote_digest;
 #[cfg(test)]
@@ -61,11 +59,6 @@ pub use diff::{Change, Diff, Entry as DiffEntry, diff};
 pub use documents::{Maker, image_labels, write_documents};
 pub use form::{Form, Output, Written, parse_size};
 pub(crate) use full::Writing;
-pub use http::tls_init;
-pub(crate) use http::{
-    ATTEMPTS, Attempts, FIRST_PAUSE, Failure, LoggedIn, Login, Refused, Settings, authorized, base64_basic, builder,
-    certificates, pause, read_password, tls_config, unreachable,
-};
 pub(crate) use inspect::human;
 pub use inspect::{Contents, Entry, Group, INSPECT_FORMAT, Totals, contents, html, text};
 pub use known::Known;
@@ -83,7 +76,6 @@ pub(crate) use progress::reported;
 pub(crate) use proven::Hashed;
 pub use provenance::{Provenance, provenance, provenance_problems};
 pub use prune::prune;
-pub(crate) use registry::{INDEX_TYPES, ImageName, MANIFEST_TYPES};
 pub use relock::relock;
 pub use sbom::{cyclonedx, spdx};
 pub(crate) use sign::write_new;

@@ -8,12 +8,12 @@ use sha2::{Digest as _, Sha256};
 
 use super::fetch::{Progress, busy, fetch_held};
 use super::full::Writing as _;
-use super::http::Ask;
 use super::proven::damaged;
 use crate::core::Digest;
 use crate::core::blob::Blob;
 use crate::core::error::{Context as _, Result};
 use crate::core::hash::hash_file;
+use crate::oci::http::Ask;
 
 /// The number of bytes that are copied at once.
 const STRIDE: usize = 1 << 20;

@@ -8,12 +8,12 @@ use super::chosen::{Parts, choose, may_be_of_kubeadm};
 use super::lock::{kubeadm_images, lock_files, lock_images, lock_possible};
 use super::lockfile::{Lock, LockedChart, LockedSignature};
 use super::os_packages::lock_packages;
-use super::registry::Registries;
 use super::upstream::lock_signatures;
 use super::wanted::wanted;
 use crate::core::Sink;
 use crate::core::error::{Error, Result};
 use crate::inventory::Inventory;
+use crate::oci::pull::Registries;
 
 const LOCK_AGAIN: &str = "run `provision bundle lock` without --update to create a new lock";
 

@@ -2,9 +2,9 @@
 
 use futures::StreamExt as _;
 
-use super::http::{Ask, Attempts, Failure};
 use crate::core::Digest;
 use crate::core::error::{Error, Result};
+use crate::oci::http::{Ask, Attempts, Failure};
 
 /// The digest of the file that `ask` requests. The file is not stored.
 pub(super) async fn hash_remote(ask: &Ask<'_>) -> Result<Digest> {

@@ -5,8 +5,8 @@ use std::process::ExitCode;
 use super::args::{Global, Push};
 use super::progress::sink;
 use super::survey::open_for;
-use crate::bundle::read_password;
 use crate::core::error::{Error, Kind, Result};
+use crate::oci::http::read_password;
 use crate::registry;
 use crate::registry::PushOptions;
 

@@ -169,7 +169,7 @@ pub(super) fn versions_in(dir: &Path) -> Result<Vec<KubeVersion>> {
 }
 
 async fn upstream_answers() -> bool {
-    crate::bundle::tls_init();
+    crate::oci::tls_init();
     let client = reqwest::Client::builder().timeout(Duration::from_secs(5)).build();
     match client {
         Ok(client) => {

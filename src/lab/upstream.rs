@@ -99,7 +99,7 @@ impl Upstream {
     }
 
     async fn answer(&self) -> Result<()> {
-        crate::bundle::tls_init();
+        crate::oci::tls_init();
         let client = reqwest::Client::builder().no_proxy().build().context(|| "failed to set up HTTP".into())?;
         for url in [format!("{}/", self.http), format!("{}/v2/", self.registry)] {
             let mut tries = 0;

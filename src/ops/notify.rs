@@ -5,10 +5,10 @@ use std::time::Duration;
 use ring::hmac;
 use serde_json::Value;
 
-use crate::bundle::{builder, certificates};
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::secret::SecretText;
 use crate::inventory::{Inventory, expand_home};
+use crate::oci::http::{builder, certificates};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// The pauses before each further attempt.

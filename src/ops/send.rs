@@ -9,8 +9,8 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use crate::bundle::{certificates, tls_config};
 use crate::core::error::{Context as _, Error, Result};
+use crate::oci::http::{certificates, tls_config};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 

@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 
 use crate::bundle::os_packages::package_name;
-use crate::bundle::{Addon, Artifact, ArtifactKind, BundleManifest, ImageName, wanted};
+use crate::bundle::{Addon, Artifact, ArtifactKind, BundleManifest, wanted};
 use crate::cluster::kubeadm::ClusterImages;
 use crate::core::Digest;
 use crate::core::error::{Error, Result};
 use crate::inventory::{Arch, Inventory, PackageKind, RegistryMode};
+use crate::oci::pull::ImageName;
 
 /// A bundle and the inventory that selects parts of it.
 pub(crate) struct Parts<'a> {

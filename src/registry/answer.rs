@@ -12,9 +12,9 @@ use tokio::sync::Semaphore;
 use super::body::{Bytestream, Known, Proof, full, plain, proven, say};
 use super::catalog::{Catalog, Repository, read_manifest};
 use super::routes::{Asked, Page, Part, Refusal, Route, part, route};
-use crate::bundle::INDEX_TYPES;
 use crate::core::error::Result;
 use crate::core::{Blob, Digest, Stamp, hash_blob};
+use crate::oci::pull::INDEX_TYPES;
 
 /// The time limit for hashing a blob, so that a disk that hangs does not block a request forever.
 const PROVE_TIMEOUT: Duration = Duration::from_secs(600);

@@ -7,9 +7,10 @@ use tokio::io::AsyncReadExt as _;
 
 use super::names::{Place, place};
 use super::routes::order;
-use crate::bundle::{Artifact, ArtifactKind, BlobRef, Bundle, INDEX_TYPES, OCI_MANIFEST, listed};
+use crate::bundle::{Artifact, ArtifactKind, BlobRef, Bundle, OCI_MANIFEST, listed};
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::{Blob, Digest};
+use crate::oci::pull::INDEX_TYPES;
 
 /// The largest manifest that is accepted, in bytes (the specification expects registries to accept at least 4 MiB).
 const MAX_MANIFEST: u64 = 4 << 20;

@@ -9,7 +9,6 @@ mod body;
 mod catalog;
 mod names;
 mod push;
-mod remote;
 mod routes;
 mod server;
 mod tls;

@@ -2,9 +2,10 @@
 //!
 //! `provision serve`, `bundle push` and the nodes' `hosts.toml` use the same names.
 
-use crate::bundle::{Artifact, ArtifactKind, ImageName, is_of_image};
+use crate::bundle::{Artifact, ArtifactKind, is_of_image};
 use crate::core::Digest;
 use crate::core::error::Result;
+use crate::oci::pull::ImageName;
 
 /// The place of an artifact in a registry.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -12,11 +12,11 @@ use secrecy::SecretString;
 
 use super::catalog::{Catalog, Manifest, Repository, read_manifest};
 use super::names::is_repository;
-use super::remote::Remote;
 use super::upload::Came;
 use crate::bundle::{Bundle, reported};
 use crate::core::error::{Error, Kind, Result};
 use crate::core::{Digest, Event, Outcome, Sink};
+use crate::oci::push::Remote;
 
 /// The target and the settings of a push.
 #[derive(Debug, Clone)]

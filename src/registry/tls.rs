@@ -14,7 +14,7 @@ use crate::core::error::{Error, Result};
 ///
 /// Errors (`Invalid`): a file cannot be read, or the key does not match the certificate.
 pub(super) fn acceptor(cert: &Path, key: &Path) -> Result<TlsAcceptor> {
-    crate::bundle::tls_init();
+    crate::oci::tls_init();
     let broken = |path: &Path| format!("failed to read {}", path.display());
     let chain = CertificateDer::pem_file_iter(cert)
         .and_then(Iterator::collect::<std::result::Result<Vec<_>, _>>)

@@ -3,10 +3,10 @@
 use reqwest::header::RANGE;
 use reqwest::{Method, Response, StatusCode, Url};
 
-use super::remote::{Carried, Remote};
-use crate::bundle::{ATTEMPTS, Attempts, FIRST_PAUSE, Failure, pause};
 use crate::core::error::{Error, Result};
 use crate::core::{Blob, Digest};
+use crate::oci::http::{ATTEMPTS, Attempts, FIRST_PAUSE, Failure, pause};
+use crate::oci::push::{Carried, Remote};
 
 /// The maximum size of a request, in bytes: small enough to be sent again, and for the limits of proxies in front of
 /// registries.

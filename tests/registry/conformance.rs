@@ -8,7 +8,7 @@ use super::made::{MANIFEST, Made};
 use super::running::{Running, serve};
 
 pub fn client() -> Client {
-    provision::bundle::tls_init();
+    provision::oci::tls_init();
     Client::builder().no_proxy().build().unwrap()
 }
 

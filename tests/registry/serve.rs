@@ -194,7 +194,7 @@ async fn one_client_cannot_use_all_connections() {
         closed += usize::from(stream.read(&mut [0]).is_ok_and(|n| n == 0));
     }
     assert_eq!(closed, 44);
-    provision::bundle::tls_init();
+    provision::oci::tls_init();
     let other = reqwest::Client::builder().no_proxy().local_address("127.0.0.2".parse::<std::net::IpAddr>().unwrap());
     let answer = other.build().unwrap().get(format!("http://{}/v2/", server.address)).send().await.unwrap();
     assert_eq!(answer.status(), 200);
@@ -204,7 +204,7 @@ async fn one_client_cannot_use_all_connections() {
 }
 
 fn from(address: &str) -> reqwest::Client {
-    provision::bundle::tls_init();
+    provision::oci::tls_init();
     let address: std::net::IpAddr = address.parse().unwrap();
     reqwest::Client::builder().no_proxy().local_address(address).build().unwrap()
 }

@@ -108,7 +108,7 @@ async fn command(ctx: &Context, host: &str, line: &str) -> Result<()> {
 }
 
 async fn http(url: &str, wanted: u16) -> Result<()> {
-    crate::bundle::tls_init();
+    crate::oci::tls_init();
     let client = reqwest::Client::builder().timeout(ANSWER).build().context(|| "failed to set up HTTP".into())?;
     let status = client.get(url).send().await.context(|| format!("failed to request {url}"))?.status().as_u16();
     if status == wanted {

@@ -16,9 +16,9 @@ use crate::bundle::manifest::{Addon, Artifact, ArtifactKind, BlobRef, Verified};
 use crate::bundle::place::{fetch_into, place_cached, write_blob};
 use crate::bundle::progress::reported;
 use crate::bundle::proven::Proven;
-use crate::bundle::registry::Registries;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::{Digest, Outcome, Sink};
+use crate::oci::pull::Registries;
 
 /// The entries of `bundle.json` for the lock's charts and manifests. Pure.
 pub(crate) fn addons(lock: &Lock) -> Vec<Addon> {

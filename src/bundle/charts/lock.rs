@@ -10,17 +10,17 @@ use super::local::{form, keep, path_source, read_chart, read_file};
 use super::pack::{MAX_CHART, Meta, meta_of};
 use super::repo::{Listed, find};
 use crate::bundle::fetch::{cached, fetch};
-use crate::bundle::http::Web;
 use crate::bundle::limit::MAX_TEXT;
 use crate::bundle::lockfile::{Lock, LockedChart, LockedFile, LockedManifest};
 use crate::bundle::manifest::NamedBy;
 use crate::bundle::progress::reported;
 use crate::bundle::proven::{Proven, read_cached};
-use crate::bundle::registry::{ImageName, Registries};
 use crate::bundle::remote_digest::hash_remote;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::{Digest, Outcome, Sink};
 use crate::inventory::{Arch, Chart, ChartFrom, Inventory, RawManifest, RegistryMode};
+use crate::oci::http::Web;
+use crate::oci::pull::{ImageName, Registries};
 
 /// The media types of Helm's OCI artifacts.
 pub(super) const HELM_CONFIG: &str = "application/vnd.cncf.helm.config.v1+json";

@@ -5,10 +5,10 @@ use std::fmt;
 use serde::de::{Deserialize as _, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, Visitor};
 
 use super::yaml::Node;
-use crate::bundle::registry::ImageName;
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::image::full_name;
+use crate::oci::pull::ImageName;
 
 /// The place of a chart.
 #[derive(Debug, PartialEq, Eq)]

@@ -7,7 +7,6 @@ use futures::{StreamExt as _, TryStreamExt as _};
 
 use super::model::{DEB_PACKAGE_TYPE, INDEX_TYPE, LockedPackage, RPM_PACKAGE_TYPE, index_name, package_name};
 use super::{LocalPackage, index_path, local_index};
-use crate::bundle::http::Web;
 use crate::bundle::layout::artifact_manifest;
 use crate::bundle::manifest::{Artifact, ArtifactKind, BlobRef, BundleManifest, Verified};
 use crate::bundle::place::{fetch_into, write_blob};
@@ -15,6 +14,7 @@ use crate::bundle::progress::reported;
 use crate::core::error::{Error, Result};
 use crate::core::{Event, Outcome, Sink};
 use crate::inventory::{Arch, Inventory, PackageKind, Signed};
+use crate::oci::http::Web;
 
 /// Downloads the packages into the bundle at `dir`, and writes an index for each type and architecture.
 pub(crate) async fn add_packages(

@@ -4,10 +4,10 @@ use super::fetch::{MAX_INDEX, MAX_SMALL, unpack};
 use super::origin::Origin;
 use super::{Catalog, Keyring, Release, parse_release, read_index};
 use crate::bundle::fetch::fetch;
-use crate::bundle::http::Web;
 use crate::bundle::proven::Proven;
 use crate::core::error::{Context as _, Error, Result};
 use crate::inventory::{Arch, PackageRepository};
+use crate::oci::http::Web;
 
 /// A Release file with a verified signature.
 pub(super) struct Signed {

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use super::model::LockedPackage;
 use super::origin::Origin;
 use super::{Catalog, Keyring, deb, resolve, rpm, signed};
-use crate::bundle::http::Web;
 use crate::bundle::progress::reported;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::{Outcome, Sink};
 use crate::inventory::{Arch, Inventory, PackageKind, PackageRepository, Signed, expand_home};
+use crate::oci::http::Web;
 
 /// Resolves `[packages]` to packages with all their dependencies. For each repository the signature of its metadata is
 /// verified. The metadata contain the digest of the index, and the index those of the packages. Where only the packages

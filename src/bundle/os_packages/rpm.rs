@@ -6,10 +6,10 @@ use super::fetch::{MAX_INDEX, MAX_SMALL, unpack};
 use super::origin::Origin;
 use super::{Catalog, Index, Keyring, Modules, parse_repomd, read_primary};
 use crate::bundle::fetch::fetch;
-use crate::bundle::http::Web;
 use crate::bundle::proven::Proven;
 use crate::core::error::{Context as _, Error, Result};
 use crate::inventory::{Arch, PackageRepository, Signed};
+use crate::oci::http::Web;
 
 /// The name of an architecture in rpm.
 fn rpm_arch(arch: Arch) -> &'static str {

@@ -9,9 +9,9 @@ use std::sync::Arc;
 
 use super::{Candidate, Keyring, check_rpm};
 use crate::bundle::fetch::fetch;
-use crate::bundle::http::Ask;
 use crate::bundle::proven::Proven;
 use crate::core::error::{Context as _, Error, Result};
+use crate::oci::http::Ask;
 
 /// Downloads a package, verifies its signature and returns the fingerprint of the key. `now` is in seconds since 1970;
 /// `None` accepts expired keys.

@@ -7,16 +7,16 @@ use serde_json::Value;
 
 use super::cosign::MAX_SIGNATURE;
 use super::lock::signature_tag;
-use crate::bundle::http::Web;
 use crate::bundle::layout::signature_manifest;
 use crate::bundle::lockfile::{Lock, LockedSignature};
 use crate::bundle::manifest::{Artifact, ArtifactKind, BlobRef, Verified};
 use crate::bundle::place::{fetch_into, write_blob};
 use crate::bundle::progress::reported;
-use crate::bundle::registry::{ImageName, Registries};
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::{Digest, Outcome, Sink};
 use crate::inventory::SignatureScheme;
+use crate::oci::http::Web;
+use crate::oci::pull::{ImageName, Registries};
 
 /// Downloads the locked signatures into the bundle at `dir`, adds an artifact for each, and records them in the signed
 /// artifacts.

@@ -8,15 +8,15 @@ use super::cosign::{CosignKey, CosignSignature, CosignWorth, MAX_SIGNATURE, cosi
 use super::files::{minisign_holds, openpgp_holds};
 use super::rules::{Key, Rules};
 use crate::bundle::fetch::fetch;
-use crate::bundle::http::Web;
 use crate::bundle::lockfile::{Lock, LockedFile, LockedImage, LockedSignature};
 use crate::bundle::manifest::ArtifactKind;
 use crate::bundle::progress::reported;
 use crate::bundle::proven::{Proven, read_cached};
-use crate::bundle::registry::{ImageName, Pulled, Registries};
 use crate::core::error::{Context as _, Error, Kind, Result};
 use crate::core::{Digest, Event, Outcome, Sink};
 use crate::inventory::{Inventory, SignatureScheme};
+use crate::oci::http::Web;
+use crate::oci::pull::{ImageName, Pulled, Registries};
 
 const CONCURRENCY: usize = 8;
 /// The artifact types of cosign signatures in a registry's list of referrers. cosign uses the last one in the list that

@@ -10,10 +10,10 @@ use secrecy::SecretString;
 use tokio::sync::Mutex;
 use tokio_util::io::ReaderStream;
 
-use crate::bundle::{
-    Attempts, Failure, INDEX_TYPES, LoggedIn, Login, MANIFEST_TYPES, Refused, Settings, authorized, base64_basic,
-    builder, certificates, unreachable,
+use super::http::{
+    Attempts, Failure, LoggedIn, Login, Refused, Settings, authorized, base64_basic, builder, certificates, unreachable,
 };
+use super::pull::{INDEX_TYPES, MANIFEST_TYPES};
 use crate::core::Blob;
 use crate::core::error::{Context as _, Error, Result};
 
@@ -24,7 +24,7 @@ const REDIRECTS: usize = 5;
 
 /// The content of a request.
 #[derive(Clone, Copy)]
-pub(super) enum Carried<'a> {
+pub(crate) enum Carried<'a> {
     Nothing,
     /// No content, but an `Accept` header for all types of manifests. A registry returns no manifest of a type that the
     /// request does not accept.
@@ -36,7 +36,7 @@ pub(super) enum Carried<'a> {
 }
 
 /// A registry.
-pub(super) struct Remote {
+pub(crate) struct Remote {
     client: Client,
     base: Url,
     /// User and password.
@@ -53,7 +53,7 @@ impl std::fmt::Debug for Remote {
 
 impl Remote {
     /// `host` may contain a port. `ca` is a PEM file of certificates to trust in addition to the system's CAs.
-    pub(super) fn new(
+    pub(crate) fn new(
         host: &str,
         plain_http: bool,
         ca: Option<&Path>,
@@ -74,14 +74,14 @@ impl Remote {
     }
 
     /// A URL below `/v2/`.
-    pub(super) fn url(&self, rest: &str) -> Url {
+    pub(crate) fn url(&self, rest: &str) -> Url {
         let mut url = self.base.clone();
         url.set_path(&format!("/v2/{rest}"));
         url
     }
 
     /// Returns the URL of a `Location` header.
-    pub(super) fn location(&self, answer: &Response) -> Result<Url> {
+    pub(crate) fn location(&self, answer: &Response) -> Result<Url> {
         let host = self.base.host_str().unwrap_or_default();
         let text = answer.headers().get(LOCATION).and_then(|l| l.to_str().ok()).unwrap_or_default();
         if text.is_empty() {
@@ -97,7 +97,7 @@ impl Remote {
 
     /// Sends a request until it is answered. Temporary errors are retried after increasing pauses. `fine` lists the
     /// statuses that the caller handles.
-    pub(super) async fn send(
+    pub(crate) async fn send(
         &self,
         method: &Method,
         url: &Url,
@@ -116,7 +116,7 @@ impl Remote {
     }
 
     /// Sends a request without retries, logs in when the registry requires it, and follows redirects.
-    pub(super) async fn once(
+    pub(crate) async fn once(
         &self,
         method: &Method,
         url: &Url,
@@ -199,7 +199,7 @@ impl Remote {
     }
 
     /// The error for a response with which the registry refused a request for `url`.
-    pub(super) async fn refusal(&self, url: &str, answer: Response) -> Failure {
+    pub(crate) async fn refusal(&self, url: &str, answer: Response) -> Failure {
         let refused = Refused::read(url, answer).await;
         let attempted = refused.attempted(url);
         match (refused.status.as_u16(), refused.words.code.as_str()) {

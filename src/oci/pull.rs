@@ -56,20 +56,20 @@ impl ImageName {
 }
 
 /// The registries and their mirrors from the inventory's `[sources]`.
-pub(super) struct Registries<'a> {
-    pub(super) web: Web<'a>,
+pub(crate) struct Registries<'a> {
+    pub(crate) web: Web<'a>,
 }
 
 /// A manifest as the registry returned it.
-pub(super) struct Pulled {
-    pub(super) digest: Digest,
-    pub(super) media_type: String,
-    pub(super) bytes: Vec<u8>,
+pub(crate) struct Pulled {
+    pub(crate) digest: Digest,
+    pub(crate) media_type: String,
+    pub(crate) bytes: Vec<u8>,
 }
 
 impl<'a> Registries<'a> {
     /// Errors (`Invalid`): the CA file in `sources` cannot be read.
-    pub(super) fn new(sources: &'a Sources) -> Result<Self> {
+    pub(crate) fn new(sources: &'a Sources) -> Result<Self> {
         Ok(Self { web: Web::new(sources)? })
     }
 
@@ -83,12 +83,12 @@ impl<'a> Registries<'a> {
     }
 
     /// The URL of a blob.
-    pub(super) fn blob_url(&self, image: &ImageName, digest: &Digest) -> String {
+    pub(crate) fn blob_url(&self, image: &ImageName, digest: &Digest) -> String {
         self.url(image, &format!("blobs/{digest}"))
     }
 
     /// A request for a blob.
-    pub(super) fn blob(&self, image: &ImageName, digest: &Digest) -> Ask<'_> {
+    pub(crate) fn blob(&self, image: &ImageName, digest: &Digest) -> Ask<'_> {
         self.web.of_repository(&image.registry, &image.repository, self.blob_url(image, digest))
     }
 
@@ -106,7 +106,7 @@ impl<'a> Registries<'a> {
     }
 
     /// Downloads a manifest or index by tag or digest.
-    pub(super) async fn manifest(&self, image: &ImageName, reference: &str) -> Result<Pulled> {
+    pub(crate) async fn manifest(&self, image: &ImageName, reference: &str) -> Result<Pulled> {
         let found = self.manifest_if_any(image, reference).await?;
         found.ok_or_else(|| {
             let url = self.url(image, &format!("manifests/{reference}"));
@@ -116,7 +116,7 @@ impl<'a> Registries<'a> {
     }
 
     /// Downloads a manifest or index by tag or digest; `None` when it does not exist.
-    pub(super) async fn manifest_if_any(&self, image: &ImageName, reference: &str) -> Result<Option<Pulled>> {
+    pub(crate) async fn manifest_if_any(&self, image: &ImageName, reference: &str) -> Result<Option<Pulled>> {
         let types: Vec<&str> = INDEX_TYPES.iter().chain(&MANIFEST_TYPES).copied().collect();
         let ask = self.ask(image, &format!("manifests/{reference}")).accepting(&types);
         let Some((headers, bytes)) = ask.answer(MAX_MANIFEST).await? else { return Ok(None) };
@@ -130,7 +130,7 @@ impl<'a> Registries<'a> {
     /// The digests of the manifests of these types that refer to `digest`. They come from the referrers API, or from
     /// the index with the referrers tag when the registry does not support the API (both in the OCI distribution
     /// specification).
-    pub(super) async fn referrers(&self, image: &ImageName, digest: &Digest, types: &[&str]) -> Result<Vec<Digest>> {
+    pub(crate) async fn referrers(&self, image: &ImageName, digest: &Digest, types: &[&str]) -> Result<Vec<Digest>> {
         let ask = self.ask(image, &format!("referrers/{digest}")).accepting(&INDEX_TYPES[..1]);
         let list = match ask.bytes(MAX_MANIFEST).await? {
             Some(list) => list,
