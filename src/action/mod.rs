@@ -4,6 +4,7 @@
 //! scripts that change hosts. A new action needs a struct that implements [`Spec`], and a line in the table below.
 
 mod addons;
+pub(crate) mod backup;
 mod certificates;
 mod control_plane;
 mod dns;
@@ -35,6 +36,7 @@ mod upgrade;
 use serde::{Deserialize, Serialize};
 
 pub use addons::{ApplyManifest, HelmRelease};
+pub use backup::{DrillSnapshot, FetchSnapshot, ReadBackupFiles, SaveSnapshot, SendSnapshot};
 pub use certificates::{CreateKeys, PlaceCertificates, ShareServiceAccounts};
 pub use control_plane::{RestartPods, WaitControlPlane, WaitStaticPods};
 pub use dns::SpreadDns;
@@ -190,6 +192,12 @@ actions! {
     CheckEncryption: Quiet, Repeat;
     SaveEncryptionKey: Quiet, Repeat;
     RemoveEncryptionKey: Quiet, Repeat;
+    // A backup is one encrypted stream, in which nothing can be written again.
+    SaveSnapshot: Quiet, Once;
+    ReadBackupFiles: Quiet, Once;
+    FetchSnapshot: Quiet, Once;
+    SendSnapshot: Quiet, Repeat;
+    DrillSnapshot: Quiet, Once;
     StageSnapshot: Quiet, Repeat;
     // Another attempt would find only a part of the data that the first one moved.
     ClearControlPlane: Destructive, Once;

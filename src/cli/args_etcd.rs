@@ -183,6 +183,9 @@ pub struct Snapshot {
     /// The key's password
     #[command(flatten)]
     pub password: PasswordArg,
+    /// Print the steps and change nothing
+    #[arg(long)]
+    pub dry_run: bool,
     /// This program runs on that control plane itself, as root: nothing goes over SSH
     #[arg(long, value_name = "NAME", hide = true)]
     pub here: Option<String>,

@@ -54,9 +54,8 @@ pub(super) async fn drill(args: &Drill, global: &Global) -> Result<ExitCode> {
     // Another operation may have ended between the first probes and the lease.
     may_start(&gather(&inv, &hosts, global.concurrency).await?)?;
     let operation = Operation::begin(COMMAND, &inv, global)?;
-    operation.started();
     let ctx = operation.context(&inv, &hosts, None);
-    let result = restored(&ctx, &snapshot, &manifest.snapshot, operation.cancel()).await;
+    let result = restored(&ctx, &snapshot, &manifest.snapshot, &operation).await;
     let done = operation.end(result)?;
     print(&manifest, &done, global);
     Ok(ExitCode::SUCCESS)
@@ -120,12 +119,12 @@ struct Restored {
     now: Option<u64>,
 }
 
-async fn restored(ctx: &Context, file: &File, snapshot: &Snapshot, cancel: &Cancel) -> Result<Restored> {
+async fn restored(ctx: &Context, file: &File, snapshot: &Snapshot, operation: &Operation) -> Result<Restored> {
     let Some((node, _)) = etcd::healthy_member(ctx, &ctx.inventory.control_planes()).await? else {
         return Err(Error::failed("no control plane has a healthy etcd member; the backup was not tested")
             .hint("run `provision status`"));
     };
-    match etcd::drill_with(ctx, &node.name, (file, snapshot), cancel).await? {
+    match etcd::drill_with(ctx, &node.name, (file, snapshot), &operation.options(), operation.cancel()).await? {
         Drilled::Proved { revision, keys } => {
             let members = cluster_status(&ctx.ask(&node.name, cluster_status_probe()).await?).1;
             let now = members.iter().map(|member| member.revision).max();
@@ -165,19 +164,15 @@ pub(super) async fn prove(
     ctx: &Context,
     node: &str,
     (file, snapshot): (&Path, &Snapshot),
-    cancel: &Cancel,
+    operation: &Operation,
 ) -> Result<DrillRecord> {
     let path = format!("{ETCD_SNAPSHOT_DIR}/snapshot.db");
-    let interrupted = || Drilled::Skipped { reason: "interrupted".into() };
-    let drilled = tokio::select! {
-        biased;
-        () = cancel.requested() => interrupted(),
-        result = etcd::drill(ctx, node, &path, &snapshot.digest) => match result {
-            Ok(drilled) => drilled,
-            // systemd stops all processes of the unit at the same time.
-            Err(_) if cancel.is_requested() => interrupted(),
-            Err(error) => Drilled::failed(&error.in_short()),
-        },
+    let cancel = operation.cancel();
+    let drilled = match etcd::drill(ctx, node, &path, &snapshot.digest, &operation.options(), cancel).await {
+        Ok(drilled) => drilled,
+        // systemd stops all processes of the unit at the same time.
+        Err(_) if cancel.is_requested() => Drilled::Skipped { reason: "interrupted".into() },
+        Err(error) => Drilled::failed(&error.in_short()),
     };
     let removed = etcd::remove_snapshot(ctx, node).await;
     let earlier = std::fs::read(DRILL_RESULT).ok().and_then(|text| DrillRecord::parse(&text));

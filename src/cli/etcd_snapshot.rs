@@ -12,6 +12,7 @@ use chrono::Utc;
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 
+use super::apply::print_text;
 use super::args::Global;
 use super::args_etcd::Snapshot;
 use super::bundle_sign::open_key;
@@ -26,10 +27,11 @@ use crate::cluster::facts::gather;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::node_paths::BACKUP_SIGNING_KEY;
 use crate::core::{Digest, hash_file};
-use crate::engine::{Cancel, Lease};
+use crate::engine::Lease;
 use crate::host::{Host, LocalHost};
 use crate::inventory::{EtcdMode, Inventory, recipient};
 use crate::ops::{Hosts, etcd};
+use crate::plan::render;
 use crate::report::Format;
 
 /// The prefix of incomplete backups.
@@ -65,18 +67,21 @@ pub(super) async fn snapshot(args: &Snapshot, global: &Global) -> Result<ExitCod
     // A backup must not come from another cluster's control plane.
     let facts = gather(&inv, &hosts, global.concurrency).await?;
     hosts.retain(|name, _| facts.hosts.get(name).and_then(|h| h.state.claim.as_ref()) == Some(&inv.cluster.name));
+    if args.dry_run {
+        let ctx = Context::for_probes(&hosts, &inv);
+        let node = source(&ctx).await?;
+        print_text(global, &render(&etcd::snapshot_plan(&ctx, &node).await?, global.verbose));
+        return Ok(ExitCode::SUCCESS);
+    }
     let cluster = inv.cluster.name.clone();
     let keep = inv.backup.keep;
     let operation = Operation::begin("etcd snapshot", &inv, global)?;
-    operation.started();
     let ctx = operation.context(&inv, &hosts, None);
     let drills = here.is_some() && inv.backup.drills();
-    let result = write(&ctx, operation.cancel(), out, &recipients, (key.as_ref(), drills)).await;
+    let result = write(&ctx, &operation, out, &recipients, (key.as_ref(), drills)).await;
     let drill = match (here.filter(|_| drills), &result) {
         // The backup is complete before it is proved, so a drill cannot prevent it.
-        (Some(node), Ok((file, manifest, _))) => {
-            Some(prove(&ctx, node, (file, &manifest.snapshot), operation.cancel()).await)
-        }
+        (Some(node), Ok((file, manifest, _))) => Some(prove(&ctx, node, (file, &manifest.snapshot), &operation).await),
         (Some(node), Err(_)) => {
             // The first error is the one to report.
             let _ = etcd::remove_snapshot(&ctx, node).await;
@@ -143,13 +148,8 @@ fn may_write(inv: &Inventory) -> Result<Vec<age::x25519::Recipient>> {
         .collect()
 }
 
-async fn write(
-    ctx: &Context,
-    cancel: &Cancel,
-    out: &Path,
-    recipients: &[age::x25519::Recipient],
-    (key, drills): (Option<&SigningKey>, bool),
-) -> Result<(PathBuf, BackupManifest, u64)> {
+/// The control plane on which the snapshot is taken.
+async fn source(ctx: &Context) -> Result<String> {
     let Some((node, ill)) = etcd::healthy_member(ctx, &ctx.inventory.control_planes()).await? else {
         return Err(Error::failed("failed to create a snapshot: no control plane has a healthy etcd member")
             .hint("run `provision status`, or restore an earlier backup with `provision etcd restore`"));
@@ -157,6 +157,17 @@ async fn write(
     for endpoint in ill {
         eprintln!("Warning: etcd's member at {endpoint} is not healthy; the snapshot is taken on {}", node.name);
     }
+    Ok(node.name)
+}
+
+async fn write(
+    ctx: &Context,
+    operation: &Operation,
+    out: &Path,
+    recipients: &[age::x25519::Recipient],
+    (key, drills): (Option<&SigningKey>, bool),
+) -> Result<(PathBuf, BackupManifest, u64)> {
+    let node = source(ctx).await?;
     let attempted = || format!("failed to write a backup into {}", out.display());
     DirBuilder::new().recursive(true).mode(0o700).create(out).context(attempted)?;
     remove_partial(out).context(attempted)?;
@@ -171,9 +182,9 @@ async fn write(
     };
     let mut writer = Writer::new(hashing, recipients)?;
     let manifest = if drills {
-        etcd::take_and_keep(ctx, &node.name, now, &mut writer, cancel).await?
+        etcd::take_and_keep(ctx, &node, now, &mut writer, &operation.options(), operation.cancel()).await?
     } else {
-        etcd::take(ctx, &node.name, now, &mut writer, cancel).await?
+        etcd::take(ctx, &node, now, &mut writer, &operation.options(), operation.cancel()).await?
     };
     let mut written = writer.finish()?;
     written.out.flush().context(attempted)?;

@@ -90,8 +90,12 @@ impl Operation {
 
     /// Executes a plan with a context of this operation.
     pub(super) async fn execute(&self, ctx: Context, plan: &Plan) -> Result<Summary> {
-        let options = Options::new(self.id.clone(), self.command, self.concurrency);
-        execute(ctx, plan, &options, self.cancel.clone()).await
+        execute(ctx, plan, &self.options(), self.cancel.clone()).await
+    }
+
+    /// How the plans of this operation are executed.
+    pub(super) fn options(&self) -> Options {
+        Options::new(self.id.clone(), self.command, self.concurrency)
     }
 
     /// Reports the start of work that is not a plan.

@@ -19,7 +19,7 @@ const ETCD: &str = "/usr/local/bin/etcd";
 /// A backup of the cluster: the archive, its manifest, and the snapshot in a file.
 async fn backup(ctx: &Context) -> (Vec<u8>, BackupManifest, File) {
     let mut writer = Writer::new(Vec::new(), &[]).unwrap();
-    let manifest = etcd::take(ctx, "cp1", at(), &mut writer, &Cancel::new()).await.unwrap();
+    let manifest = etcd::take(ctx, "cp1", at(), &mut writer, &super::options(), &Cancel::new()).await.unwrap();
     let archive = writer.finish().unwrap();
     let mut snapshot = tempfile::tempfile().unwrap();
     read(archive.as_slice(), &[], &mut snapshot).unwrap();
@@ -38,18 +38,20 @@ async fn drill_fails_for_a_changed_snapshot_and_leaves_no_file_on_the_host() {
     let (cluster, ctx, recorded) = running_cluster().await;
     let (_, manifest, mut file) = backup(&ctx).await;
     let cancel = Cancel::new();
-    let drilled = etcd::drill_with(&ctx, "cp2", (&file, &manifest.snapshot), &cancel).await.unwrap();
+    let drilled = etcd::drill_with(&ctx, "cp2", (&file, &manifest.snapshot), &super::options(), &cancel).await.unwrap();
     assert!(matches!(&drilled, Drilled::Skipped { reason } if reason.contains("not installed")), "{drilled:?}");
     cluster.world().machines.get_mut("cp2").unwrap().write(ETCD, b"", 0o755, 1);
-    let drilled = etcd::drill_with(&ctx, "cp2", (&file, &manifest.snapshot), &cancel).await.unwrap();
+    let drilled = etcd::drill_with(&ctx, "cp2", (&file, &manifest.snapshot), &super::options(), &cancel).await.unwrap();
     assert_eq!(drilled, Drilled::Proved { revision: 7, keys: 3 });
     assert!(recorded.text().contains("restore the snapshot and read it"), "{}", recorded.text());
     file.seek(std::io::SeekFrom::Start(5)).unwrap();
     file.write_all(b"x").unwrap();
-    let error = etcd::drill_with(&ctx, "cp2", (&file, &manifest.snapshot), &cancel).await.unwrap_err();
+    let error =
+        etcd::drill_with(&ctx, "cp2", (&file, &manifest.snapshot), &super::options(), &cancel).await.unwrap_err();
     assert!(error.kind() == Kind::Failed && error.report().contains("not the one of the backup"), "{}", error.report());
     cancel.request();
-    let error = etcd::drill_with(&ctx, "cp2", (&file, &manifest.snapshot), &cancel).await.unwrap_err();
+    let error =
+        etcd::drill_with(&ctx, "cp2", (&file, &manifest.snapshot), &super::options(), &cancel).await.unwrap_err();
     assert_eq!(error.kind(), Kind::Interrupted);
     assert_eq!(leftover_files(&cluster), Vec::<String>::new());
 }
@@ -59,16 +61,26 @@ async fn drill_fails_for_a_changed_snapshot_and_leaves_no_file_on_the_host() {
 async fn snapshot_stays_for_a_drill_only_after_a_successful_backup() {
     let (cluster, ctx, _) = running_cluster().await;
     let mut writer = Writer::new(Vec::new(), &[]).unwrap();
-    let manifest = etcd::take_and_keep(&ctx, "cp1", at(), &mut writer, &Cancel::new()).await.unwrap();
+    let manifest =
+        etcd::take_and_keep(&ctx, "cp1", at(), &mut writer, &super::options(), &Cancel::new()).await.unwrap();
     assert_eq!(leftover_files(&cluster), ["/var/lib/provision/etcd-snapshot/snapshot.db"]);
     cluster.world().machines.get_mut("cp1").unwrap().write(ETCD, b"", 0o755, 1);
-    let drilled = etcd::drill(&ctx, "cp1", &leftover_files(&cluster)[0], &manifest.snapshot.digest).await.unwrap();
+    let drilled = etcd::drill(
+        &ctx,
+        "cp1",
+        &leftover_files(&cluster)[0],
+        &manifest.snapshot.digest,
+        &super::options(),
+        &Cancel::new(),
+    )
+    .await
+    .unwrap();
     assert!(drilled.is_proved());
     etcd::remove_snapshot(&ctx, "cp1").await.unwrap();
     assert_eq!(leftover_files(&cluster), Vec::<String>::new());
     cluster.world().machines.get_mut("cp1").unwrap().remove_below("/etc/kubernetes/pki/ca.key");
     let mut writer = Writer::new(Vec::new(), &[]).unwrap();
-    etcd::take_and_keep(&ctx, "cp1", at(), &mut writer, &Cancel::new()).await.unwrap_err();
+    etcd::take_and_keep(&ctx, "cp1", at(), &mut writer, &super::options(), &Cancel::new()).await.unwrap_err();
     assert_eq!(leftover_files(&cluster), Vec::<String>::new());
 }
 

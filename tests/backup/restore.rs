@@ -26,7 +26,7 @@ const ASIDE: &str = "/var/lib/provision/before-restore-x";
 async fn backup(ctx: &Context) -> RestoreSource {
     let mut writer = Writer::new(Vec::new(), &[]).unwrap();
     let at = chrono::DateTime::from_timestamp(1_800_000_000, 0).unwrap();
-    etcd::take(ctx, "cp1", at, &mut writer, &Cancel::new()).await.unwrap();
+    etcd::take(ctx, "cp1", at, &mut writer, &super::options(), &Cancel::new()).await.unwrap();
     let mut snapshot = tempfile::tempfile().unwrap();
     RestoreSource { backup: read(writer.finish().unwrap().as_slice(), &[], &mut snapshot).unwrap(), snapshot }
 }
@@ -269,7 +269,7 @@ async fn restore_is_completed_after_any_fault() {
     let (_, ctx, _) = running_cluster().await;
     let mut writer = Writer::new(Vec::new(), &[]).unwrap();
     let at = chrono::DateTime::from_timestamp(1_800_000_000, 0).unwrap();
-    etcd::take(&ctx, "cp1", at, &mut writer, &Cancel::new()).await.unwrap();
+    etcd::take(&ctx, "cp1", at, &mut writer, &super::options(), &Cancel::new()).await.unwrap();
     let kept = writer.finish().unwrap();
     let inv = world::inventory();
     let bundle = world::bundle(&inv);

@@ -132,6 +132,8 @@ pub fn backed_up(lab: &Lab, keys: &Keys) {
     std::fs::write(&password, "a password").unwrap();
     lab.done(&["bundle", "keygen", "-o", &signing, "--password-file", &password]);
     let key = ["--key", &format!("{signing}.key"), "--password-file", &password];
+    let steps = lab.done(&["etcd", "snapshot", "-i", &lab.inventory(), "-o", &dir, "--dry-run"]);
+    assert!(steps.contains("copy the snapshot off the node") && !std::path::Path::new(&dir).exists(), "{steps}");
     for _ in 0..2 {
         lab.done(&[&["etcd", "snapshot", "-i", &lab.inventory(), "-o", &dir][..], &key].concat());
     }

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use super::backup_data::BackupData;
 use crate::backup::Backup;
 use crate::core::error::{Error, Result};
 use crate::core::{Blob, Digest, Event, NullSink, Sink};
@@ -29,6 +30,8 @@ pub struct Context {
     pub program: Option<PathBuf>,
     /// The backup that the steps of a restore use.
     pub restore: Option<RestoreSource>,
+    /// The data of the steps of a backup or a drill.
+    pub(crate) backup: Arc<BackupData>,
     /// Held from the check of a pool until its node is cordoned, so that two steps cannot both take the last node.
     pub(crate) cordoning: tokio::sync::Mutex<()>,
     signed: Mutex<Signed>,
@@ -53,6 +56,7 @@ impl Context {
             sink,
             program: None,
             restore: None,
+            backup: Arc::default(),
             cordoning: Default::default(),
             signed: Mutex::default(),
         }
@@ -63,6 +67,11 @@ impl Context {
     pub fn for_probes(hosts: &BTreeMap<String, Arc<dyn Host>>, inventory: &Inventory) -> Self {
         let none = |digest: &Digest| Err(Error::failed(format!("there is no bundle for the blob {digest}")));
         Self::new(hosts.clone(), Box::new(none), Arc::new(inventory.clone()), Arc::new(NullSink))
+    }
+
+    /// A context for a backup or a drill, with the same hosts and the same journal.
+    pub(crate) fn for_backup(&self, backup: Arc<BackupData>) -> Self {
+        Self { backup, sink: Arc::clone(&self.sink), ..Self::for_probes(&self.hosts, &self.inventory) }
     }
 
     /// The certificates that steps of this run signed for later steps.

@@ -18,12 +18,12 @@ const PIECE: u64 = PIECE_MIB << 20;
 const PIECE_TIMEOUT: Duration = Duration::from_secs(60 + 256);
 
 /// Reads `size` bytes of a file on the host and passes each piece to `take`.
-pub(crate) async fn fetch(
+pub(crate) async fn fetch<F: Future<Output = Result<()>>>(
     ctx: &Context,
     host: &str,
     path: &str,
     size: u64,
-    mut take: impl FnMut(&[u8]) -> Result<()>,
+    mut take: impl FnMut(Vec<u8>) -> F,
 ) -> Result<()> {
     let mut done: u64 = 0;
     while done < size {
@@ -35,7 +35,7 @@ pub(crate) async fn fetch(
             return Err(Error::failed(format!("{path} changed its size while it was read")).on(host));
         }
         done += piece.len() as u64;
-        take(&piece)?;
+        take(piece).await?;
     }
     Ok(())
 }

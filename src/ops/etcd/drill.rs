@@ -4,33 +4,43 @@ use std::fs::{File, Permissions};
 use std::io::Write as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
-use std::time::Duration;
+use std::sync::Arc;
 
-use super::step;
-use crate::action::execute::{Context, send, snapshot_script};
+use crate::action::backup::execute::misplaced;
+use crate::action::execute::Context;
+use crate::action::execute::backup_data::BackupData;
 use crate::backup::{DrillRecord, Drilled, Snapshot};
 use crate::core::Digest;
-use crate::core::error::{Context as _, Error, Kind, Result};
+use crate::core::error::{Context as _, Result};
 use crate::core::node_paths::ETCD_DRILL_DIR;
-use crate::engine::Cancel;
-use crate::host::{Command, Script};
-
-const GROUP: &str = "drill";
-/// Long enough for a slow disk to write 8 GiB, the limit of etcd, and for etcd to start.
-const TIMEOUT: Duration = Duration::from_secs(1200);
+use crate::engine::{Cancel, Options, execute};
+use crate::host::Command;
+use crate::plan::{Plan, drill_plan};
 
 /// Restores the snapshot in the file `path` of a node. The etcd that serves and its data are not used.
 ///
 /// Errors: the snapshot cannot be restored or has no data of a cluster, or the host does not answer.
-pub async fn drill(ctx: &Context, host: &str, path: &str, digest: &Digest) -> Result<Drilled> {
-    let args = [ETCD_DRILL_DIR, path, digest.hex()];
-    let attempted = "restore the snapshot into an etcd of its own";
-    let proving = async {
-        let said = snapshot_script(ctx, host, Script::EtcdDrill, &args, TIMEOUT, attempted).await?;
-        Drilled::of_script(&said.text())
-            .ok_or_else(|| Error::failed("the restored etcd reported neither revision nor keys").on(host))
-    };
-    step(ctx, GROUP, host, "restore the snapshot and read it", proving).await
+pub async fn drill(
+    ctx: &Context,
+    host: &str,
+    path: &str,
+    digest: &Digest,
+    options: &Options,
+    cancel: &Cancel,
+) -> Result<Drilled> {
+    run(ctx, &drill_plan(&ctx.inventory, host, path, digest, None), None, options, cancel).await
+}
+
+async fn run(
+    ctx: &Context,
+    plan: &Plan,
+    to_drill: Option<File>,
+    options: &Options,
+    cancel: &Cancel,
+) -> Result<Drilled> {
+    let data = Arc::new(BackupData { to_drill, ..BackupData::default() });
+    execute(ctx.for_backup(Arc::clone(&data)), plan, options, cancel.clone()).await?;
+    data.drilled.get().cloned().ok_or_else(misplaced)
 }
 
 /// Copies a snapshot to a node, restores it there like [`drill`], and removes it from the node in any case.
@@ -38,23 +48,13 @@ pub async fn drill_with(
     ctx: &Context,
     host: &str,
     (file, snapshot): (&File, &Snapshot),
+    options: &Options,
     cancel: &Cancel,
 ) -> Result<Drilled> {
     let path = format!("{ETCD_DRILL_DIR}/snapshot.db");
-    let sending = async {
-        let (size, attempted) = (snapshot.size.to_string(), "make room for the snapshot");
-        ctx.script(host, Script::EtcdDrillRoom, &[ETCD_DRILL_DIR, &size], TIMEOUT, attempted).await?;
-        send(ctx, host, &path, file, &|_| {}).await
-    };
-    let working = async {
-        step(ctx, GROUP, host, "copy the snapshot to the node", sending).await?;
-        drill(ctx, host, &path, &snapshot.digest).await
-    };
-    let result = tokio::select! {
-        biased;
-        () = cancel.requested() => Err(Error::new(Kind::Interrupted, "interrupted; the snapshot is not proved")),
-        result = working => result,
-    };
+    let plan = drill_plan(&ctx.inventory, host, &path, &snapshot.digest, Some(snapshot.size));
+    let file = file.try_clone().context(|| "failed to open the snapshot of the backup".into())?;
+    let result = run(ctx, &plan, Some(file), options, cancel).await;
     let clean = Command::new(["rm", "-f", "--", &path]);
     let cleaned = ctx.must(host, clean, "remove the snapshot from the node").await;
     let drilled = result?;

@@ -6,7 +6,6 @@ mod quorum;
 mod restore;
 mod signer;
 mod snapshot;
-mod step;
 
 pub use drill::{drill, drill_with, record_drill};
 pub use newest::fetch_newest;
@@ -14,5 +13,4 @@ pub use quorum::look_for_quorum;
 pub(super) use quorum::may_vote;
 pub use restore::{Restoration, restoration};
 pub use signer::signing_key;
-pub use snapshot::{healthy_member, remove_snapshot, take, take_and_keep};
-pub(super) use step::step;
+pub use snapshot::{healthy_member, remove_snapshot, snapshot_plan, take, take_and_keep};

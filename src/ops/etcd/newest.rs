@@ -46,7 +46,7 @@ pub async fn fetch_newest(ctx: &Context, to: &Path, readable: bool) -> Result<Pa
     let target = to.join(&name);
     let attempted = || format!("failed to write {}", target.display());
     let mut file = File::create_new(&target).context(attempted)?;
-    fetch(ctx, host, &path, size, |piece| file.write_all(piece).context(attempted)).await?;
+    fetch(ctx, host, &path, size, |piece| std::future::ready(file.write_all(&piece).context(attempted))).await?;
     if let Answer::File(signature) = ctx.ask(host, Probe::Content(format!("{path}{SIGNATURE_SUFFIX}"))).await? {
         let content = signature.content.unwrap_or_default();
         if content.len() as u64 > MAX_SIGNATURE {

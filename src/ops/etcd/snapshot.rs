@@ -1,32 +1,25 @@
 //! Writes a backup: a snapshot of a stacked etcd, and the other files of the node that are needed to restore a cluster.
 
 use std::io::Write;
-use std::time::Duration;
+use std::sync::Arc;
 
 use chrono::{DateTime, SecondsFormat, Utc};
-use serde_json::Value;
-use sha2::{Digest as _, Sha256};
+use tokio::sync::mpsc;
 
-use super::step;
-use crate::action::encryption::execute::mounted;
-use crate::action::execute::{Context, fetch, kubectl, snapshot_script};
-use crate::backup::{
-    BACKUP_FORMAT, BackupManifest, ENCRYPTION_CONFIG, KUBEADM_CONFIG, Kept, PKI_FILES, SNAPSHOT, Snapshot, Writer,
-    entry_name,
-};
+use crate::action::backup::execute::misplaced;
+use crate::action::execute::Context;
+use crate::action::execute::backup_data::{BackupData, Part};
+use crate::backup::{BACKUP_FORMAT, BackupManifest, KUBEADM_CONFIG, Kept, SNAPSHOT, Writer, entry_name};
 use crate::cluster::kubeadm::etcd_health;
 use crate::cluster::rotation::{ENCRYPTION_KEY, continue_with, unfinished};
 use crate::cluster::state::etcd_probe;
 use crate::core::Digest;
-use crate::core::error::{Error, Kind, Result};
+use crate::core::error::{Error, Result};
 use crate::core::node_paths::{ETCD_SNAPSHOT_DIR, ROTATIONS};
-use crate::engine::Cancel;
-use crate::host::{Answer, Command, Probe, Script};
+use crate::engine::{Cancel, Options, execute};
+use crate::host::{Answer, Command, Probe};
 use crate::inventory::Node;
-
-const GROUP: &str = "snapshot";
-/// Long enough for a slow disk to write 8 GiB, the limit of etcd.
-const TIMEOUT: Duration = Duration::from_secs(600);
+use crate::plan::{Plan, backup_plan};
 
 /// The first of these control planes whose etcd member is healthy, and the endpoints of the members that are not.
 /// `None` when no member is healthy.
@@ -53,9 +46,10 @@ pub async fn take<W: Write>(
     node: &str,
     at: DateTime<Utc>,
     writer: &mut Writer<W>,
+    options: &Options,
     cancel: &Cancel,
 ) -> Result<BackupManifest> {
-    let manifest = take_and_keep(ctx, node, at, writer, cancel).await?;
+    let manifest = take_and_keep(ctx, node, at, writer, options, cancel).await?;
     remove_snapshot(ctx, node).await?;
     Ok(manifest)
 }
@@ -66,13 +60,17 @@ pub async fn take_and_keep<W: Write>(
     node: &str,
     at: DateTime<Utc>,
     writer: &mut Writer<W>,
+    options: &Options,
     cancel: &Cancel,
 ) -> Result<BackupManifest> {
-    let result = tokio::select! {
-        biased;
-        () = cancel.requested() => Err(Error::new(Kind::Interrupted, "interrupted; no backup was written")),
-        result = taken(ctx, node, at, writer) => result,
-    };
+    let plan = snapshot_plan(ctx, node).await?;
+    // The steps wait while the disk is slower than the network, so only a few pieces are in memory.
+    let (archive, parts) = mpsc::channel(1);
+    let steps = ctx.for_backup(Arc::new(BackupData { archive: Some(archive), ..BackupData::default() }));
+    let (ran, written) =
+        tokio::join!(execute(steps, &plan, options, cancel.clone()), write(ctx, node, at, parts, writer));
+    // A failed write also fails its step, but only the first error has the cause.
+    let result = written.and_then(|manifest| ran.and_then(|_| manifest.ok_or_else(misplaced)));
     if result.is_err() {
         // The first error is the one to report.
         let _ = remove_snapshot(ctx, node).await;
@@ -86,12 +84,10 @@ pub async fn remove_snapshot(ctx: &Context, node: &str) -> Result<()> {
     ctx.must(node, clean, "remove the snapshot from the node").await.map(drop)
 }
 
-async fn taken<W: Write>(
-    ctx: &Context,
-    node: &str,
-    at: DateTime<Utc>,
-    writer: &mut Writer<W>,
-) -> Result<BackupManifest> {
+/// The plan of a backup from `node`.
+///
+/// Errors (`Refused`): a rotation has not ended.
+pub async fn snapshot_plan(ctx: &Context, node: &str) -> Result<Plan> {
     let (dir, begun) = ROTATIONS.rsplit_once('/').unwrap_or_default();
     if let Answer::Dir(names) = ctx.ask(node, Probe::Dir(dir.into())).await?
         && let Some(name) = names.iter().find_map(|n| n.strip_prefix(begun))
@@ -106,17 +102,18 @@ async fn taken<W: Write>(
             .on(node)
             .hint(format!("run `{}` to its end, then run this command again", continue_with(name))));
     }
-    let attempted = "take a snapshot of etcd";
-    let taking = snapshot_script(ctx, node, Script::EtcdSnapshot, &[ETCD_SNAPSHOT_DIR], TIMEOUT, attempted);
-    let said = step(ctx, GROUP, node, "take a snapshot and verify it", taking).await?;
-    let snapshot = status(&said.text()).map_err(|e| e.on(node))?;
-    let mut paths: Vec<(String, String)> = PKI_FILES.map(|p| (p.to_owned(), p.to_owned())).into();
-    if let Some(path) = ctx.inventory.apiserver.extra_args.get(ENCRYPTION_CONFIG) {
-        paths.push((path.clone(), mounted(ctx, node, path).await?));
-    }
-    let files = step(ctx, GROUP, node, "read the CAs", files(ctx, node, &paths)).await?;
-    let config = step(ctx, GROUP, node, "read kubeadm's configuration", kubeadm_config(ctx, node)).await?;
+    Ok(backup_plan(&ctx.inventory, node))
+}
 
+/// Writes the parts that the steps send until the plan has ended. Returns `None` when they sent nothing.
+async fn write<W: Write>(
+    ctx: &Context,
+    node: &str,
+    at: DateTime<Utc>,
+    mut parts: mpsc::Receiver<Part>,
+    writer: &mut Writer<W>,
+) -> Result<Option<BackupManifest>> {
+    let Some(Part::Head { snapshot, files, kubeadm_config }) = parts.recv().await else { return Ok(None) };
     let manifest = BackupManifest {
         format_version: BACKUP_FORMAT,
         cluster: ctx.inventory.cluster.name.clone(),
@@ -131,78 +128,10 @@ async fn taken<W: Write>(
     for (path, content) in &files {
         writer.whole(&entry_name(path), content, mtime)?;
     }
-    writer.whole(KUBEADM_CONFIG, &config, mtime)?;
+    writer.whole(KUBEADM_CONFIG, &kubeadm_config, mtime)?;
     writer.entry(SNAPSHOT, manifest.snapshot.size, mtime)?;
-    let mut hash = Sha256::new();
-    let path = format!("{ETCD_SNAPSHOT_DIR}/snapshot.db");
-    let copying = fetch(ctx, node, &path, manifest.snapshot.size, |piece| {
-        hash.update(piece);
-        writer.data(piece)
-    });
-    step(ctx, GROUP, node, "copy the snapshot off the node", copying).await?;
-    if Digest::from_hash(hash.finalize().as_ref()) != manifest.snapshot.digest {
-        return Err(Error::failed("the snapshot changed during the transfer")
-            .on(node)
-            .hint("run the command again; if it happens twice, check the network"));
+    while let Some(Part::Data(piece)) = parts.recv().await {
+        writer.data(&piece)?;
     }
-    Ok(manifest)
-}
-
-async fn kubeadm_config(ctx: &Context, node: &str) -> Result<Vec<u8>> {
-    let command =
-        kubectl(["-n", "kube-system", "get", "configmap", "kubeadm-config", "-o", "json", "--request-timeout=20s"])
-            .secret();
-    Ok(ctx.must(node, command, "read kubeadm's configuration").await?.stdout)
-}
-
-/// Reads files of the node in one round trip, each given by its path in the backup and its path on the node. The digest of a file that is too large for a probe differs from that of
-/// its content.
-async fn files(ctx: &Context, node: &str, paths: &[(String, String)]) -> Result<Vec<(String, Vec<u8>)>> {
-    let probes: Vec<Probe> = paths.iter().map(|(_, on_node)| Probe::Content(on_node.clone())).collect();
-    let answers = ctx.host(node)?.probe(&probes).await?;
-    let mut all = Vec::new();
-    for ((path, _), answer) in paths.iter().zip(answers) {
-        let Answer::File(file) = answer else {
-            return Err(Error::failed(format!("there is no {path}"))
-                .on(node)
-                .hint("a cluster whose CA keys are kept elsewhere cannot be rebuilt from a backup alone"));
-        };
-        let content = file.content.unwrap_or_default();
-        if file.digest != Some(Digest::of(&content)) {
-            return Err(Error::failed(format!("{path} was not read completely")).on(node));
-        }
-        all.push((path.clone(), content));
-    }
-    Ok(all)
-}
-
-/// Parses the output of the script on the node.
-fn status(text: &str) -> Result<Snapshot> {
-    let bad = || {
-        let first: String = text.lines().next().unwrap_or_default().chars().take(200).collect();
-        Error::failed(format!("failed to read the answer of `snapshot status`: {first:?}"))
-    };
-    let mut lines = text.lines();
-    let json: Value = lines.next().and_then(|l| serde_json::from_str(l).ok()).ok_or_else(bad)?;
-    let number = |key: &str| json.get(key).and_then(Value::as_u64).ok_or_else(bad);
-    let size = lines.next().and_then(|l| l.parse().ok()).ok_or_else(bad)?;
-    let digest = lines.next().and_then(|l| format!("sha256:{l}").parse().ok()).ok_or_else(bad)?;
-    Ok(Snapshot { digest, size, revision: number("revision")?, keys: number("totalKey")? })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn snapshot_status_is_parsed_from_node_output_and_incomplete_output_is_refused() -> Result<()> {
-        let hex = Digest::of(b"x").hex().to_owned();
-        let json = r#"{"hash":3375338965,"revision":685,"totalKey":697,"totalSize":1331200}"#;
-        let found = status(&format!("{json}\n1331232\n{hex}\n"))?;
-        assert_eq!((found.revision, found.keys, found.size, found.digest.hex()), (685, 697, 1_331_232, hex.as_str()));
-        for bad in ["", json, "{}\n1\n", &format!("{json}\n1331232\n{}\n", &hex[1..]), &format!("{json}\nx\n{hex}\n")] {
-            assert!(status(bad).is_err(), "{bad:?}");
-        }
-        Ok(())
-    }
+    Ok(Some(manifest))
 }

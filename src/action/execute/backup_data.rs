@@ -1,0 +1,32 @@
+//! The data that the steps of a backup or a drill exchange with their operation.
+
+use std::fs::File;
+use std::sync::OnceLock;
+
+use tokio::sync::mpsc::Sender;
+
+use crate::backup::{Drilled, Snapshot};
+
+/// A part of a backup. The head comes first.
+pub(crate) enum Part {
+    Head {
+        snapshot: Snapshot,
+        /// The path and the content of each file.
+        files: Vec<(String, Vec<u8>)>,
+        kubeadm_config: Vec<u8>,
+    },
+    /// The next bytes of the snapshot.
+    Data(Vec<u8>),
+}
+
+#[derive(Default)]
+pub(crate) struct BackupData {
+    /// Receives the parts of a new backup.
+    pub(crate) archive: Option<Sender<Part>>,
+    /// The snapshot that a step saved on its host.
+    pub(crate) saved: OnceLock<Snapshot>,
+    /// The snapshot that is sent to a host for a drill.
+    pub(crate) to_drill: Option<File>,
+    /// The result of the drill.
+    pub(crate) drilled: OnceLock<Drilled>,
+}
