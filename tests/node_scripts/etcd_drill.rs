@@ -107,6 +107,14 @@ impl Host {
     }
 }
 
+/// Linux shows no command line during `execve`, which takes long on a busy host.
+#[test]
+fn drill_waits_for_an_etcd_that_has_no_command_line_yet() {
+    let host = Host::fake();
+    host.program("env", r#"exec perl -e '@all = @ARGV; $0 = ""; sleep 2; exec "/usr/bin/env", @all' -- "$@""#);
+    assert_eq!(host.drill("snapshot.db"), (true, "revision=7\nkeys=5\n".into()));
+}
+
 #[test]
 fn drill_reads_the_restored_etcd_and_removes_its_data_and_processes() {
     let host = Host::fake();

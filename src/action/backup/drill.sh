@@ -68,7 +68,8 @@ ask() {
 }
 until=$(($(date +%s) + 300))
 until [ -S client:1 ] && all=$(ask /registry/); do
-    grep -qs etcd "/proc/$etcd/cmdline" && [ "$(date +%s)" -lt $until ] ||
+    # Not the command line: it is empty while the process starts another program.
+    grep -qs '^State:[[:space:]]*[RSDT]' "/proc/$etcd/status" && [ "$(date +%s)" -lt $until ] ||
         { tail -qn 9 log errors >&2 2>/dev/null; fail "etcd did not start from the snapshot: $(tail -n 1 log)"; }
     sleep 0.5
 done
