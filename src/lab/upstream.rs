@@ -25,9 +25,10 @@ pub struct Upstream {
     _dir: tempfile::TempDir,
 }
 
-fn free_port() -> Result<u16> {
-    let listener = TcpListener::bind("127.0.0.1:0").context(|| "failed to find a free port".into())?;
-    Ok(listener.local_addr().context(|| "failed to find a free port".into())?.port())
+/// Two free ports. Both are bound at the same time, because the kernel may return a released port again.
+fn free_ports() -> std::io::Result<(u16, u16)> {
+    let (first, second) = (TcpListener::bind("127.0.0.1:0")?, TcpListener::bind("127.0.0.1:0")?);
+    Ok((first.local_addr()?.port(), second.local_addr()?.port()))
 }
 
 impl Upstream {
@@ -35,7 +36,7 @@ impl Upstream {
     pub(super) async fn start(parts: &Parts, ports: Option<(u16, u16)>) -> Result<Self> {
         let (http, registry) = match ports {
             Some(ports) => ports,
-            None => (free_port()?, free_port()?),
+            None => free_ports().context(|| "failed to find free ports".into())?,
         };
         let dir = tempfile::tempdir().context(|| "failed to create a directory for the upstream".into())?;
         let nginx = dir.path().join("nginx.conf");
@@ -158,4 +159,16 @@ fn registry_conf(store: &Path, port: u16) -> String {
         "version: 0.1\nlog: {{ level: warn }}\nstorage:\n  filesystem: {{ rootdirectory: {} }}\nhttp:\n  addr: 127.0.0.1:{port}\n",
         yaml_scalar(&store.display().to_string())
     )
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn download_site_and_registry_never_get_the_same_port() -> std::io::Result<()> {
+        for _ in 0..50_000 {
+            let (http, registry) = super::free_ports()?;
+            assert_ne!(http, registry);
+        }
+        Ok(())
+    }
 }
