@@ -56,23 +56,22 @@ fail() { # WHAT: prints the end of the last apply too
     tail -n 30 "$work/apply.log" >&2
     exit 1
 }
-start() {
+begin() { # STEP: starts an apply, and waits until this step begins
     apply --format json >"$work/apply.log" 2>&1 &
     applying=$!
-}
-reset_in() { # STEP: resets the machine without warning when the running apply has begun this step
     until grep -q "\"step-started\".*\"$1" "$work/apply.log"; do
         kill -0 $applying 2>/dev/null || fail "apply ended before it began $1"
         sleep 1
     done
-    sleep 2
-    restart 'echo b >/proc/sysrq-trigger'
 }
-failed_in() { # STEP: the running apply must fail
-    local code=0
-    wait $applying || code=$?
-    [ $code != 0 ] || fail "apply did not notice the reset"
-    say "reset in the middle of $1: apply ended with $code"
+boots() { grep -ac 'Linux version ' "$lab/machines/cp1/console.log"; }
+delay_boot() { # BOOTS so far: suspends the machine in its next boot until apply has ended
+    local qemu
+    qemu=$(cat "$lab/machines/cp1/pid")
+    while [ "$(boots)" = "$1" ]; do sleep 0.5; done
+    kill -STOP "$qemu"
+    while kill -0 $applying 2>/dev/null; do sleep 1; done
+    kill -CONT "$qemu"
 }
 unchanged() {
     apply >"$work/apply.log" 2>&1 || fail "apply failed"
@@ -95,20 +94,17 @@ if grep -E 'ignore_preflight_errors|"preflight"|cgroup_driver|failCgroupV1' "$la
 fi
 say "kubeadm's own preflight is neither skipped nor ignored"
 
-start
-reset_in runtime/cp1
-# The steps of this phase are retried, so apply continues when the machine is back before the last attempt.
-completed() { grep -q '"phase-started","phase":"cni"' "$work/apply.log"; }
-until completed || ! kill -0 $applying 2>/dev/null; do sleep 1; done
-if completed; then
-    grep -q '"retry","step":"runtime/' "$work/apply.log" || fail "apply did not notice the reset"
-    say "reset in the middle of runtime/cp1: apply retried the step and continued"
-else
-    failed_in runtime/cp1
-    start
-fi
-reset_in init/cp1/kubeadm
-failed_in init/cp1/kubeadm
+for step in runtime/cp1 init/cp1/kubeadm; do
+    begin "$step"
+    sleep 2
+    # apply retries the steps of this phase, and would continue after a fast boot.
+    if [ "$step" = runtime/cp1 ]; then delay_boot "$(boots)" & fi
+    restart 'echo b >/proc/sysrq-trigger'
+    code=0
+    wait $applying || code=$?
+    say "reset without warning in the middle of $step: apply ended with $code"
+    [ $code != 0 ] || fail "apply did not notice the reset"
+done
 apply >"$work/apply.log" 2>&1 || fail "apply failed after the resets"
 say "apply resumes: $(grep 'changed,' "$work/apply.log" | tail -n 1)"
 unchanged
