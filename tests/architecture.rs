@@ -327,3 +327,52 @@ fn manual_and_comments_of_scripts_contain_none_of_the_discouraged_words() {
         }
     }
 }
+
+/// Words that have a plain term in names too: probe, evaluate, healthy, report, space, join host, immutable.
+const GONE_FROM_NAMES: [&str; 14] = [
+    "anew",
+    "foundation",
+    "hands",
+    "judge",
+    "look",
+    "mend",
+    "room",
+    "sponsor",
+    "standing",
+    "strays",
+    "tell",
+    "told",
+    "voice",
+    "well",
+];
+
+/// The identifiers of these tokens, with an underscore before each capital letter that starts a word.
+fn names(tokens: TokenStream) -> Vec<String> {
+    let split = |name: String| {
+        let pairs = name.chars().zip(std::iter::once('_').chain(name.chars()));
+        pairs
+            .flat_map(|(c, before)| (c.is_uppercase() && before.is_lowercase()).then_some('_').into_iter().chain([c]))
+            .collect()
+    };
+    let of = |token| match token {
+        TokenTree::Group(group) => names(group.stream()),
+        TokenTree::Ident(name) => vec![split(name.to_string())],
+        _ => Vec::new(),
+    };
+    tokens.into_iter().flat_map(of).collect()
+}
+
+#[test]
+fn names_in_the_source_contain_none_of_the_discouraged_words() {
+    let discouraged = |source: &str| {
+        let mut names = names(source.parse().unwrap());
+        names.retain(|name| name.to_lowercase().split('_').any(|word| GONE_FROM_NAMES.contains(&word)));
+        names
+    };
+    assert_eq!(discouraged("fn lookup(a: DrillRoom) { MAX_LOOK }"), ["Drill_Room", "MAX_LOOK"]);
+    let mut all = Vec::new();
+    sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"), &mut all);
+    for path in all {
+        assert_eq!(discouraged(&std::fs::read_to_string(&path).unwrap()), [""; 0], "{}", path.display());
+    }
+}

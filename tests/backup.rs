@@ -202,7 +202,7 @@ async fn etcd_snapshot_is_saved_on_a_healthy_member_and_removed_from_the_host() 
     let (node, ill) = etcd::healthy_member(&ctx, &nodes).await.unwrap().unwrap();
     assert_eq!((node.name.as_str(), ill), ("cp2", vec!["https://192.168.10.11:2379".to_owned()]));
     let mut writer = Writer::new(Vec::new(), &[]).unwrap();
-    let manifest = etcd::take(&ctx, "cp2", at(), &mut writer, &options(), &Cancel::new()).await.unwrap();
+    let manifest = etcd::snapshot(&ctx, "cp2", at(), &mut writer, &options(), &Cancel::new()).await.unwrap();
     let mut snapshot = Vec::new();
     let backup = read(writer.finish().unwrap().as_slice(), &[], &mut snapshot).unwrap();
     assert_eq!(backup.manifest, manifest);
@@ -229,7 +229,7 @@ async fn interrupted_snapshot_is_an_error_and_leaves_no_file_on_the_host() {
         let (cluster, ctx, recorded) = running_cluster().await;
         cluster.world().host_faults.insert(("cp1".into(), call), Fault::DropAfterEffect);
         let mut writer = Writer::new(Vec::new(), &[]).unwrap();
-        let error = etcd::take(&ctx, "cp1", at(), &mut writer, &options(), &Cancel::new()).await.unwrap_err();
+        let error = etcd::snapshot(&ctx, "cp1", at(), &mut writer, &options(), &Cancel::new()).await.unwrap_err();
         assert_eq!(error.kind(), Kind::Unreachable, "call {call}: {error}");
         let shown = error.report() + &recorded.text();
         assert!(!shown.contains("VEhJU0lT"), "{shown}");
@@ -241,7 +241,7 @@ async fn interrupted_snapshot_is_an_error_and_leaves_no_file_on_the_host() {
     let cancel = Cancel::new();
     cancel.request();
     let mut writer = Writer::new(Vec::new(), &[]).unwrap();
-    let error = etcd::take(&ctx, "cp1", at(), &mut writer, &options(), &cancel).await.unwrap_err();
+    let error = etcd::snapshot(&ctx, "cp1", at(), &mut writer, &options(), &cancel).await.unwrap_err();
     assert_eq!(error.kind(), Kind::Interrupted);
 }
 
@@ -252,7 +252,7 @@ async fn backup_on_a_full_disk_fails_with_the_cause_and_leaves_no_file_on_the_ho
         let (cluster, ctx, _) = running_cluster().await;
         let mut disk = vec![0; space];
         let mut writer = Writer::new(disk.as_mut_slice(), &[]).unwrap();
-        let error = etcd::take(&ctx, "cp1", at(), &mut writer, &options(), &Cancel::new()).await.unwrap_err();
+        let error = etcd::snapshot(&ctx, "cp1", at(), &mut writer, &options(), &Cancel::new()).await.unwrap_err();
         assert!(error.report().contains("failed to write whole buffer"), "{space}: {}", error.report());
         assert!(!cluster.world().machines["cp1"].files.keys().any(|p| p.contains("etcd-snapshot")), "{space}");
     }

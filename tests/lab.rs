@@ -222,7 +222,7 @@ fn bad_input_changes_nothing(lab: &Lab) {
     let out = lab.provision(&["apply", "-y", "-i", &lab.inventory(), "-b", &lab.bundle()]);
     assert_eq!(out.status.code(), Some(3), "{}", stderr(&out));
     assert!(stderr(&out).contains("is damaged in the bundle"), "{}", stderr(&out));
-    flipped.mend();
+    flipped.repair();
     lab.done(&["bundle", "verify", &lab.bundle(), "-i", &lab.inventory()]);
 }
 

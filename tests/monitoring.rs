@@ -187,12 +187,12 @@ fn status() -> Status {
         backups: None,
         serving: None,
         drift: 0,
-        health: Health::Well,
+        health: Health::Healthy,
     };
     let file = BTreeMap::from([("/etc/kubernetes/pki/apiserver.crt".to_owned(), 1_927_843_200)]);
     Status {
         cluster: "prod".into(),
-        well: true,
+        healthy: true,
         checked_at: "2026-01-01T00:00:00Z".into(),
         version: "v1.36.2".into(),
         inventory: String::new(),

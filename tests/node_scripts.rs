@@ -255,8 +255,8 @@ fn secrets_with_another_key_are_encrypted_again_and_only_names_are_printed() {
     assert_eq!(run("encrypt"), (true, "1\nb/refused\n".into()));
     // An answer that is cut off proves nothing.
     std::fs::write(at("broken"), "").unwrap();
-    let (ended_well, said) = run("check");
-    assert!(!ended_well && said.contains("did not list all secrets"), "{said}");
+    let (succeeded, said) = run("check");
+    assert!(!succeeded && said.contains("did not list all secrets"), "{said}");
 }
 
 /// A fake `kubectl` that answers from the files beside it, and keeps what it gets.

@@ -3,7 +3,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use provision::bundle::os_packages::{Catalog, parse_release, read_index};
+use provision::bundle::os_packages::{PackageIndex, parse_release, read_index};
 use provision::inventory::PackageKind;
 
 fuzz_target!(|input: &[u8]| {
@@ -11,6 +11,6 @@ fuzz_target!(|input: &[u8]| {
         let _ = release.index("Release", "main/binary-amd64/Packages");
         let _ = release.refuse_expired("Release", 0);
     }
-    let mut catalog = Catalog::new(PackageKind::Deb, "amd64");
+    let mut catalog = PackageIndex::new(PackageKind::Deb, "amd64");
     let _ = read_index("Packages", &mut &*input, 0, "amd64", &mut catalog);
 });

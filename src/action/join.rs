@@ -64,7 +64,7 @@ pub struct KubeadmJoin {
     /// The phases to skip.
     pub skip_phases: Vec<String>,
     /// The host names of the control planes that can create the credentials, in order of preference.
-    pub sponsors: Vec<String>,
+    pub join_hosts: Vec<String>,
 }
 
 #[async_trait]

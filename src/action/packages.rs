@@ -95,12 +95,16 @@ mod tests {
             path: String::new(),
         };
         let set = [file("app", "1:2.0-1"), file("lib", "1.0")];
-        let judge = |stdout: &str| {
+        let evaluate = |stdout: &str| {
             let answer = Answer::Shell { code: 0, stdout: stdout.into(), stderr: String::new() };
             packages_are_there(&answer, PackageKind::Deb, &["app".into()], &set)
         };
-        assert!(judge("app 1:2.0-1\n") && judge("app 1:2.1\nlib 1.0\n") && judge("lib 0.9\nlib 1.1\napp 2:0\n"));
-        assert!(!judge("") && !judge("lib 1.0\n") && !judge("app 2.0-1\n") && !judge("app 1:2.0-1\nlib 0.9\n"));
+        assert!(
+            evaluate("app 1:2.0-1\n") && evaluate("app 1:2.1\nlib 1.0\n") && evaluate("lib 0.9\nlib 1.1\napp 2:0\n")
+        );
+        assert!(
+            !evaluate("") && !evaluate("lib 1.0\n") && !evaluate("app 2.0-1\n") && !evaluate("app 1:2.0-1\nlib 0.9\n")
+        );
         assert!(!packages_are_there(&Answer::Absent, PackageKind::Deb, &[], &set));
     }
 }

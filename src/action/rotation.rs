@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::execute::{Context, restart_kubelet};
 use super::{Notes, Spec};
-use crate::cluster::rotation::{Family, Phase, Workloads};
+use crate::cluster::rotation::{ClusterCa, RotationPhase, Workloads};
 use crate::core::error::Result;
 
 /// Store the old and the new CA with their keys on a control plane. The first one creates the new CA.
@@ -16,7 +16,7 @@ use crate::core::error::Result;
 #[serde(deny_unknown_fields)]
 pub struct StoreCas {
     /// The CA to replace.
-    pub ca: Family,
+    pub ca: ClusterCa,
 }
 
 #[async_trait]
@@ -49,18 +49,18 @@ impl Spec for CheckControlPlanes {
 #[serde(deny_unknown_fields)]
 pub struct WriteTrust {
     /// The CA to replace.
-    pub ca: Family,
+    pub ca: ClusterCa,
     /// The phase.
-    pub phase: Phase,
+    pub phase: RotationPhase,
 }
 
 #[async_trait]
 impl Spec for WriteTrust {
     fn title(&self) -> String {
         let trusted = match self.phase {
-            Phase::Trust => "trust both CAs",
-            Phase::Switch => "use certificates of the new CA",
-            Phase::Drop => "trust only the new CA",
+            RotationPhase::Trust => "trust both CAs",
+            RotationPhase::Switch => "use certificates of the new CA",
+            RotationPhase::Drop => "trust only the new CA",
         };
         trusted.to_owned()
     }
@@ -94,9 +94,9 @@ impl Spec for RestartKubelet {
 #[serde(deny_unknown_fields)]
 pub struct RecordPhase {
     /// The CA to replace.
-    pub ca: Family,
+    pub ca: ClusterCa,
     /// The phase.
-    pub phase: Phase,
+    pub phase: RotationPhase,
 }
 
 #[async_trait]
@@ -115,9 +115,9 @@ impl Spec for RecordPhase {
 #[serde(deny_unknown_fields)]
 pub struct PublishCas {
     /// The CA to replace.
-    pub ca: Family,
+    pub ca: ClusterCa,
     /// The phase.
-    pub phase: Phase,
+    pub phase: RotationPhase,
     /// What happens to older pods outside kube-system.
     pub workloads: Workloads,
 }
@@ -137,7 +137,7 @@ impl Spec for PublishCas {
 #[serde(deny_unknown_fields)]
 pub struct RemoveOldCa {
     /// The CA that was replaced.
-    pub ca: Family,
+    pub ca: ClusterCa,
 }
 
 #[async_trait]

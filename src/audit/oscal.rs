@@ -16,8 +16,8 @@ fn uuid(text: &str) -> String {
 #[must_use]
 pub fn oscal(report: &Report, at: &str) -> Value {
     let id = |what: &str| uuid(&format!("{}\0{at}\0{what}", report.cluster));
-    let judged = || report.findings.iter().filter(|f| !matches!(f.status, Status::Manual | Status::NotApplicable));
-    let observations: Vec<Value> = judged()
+    let evaluated = || report.findings.iter().filter(|f| !matches!(f.status, Status::Manual | Status::NotApplicable));
+    let observations: Vec<Value> = evaluated()
         .map(|f| {
             let seen: Vec<Value> =
                 f.evidence.iter().map(|e| json!({ "description": format!("{}: {}", e.host, e.found) })).collect();
@@ -53,7 +53,7 @@ pub fn oscal(report: &Report, at: &str) -> Value {
             "start": at, "end": at,
             "reviewed-controls": { "control-selections": [{ "include-all": {} }] },
             "observations": observations,
-            "findings": judged().map(finding).collect::<Vec<_>>(),
+            "findings": evaluated().map(finding).collect::<Vec<_>>(),
         }],
     }})
 }

@@ -25,7 +25,7 @@ const SUBJECTS: [&str; 4] = ["bundle.json", "index.json", CYCLONEDX, SPDX];
 /// The OCI label and annotation for the licences of an image.
 const LICENCES: &str = "org.opencontainers.image.licenses";
 /// The largest manifest or config of an image that is searched for its label, in bytes.
-const MAX_LOOK: u64 = 4 << 20;
+const MAX_DOCUMENT: u64 = 4 << 20;
 /// The longest label that is used, in bytes. A longer one is not the name of a licence.
 const MAX_LABEL: usize = 1024;
 
@@ -62,9 +62,9 @@ fn label(labels: Option<&Value>) -> Option<String> {
 }
 
 async fn json_blob(bundle: &Bundle, digest: &Digest) -> Option<Value> {
-    let blob = bundle.blob(digest).ok().filter(|b| b.size() <= MAX_LOOK)?;
+    let blob = bundle.blob(digest).ok().filter(|b| b.size() <= MAX_DOCUMENT)?;
     let mut bytes = Vec::new();
-    blob.read(0, MAX_LOOK).await.ok()?.read_to_end(&mut bytes).await.ok()?;
+    blob.read(0, MAX_DOCUMENT).await.ok()?.read_to_end(&mut bytes).await.ok()?;
     (Digest::of(&bytes) == *digest).then(|| serde_json::from_slice(&bytes).ok())?
 }
 

@@ -18,7 +18,7 @@ use super::full::Writing as _;
 use super::proven::hash_copy;
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
-use crate::oci::http::{Ask, Attempts, Failure};
+use crate::oci::http::{Attempts, Failure, WebRequest};
 
 /// The directory of the blobs in the cache.
 fn blob_dir() -> PathBuf {
@@ -53,7 +53,7 @@ fn keep_in(dir: &Path, from: &mut impl Read) -> Result<Digest> {
 /// downloaded and not hashed again: the caller has to hash it before use.
 ///
 /// Errors (`Invalid`): the blob is larger than `ask` allows, or has another digest.
-pub(super) async fn fetch(ask: &Ask<'_>, digest: &Digest, progress: &Progress<'_>) -> Result<PathBuf> {
+pub(super) async fn fetch(ask: &WebRequest<'_>, digest: &Digest, progress: &Progress<'_>) -> Result<PathBuf> {
     let _busy = busy(digest).await;
     Ok(fetch_held(ask, digest, progress).await?.0)
 }
@@ -63,7 +63,11 @@ pub(super) type Progress<'a> = dyn Fn(u64, u64) + Send + Sync + 'a;
 
 /// Like [`fetch`], for a caller that holds the lock of [`busy`]. Also returns whether this call downloaded the complete
 /// file and hashed it: then the caller does not have to hash it.
-pub(super) async fn fetch_held(ask: &Ask<'_>, digest: &Digest, progress: &Progress<'_>) -> Result<(PathBuf, bool)> {
+pub(super) async fn fetch_held(
+    ask: &WebRequest<'_>,
+    digest: &Digest,
+    progress: &Progress<'_>,
+) -> Result<(PathBuf, bool)> {
     let target = cached(digest);
     if tokio::fs::try_exists(&target).await.unwrap_or(false) {
         return Ok((target, false));
@@ -213,7 +217,7 @@ impl Partial {
     }
 }
 
-async fn once(ask: &Ask<'_>, partial: &mut Partial, progress: &Progress<'_>) -> Result<(), Failure> {
+async fn once(ask: &WebRequest<'_>, partial: &mut Partial, progress: &Progress<'_>) -> Result<(), Failure> {
     let answer = ask.once(partial.have).await?;
     let status = answer.status();
     if status == StatusCode::RANGE_NOT_SATISFIABLE {

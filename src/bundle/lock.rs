@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use futures::{StreamExt as _, TryStreamExt as _};
 
-use super::charts::{Asked, lock_addons};
+use super::charts::{Selection, lock_addons};
 use super::checksum::find_checksum;
 use super::fetch::fetch;
 use super::limit::MAX_TEXT;
@@ -35,7 +35,7 @@ pub async fn lock(inv: &Inventory, sink: Arc<dyn Sink>) -> Result<Lock> {
     let files = lock_files(&registries.web, &wanted.files, sink.as_ref()).await?;
     let mut names: BTreeSet<String> = wanted.images.into_iter().collect();
     names.extend(kubeadm_images(inv, &registries.web, &files, sink.as_ref()).await?);
-    let asked = Asked { all: inv, pinned: inv, old: None };
+    let asked = Selection { all: inv, pinned: inv, old: None };
     let addons = lock_addons(&asked, &files, &registries, sink.as_ref()).await?;
     let (certain, mut possible) = (addons.certain(), addons.possible());
     names.extend(certain.keys().cloned());

@@ -83,7 +83,7 @@ pub use sign::{SigningKey, keygen};
 pub use signature_files::SIGNATURES;
 pub(crate) use signature_files::{MAX_SIGNATURE, SIGNATURE_SUFFIX};
 pub use store::Bundle;
-pub use trust::{Policy, Seen, SignatureStatus, Verdict, absent, count, date, judge, look};
+pub use trust::{CheckedSignature, Policy, SignatureStatus, Verdict, absent, check_signatures, count, date, decide};
 pub(crate) use trust::{parse_minisig, verify_minisig};
 pub use upstream::{
     CosignForm, CosignKey, CosignSignature, CosignWorth, UpstreamChecks, check_upstream, cosign_keys, cosign_payload,

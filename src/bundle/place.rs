@@ -13,7 +13,7 @@ use crate::core::Digest;
 use crate::core::blob::Blob;
 use crate::core::error::{Context as _, Result};
 use crate::core::hash::hash_file;
-use crate::oci::http::Ask;
+use crate::oci::http::WebRequest;
 
 /// The number of bytes that are copied at once.
 const STRIDE: usize = 1 << 20;
@@ -23,7 +23,7 @@ const STRIDE: usize = 1 << 20;
 /// when it is added.
 pub(super) async fn fetch_into(
     dir: &Path,
-    ask: &Ask<'_>,
+    ask: &WebRequest<'_>,
     digest: &Digest,
     progress: &Progress<'_>,
 ) -> Result<(PathBuf, u64)> {

@@ -26,9 +26,9 @@ pub fn prune(dir: &Path) -> Result<(u64, u64)> {
         ))
         .hint("`provision bundle verify` lists every problem"));
     }
-    let stray = |name: &str| name.starts_with(BLOBS) && promised(name).is_none_or(|d| !kept.blobs.contains_key(&d));
+    let unused = |name: &str| name.starts_with(BLOBS) && promised(name).is_none_or(|d| !kept.blobs.contains_key(&d));
     let (mut count, mut bytes) = (0, 0);
-    for (name, item) in bundle.contents.files.iter().filter(|(name, _)| stray(name)) {
+    for (name, item) in bundle.contents.files.iter().filter(|(name, _)| unused(name)) {
         let path = dir.join(name);
         std::fs::remove_file(&path).context(|| format!("failed to remove {}", path.display()))?;
         (count, bytes) = (count + 1, bytes + item.size());

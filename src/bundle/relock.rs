@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::charts::{Asked, lock_addons};
+use super::charts::{Selection, lock_addons};
 use super::chosen::{Parts, choose, may_be_of_kubeadm};
 use super::lock::{kubeadm_images, lock_files, lock_images, lock_possible};
 use super::lockfile::{Lock, LockedChart, LockedSignature};
@@ -61,7 +61,7 @@ pub async fn relock(
     let mut lock = old.clone();
 
     let wants: Vec<_> = wanted.files.into_iter().filter(|want| chosen.files.contains(want.name)).collect();
-    all_asked(&chosen.files, wants.iter().map(|w| w.name.to_owned()))?;
+    all_requested(&chosen.files, wants.iter().map(|w| w.name.to_owned()))?;
     lock.files.retain(|f| !chosen.files.contains(&f.name));
     lock.files.extend(lock_files(&registries.web, &wants, sink.as_ref()).await?);
 
@@ -71,9 +71,9 @@ pub async fn relock(
     }
     let full = |(namespace, name): &(String, String)| format!("{namespace}/{name}");
     let releases: BTreeSet<String> = chosen.charts.iter().map(full).collect();
-    all_asked(&releases, asked.charts.iter().map(|c| full(&(c.namespace.clone(), c.name.clone()))))?;
-    all_asked(&chosen.manifests, asked.manifests.iter().map(|m| m.name.clone()))?;
-    let whole = Asked { all: inv, pinned: &asked, old: Some(old) };
+    all_requested(&releases, asked.charts.iter().map(|c| full(&(c.namespace.clone(), c.name.clone()))))?;
+    all_requested(&chosen.manifests, asked.manifests.iter().map(|m| m.name.clone()))?;
+    let whole = Selection { all: inv, pinned: &asked, old: Some(old) };
     let addons = lock_addons(&whole, &lock.files, &registries, sink.as_ref()).await?;
     let (certain, mut possible) = (addons.certain(), addons.possible());
     needed.extend(certain.keys().cloned());
@@ -91,7 +91,7 @@ pub async fn relock(
     lock.images.extend(lock_possible(inv, &registries, &possible, sink.as_ref()).await?);
 
     let kinds: BTreeSet<String> = chosen.packages.iter().map(|k| k.as_str().to_owned()).collect();
-    all_asked(&kinds, asked.packages.repository.iter().map(|r| r.kind.as_str().to_owned()))?;
+    all_requested(&kinds, asked.packages.repository.iter().map(|r| r.kind.as_str().to_owned()))?;
     lock.packages.retain(|p| !chosen.packages.contains(&p.kind));
     lock.packages.extend(lock_packages(&asked, allow_expired, Arc::clone(&sink)).await?);
     lock_signatures(inv, &mut lock, sink).await?;
@@ -116,7 +116,7 @@ fn narrowed(inv: &Inventory, chosen: &Parts) -> Inventory {
 }
 
 /// Returns an error when the inventory no longer contains a chosen part.
-fn all_asked(chosen: &BTreeSet<String>, asked: impl Iterator<Item = String>) -> Result<()> {
+fn all_requested(chosen: &BTreeSet<String>, asked: impl Iterator<Item = String>) -> Result<()> {
     let asked: BTreeSet<String> = asked.collect();
     match chosen.difference(&asked).next() {
         Some(name) => {

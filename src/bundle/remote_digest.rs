@@ -4,10 +4,10 @@ use futures::StreamExt as _;
 
 use crate::core::Digest;
 use crate::core::error::{Error, Result};
-use crate::oci::http::{Ask, Attempts, Failure};
+use crate::oci::http::{Attempts, Failure, WebRequest};
 
 /// The digest of the file that `ask` requests. The file is not stored.
-pub(super) async fn hash_remote(ask: &Ask<'_>) -> Result<Digest> {
+pub(super) async fn hash_remote(ask: &WebRequest<'_>) -> Result<Digest> {
     let mut attempts = Attempts::default();
     while attempts.next().await {
         match hash_once(ask).await {
@@ -18,7 +18,7 @@ pub(super) async fn hash_remote(ask: &Ask<'_>) -> Result<Digest> {
     Err(attempts.over(&ask.url))
 }
 
-async fn hash_once(ask: &Ask<'_>) -> Result<Digest, Failure> {
+async fn hash_once(ask: &WebRequest<'_>) -> Result<Digest, Failure> {
     use sha2::Digest as _;
     let (mut hasher, mut body, mut have) = (sha2::Sha256::new(), ask.good().await?.bytes_stream(), 0);
     while let Some(piece) = body.next().await {

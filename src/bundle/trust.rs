@@ -64,7 +64,7 @@ impl Policy {
 
 /// The result for one signature file of a bundle.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Seen {
+pub struct CheckedSignature {
     /// The name of the file, which is not verified.
     pub file: String,
     /// The key id in the signature; `None` when the file cannot be read. It is not verified.
@@ -114,30 +114,35 @@ pub enum Verdict {
 
 /// Verifies signature files, each with name and bytes, of `data`.
 #[must_use]
-pub fn look(data: &[u8], files: &[(String, Vec<u8>)], policy: &Policy, today: NaiveDate) -> Vec<Seen> {
-    files.iter().map(|(name, bytes)| look_at(data, name, bytes, policy, today)).collect()
+pub fn check_signatures(
+    data: &[u8],
+    files: &[(String, Vec<u8>)],
+    policy: &Policy,
+    today: NaiveDate,
+) -> Vec<CheckedSignature> {
+    files.iter().map(|(name, bytes)| check_signature(data, name, bytes, policy, today)).collect()
 }
 
 /// The number of different signers with a valid signature.
 #[must_use]
-pub fn count(seen: &[Seen]) -> usize {
+pub fn count(seen: &[CheckedSignature]) -> usize {
     let valid = seen.iter().filter(|s| matches!(s.status, SignatureStatus::Valid { .. }));
     valid.filter_map(|s| s.signer.as_deref()).collect::<BTreeSet<_>>().len()
 }
 
 /// The signers without a valid signature.
 #[must_use]
-pub fn absent<'p>(seen: &[Seen], policy: &'p Policy) -> Vec<&'p str> {
+pub fn absent<'p>(seen: &[CheckedSignature], policy: &'p Policy) -> Vec<&'p str> {
     let signed = |name: &str| {
         seen.iter().any(|s| matches!(s.status, SignatureStatus::Valid { .. }) && s.signer.as_deref() == Some(name))
     };
     policy.signers.iter().map(|(name, _)| name.as_str()).filter(|name| !signed(name)).collect()
 }
 
-/// Decides from the results of [`look`]. With enough valid signatures, other files do not matter. A policy that accepts
+/// Decides from the results of [`check_signatures`]. With enough valid signatures, other files do not matter. A policy that accepts
 /// unsigned bundles still refuses one with a wrong signature, because it was changed after signing.
 #[must_use]
-pub fn judge(seen: &[Seen], policy: &Policy) -> Verdict {
+pub fn decide(seen: &[CheckedSignature], policy: &Policy) -> Verdict {
     let wrong = seen.iter().any(|s| matches!(s.status, SignatureStatus::Wrong { .. }));
     if count(seen) >= policy.threshold {
         Verdict::Trusted
@@ -148,8 +153,8 @@ pub fn judge(seen: &[Seen], policy: &Policy) -> Verdict {
     }
 }
 
-fn look_at(data: &[u8], file: &str, bytes: &[u8], policy: &Policy, today: NaiveDate) -> Seen {
-    let mut seen = Seen {
+fn check_signature(data: &[u8], file: &str, bytes: &[u8], policy: &Policy, today: NaiveDate) -> CheckedSignature {
+    let mut seen = CheckedSignature {
         file: file.to_owned(),
         key_id: None,
         signer: None,

@@ -32,7 +32,7 @@ fn day(text: &str) -> NaiveDate {
 
 /// The result for one file.
 fn status(data: &[u8], file: (String, Vec<u8>)) -> SignatureStatus {
-    look(data, &[file], &policy(1, false), day("2026-06-01"))[0].status.clone()
+    check_signatures(data, &[file], &policy(1, false), day("2026-06-01"))[0].status.clone()
 }
 
 #[test]
@@ -69,13 +69,16 @@ fn signer_is_identified_by_key_and_not_by_key_id() {
     let forged = (name, (lines.join("\n") + "\n").into_bytes());
     assert!(matches!(status(data, forged.clone()), SignatureStatus::Wrong { .. }));
     let both = Policy::new(vec![("a".into(), public(0)), ("b".into(), twin)], 2, false);
-    let seen = look(data, &[forged, signed(0, data, "c")], &both, day("2026-06-01"));
+    let seen = check_signatures(data, &[forged, signed(0, data, "c")], &both, day("2026-06-01"));
     assert_eq!(seen.iter().map(|s| s.signer.as_deref().unwrap()).collect::<Vec<_>>(), ["b", "a"]);
-    assert_eq!(judge(&seen, &both), Verdict::Trusted);
+    assert_eq!(decide(&seen, &both), Verdict::Trusted);
     // Two signers with the same key count as one.
     let twice = Policy::new(vec![("a".into(), public(1)), ("b".into(), twin)], 2, false);
     assert_eq!(
-        judge(&look(data, &[signed(1, data, "c"), signed(1, data, "d")], &twice, day("2026-06-01")), &twice),
+        decide(
+            &check_signatures(data, &[signed(1, data, "c"), signed(1, data, "d")], &twice, day("2026-06-01")),
+            &twice
+        ),
         Verdict::Refused
     );
 }
@@ -83,7 +86,8 @@ fn signer_is_identified_by_key_and_not_by_key_id() {
 #[test]
 fn allow_unsigned_bundle_accepts_missing_but_not_wrong_signatures() {
     let (data, today) = (b"{}".as_slice(), day("2026-06-01"));
-    let with = |files: &[(String, Vec<u8>)]| judge(&look(data, files, &policy(2, true), today), &policy(2, true));
+    let with =
+        |files: &[(String, Vec<u8>)]| decide(&check_signatures(data, files, &policy(2, true), today), &policy(2, true));
     assert_eq!(with(&[]), Verdict::AcceptedUnsigned);
     assert_eq!(with(&[signed(0, data, "c")]), Verdict::AcceptedUnsigned);
     assert_eq!(with(&[signed(0, data, "expires:2020-01-01")]), Verdict::AcceptedUnsigned);
@@ -92,15 +96,15 @@ fn allow_unsigned_bundle_accepts_missing_but_not_wrong_signatures() {
     assert_eq!(with(&[signed(0, b"other", "c"), signed(1, data, "c"), signed(2, data, "c")]), Verdict::Trusted);
     // Without signers and without `allow_unsigned_bundle`, no bundle is accepted.
     let nobody = Policy::of(&Trust::default()).unwrap();
-    assert_eq!(judge(&look(data, &[signed(0, data, "c")], &nobody, today), &nobody), Verdict::Refused);
-    assert_eq!(judge(&[], &nobody), Verdict::Refused);
+    assert_eq!(decide(&check_signatures(data, &[signed(0, data, "c")], &nobody, today), &nobody), Verdict::Refused);
+    assert_eq!(decide(&[], &nobody), Verdict::Refused);
 }
 
 fn any_date() -> impl Strategy<Value = NaiveDate> {
     (0i32..9999, 1u32..=366).prop_filter_map("no such day", |(y, d)| NaiveDate::from_yo_opt(y, d))
 }
 
-fn any_seen() -> impl Strategy<Value = Seen> {
+fn any_checked() -> impl Strategy<Value = CheckedSignature> {
     let status = prop_oneof![
         3 => Just(SignatureStatus::Valid { until: None }),
         1 => any_date().prop_map(|until| SignatureStatus::Valid { until: Some(until) }),
@@ -108,7 +112,7 @@ fn any_seen() -> impl Strategy<Value = Seen> {
         1 => any_date().prop_map(|until| SignatureStatus::Expired { until }),
         1 => Just(SignatureStatus::Wrong { reason: "x".into() }),
     ];
-    (0usize..3, status).prop_map(|(signer, status)| Seen {
+    (0usize..3, status).prop_map(|(signer, status)| CheckedSignature {
         file: "f".into(),
         key_id: None,
         signer: (status != SignatureStatus::UnknownKey).then(|| format!("s{signer}")),
@@ -120,23 +124,23 @@ fn any_seen() -> impl Strategy<Value = Seen> {
 proptest! {
     #[test]
     fn signature_threshold_counts_each_signer_once(
-        seen in prop::collection::vec(any_seen(), 0..8), more in any_seen(), n in 0usize..5, accept: bool,
+        seen in prop::collection::vec(any_checked(), 0..8), more in any_checked(), n in 0usize..5, accept: bool,
     ) {
         let policy = policy(n, accept);
-        let valid = |s: &&Seen| matches!(s.status, SignatureStatus::Valid { .. });
+        let valid = |s: &&CheckedSignature| matches!(s.status, SignatureStatus::Valid { .. });
         let signers = (0..3).filter(|i| seen.iter().filter(valid).any(|s| s.signer == Some(format!("s{i}")))).count();
-        let verdict = judge(&seen, &policy);
+        let verdict = decide(&seen, &policy);
         prop_assert_eq!(count(&seen), signers);
         prop_assert_eq!(absent(&seen, &policy).len(), 3 - signers);
         prop_assert_eq!(verdict == Verdict::Trusted, signers >= n.max(1));
         prop_assert!(accept || verdict != Verdict::AcceptedUnsigned);
         // Neither duplicates nor the order change the result.
-        let twice: Vec<Seen> = seen.iter().rev().chain(&seen).cloned().collect();
-        prop_assert_eq!(&judge(&twice, &policy), &verdict);
+        let twice: Vec<CheckedSignature> = seen.iter().rev().chain(&seen).cloned().collect();
+        prop_assert_eq!(&decide(&twice, &policy), &verdict);
         // An additional file does not invalidate sufficient signatures.
         let mut longer = seen.clone();
         longer.push(more);
-        prop_assert!(verdict != Verdict::Trusted || judge(&longer, &policy) == Verdict::Trusted);
+        prop_assert!(verdict != Verdict::Trusted || decide(&longer, &policy) == Verdict::Trusted);
     }
 
     #[test]
@@ -158,7 +162,7 @@ proptest! {
     fn arbitrary_bytes_are_not_a_valid_signature(
         bytes in prop::collection::vec(any::<u8>(), 0..400), data in prop::collection::vec(any::<u8>(), 0..20),
     ) {
-        prop_assert_eq!(count(&look(&data, &[("f".into(), bytes)], &policy(1, false), day("2026-06-01"))), 0);
+        prop_assert_eq!(count(&check_signatures(&data, &[("f".into(), bytes)], &policy(1, false), day("2026-06-01"))), 0);
     }
 
     /// Random bytes in the format of a signature and of a key.
@@ -178,7 +182,7 @@ proptest! {
         }
         let text = format!("untrusted comment: x\n{}\ntrusted comment: {comment}\n{}\n", STANDARD.encode(&raw), STANDARD.encode(&global));
         let policy = Policy::new(vec![("any".into(), STANDARD.encode(bytes).parse().unwrap())], 1, false);
-        prop_assert_eq!(count(&look(b"{}", &[("f".into(), text.into_bytes())], &policy, day("2026-06-01"))), 0);
+        prop_assert_eq!(count(&check_signatures(b"{}", &[("f".into(), text.into_bytes())], &policy, day("2026-06-01"))), 0);
     }
 
     /// No byte of the data, the signature or its trusted comment can be changed or removed.

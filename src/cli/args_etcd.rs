@@ -6,7 +6,7 @@ use clap::{Args, Subcommand};
 
 use super::args_common::{ConfirmArg, Inputs, InventoryArg, PasswordArg};
 use super::args_plan::PlanFile;
-use crate::cluster::rotation::{Family, Phase, Workloads};
+use crate::cluster::rotation::{ClusterCa, RotationPhase, Workloads};
 
 /// `provision certs`
 #[derive(Debug, Subcommand)]
@@ -125,10 +125,10 @@ pub struct RotateCa {
     pub inventory: InventoryArg,
     /// The CA to replace
     #[arg(long, value_enum, default_value = "kubernetes")]
-    pub ca: Family,
+    pub ca: ClusterCa,
     /// Stop after this phase, to distribute kubeconfigs or to restart workloads
     #[arg(long, value_enum, value_name = "PHASE", default_value = "drop")]
-    pub until: Phase,
+    pub until: RotationPhase,
     /// What to do before the switch with pods outside kube-system that are too old to trust the new CA: stop (exit 5)
     /// until you have restarted them, restart their owners, or keep them
     #[arg(long, value_enum, default_value = "wait")]

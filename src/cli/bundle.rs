@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use super::args::{BundleCommand, Global};
-use super::bundle_verify::Asked;
+use super::bundle_verify::Requirements;
 use super::progress::sink;
 use super::survey::load;
 use super::{bundle_lock, bundle_sign, bundle_verify};
@@ -46,7 +46,7 @@ pub(super) async fn bundle(command: BundleCommand, global: &Global) -> Result<Ex
             return super::bundle_diff::diff(&old, &new, detailed_exitcode, global);
         }
         BundleCommand::Verify { bundle, inventory, strict, egress, keys } => {
-            let asked = Asked { inventory: inventory.as_deref(), strict, egress, keys: &keys };
+            let asked = Requirements { inventory: inventory.as_deref(), strict, egress, keys: &keys };
             bundle_verify::verify(&bundle, &asked, global).await?;
         }
         BundleCommand::Keygen { out, password } => bundle_sign::keygen(&out, &password).await?,

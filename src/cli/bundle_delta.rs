@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use super::args::{Global, OutArg};
-use super::bundle_pack::{output, tell};
+use super::bundle_pack::{output, print_result};
 use super::progress::sink;
 use crate::bundle;
 use crate::core::error::Result;
@@ -11,7 +11,7 @@ use crate::core::error::Result;
 pub(super) async fn delta(have: &[PathBuf], bundle: &Path, out: &OutArg, global: &Global) -> Result<()> {
     let out = output(out)?;
     let (delta, written) = bundle::delta(have, bundle, &out, sink(global)).await?;
-    tell(&out, written);
+    print_result(&out, written);
     match delta {
         Some(delta) => {
             println!("omitted: {} blobs, {} MB, which are in:", delta.left_out.len(), delta.bytes() / 1_000_000);
@@ -27,7 +27,7 @@ pub(super) async fn delta(have: &[PathBuf], bundle: &Path, out: &OutArg, global:
 pub(super) async fn merge(bundles: &[PathBuf], out: &OutArg, global: &Global) -> Result<()> {
     let out = output(out)?;
     let (manifest, written) = bundle::merge(bundles, &out, sink(global)).await?;
-    tell(&out, written);
+    print_result(&out, written);
     println!("complete: Kubernetes {}, bundle.json {}", manifest.kubernetes, manifest.digest());
     Ok(())
 }

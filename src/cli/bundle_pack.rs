@@ -26,19 +26,19 @@ pub(super) fn output(arg: &OutArg) -> Result<Output> {
 pub(super) async fn pack(bundle: &Path, out: PathBuf, split: Option<u64>, global: &Global) -> Result<()> {
     let out = Output { place: out, form: split.map_or(Form::Tar, Form::Volumes) };
     let written = bundle::pack(bundle, &out, sink(global)).await?;
-    tell(&out, written);
+    print_result(&out, written);
     Ok(())
 }
 
 pub(super) async fn unpack(bundle: &Path, out: PathBuf, global: &Global) -> Result<()> {
     let out = Output { place: out, form: Form::Directory };
     let written = bundle::pack(bundle, &out, sink(global)).await?;
-    tell(&out, written);
+    print_result(&out, written);
     Ok(())
 }
 
 /// Prints the path and the size of the bundle.
-pub(super) fn tell(out: &Output, written: Written) {
+pub(super) fn print_result(out: &Output, written: Written) {
     let (place, mb) = (out.place.display(), written.bytes.div_ceil(1_000_000));
     match out.form {
         Form::Volumes(_) => println!("{place}.001 to .{:03}: {mb} MB in {} volumes", written.volumes, written.volumes),

@@ -16,8 +16,8 @@ pub(super) async fn keygen(name: &Path, password: &PasswordArg) -> Result<()> {
     let secret = match given(password)? {
         Some(secret) => secret,
         None => {
-            let secret = ask("Password for the new key: ")?;
-            if ask("Repeat the password: ")?.expose_secret() != secret.expose_secret() {
+            let secret = prompt("Password for the new key: ")?;
+            if prompt("Repeat the password: ")?.expose_secret() != secret.expose_secret() {
                 return Err(Error::refused("the two passwords differ; no key was created"));
             }
             secret
@@ -60,7 +60,7 @@ pub(super) async fn sign(
 pub(super) async fn open_key(path: &Path, password: &PasswordArg) -> Result<SigningKey> {
     let secret = match (given(password)?, SigningKey::needs_password(path)?) {
         (Some(secret), _) => secret,
-        (None, true) => ask(&format!("Password of {}: ", path.display()))?,
+        (None, true) => prompt(&format!("Password of {}: ", path.display()))?,
         (None, false) => SecretString::default(),
     };
     let path = path.to_owned();
@@ -92,7 +92,7 @@ fn given(from: &PasswordArg) -> Result<Option<SecretString>> {
     }
 }
 
-fn ask(question: &str) -> Result<SecretString> {
+fn prompt(question: &str) -> Result<SecretString> {
     rpassword::prompt_password(question).map(SecretString::from).map_err(|e| {
         Error::failed("failed to read the password").source(e).hint("pass it with --password-env or --password-file")
     })

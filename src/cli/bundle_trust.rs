@@ -4,7 +4,9 @@ use std::path::Path;
 
 use chrono::Utc;
 
-use crate::bundle::{Bundle, Policy, Seen, SignatureStatus, Verdict, absent, count, judge, look};
+use crate::bundle::{
+    Bundle, CheckedSignature, Policy, SignatureStatus, Verdict, absent, check_signatures, count, decide,
+};
 use crate::core::error::{Error, Result};
 use crate::inventory::Inventory;
 
@@ -12,12 +14,12 @@ use crate::inventory::Inventory;
 /// each time when the inventory allows an unsigned bundle.
 pub(super) fn trusted(bundle: &Bundle, dir: &Path, inv: &Inventory) -> Result<()> {
     let policy = Policy::of(&inv.trust)?;
-    insist(dir, &seen(bundle, &policy)?, &policy)
+    insist(dir, &signatures_of(bundle, &policy)?, &policy)
 }
 
-pub(super) fn insist(dir: &Path, seen: &[Seen], policy: &Policy) -> Result<()> {
+pub(super) fn insist(dir: &Path, seen: &[CheckedSignature], policy: &Policy) -> Result<()> {
     let have = count(seen);
-    match judge(seen, policy) {
+    match decide(seen, policy) {
         Verdict::Refused => return Err(refused(dir, seen, policy)),
         Verdict::AcceptedUnsigned => eprintln!(
             "warning: THE BUNDLE IS NOT TRUSTED: {} has {have} of {} required signatures; provision uses it because \
@@ -33,12 +35,12 @@ pub(super) fn insist(dir: &Path, seen: &[Seen], policy: &Policy) -> Result<()> {
     Ok(())
 }
 
-pub(super) fn seen(bundle: &Bundle, policy: &Policy) -> Result<Vec<Seen>> {
+pub(super) fn signatures_of(bundle: &Bundle, policy: &Policy) -> Result<Vec<CheckedSignature>> {
     let data = bundle.manifest().to_canonical_json();
-    Ok(look(data.as_bytes(), &bundle.signatures()?, policy, Utc::now().date_naive()))
+    Ok(check_signatures(data.as_bytes(), &bundle.signatures()?, policy, Utc::now().date_naive()))
 }
 
-pub(super) fn refused(dir: &Path, seen: &[Seen], policy: &Policy) -> Error {
+pub(super) fn refused(dir: &Path, seen: &[CheckedSignature], policy: &Policy) -> Error {
     let mut text = format!("the bundle {} is not trusted: ", dir.display());
     if policy.trusts_nobody() && seen.is_empty() {
         text.push_str("it has no signature, and no key is trusted");
@@ -66,7 +68,7 @@ pub(super) fn refused(dir: &Path, seen: &[Seen], policy: &Policy) -> Error {
 }
 
 /// A signature as one line of text.
-pub(super) fn line(seen: &Seen) -> String {
+pub(super) fn line(seen: &CheckedSignature) -> String {
     let status = match &seen.status {
         SignatureStatus::Valid { until: None } => "valid".into(),
         SignatureStatus::Valid { until: Some(until) } => format!("valid until {until}"),

@@ -5,18 +5,18 @@ use std::path::{Path, PathBuf};
 use serde_json::json;
 
 use super::args::Global;
-use super::bundle_trust::{insist, line, printable, refused, seen};
+use super::bundle_trust::{insist, line, printable, refused, signatures_of};
 use super::progress::sink;
 use super::survey::{closed, load};
 use crate::bundle::{
-    Bundle, BundleManifest, Outside, Policy, UpstreamChecks, Verdict, Verified, check_upstream, egress, judge,
+    Bundle, BundleManifest, Outside, Policy, UpstreamChecks, Verdict, Verified, check_upstream, decide, egress,
 };
 use crate::core::error::{Error, Result};
 use crate::inventory::{Inventory, PublicKey};
 use crate::report::Format;
 
 /// The requirements for a bundle in addition to valid digests.
-pub(super) struct Asked<'a> {
+pub(super) struct Requirements<'a> {
     /// The bundle must contain everything that this inventory specifies, with the signatures that it requires.
     pub inventory: Option<&'a Path>,
     /// Every artifact must have been verified against upstream.
@@ -27,7 +27,7 @@ pub(super) struct Asked<'a> {
     pub keys: &'a [String],
 }
 
-pub(super) async fn verify(dir: &Path, asked: &Asked<'_>, global: &Global) -> Result<()> {
+pub(super) async fn verify(dir: &Path, asked: &Requirements<'_>, global: &Global) -> Result<()> {
     let bundle = Bundle::open(dir)?;
     let inv = asked.inventory.map(load).transpose()?;
     let policy = match &inv {
@@ -40,8 +40,8 @@ pub(super) async fn verify(dir: &Path, asked: &Asked<'_>, global: &Global) -> Re
             Policy::new(keys, each, false)
         }
     };
-    let seen = seen(&bundle, &policy)?;
-    let verdict = judge(&seen, &policy);
+    let seen = signatures_of(&bundle, &policy)?;
+    let verdict = decide(&seen, &policy);
     if global.format == Format::Text {
         for signature in &seen {
             let comment = signature.comment.as_deref().map_or(String::new(), |c| format!(" ({})", printable(c)));

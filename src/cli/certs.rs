@@ -33,10 +33,10 @@ pub(super) async fn check(path: &Path, days: u32, global: &Global) -> Result<Exi
         Serving::default()
     });
     let now = Utc::now();
-    let judge = |c: &Certificate| validity(c, now.timestamp(), days);
+    let validity_of = |c: &Certificate| validity(c, now.timestamp(), days);
     // The certificate that expires first comes first. Equal ones are sorted by host and path.
     rows.sort_by(|(host, a), (other, b)| (a.not_after, host, &a.path).cmp(&(b.not_after, other, &b.path)));
-    let bad = rows.iter().filter(|(_, c)| judge(c) != Validity::Ok).count();
+    let bad = rows.iter().filter(|(_, c)| validity_of(c) != Validity::Ok).count();
     let kubelets = serving.problems();
     if global.format == Format::Json {
         let certificates: Vec<_> = rows
@@ -45,7 +45,7 @@ pub(super) async fn check(path: &Path, days: u32, global: &Global) -> Result<Exi
                 json!({
                     "host": host, "path": c.path, "subject": c.subject, "issuer": c.issuer, "ca": c.ca,
                     "not_before": time(c.not_before), "not_after": time(c.not_after),
-                    "days_left": days_left(c.not_after, now.timestamp()), "standing": judge(c),
+                    "days_left": days_left(c.not_after, now.timestamp()), "standing": validity_of(c),
                 })
             })
             .collect();

@@ -56,14 +56,14 @@ pub(super) async fn run(path: &Path, from: &Path, consent: Consent, global: &Glo
     }
     match consent {
         Consent::DryRun => return Ok(ExitCode::SUCCESS),
-        Consent::Ask if living => {
+        Consent::Confirmation if living => {
             let question = format!("\nInstall the certificates of cluster {} in these steps?", inv.cluster.name);
             confirm::yes(COMMAND, "restarts control planes", "the steps above", &question)?;
         }
         _ => {}
     }
     carry_out(&plan, COMMAND, &inv, &hosts, None, global).await?;
-    tell(&inv, &done, living, global);
+    print_result(&inv, &done, living, global);
     Ok(ExitCode::SUCCESS)
 }
 
@@ -96,7 +96,7 @@ fn living(inv: &Inventory, facts: &Facts, chosen: &[Node]) -> Result<bool> {
     }
 }
 
-fn tell(inv: &Inventory, done: &[Installed], living: bool, global: &Global) {
+fn print_result(inv: &Inventory, done: &[Installed], living: bool, global: &Global) {
     let now = Utc::now().timestamp();
     if global.format == Format::Json {
         let hosts: Vec<_> = done

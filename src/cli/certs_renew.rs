@@ -35,7 +35,7 @@ pub(super) async fn renew(path: &Path, consent: Consent, file: &PlanFile, global
             "the cluster has external CAs, so provision cannot renew its certificates; nothing was changed",
         )));
     }
-    if consent == Consent::Ask {
+    if consent == Consent::Confirmation {
         confirm::possible(COMMAND, RESTARTS)?;
     }
     let mut lease = Lease::acquire(&inv.cluster.name, COMMAND)?;
@@ -60,7 +60,7 @@ pub(super) async fn renew(path: &Path, consent: Consent, file: &PlanFile, global
     saved.settle(&renewal.plan)?;
     match consent {
         Consent::DryRun => return Ok(ExitCode::SUCCESS),
-        Consent::Ask => {
+        Consent::Confirmation => {
             let question = format!("\nRenew the certificates of cluster {} in these steps?", inv.cluster.name);
             confirm::yes(COMMAND, RESTARTS, "the steps above", &question)?;
         }

@@ -11,7 +11,7 @@ use super::plan_file::Saved;
 use super::survey::{connect, load};
 use crate::action::execute::Context;
 use crate::cluster::facts::{Facts, gather};
-use crate::cluster::rotation::{Family, Phase, continue_with, unfinished};
+use crate::cluster::rotation::{ClusterCa, RotationPhase, continue_with, unfinished};
 use crate::core::error::{Error, Result};
 use crate::engine::Lease;
 use crate::inventory::Inventory;
@@ -36,7 +36,8 @@ pub(super) async fn rotate_ca(args: &RotateCa, global: &Global) -> Result<ExitCo
     }
     let facts = gather(&inv, &hosts, global.concurrency).await?;
     refuse(&inv, &facts, args.ca)?;
-    let wish = Wish { family: args.ca, until: args.until, workloads: args.workloads, concurrency: global.concurrency };
+    let wish =
+        Wish { cluster_ca: args.ca, until: args.until, workloads: args.workloads, concurrency: global.concurrency };
     let ctx = Context::for_probes(&hosts, &inv);
     let rotation = rotation(&ctx, wish).await?;
     print_text(global, &render(&rotation.plan, global.verbose));
@@ -50,12 +51,12 @@ pub(super) async fn rotate_ca(args: &RotateCa, global: &Global) -> Result<ExitCo
     }
     let executed = carry_out(&rotation.plan, COMMAND, &inv, &hosts, None, global).await;
     let done = rotation.done(&ctx, executed).await?;
-    tell(&inv, args, &done, global.format);
+    print_result(&inv, args, &done, global.format);
     Ok(ExitCode::SUCCESS)
 }
 
 /// Refuses the rotation when a host is not a node of this cluster, or when the rotation of another CA has not ended.
-fn refuse(inv: &Inventory, facts: &Facts, family: Family) -> Result<()> {
+fn refuse(inv: &Inventory, facts: &Facts, cluster_ca: ClusterCa) -> Result<()> {
     for node in inv.nodes() {
         let state = facts.hosts.get(&node.name).map(|h| &h.state);
         if state.and_then(|s| s.claim.as_ref()) != Some(&inv.cluster.name) || !state.is_some_and(|s| s.kubelet_conf) {
@@ -63,7 +64,7 @@ fn refuse(inv: &Inventory, facts: &Facts, family: Family) -> Result<()> {
                 .on(node.name)
                 .hint("every node must trust the new CA: run `provision apply`, or remove it from the inventory"));
         }
-        if let Some(other) = state.and_then(|s| s.rotation.as_deref()).filter(|r| *r != family.name()) {
+        if let Some(other) = state.and_then(|s| s.rotation.as_deref()).filter(|r| *r != cluster_ca.name()) {
             return Err(Error::refused(unfinished(other))
                 .on(node.name)
                 .hint(format!("continue it with `{}`", continue_with(other))));
@@ -95,14 +96,14 @@ fn warning(inv: &Inventory, args: &RotateCa, begun: bool) -> String {
     )
 }
 
-fn tell(inv: &Inventory, args: &RotateCa, done: &Done, format: Format) {
+fn print_result(inv: &Inventory, args: &RotateCa, done: &Done, format: Format) {
     for (host, paths) in &done.foreign {
         for path in paths {
             eprintln!("Warning: {host}: {path}: the inventory names no such certificate; the new CA did not sign it");
         }
     }
     let (old, new) = (done.pair.old.hex(), done.pair.new.hex());
-    let reached = if done.whole { Phase::Drop } else { args.until };
+    let reached = if done.whole { RotationPhase::Drop } else { args.until };
     if format == Format::Json {
         let report = serde_json::json!({
             "cluster": inv.cluster.name, "ca": args.ca.name(), "reached": reached.word(), "old": old, "new": new,
@@ -113,20 +114,20 @@ fn tell(inv: &Inventory, args: &RotateCa, done: &Done, format: Format) {
     }
     let name = args.ca.name();
     match reached {
-        Phase::Trust => println!("every node trusts the new {name} CA and the old one, which still signs"),
-        Phase::Switch => {
+        RotationPhase::Trust => println!("every node trusts the new {name} CA and the old one, which still signs"),
+        RotationPhase::Switch => {
             println!("the new {name} CA signs, and signed all certificates in use; the old one is still trusted")
         }
-        Phase::Drop => println!("the old {name} CA is removed"),
+        RotationPhase::Drop => println!("the old {name} CA is removed"),
     }
     println!("  old: sha256 {old}\n  new: sha256 {new}");
-    if args.ca == Family::Kubernetes {
+    if args.ca == ClusterCa::Kubernetes {
         eprintln!("Earlier kubeconfigs are outdated: `provision kubeconfig` fetches a new one.");
-        if reached == Phase::Drop {
+        if reached == RotationPhase::Drop {
             eprintln!("Earlier pods trust the old CA too, until they are recreated.");
         }
     }
-    if reached == Phase::Drop {
+    if reached == RotationPhase::Drop {
         eprintln!("Earlier backups contain the old CA: run `provision etcd snapshot` now.");
     } else {
         eprintln!("`apply` and `plan` are refused until the same command without --until has completed.");

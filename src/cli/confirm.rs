@@ -10,7 +10,7 @@ pub(super) enum Consent {
     /// The command ends: the user wants to see the plan only.
     DryRun,
     /// The user confirms the plan.
-    Ask,
+    Confirmation,
     /// The plan is executed.
     Given,
 }
@@ -21,7 +21,7 @@ impl Consent {
         match (dry_run, yes) {
             (true, _) => Self::DryRun,
             (_, true) => Self::Given,
-            _ => Self::Ask,
+            _ => Self::Confirmation,
         }
     }
 }

@@ -126,7 +126,7 @@ async fn restored(ctx: &Context, file: &File, snapshot: &Snapshot, operation: &O
     };
     match etcd::drill_with(ctx, &node.name, (file, snapshot), &operation.options(), operation.cancel()).await? {
         Drilled::Proved { revision, keys } => {
-            let members = cluster_status(&ctx.ask(&node.name, cluster_status_probe()).await?).1;
+            let members = cluster_status(&ctx.probe(&node.name, cluster_status_probe()).await?).1;
             let now = members.iter().map(|member| member.revision).max();
             Ok(Restored { node: node.name, revision, keys, now })
         }

@@ -62,7 +62,7 @@ pub(super) async fn restore(args: &Restore, global: &Global) -> Result<ExitCode>
     }
     let facts = gather(&inv, &hosts, global.concurrency).await?;
     may_start_over(&inv, &facts)?;
-    let quorum = etcd::look_for_quorum(&Context::for_probes(&hosts, &inv), &inv.control_planes()).await?;
+    let quorum = etcd::probe_quorum(&Context::for_probes(&hosts, &inv), &inv.control_planes()).await?;
     // After an interrupted restore, etcd may have a quorum because of that restore.
     let goes_on = inv.control_planes().iter().any(|n| facts.hosts.get(&n.name).is_some_and(|h| h.state.restoring));
     if !args.force_data_loss && !goes_on {

@@ -182,9 +182,9 @@ async fn write(
     };
     let mut writer = Writer::new(hashing, recipients)?;
     let manifest = if drills {
-        etcd::take_and_keep(ctx, &node, now, &mut writer, &operation.options(), operation.cancel()).await?
+        etcd::snapshot_and_keep(ctx, &node, now, &mut writer, &operation.options(), operation.cancel()).await?
     } else {
-        etcd::take(ctx, &node, now, &mut writer, &operation.options(), operation.cancel()).await?
+        etcd::snapshot(ctx, &node, now, &mut writer, &operation.options(), operation.cancel()).await?
     };
     let mut written = writer.finish()?;
     written.out.flush().context(attempted)?;

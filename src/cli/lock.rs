@@ -50,7 +50,7 @@ impl Shown {
 /// Connects to the hosts that answer, and sends each one the request.
 ///
 /// Errors: no host answers.
-async fn ask_all(
+async fn request_all(
     inv: &Inventory,
     request: LeaseRequest<'_>,
     global: &Global,
@@ -67,7 +67,7 @@ async fn ask_all(
 pub(super) async fn show(path: &Path, global: &Global) -> Result<ExitCode> {
     let inv = load(path)?;
     let mut shown = Vec::new();
-    for (name, reply) in ask_all(&inv, LeaseRequest::Show, global).await? {
+    for (name, reply) in request_all(&inv, LeaseRequest::Show, global).await? {
         shown.push(Shown::new(&name, &reply?));
     }
     if global.format == Format::Json {
@@ -91,7 +91,7 @@ pub(super) async fn end(path: &Path, confirmation: Option<&str>, global: &Global
     let operation = Operation::begin("lock break", &inv, global)?;
     let work = async {
         let mut ended = Vec::new();
-        for (name, reply) in ask_all(&inv, LeaseRequest::Break, global).await? {
+        for (name, reply) in request_all(&inv, LeaseRequest::Break, global).await? {
             reply.context(|| format!("failed to end the lock on {name}; it has ended on: {}", ended.join(", ")))?;
             ended.push(name);
         }

@@ -16,7 +16,7 @@ use crate::core::error::{Context as _, Result};
 use crate::engine::Lease;
 use crate::inventory::{Inventory, Node};
 use crate::ops::{Hosts, drains, inventory_digest, refuse};
-use crate::plan::{Plan, Stage, assemble, beyond, desired, nobody_answers, questions, without};
+use crate::plan::{Plan, Stage, api_unreachable, assemble, beyond, desired, questions, without};
 use crate::report::Format;
 
 /// A cluster from which nodes are removed.
@@ -79,7 +79,7 @@ impl<'a> Leaving<'a> {
     pub(super) async fn cluster_state_without(&self) -> Result<ClusterState> {
         match self.cluster_state(&self.rest()?).await? {
             Some(cluster_state) => Ok(cluster_state),
-            None => Err(nobody_answers(self.cluster_state(&self.inv).await?.is_some())),
+            None => Err(api_unreachable(self.cluster_state(&self.inv).await?.is_some())),
         }
     }
 
@@ -164,7 +164,7 @@ impl<'a> Leaving<'a> {
     }
 
     /// Prints the removed nodes, and what the user still has to do.
-    pub(super) fn tell(&self, path: &Path) -> Result<()> {
+    pub(super) fn print_result(&self, path: &Path) -> Result<()> {
         let text = std::fs::read_to_string(path).unwrap_or_default();
         let gone: Vec<Gone<'_>> = self.names.iter().map(|name| self.gone(name, &text)).collect();
         if self.global.format == Format::Json {
@@ -190,7 +190,7 @@ impl<'a> Leaving<'a> {
 
     fn gone<'n>(&self, name: &'n String, text: &str) -> Gone<'n> {
         let host = match (self.inv.hosts.iter().any(|h| h.name == *name), self.hosts.contains_key(name)) {
-            (true, true) => Fate::Bare,
+            (true, true) => Fate::Reset,
             (true, false) => Fate::Unreachable,
             _ => Fate::NotInInventory,
         };
@@ -218,7 +218,7 @@ struct Gone<'a> {
 #[derive(Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 enum Fate {
-    Bare,
+    Reset,
     Unreachable,
     NotInInventory,
 }
@@ -226,7 +226,7 @@ enum Fate {
 impl Fate {
     fn words(self) -> &'static str {
         match self {
-            Self::Bare => "its host is reset",
+            Self::Reset => "its host is reset",
             Self::Unreachable => {
                 "its host does not answer and is not reset: wipe it before you start it, or its kubelet registers again"
             }

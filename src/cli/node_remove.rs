@@ -35,7 +35,7 @@ pub(super) async fn remove(args: &Remove, global: &Global) -> Result<ExitCode> {
     let operation = leaving.operation()?;
     let result = leaving.carry_out(&operation, stages).await;
     operation.end(result)?;
-    leaving.tell(&args.inputs.inventory.inventory)?;
+    leaving.print_result(&args.inputs.inventory.inventory)?;
     Ok(ExitCode::SUCCESS)
 }
 

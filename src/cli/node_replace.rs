@@ -10,7 +10,7 @@ use super::node_remove::warning;
 use super::plan_file::Saved;
 use super::survey::load;
 use crate::core::error::Result;
-use crate::plan::{Order, Stage, has_joined, may_replace, nobody_answers, order, removal, without};
+use crate::plan::{Order, Stage, api_unreachable, has_joined, may_replace, order, removal, without};
 
 pub(super) async fn replace(args: &Replace, global: &Global) -> Result<ExitCode> {
     let (old, new) = (&args.old, args.new.as_str());
@@ -23,7 +23,7 @@ pub(super) async fn replace(args: &Replace, global: &Global) -> Result<ExitCode>
     // one has joined.
     let cluster_state = match leaving.cluster_state(&leaving.rest()?).await? {
         Some(cluster_state) => cluster_state,
-        None => leaving.cluster_state(inv).await?.ok_or_else(|| nobody_answers(false))?,
+        None => leaving.cluster_state(inv).await?.ok_or_else(|| api_unreachable(false))?,
     };
     may_replace(inv, &cluster_state, old, new)?;
     match order(inv, &cluster_state, old) {
@@ -69,7 +69,7 @@ pub(super) async fn replace(args: &Replace, global: &Global) -> Result<ExitCode>
             operation.end(result)?;
         }
     }
-    leaving.tell(&args.inputs.inventory.inventory)?;
+    leaving.print_result(&args.inputs.inventory.inventory)?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -24,12 +24,12 @@ pub(super) async fn preflight(inputs: &Inputs, global: &Global) -> Result<ExitCo
     let facts = gather(&inv, &hosts, global.concurrency).await?;
     let mut findings = check(&inv, &facts);
     findings.extend(reach(&inv, &facts, Between::All, &hosts, global.concurrency).await?);
-    let mut room = None;
+    let mut fit = None;
     match bundle.as_ref().ok().map(|bundle| requests(&inv, bundle)) {
         Some(Ok(pods)) => {
             let (found, missing) = capacity(&inv, &facts, &pods);
             findings.extend(missing);
-            room = Some(found);
+            fit = Some(found);
         }
         Some(Err(error)) => eprintln!("the nodes are not checked for the resources of charts: {error}"),
         None => {}
@@ -46,7 +46,7 @@ pub(super) async fn preflight(inputs: &Inputs, global: &Global) -> Result<ExitCo
     if global.format == Format::Json {
         println!(
             "{:#}",
-            serde_json::json!({ "checks": CHECKS, "findings": findings, "facts": facts.hosts, "capacity": room })
+            serde_json::json!({ "checks": CHECKS, "findings": findings, "facts": facts.hosts, "capacity": fit })
         );
     } else {
         for f in &findings {
@@ -59,8 +59,8 @@ pub(super) async fn preflight(inputs: &Inputs, global: &Global) -> Result<ExitCo
                 f.remedy
             );
         }
-        if let Some(room) = room.filter(|_| !inv.charts.is_empty()) {
-            println!("{room}");
+        if let Some(fit) = fit.filter(|_| !inv.charts.is_empty()) {
+            println!("{fit}");
         }
         println!("{} checks on {} hosts, {} findings", CHECKS.len(), facts.hosts.len(), findings.len());
     }

@@ -18,7 +18,7 @@ use crate::inventory::Inventory;
 use crate::ops::{Hosts, inventory_digest};
 use crate::plan::Observations;
 use crate::report::Format;
-use crate::status::{LastOperation, Seen, Status, backup_probes, html, metrics, text};
+use crate::status::{LastOperation, Status, StatusInput, backup_probes, html, metrics, text};
 
 /// Prints the status of the cluster. Returns exit code 1 when a host cannot be reached, is not a member, or is not
 /// Ready. `files` are those of the HTML page and of the metrics.
@@ -35,7 +35,7 @@ pub(super) async fn status(path: &Path, files: &[Option<PathBuf>; 2], global: &G
         eprintln!("Warning: {e}");
         None
     });
-    let status = Status::new(Seen {
+    let status = Status::new(StatusInput {
         inv: &inv,
         facts: &facts,
         answers: &answers,
@@ -62,7 +62,7 @@ pub(super) async fn status(path: &Path, files: &[Option<PathBuf>; 2], global: &G
             errors.iter().for_each(|error| eprintln!("Warning: {error}"));
         }
     }
-    Ok(if status.well { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    Ok(if status.healthy { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 /// Probes the health of each control plane, and through one of them also the endpoint and etcd.

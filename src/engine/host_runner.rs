@@ -62,7 +62,7 @@ impl HostRunner {
 
     /// The next steps whose probes are sent together with those of `step`. `looks_again` is
     /// true after the change of `step`.
-    fn companions(&self, step: &Step, looks_again: bool) -> &[Step] {
+    fn companions(&self, step: &Step, probes_again: bool) -> &[Step] {
         let (Some(steps), Some(at)) = (self.by_host.get(&step.host), self.place.get(&step.id)) else { return &[] };
         let rest = &steps[at + 1..];
         if step.action.is_upload() {
@@ -73,7 +73,7 @@ impl HostRunner {
         // Before a change the answer would be useless, because the change discards it. The next step has to be in the
         // same phase, because a later phase may start minutes later, and has to depend on this host only.
         let next =
-            looks_again && rest.first().is_some_and(|s| s.phase == step.phase && s.action.spec().reads_one_host());
+            probes_again && rest.first().is_some_and(|s| s.phase == step.phase && s.action.spec().reads_one_host());
         &rest[..usize::from(next)]
     }
 }

@@ -146,7 +146,7 @@ impl Lease {
         let earlier = earlier.join(" ");
         let wanted = Wanted { id: &id, earlier: &earlier, description: &description, cluster: &self.cluster };
         let mut granted = Vec::new();
-        let token = match wanted.take_all(first, others, &planes, &mut granted).await {
+        let token = match wanted.acquire_all(first, others, &planes, &mut granted).await {
             Ok(token) => token,
             Err(error) => {
                 let release = granted
@@ -260,7 +260,7 @@ impl Wanted<'_> {
     ///
     /// Hosts that are not control planes follow the first control plane: a worker that was cut off from an earlier
     /// operation, or lies, must not keep the others from changes.
-    async fn take_all(
+    async fn acquire_all(
         &self,
         first: &Arc<dyn Host>,
         others: &[&Arc<dyn Host>],

@@ -160,7 +160,7 @@ impl Engine {
             Err(e) => (e.id(), Err(Error::failed("a bug in provision ended the step").source(e))),
         };
         let Some((index, started)) = self.running.remove(&id) else { return };
-        let end = result.as_ref().map_or_else(|e| end_of(&self.steps[index], e), |_| End::Well);
+        let end = result.as_ref().map_or_else(|e| end_of(&self.steps[index], e), |_| End::Succeeded);
         self.tally.ended(index, result, started.elapsed());
         let skips = self.schedule.end(index, end);
         self.skipped(skips);
@@ -192,21 +192,21 @@ async fn perform(
     let again = |attempt, error: &Error| {
         sink.event(&Event::Retry { step: step.id.clone(), attempt, error: error.to_string() });
     };
-    let look = || with_retries(policy, cancel, again, || runner.satisfied(step));
+    let is_satisfied = || with_retries(policy, cancel, again, || runner.satisfied(step));
     let notes = notes(step, sink);
     if step.action.is_repeatable() {
         // After a lost reply it is unknown whether the change took effect. Therefore every attempt starts with a probe.
         let applied = AtomicBool::new(false);
         return with_retries(policy, cancel, again, || converge(step, runner, &notes, &applied)).await;
     }
-    if look().await? {
+    if is_satisfied().await? {
         return Ok(Outcome::Unchanged);
     }
     if let Err(error) = runner.apply(step, &notes).await {
         let lost = error.kind() == Kind::Unreachable;
-        return if lost && look().await.unwrap_or(false) { Ok(Outcome::Changed) } else { Err(error) };
+        return if lost && is_satisfied().await.unwrap_or(false) { Ok(Outcome::Changed) } else { Err(error) };
     }
-    if look().await? { Ok(Outcome::Changed) } else { Err(not_converged(step)) }
+    if is_satisfied().await? { Ok(Outcome::Changed) } else { Err(not_converged(step)) }
 }
 
 async fn converge(

@@ -13,7 +13,7 @@ const UPLOADS_PER_HOST: usize = 2;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum End {
     /// The host has the planned state.
-    Well,
+    Succeeded,
     /// The step failed.
     Failed,
     /// The step failed, but only its host is excluded from the rest of the phase. The steps that wait for it may start.
@@ -144,7 +144,7 @@ impl Schedule {
         self.running_on[self.nodes[index].host] -= 1;
         self.nodes[index].state = State::Ended;
         match end {
-            End::Well => {
+            End::Succeeded => {
                 self.release(index);
                 Vec::new()
             }

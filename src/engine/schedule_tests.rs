@@ -64,7 +64,7 @@ fn drive(steps: &[Step], concurrency: usize, choices: &[(u16, bool)], stop_at: O
         }
         let (pick, fails) = choices.next().copied().unwrap_or((0, false));
         let index = running.remove(usize::from(pick) % running.len());
-        let end = if fails { End::Failed } else { End::Well };
+        let end = if fails { End::Failed } else { End::Succeeded };
         course.trace.push((index, false));
         course.ends.insert(index, end);
         course.skips.extend(schedule.end(index, end).into_iter().map(|s| (s.index, s.why)));
@@ -81,37 +81,37 @@ fn check(steps: &[Step], concurrency: usize, course: &Course) -> Outcome {
     prop_assert!(course.skips.values().all(|why| !why.is_empty()));
     let position = |id: &str| steps.iter().position(|s| s.id == id);
     let mut running: Vec<usize> = Vec::new();
-    let mut well: BTreeSet<usize> = BTreeSet::new();
+    let mut succeeded: BTreeSet<usize> = BTreeSet::new();
     let mut first_failed: Option<PhaseId> = None;
     for &(index, started) in &course.trace {
         let step = &steps[index];
         if !started {
             running.retain(|&r| r != index);
             match course.ends[&index] {
-                End::Well => {
-                    well.insert(index);
+                End::Succeeded => {
+                    succeeded.insert(index);
                 }
                 End::Failed | End::Left => first_failed = Some(first_failed.map_or(step.phase, |p| p.min(step.phase))),
             }
             continue;
         }
         for need in &step.needs {
-            prop_assert!(well.contains(&position(need).unwrap()), "{} started before its need {need}", step.id);
+            prop_assert!(succeeded.contains(&position(need).unwrap()), "{} started before its need {need}", step.id);
         }
         if spec(step.phase).after_images {
             let images = (0..steps.len()).filter(|&i| steps[i].phase == PhaseId::Images);
-            prop_assert!(images.into_iter().all(|i| well.contains(&i)), "{} started without all images", step.id);
+            prop_assert!(images.into_iter().all(|i| succeeded.contains(&i)), "{} started without all images", step.id);
         }
         if let Some(phase) = first_failed {
             prop_assert!(step.phase <= phase, "{} started after a failure in {}", step.id, phase.as_str());
         }
         let upload = |i: usize| matches!(steps[i].action, Action::PutBlob(_));
         for earlier in (0..index).filter(|&i| steps[i].host == step.host && !(upload(i) && upload(index))) {
-            prop_assert!(well.contains(&earlier), "{} overtook {} on its host", step.id, steps[earlier].id);
+            prop_assert!(succeeded.contains(&earlier), "{} overtook {} on its host", step.id, steps[earlier].id);
         }
         if spec(step.phase).concurrency == Limit::InOrder {
             for earlier in (0..index).filter(|&i| steps[i].phase == step.phase) {
-                prop_assert!(well.contains(&earlier), "{} overtook {} in its phase", step.id, steps[earlier].id);
+                prop_assert!(succeeded.contains(&earlier), "{} overtook {} in its phase", step.id, steps[earlier].id);
             }
         }
         running.push(index);
@@ -202,10 +202,10 @@ fn host_runs_two_uploads_at_once_and_the_next_step_waits_for_all_uploads() {
     steps.push(step("after".into(), PhaseId::Runtime, "h".into(), vec![]));
     let mut schedule = Schedule::new(&steps, 10).unwrap();
     assert_eq!((schedule.start_next(), schedule.start_next(), schedule.start_next()), (Some(0), Some(1), None));
-    schedule.end(1, End::Well);
+    schedule.end(1, End::Succeeded);
     assert_eq!((schedule.start_next(), schedule.start_next()), (Some(2), None));
-    schedule.end(0, End::Well);
+    schedule.end(0, End::Succeeded);
     assert_eq!(schedule.start_next(), None);
-    schedule.end(2, End::Well);
+    schedule.end(2, End::Succeeded);
     assert_eq!(schedule.start_next(), Some(3));
 }

@@ -25,7 +25,7 @@ pub struct Summary {
     pub phases: Vec<(PhaseId, f64)>,
 }
 
-struct Phase {
+struct PhaseTally {
     left: usize,
     steps: usize,
     started: Option<Instant>,
@@ -37,7 +37,7 @@ pub(crate) struct Tally {
     steps: Vec<(String, String, String, PhaseId)>,
     /// The command of the operation, like `apply`.
     command: String,
-    phases: BTreeMap<PhaseId, Phase>,
+    phases: BTreeMap<PhaseId, PhaseTally>,
     sink: Arc<dyn Sink>,
     summary: Summary,
     failed: usize,
@@ -47,9 +47,9 @@ pub(crate) struct Tally {
 
 impl Tally {
     pub(crate) fn new(steps: &[Step], command: &str, sink: Arc<dyn Sink>) -> Self {
-        let mut phases: BTreeMap<PhaseId, Phase> = BTreeMap::new();
+        let mut phases: BTreeMap<PhaseId, PhaseTally> = BTreeMap::new();
         for step in steps {
-            let phase = phases.entry(step.phase).or_insert(Phase { left: 0, steps: 0, started: None });
+            let phase = phases.entry(step.phase).or_insert(PhaseTally { left: 0, steps: 0, started: None });
             phase.left += 1;
             phase.steps += 1;
         }
@@ -87,20 +87,20 @@ impl Tally {
                 outcome
             }
         };
-        self.tell(index, outcome, took);
+        self.report(index, outcome, took);
     }
 
     /// Counts a step that was interrupted while it ran.
     pub(crate) fn cut_short(&mut self, index: usize, took: Duration) {
         let error = "interrupted while it ran: it may or may not have taken effect".to_owned();
-        self.tell(index, Outcome::Failed { error }, took);
+        self.report(index, Outcome::Failed { error }, took);
     }
 
     pub(crate) fn skipped(&mut self, skip: Skip) {
-        self.tell(skip.index, Outcome::Skipped { why: skip.why }, Duration::ZERO);
+        self.report(skip.index, Outcome::Skipped { why: skip.why }, Duration::ZERO);
     }
 
-    fn tell(&mut self, index: usize, outcome: Outcome, took: Duration) {
+    fn report(&mut self, index: usize, outcome: Outcome, took: Duration) {
         match outcome {
             Outcome::Unchanged => self.summary.unchanged += 1,
             Outcome::Changed => self.summary.changed += 1,

@@ -147,7 +147,7 @@ impl World {
             (Script::EtcdStage, [dir, member, _, hex]) => self.stage(name, dir, member, hex, now),
             (Script::EtcdPlace, [dir]) => self.place_etcd(name, dir, now),
             (Script::EtcdSnapshot, [dir]) => self.snapshot(name, dir, now),
-            (Script::EtcdDrillRoom, _) => done(""),
+            (Script::EtcdDrillSpace, _) => done(""),
             (Script::EtcdDrill, [_, path, hex]) => self.drill(name, path, hex),
             (Script::EtcdMember, _) => self.change_members(args),
             (Script::Systemctl, [crate::cluster::state::ETCD_UNIT, _, "run"]) => {
@@ -156,7 +156,7 @@ impl World {
                 m.units.entry(crate::cluster::state::ETCD_UNIT.into()).or_default().enabled = true;
                 self.start_etcd(name, now)
             }
-            (Script::Bare, [units, files, dirs]) => {
+            (Script::Uninstall, [units, files, dirs]) => {
                 if let Some(m) = self.machines.get_mut(name) {
                     m.wipe(units, files, dirs);
                 }
@@ -194,8 +194,8 @@ impl World {
             (Script::TestPodNetwork, [_, _, count]) => {
                 // `count` has only the nodes that the inventory lists. Others may be down.
                 let ready = self.nodes.keys().filter(|n| self.ready(n)).count();
-                let well = self.test_namespace && count.parse().is_ok_and(|count: usize| ready >= count);
-                if well { done("") } else { broken(1, "not all test pods run") }
+                let all_run = self.test_namespace && count.parse().is_ok_and(|count: usize| ready >= count);
+                if all_run { done("") } else { broken(1, "not all test pods run") }
             }
             _ => return None,
         };

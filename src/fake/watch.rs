@@ -15,18 +15,18 @@ pub enum Cause {
     Accident,
 }
 
-type Look = dyn Fn(&World, Cause) -> Vec<String> + Send + Sync;
+type Check = dyn Fn(&World, Cause) -> Vec<String> + Send + Sync;
 
 /// Checks the world after every change and in the middle of operations that take a while. The texts that it returns are
 /// recorded as violations.
 #[derive(Clone, Default)]
-pub struct Watch(Option<Arc<Look>>);
+pub struct Watch(Option<Arc<Check>>);
 
 impl Watch {
     /// Creates a watch from a function that returns violations.
     #[must_use]
-    pub fn new(look: impl Fn(&World, Cause) -> Vec<String> + Send + Sync + 'static) -> Self {
-        Self(Some(Arc::new(look)))
+    pub fn new(check: impl Fn(&World, Cause) -> Vec<String> + Send + Sync + 'static) -> Self {
+        Self(Some(Arc::new(check)))
     }
 }
 
@@ -39,8 +39,8 @@ impl fmt::Debug for Watch {
 impl World {
     /// Checks the world and records the violations.
     pub fn show(&mut self, cause: Cause) {
-        if let Some(look) = self.watch.0.clone() {
-            let found = look(self, cause);
+        if let Some(check) = self.watch.0.clone() {
+            let found = check(self, cause);
             self.violations.extend(found);
         }
     }
@@ -62,7 +62,7 @@ impl World {
 
     /// Whether the machine has power and its static pods are not being replaced.
     #[must_use]
-    pub fn stands(&self, name: &str) -> bool {
+    pub fn is_running(&self, name: &str) -> bool {
         !self.dead.contains(name) && !self.restarting.contains(name) && !self.resyncs_now(name)
     }
 

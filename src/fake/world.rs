@@ -198,7 +198,7 @@ impl World {
     #[must_use]
     pub fn etcd_up(&self, name: &str) -> bool {
         self.etcd.contains_key(name)
-            && self.stands(name)
+            && self.is_running(name)
             && !self.is_minority(name)
             && !self.etcd_starts(name)
             && self.etcd_is_accepted(name)

@@ -38,7 +38,7 @@ scripts! {
     ApiAnswers "api-answers": "action/join/api_answers.sh";
     Append "append": "action/execute/append.sh";
     ApproveCertificates "approve-certificates": "action/serving/approve_certificates.sh";
-    Bare "bare": "action/reset/iptables.sh", "action/reset/bare.sh";
+    Uninstall "uninstall": "action/reset/iptables.sh", "action/reset/uninstall.sh";
     Clear "clear": "action/reset/reset.sh";
     ClusterInfo "cluster-info": "action/restore/cluster_info.sh";
     ControlPlaneSettings "control-plane-settings":
@@ -47,7 +47,7 @@ scripts! {
     Cordon "cordon": "action/drain/cordon.sh";
     EncryptedObjects "encrypted-objects": "cluster/state/etcd_access.sh", "action/encryption/execute/objects.sh";
     EtcdDrill "etcd-drill": "action/execute/etcd_util.sh", "action/backup/drill.sh";
-    EtcdDrillRoom "etcd-drill-room": "action/backup/drill_space.sh";
+    EtcdDrillSpace "etcd-drill-space": "action/backup/drill_space.sh";
     EtcdMember "etcd-member": "cluster/state/etcd_access.sh", "action/etcd/etcd_member.sh";
     EtcdPlace "etcd-place": "action/restore/etcd_place.sh";
     EtcdSnapshot "etcd-snapshot": "action/execute/etcd_util.sh", "action/backup/snapshot.sh";

@@ -46,7 +46,7 @@ pub fn load(path: &Path) -> Result<Loaded> {
     let there = |path: &Path| expand_home(path).exists();
     let content = |beside: &Path| Some(std::fs::read_to_string(dir.join(beside)));
     let beside = |beside: &Path| dir.join(beside).exists();
-    let mut loaded = judge(&text, &there, &beside, &content, &OnDisk).map_err(|diagnostics| {
+    let mut loaded = diagnose(&text, &there, &beside, &content, &OnDisk).map_err(|diagnostics| {
         let errors = diagnostics.iter().filter(|d| d.severity == Severity::Error).count();
         let problems = if errors == 1 { "1 problem".into() } else { format!("{errors} problems") };
         Error::invalid(format!("the inventory {file} has {problems}")).diagnostics(render_for_stderr(
@@ -155,15 +155,15 @@ pub fn read(path: &Path) -> Result<String> {
 /// # Errors
 /// All problems of the text, including warnings, in the order of their places.
 pub fn parse(text: &str) -> Result<Loaded, Vec<Diagnostic>> {
-    let mut loaded = judge_with(text, &NoFiles)?;
+    let mut loaded = diagnose_with(text, &NoFiles)?;
     let unread = component_files(&mut loaded.inventory).filter(|file| file.content.is_none());
     unread.for_each(|file| file.content = Some(String::new().into()));
     Ok(loaded)
 }
 
 /// As [`parse`], with these files of OpenSSH's client configuration.
-pub(super) fn judge_with(text: &str, ssh: &dyn Files) -> Result<Loaded, Vec<Diagnostic>> {
-    judge(text, &|_| true, &|_| true, &|_| None, ssh)
+pub(super) fn diagnose_with(text: &str, ssh: &dyn Files) -> Result<Loaded, Vec<Diagnostic>> {
+    diagnose(text, &|_| true, &|_| true, &|_| None, ssh)
 }
 
 /// The files of this machine.
@@ -214,7 +214,7 @@ fn below(dir: &Path, part: &str) -> Vec<PathBuf> {
 // `there` returns whether a key file exists, and `beside` whether a file relative to the inventory exists. `content`
 // returns the text of such a file, or `None` when files are not read. `ssh` provides the files of OpenSSH's client
 // configuration.
-fn judge(
+fn diagnose(
     text: &str,
     there: &dyn Fn(&Path) -> bool,
     beside: &dyn Fn(&Path) -> bool,

@@ -86,14 +86,14 @@ impl Wanted {
 /// # Errors
 /// `Refused`, with every missing resource and a command that helps.
 pub(super) async fn check(wanted: Wanted) -> Result<()> {
-    let mut machine = Machine::look();
+    let mut machine = Machine::read();
     let since = Instant::now();
     while machine.disks.iter().any(|(_, free)| *free < wanted.disk()) && since.elapsed() < FREED_WITHIN {
         rustix::fs::sync();
         tokio::time::sleep(Duration::from_secs(1)).await;
-        machine = Machine::look();
+        machine = Machine::read();
     }
-    let (mut problems, raise) = judge(&machine, wanted);
+    let (mut problems, raise) = evaluate(&machine, wanted);
     for (key, value) in raise {
         let path = format!("/proc/sys/{}", key.replace('.', "/"));
         let before = std::fs::read_to_string(&path).unwrap_or_default();
@@ -115,7 +115,7 @@ pub(super) async fn check(wanted: Wanted) -> Result<()> {
 }
 
 /// The missing resources, each with a hint, and the settings that root can raise.
-fn judge(machine: &Machine, wanted: Wanted) -> (Vec<(String, String)>, Vec<Setting>) {
+fn evaluate(machine: &Machine, wanted: Wanted) -> (Vec<(String, String)>, Vec<Setting>) {
     let nodes = wanted.nodes();
     let mut raise = Vec::new();
     let mut problems = shortage(machine, wanted);
@@ -167,7 +167,7 @@ fn shortage(machine: &Machine, wanted: Wanted) -> Vec<(String, String)> {
 }
 
 impl Machine {
-    fn look() -> Self {
+    fn read() -> Self {
         let read = |path: &str| std::fs::read_to_string(path).unwrap_or_default();
         let number = |path: &str| read(path).trim().parse().unwrap_or(0);
         let memory = read("/proc/meminfo");
@@ -230,36 +230,36 @@ mod tests {
 
     #[test]
     fn machine_with_sufficient_resources_has_no_problems() {
-        assert_eq!(judge(&machine(), FIVE), (vec![], vec![]));
+        assert_eq!(evaluate(&machine(), FIVE), (vec![], vec![]));
     }
 
     #[test]
     fn existing_lab_parts_need_no_disk_space() {
         let machine = Machine { disks: vec![("/var".into(), 12_000)], ..machine() };
-        assert_eq!(judge(&machine, FIVE).0.len(), 1);
-        assert_eq!(judge(&machine, Wanted { parts_made: true, ..FIVE }).0, []);
+        assert_eq!(evaluate(&machine, FIVE).0.len(), 1);
+        assert_eq!(evaluate(&machine, Wanted { parts_made: true, ..FIVE }).0, []);
     }
 
     #[test]
     fn virtual_machine_lab_ignores_inotify_limits_and_cgroup_controllers() {
         let machine = Machine { memory_mib: 32_000, inotify: [1, 1], controllers: vec![], ..machine() };
-        assert_eq!(judge(&machine, Wanted { vm: true, ..FIVE }), (vec![], vec![]));
+        assert_eq!(evaluate(&machine, Wanted { vm: true, ..FIVE }), (vec![], vec![]));
     }
 
     #[test]
     fn low_inotify_limits_are_raised_by_root_and_reported_to_other_users() {
         let small = Machine { inotify: [128, 8192], ..machine() };
-        let (problems, raise) = judge(&small, FIVE);
+        let (problems, raise) = evaluate(&small, FIVE);
         assert_eq!(raise, []);
         assert_eq!(problems.len(), 2);
         assert_eq!(problems[0].0, "fs.inotify.max_user_instances is 128, 5 nodes need 448");
         assert_eq!(problems[0].1, "as root: sysctl -w fs.inotify.max_user_instances=8192");
-        let (problems, raise) = judge(&Machine { root: true, ..small }, FIVE);
+        let (problems, raise) = evaluate(&Machine { root: true, ..small }, FIVE);
         assert_eq!(problems, []);
         assert_eq!(raise, [("fs.inotify.max_user_instances", INSTANCES), ("fs.inotify.max_user_watches", WATCHES)]);
         // A higher limit is never lowered.
         let high = Machine { root: true, inotify: [65_536, 1 << 20], ..machine() };
-        assert_eq!(judge(&high, FIVE), (vec![], vec![]));
+        assert_eq!(evaluate(&high, FIVE), (vec![], vec![]));
     }
 
     #[test]
@@ -270,7 +270,7 @@ mod tests {
             controllers: vec!["cpu".into(), "cpuset".into(), "pids".into()],
             ..machine()
         };
-        let (problems, _) = judge(&poor, FIVE);
+        let (problems, _) = evaluate(&poor, FIVE);
         let said: Vec<&str> = problems.iter().map(|p| p.0.as_str()).collect();
         assert_eq!(
             said,
@@ -282,7 +282,7 @@ mod tests {
         );
         assert!(problems[..2].iter().all(|p| p.1.contains("--control-planes 1")));
         assert!(
-            judge(&Machine { memory_mib: 2300, ..machine() }, Wanted { control_planes: 1, workers: 1, ..FIVE })
+            evaluate(&Machine { memory_mib: 2300, ..machine() }, Wanted { control_planes: 1, workers: 1, ..FIVE })
                 .0
                 .is_empty()
         );

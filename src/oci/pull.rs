@@ -6,7 +6,7 @@
 
 use reqwest::header::{CONTENT_TYPE, HeaderMap};
 
-use super::http::{Ask, Web};
+use super::http::{Web, WebRequest};
 use crate::core::Digest;
 use crate::core::error::{Error, Result};
 use crate::inventory::Sources;
@@ -88,11 +88,11 @@ impl<'a> Registries<'a> {
     }
 
     /// A request for a blob.
-    pub(crate) fn blob(&self, image: &ImageName, digest: &Digest) -> Ask<'_> {
+    pub(crate) fn blob(&self, image: &ImageName, digest: &Digest) -> WebRequest<'_> {
         self.web.of_repository(&image.registry, &image.repository, self.blob_url(image, digest))
     }
 
-    fn ask(&self, image: &ImageName, rest: &str) -> Ask<'_> {
+    fn request(&self, image: &ImageName, rest: &str) -> WebRequest<'_> {
         self.web.of_repository(&image.registry, &image.repository, self.url(image, rest))
     }
 
@@ -118,7 +118,7 @@ impl<'a> Registries<'a> {
     /// Downloads a manifest or index by tag or digest; `None` when it does not exist.
     pub(crate) async fn manifest_if_any(&self, image: &ImageName, reference: &str) -> Result<Option<Pulled>> {
         let types: Vec<&str> = INDEX_TYPES.iter().chain(&MANIFEST_TYPES).copied().collect();
-        let ask = self.ask(image, &format!("manifests/{reference}")).accepting(&types);
+        let ask = self.request(image, &format!("manifests/{reference}")).accepting(&types);
         let Some((headers, bytes)) = ask.answer(MAX_MANIFEST).await? else { return Ok(None) };
         let digest = Digest::of(&bytes);
         if reference.starts_with("sha256:") && reference != digest.to_string() {
@@ -131,7 +131,7 @@ impl<'a> Registries<'a> {
     /// the index with the referrers tag when the registry does not support the API (both in the OCI distribution
     /// specification).
     pub(crate) async fn referrers(&self, image: &ImageName, digest: &Digest, types: &[&str]) -> Result<Vec<Digest>> {
-        let ask = self.ask(image, &format!("referrers/{digest}")).accepting(&INDEX_TYPES[..1]);
+        let ask = self.request(image, &format!("referrers/{digest}")).accepting(&INDEX_TYPES[..1]);
         let list = match ask.bytes(MAX_MANIFEST).await? {
             Some(list) => list,
             None => match self.manifest_if_any(image, &format!("sha256-{}", digest.hex())).await? {

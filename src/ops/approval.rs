@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use chrono::{DateTime, SecondsFormat, Utc};
 
-use crate::bundle::{MAX_SIGNATURE, Policy, SignatureStatus, SigningKey, look};
+use crate::bundle::{MAX_SIGNATURE, Policy, SignatureStatus, SigningKey, check_signatures};
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::{Approval, Digest, write_private};
 use crate::inventory::Trust;
@@ -54,8 +54,8 @@ impl SavedPlan {
 
     /// A line for each signature next to the plan.
     pub fn approvals(&self, trust: &Trust, now: DateTime<Utc>) -> Result<Vec<String>> {
-        let seen = look(&self.bytes, &self.signatures()?, &policy(trust)?, now.date_naive());
-        let line = |s: &crate::bundle::Seen| {
+        let seen = check_signatures(&self.bytes, &self.signatures()?, &policy(trust)?, now.date_naive());
+        let line = |s: &crate::bundle::CheckedSignature| {
             let key = s.key_id.as_deref().unwrap_or("?");
             match (&s.status, &s.signer) {
                 (SignatureStatus::Valid { .. }, Some(name)) => format!("approved by {name} ({key})"),
@@ -87,7 +87,7 @@ impl SavedPlan {
             .hint("apply the plan within its window, or create and approve a new plan"));
         }
         let policy = policy(trust)?;
-        let seen = look(&self.bytes, &self.signatures()?, &policy, now.date_naive());
+        let seen = check_signatures(&self.bytes, &self.signatures()?, &policy, now.date_naive());
         let valid = seen.iter().filter(|s| matches!(s.status, SignatureStatus::Valid { .. }));
         let mut by: Vec<String> = valid.filter_map(|s| s.signer.clone()).collect();
         by.sort();

@@ -1,6 +1,6 @@
 //! Plans the replacement of the key with which the API servers encrypt Secrets in etcd.
 
-use crate::action::encryption::execute::look;
+use crate::action::encryption::execute::read_keys;
 use crate::action::execute::{Context, is_healthy};
 use crate::backup::Backup;
 use crate::cluster::encryption::{EncryptionConfig, missing_keys};
@@ -34,7 +34,7 @@ pub struct PlannedKey {
 pub async fn encryption_rotation(ctx: &Context, facts: &Facts) -> Result<PlannedKey> {
     let inv = &ctx.inventory;
     refuse_others(inv, facts)?;
-    let found = look(ctx).await?;
+    let found = read_keys(ctx).await?;
     let begun = found.seen.values().any(|seen| seen.begun);
     if let Some(file) = inv.encryption_file() {
         if let Some(text) = file.content.as_ref().filter(|_| !begun) {
@@ -59,7 +59,7 @@ pub async fn encryption_rotation(ctx: &Context, facts: &Facts) -> Result<Planned
     }
     let steps = encryption_steps(inv, &found.seen)?;
     let first = inv.control_planes().into_iter().next().map(|plane| plane.name).unwrap_or_default();
-    if !matches!(ctx.ask(&first, etcd_probe()).await?, Answer::Shell { code: 0, .. }) {
+    if !matches!(ctx.probe(&first, etcd_probe()).await?, Answer::Shell { code: 0, .. }) {
         return Err(Error::refused("etcd does not answer this control plane, so its encryption cannot be checked")
             .on(first)
             .hint("provision must have built etcd; `provision status` shows its members"));

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::action::execute::Context;
-use crate::action::rotation::execute::{look, nodes_of};
-use crate::cluster::rotation::{Family, Pair, Phase, Seen, Workloads, pair};
+use crate::action::rotation::execute::{nodes_of, read_state};
+use crate::cluster::rotation::{ClusterCa, NodeState, Pair, RotationPhase, Workloads, pair};
 use crate::core::error::{Error, Result};
 use crate::engine::Summary;
 use crate::inventory::{EtcdMode, Inventory};
@@ -15,9 +15,9 @@ use crate::plan::{Plan, rotation_steps};
 #[derive(Debug, Clone, Copy)]
 pub struct Wish {
     /// The CA to rotate.
-    pub family: Family,
+    pub cluster_ca: ClusterCa,
     /// The phase after which to stop.
-    pub until: Phase,
+    pub until: RotationPhase,
     /// What happens to older pods outside kube-system.
     pub workloads: Workloads,
     /// How many hosts are probed at the same time.
@@ -49,31 +49,31 @@ pub struct Done {
 /// Errors (`Refused`): the rotation may not start, or the nodes are in a state that no interrupted rotation leaves.
 pub async fn rotation(ctx: &Context, wish: Wish) -> Result<PlannedRotation> {
     let inv = &ctx.inventory;
-    if wish.family == Family::Etcd && inv.etcd.mode == EtcdMode::External {
+    if wish.cluster_ca == ClusterCa::Etcd && inv.etcd.mode == EtcdMode::External {
         return Err(Error::refused("this etcd is not on the control planes; its CA is not one of kubeadm's")
             .hint("use `--ca kubernetes` or `--ca front-proxy`"));
     }
-    let seen = look(ctx, wish.family, wish.concurrency).await?;
+    let seen = read_state(ctx, wish.cluster_ca, wish.concurrency).await?;
     let steps = rotation_steps(&plan::Rotation {
         inv,
-        family: wish.family,
+        cluster_ca: wish.cluster_ca,
         until: wish.until,
         workloads: wish.workloads,
-        nodes: &nodes_of(inv, wish.family).0,
+        nodes: &nodes_of(inv, wish.cluster_ca).0,
         seen: &seen,
     })?;
-    let before = cas(inv, wish.family, &seen)?;
+    let before = cas(inv, wish.cluster_ca, &seen)?;
     Ok(PlannedRotation { plan: Plan::of(&inv.cluster.name, steps), wish, before })
 }
 
 /// The CAs of the rotation. Both are the same before it starts.
-fn cas(inv: &Inventory, family: Family, seen: &BTreeMap<String, Seen>) -> Result<Pair> {
+fn cas(inv: &Inventory, cluster_ca: ClusterCa, seen: &BTreeMap<String, NodeState>) -> Result<Pair> {
     let planes: Vec<String> = inv.control_planes().into_iter().map(|n| n.name).collect();
-    if let Some(pair) = pair(family, &planes, seen)? {
+    if let Some(pair) = pair(cluster_ca, &planes, seen)? {
         return Ok(pair);
     }
     let ca = planes.first().and_then(|p| seen.get(p)?.bundle.first());
-    let ca = ca.ok_or_else(|| Error::failed(format!("{} has no certificate", family.cert())))?;
+    let ca = ca.ok_or_else(|| Error::failed(format!("{} has no certificate", cluster_ca.cert())))?;
     Ok(Pair { old: ca.clone(), new: ca.clone() })
 }
 
@@ -83,9 +83,9 @@ impl PlannedRotation {
     /// Errors: the plan failed. Another run continues the rotation.
     pub async fn done(self, ctx: &Context, executed: Result<Summary>) -> Result<Done> {
         executed.map_err(Error::refusal_or_self)?;
-        let Wish { family, concurrency, .. } = self.wish;
-        let seen = look(ctx, family, concurrency).await?;
-        let after = cas(&ctx.inventory, family, &seen)?;
+        let Wish { cluster_ca, concurrency, .. } = self.wish;
+        let seen = read_state(ctx, cluster_ca, concurrency).await?;
+        let after = cas(&ctx.inventory, cluster_ca, &seen)?;
         let whole = seen.values().all(|s| !s.begun);
         let foreign = seen.into_iter().filter(|(_, s)| !s.foreign.is_empty());
         Ok(Done {

@@ -181,16 +181,19 @@ fn backup_timer_is_installed_on_control_planes_and_removed_when_disabled() -> Re
     assert!(!reaches(&all, "join-control-plane/cp1/kubeadm", "init/cp0/backup-settings"));
     assert!(!all.iter().any(|s| s.host == "w0" && (s.id.contains("backup") || s.id.ends_with("/provision"))));
     // The settings of the unit are an inventory with only this host.
-    let told = all.iter().find_map(|s| match &s.action {
+    let delivered = all.iter().find_map(|s| match &s.action {
         Action::WriteFile(action::WriteFile { content, .. }) if s.id == "join-control-plane/cp1/backup-settings" => {
             parse(content).ok()
         }
         _ => None,
     });
-    let told = told.map(|l| l.inventory);
-    let hosts = told.iter().flat_map(|i| &i.hosts).map(|h| (h.name.as_str(), h.address)).collect::<Vec<_>>();
+    let delivered = delivered.map(|l| l.inventory);
+    let hosts = delivered.iter().flat_map(|i| &i.hosts).map(|h| (h.name.as_str(), h.address)).collect::<Vec<_>>();
     assert_eq!(hosts, [("cp1", "10.0.0.2".parse().unwrap_or(inv.hosts[0].address))]);
-    assert_eq!(told.map(|i| (i.backup.recipients, i.backup.drill)), Some((inv.backup.recipients.clone(), Some(true))));
+    assert_eq!(
+        delivered.map(|i| (i.backup.recipients, i.backup.drill)),
+        Some((inv.backup.recipients.clone(), Some(true)))
+    );
 
     // Control planes that prove their backups have the program etcd.
     let with_etcd = |inv: &Inventory| {

@@ -138,7 +138,7 @@ fn certificates(inv: &Inventory, node: &Node, host: &HostFacts, all: &mut Vec<Dr
         "the kubelet renews its certificate while it reaches the API; otherwise run `provision reset --host NAME`, \
          then `provision apply`"
     };
-    let mut tell = |path: &str, expected: String, found: String, hint: &str| {
+    let mut report = |path: &str, expected: String, found: String, hint: &str| {
         all.push(Drift {
             host: node.name.clone(),
             kind: DriftKind::Certificate,
@@ -150,7 +150,7 @@ fn certificates(inv: &Inventory, node: &Node, host: &HostFacts, all: &mut Vec<Dr
     };
     let seen = &host.certificates;
     if let Some(why) = &seen.unreadable {
-        tell(
+        report(
             "/etc/kubernetes",
             "certificates that can be read".into(),
             why.clone(),
@@ -158,7 +158,7 @@ fn certificates(inv: &Inventory, node: &Node, host: &HostFacts, all: &mut Vec<Dr
         );
     }
     for stranger in &seen.strangers {
-        tell(
+        report(
             &stranger.path,
             format!("one signed by {}", stranger.authority),
             format!("one signed by another CA, {:?}", stranger.issuer),
@@ -191,7 +191,7 @@ fn certificates(inv: &Inventory, node: &Node, host: &HostFacts, all: &mut Vec<Dr
         } else {
             renewal
         };
-        tell(&certificate.path, format!("one that is valid for {CERTIFICATE_DAYS} more days"), found, hint);
+        report(&certificate.path, format!("one that is valid for {CERTIFICATE_DAYS} more days"), found, hint);
     }
 }
 
@@ -221,11 +221,11 @@ fn taints(inv: &Inventory, node: &Node, object: &NodeObject, all: &mut Vec<Drift
             || (control_plane && of_role(t))
             || node.taints.iter().any(|own| same_taint(own, t))
     };
-    let mut tell = |kind: DriftKind, what: String, expected: &str, found: &str, hint: String| {
+    let mut report = |kind: DriftKind, what: String, expected: &str, found: &str, hint: String| {
         all.push(Drift { host: node.name.clone(), kind, what, expected: expected.into(), found: found.into(), hint });
     };
     for taint in object.taints.iter().filter(|t| !ours(t)) {
-        tell(
+        report(
             DriftKind::Taint,
             format!("taint {taint}"),
             "none: the inventory has no such taint",
@@ -238,7 +238,7 @@ fn taints(inv: &Inventory, node: &Node, object: &NodeObject, all: &mut Vec<Drift
     }
     let marked = !inv.kubeadm.skip_phases.iter().any(|p| p == "mark-control-plane");
     if node.role == Role::ControlPlane && marked && !object.taints.iter().any(|t| of_role(t)) {
-        tell(
+        report(
             DriftKind::Taint,
             format!("taint {}", CONTROL_PLANE_TAINTS[0]),
             "the taint is set: the host's role is control-plane",
@@ -250,7 +250,7 @@ fn taints(inv: &Inventory, node: &Node, object: &NodeObject, all: &mut Vec<Drift
         );
     }
     if object.unschedulable && !is_marked(object) {
-        tell(
+        report(
             DriftKind::Cordon,
             "scheduling".into(),
             "a schedulable node",

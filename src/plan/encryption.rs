@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::model::Step;
 use super::steps::Steps;
 use crate::action::{self, Action};
-use crate::cluster::encryption::{Keys, Move, Seen, moves};
+use crate::cluster::encryption::{Change, KeyState, Keys, changes};
 use crate::core::PhaseId;
 use crate::core::error::Result;
 use crate::inventory::Inventory;
@@ -15,16 +15,16 @@ const PHASE: PhaseId = PhaseId::RotateEncryptionKey;
 /// The steps that start or continue the rotation. One control plane changes after the other.
 ///
 /// Errors (`Refused`): a control plane has other settings or another key than the inventory or this rotation.
-pub fn encryption_steps(inv: &Inventory, seen: &BTreeMap<String, Seen>) -> Result<Vec<Step>> {
+pub fn encryption_steps(inv: &Inventory, seen: &BTreeMap<String, KeyState>) -> Result<Vec<Step>> {
     let planes: Vec<String> = inv.control_planes().into_iter().map(|node| node.name).collect();
     let mut steps = Steps::new(inv);
-    for one in moves(&planes, seen)? {
+    for one in changes(&planes, seen)? {
         match one {
-            Move::Store(host) => {
+            Change::Store(host) => {
                 let store = Action::StoreEncryptionKeys(action::StoreEncryptionKeys {});
                 steps.add(PHASE, &host, "store", store, "a run that continues the rotation finds the keys here");
             }
-            Move::Use(host, keys) => {
+            Change::Use(host, keys) => {
                 let why = match keys {
                     Keys::Old | Keys::OldNew => "it must read what other API servers encrypt with the new key",
                     Keys::NewOld => "every API server can read what the new key encrypts",
@@ -36,17 +36,17 @@ pub fn encryption_steps(inv: &Inventory, seen: &BTreeMap<String, Seen>) -> Resul
                     steps.etcd_members(PHASE, &host, &format!("{}-members", keys.word()));
                 }
             }
-            Move::Encrypt(host) => {
+            Change::Encrypt(host) => {
                 let write = Action::EncryptObjects(action::EncryptObjects {});
                 steps.add(PHASE, &host, "encrypt", write, "the old key has encrypted the existing ones");
                 let check = Action::CheckEncryption(action::CheckEncryption {});
                 steps.add(PHASE, &host, "check", check, "what the old key has encrypted cannot be read without it");
             }
-            Move::Save(host) => {
+            Change::Save(host) => {
                 let save = Action::SaveEncryptionKey(action::SaveEncryptionKey {});
                 steps.add(PHASE, &host, "save", save, "`apply` copies this file to the control planes");
             }
-            Move::Remove(host) => {
+            Change::Remove(host) => {
                 let remove = Action::RemoveEncryptionKey(action::RemoveEncryptionKey {});
                 steps.add(PHASE, &host, "remove", remove, "no API server needs it any more");
             }

@@ -5,7 +5,7 @@ pub(super) mod refusals;
 use std::net::IpAddr;
 
 use super::model::Step;
-use super::reset::bare;
+use super::reset::uninstall;
 use crate::action;
 use crate::action::Action;
 use crate::cluster::facts::ClusterState;
@@ -136,7 +136,7 @@ pub fn removal(inv: &Inventory, cluster_state: &ClusterState, names: &[String]) 
             );
         }
         if one.answers {
-            steps.add(one.name, "bare".into(), bare(inv, one.name), "removes Kubernetes from the host");
+            steps.add(one.name, "uninstall".into(), uninstall(inv, one.name), "removes Kubernetes from the host");
         }
         let forget = Action::ForgetNode(action::ForgetNode { node: one.name.to_owned() });
         steps.add(api_host, format!("forget-{}", one.name), forget, "the node has left the cluster");

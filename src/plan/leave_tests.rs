@@ -78,7 +78,7 @@ fn healthy_control_plane_is_drained_and_leaves_etcd_before_reset() {
             "leave/cp1/evacuate-cp2",
             "settle without cp2",
             "leave/cp1/etcd-cp2",
-            "leave/cp2/bare",
+            "leave/cp2/uninstall",
             "leave/cp1/forget-cp2",
             "settle without cp2"
         ]
@@ -97,7 +97,7 @@ fn lost_control_plane_is_removed_before_healthy_worker_and_not_drained() {
             "leave/cp1/forget-cp3",
             "leave/cp1/evacuate-w1",
             "settle without cp3 w1",
-            "leave/w1/bare",
+            "leave/w1/uninstall",
             "leave/cp1/forget-w1",
             "settle without cp3 w1"
         ]

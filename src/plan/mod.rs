@@ -16,8 +16,8 @@ mod dual_stack_tests;
 mod encryption;
 mod etcd_steps;
 mod firewall_steps;
-mod foundation_refusals;
 mod host_steps;
+mod immutable;
 mod input;
 mod leave;
 #[cfg(test)]
@@ -55,7 +55,7 @@ pub use desired::{Desired, When};
 pub use drift::drift;
 pub use encryption::encryption_steps;
 pub use host_steps::ROUTES_UNIT;
-pub use leave::refusals::{beyond, may_replace, nobody_answers, without};
+pub use leave::refusals::{api_unreachable, beyond, may_replace, without};
 pub use leave::{Order, Stage, has_joined, order, removal};
 pub use lint::{Violation, lint};
 pub use model::{Change, Fingerprints, PLAN_FORMAT, Plan, Step, StepId};

@@ -9,7 +9,7 @@ use crate::action::{Action, Disruption};
 use crate::core::{Digest, Drift, PhaseId};
 
 /// The version of the plan format that this program writes and reads.
-pub const PLAN_FORMAT: u32 = 1;
+pub const PLAN_FORMAT: u32 = 2;
 
 /// A complete plan.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

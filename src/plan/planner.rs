@@ -9,8 +9,8 @@ use super::cluster_steps::cluster_steps;
 use super::desired::{Desired, HostSteps, When};
 use super::etcd_steps::etcd_steps;
 use super::firewall_steps::in_turn;
-use super::foundation_refusals::refuse_foundation;
 use super::host_steps::{before_join, cni, etcd_alone, new_runtime};
+use super::immutable::refuse_immutable;
 use super::input::{Input, Joined, ignored_checks};
 use super::metrics_steps::node_metrics;
 use super::model::StepId;
@@ -44,7 +44,7 @@ pub const HOSTS_MARKER: &str = "provision api endpoint";
 /// Errors: the bundle does not contain a required part (`Invalid`); the upgrade, a changed network setting or a missing
 /// certificate forbids the plan (`Refused`).
 pub fn desired(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Result<Vec<Desired>> {
-    refuse_foundation(inv, facts)?;
+    refuse_immutable(inv, facts)?;
     refuse_older(inv, bundle, facts)?;
     refuse_upgrade(inv, bundle, facts)?;
     refuse_certificates(inv, facts)?;
@@ -136,7 +136,7 @@ fn join_all<'a>(
     for node in order {
         let Some(at) = places.get(node.name.as_str()).copied() else { continue };
         let Some(steps) = hosts.get_mut(at) else { continue };
-        let sponsors: Vec<String> = std::iter::once(first)
+        let join_hosts: Vec<String> = std::iter::once(first)
             .chain(control_planes)
             .filter(|n| n.name != node.name && (member(n) || joined.contains_key(n.name.as_str())))
             .map(|n| n.name.clone())
@@ -152,7 +152,7 @@ fn join_all<'a>(
             (_, true) => PhaseId::JoinControlPlane,
             _ => PhaseId::JoinWorker,
         };
-        let made = join(input, node, steps, phase, sponsors, &previous)?;
+        let made = join(input, node, steps, phase, join_hosts, &previous)?;
         snapshots(input, node, phase, upgraded.clone(), steps)?;
         node_metrics(input, node, phase, steps)?;
         if node.role.is_control_plane() {
@@ -194,7 +194,7 @@ fn join(
     node: &Node,
     steps: &mut HostSteps<'_>,
     phase: PhaseId,
-    sponsors: Vec<String>,
+    join_hosts: Vec<String>,
     previous: &[StepId],
 ) -> Result<Joined> {
     let inv = input.inv;
@@ -243,12 +243,12 @@ fn join(
     let mut bootstrap = None;
     if local_balancer && !init {
         let block = |address: String| hosts_block(&["127.0.0.1".into(), address]);
-        bootstrap = through_sponsor(inv, phase, &step_id, sponsors.first(), block, steps);
+        bootstrap = through_join_host(inv, phase, &step_id, join_hosts.first(), block, steps);
     } else if local_balancer {
         steps.add(phase, "endpoint", own_endpoint.0(), own_endpoint.1);
     }
     place(inv, node, phase, &format!("{}/{}/clear", phase.as_str(), node.name), previous, steps)?;
-    let action = kubeadm_action(input, node, init, sponsors)?;
+    let action = kubeadm_action(input, node, init, join_hosts)?;
     let reason = match &membership {
         Membership::Partial(why) if running => format!("{why}; provision waits until it ends"),
         Membership::Partial(_) => "an earlier attempt did not finish".into(),
@@ -267,27 +267,27 @@ fn join(
 
 /// A joining host reaches the API through the load balancer of a control plane until its own kubelet runs one. Returns
 /// the id of the step that sets this up. `block` returns the block in /etc/hosts for the address of that control plane.
-fn through_sponsor(
+fn through_join_host(
     inv: &Inventory,
     phase: PhaseId,
     step_id: &StepId,
-    sponsor: Option<&String>,
+    join_host: Option<&String>,
     block: impl Fn(String) -> Action,
     steps: &mut HostSteps<'_>,
 ) -> Option<StepId> {
-    let sponsor = inv.hosts.iter().find(|h| Some(&h.name) == sponsor)?;
+    let join_host = inv.hosts.iter().find(|h| Some(&h.name) == join_host)?;
     // 127.0.0.1 comes first because kube-proxy keeps the hosts file that it was started with, and would use this control
     // plane as long as it runs. Until the local load balancer runs, 127.0.0.1 refuses connections and clients use the
     // second address.
-    let action = block(sponsor.address.to_string());
-    let why = format!("the host reaches {} through {} while it joins", inv.api_endpoint().host, sponsor.name);
+    let action = block(join_host.address.to_string());
+    let why = format!("the host reaches {} through {} while it joins", inv.api_endpoint().host, join_host.name);
     let id = steps.add(phase, "endpoint-bootstrap", action, why);
     steps.when(When::OnlyWith(vec![step_id.clone()]));
     Some(id)
 }
 
-/// The `kubeadm init` or `kubeadm join` of a host. It joins through one of `sponsors`.
-fn kubeadm_action(input: &Input<'_>, node: &Node, init: bool, sponsors: Vec<String>) -> Result<Action> {
+/// The `kubeadm init` or `kubeadm join` of a host. It joins through one of `join_hosts`.
+fn kubeadm_action(input: &Input<'_>, node: &Node, init: bool, join_hosts: Vec<String>) -> Result<Action> {
     let inv = input.inv;
     let control_plane = node.role.is_control_plane();
     let stacked = inv.etcd.mode == EtcdMode::Stacked;
@@ -313,7 +313,7 @@ fn kubeadm_action(input: &Input<'_>, node: &Node, init: bool, sponsors: Vec<Stri
             ignore_preflight_errors,
             // `preflight` is the only one of these phases that join has. The addon phases belong to init.
             skip_phases: inv.kubeadm.skip_phases.iter().filter(|p| *p == "preflight").cloned().collect(),
-            sponsors,
+            join_hosts,
         })
     })
 }

@@ -68,7 +68,7 @@ const DIRS: &[&str] = &[
 ];
 
 /// The action that uninstalls Kubernetes from a host.
-pub(super) fn bare(inv: &Inventory, name: &str) -> Action {
+pub(super) fn uninstall(inv: &Inventory, name: &str) -> Action {
     let mut files: Vec<String> = FILES.iter().map(|f| (*f).to_owned()).collect();
     files.extend(inv.runtime.mirrors.keys().map(|r| format!("/etc/containerd/certs.d/{r}/hosts.toml")));
     Action::ResetHost(action::ResetHost {
@@ -95,7 +95,7 @@ pub(super) fn bare(inv: &Inventory, name: &str) -> Action {
 pub fn reset_plan(inv: &Inventory, names: &[String]) -> Plan {
     let mut steps: Vec<Step> = Vec::new();
     for name in names {
-        let step = Step::new(PhaseId::Reset, name, "bare", bare(inv, name), "requested with this command");
+        let step = Step::new(PhaseId::Reset, name, "uninstall", uninstall(inv, name), "requested with this command");
         let previous = steps.last().map(|s| s.id.clone());
         steps.push(step.after(previous));
     }

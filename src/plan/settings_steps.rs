@@ -90,8 +90,8 @@ pub(super) fn settings_steps(input: &Input<'_>, api_host: &str, previous: &[Step
     // node is drained meanwhile.
     let object = |n: &Node| input.facts.nodes.iter().flatten().find(|o| o.name == n.name);
     let is_healthy = |n: &Node| object(n).is_some_and(|o| o.ready && !is_marked(o));
-    let (well, ill): (Vec<&Node>, Vec<&Node>) = planes.iter().partition(|n| is_healthy(n));
-    for node in ill.into_iter().chain(well) {
+    let (healthy, ill): (Vec<&Node>, Vec<&Node>) = planes.iter().partition(|n| is_healthy(n));
+    for node in ill.into_iter().chain(healthy) {
         maker.kubelet(node, PhaseId::SettingsControlPlane)?;
     }
     let workers: BTreeMap<String, Node> =

@@ -146,11 +146,11 @@ impl Activity {
     }
 
     async fn too_slow(&self, pace: Pace) {
-        let look = || (self.answer.load(Ordering::Relaxed), self.sent.load(Ordering::Relaxed));
+        let progress = || (self.answer.load(Ordering::Relaxed), self.sent.load(Ordering::Relaxed));
         loop {
-            let (answer, sent) = look();
+            let (answer, sent) = progress();
             tokio::time::sleep(pace.window).await;
-            let (answer_now, sent_now) = look();
+            let (answer_now, sent_now) = progress();
             if answer % 2 == 1 && answer == answer_now && sent_now - sent < pace.bytes {
                 return;
             }

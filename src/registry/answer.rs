@@ -11,7 +11,7 @@ use tokio::sync::Semaphore;
 
 use super::body::{Bytestream, Known, Proof, full, plain, proven, say};
 use super::catalog::{Catalog, Repository, read_manifest};
-use super::routes::{Asked, Page, Part, Refusal, Route, part, route};
+use super::routes::{Page, Part, Refusal, Route, RoutedRequest, part, route};
 use crate::core::error::Result;
 use crate::core::{Blob, Digest, Stamp, hash_blob};
 use crate::oci::pull::INDEX_TYPES;
@@ -59,7 +59,7 @@ impl Answerer {
         })
     }
 
-    async fn found(&self, asked: &Asked, range: Option<&str>, head: bool) -> Result<Answer, Refusal> {
+    async fn found(&self, asked: &RoutedRequest, range: Option<&str>, head: bool) -> Result<Answer, Refusal> {
         let ns = asked.ns.as_deref();
         match &asked.route {
             Route::Base => Ok(json_answer(&json!({}))),

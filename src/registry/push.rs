@@ -69,7 +69,7 @@ pub async fn push(bundle: &Bundle, options: &PushOptions, sink: Arc<dyn Sink>) -
     let work = Work { catalog: &catalog, remote: &remote, prefix, sink: sink.as_ref() };
     let concurrency = options.concurrency.max(1);
     if !options.overwrite_tags {
-        work.refuse_moves(concurrency).await?;
+        work.refuse_changed_tags(concurrency).await?;
     }
     let mut done = Pushed::default();
     // A registry may reject an index when the bundle contains only some of its platforms. These repositories come
@@ -98,7 +98,7 @@ struct Work<'a> {
 impl Work<'_> {
     /// Returns an error when a tag of the bundle refers to something else in the registry, because clients that pull
     /// the tag would suddenly get other content. Runs before anything is sent.
-    async fn refuse_moves(&self, concurrency: usize) -> Result<()> {
+    async fn refuse_changed_tags(&self, concurrency: usize) -> Result<()> {
         let tags = self.catalog.repositories.iter().flat_map(|(name, r)| r.tags.iter().map(move |(t, d)| (name, t, d)));
         let asked = tags.map(|(name, tag, digest)| async move {
             let full = self.full(name);

@@ -66,7 +66,7 @@ pub enum Route {
 
 /// A request, with the upstream registry that containerd names in the query (`?ns=`).
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Asked {
+pub struct RoutedRequest {
     /// The object that the request is for.
     pub route: Route,
     /// The upstream registry of the object.
@@ -97,7 +97,7 @@ impl Refusal {
 }
 
 /// Parses the method, path and query of a request.
-pub fn route(method: &Method, path: &str, query: &str) -> Result<Asked, Refusal> {
+pub fn route(method: &Method, path: &str, query: &str) -> Result<RoutedRequest, Refusal> {
     if !matches!(*method, Method::GET | Method::HEAD) {
         let what = "this registry serves a bundle, which is read-only";
         return Err(Refusal::new(StatusCode::METHOD_NOT_ALLOWED, "UNSUPPORTED", what));
@@ -105,7 +105,7 @@ pub fn route(method: &Method, path: &str, query: &str) -> Result<Asked, Refusal>
     let nothing = || Refusal::new(StatusCode::NOT_FOUND, "UNSUPPORTED", "no such path in the distribution API");
     let path = percent_decode_str(path).decode_utf8().map_err(|_| nothing())?;
     let query: HashMap<_, _> = form_urlencoded::parse(query.as_bytes()).into_owned().collect();
-    let asked = |route| Asked { route, ns: query.get("ns").filter(|ns| !ns.is_empty()).cloned() };
+    let asked = |route| RoutedRequest { route, ns: query.get("ns").filter(|ns| !ns.is_empty()).cloned() };
     let rest = match path.as_ref() {
         "/v2" | "/v2/" => return Ok(asked(Route::Base)),
         "/v2/_catalog" => return Ok(asked(Route::Repositories(page(&query)?))),
@@ -214,7 +214,7 @@ mod tests {
 
     use super::*;
 
-    fn get(path: &str, query: &str) -> Result<Asked, Refusal> {
+    fn get(path: &str, query: &str) -> Result<RoutedRequest, Refusal> {
         route(&Method::GET, path, query)
     }
 

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::input::Seen;
+use super::input::StatusInput;
 use crate::backup::{DrillRecord, Drilled, time_of};
 use crate::core::node_paths::{BACKUP_DIR, DRILL_RESULT};
 use crate::host::{Answer, Probe};
@@ -43,7 +43,7 @@ pub fn backup_probes() -> [Probe; 2] {
 }
 
 /// Returns the backups of a host. `None` when it creates none or did not answer.
-pub(super) fn backups(seen: &Seen<'_>, node: &Node) -> Option<Backups> {
+pub(super) fn backups(seen: &StatusInput<'_>, node: &Node) -> Option<Backups> {
     let settings = &seen.inv.backup;
     if settings.schedule.is_none() || !node.role.is_control_plane() {
         return None;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use super::backups::{Backups, backups};
-use super::input::Seen;
+use super::input::StatusInput;
 use crate::cluster::facts::HostFacts;
 use crate::cluster::kubeadm::{NodeObject, UPGRADING_TO, days_left};
 use crate::cluster::state::{
@@ -19,7 +19,8 @@ use crate::inventory::{Node, Role};
 #[serde(rename_all = "kebab-case")]
 pub enum Health {
     /// The host is a member, is Ready, and matches the inventory.
-    Well,
+    #[serde(rename = "well")]
+    Healthy,
     /// The host works, but needs attention.
     Attention,
     /// The host has no part of the cluster yet.
@@ -33,7 +34,7 @@ impl Health {
     #[must_use]
     pub fn word(self) -> &'static str {
         match self {
-            Self::Well => "healthy",
+            Self::Healthy => "healthy",
             Self::Attention => "attention",
             Self::Bare => "bare",
             Self::Bad => "bad",
@@ -126,7 +127,7 @@ impl HostRow {
     }
 }
 
-pub(super) fn row(seen: &Seen<'_>, node: &Node, drift: &[Drift], leader: Option<u64>) -> HostRow {
+pub(super) fn row(seen: &StatusInput<'_>, node: &Node, drift: &[Drift], leader: Option<u64>) -> HostRow {
     let (inv, facts) = (seen.inv, seen.facts);
     let host = facts.hosts.get(&node.name);
     let membership = host.map(|_| facts.membership(inv, node));
@@ -175,7 +176,7 @@ pub(super) fn row(seen: &Seen<'_>, node: &Node, drift: &[Drift], leader: Option<
             if row.drift > 0 || row.etcd == Some("learner") {
                 Health::Attention
             } else {
-                Health::Well
+                Health::Healthy
             }
         }
         Some(Membership::Absent) => Health::Bare,
@@ -184,7 +185,7 @@ pub(super) fn row(seen: &Seen<'_>, node: &Node, drift: &[Drift], leader: Option<
             if row.skew || changing || row.drift > 0 || row.has_unproved_backup() {
                 Health::Attention
             } else {
-                Health::Well
+                Health::Healthy
             }
         }
         _ => Health::Bad,
@@ -202,7 +203,7 @@ fn first_ends(host: &HostFacts) -> BTreeMap<String, i64> {
 }
 
 /// Adds what is wrong with the serving certificates of kubelets.
-pub(super) fn with_serving(seen: &Seen<'_>, hosts: &mut [HostRow]) {
+pub(super) fn with_serving(seen: &StatusInput<'_>, hosts: &mut [HostRow]) {
     let kubelets = Kubelet::all(seen.inv);
     let answers = seen.facts.api_host.as_ref().and_then(|host| seen.answers.get(host));
     let answer = answers.and_then(|all| all.get(&serving_probe(&kubelets)));
@@ -220,7 +221,7 @@ fn upgrading(object: &NodeObject) -> Option<String> {
     object.marks.get(UPGRADING_TO).cloned()
 }
 
-fn unhealthy(seen: &Seen<'_>, node: &Node) -> Vec<String> {
+fn unhealthy(seen: &StatusInput<'_>, node: &Node) -> Vec<String> {
     let unit = seen.facts.hosts.get(&node.name).and_then(|h| h.etcd.as_ref());
     let mut all: Vec<String> =
         unit.filter(|e| !e.active).map(|_| format!("{ETCD_UNIT} does not run")).into_iter().collect();

@@ -25,7 +25,7 @@ pub fn html(status: &Status) -> Result<String> {
         })
         .collect();
     let (health, words) = match status.health() {
-        Health::Well => (Health::Well, "The cluster is healthy"),
+        Health::Healthy => (Health::Healthy, "The cluster is healthy"),
         Health::Attention => (Health::Attention, "The cluster is healthy and needs attention"),
         Health::Bare | Health::Bad => (Health::Bad, "The cluster is not healthy"),
     };

@@ -7,7 +7,7 @@ use crate::inventory::Inventory;
 use crate::plan::Observations;
 
 /// The observations from which a status is created.
-pub struct Seen<'a> {
+pub struct StatusInput<'a> {
     pub inv: &'a Inventory,
     /// The facts of the hosts that were reached.
     pub facts: &'a Facts,

@@ -14,7 +14,7 @@ use crate::core::metrics::{self, Metric};
 pub fn metrics(status: &Status) -> String {
     let mut out = Metrics { text: String::new(), cluster: prometheus_label(&status.cluster) };
     let flag = |value: bool| f64::from(u8::from(value));
-    out.one(&metrics::HEALTHY, flag(status.well));
+    out.one(&metrics::HEALTHY, flag(status.healthy));
     out.one(&metrics::API_HEALTHY, flag(status.endpoint_health.as_deref() == Some("ok")));
     let seconds = |time: &str| DateTime::parse_from_rfc3339(time).map_or(0, |at| at.timestamp());
     out.one(&metrics::CHECKED, number(seconds(&status.checked_at)));

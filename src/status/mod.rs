@@ -14,7 +14,7 @@ mod text;
 pub use backups::{Backups, LastDrill, age, backup_probes};
 pub use hosts::{Health, HostRow};
 pub use html::html;
-pub use input::{LastOperation, Seen};
+pub use input::{LastOperation, StatusInput};
 pub use metrics::metrics;
 pub use model::{Etcd, LeastCertificate, Status};
 pub use text::text;

@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use super::hosts::{Health, HostRow, row, with_serving};
-use super::input::{LastOperation, Seen};
+use super::input::{LastOperation, StatusInput};
 use crate::cluster::kubeadm::days_left;
 use crate::cluster::state::{cluster_status, cluster_status_probe};
 use crate::core::Drift;
@@ -17,7 +17,8 @@ pub struct Status {
     pub cluster: String,
     /// Whether every host was reached and is a Ready member, or runs its member of etcd if it has nothing else.
     /// `status` exits with 1 when this is false.
-    pub well: bool,
+    #[serde(rename = "well")]
+    pub healthy: bool,
     /// When the hosts were probed, RFC 3339 in UTC.
     pub checked_at: String,
     /// The version that the inventory specifies, like `v1.36.2`.
@@ -79,11 +80,11 @@ pub struct LeastCertificate {
 impl Status {
     /// Creates the status from the observations.
     #[must_use]
-    pub fn new(seen: Seen<'_>) -> Self {
+    pub fn new(seen: StatusInput<'_>) -> Self {
         let (inv, facts) = (seen.inv, seen.facts);
         let drift = drift(inv, facts);
-        let told = facts.api_host.as_ref().and_then(|v| seen.answers.get(v)?.get(&cluster_status_probe()));
-        let (endpoint_health, members) = told.map(cluster_status).unwrap_or_default();
+        let reported = facts.api_host.as_ref().and_then(|v| seen.answers.get(v)?.get(&cluster_status_probe()));
+        let (endpoint_health, members) = reported.map(cluster_status).unwrap_or_default();
         let leader = members.iter().map(|m| m.leader).find(|id| *id != 0);
         let mut hosts: Vec<HostRow> = inv.machines().iter().map(|node| row(&seen, node, &drift, leader)).collect();
         with_serving(&seen, &mut hosts);
@@ -114,7 +115,7 @@ impl Status {
         };
         Self {
             cluster: inv.cluster.name.clone(),
-            well: seen.errors.is_empty() && facts.api_host.is_some() && hosts.iter().all(as_wanted),
+            healthy: seen.errors.is_empty() && facts.api_host.is_some() && hosts.iter().all(as_wanted),
             checked_at: seen.checked_at,
             version: inv.version_name(),
             inventory: seen.inventory,
@@ -131,17 +132,17 @@ impl Status {
         }
     }
 
-    /// Returns the worst health in the cluster; [`Health::Bad`] when [`Status::well`] is false.
+    /// Returns the worst health in the cluster; [`Health::Bad`] when [`Status::healthy`] is false.
     #[must_use]
     pub fn health(&self) -> Health {
         let api = self.endpoint_health.as_deref() == Some("ok");
         let etcd = self.etcd.as_ref().is_none_or(|e| e.answering == e.voters && e.learners == 0);
-        if !self.well || self.hosts.iter().any(|h| h.health == Health::Bad) {
+        if !self.healthy || self.hosts.iter().any(|h| h.health == Health::Bad) {
             Health::Bad
-        } else if !api || !etcd || !self.drift.is_empty() || self.hosts.iter().any(|h| h.health != Health::Well) {
+        } else if !api || !etcd || !self.drift.is_empty() || self.hosts.iter().any(|h| h.health != Health::Healthy) {
             Health::Attention
         } else {
-            Health::Well
+            Health::Healthy
         }
     }
 

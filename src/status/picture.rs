@@ -82,7 +82,7 @@ pub(super) fn picture(status: &Status) -> Picture {
         y: MARGIN,
         width: 340,
         height: 52,
-        health: if answers { Health::Well } else { Health::Bad }.word(),
+        health: if answers { Health::Healthy } else { Health::Bad }.word(),
         name: cut(&status.endpoint, 34),
         words: if answers { "API endpoint, answers" } else { "API endpoint, does not answer" }.to_owned(),
         etcd: None,
@@ -102,9 +102,9 @@ pub(super) fn picture(status: &Status) -> Picture {
     y = frame.y + frame.height + BETWEEN;
     frames.push(frame);
     if !apart.is_empty() {
-        let well = apart.iter().filter(|h| h.health == Health::Well).count();
+        let healthy = apart.iter().filter(|h| h.health == Health::Healthy).count();
         let shapes = apart.iter().map(|h| shape(h, &PLANES)).collect();
-        let frame = framed(y, "etcd".into(), format!("{well} of {} healthy", apart.len()), &PLANES, shapes);
+        let frame = framed(y, "etcd".into(), format!("{healthy} of {} healthy", apart.len()), &PLANES, shapes);
         lines.push(Line { x1: centre, y1: y - BETWEEN, x2: centre, y2: frame.y });
         y = frame.y + frame.height + BETWEEN;
         frames.push(frame);
@@ -114,11 +114,11 @@ pub(super) fn picture(status: &Status) -> Picture {
         pools.entry(host.pool.as_deref()).or_default().push(host);
     }
     for (pool, hosts) in pools {
-        let well = hosts.iter().filter(|h| h.health == Health::Well).count();
+        let healthy = hosts.iter().filter(|h| h.health == Health::Healthy).count();
         let boxes = if hosts.len() > LARGE_BOXES { &SMALL } else { &LARGE };
         let title = pool.map_or_else(|| "Workers".to_owned(), |p| format!("Workers: {}", cut(p, 40)));
         let shapes = hosts.iter().map(|h| shape(h, boxes)).collect();
-        let frame = framed(y, title, format!("{well} of {} healthy", hosts.len()), boxes, shapes);
+        let frame = framed(y, title, format!("{healthy} of {} healthy", hosts.len()), boxes, shapes);
         let above = frames.last().map_or(below, |f: &Frame| f.y + f.height);
         lines.push(Line { x1: centre, y1: above, x2: centre, y2: frame.y });
         y = frame.y + frame.height + BETWEEN / 2;

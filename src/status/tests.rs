@@ -153,7 +153,7 @@ fn with_problems(mut cluster: Cluster) -> Cluster {
 }
 
 fn status(cluster: &Cluster) -> Status {
-    Status::new(Seen {
+    Status::new(StatusInput {
         inv: &cluster.inv,
         facts: &cluster.facts,
         answers: &cluster.answers,
@@ -210,10 +210,10 @@ fn each_problem_sets_the_health_of_its_host() {
     let mut cluster = with_problems(healthy(inventory(&LARGE)));
     let seen = status(&cluster);
     let health = |name: &str| seen.hosts.iter().find(|h| h.name == name).map(|h| h.health);
-    assert_eq!(["cp1", "cp2", "cp3"].map(health), [Health::Well, Health::Attention, Health::Bad].map(Some));
+    assert_eq!(["cp1", "cp2", "cp3"].map(health), [Health::Healthy, Health::Attention, Health::Bad].map(Some));
     assert_eq!(
         ["web1", "web2", "db1", "db2"].map(health),
-        [Health::Bad, Health::Attention, Health::Attention, Health::Well].map(Some)
+        [Health::Bad, Health::Attention, Health::Attention, Health::Healthy].map(Some)
     );
     assert_eq!(
         seen.etcd.as_ref().map(|e| (e.voters, e.answering, e.quorum, e.leader.as_deref())),
@@ -224,7 +224,7 @@ fn each_problem_sets_the_health_of_its_host() {
     cluster.facts = Facts::default();
     cluster.answers.clear();
     let seen = status(&cluster);
-    assert!(!seen.well && seen.etcd.is_none() && seen.certificate.is_none());
+    assert!(!seen.healthy && seen.etcd.is_none() && seen.certificate.is_none());
     assert!(text(&seen, true).contains("no control plane answers"));
     assert!(page(&cluster).contains("unreachable"));
 }
@@ -234,9 +234,9 @@ fn each_problem_sets_the_health_of_its_host() {
 #[test]
 fn drift_alone_does_not_change_the_exit_code() {
     let mut cluster = healthy(inventory(&SMALL));
-    assert_eq!((status(&cluster).well, status(&cluster).health()), (true, Health::Well));
+    assert_eq!((status(&cluster).healthy, status(&cluster).health()), (true, Health::Healthy));
     object(&mut cluster, "web2").unschedulable = true;
-    assert_eq!((status(&cluster).well, status(&cluster).health()), (true, Health::Attention));
+    assert_eq!((status(&cluster).healthy, status(&cluster).health()), (true, Health::Attention));
 }
 
 #[test]
@@ -287,7 +287,7 @@ fn drilled(backup: &str, drilled: Drilled) -> DrillRecord {
 #[test]
 fn backup_that_was_restored_in_a_drill_is_healthy() {
     let seen = status(&with_backups(|_| Some(drilled(NEWEST, Drilled::Proved { revision: 7, keys: 3 }))));
-    assert_eq!((seen.well, seen.health()), (true, Health::Well), "{}", text(&seen, true));
+    assert_eq!((seen.healthy, seen.health()), (true, Health::Healthy), "{}", text(&seen, true));
     let screen = text(&seen, false);
     assert!(screen.lines().count() <= 24 && screen.lines().all(|l| l.chars().count() <= 80), "{screen}");
     let lines: Vec<&str> = screen.lines().skip(5).take(4).collect();
@@ -326,7 +326,7 @@ fn backup_without_a_successful_drill_needs_attention() {
         _ => Some(drilled(older, Drilled::Proved { revision: 7, keys: 3 })),
     });
     let seen = status(&cluster);
-    assert_eq!((seen.well, seen.health()), (true, Health::Attention));
+    assert_eq!((seen.healthy, seen.health()), (true, Health::Attention));
     let screen = text(&seen, false);
     for words in [
         "cp1: 5 h old, not restored in a drill 4 h ago: expected sha256\n",
@@ -342,7 +342,11 @@ fn backup_without_a_successful_drill_needs_attention() {
     assert_eq!(status(&without).health(), Health::Attention);
     without.inv.backup.drill = Some(false);
     let seen = status(&without);
-    assert!(seen.health() == Health::Well && text(&seen, false).contains("cp1: 5 h old\n"), "{}", text(&seen, false));
+    assert!(
+        seen.health() == Health::Healthy && text(&seen, false).contains("cp1: 5 h old\n"),
+        "{}",
+        text(&seen, false)
+    );
 }
 
 #[test]
@@ -365,7 +369,7 @@ fn dedicated_etcd_hosts_affect_health_and_are_not_counted_as_nodes() {
         cluster.facts.hosts.insert(name.into(), HostFacts { etcd, ..HostFacts::default() });
     }
     let seen = status(&cluster);
-    assert_eq!(seen.health(), Health::Well, "{}", text(&seen, true));
+    assert_eq!(seen.health(), Health::Healthy, "{}", text(&seen, true));
     let row = |seen: &Status, name: &str| seen.hosts.iter().find(|h| h.name == name).cloned();
     let etcd = row(&seen, "etcd-2").map(|h| (h.state, h.role, h.ready, h.etcd_leader));
     assert_eq!(etcd, Some(("etcd".into(), Role::Etcd, None, true)));
@@ -376,7 +380,7 @@ fn dedicated_etcd_hosts_affect_health_and_are_not_counted_as_nodes() {
         etcd.active = false;
     }
     let seen = status(&cluster);
-    assert!(!seen.well && seen.health() == Health::Bad);
+    assert!(!seen.healthy && seen.health() == Health::Bad);
     assert_eq!(row(&seen, "etcd-2").map(|h| h.unhealthy), Some(vec!["provision-etcd.service does not run".to_owned()]));
     // A host that never became a member of etcd, or is no member any more.
     cluster.facts.etcd.iter_mut().for_each(|all| all.retain(|m| m.name != "etcd-2"));

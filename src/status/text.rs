@@ -19,7 +19,7 @@ pub fn text(status: &Status, all: bool) -> String {
         let _ = writeln!(out, "{key:<11} {words}");
     };
     let word = match status.health() {
-        Health::Well => "HEALTHY",
+        Health::Healthy => "HEALTHY",
         Health::Attention => "HEALTHY, needs attention",
         Health::Bare | Health::Bad => "NOT HEALTHY",
     };
@@ -37,7 +37,7 @@ pub fn text(status: &Status, all: bool) -> String {
     let (shown, counted): (Vec<&HostRow>, Vec<&HostRow>) = status
         .hosts
         .iter()
-        .partition(|h| all || status.hosts.len() <= ROWS || !h.role.is_worker() || h.health != Health::Well);
+        .partition(|h| all || status.hosts.len() <= ROWS || !h.role.is_worker() || h.health != Health::Healthy);
     table(&mut out, &shown);
     let mut pools: BTreeMap<&str, usize> = BTreeMap::new();
     for host in &counted {
@@ -78,7 +78,7 @@ fn table(out: &mut String, rows: &[&HostRow]) {
 
 fn mark(health: Health) -> char {
     match health {
-        Health::Well => ' ',
+        Health::Healthy => ' ',
         Health::Attention => '!',
         Health::Bare => '-',
         Health::Bad => 'x',

@@ -19,7 +19,7 @@ const ETCD: &str = "/usr/local/bin/etcd";
 /// A backup of the cluster: the archive, its manifest, and the snapshot in a file.
 async fn backup(ctx: &Context) -> (Vec<u8>, BackupManifest, File) {
     let mut writer = Writer::new(Vec::new(), &[]).unwrap();
-    let manifest = etcd::take(ctx, "cp1", at(), &mut writer, &super::options(), &Cancel::new()).await.unwrap();
+    let manifest = etcd::snapshot(ctx, "cp1", at(), &mut writer, &super::options(), &Cancel::new()).await.unwrap();
     let archive = writer.finish().unwrap();
     let mut snapshot = tempfile::tempfile().unwrap();
     read(archive.as_slice(), &[], &mut snapshot).unwrap();
@@ -62,7 +62,7 @@ async fn snapshot_stays_for_a_drill_only_after_a_successful_backup() {
     let (cluster, ctx, _) = running_cluster().await;
     let mut writer = Writer::new(Vec::new(), &[]).unwrap();
     let manifest =
-        etcd::take_and_keep(&ctx, "cp1", at(), &mut writer, &super::options(), &Cancel::new()).await.unwrap();
+        etcd::snapshot_and_keep(&ctx, "cp1", at(), &mut writer, &super::options(), &Cancel::new()).await.unwrap();
     assert_eq!(leftover_files(&cluster), ["/var/lib/provision/etcd-snapshot/snapshot.db"]);
     cluster.world().machines.get_mut("cp1").unwrap().write(ETCD, b"", 0o755, 1);
     let drilled = etcd::drill(
@@ -80,7 +80,7 @@ async fn snapshot_stays_for_a_drill_only_after_a_successful_backup() {
     assert_eq!(leftover_files(&cluster), Vec::<String>::new());
     cluster.world().machines.get_mut("cp1").unwrap().remove_below("/etc/kubernetes/pki/ca.key");
     let mut writer = Writer::new(Vec::new(), &[]).unwrap();
-    etcd::take_and_keep(&ctx, "cp1", at(), &mut writer, &super::options(), &Cancel::new()).await.unwrap_err();
+    etcd::snapshot_and_keep(&ctx, "cp1", at(), &mut writer, &super::options(), &Cancel::new()).await.unwrap_err();
     assert_eq!(leftover_files(&cluster), Vec::<String>::new());
 }
 

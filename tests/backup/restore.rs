@@ -26,7 +26,7 @@ const ASIDE: &str = "/var/lib/provision/before-restore-x";
 async fn backup(ctx: &Context) -> RestoreSource {
     let mut writer = Writer::new(Vec::new(), &[]).unwrap();
     let at = chrono::DateTime::from_timestamp(1_800_000_000, 0).unwrap();
-    etcd::take(ctx, "cp1", at, &mut writer, &super::options(), &Cancel::new()).await.unwrap();
+    etcd::snapshot(ctx, "cp1", at, &mut writer, &super::options(), &Cancel::new()).await.unwrap();
     let mut snapshot = tempfile::tempfile().unwrap();
     RestoreSource { backup: read(writer.finish().unwrap().as_slice(), &[], &mut snapshot).unwrap(), snapshot }
 }
@@ -103,13 +103,13 @@ async fn restore_writes_the_snapshot_to_one_member_and_keeps_the_old_data() {
 async fn etcd_quorum_is_lost_only_when_two_of_three_members_are_down() {
     let (cluster, ctx, _) = running_cluster().await;
     let nodes = ctx.inventory.control_planes();
-    let look = async || etcd::look_for_quorum(&ctx, &nodes).await.unwrap();
-    assert!(matches!(look().await, Quorum::There(_)));
+    let poll = async || etcd::probe_quorum(&ctx, &nodes).await.unwrap();
+    assert!(matches!(poll().await, Quorum::There(_)));
     // One of three members stops, and the other two still have a quorum.
     cluster.world().machines.get_mut("cp1").unwrap().remove_below("/etc/kubernetes/manifests/etcd.yaml");
-    assert!(matches!(look().await, Quorum::There(_)));
+    assert!(matches!(poll().await, Quorum::There(_)));
     cluster.world().machines.get_mut("cp2").unwrap().remove_below("/etc/kubernetes/manifests/etcd.yaml");
-    assert_eq!(look().await, Quorum::Lost);
+    assert_eq!(poll().await, Quorum::Lost);
 }
 
 /// When another control plane cannot be cleaned up, the chosen one must still be unchanged.
@@ -269,7 +269,7 @@ async fn restore_is_completed_after_any_fault() {
     let (_, ctx, _) = running_cluster().await;
     let mut writer = Writer::new(Vec::new(), &[]).unwrap();
     let at = chrono::DateTime::from_timestamp(1_800_000_000, 0).unwrap();
-    etcd::take(&ctx, "cp1", at, &mut writer, &super::options(), &Cancel::new()).await.unwrap();
+    etcd::snapshot(&ctx, "cp1", at, &mut writer, &super::options(), &Cancel::new()).await.unwrap();
     let kept = writer.finish().unwrap();
     let inv = world::inventory();
     let bundle = world::bundle(&inv);

@@ -107,21 +107,21 @@ fn disk_that_fills_up_at_any_point_leaves_no_partial_bundle() {
     let site = two(1000);
     for args in [WRITERS[0], WRITERS[2], WRITERS[6], WRITERS[9]] {
         for (option, most, step) in [("size=1g,nr_inodes=", 400, 1), ("nr_inodes=9999,size=", 1 << 30, 4096 * 9)] {
-            let (mut room, mut failed) = (2 * step, 0);
+            let (mut space, mut failed) = (2 * step, 0);
             loop {
-                let small = Small::new(site.path("full"), &format!("{option}{room}"));
+                let small = Small::new(site.path("full"), &format!("{option}{space}"));
                 let out = site.bundle("c", &[args, &["full/b"]].concat());
                 if out.status.success() {
                     break;
                 }
-                assert!(text(&out).contains("no space is left"), "{args:?} {option}{room}: {}", text(&out));
+                assert!(text(&out).contains("no space is left"), "{args:?} {option}{space}: {}", text(&out));
                 assert_eq!(out.status.code(), Some(3), "{}", text(&out));
                 for name in small.names() {
                     site.fails(3, "c", &["verify", &format!("full/{name}")]);
                 }
-                assert_eq!(small.names(), [""; 0], "{args:?} {option}{room}");
-                (room, failed) = (room + step * (1 + failed / 8), failed + 1);
-                assert!(room < most, "{args:?} never has enough");
+                assert_eq!(small.names(), [""; 0], "{args:?} {option}{space}");
+                (space, failed) = (space + step * (1 + failed / 8), failed + 1);
+                assert!(space < most, "{args:?} never has enough");
             }
             assert!(failed > 1, "{args:?} {option}: {failed}");
         }

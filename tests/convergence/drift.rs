@@ -8,7 +8,7 @@ use provision::core::{Drift, DriftKind};
 use provision::fake::FakeCluster;
 use provision::inventory::Inventory;
 use provision::plan::{Step, drift};
-use provision::status::{Health, Seen, Status};
+use provision::status::{Health, Status, StatusInput};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, Issuer, KeyPair};
 
 use crate::support::world::{assert_sound, bundle, connect, converge, inventory, plan, snapshot, undisturbed};
@@ -257,14 +257,22 @@ async fn status(fake: &FakeCluster, inv: &Inventory) -> Status {
     }
     let answers = observe(&hosts, &asked, 5).await.unwrap();
     let (inventory, checked_at) = ("sha256:00".to_owned(), "2026-01-01T00:00:00Z".to_owned());
-    Status::new(Seen { inv, facts: &facts, answers: &answers, errors: Vec::new(), inventory, last: None, checked_at })
+    Status::new(StatusInput {
+        inv,
+        facts: &facts,
+        answers: &answers,
+        errors: Vec::new(),
+        inventory,
+        last: None,
+        checked_at,
+    })
 }
 
 #[tokio::test(start_paused = true)]
 async fn status_reports_a_stopped_kubelet_and_control_planes_without_containerd() {
     let (inv, _, fake) = installed_cluster().await;
     let seen = status(&fake, &inv).await;
-    assert_eq!((seen.well, seen.health()), (true, Health::Well), "{seen:#?}");
+    assert_eq!((seen.healthy, seen.health()), (true, Health::Healthy), "{seen:#?}");
     let etcd = seen.etcd.unwrap();
     assert_eq!((etcd.voters, etcd.answering, etcd.quorum, etcd.leader.as_deref()), (3, 3, 2, Some("cp1")));
     assert_eq!(seen.endpoint_health.as_deref(), Some("ok"));
@@ -272,11 +280,11 @@ async fn status_reports_a_stopped_kubelet_and_control_planes_without_containerd(
     fake.world().machines.get_mut("cp3").unwrap().units.get_mut("kubelet.service").unwrap().active = false;
     let seen = status(&fake, &inv).await;
     let cp3 = &seen.hosts[2];
-    assert_eq!((seen.well, cp3.health, cp3.ready), (false, Health::Bad, Some(false)));
+    assert_eq!((seen.healthy, cp3.health, cp3.ready), (false, Health::Bad, Some(false)));
     // No control plane has a running containerd, so none can answer for the cluster.
     for host in ["cp1", "cp2", "cp3"] {
         fake.world().machines.get_mut(host).unwrap().units.get_mut("containerd.service").unwrap().active = false;
     }
     let seen = status(&fake, &inv).await;
-    assert!(!seen.well && seen.answers.is_none() && seen.etcd.is_none(), "{seen:#?}");
+    assert!(!seen.healthy && seen.answers.is_none() && seen.etcd.is_none(), "{seen:#?}");
 }

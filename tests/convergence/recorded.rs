@@ -73,7 +73,7 @@ fn recorded_answers_of_real_clusters_are_parsed() {
         let state = upgrade_state(&answer(&dir, "cp1", "upgrade"));
         assert!(state.components_are(&version) && state.addons_read && !state.running, "{version}: {state:?}");
         assert_eq!((state.configured.as_ref(), state.proxy.as_ref()), (Some(&version), Some(&version)), "{version}");
-        assert!(state.foundation.is_some() && state.etcd.is_some(), "{version}: {state:?}");
+        assert!(state.immutable.is_some() && state.etcd.is_some(), "{version}: {state:?}");
         for (host, plane) in [("cp1", true), ("w1", false)] {
             let state = node_state(&answer(&dir, host, "node-state"));
             let claim = state.claim.clone().unwrap_or_default();

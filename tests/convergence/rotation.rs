@@ -6,8 +6,8 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use provision::action::execute::Context;
-use provision::action::rotation::execute::look;
-use provision::cluster::rotation::{Family, Phase, Seen, Workloads};
+use provision::action::rotation::execute::read_state;
+use provision::cluster::rotation::{ClusterCa, NodeState, RotationPhase, Workloads};
 use provision::core::error::{Error, Kind, Result};
 use provision::core::{Blob, Digest, Event, Sink};
 use provision::fake::{FakeCluster, Fault, FaultRow};
@@ -106,9 +106,9 @@ pub async fn context(fake: &FakeCluster, inv: &Inventory) -> Result<(Context, Ar
     Ok((context, sink))
 }
 
-async fn run(fake: &FakeCluster, inv: &Inventory, until: Phase, workloads: Workloads) -> Result<Done> {
+async fn run(fake: &FakeCluster, inv: &Inventory, until: RotationPhase, workloads: Workloads) -> Result<Done> {
     let (ctx, sink) = context(fake, inv).await?;
-    let wish = Wish { family: Family::Kubernetes, until, workloads, concurrency: 3 };
+    let wish = Wish { cluster_ca: ClusterCa::Kubernetes, until, workloads, concurrency: 3 };
     let probes = Context::for_probes(&ctx.hosts, inv);
     let rotation = rotation(&probes, wish).await?;
     let executed = execute(ctx, &rotation.plan).await;
@@ -118,12 +118,12 @@ async fn run(fake: &FakeCluster, inv: &Inventory, until: Phase, workloads: Workl
     result
 }
 
-async fn rotation_state(fake: &FakeCluster, inv: &Inventory) -> BTreeMap<String, Seen> {
-    look(&context(fake, inv).await.unwrap().0, Family::Kubernetes, 3).await.unwrap()
+async fn rotation_state(fake: &FakeCluster, inv: &Inventory) -> BTreeMap<String, NodeState> {
+    read_state(&context(fake, inv).await.unwrap().0, ClusterCa::Kubernetes, 3).await.unwrap()
 }
 
 /// Checks that all nodes and all new pods trust every certificate that a node may present.
-fn all_trust_all(fake: &FakeCluster, seen: &BTreeMap<String, Seen>, what: &str) {
+fn all_trust_all(fake: &FakeCluster, seen: &BTreeMap<String, NodeState>, what: &str) {
     let accounts = fake.world().accounts.clone();
     for (host, one) in seen {
         for (path, leaf) in &one.leaves {
@@ -138,7 +138,7 @@ fn all_trust_all(fake: &FakeCluster, seen: &BTreeMap<String, Seen>, what: &str) 
     }
 }
 
-fn assert_complete(fake: &FakeCluster, inv: &Inventory, seen: &BTreeMap<String, Seen>, what: &str) {
+fn assert_complete(fake: &FakeCluster, inv: &Inventory, seen: &BTreeMap<String, NodeState>, what: &str) {
     all_trust_all(fake, seen, what);
     let new = &seen["cp1"].bundle;
     assert!(new.len() == 1 && seen.values().all(|s| s.bundle == *new && !s.begun), "{what}: {seen:?}");
@@ -167,7 +167,7 @@ async fn ca_rotation_completes_and_does_not_change_the_next_plan() {
     let inv = inventory();
     let fake = running_cluster(&inv).await;
     let before = plan_ids(&fake, &inv, &bundle(&inv)).await.unwrap();
-    for (until, cas) in [(Phase::Trust, 2), (Phase::Switch, 2)] {
+    for (until, cas) in [(RotationPhase::Trust, 2), (RotationPhase::Switch, 2)] {
         assert!(!run(&fake, &inv, until, Workloads::Wait).await.unwrap().whole);
         let seen = rotation_state(&fake, &inv).await;
         all_trust_all(&fake, &seen, until.word());
@@ -177,7 +177,7 @@ async fn ca_rotation_completes_and_does_not_change_the_next_plan() {
         assert!(refused.kind() == Kind::Refused && refused.to_string().contains("rotation"), "{refused}");
         assert!(!refused.to_string().contains("not that of this cluster"), "{refused}");
     }
-    assert!(run(&fake, &inv, Phase::Drop, Workloads::Wait).await.unwrap().whole);
+    assert!(run(&fake, &inv, RotationPhase::Drop, Workloads::Wait).await.unwrap().whole);
     assert_complete(&fake, &inv, &rotation_state(&fake, &inv).await, "undisturbed");
     assert_eq!(plan_ids(&fake, &inv, &bundle(&inv)).await.unwrap(), before);
     assert_sound(&fake, "rotated");
@@ -192,7 +192,7 @@ async fn kubelet_serving_certificates_are_signed_by_the_new_ca_after_a_rotation(
     let fake = running_cluster(&inv).await;
     let before = plan_ids(&fake, &inv, &bundle(&inv)).await.unwrap();
     assert!(!before.iter().any(|id| id.ends_with("/kubelet_certificates")), "{before:?}");
-    assert!(run(&fake, &inv, Phase::Drop, Workloads::Wait).await.unwrap().whole);
+    assert!(run(&fake, &inv, RotationPhase::Drop, Workloads::Wait).await.unwrap().whole);
     assert_complete(&fake, &inv, &rotation_state(&fake, &inv).await, "with serving certificates");
     assert_eq!(plan_ids(&fake, &inv, &bundle(&inv)).await.unwrap(), before);
     assert_sound(&fake, "rotated");
@@ -205,7 +205,7 @@ async fn ca_rotation_is_completed_after_any_fault() {
     let copy = || copy(&fresh);
     let first = fresh.world().calls;
     let whole = copy();
-    run(&whole, &inv, Phase::Drop, Workloads::Wait).await.unwrap();
+    run(&whole, &inv, RotationPhase::Drop, Workloads::Wait).await.unwrap();
     let calls = whole.world().calls - first;
     assert!(calls > 100, "{calls}");
     let mut rows = ONE_BY_ONE.map(|fault| FaultRow::new("rotation of a CA", in_words(fault)));
@@ -215,7 +215,7 @@ async fn ca_rotation_is_completed_after_any_fault() {
         let what = format!("{fault:?} at {number} of {calls}");
         let fake = copy();
         fake.world().faults.insert(first + number, fault);
-        let error = run(&fake, &inv, Phase::Drop, Workloads::Wait).await.err();
+        let error = run(&fake, &inv, RotationPhase::Drop, Workloads::Wait).await.err();
         let full = fault == Fault::DiskFull;
         assert!(error.is_none_or(|e: Error| full || e.kind() == Kind::Unreachable), "{what}");
         let then = rotation_state(&fake, &inv).await;
@@ -223,7 +223,9 @@ async fn ca_rotation_is_completed_after_any_fault() {
         let rotated = then.values().all(|s| !s.begun)
             && !fake.world().machines["cp1"].text("/etc/kubernetes/pki/ca.crt").contains(CA.trim());
         if !rotated {
-            run(&fake, &inv, Phase::Drop, Workloads::Wait).await.unwrap_or_else(|e| panic!("{what}: {}", e.report()));
+            run(&fake, &inv, RotationPhase::Drop, Workloads::Wait)
+                .await
+                .unwrap_or_else(|e| panic!("{what}: {}", e.report()));
         }
         assert_complete(&fake, &inv, &rotation_state(&fake, &inv).await, &what);
         assert_sound(&fake, &what);
@@ -242,19 +244,19 @@ async fn ca_rotation_stops_while_pods_trust_only_the_old_ca() {
     };
     let fake = running_cluster(&inv).await;
     fake.world().token_pods = pods("ReplicaSet|web-1");
-    let error = run(&fake, &inv, Phase::Drop, Workloads::Wait).await.unwrap_err();
+    let error = run(&fake, &inv, RotationPhase::Drop, Workloads::Wait).await.unwrap_err();
     assert_eq!(error.kind(), Kind::Refused);
     assert!(error.to_string().contains("shop/deployment/web") && !error.to_string().contains("kube-proxy"), "{error}");
     // The new CA has not signed anything yet.
     let ca = Digest::of(&x509_parser::pem::Pem::iter_from_buffer(CA.as_bytes()).next().unwrap().unwrap().contents);
     assert!(rotation_state(&fake, &inv).await.values().all(|s| s.leaves.values().all(|l| l.by.as_ref() == Some(&ca))));
-    assert!(run(&fake, &inv, Phase::Drop, Workloads::Restart).await.unwrap().whole);
+    assert!(run(&fake, &inv, RotationPhase::Drop, Workloads::Restart).await.unwrap().whole);
     // A pod that no controller creates again.
     let fake = running_cluster(&inv).await;
     fake.world().token_pods = pods("|");
-    let error = run(&fake, &inv, Phase::Drop, Workloads::Restart).await.unwrap_err();
+    let error = run(&fake, &inv, RotationPhase::Drop, Workloads::Restart).await.unwrap_err();
     assert!(error.kind() == Kind::Refused && error.to_string().contains("shop/pod/web-1-x"), "{error}");
-    assert!(run(&fake, &inv, Phase::Drop, Workloads::Leave).await.unwrap().whole);
+    assert!(run(&fake, &inv, RotationPhase::Drop, Workloads::Leave).await.unwrap().whole);
 }
 
 #[tokio::test(start_paused = true)]
@@ -263,7 +265,7 @@ async fn ca_rotation_is_refused_without_a_ca_key_or_with_an_unhealthy_control_pl
     for path in ["/etc/kubernetes/pki/ca.key", "/etc/kubernetes/manifests/kube-scheduler.yaml"] {
         let fake = running_cluster(&inv).await;
         fake.world().machines.get_mut("cp2").unwrap().remove_below(path);
-        let error = run(&fake, &inv, Phase::Drop, Workloads::Wait).await.unwrap_err();
+        let error = run(&fake, &inv, RotationPhase::Drop, Workloads::Wait).await.unwrap_err();
         assert_eq!(error.kind(), Kind::Refused, "{path}: {error}");
         assert_eq!(fake.world().machines["cp1"].text("/etc/kubernetes/pki/ca.crt"), CA, "{path}");
     }
@@ -336,9 +338,9 @@ async fn ca_rotation_issues_a_worker_only_certificates_of_its_own_kubelet() {
     for (at, (path, text, continues)) in tries.into_iter().enumerate() {
         let what = format!("try {at}: {path}");
         let fake = running_cluster(&inv).await;
-        run(&fake, &inv, Phase::Trust, Workloads::Wait).await.unwrap();
+        run(&fake, &inv, RotationPhase::Trust, Workloads::Wait).await.unwrap();
         fake.world().machines.get_mut("w1").unwrap().write(path, text.as_bytes(), 0o600, 1);
-        let result = run(&fake, &inv, Phase::Drop, Workloads::Wait).await;
+        let result = run(&fake, &inv, RotationPhase::Drop, Workloads::Wait).await;
         let new = fake.world().machines["cp1"].text("/etc/kubernetes/pki/ca.crt");
         let got = signed_by(&new, &fake, "w1");
         assert!(

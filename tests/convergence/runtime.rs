@@ -233,7 +233,7 @@ async fn invalid_containerd_settings_are_rolled_back_and_reach_no_other_node() {
     assert_sound(&fake, "broken settings");
     fake.world().broken_runtime = None;
     converge(&fake, &inv, &bundle, 1).await.unwrap();
-    assert_changed(&fake, "mended settings");
+    assert_changed(&fake, "repaired settings");
 }
 
 /// A containerd that does not run is corrected first: there are no containers to protect, and images cannot be imported

@@ -218,7 +218,7 @@ async fn invalid_api_server_argument_is_rolled_back_on_the_first_control_plane()
     assert_sound(&fake, "broken argument");
     fake.world().broken_arguments.clear();
     converge(&fake, &inv, &bundle, 1).await.unwrap();
-    assert_changed(&fake, "mended argument");
+    assert_changed(&fake, "repaired argument");
 }
 
 #[tokio::test(start_paused = true)]
@@ -235,7 +235,7 @@ async fn invalid_kubelet_configuration_is_rolled_back_and_reaches_no_other_node(
     fake.world().broken_config = None;
     assert!(fake.world().nodes["cp1"].unschedulable);
     converge(&fake, &inv, &bundle, 1).await.unwrap();
-    assert_changed(&fake, "mended configuration");
+    assert_changed(&fake, "repaired configuration");
     assert!(fake.world().nodes.values().all(|n| !n.unschedulable && n.marks.is_empty()));
 }
 

@@ -217,14 +217,14 @@ async fn next_control_plane_is_upgraded_only_after_the_kubelet_restarted_static_
     assert_eq!(steps.iter().filter(|s| matches!(s.action, Action::WaitStaticPods(_))).count(), 3);
     // Without the wait for static pods, the probe of the members may still find one that is down. Without both, two are
     // down at the same time.
-    let (looks, mut others): (Vec<_>, Vec<_>) = steps
+    let (checks, mut others): (Vec<_>, Vec<_>) = steps
         .iter()
         .cloned()
         .partition(|s| matches!(s.action, Action::WaitStaticPods(_)) || s.id.ends_with("/etcd-again"));
     for step in &mut others {
-        while let Some(at) = step.needs.iter().position(|id| looks.iter().any(|l| l.id == *id)) {
-            let left_out = step.needs.swap_remove(at);
-            step.needs.extend(looks.iter().filter(|l| l.id == left_out).flat_map(|l| l.needs.clone()));
+        while let Some(at) = step.needs.iter().position(|id| checks.iter().any(|l| l.id == *id)) {
+            let omitted = step.needs.swap_remove(at);
+            step.needs.extend(checks.iter().filter(|l| l.id == omitted).flat_map(|l| l.needs.clone()));
         }
     }
     let careless = copy(&fake);
@@ -342,7 +342,7 @@ async fn worker_whose_new_kubelet_does_not_start_is_rolled_back() {
     assert_sound(&fake, "broken kubelet");
     fake.world().broken_kubelets.clear();
     converge(&fake, &inv, &bundle, 1).await.unwrap();
-    assert_upgraded(&fake, "mended kubelet");
+    assert_upgraded(&fake, "repaired kubelet");
 }
 
 #[tokio::test(start_paused = true)]
@@ -389,5 +389,5 @@ async fn failed_upgrade_reports_the_log_of_the_failed_container() {
     assert!(said.contains("ErrImagePull") && said.contains("did not complete") && !said.contains("--x"), "{said}");
     fake.world().broken_upgrades.clear();
     converge(&fake, &inv, &bundle, 1).await.unwrap();
-    assert_at(&fake, "v1.36.3", "mended");
+    assert_at(&fake, "v1.36.3", "repaired");
 }

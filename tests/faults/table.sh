@@ -18,9 +18,9 @@ table() {
         awk -F '\t' '
             BEGIN { print "| Operation | Fault | Tried | Survived |\n|---|---|---|---|" }
             $2 ~ /^share of steps/ { shares = shares "| " $1 " | " $3 " | " $4 " |\n"; next }
-            { print "| " $1 " | " $2 " | " $3 " | " $4 " |"; all += $3; well += $4 }
+            { print "| " $1 " | " $2 " | " $3 " | " $4 " |"; all += $3; succeeded += $4 }
             END {
-                print "| all | | " all " | " well " |"
+                print "| all | | " all " | " succeeded " |"
                 if (shares != "") printf "\n| Operation | Steps of its plan | Steps at which provision was killed |\n|---|---|---|\n%s", shares
             }'
 }

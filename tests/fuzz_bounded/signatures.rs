@@ -3,8 +3,8 @@
 use proptest::prelude::*;
 use provision::bundle::os_packages::Keyring;
 use provision::bundle::{
-    CosignWorth, Policy, Seen, SignatureStatus, cosign_keys, cosign_payload, cosign_signatures, cosign_worth, count,
-    date, look,
+    CheckedSignature, CosignWorth, Policy, SignatureStatus, check_signatures, cosign_keys, cosign_payload,
+    cosign_signatures, cosign_worth, count, date,
 };
 use provision::core::Digest;
 use provision::inventory::PublicKey;
@@ -23,9 +23,9 @@ fn signed() -> (PublicKey, Vec<u8>) {
     (pair.pk.to_base64().parse().unwrap(), signature.to_bytes())
 }
 
-fn seen(key: PublicKey, file: &[u8], data: &[u8]) -> Vec<Seen> {
+fn seen(key: PublicKey, file: &[u8], data: &[u8]) -> Vec<CheckedSignature> {
     let policy = Policy::new(vec![("a".into(), key)], 1, false);
-    look(data, &[("a.minisig".into(), file.to_vec())], &policy, date("2026-01-31").unwrap())
+    check_signatures(data, &[("a.minisig".into(), file.to_vec())], &policy, date("2026-01-31").unwrap())
 }
 
 fn manifest() -> String {

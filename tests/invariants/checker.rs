@@ -36,7 +36,7 @@ pub struct Plane {
 
 /// The state of the cluster at one moment.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Seen {
+pub struct Observed {
     /// The nodes with a node object, by name.
     pub nodes: BTreeMap<String, Node>,
     /// The members of etcd, by name.
@@ -72,12 +72,12 @@ pub fn version(text: &str) -> Option<Version> {
     Some((parts.next()?.ok()?, parts.next()?.ok()?))
 }
 
-fn voters(seen: &Seen) -> usize {
+fn voters(seen: &Observed) -> usize {
     seen.planes.values().filter(|p| p.up || p.restarting).count()
 }
 
 /// Reads the state of the world in memory.
-pub fn see(world: &World, policy: &Policy) -> Seen {
+pub fn observe(world: &World, policy: &Policy) -> Observed {
     let nodes = world.nodes.iter().map(|(name, record)| {
         let seen = Node {
             pool: policy.pools.get(name).filter(|_| !policy.leaving.contains(name)).cloned(),
@@ -94,7 +94,7 @@ pub fn see(world: &World, policy: &Policy) -> Seen {
             ["etcd", "kube-apiserver"].iter().all(|c| machine.has(&format!("/etc/kubernetes/manifests/{c}.yaml")));
         let components = ["kube-apiserver", "kube-controller-manager", "kube-scheduler"].iter();
         let plane = Plane {
-            up: world.stands(name) && manifests && machine.runs("containerd.service"),
+            up: world.is_running(name) && manifests && machine.runs("containerd.service"),
             restarting: world.restarting.contains(name),
             components: components
                 .filter_map(|c| Some(((*c).to_owned(), version(&world.component_version(name, c))?)))
@@ -102,14 +102,14 @@ pub fn see(world: &World, policy: &Policy) -> Seen {
         };
         (name.clone(), plane)
     });
-    Seen { nodes: nodes.collect(), planes: planes.collect(), configured: version(&world.configured) }
+    Observed { nodes: nodes.collect(), planes: planes.collect(), configured: version(&world.configured) }
 }
 
 /// Stores the previous state, and reports which rules a change breaks.
 #[derive(Debug)]
 pub struct Checker {
     pub policy: Policy,
-    before: Seen,
+    before: Observed,
     /// All versions that each kubelet had, because a kubelet can be rolled back to them.
     kubelets: BTreeMap<String, BTreeSet<Version>>,
     /// How many healthy voters etcd must keep while a node that serves is replaced.
@@ -120,7 +120,7 @@ pub struct Checker {
 
 impl Checker {
     pub fn new(policy: Policy) -> Self {
-        Self { policy, before: Seen::default(), kubelets: BTreeMap::new(), voters: None, checks: 0 }
+        Self { policy, before: Observed::default(), kubelets: BTreeMap::new(), voters: None, checks: 0 }
     }
 
     /// From now on, etcd must keep its current number of healthy voters. A member that restarts counts.
@@ -129,7 +129,7 @@ impl Checker {
     }
 
     /// Returns the rules that are broken now and were not before. States that a failure causes are only stored.
-    pub fn check(&mut self, now: Seen, cause: Cause) -> Vec<String> {
+    pub fn check(&mut self, now: Observed, cause: Cause) -> Vec<String> {
         self.checks += 1;
         let mut wrong = Vec::new();
         if cause == Cause::Call && now != self.before {
@@ -154,9 +154,9 @@ impl Checker {
     }
 
     /// etcd has a quorum. Without one, no change makes it worse.
-    fn etcd(&self, now: &Seen, wrong: &mut Vec<String>) {
-        let up = |seen: &Seen| seen.planes.values().filter(|p| p.up).count();
-        let has = |seen: &Seen| up(seen) * 2 > seen.planes.len();
+    fn etcd(&self, now: &Observed, wrong: &mut Vec<String>) {
+        let up = |seen: &Observed| seen.planes.values().filter(|p| p.up).count();
+        let has = |seen: &Observed| up(seen) * 2 > seen.planes.len();
         if now.planes.is_empty() || has(now) {
             return;
         }
@@ -174,11 +174,11 @@ impl Checker {
 
     /// No control plane is taken down while another one is down. None is drained while another one is down or being
     /// drained, for whatever reason.
-    fn planes(&self, now: &Seen, wrong: &mut Vec<String>) {
-        let down = |seen: &Seen, name: &str| {
+    fn planes(&self, now: &Observed, wrong: &mut Vec<String>) {
+        let down = |seen: &Observed, name: &str| {
             seen.planes.get(name).is_some_and(|p| !p.up || seen.nodes.get(name).is_some_and(|n| !n.ready))
         };
-        let emptied = |seen: &Seen, name: &str| {
+        let emptied = |seen: &Observed, name: &str| {
             !self.policy.leaving.contains(name) && seen.nodes.get(name).is_some_and(|n| n.cordoned && n.ours)
         };
         let known = |name: &&&String| self.before.planes.contains_key(**name);
@@ -196,8 +196,8 @@ impl Checker {
     }
 
     /// No worker becomes unavailable when its pool then has too few nodes.
-    fn floors(&self, now: &Seen, wrong: &mut Vec<String>) {
-        let serves = |seen: &Seen, name: &str| seen.nodes.get(name).is_some_and(|n| n.ready && !n.cordoned);
+    fn floors(&self, now: &Observed, wrong: &mut Vec<String>) {
+        let serves = |seen: &Observed, name: &str| seen.nodes.get(name).is_some_and(|n| n.ready && !n.cordoned);
         let mut pools: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         for (name, node) in &now.nodes {
             if let Some(pool) = &node.pool {
@@ -218,8 +218,8 @@ impl Checker {
     }
 
     /// No kubelet is newer than an API server.
-    fn skew(&self, now: &Seen, wrong: &mut Vec<String>) {
-        let ahead = |seen: &Seen| -> BTreeSet<(String, String)> {
+    fn skew(&self, now: &Observed, wrong: &mut Vec<String>) {
+        let ahead = |seen: &Observed| -> BTreeSet<(String, String)> {
             let servers =
                 seen.planes.iter().filter_map(|(p, plane)| Some((p, *plane.components.get("kube-apiserver")?)));
             servers
@@ -236,7 +236,7 @@ impl Checker {
     }
 
     /// Every component is upgraded by one minor version at a time, and is rolled back only to a version that it had.
-    fn steps(&self, now: &Seen, wrong: &mut Vec<String>) {
+    fn steps(&self, now: &Observed, wrong: &mut Vec<String>) {
         let mut moves: Vec<(String, Version, Version, bool)> = Vec::new();
         for (name, plane) in &now.planes {
             let Some(old) = self.before.planes.get(name) else { continue };
@@ -266,7 +266,7 @@ impl Checker {
     }
 
     /// Only the user uncordons a node that the user cordoned.
-    fn cordons(&self, now: &Seen, wrong: &mut Vec<String>) {
+    fn cordons(&self, now: &Observed, wrong: &mut Vec<String>) {
         for (name, node) in &now.nodes {
             if self.before.nodes.get(name).is_some_and(|b| b.cordoned && !b.ours) && !node.cordoned {
                 wrong.push(format!("{name} was uncordoned, and we had not cordoned it"));

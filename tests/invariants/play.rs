@@ -7,7 +7,7 @@ use provision::core::Digest;
 use provision::core::error::{Error, Kind};
 use provision::fake::{Cause, FakeCluster, Machine, Watch, World};
 
-use super::checker::{Checker, Policy, see};
+use super::checker::{Checker, Policy, observe};
 use super::scenario::{Change, Drift, Round, Scenario, Shape, Trouble};
 use crate::support::world::{apply_once, bundle, fresh, need, plan_ids, snapshot};
 
@@ -44,7 +44,7 @@ impl Play {
             let looking = Arc::clone(&checker);
             world.watch = Watch::new(move |world: &World, cause: Cause| {
                 let mut checker = looking.lock().unwrap();
-                let seen = see(world, &checker.policy);
+                let seen = observe(world, &checker.policy);
                 checker.check(seen, cause)
             });
             // The checker has its own limit.
@@ -355,7 +355,7 @@ impl Play {
 
     /// Checks that everything has the desired version, and that no node is cordoned that was not cordoned before.
     fn whole(&self, when: &str, cordoned: &[String]) -> Result<(), String> {
-        let seen = see(&self.fake.world(), &policy(&self.shape));
+        let seen = observe(&self.fake.world(), &policy(&self.shape));
         let wanted = self.shape.version;
         let hosts = self.shape.hosts();
         let mut wrong: Vec<String> =

@@ -54,10 +54,10 @@ fn rsyslog(dir: &Path, port: u16) -> Server {
     Server(command.spawn().unwrap())
 }
 
-fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
+fn until<T>(what: &str, mut poll: impl FnMut() -> Option<T>) -> T {
     let begun = Instant::now();
     loop {
-        if let Some(found) = look() {
+        if let Some(found) = poll() {
             return found;
         }
         assert!(begun.elapsed() < Duration::from_secs(60), "{what}");

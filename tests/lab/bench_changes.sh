@@ -28,22 +28,22 @@ source=()
 echo "version: $(echo 'kubeadm version -o short' | on cp1); load average before: $(cut -d' ' -f1 /proc/loadavg)"
 
 # Waits until everything that kubeadm runs on the host is healthy, as a careful engineer does before the next host.
-well='export KUBECONFIG=/etc/kubernetes/admin.conf
+healthy='export KUBECONFIG=/etc/kubernetes/admin.conf
 etcd() {
     p=/etc/kubernetes/pki/etcd
     kubectl --kubeconfig /dev/null --request-timeout=3s --server https://127.0.0.1:2379 --certificate-authority $p/ca.crt \
         --client-certificate $p/healthcheck-client.crt --client-key $p/healthcheck-client.key get --raw /health 2>/dev/null | grep -q true
 }
 local_() { sed /certificate-authority-data/d /etc/kubernetes/admin.conf | kubectl --kubeconfig /dev/stdin --request-timeout=3s --insecure-skip-tls-verify --server "https://127.0.0.1:$1" get --raw "$2" >/dev/null 2>&1; }
-well() { etcd && local_ 6443 /readyz && local_ 10257 /healthz && local_ 10259 /healthz; }
-until well; do sleep 0.5; done'
+healthy() { etcd && local_ 6443 /readyz && local_ 10257 /healthz && local_ 10259 /healthz; }
+until healthy; do sleep 0.5; done'
 
 renew_by_hand() { # The manifests are moved away for 20 s, so that the kubelet creates all static pods again.
     local h
     for h in $planes; do
         { echo 'set -e; kubeadm certs renew all >/dev/null 2>&1; mkdir -p /run/away; cd /etc/kubernetes/manifests'
           echo 'for m in etcd kube-apiserver kube-controller-manager kube-scheduler; do mv $m.yaml /run/away/; done; sleep 20; mv /run/away/*.yaml .; sleep 2'
-          echo "$well"; } | on "$h"
+          echo "$healthy"; } | on "$h"
     done
 }
 argument_by_hand() { # COMPONENT FLAG: adds the flag to kubeadm's manifest, so that the kubelet creates the pod again
@@ -52,7 +52,7 @@ argument_by_hand() { # COMPONENT FLAG: adds the flag to kubeadm's manifest, so t
         { echo "set -e; m=/etc/kubernetes/manifests/$1.yaml; sed 's/^\( *\)- $1\$/&\n\1- --$2/' \$m >/etc/kubernetes/.new"
           echo "id() { ctr -n k8s.io containers ls -q 'labels.\"io.kubernetes.container.name\"==$1' | sort; }; before=\$(id); mv /etc/kubernetes/.new \$m"
           echo 'fresh() { for i in $(id); do case " $(echo $before) " in *" $i "*) ;; *) return 0 ;; esac; done; return 1; }; until fresh; do sleep 0.5; done'
-          echo "$well"; } | on "$h"
+          echo "$healthy"; } | on "$h"
     done
 }
 table() { case $1 in etcd) echo etcd ;; kube-apiserver) echo apiserver ;; kube-controller-manager) echo controller_manager ;; *) echo scheduler ;; esac; }

@@ -39,11 +39,11 @@ up() {
 }
 ask() { curl --noproxy '*' -sf -m 5 -o /dev/null "http://$1:30080/hostname"; }
 read_() {
-    local well=0 failed=0 a
+    local succeeded=0 failed=0 a
     while :; do
         for a in "$@"; do
-            if ask "$a"; then well=$((well + 1)); else failed=$((failed + 1)); fi
-            echo "$well of $((well + failed)) requests answered, $failed failed" >"$work/reads"
+            if ask "$a"; then succeeded=$((succeeded + 1)); else failed=$((failed + 1)); fi
+            echo "$succeeded of $((succeeded + failed)) requests answered, $failed failed" >"$work/reads"
             sleep 0.1
         done
     done

@@ -30,10 +30,10 @@ pub fn same(before: &str, after: &str, what: &str) {
 
 /// Waits until `look` succeeds, and returns its result. The limit is `seconds` on a machine of normal speed. The error
 /// names what was waited for and the last state.
-pub fn wait_for<T>(what: &str, seconds: u64, mut look: impl FnMut() -> Result<T, String>) -> T {
+pub fn wait_for<T>(what: &str, seconds: u64, mut poll: impl FnMut() -> Result<T, String>) -> T {
     let (begun, limit) = (std::time::Instant::now(), patience(seconds));
     loop {
-        let last = match look() {
+        let last = match poll() {
             Ok(seen) => return seen,
             Err(last) => last,
         };
@@ -57,7 +57,7 @@ pub struct Flipped {
 }
 
 impl Flipped {
-    pub fn mend(self) {
+    pub fn repair(self) {
         std::fs::remove_file(&self.path).unwrap();
         std::fs::rename(&self.good, &self.path).unwrap();
     }

@@ -26,7 +26,7 @@ fn kubectl(lab: &Lab, node: &str, line: &str) -> String {
     text
 }
 
-fn well(out: &Output) {
+fn assert_success(out: &Output) {
     assert!(out.status.success(), "{}{}", stdout(out), stderr(out));
 }
 
@@ -56,7 +56,7 @@ fn is_settled(lab: &Lab, inventory: &str, through: &str, nodes: &[&str]) {
     let planes: Vec<&str> = nodes.iter().copied().filter(|n| n.starts_with("cp")).collect();
     assert_eq!(members(lab, through), planes);
     let path = lab.file("admin.conf");
-    well(&lab.provision(&["kubeconfig", "-i", inventory, "-o", &path]));
+    assert_success(&lab.provision(&["kubeconfig", "-i", inventory, "-o", &path]));
     let kept = lab.kubectl(&path, &["get", "configmap", "before", "-o", "name"]);
     assert_eq!(kept.trim(), "configmap/before");
 }
@@ -65,10 +65,10 @@ pub fn come_and_go(lab: &Lab) {
     let small = without(lab, "small.toml", &["cp4", "cp5", "w2"]);
     let grown = without(lab, "grown.toml", &["cp4", "cp5"]);
     let apply = |inventory: &str| lab.provision(&["apply", "-y", "-i", inventory, "-b", &lab.bundle()]);
-    well(&apply(&small));
+    assert_success(&apply(&small));
     kubectl(lab, "cp1", "create configmap before");
     println!("-- a worker comes");
-    well(&apply(&grown));
+    assert_success(&apply(&grown));
     is_settled(lab, &grown, "cp1", &["cp1", "cp2", "cp3", "w1", "w2"]);
     a_worker_goes(lab, &grown);
     is_settled(lab, &small, "cp1", &["cp1", "cp2", "cp3", "w1"]);
@@ -87,7 +87,7 @@ pub fn come_and_go(lab: &Lab) {
     let replace = |old, new, inventory| ["node", "replace", old, new, "--confirm", old, "-i", inventory, "-b", &bundle];
     lab.killed_at(&replace("cp1", "cp4", &first), "cp4", "the join of cp4", "test -e /etc/kubernetes/pki/etcd/ca.crt");
     let out = lab.provision(&replace("cp1", "cp4", &first));
-    well(&out);
+    assert_success(&out);
     println!("{}   after {} s", stdout(&out), begun.elapsed().as_secs());
     is_settled(lab, &first, "cp2", &["cp2", "cp3", "cp4", "w1"]);
     // kubeadm's list of API servers contains only those that exist.
@@ -99,15 +99,15 @@ pub fn come_and_go(lab: &Lab) {
     lab.destroy("cp3");
     let both = without(lab, "both.toml", &["cp1", "w2"]);
     let (command, saved) = (["node", "replace", "cp3", "cp5", "-i", &both, "-b", &bundle], lab.file("replace.json"));
-    well(&lab.provision(&[&command[..], &["--save-plan", &saved]].concat()));
+    assert_success(&lab.provision(&[&command[..], &["--save-plan", &saved]].concat()));
     let out = lab.provision(&[&command[..], &["--plan", &saved]].concat());
-    well(&out);
+    assert_success(&out);
     println!("{}", stdout(&out));
     assert!(stdout(&out).contains("does not answer") && stdout(&out).contains("both.toml:"), "{}", stdout(&out));
     let second = without(lab, "second.toml", &["cp1", "cp3", "w2"]);
     is_settled(lab, &second, "cp2", &["cp2", "cp4", "cp5", "w1"]);
     let out = lab.provision(&["status", "-i", &second]);
-    well(&out);
+    assert_success(&out);
 }
 
 /// At first the disruption budget allows no eviction, and then one at a time. The workload answers all the time.
@@ -145,13 +145,13 @@ fn a_worker_goes(lab: &Lab, inventory: &str) {
         "kubectl --kubeconfig /etc/kubernetes/admin.conf get node w2 -o 'jsonpath={.spec.unschedulable}' | grep true";
     lab.killed_at(&remove, "cp1", "the drain of w2", drained);
     let out = lab.provision(&remove);
-    well(&out);
+    assert_success(&out);
     println!("{}   after {} s", stdout(&out), begun.elapsed().as_secs());
     assert!(stdout(&out).contains("its host is reset") && stdout(&out).contains("grown.toml:"), "{}", stdout(&out));
     lab.must("w2", "! ls /etc/kubernetes /var/lib/kubelet /etc/provision /usr/local/bin/kubelet 2>/dev/null");
     lab.must("w1", &format!("! grep -r '{}' /etc/systemd/system/provision-pod-routes.service", lab.address("w2")));
     kubectl(lab, "cp1", "rollout status deploy/web --timeout=300s");
-    let (asked, failed) = (reader.well.load(Ordering::Relaxed), reader.failed.load(Ordering::Relaxed));
+    let (asked, failed) = (reader.succeeded.load(Ordering::Relaxed), reader.failed.load(Ordering::Relaxed));
     println!("   asked {asked} times, {failed} failed");
     assert!(asked > 50 && failed == 0, "{failed} of {} requests failed", asked + failed);
 }

@@ -24,21 +24,21 @@ pub fn workload(lab: &Lab, available: u32) -> String {
 /// Requests the workload through each node in turn until this is dropped.
 pub struct Reader {
     stop: Arc<AtomicBool>,
-    pub well: Arc<AtomicUsize>,
+    pub succeeded: Arc<AtomicUsize>,
     pub failed: Arc<AtomicUsize>,
 }
 
 impl Reader {
     pub fn start(nodes: Vec<SocketAddr>) -> Self {
-        let this = Self { stop: Arc::default(), well: Arc::default(), failed: Arc::default() };
-        let (stop, well, failed) = (Arc::clone(&this.stop), Arc::clone(&this.well), Arc::clone(&this.failed));
+        let this = Self { stop: Arc::default(), succeeded: Arc::default(), failed: Arc::default() };
+        let (stop, succeeded, failed) = (Arc::clone(&this.stop), Arc::clone(&this.succeeded), Arc::clone(&this.failed));
         std::thread::spawn(move || {
             for node in nodes.iter().cycle() {
                 if stop.load(Ordering::Relaxed) {
                     break;
                 }
                 match ask(*node) {
-                    Ok(()) => well.fetch_add(1, Ordering::Relaxed),
+                    Ok(()) => succeeded.fetch_add(1, Ordering::Relaxed),
                     Err(e) => {
                         println!("   {node} did not answer: {e}");
                         failed.fetch_add(1, Ordering::Relaxed)
@@ -210,10 +210,13 @@ pub fn lives(lab: &Lab) {
     lab.until("w1", "the end of the writer", 60, "! systemctl is-active lab-writer");
     let (_, writes) = lab.exec("w1", "cat /run/writes");
     println!("{}", lab.exec("w1", "cat /run/failed 2>/dev/null").1);
-    let (well, failed) = (reader.well.load(Ordering::Relaxed), reader.failed.load(Ordering::Relaxed));
-    println!("   asked {well} times, {failed} failed; writes (well, at the second try, lost): {}", writes.trim());
+    let (succeeded, failed) = (reader.succeeded.load(Ordering::Relaxed), reader.failed.load(Ordering::Relaxed));
+    println!(
+        "   asked {succeeded} times, {failed} failed; writes (succeeded, at the second try, lost): {}",
+        writes.trim()
+    );
     // The target is no failed request, as on a machine without other load. One in a thousand is allowed for a machine
     // that pauses.
-    assert!(well > 200 && failed * 1000 <= well, "{failed} of {} requests failed", well + failed);
+    assert!(succeeded > 200 && failed * 1000 <= succeeded, "{failed} of {} requests failed", succeeded + failed);
     assert!(writes.trim().ends_with(" 0"), "writes were lost: {writes}");
 }

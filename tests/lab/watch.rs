@@ -2,19 +2,19 @@
 
 use super::harness::Lab;
 
-/// Creates one object after the other, and retries each failed request once. Writes `well again lost` after each
+/// Creates one object after the other, and retries each failed request once. Writes `succeeded again lost` after each
 /// object.
 const WRITER: &str = r#"
-n=0 well=0 again=0 lost=0
+n=0 succeeded=0 again=0 lost=0
 k="kubectl --kubeconfig /run/admin.conf --request-timeout=8s"
 make() { said=$($k create configmap "watched-$1" 2>&1); }
 while [ ! -e /run/stop ]; do
     n=$((n + 1))
-    if make $n; then well=$((well + 1))
+    if make $n; then succeeded=$((succeeded + 1))
     # That it is there already says that only the answer was lost.
     elif echo "$n: $said" >>/run/failed; sleep 1; make $n || case $said in *"already exists"*) ;; *) false ;; esac; then again=$((again + 1))
     else lost=$((lost + 1)); fi
-    echo "$well $again $lost" >/run/writes.partial; mv /run/writes.partial /run/writes
+    echo "$succeeded $again $lost" >/run/writes.partial; mv /run/writes.partial /run/writes
     sleep 0.3
 done
 "#;
@@ -69,8 +69,8 @@ impl<'a> Watch<'a> {
         self.lab.until("w1", "the end of the writer", 60, "! systemctl is-active lab-writer");
         let (_, writes) = self.lab.exec("w1", "cat /run/writes");
         let counts: Vec<u32> = writes.split_whitespace().map(|n| n.parse().unwrap()).collect();
-        let [well, again, lost] = counts.as_slice() else { panic!("{writes}") };
-        let made = well + again + lost;
+        let [succeeded, again, lost] = counts.as_slice() else { panic!("{writes}") };
+        let made = succeeded + again + lost;
         let last = format!("grep -x watched-{made} /run/seen || {{ tail -n 3 /run/seen; exit 1; }}");
         self.lab.until("w1", "the last object to be seen by the watch", 30, &last);
         let (_, unseen) = self
@@ -80,11 +80,11 @@ impl<'a> Watch<'a> {
         let (_, watches) = self.lab.exec("w1", "grep -c begun /run/watches");
         self.lab.must("w1", "touch /run/stop-watch; systemctl stop lab-watcher");
         println!(
-            "   written at the first try: {well}, at the second: {again}, lost: {lost}; watches: {}; not seen: {}",
+            "   written at the first try: {succeeded}, at the second: {again}, lost: {lost}; watches: {}; not seen: {}",
             watches.trim(),
             unseen.lines().count()
         );
-        assert!(*well > 20 && *lost == 0, "writes were lost: {failed}");
+        assert!(*succeeded > 20 && *lost == 0, "writes were lost: {failed}");
         assert_eq!(unseen.trim(), "", "the watch did not show all");
     }
 }

@@ -81,7 +81,7 @@ fn carry_out(schedule: &mut Schedule) -> Result<usize> {
             running.push_back(index);
         }
         let Some(index) = running.pop_front() else { break };
-        schedule.end(index, End::Well);
+        schedule.end(index, End::Succeeded);
         done += 1;
     }
     if schedule.is_done() { Ok(done) } else { Err(Error::failed("the schedule came to a halt")) }

@@ -1,7 +1,7 @@
 //! Compares the reader of ssh_config with `ssh -G`, for the same files and names.
 
 use proptest::prelude::*;
-use provision::inventory::ssh_config::{Found, Query, find, parse};
+use provision::inventory::ssh_config::{HostSettings, Query, find, parse};
 
 const NAMES: [&str; 5] = ["w1", "w2", "cp1.example", "10.0.0.1", "other"];
 
@@ -64,7 +64,7 @@ fn said(file: &std::path::Path, name: &str) -> Vec<(String, String)> {
 }
 
 /// The result of `provision` in the form of `ssh -G`.
-fn ours(found: &Found, name: &str) -> (String, String, String, Vec<String>, Option<String>, bool) {
+fn ours(found: &HostSettings, name: &str) -> (String, String, String, Vec<String>, Option<String>, bool) {
     let jump = found.proxy_jump.clone().filter(|hops| !hops.is_empty()).map(|hops| {
         // ssh prints the last jump host in its parts, and the others as written.
         hops.join(",").replace("ssh://", "")

@@ -6,7 +6,7 @@ use provision::core::error::Result;
 use provision::fake::{FakeCluster, FakeConnector};
 use provision::host::Connector as _;
 use provision::inventory::Inventory;
-use provision::plan::{Order, Stage, beyond, has_joined, may_replace, nobody_answers, order, removal, without};
+use provision::plan::{Order, Stage, api_unreachable, beyond, has_joined, may_replace, order, removal, without};
 
 use crate::support::world::{Hosts, connect, drains, execute, plan};
 
@@ -32,7 +32,7 @@ impl Command<'_> {
 
     async fn cluster_state(&self, hosts: &Hosts) -> Result<ClusterState> {
         let rest = without(self.inv, &self.names)?;
-        cluster_state(&rest, hosts, &self.names, 5).await?.ok_or_else(|| nobody_answers(false))
+        cluster_state(&rest, hosts, &self.names, 5).await?.ok_or_else(|| api_unreachable(false))
     }
 
     async fn settle(&self, hosts: &Hosts, gone: &[String]) -> Result<()> {

@@ -33,8 +33,8 @@ command -v etcd >/dev/null || skip "the program etcd is not installed on this ho
 util version >/dev/null || exit
 # Data and two files of the log, and as much again for the etcd that serves.
 needed=$((size * 2 + 268435456))
-room=$(($(df -Pk -- "$1" | tail -n 1 | tr -s ' ' | cut -d' ' -f4) * 1024))
-[ "$room" -ge $needed ] || skip "$room bytes are free below $1, $needed are needed"
+space=$(($(df -Pk -- "$1" | tail -n 1 | tr -s ' ' | cut -d' ' -f4) * 1024))
+[ "$space" -ge $needed ] || skip "$space bytes are free below $1, $needed are needed"
 # etcd maps its whole database.
 limit=$((size / 1024 + 524288))
 free=$(sed -n 's/^MemAvailable: *\([0-9]*\) kB$/\1/p' /proc/meminfo)

@@ -2,5 +2,5 @@
 # serves.
 umask 077
 mkdir -p -- "$1" || exit 1
-room=$(($(df -Pk -- "$1" | tail -n 1 | tr -s ' ' | cut -d' ' -f4) * 1024))
-[ "$room" -ge $(($2 * 3)) ] || { echo "$room bytes are free below $1, $(($2 * 3)) are needed" >&2; exit 28; }
+free=$(($(df -Pk -- "$1" | tail -n 1 | tr -s ' ' | cut -d' ' -f4) * 1024))
+[ "$free" -ge $(($2 * 3)) ] || { echo "$free bytes are free below $1, $(($2 * 3)) are needed" >&2; exit 28; }

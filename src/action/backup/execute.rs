@@ -59,7 +59,7 @@ pub(super) async fn copy(ctx: &Context, host: &str, notes: Notes<'_>) -> Result<
 pub(super) async fn upload(ctx: &Context, host: &str, action: &SendSnapshot, notes: Notes<'_>) -> Result<()> {
     let file = ctx.backup.to_drill.as_ref().ok_or_else(misplaced)?;
     let args = [ETCD_DRILL_DIR, &action.size.to_string()];
-    ctx.script(host, Script::EtcdDrillRoom, &args, DRILL_TIMEOUT, "reserve disk space for the snapshot").await?;
+    ctx.script(host, Script::EtcdDrillSpace, &args, DRILL_TIMEOUT, "reserve disk space for the snapshot").await?;
     send(ctx, host, &action.path, file, notes).await
 }
 

@@ -7,9 +7,9 @@ umask 077
 util version >/dev/null || exit
 rm -rf -- "$d" && mkdir -p -- "$d" || exit 1
 needed=$(stat -c %s /var/lib/etcd/member/snap/db 2>/dev/null || echo 0)
-room=$(($(df -Pk -- "$d" | tail -n 1 | tr -s ' ' | cut -d' ' -f4) * 1024))
-if [ "$room" -lt $((needed * 2)) ]; then
-    echo "$room bytes are free below $d; twice the $needed bytes of etcd's database are needed" >&2; exit 28
+free=$(($(df -Pk -- "$d" | tail -n 1 | tr -s ' ' | cut -d' ' -f4) * 1024))
+if [ "$free" -lt $((needed * 2)) ]; then
+    echo "$free bytes are free below $d; twice the $needed bytes of etcd's database are needed" >&2; exit 28
 fi
 etcdctl --endpoints https://127.0.0.1:2379 --cacert $p/ca.crt --cert $p/healthcheck-client.crt --key $p/healthcheck-client.key \
     snapshot save "$d/snapshot.db" >&2 || exit 1

@@ -25,18 +25,18 @@ pub(crate) async fn spread(
 ) -> Result<()> {
     let timeout_s = action.timeout_s;
     available(ctx, host, timeout_s).await?;
-    let Some(before) = look(ctx, host, action).await? else { return Ok(()) };
+    let Some(before) = read_placement(ctx, host, action).await? else { return Ok(()) };
     let delete = kubectl(["-n", NAMESPACE, "delete", "pod", &before.pod, "--ignore-not-found", "--timeout=60s"]);
     ctx.must(host, delete.timeout(END), &format!("delete the pod {}", before.pod)).await?;
     available(ctx, host, timeout_s).await?;
-    let Some(after) = look(ctx, host, action).await? else { return Ok(()) };
+    let Some(after) = read_placement(ctx, host, action).await? else { return Ok(()) };
     notes(StepNote::Text(format!("the scheduler keeps all pods of CoreDNS on {}", after.node.escape_debug())));
     let mark = format!("{MARK_PREFIX}{DNS_MARK}={}", after.mark);
     let annotate = kubectl(["-n", NAMESPACE, "annotate", "deployment", DNS, "--overwrite", &mark]);
     ctx.must(host, annotate, "annotate the Deployment of CoreDNS").await.map(drop)
 }
 
-async fn look(ctx: &Context, host: &str, action: &SpreadDns) -> Result<Option<Crowded>> {
+async fn read_placement(ctx: &Context, host: &str, action: &SpreadDns) -> Result<Option<Crowded>> {
     let answers = ctx.host(host)?.probe(&action.probes()).await?;
     crowded(&answers).ok_or_else(|| {
         Error::failed("failed to read the nodes and the pods of CoreDNS")

@@ -15,7 +15,7 @@ use crate::inventory::{CniPlugin, EtcdMode, Inventory, Node};
 /// workers may have failed since the plan was created.
 pub(crate) async fn cordon(ctx: &Context, through: &str, node: &str, version: &str) -> Result<()> {
     let _turn = ctx.cordoning.lock().await;
-    let answer = ctx.ask(through, nodes_probe()).await?;
+    let answer = ctx.probe(through, nodes_probe()).await?;
     if let Answer::Shell { code: 0, stdout, .. } = &answer {
         let objects = nodes(stdout)?;
         if let Some(other) = other_plane_away(&ctx.inventory, &objects, node) {
@@ -62,7 +62,7 @@ pub(crate) async fn others_are_healthy(ctx: &Context, host: &str) -> Result<()> 
     let Some(own) = planes.iter().find(|n| n.name == host).filter(|_| planes.len() > 1) else { return Ok(()) };
     let mut objects = None;
     for plane in &planes {
-        if let Answer::Shell { code: 0, stdout, .. } = ctx.ask(&plane.name, nodes_probe()).await? {
+        if let Answer::Shell { code: 0, stdout, .. } = ctx.probe(&plane.name, nodes_probe()).await? {
             objects = Some(nodes(&stdout)?);
             break;
         }
@@ -94,7 +94,7 @@ async fn why_unhealthy(ctx: &Context, plane: &Node, own: &Node) -> Result<Option
     if ctx.inventory.etcd.mode != EtcdMode::Stacked {
         return Ok(None);
     }
-    let Answer::Shell { code: 0, stdout, .. } = ctx.ask(&plane.name, etcd_probe()).await? else {
+    let Answer::Shell { code: 0, stdout, .. } = ctx.probe(&plane.name, etcd_probe()).await? else {
         return Ok(Some(format!("etcd does not answer on {}", plane.name)));
     };
     let mine = std::net::SocketAddr::new(own.address, 2379).to_string();

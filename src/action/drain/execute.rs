@@ -121,7 +121,7 @@ async fn empty(
 
 /// The pods on the node that a drain still has to evict.
 async fn left(ctx: &Context, through: &str, node: &str) -> Result<Vec<String>> {
-    let answer = ctx.ask(through, pods_probe(node)).await?;
+    let answer = ctx.probe(through, pods_probe(node)).await?;
     movable_pods(&answer).ok_or_else(|| {
         let stderr = if let Answer::Shell { stderr, .. } = &answer { stderr.as_str() } else { "" };
         Error::failed(format!("failed to list the pods of {node}")).on(through).command(FailedCommand::new(

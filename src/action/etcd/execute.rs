@@ -54,7 +54,7 @@ pub(crate) async fn client(ctx: &Context, host: &str, peers: &[String], wanted: 
 pub(crate) async fn enter(ctx: &Context, host: &str, member: &str, peer_url: &str, peers: &[String]) -> Result<()> {
     let mut found = None;
     for peer in peers {
-        if let Answer::Shell { code: 0, stdout, .. } = ctx.ask(peer, etcd_probe()).await? {
+        if let Answer::Shell { code: 0, stdout, .. } = ctx.probe(peer, etcd_probe()).await? {
             found = Some((peer.as_str(), stdout));
             break;
         }

@@ -94,7 +94,7 @@ impl Authority<'_> {
     /// certificate. The host also has the key, which is not read here.
     async fn existing(&self, ctx: &Context, wanted: Option<&Digest>) -> Result<Option<(&str, String)>> {
         for peer in self.peers {
-            let key = ctx.ask(peer, Probe::File(format!("{}/ca.key", self.dir))).await?;
+            let key = ctx.probe(peer, Probe::File(format!("{}/ca.key", self.dir))).await?;
             let cert = content(ctx, peer, &format!("{}/ca.crt", self.dir)).await?;
             let Some(cert) = cert.filter(|_| matches!(key, Answer::File(_))) else { continue };
             let fits = wanted.is_none_or(|w| *w == Digest::of(cert.as_bytes()));
@@ -208,7 +208,7 @@ pub(crate) async fn secret(ctx: &Context, host: &str, path: &str, key: &SecretSt
 
 /// The content of a file. `None` when the file does not exist or is not text.
 pub(crate) async fn content(ctx: &Context, host: &str, path: &str) -> Result<Option<String>> {
-    let Answer::File(file) = ctx.ask(host, Probe::Content(path.into())).await? else { return Ok(None) };
+    let Answer::File(file) = ctx.probe(host, Probe::Content(path.into())).await? else { return Ok(None) };
     Ok(file.content.and_then(|bytes| String::from_utf8(bytes).ok()))
 }
 

@@ -117,7 +117,7 @@ impl Context {
     }
 
     /// Sends one probe to a host.
-    pub(crate) async fn ask(&self, host: &str, probe: Probe) -> Result<Answer> {
+    pub(crate) async fn probe(&self, host: &str, probe: Probe) -> Result<Answer> {
         let mut answers = self.host(host)?.probe(&[probe]).await?;
         answers.pop().ok_or_else(|| Error::failed("the host gave no answer").on(host))
     }

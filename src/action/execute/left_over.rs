@@ -11,7 +11,7 @@ use crate::host::{DEFAULT_TIMEOUT, Script};
 /// How the command of an earlier run ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Ended {
-    Well,
+    Succeeded,
     Badly,
 }
 
@@ -27,7 +27,7 @@ pub(crate) async fn left_over(ctx: &Context, host: &str, unit: &str, limit: Dura
         let said = ctx.script(host, Script::LeftOver, &[unit], DEFAULT_TIMEOUT, attempted).await?;
         match said.text().trim() {
             "" => return Ok(None),
-            "0" => return Ok(Some(Ended::Well)),
+            "0" => return Ok(Some(Ended::Succeeded)),
             "running" if Instant::now() < until => tokio::time::sleep(Duration::from_secs(1)).await,
             "running" => {
                 return Err(Error::failed(format!("{unit}.service, which an earlier run started, still runs"))
@@ -91,15 +91,15 @@ mod tests {
         std::fs::set_permissions(at("systemctl"), std::fs::Permissions::from_mode(0o755)).unwrap();
         let script = Script::LeftOver.text().replace("/run/provision", &dir.path().display().to_string());
         let path = format!("{}:{}", dir.path().display(), std::env::var("PATH").unwrap_or_default());
-        let look = || {
+        let poll = || {
             let mut shell = std::process::Command::new("sh");
             let output = shell.args(["-c", &script, "sh", "u"]).env("PATH", &path).output().unwrap();
             assert!(output.status.success());
             String::from_utf8(output.stdout).unwrap()
         };
-        assert_eq!(look(), "running\n");
+        assert_eq!(poll(), "running\n");
         std::fs::write(at("u.exit"), "1\n").unwrap();
-        assert_eq!(look(), "1\n");
-        assert_eq!(look(), "");
+        assert_eq!(poll(), "1\n");
+        assert_eq!(poll(), "");
     }
 }

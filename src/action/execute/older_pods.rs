@@ -19,7 +19,7 @@ const ROLLOUT: Duration = Duration::from_secs(1800);
 /// # Errors
 /// The pods cannot be listed.
 pub(crate) async fn older_pods(ctx: &Context, host: &str, since: &str) -> Result<Vec<Behind>> {
-    match ctx.ask(host, Query::TokenPods.probe(&[])).await? {
+    match ctx.probe(host, Query::TokenPods.probe(&[])).await? {
         Answer::Shell { code: 0, stdout, .. } => Ok(behind(&stdout, since)),
         Answer::Shell { stderr, .. } => Err(Error::failed("failed to list the pods")
             .on(host)

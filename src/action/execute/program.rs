@@ -81,7 +81,7 @@ impl Program {
     ) -> Result<T> {
         let ProgramCopy { blob: content, digest, .. } = &self.copy;
         let size = content.size();
-        let kept = matches!(ctx.ask(host, Probe::Blob(digest.clone())).await?, Answer::Blob(s) if s == size);
+        let kept = matches!(ctx.probe(host, Probe::Blob(digest.clone())).await?, Answer::Blob(s) if s == size);
         if !kept {
             ctx.host(host)?.put_blob(content, digest, size, &|_| {}).await?;
         }

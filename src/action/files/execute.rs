@@ -23,7 +23,7 @@ pub(crate) async fn remove(ctx: &Context, host: &str, path: &str) -> Result<()> 
 }
 
 pub(crate) async fn remove_others(ctx: &Context, host: &str, action: &RemoveOtherFiles) -> Result<()> {
-    let listed = ctx.ask(host, Probe::Dir(action.dir.clone())).await?;
+    let listed = ctx.probe(host, Probe::Dir(action.dir.clone())).await?;
     let unknown = || Error::failed(format!("failed to list {}", action.dir)).on(host);
     for path in action.others(&listed).ok_or_else(unknown)? {
         remove(ctx, host, &path).await?;
@@ -33,7 +33,7 @@ pub(crate) async fn remove_others(ctx: &Context, host: &str, action: &RemoveOthe
 
 pub(crate) async fn write_block(ctx: &Context, host: &str, action: &WriteBlock) -> Result<()> {
     let WriteBlock { path, marker, lines } = action;
-    let (old, mode) = match ctx.ask(host, Probe::Content(path.into())).await? {
+    let (old, mode) = match ctx.probe(host, Probe::Content(path.into())).await? {
         Answer::File(file) => {
             let content =
                 file.content.ok_or_else(|| Error::failed(format!("{path} is not a regular file")).on(host))?;

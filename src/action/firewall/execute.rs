@@ -60,7 +60,7 @@ async fn test(ctx: &Context, host: &str, action: &LoadFirewall, before: &BTreeSe
     let until = Instant::now() + Duration::from_secs(action.undo_s) / 3;
     // The rules accept packets of existing connections, so only a new connection shows that they accept provision.
     ctx.host(host)?.reconnect().await;
-    ctx.ask(host, loaded_probe(version_of(&action.rules))).await?;
+    ctx.probe(host, loaded_probe(version_of(&action.rules))).await?;
     loop {
         let failing = failing(ctx, host, action).await;
         let new: Vec<&str> = failing.difference(before).map(String::as_str).collect();
@@ -79,14 +79,14 @@ async fn test(ctx: &Context, host: &str, action: &LoadFirewall, before: &BTreeSe
 /// The connections to the host that the cluster needs and that fail now. A host that cannot test reports nothing.
 async fn failing(ctx: &Context, host: &str, action: &LoadFirewall) -> BTreeSet<String> {
     let tests = action.tests.iter().map(|(peer, ports)| async move {
-        let answer = ctx.ask(peer, reach_probe(&action.address, ports)).await.ok()?;
+        let answer = ctx.probe(peer, reach_probe(&action.address, ports)).await.ok()?;
         let closed = filtered_ports(&answer, &action.address);
         let closed: Vec<String> = closed.intersection(ports).map(u16::to_string).collect();
         (!closed.is_empty()).then(|| format!("{peer} does not reach TCP port {}", closed.join(", ")))
     });
     let mut all: BTreeSet<String> = futures::future::join_all(tests).await.into_iter().flatten().collect();
     if let Some(through) = &action.through {
-        let kubelet = ctx.ask(through, Query::Kubelet.probe(&[host])).await;
+        let kubelet = ctx.probe(through, Query::Kubelet.probe(&[host])).await;
         if matches!(kubelet, Ok(Answer::Shell { code, .. }) if code != 0) {
             all.insert(format!("the API server on {through} does not reach the kubelet"));
         }
@@ -103,7 +103,7 @@ async fn locked_out(ctx: &Context, host: &str, action: &LoadFirewall, error: Err
         let answer = match ctx.host(host) {
             Ok(connection) => {
                 connection.reconnect().await;
-                ctx.ask(host, loaded_probe(version_of(&action.rules))).await
+                ctx.probe(host, loaded_probe(version_of(&action.rules))).await
             }
             Err(error) => return error,
         };

@@ -33,19 +33,19 @@ pub(crate) async fn pass(
     let nodes: Vec<&str> = wave.nodes.iter().filter(marked).map(String::as_str).collect();
     let begun = Instant::now();
     let (limit, soak) = (Duration::from_secs(wave.timeout_s), Duration::from_secs(wave.soak_s));
-    let mut well_since: Option<Instant> = None;
+    let mut healthy_since: Option<Instant> = None;
     let mut reported = String::new();
     loop {
         match check(ctx, host, &nodes, wave).await {
             Ok(()) => {
-                let since = *well_since.get_or_insert_with(Instant::now);
+                let since = *healthy_since.get_or_insert_with(Instant::now);
                 if since.elapsed() >= soak {
                     break;
                 }
             }
             Err(error) if begun.elapsed() >= limit => return Err(all_back(ctx, host, &nodes, wave, error).await),
             Err(error) => {
-                well_since = None;
+                healthy_since = None;
                 let why = error.to_string();
                 if why != reported {
                     notes(StepNote::Text(why.clone()));
@@ -78,9 +78,9 @@ async fn all_back(ctx: &Context, host: &str, nodes: &[&str], wave: &Gate, error:
 async fn check(ctx: &Context, host: &str, nodes: &[&str], wave: &Gate) -> Result<()> {
     let answers = ctx.host(host)?.probe(&[nodes_probe()]).await?;
     for name in nodes {
-        let well =
+        let healthy =
             node_object(&answers, name).is_some_and(|n| n.ready && plain_version(&n.kubelet_version) == wave.version);
-        if !well {
+        if !healthy {
             return Err(Error::failed(format!("{name} is not Ready at {}", wave.version)));
         }
         system_pods(ctx, host, name).await?;

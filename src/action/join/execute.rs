@@ -38,14 +38,14 @@ pub(crate) async fn join(ctx: &Context, host: &str, action: &KubeadmJoin) -> Res
         return Ok(());
     }
     let mut last = Error::failed("there is no control plane to join through").on(host);
-    for sponsor in &action.sponsors {
+    for join_host in &action.join_hosts {
         let prepared = async {
             if action.control_plane && ctx.inventory.etcd.mode == EtcdMode::Stacked {
-                remove_stale(ctx, sponsor, host).await?;
+                remove_stale(ctx, join_host, host).await?;
             }
             // With external CAs there are no CA keys to share, and the certificates are already on the host.
             let uploads = action.control_plane && !ctx.inventory.certificates.is_external();
-            credentials(ctx, sponsor, uploads).await
+            credentials(ctx, join_host, uploads).await
         };
         let credentials = match prepared.await {
             Ok(credentials) => credentials,
@@ -65,7 +65,7 @@ pub(crate) async fn join(ctx: &Context, host: &str, action: &KubeadmJoin) -> Res
         // The token is only for this join. If it cannot be deleted, it expires after 15 minutes.
         let id = credentials.token.expose_secret().split('.').next().unwrap_or_default().to_owned();
         let delete = kubeadm(["token", "delete", &id]).timeout(Duration::from_secs(20));
-        let _ = ctx.run(sponsor, &delete).await;
+        let _ = ctx.run(join_host, &delete).await;
         return result;
     }
     Err(Error::failed("no control plane gave credentials for the join")
@@ -100,36 +100,36 @@ fn kubeadm<'a>(args: impl IntoIterator<Item = &'a str>) -> Command {
 
 /// Creates credentials for one join. The token expires after 15 minutes and the certificate key after 2 hours, so
 /// neither is kept for the next join.
-async fn credentials(ctx: &Context, sponsor: &str, uploads: bool) -> Result<Credentials> {
+async fn credentials(ctx: &Context, join_host: &str, uploads: bool) -> Result<Credentials> {
     let made = ctx
         .must(
-            sponsor,
+            join_host,
             kubeadm(["token", "create", "--ttl", "15m", "--description", "provision"]).secret(),
             "create a join token",
         )
         .await?;
-    let token = token(&made.text()).map_err(|e| e.on(sponsor))?;
-    let certificate_key = if uploads { Some(upload_certs(ctx, sponsor).await?) } else { None };
-    let Answer::File(file) = ctx.ask(sponsor, Probe::Content(CLUSTER_CA.into())).await? else {
-        return Err(Error::failed(format!("there is no {CLUSTER_CA}")).on(sponsor));
+    let token = token(&made.text()).map_err(|e| e.on(join_host))?;
+    let certificate_key = if uploads { Some(upload_certs(ctx, join_host).await?) } else { None };
+    let Answer::File(file) = ctx.probe(join_host, Probe::Content(CLUSTER_CA.into())).await? else {
+        return Err(Error::failed(format!("there is no {CLUSTER_CA}")).on(join_host));
     };
     let pem = String::from_utf8_lossy(&file.content.unwrap_or_default()).into_owned();
-    let address = ctx.inventory.hosts.iter().find(|h| h.name == sponsor).map(|h| h.address);
-    let address = address.ok_or_else(|| Error::failed(format!("{sponsor} is not in the inventory")))?;
+    let address = ctx.inventory.hosts.iter().find(|h| h.name == join_host).map(|h| h.address);
+    let address = address.ok_or_else(|| Error::failed(format!("{join_host} is not in the inventory")))?;
     let endpoint = std::net::SocketAddr::new(address, crate::cluster::kubeadm::API_PORT).to_string();
-    Ok(Credentials { endpoint, token, ca_hash: ca_hash(&pem).map_err(|e| e.on(sponsor))?, certificate_key })
+    Ok(Credentials { endpoint, token, ca_hash: ca_hash(&pem).map_err(|e| e.on(join_host))?, certificate_key })
 }
 
-async fn upload_certs(ctx: &Context, sponsor: &str) -> Result<SecretString> {
-    let node = ctx.inventory.nodes().into_iter().find(|n| n.name == sponsor);
-    let node = node.ok_or_else(|| Error::failed(format!("{sponsor} is not in the inventory")))?;
+async fn upload_certs(ctx: &Context, join_host: &str) -> Result<SecretString> {
+    let node = ctx.inventory.nodes().into_iter().find(|n| n.name == join_host);
+    let node = node.ok_or_else(|| Error::failed(format!("{join_host} is not in the inventory")))?;
     let path = "/run/provision/kubeadm-upload-certs.yaml";
     let content = upload_certs_document(&ctx.inventory, &node)?.into_bytes();
-    ctx.host(sponsor)?.write_file(&FileSpec { path: path.into(), content, mode: 0o600 }).await?;
+    ctx.host(join_host)?.write_file(&FileSpec { path: path.into(), content, mode: 0o600 }).await?;
     let command = kubeadm(["init", "phase", "upload-certs", "--upload-certs", "--config", path]).secret();
-    let made = ctx.must(sponsor, command, "upload the certificates").await;
-    let _ = ctx.run(sponsor, &Command::new(["rm", "-f", "--", path])).await;
-    certificate_key(&made?.text()).map_err(|e| e.on(sponsor))
+    let made = ctx.must(join_host, command, "upload the certificates").await;
+    let _ = ctx.run(join_host, &Command::new(["rm", "-f", "--", path])).await;
+    certificate_key(&made?.text()).map_err(|e| e.on(join_host))
 }
 
 /// Checks that the API answers this host at `endpoint`. kubeadm and the kubelet would retry
@@ -157,7 +157,7 @@ fn unit_of(verb: &str) -> String {
 /// because the earlier one may have changed nothing. If it left an incomplete state, the new command fails too,
 /// and the next plan cleans up.
 async fn is_done(ctx: &Context, host: &str, verb: &str) -> Result<bool> {
-    Ok(left_over(ctx, host, &unit_of(verb), KUBEADM_TIMEOUT).await? == Some(Ended::Well))
+    Ok(left_over(ctx, host, &unit_of(verb), KUBEADM_TIMEOUT).await? == Some(Ended::Succeeded))
 }
 
 /// Runs kubeadm with the configuration `config`.
@@ -232,7 +232,7 @@ mod tests {
             config: String::new(),
             ignore_preflight_errors: Vec::new(),
             skip_phases: Vec::new(),
-            sponsors: ["cp1", "cp2"].map(str::to_owned).into(),
+            join_hosts: ["cp1", "cp2"].map(str::to_owned).into(),
         };
         assert!(join(&ctx, "cp3", &action).await.is_err(), "there is no kubeadm on these machines");
         let log = cluster.world().log.clone();

@@ -49,7 +49,7 @@ pub(crate) async fn etcd(ctx: &Context, through: &str, action: &LeaveEtcd) -> Re
 /// Errors: one of them is not healthy at `until`. The member was not removed.
 async fn others_are_healthy(ctx: &Context, through: &str, node: &str, wanted: &[String], until: Instant) -> Result<()> {
     loop {
-        let members = match ctx.ask(through, etcd_probe()).await? {
+        let members = match ctx.probe(through, etcd_probe()).await? {
             Answer::Shell { code: 0, stdout, .. } => Members::read(&stdout).map_err(|e| e.on(through))?,
             _ => Members::default(),
         };
@@ -74,7 +74,7 @@ async fn others_are_healthy(ctx: &Context, through: &str, node: &str, wanted: &[
 ///
 /// Errors: `Refused` when etcd would lose its quorum, `Failed` when etcd does not answer.
 pub(crate) async fn remove_member(ctx: &Context, through: &str, node: &str, address: Option<IpAddr>) -> Result<()> {
-    let Answer::Shell { code: 0, stdout, .. } = ctx.ask(through, etcd_probe()).await? else {
+    let Answer::Shell { code: 0, stdout, .. } = ctx.probe(through, etcd_probe()).await? else {
         return Err(Error::new(Kind::Failed, format!("etcd does not answer, so {node} cannot be removed from it"))
             .on(through)
             .hint("`provision status` shows which members are healthy; if a majority is lost for good, run `provision etcd restore`"));
@@ -112,7 +112,7 @@ pub(crate) async fn remove_member(ctx: &Context, through: &str, node: &str, addr
 /// member, and kubeadm joins no control plane while a member is dead.
 pub(crate) async fn remove_stale(ctx: &Context, through: &str, node: &str) -> Result<()> {
     let address = ctx.inventory.hosts.iter().find(|h| h.name == node).map(|h| h.address);
-    let Answer::Shell { code: 0, stdout, .. } = ctx.ask(through, etcd_probe()).await? else { return Ok(()) };
+    let Answer::Shell { code: 0, stdout, .. } = ctx.probe(through, etcd_probe()).await? else { return Ok(()) };
     let members = Members::read(&stdout).map_err(|e| e.on(through))?;
     match members.of(node, address) {
         Some(member) if !member.healthy => remove_member(ctx, through, node, address).await,
@@ -124,7 +124,7 @@ pub(crate) async fn remove_stale(ctx: &Context, through: &str, node: &str) -> Re
 /// the pods would be listed for another minute, and the annotations of the etcd pod would lead kubeadm to a
 /// member that no longer exists.
 pub(crate) async fn forget(ctx: &Context, through: &str, node: &str) -> Result<()> {
-    let answer = ctx.ask(through, kubeadm_status_probe()).await?;
+    let answer = ctx.probe(through, kubeadm_status_probe()).await?;
     let status = kubeadm_status(&answer).unwrap_or_default();
     let without = without_endpoint(status, node);
     if without != status {

@@ -39,7 +39,7 @@ pub(crate) async fn renew(ctx: &Context, host: &str, action: &RenewCertificates)
     left_over(ctx, host, UNIT, TIMEOUT).await?;
     let command = Command::new(["kubeadm", "certs", "renew", "all"]).timeout(TIMEOUT).unit(UNIT);
     ctx.must(host, command, "renew the certificates").await?;
-    let Answer::Shell { code: 0, stdout, .. } = ctx.ask(host, certs_probe(&[])).await? else {
+    let Answer::Shell { code: 0, stdout, .. } = ctx.probe(host, certs_probe(&[])).await? else {
         return Err(Error::failed("failed to read the certificates").on(host));
     };
     let now = certificates(&stdout).map_err(|e| e.on(host))?;

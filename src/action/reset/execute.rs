@@ -49,7 +49,7 @@ pub(crate) async fn partial(
 /// Removes the files kept of failed joins, except the newest. The control plane that answered has the same data and
 /// keys. The files of a failed init are kept, because they may be all that remains of a cluster.
 async fn forget_older_joins(ctx: &Context, host: &str) -> Result<()> {
-    let Answer::Dir(mut names) = ctx.ask(host, Probe::Dir(STATE_DIR.into())).await? else { return Ok(()) };
+    let Answer::Dir(mut names) = ctx.probe(host, Probe::Dir(STATE_DIR.into())).await? else { return Ok(()) };
     names.retain(|name| name.starts_with(OF_JOIN));
     names.sort();
     names.pop();
@@ -86,7 +86,7 @@ pub(crate) async fn host(ctx: &Context, host: &str, action: &ResetHost) -> Resul
     leave(ctx, node, member, false).await?;
     clear(ctx, host, "", "clear the node", &|_| {}).await?;
     let (units, files, dirs) = (units.join(" "), files.join(" "), dirs.join(" "));
-    ctx.script(host, Script::Bare, &[&units, &files, &dirs], TIMEOUT, "reset the host").await.map(drop)
+    ctx.script(host, Script::Uninstall, &[&units, &files, &dirs], TIMEOUT, "reset the host").await.map(drop)
 }
 
 fn unanswered(node: &str, through: &str) -> Error {
@@ -99,10 +99,10 @@ fn unanswered(node: &str, through: &str) -> Error {
 /// Removes the node from the cluster through another control plane: its etcd member, then its node object. Returns
 /// whether such a control plane answered.
 ///
-/// Errors: `Refused` when etcd would lose its quorum. With `must_tell` also when a control plane that has
+/// Errors: `Refused` when etcd would lose its quorum. With `answer_required` also when a control plane that has
 /// joined the cluster does not answer: the cluster may count the etcd member of this node, and would lose its
 /// quorum without the node's data.
-async fn leave(ctx: &Context, node: &str, member: bool, must_tell: bool) -> Result<bool> {
+async fn leave(ctx: &Context, node: &str, member: bool, answer_required: bool) -> Result<bool> {
     let others: Vec<_> = ctx
         .inventory
         .control_planes()
@@ -118,9 +118,9 @@ async fn leave(ctx: &Context, node: &str, member: bool, must_tell: bool) -> Resu
             )
             .await?;
         if !object.ok() {
-            if must_tell
+            if answer_required
                 && member
-                && matches!(ctx.ask(&other.name, Probe::File(JOINED_FILE.into())).await?, Answer::File(_))
+                && matches!(ctx.probe(&other.name, Probe::File(JOINED_FILE.into())).await?, Answer::File(_))
             {
                 silent = Some(unanswered(node, &other.name));
             }

@@ -29,7 +29,7 @@ pub(crate) async fn approve(ctx: &Context, action: &ApproveServing, notes: Notes
     let mut named = BTreeSet::new();
     loop {
         let mut failed = None;
-        let found = Serving::read(&ctx.ask(through, serving_probe(&action.kubelets)).await?, &action.kubelets);
+        let found = Serving::read(&ctx.probe(through, serving_probe(&action.kubelets)).await?, &action.kubelets);
         if let Some(found) = &found {
             for (node, why) in found.refused.iter().filter(|(node, _)| named.insert((*node).clone())) {
                 notes(StepNote::Text(format!("Warning: {node}: refused the {why}")));

@@ -70,13 +70,13 @@ pub(crate) async fn control_plane(
     notes: &(dyn Fn(StepNote) + Send + Sync),
 ) -> Result<()> {
     let ControlPlaneSettings { node, address, others, config, wanted, timeout_s } = action;
-    let well = |node: &str, address: &str| WaitControlPlane {
+    let health_check = |node: &str, address: &str| WaitControlPlane {
         node: node.to_owned(),
         address: address.to_owned(),
         timeout_s: *timeout_s,
     };
     for (name, address) in others {
-        let other = well(name, address);
+        let other = health_check(name, address);
         let answers = ctx.host(name)?.probe(&other.probes()).await?;
         if !other.satisfied(&answers) {
             return Err(Error::refused(format!("the control plane on {name} is not healthy; {node} was not changed"))
@@ -96,7 +96,7 @@ pub(crate) async fn control_plane(
     let path = stage(ctx, host, config).await?;
     let all = components.join(" ");
     let args = [path.as_str(), if certificate { "yes" } else { "no" }, &all, SETTINGS_DIR];
-    let own = well(node, address);
+    let own = health_check(node, address);
     let done = async {
         unit(ctx, host, Script::ControlPlaneSettings, &args, PODS_TIMEOUT).await?;
         let healthy = tokio::select! {
@@ -128,7 +128,9 @@ async fn keeps_failing(ctx: &Context, host: &str, components: &[String]) -> Erro
     let mut before = None;
     loop {
         tokio::time::sleep(STARTS_PAUSE).await;
-        let Some(now) = ctx.ask(host, starts_probe(components)).await.ok().as_ref().and_then(starts) else { continue };
+        let Some(now) = ctx.probe(host, starts_probe(components)).await.ok().as_ref().and_then(starts) else {
+            continue;
+        };
         if let Some((name, times)) = failing(before.get_or_insert_with(|| now.clone()), &now) {
             return Error::failed(format!("{name} ended {times} times after it was started with the new settings"))
                 .on(host);
@@ -185,7 +187,7 @@ pub(crate) async fn kubelet(
     if ctx.inventory.cni.plugin != CniPlugin::None {
         served.insert("node".into(), true);
     }
-    let flags = match ctx.ask(host, Probe::Content("/var/lib/kubelet/kubeadm-flags.env".into())).await? {
+    let flags = match ctx.probe(host, Probe::Content("/var/lib/kubelet/kubeadm-flags.env".into())).await? {
         Answer::File(file) => String::from_utf8_lossy(&file.content.unwrap_or_default()).into_owned(),
         _ => String::new(),
     };
@@ -249,7 +251,7 @@ pub(crate) async fn ready_again(
 
 /// The pods of a node, and whether each of them is ready. The entry `node` is the node itself.
 pub(crate) async fn ready(ctx: &Context, through: &str, node: &str) -> Result<BTreeMap<String, bool>> {
-    match ctx.ask(through, ready_pods_probe(node)).await? {
+    match ctx.probe(through, ready_pods_probe(node)).await? {
         answer @ Answer::Shell { code: 0, .. } => Ok(ready_pods(&answer)),
         Answer::Shell { stderr, .. } => Err(Error::failed(format!("failed to list the pods of {node}"))
             .on(through)

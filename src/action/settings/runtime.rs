@@ -28,13 +28,13 @@ pub(crate) async fn settings(
     let [new_config, new_unit] = ["containerd.toml", "containerd.service"].map(|f| format!("{SETTINGS_STAGE}/{f}"));
     files::execute::write(ctx, host, &new_config, config, 0o600).await?;
     files::execute::write(ctx, host, &new_unit, unit, 0o600).await?;
-    let well = |after: &'static str| {
+    let health_check = |after: &'static str| {
         let served = &served;
         async move { ready_again(ctx, (through, node), served, *timeout_s, after, notes).await }
     };
     let done = async {
         script(ctx, host, &["try", &new_config, &new_unit]).await?;
-        well("containerd got new settings").await
+        health_check("containerd got new settings").await
     };
     let Err(error) = done.await else { return script(ctx, host, &["done"]).await };
     // An unreachable node may be healthy, so nothing is rolled back. The next run continues here.
@@ -43,7 +43,7 @@ pub(crate) async fn settings(
     }
     let again = async {
         script(ctx, host, &["back"]).await?;
-        well("containerd was rolled back").await
+        health_check("containerd was rolled back").await
     };
     Err(match again.await {
         Ok(()) => error.hint(format!(

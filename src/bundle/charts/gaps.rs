@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 
-use super::helm::{Helm, Release};
+use super::helm::{Helm, HelmRelease};
 use crate::bundle::manifest::{Addon, Artifact, ArtifactKind, BundleManifest};
 use crate::bundle::proven::Proven;
 use crate::bundle::store::Bundle;
@@ -85,7 +85,7 @@ pub fn known_addons(inv: &Inventory, bundle: &Bundle) -> Result<Vec<Addon>> {
         };
         let packed = helm.keep(&proven(bundle, &addon.digest)?)?;
         let values = chart.values_texts();
-        let mut scan = helm.scan(&Release::of(chart, &packed, &values, &inv.cluster.version, &apis))?;
+        let mut scan = helm.scan(&HelmRelease::of(chart, &packed, &values, &inv.cluster.version, &apis))?;
         let of_chart = |a: &&Artifact| a.kind == ArtifactKind::Chart && a.digest == addon.digest;
         let named = bundle.manifest().artifacts.iter().find(of_chart).map(|a| a.name.as_str()).unwrap_or_default();
         scan.add_known(named, &addon.version, &chart.ignore_images)?;

@@ -24,7 +24,7 @@ const MAX_RENDERED: u64 = MAX_TEXT;
 const NO_PROXY_THERE: &str = "http://127.0.0.1:9";
 
 /// A release to render.
-pub(super) struct Release<'a> {
+pub(super) struct HelmRelease<'a> {
     pub(super) name: &'a str,
     pub(super) namespace: &'a str,
     pub(super) chart: &'a Path,
@@ -39,7 +39,7 @@ pub(super) struct Release<'a> {
     pub(super) skip_schema: bool,
 }
 
-impl<'a> Release<'a> {
+impl<'a> HelmRelease<'a> {
     /// The release of a chart of the inventory. `packed` is the path of the packaged chart, `apis` are the API versions
     /// of the cluster.
     pub(super) fn of(
@@ -97,7 +97,7 @@ impl Helm {
 
     /// The images and API versions in the objects of a release, rendered for an installation and for an upgrade.
     /// Blocks.
-    pub(super) fn scan(&self, release: &Release<'_>) -> Result<Scan> {
+    pub(super) fn scan(&self, release: &HelmRelease<'_>) -> Result<Scan> {
         let mut all = Scan::default();
         for upgrade in [true, false] {
             let rendered = self.template(release, upgrade)?;
@@ -109,7 +109,7 @@ impl Helm {
     }
 
     /// The objects of a release as YAML. Blocks.
-    pub(super) fn template(&self, release: &Release<'_>, upgrade: bool) -> Result<String> {
+    pub(super) fn template(&self, release: &HelmRelease<'_>, upgrade: bool) -> Result<String> {
         let attempted = || format!("failed to render the release {} in {}", release.name, release.namespace);
         let args = self.arguments(release, upgrade, attempted)?;
         let (out, err) = (self.dir.path().join("stdout"), self.dir.path().join("stderr"));
@@ -124,7 +124,12 @@ impl Helm {
         read_text(&out).context(attempted)
     }
 
-    fn arguments(&self, release: &Release<'_>, upgrade: bool, attempted: impl Fn() -> String) -> Result<Vec<String>> {
+    fn arguments(
+        &self,
+        release: &HelmRelease<'_>,
+        upgrade: bool,
+        attempted: impl Fn() -> String,
+    ) -> Result<Vec<String>> {
         // The working directory of helm is its private directory, so the path must be absolute.
         let chart = std::path::absolute(release.chart).context(attempted)?.to_string_lossy().into_owned();
         let version = format!("v{}", release.kubernetes);
@@ -185,10 +190,10 @@ impl Helm {
 }
 
 /// The error for a chart that helm refuses to render.
-fn refusal(release: &Release<'_>, status: &str, stderr: &str, attempted: String) -> Error {
+fn refusal(release: &HelmRelease<'_>, status: &str, stderr: &str, attempted: String) -> Error {
     let command = format!("helm template {} CHART --namespace {} ...", release.name, release.namespace);
     // helm's own message would name the proxy that this program sets, which would confuse the user.
-    if let Some(url) = asked_web(stderr) {
+    if let Some(url) = requested_url(stderr) {
         return Error::invalid(format!(
             "{attempted}: its values.schema.json refers to {url}, and a chart has no network while it is rendered"
         ))
@@ -213,7 +218,7 @@ fn refusal(release: &Release<'_>, status: &str, stderr: &str, attempted: String)
 }
 
 /// The URL that helm tried to read.
-fn asked_web(stderr: &str) -> Option<String> {
+fn requested_url(stderr: &str) -> Option<String> {
     let at = stderr.find(NO_PROXY_THERE.trim_start_matches("http://"))?;
     let before = stderr.get(..at)?;
     let start = before.rfind("http://").max(before.rfind("https://"))?;
@@ -252,7 +257,7 @@ mod tests {
 
     /// The error for a chart that cannot be rendered.
     fn refused(helm: &Helm) -> String {
-        let release = Release {
+        let release = HelmRelease {
             name: "web",
             namespace: "shop",
             chart: Path::new("web.tgz"),

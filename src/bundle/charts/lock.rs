@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use super::gaps::{addon_inputs, apis_for, manifest_inputs};
-use super::helm::{Helm, Release};
+use super::helm::{Helm, HelmRelease};
 use super::images::{Scan, images_in};
 use super::local::{form, keep, path_source, read_chart, read_file};
 use super::pack::{MAX_CHART, Meta, meta_of};
@@ -70,7 +70,7 @@ pub(super) fn of_manifest(m: &LockedManifest) -> String {
 }
 
 /// The charts and manifests of the lock, and those to lock in this run.
-pub(crate) struct Asked<'a> {
+pub(crate) struct Selection<'a> {
     /// All charts and manifests, in the order in which they are installed.
     pub(crate) all: &'a Inventory,
     /// The charts and manifests to lock in this run.
@@ -84,7 +84,7 @@ pub(crate) struct Asked<'a> {
 ///
 /// Errors (`Invalid`), among others: two charts of the same name and version with different bytes.
 pub(crate) async fn lock_addons(
-    asked: &Asked<'_>,
+    asked: &Selection<'_>,
     files: &[LockedFile],
     registries: &Registries<'_>,
     sink: &dyn Sink,
@@ -175,7 +175,7 @@ async fn helm(web: &Web<'_>, files: &[LockedFile]) -> Result<std::sync::Arc<Helm
 }
 
 /// A packaged chart in the cache, and its origin.
-struct Found {
+struct CachedChart {
     path: PathBuf,
     sha256: Digest,
     source: String,
@@ -199,7 +199,7 @@ async fn lock_chart(
         ChartFrom::Path(path) => {
             let sha256 = keep(read_chart(inv, path).await?).await?;
             let (path, source) = (cached(&sha256), path_source(path));
-            Found { path, sha256, source, manifest: None, index_url: None, index_without_digest: false }
+            CachedChart { path, sha256, source, manifest: None, index_url: None, index_without_digest: false }
         }
     };
     let inputs = addon_inputs(chart, &inv.cluster.version, &apis);
@@ -209,7 +209,7 @@ async fn lock_chart(
         let packed = Proven::of_cache(&path, &sha256)?;
         let meta = meta_of(&packed, &shown)?;
         let (packed, values) = (helm.keep(&packed)?, owned.values_texts());
-        let mut scan = helm.scan(&Release::of(&owned, &packed, &values, &kubernetes, &apis))?;
+        let mut scan = helm.scan(&HelmRelease::of(&owned, &packed, &values, &kubernetes, &apis))?;
         scan.add_known(&meta.name, &meta.version, &owned.ignore_images)?;
         scan.add_others(&owned.images, NamedBy::Inventory, "the inventory's `images`", &[]);
         Ok((meta, scan))
@@ -240,7 +240,7 @@ async fn lock_chart(
     })
 }
 
-async fn from_repo(base: &str, chart: &str, version: &str, registries: &Registries<'_>) -> Result<Found> {
+async fn from_repo(base: &str, chart: &str, version: &str, registries: &Registries<'_>) -> Result<CachedChart> {
     let index_url = format!("{}/index.yaml", base.trim_end_matches('/'));
     let text =
         registries.web.file(&index_url).text(MAX_INDEX).await?.ok_or_else(|| {
@@ -260,15 +260,22 @@ async fn from_repo(base: &str, chart: &str, version: &str, registries: &Registri
         None => hash_remote(&ask).await?,
     };
     let path = fetch(&ask, &sha256, &|_, _| {}).await?;
-    Ok(Found { path, sha256, source: url, manifest: None, index_url: Some(index_url), index_without_digest })
+    Ok(CachedChart { path, sha256, source: url, manifest: None, index_url: Some(index_url), index_without_digest })
 }
 
-async fn from_registry(image: &ImageName, registries: &Registries<'_>) -> Result<Found> {
+async fn from_registry(image: &ImageName, registries: &Registries<'_>) -> Result<CachedChart> {
     let source = format!("oci://{}/{}", image.registry, image.repository);
     let pulled = registries.manifest(image, &image.tag).await.context(|| format!("failed to find {source}"))?;
     let sha256 = carried(&pulled.bytes, &format!("{source} {}", image.tag))?;
     let path = fetch(&registries.blob(image, &sha256).at_most(MAX_CHART), &sha256, &|_, _| {}).await?;
-    Ok(Found { path, sha256, source, manifest: Some(pulled.digest), index_url: None, index_without_digest: false })
+    Ok(CachedChart {
+        path,
+        sha256,
+        source,
+        manifest: Some(pulled.digest),
+        index_url: None,
+        index_without_digest: false,
+    })
 }
 
 /// The digest of the packaged chart in an OCI manifest; `shown` names the manifest in errors.

@@ -21,7 +21,7 @@ pub(super) use build::{add_addons, addons};
 pub use egress::{Outside, egress};
 pub use gaps::{addon_gaps, addon_inputs, known_addons};
 pub use local::keep_local;
-pub(super) use lock::{Asked, lock_addons};
+pub(super) use lock::{Selection, lock_addons};
 pub use requests::{Copies, Pods, Resources, Toleration, requests};
 pub use why::{Naming, Why, chart_warnings, naming, why};
 pub(crate) use yaml::check_yaml;

@@ -3,7 +3,7 @@
 use std::io::Read as _;
 
 use super::gaps::{apis_for, apis_of_manifests, helm_of, is_of, known_addons, proven};
-use super::helm::Release;
+use super::helm::HelmRelease;
 use crate::bundle::limit::MAX_TEXT;
 use crate::bundle::manifest::ArtifactKind;
 use crate::bundle::store::Bundle;
@@ -41,7 +41,7 @@ pub(super) fn for_each_rendered(
         before.extend(addon.apis.iter().cloned());
         let packed = helm.keep(&proven(bundle, &addon.digest)?)?;
         let values = chart.values_texts();
-        let yaml = helm.template(&Release::of(chart, &packed, &values, &inv.cluster.version, &apis), false)?;
+        let yaml = helm.template(&HelmRelease::of(chart, &packed, &values, &inv.cluster.version, &apis), false)?;
         each(&format!("release {}", chart.name), &yaml)?;
     }
     Ok(())

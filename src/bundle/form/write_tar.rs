@@ -112,7 +112,7 @@ struct Writer<'a> {
     place: &'a Path,
     made: Made,
     current: Option<(File, Sha256)>,
-    room: u64,
+    remaining: u64,
     /// The size of the complete tar, in bytes.
     total: u64,
 }
@@ -120,16 +120,17 @@ struct Writer<'a> {
 impl<'a> Writer<'a> {
     fn new(place: &'a Path, volume: Option<u64>, total: u64) -> Self {
         let made = Made { partials: Vec::new(), split: volume.map(|size| (size, Vec::new())), list: None };
-        Self { place, made, current: None, room: 0, total }
+        Self { place, made, current: None, remaining: 0, total }
     }
 
     fn write(&mut self, mut bytes: &[u8]) -> Result<()> {
         while !bytes.is_empty() {
-            if self.room == 0 {
+            if self.remaining == 0 {
                 self.close()?;
                 self.open()?;
             }
-            let (now, later) = bytes.split_at(usize::try_from(self.room).map_or(bytes.len(), |r| r.min(bytes.len())));
+            let (now, later) =
+                bytes.split_at(usize::try_from(self.remaining).map_or(bytes.len(), |r| r.min(bytes.len())));
             let (Some((file, hasher)), Some(path)) = (&mut self.current, self.made.partials.last()) else {
                 break;
             };
@@ -137,7 +138,7 @@ impl<'a> Writer<'a> {
             if self.made.split.is_some() {
                 hasher.update(now);
             }
-            self.room -= now.len() as u64;
+            self.remaining -= now.len() as u64;
             bytes = later;
         }
         Ok(())
@@ -151,7 +152,7 @@ impl<'a> Writer<'a> {
         let path = with_suffix(&target, ".partial");
         let file = File::create(&path).writing(&path, Some(self.total))?;
         self.made.partials.push(path);
-        self.room = self.made.split.as_ref().map_or(u64::MAX, |(size, _)| *size);
+        self.remaining = self.made.split.as_ref().map_or(u64::MAX, |(size, _)| *size);
         self.current = Some((file, Sha256::new()));
         Ok(())
     }

@@ -47,7 +47,7 @@ impl Candidate {
 }
 
 /// The packages by name and by what they provide.
-pub struct Catalog {
+pub struct PackageIndex {
     kind: PackageKind,
     arch: &'static str,
     all: Vec<Candidate>,
@@ -58,7 +58,7 @@ pub struct Catalog {
     set_aside: usize,
 }
 
-impl Catalog {
+impl PackageIndex {
     /// An empty catalog for packages of this type and architecture (with Debian's name).
     #[must_use]
     pub fn new(kind: PackageKind, arch: &'static str) -> Self {
@@ -156,11 +156,10 @@ impl Catalog {
     #[must_use]
     pub fn is(&self, index: usize, relation: &Relation) -> bool {
         let own = self.get(index);
-        (own.name == relation.name && relation.takes(self.kind, &own.version))
-            || self
-                .provided
-                .get(&relation.name)
-                .is_some_and(|p| p.iter().any(|(i, v)| *i == index && relation.takes_provided(self.kind, v.as_deref())))
+        (own.name == relation.name && relation.accepts(self.kind, &own.version))
+            || self.provided.get(&relation.name).is_some_and(|p| {
+                p.iter().any(|(i, v)| *i == index && relation.accepts_provided(self.kind, v.as_deref()))
+            })
     }
 
     /// The packages that satisfy a relation, the preferred one first: packages with the name itself, then those that
@@ -168,13 +167,13 @@ impl Catalog {
     #[must_use]
     pub fn matching(&self, relation: &Relation) -> Vec<usize> {
         let mut found = self.named(&relation.name);
-        found.retain(|i| relation.takes(self.kind, &self.get(*i).version));
+        found.retain(|i| relation.accepts(self.kind, &self.get(*i).version));
         let mut others: Vec<usize> = self
             .provided
             .get(&relation.name)
             .into_iter()
             .flatten()
-            .filter(|(i, v)| relation.takes_provided(self.kind, v.as_deref()) && !found.contains(i))
+            .filter(|(i, v)| relation.accepts_provided(self.kind, v.as_deref()) && !found.contains(i))
             .map(|(i, _)| *i)
             .collect();
         others.sort_by(|a, b| {

@@ -2,7 +2,7 @@
 
 use super::fetch::{MAX_INDEX, MAX_SMALL, unpack};
 use super::origin::Origin;
-use super::{Catalog, Keyring, Release, parse_release, read_index};
+use super::{Keyring, PackageIndex, ReleaseFile, parse_release, read_index};
 use crate::bundle::fetch::fetch;
 use crate::bundle::proven::Proven;
 use crate::core::error::{Context as _, Error, Result};
@@ -11,7 +11,7 @@ use crate::oci::http::Web;
 
 /// A Release file with a verified signature.
 pub(super) struct Signed {
-    release: Release,
+    release: ReleaseFile,
     /// The directory that the paths in the Release file are relative to.
     dir: String,
     origin: Origin,
@@ -72,8 +72,8 @@ pub(super) async fn read_packages(
     repository: &PackageRepository,
     index: usize,
     arch: Arch,
-    mut catalog: Catalog,
-) -> Result<(Catalog, Origin)> {
+    mut catalog: PackageIndex,
+) -> Result<(PackageIndex, Origin)> {
     let flat = repository.components.is_empty();
     let indices: Vec<String> = if flat {
         vec!["Packages".into()]

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::io::BufRead;
 
-use super::catalog::{Candidate, Catalog, inside};
+use super::catalog::{Candidate, PackageIndex, inside};
 use super::relation::parse_deb;
 use super::stanza::{Stanza, each_stanza, render};
 use crate::core::error::{Error, Result};
@@ -37,7 +37,7 @@ pub fn read_index(
     reader: &mut dyn BufRead,
     repository: usize,
     arch: &str,
-    catalog: &mut Catalog,
+    catalog: &mut PackageIndex,
 ) -> Result<()> {
     each_stanza(what, reader, &mut |stanza| {
         let own = stanza.must(what, "Architecture")?;
@@ -88,7 +88,7 @@ mod tests {
     use super::*;
     use crate::inventory::PackageKind;
 
-    fn catalog(stanzas: &[&str]) -> Result<Catalog> {
+    fn catalog(stanzas: &[&str]) -> Result<PackageIndex> {
         let text: String = stanzas
             .iter()
             .map(|s| {
@@ -98,7 +98,7 @@ mod tests {
                 format!("Package: {name}\nVersion: {version}\nArchitecture: amd64\nFilename: pool/{name}.deb\nSize: 1\nSHA256: {}\n{rest}\n", "0".repeat(64))
             })
             .collect();
-        let mut catalog = Catalog::new(PackageKind::Deb, "amd64");
+        let mut catalog = PackageIndex::new(PackageKind::Deb, "amd64");
         read_index("the test", &mut text.as_bytes(), 0, "amd64", &mut catalog)?;
         Ok(catalog)
     }
@@ -171,7 +171,7 @@ mod tests {
         fn deb_index_parser_does_not_panic_on_arbitrary_input(
             bytes in prop::collection::vec(any::<u8>(), 0..300), depends in "\\PC{0,40}",
         ) {
-            let mut catalog = Catalog::new(PackageKind::Deb, "amd64");
+            let mut catalog = PackageIndex::new(PackageKind::Deb, "amd64");
             let _ = read_index("the test", &mut &bytes[..], 0, "amd64", &mut catalog);
             let _ = set(&[&format!("a 1\nDepends: {depends}")], &["a"]);
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::model::LockedPackage;
 use super::origin::Origin;
-use super::{Catalog, Keyring, deb, resolve, rpm, signed};
+use super::{Keyring, PackageIndex, deb, resolve, rpm, signed};
 use crate::bundle::progress::reported;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::{Outcome, Sink};
@@ -45,7 +45,7 @@ async fn lock_one(
     names: &[&str],
     now: Option<i64>,
 ) -> Result<Vec<LockedPackage>> {
-    let mut catalog = Catalog::new(kind, arch.as_str());
+    let mut catalog = PackageIndex::new(kind, arch.as_str());
     let mut origins: BTreeMap<usize, (Origin, Arc<Keyring>)> = BTreeMap::new();
     for (index, repository) in inv.packages.repository.iter().enumerate().filter(|(_, r)| r.kind == kind) {
         let keyring = Arc::new(read_keyring(repository)?);

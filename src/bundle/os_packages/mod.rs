@@ -26,7 +26,7 @@ mod signed;
 mod stanza;
 
 pub(super) use build::{add_packages, missing_packages};
-pub use catalog::{Candidate, Catalog};
+pub use catalog::{Candidate, PackageIndex};
 pub use deb_index::read_index;
 pub use local::{index_path, local_index, local_release, local_source, repository_dir};
 pub use lock::lock_packages;
@@ -35,7 +35,7 @@ pub use modules::Modules;
 pub use openpgp::{Keyring, Open};
 pub use pool::{LocalPackage, pool_path};
 pub use relation::{Op, Relation, Requirement, compare, parse_deb, parse_rpm};
-pub use release::{Release, parse_release};
+pub use release::{ReleaseFile, parse_release};
 pub use resolve::resolve;
 pub use rpm_file::{SignedRpm, check_rpm};
 pub use rpm_index::{Index, Repomd, parse_repomd, read_primary};

@@ -81,15 +81,15 @@ impl Relation {
 
     /// Whether a package with this version satisfies the constraint.
     #[must_use]
-    pub fn takes(&self, kind: PackageKind, version: &str) -> bool {
+    pub fn accepts(&self, kind: PackageKind, version: &str) -> bool {
         self.constraint.as_ref().is_none_or(|(op, wanted)| op.holds(compare(kind, version, wanted)))
     }
 
     /// Whether a package that provides the name satisfies the relation. When it provides the name without a version,
     /// that satisfies only a relation without a constraint.
     #[must_use]
-    pub fn takes_provided(&self, kind: PackageKind, version: Option<&str>) -> bool {
-        version.map_or(self.constraint.is_none(), |v| self.takes(kind, v))
+    pub fn accepts_provided(&self, kind: PackageKind, version: Option<&str>) -> bool {
+        version.map_or(self.constraint.is_none(), |v| self.accepts(kind, v))
     }
 }
 

@@ -11,7 +11,7 @@ const MAX_FILES: usize = 100_000;
 
 /// The content of a Release file.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Release {
+pub struct ReleaseFile {
     /// The suite and the codename, when the file has them.
     pub suites: Vec<String>,
     /// The time of expiry, in seconds since 1970.
@@ -26,7 +26,7 @@ pub struct Release {
 /// Parses a Release file. Its MD5 and SHA1 digests are ignored.
 ///
 /// Errors (`Invalid`): no list of SHA256 digests, an invalid line in it, an invalid date.
-pub fn parse_release(what: &str, text: &str) -> Result<Release> {
+pub fn parse_release(what: &str, text: &str) -> Result<ReleaseFile> {
     let stanza = Stanza(text);
     let list = stanza.get("SHA256").ok_or_else(|| {
         Error::invalid(format!("{what} lists no SHA256 digests"))
@@ -47,7 +47,7 @@ pub fn parse_release(what: &str, text: &str) -> Result<Release> {
     let valid_until = stanza.get("Valid-Until").map(|date| parse_date(what, &date)).transpose()?;
     let by_hash = stanza.get("Acquire-By-Hash").is_some_and(|v| v.eq_ignore_ascii_case("yes"));
     let suites = ["Suite", "Codename"].iter().filter_map(|name| stanza.get(name)).filter(|v| !v.is_empty()).collect();
-    Ok(Release { suites, valid_until, by_hash, files })
+    Ok(ReleaseFile { suites, valid_until, by_hash, files })
 }
 
 fn parse_date(what: &str, text: &str) -> Result<i64> {
@@ -58,7 +58,7 @@ fn parse_date(what: &str, text: &str) -> Result<i64> {
         .map_err(|e| Error::invalid(format!("{what} has a date that cannot be read: `{text}`")).source(e))
 }
 
-impl Release {
+impl ReleaseFile {
     /// Refuses the Release file of another suite. One key signs several suites, and a mirror could return any of them.
     /// The rule is that of apt: the suite `NAME/updates` may be called `NAME`. The path of a flat repository is not a
     /// suite. A file without a suite, like that of `apt-ftparchive release`, is accepted. See `CheckDist` in

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use super::catalog::Catalog;
+use super::catalog::PackageIndex;
 use super::relation::{Relation, Requirement};
 use crate::core::error::{Error, Result};
 use crate::inventory::PackageKind;
@@ -17,7 +17,7 @@ const MAX_ROUNDS: usize = 200;
 ///
 /// Errors (`Invalid`): an unknown name; a dependency that no repository has, with the chain that needs it;
 /// contradicting version constraints; two chosen packages that conflict with each other.
-pub fn resolve(catalog: &Catalog, names: &[&str], base: bool) -> Result<Vec<usize>> {
+pub fn resolve(catalog: &PackageIndex, names: &[&str], base: bool) -> Result<Vec<usize>> {
     let present = if base { base_of(catalog)? } else { BTreeSet::new() };
     let mut roots = Vec::new();
     for name in names {
@@ -39,7 +39,7 @@ pub fn resolve(catalog: &Catalog, names: &[&str], base: bool) -> Result<Vec<usiz
 
 /// The packages of every minimal host: the distribution's core, the package manager and systemd, which `provision`
 /// needs.
-fn base_of(catalog: &Catalog) -> Result<BTreeSet<usize>> {
+fn base_of(catalog: &PackageIndex) -> Result<BTreeSet<usize>> {
     let own: &[&str] = match catalog.kind() {
         PackageKind::Deb => &["apt", "systemd"],
         PackageKind::Rpm => &["dnf", "systemd"],
@@ -61,7 +61,7 @@ enum Round {
 }
 
 fn closed(
-    catalog: &Catalog,
+    catalog: &PackageIndex,
     roots: &[String],
     present: &BTreeSet<usize>,
     strict: bool,
@@ -90,7 +90,7 @@ fn no_version(name: &str, pins: &[(Relation, String)]) -> Error {
 }
 
 struct Walk<'a> {
-    catalog: &'a Catalog,
+    catalog: &'a PackageIndex,
     present: &'a BTreeSet<usize>,
     pins: &'a Pins,
     strict: bool,
@@ -103,7 +103,7 @@ struct Walk<'a> {
 }
 
 impl<'a> Walk<'a> {
-    fn new(catalog: &'a Catalog, present: &'a BTreeSet<usize>, pins: &'a Pins, strict: bool) -> Self {
+    fn new(catalog: &'a PackageIndex, present: &'a BTreeSet<usize>, pins: &'a Pins, strict: bool) -> Self {
         Self {
             catalog,
             present,
@@ -158,7 +158,7 @@ impl<'a> Walk<'a> {
     fn fits_pins(&self, index: usize) -> bool {
         let own = self.catalog.get(index);
         let pins = self.pins.get(&own.name);
-        pins.is_none_or(|all| all.iter().all(|(r, _)| r.takes(self.catalog.kind(), &own.version)))
+        pins.is_none_or(|all| all.iter().all(|(r, _)| r.accepts(self.catalog.kind(), &own.version)))
     }
 
     /// Chooses a package for a dependency, unless one is present. Returns `Some` when the resolution has to start
@@ -236,7 +236,7 @@ fn is_of_rpm(relation: &Relation, kind: PackageKind) -> bool {
     kind == PackageKind::Rpm && relation.name.starts_with("rpmlib(")
 }
 
-fn refuse_conflicts(catalog: &Catalog, chosen: &BTreeMap<String, usize>) -> Result<()> {
+fn refuse_conflicts(catalog: &PackageIndex, chosen: &BTreeMap<String, usize>) -> Result<()> {
     for index in chosen.values() {
         for relation in catalog.conflicts(*index)? {
             if let Some(other) = chosen.values().find(|o| *o != index && catalog.is(**o, &relation)) {

@@ -4,7 +4,7 @@ use std::io::{BufRead, Read as _};
 
 use super::fetch::{MAX_INDEX, MAX_SMALL, unpack};
 use super::origin::Origin;
-use super::{Catalog, Index, Keyring, Modules, parse_repomd, read_primary};
+use super::{Index, Keyring, Modules, PackageIndex, parse_repomd, read_primary};
 use crate::bundle::fetch::fetch;
 use crate::bundle::proven::Proven;
 use crate::core::error::{Context as _, Error, Result};
@@ -28,8 +28,8 @@ pub(super) async fn read_packages(
     arch: Arch,
     keyring: &Keyring,
     now: Option<i64>,
-    mut catalog: Catalog,
-) -> Result<(Catalog, Origin)> {
+    mut catalog: PackageIndex,
+) -> Result<(PackageIndex, Origin)> {
     let base = repository.url.replace("{arch}", rpm_arch(arch)).trim_end_matches('/').to_owned();
     let release = format!("{base}/repodata/repomd.xml");
     let repomd = web.file(&release).bytes(MAX_SMALL).await?.ok_or_else(|| {

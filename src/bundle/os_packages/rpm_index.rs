@@ -7,7 +7,7 @@ use std::io::BufRead;
 use quick_xml::events::{BytesStart, Event};
 use quick_xml::{Reader, XmlVersion};
 
-use super::catalog::{Candidate, Catalog, inside};
+use super::catalog::{Candidate, PackageIndex, inside};
 use super::modules::Modules;
 use super::relation::{Op, parse_rpm};
 use super::rpm_local::RELATIONS;
@@ -145,7 +145,7 @@ impl Named {
     }
 }
 
-/// Adds the packages of a `primary.xml` to the catalog. Packages in `modules` are added with [`Catalog::set_aside`], so
+/// Adds the packages of a `primary.xml` to the catalog. Packages in `modules` are added with [`PackageIndex::set_aside`], so
 /// that they are never chosen. `arch` is the architecture with rpm's name.
 pub fn read_primary(
     what: &str,
@@ -153,7 +153,7 @@ pub fn read_primary(
     repository: usize,
     arch: &str,
     modules: &Modules,
-    catalog: &mut Catalog,
+    catalog: &mut PackageIndex,
 ) -> Result<()> {
     let mut package = Gathered::default();
     each_element(what, reader, &mut |around, ended| {
@@ -294,8 +294,8 @@ mod tests {
 <checksum type="sha256" pkgid="YES">SUM</checksum><size package="7"/><location href="extra.rpm"/><format/></package>
 </metadata>"#;
 
-    fn catalog(xml: &str) -> Result<Catalog> {
-        let mut catalog = Catalog::new(PackageKind::Rpm, "amd64");
+    fn catalog(xml: &str) -> Result<PackageIndex> {
+        let mut catalog = PackageIndex::new(PackageKind::Rpm, "amd64");
         let xml = xml.replace("SUM", &"0".repeat(64));
         read_primary("the test", &mut xml.as_bytes(), 0, "x86_64", &Modules::default(), &mut catalog)?;
         Ok(catalog)
@@ -343,7 +343,7 @@ mod tests {
         fn rpm_metadata_parsers_do_not_panic_on_arbitrary_input(
             bytes in prop::collection::vec(any::<u8>(), 0..300), at in 0usize..1500, put in "\\PC{0,6}",
         ) {
-            let mut empty = Catalog::new(PackageKind::Rpm, "amd64");
+            let mut empty = PackageIndex::new(PackageKind::Rpm, "amd64");
             let _ = read_primary("the test", &mut &bytes[..], 0, "x86_64", &Modules::default(), &mut empty);
             let _ = parse_repomd("the test", &bytes);
             let mut edited = PRIMARY.to_owned();

@@ -11,14 +11,14 @@ use super::{Candidate, Keyring, check_rpm};
 use crate::bundle::fetch::fetch;
 use crate::bundle::proven::Proven;
 use crate::core::error::{Context as _, Error, Result};
-use crate::oci::http::Ask;
+use crate::oci::http::WebRequest;
 
 /// Downloads a package, verifies its signature and returns the fingerprint of the key. `now` is in seconds since 1970;
 /// `None` accepts expired keys.
 ///
 /// Errors (`Invalid`): no valid signature by a key of the keyring, or another package than in the metadata.
 pub(super) async fn key_of(
-    ask: &Ask<'_>,
+    ask: &WebRequest<'_>,
     package: &Candidate,
     keyring: Arc<Keyring>,
     now: Option<i64>,

@@ -183,13 +183,13 @@ pub fn cosign_worth(keys: &[CosignKey], found: &[(CosignSignature, Vec<u8>)], si
     let (mut other, mut keyless) = (None, 0);
     for (signature, blob) in found {
         match by(keys, signature, blob) {
-            Ok(Found::Nobody { keyless: without }) => keyless += usize::from(without),
-            Ok(Found::By(key, Ok(digests))) if digests.contains(signed) => return CosignWorth::Signed(key.id.clone()),
-            Ok(Found::By(key, Ok(digests))) => {
+            Ok(Match::Nobody { keyless: without }) => keyless += usize::from(without),
+            Ok(Match::By(key, Ok(digests))) if digests.contains(signed) => return CosignWorth::Signed(key.id.clone()),
+            Ok(Match::By(key, Ok(digests))) => {
                 let digests: Vec<String> = digests.iter().map(ToString::to_string).collect();
                 other = Some(format!("the signature by the key {} is for {}", key.id, digests.join(", ")));
             }
-            Ok(Found::By(key, Err(error))) => other = Some(format!("the signature by the key {}: {error}", key.id)),
+            Ok(Match::By(key, Err(error))) => other = Some(format!("the signature by the key {}: {error}", key.id)),
             Err(error) => other = other.or_else(|| Some(error.to_string())),
         }
     }
@@ -205,7 +205,7 @@ pub fn cosign_worth(keys: &[CosignKey], found: &[(CosignSignature, Vec<u8>)], si
 }
 
 /// The signer of a signature.
-enum Found<'k> {
+enum Match<'k> {
     /// This key, with the signed digests.
     By(&'k CosignKey, Result<Vec<Digest>>),
     Nobody {
@@ -215,20 +215,20 @@ enum Found<'k> {
 
 /// Finds the key that created a signature, and the signed digests. The content of the blob is not used before the
 /// signature is verified.
-fn by<'k>(keys: &'k [CosignKey], signature: &CosignSignature, blob: &[u8]) -> Result<Found<'k>> {
+fn by<'k>(keys: &'k [CosignKey], signature: &CosignSignature, blob: &[u8]) -> Result<Match<'k>> {
     let of = |message: &[u8], signature: &[u8]| {
         keys.iter().find(|k| UnparsedPublicKey::new(k.algorithm, &k.key).verify(message, signature).is_ok())
     };
     Ok(match &signature.form {
         CosignForm::Annotation { signature, keyless } => match of(blob, signature) {
-            Some(key) => Found::By(key, cosign_payload(blob).map(|digest| vec![digest])),
-            None => Found::Nobody { keyless: *keyless },
+            Some(key) => Match::By(key, cosign_payload(blob).map(|digest| vec![digest])),
+            None => Match::Nobody { keyless: *keyless },
         },
         CosignForm::Bundle => {
             let envelope = envelope(blob)?;
             match envelope.signatures.iter().find_map(|s| of(&envelope.message, s)) {
-                Some(key) => Found::By(key, envelope.subjects()),
-                None => Found::Nobody { keyless: envelope.keyless },
+                Some(key) => Match::By(key, envelope.subjects()),
+                None => Match::Nobody { keyless: envelope.keyless },
             }
         }
     })

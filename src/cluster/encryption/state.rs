@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use serde_yaml_ng::Value;
 
+use super::changes::{KeyState, Keys, Record};
 use super::mark::Mark;
-use super::moves::{Keys, Record, Seen};
 use crate::cluster::kubeadm::{ClusterImages, ControlPlaneSettings, StaticPods};
 use crate::cluster::state::file::{is_file, text};
 use crate::core::Digest;
@@ -72,7 +72,7 @@ pub fn host_answers(path: &str, content: &SecretText, answers: &[Answer]) -> Hos
 
 /// Finds out which of the configurations the API server of a control plane reads.
 #[must_use]
-pub fn classify(inv: &Inventory, configs: &Configs, host: &HostAnswers) -> Seen {
+pub fn classify(inv: &Inventory, configs: &Configs, host: &HostAnswers) -> KeyState {
     let (mut runs, mut record) = (None, Record::Other);
     for (keys, content) in configs {
         let inv = inv.with_encryption(content);
@@ -99,7 +99,7 @@ pub fn classify(inv: &Inventory, configs: &Configs, host: &HostAnswers) -> Seen 
         // The reason is the other file, whatever the record is.
         record = Record::Current;
     }
-    Seen { begun: host.begun, staged: host.staged.clone(), runs, record, cluster: host.mark }
+    KeyState { begun: host.begun, staged: host.staged.clone(), runs, record, cluster: host.mark }
 }
 
 /// Returns the ClusterConfiguration `configuration` of a running cluster in which the API server finds the file

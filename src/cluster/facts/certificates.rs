@@ -31,12 +31,12 @@ pub async fn gather_certificates(
         if inv.etcd.runs_on(name) {
             more.extend(of_members.iter().map(String::as_str));
         }
-        async move { (name.clone(), ask(&**host, &more).await.map_err(|e| e.on(name))) }
+        async move { (name.clone(), read_certificates(&**host, &more).await.map_err(|e| e.on(name))) }
     });
     futures::stream::iter(asked).buffer_unordered(concurrency.max(1)).collect().await
 }
 
-async fn ask(host: &dyn Host, more: &[&str]) -> Result<Vec<Certificate>> {
+async fn read_certificates(host: &dyn Host, more: &[&str]) -> Result<Vec<Certificate>> {
     let found = match host.probe(&[certs_probe(more)]).await?.pop() {
         Some(Answer::Shell { code: 0, stdout, .. }) => certificates(&stdout)?,
         Some(Answer::Shell { stderr, .. }) => {

@@ -365,14 +365,14 @@ fn clocks(inv: &Inventory, facts: &Facts, all: &mut Vec<Finding>) {
 /// CAs, and then only the new one. Until a rotation or a restore has ended, nothing else is changed.
 fn authorities(inv: &Inventory, facts: &Facts, all: &mut Vec<Finding>) {
     let state = |name: &String| facts.hosts.get(name).map(|h| &h.state);
-    let of_voice = facts.api_host.as_ref().and_then(state).map(|s| s.ca.as_slice()).unwrap_or_default();
+    let cluster_cas = facts.api_host.as_ref().and_then(state).map(|s| s.ca.as_slice()).unwrap_or_default();
     for node in inv.nodes() {
         let Some(state) = state(&node.name) else { continue };
         let mut find = |check: &str, message: String, remedy: &str| {
             let (check, host, remedy) = (check.into(), node.name.clone(), remedy.into());
             all.push(Finding { check, host, severity: Severity::Error, message, remedy });
         };
-        if !of_voice.is_empty() && !state.ca.is_empty() && !state.ca.iter().any(|ca| of_voice.contains(ca)) {
+        if !cluster_cas.is_empty() && !state.ca.is_empty() && !state.ca.iter().any(|ca| cluster_cas.contains(ca)) {
             let message = "its cluster CA is not that of this cluster".into();
             find(
                 "ca",

@@ -83,9 +83,9 @@ pub fn settings_documents(inv: &Inventory, node: &Node, images: &ClusterImages) 
 
 /// Returns the configuration for `kubeadm init phase upload-certs`. Without it, kubeadm reads an address from the
 /// default route and the newest version from the internet, and an isolated host has neither.
-pub fn upload_certs_document(inv: &Inventory, sponsor: &Node) -> Result<String> {
+pub fn upload_certs_document(inv: &Inventory, join_host: &Node) -> Result<String> {
     let api = api(inv)?;
-    let init = init_configuration(inv, sponsor, api)?;
+    let init = init_configuration(inv, join_host, api)?;
     // This phase does not use the images.
     let images =
         ClusterImages { repository: "registry.k8s.io".into(), etcd_tag: None, coredns_tag: None, pause: String::new() };

@@ -24,7 +24,7 @@ const DIGITAL_SIGNATURE: u16 = 1;
 /// # Errors
 /// All differences, as text.
 pub fn checked_csr(expected: &Request, text: &str) -> Result<String, String> {
-    checked(expected, text, Found::compare)
+    checked(expected, text, Extensions::compare)
 }
 
 /// As [`checked_csr`], for a request that need not have all expected names and usages. Kubelets name no usages, and only
@@ -33,10 +33,10 @@ pub fn checked_csr(expected: &Request, text: &str) -> Result<String, String> {
 /// # Errors
 /// Everything that the request has in addition, as text.
 pub(super) fn checked_csr_within(expected: &Request, text: &str) -> Result<String, String> {
-    checked(expected, text, Found::compare_within)
+    checked(expected, text, Extensions::compare_within)
 }
 
-fn checked(expected: &Request, text: &str, compare: fn(Found, &Request) -> Vec<String>) -> Result<String, String> {
+fn checked(expected: &Request, text: &str, compare: fn(Extensions, &Request) -> Vec<String>) -> Result<String, String> {
     if text.len() > LARGEST {
         return Err(format!("it has {} bytes, more than any request", text.len()));
     }
@@ -52,7 +52,7 @@ fn checked(expected: &Request, text: &str, compare: fn(Found, &Request) -> Vec<S
         wrong.push("it is not signed with its own key".to_owned());
     }
     wrong.extend(subject(expected, &csr));
-    let mut found = Found::default();
+    let mut found = Extensions::default();
     for attribute in csr.certification_request_info.iter_attributes() {
         match attribute.parsed_attribute() {
             ParsedCriAttribute::ExtensionRequest(request) => {
@@ -87,13 +87,13 @@ fn subject(expected: &Request, csr: &X509CertificationRequest<'_>) -> Option<Str
 
 /// The content of a request's extensions.
 #[derive(Default)]
-struct Found {
+struct Extensions {
     sans: Vec<String>,
     usages: Vec<Usage>,
     other: Vec<String>,
 }
 
-impl Found {
+impl Extensions {
     fn read(&mut self, oid: &str, extension: &ParsedExtension<'_>) {
         match extension {
             ParsedExtension::SubjectAlternativeName(names) => {

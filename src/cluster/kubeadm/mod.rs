@@ -8,8 +8,8 @@ mod config;
 mod csr;
 mod discovery;
 mod expired;
-mod foundation;
 mod image_names;
+mod immutable;
 mod members;
 mod parse;
 mod pki;
@@ -30,8 +30,8 @@ pub use config::{ClusterImages, init_documents, join_document, settings_document
 pub use csr::checked_csr;
 pub use discovery::{Discovery, with_discovery};
 pub use expired::{Expired, expired};
-pub use foundation::Foundation;
 pub use image_names::{ImageNames, images_in, with_image_names};
+pub use immutable::ImmutableSettings;
 pub use members::{Left, Member, Members};
 pub use parse::{
     CORDONED_BY, EtcdHealth, EtcdMember, EtcdStatus, LEAVING, MARK_PREFIX, NodeObject, UPGRADING_TO, certificate_key,

@@ -29,7 +29,7 @@ const FOR_RSA: &str = "key encipherment";
 /// # Errors
 /// Why the request is not approved.
 pub(crate) fn approval(expected: &Request, name: &str, text: &str) -> Result<String, String> {
-    judge(expected, name, text).map_err(|mut why| {
+    evaluate(expected, name, text).map_err(|mut why| {
         if let Some((end, _)) = why.char_indices().nth(LONGEST) {
             why.truncate(end);
             why.push_str("...");
@@ -38,7 +38,7 @@ pub(crate) fn approval(expected: &Request, name: &str, text: &str) -> Result<Str
     })
 }
 
-fn judge(expected: &Request, name: &str, text: &str) -> Result<String, String> {
+fn evaluate(expected: &Request, name: &str, text: &str) -> Result<String, String> {
     if text.len() >= LARGEST {
         return Err(format!("it has {LARGEST} bytes or more"));
     }

@@ -198,12 +198,12 @@ mod tests {
         let by = |issuer: &CertifiedIssuer<'static, KeyPair>, csr: &str| {
             CertificateSigningRequestParams::from_pem(csr)?.signed_by(issuer).map(|c| c.pem())
         };
-        let judge = |text: &str| signed(&wanted, &ours.pem(), &csr, text, NOW);
+        let evaluate = |text: &str| signed(&wanted, &ours.pem(), &csr, text, NOW);
         let good = by(&ours, &csr)?;
-        let found = judge(&format!("Certificate:\n    Data:\n{}", good.replace('\n', "\r\n")))?;
+        let found = evaluate(&format!("Certificate:\n    Data:\n{}", good.replace('\n', "\r\n")))?;
         assert_eq!(found.pem, good.replace('\r', ""), "what stands round it is left out");
 
-        let why = |text: &str| judge(text).err().unwrap_or_default();
+        let why = |text: &str| evaluate(text).err().unwrap_or_default();
         assert!(why(&by(&other, &csr)?).contains("CN=other signed it, not the CA that `ca` names (CN=bank)"));
         // Another CA with the same name.
         assert!(why(&by(&ca("bank")?, &csr)?).contains("signed it"));
@@ -222,7 +222,7 @@ mod tests {
         assert!(signed(&wanted, &ours.pem(), &csr, &good, 0).is_err_and(|e| e.contains("not valid before")));
         assert!(signed(&wanted, &ours.pem(), &csr, &good, i64::MAX).is_err_and(|e| e.contains("expired on")));
         for bad in ["", "hello", &good[..good.len() / 2], &good.repeat(2), &key.serialize_pem()] {
-            assert!(judge(bad).is_err(), "{bad:?}");
+            assert!(evaluate(bad).is_err(), "{bad:?}");
         }
         assert!(why(&key.serialize_pem()).contains("private key"));
         Ok(())

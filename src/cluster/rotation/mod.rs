@@ -4,19 +4,19 @@
 //! then the new CA signs all certificates, then no node trusts the old CA any more. The nodes record their own
 //! progress, so an interrupted rotation continues where it stopped.
 
-mod family;
-mod moves;
+mod ca;
+mod changes;
 #[cfg(test)]
-mod moves_tests;
+mod changes_tests;
+mod node_state;
 mod phase;
-mod seen;
 mod unfinished;
 mod workloads;
 
-pub use family::Family;
-pub(crate) use moves::signs_with;
-pub use moves::{Move, Pair, all_moves, lacks, moves, pair};
-pub use phase::Phase;
-pub use seen::{Leaf, Seen, resolve, rotation_probes, seen};
+pub use ca::ClusterCa;
+pub(crate) use changes::signs_with;
+pub use changes::{Change, Pair, all_changes, changes, lacks, pair};
+pub use node_state::{Leaf, NodeState, node_state, resolve, rotation_probes};
+pub use phase::RotationPhase;
 pub use unfinished::{ENCRYPTION_KEY, continue_with, unfinished};
 pub use workloads::{Behind, Workloads, behind};

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 /// A phase of a rotation. Each phase ends on all nodes before the next one starts on any node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Phase {
+pub enum RotationPhase {
     /// Every node trusts both CAs, and the old one still signs
     Trust,
     /// The new CA signs, and all certificates in use are from it; the old one is still trusted
@@ -15,7 +15,7 @@ pub enum Phase {
     Drop,
 }
 
-impl Phase {
+impl RotationPhase {
     /// All phases, in their order.
     pub const ALL: [Self; 3] = [Self::Trust, Self::Switch, Self::Drop];
 

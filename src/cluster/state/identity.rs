@@ -88,8 +88,8 @@ pub fn is_valid_ca(pem: &str, now: i64) -> bool {
     })
 }
 
-fn with_cert(pem: &str, judge: impl FnOnce(&X509Certificate<'_>) -> bool) -> bool {
-    parse_x509_pem(pem.as_bytes()).is_ok_and(|(_, pem)| pem.parse_x509().is_ok_and(|cert| judge(&cert)))
+fn with_cert(pem: &str, evaluate: impl FnOnce(&X509Certificate<'_>) -> bool) -> bool {
+    parse_x509_pem(pem.as_bytes()).is_ok_and(|(_, pem)| pem.parse_x509().is_ok_and(|cert| evaluate(&cert)))
 }
 
 fn lasts(cert: &X509Certificate<'_>, now: i64, days: i64) -> bool {

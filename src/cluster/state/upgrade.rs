@@ -6,7 +6,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::kubeadm::{self, CORDONED_BY, Foundation, NodeObject, UPGRADING_TO};
+use crate::cluster::kubeadm::{self, CORDONED_BY, ImmutableSettings, NodeObject, UPGRADING_TO};
 use crate::core::version::KubeVersion;
 use crate::host::{Answer, Probe, Query};
 
@@ -31,7 +31,7 @@ pub struct UpgradeState {
     pub configured: Option<String>,
     /// The settings that a running cluster keeps. `None` when this host could not read them.
     #[serde(default)]
-    pub foundation: Option<Foundation>,
+    pub immutable: Option<ImmutableSettings>,
     /// Whether this host could read the versions of kube-proxy and CoreDNS.
     #[serde(default)]
     pub addons_read: bool,
@@ -80,9 +80,9 @@ pub fn upgrade_state(answer: &Answer) -> UpgradeState {
         etcd: text("etcd"),
         components: COMPONENTS.iter().filter_map(|c| Some(((*c).to_owned(), text(c)?))).collect(),
         configured: text("configured"),
-        foundation: text("cluster")
+        immutable: text("cluster")
             .and_then(|encoded| String::from_utf8(STANDARD.decode(encoded).ok()?).ok())
-            .and_then(|configuration| Foundation::read(&configuration)),
+            .and_then(|configuration| ImmutableSettings::read(&configuration)),
         addons_read: map.get("addons") == Some(&"read"),
         proxy: text("proxy"),
         coredns: text("coredns"),
@@ -258,10 +258,10 @@ mod tests {
     #[test]
     fn cluster_configuration_is_read_from_upgrade_probe() {
         let kept = STANDARD.encode("networking:\n  dnsDomain: site.local\n");
-        let found = upgrade_state(&shell_answer(&format!("mark=v2\ncluster={kept}\n"))).foundation;
+        let found = upgrade_state(&shell_answer(&format!("mark=v2\ncluster={kept}\n"))).immutable;
         assert_eq!(found.and_then(|f| f.domain).as_deref(), Some("site.local"));
         for nothing in ["", "cluster=\n", "cluster=###\n"] {
-            assert_eq!(upgrade_state(&shell_answer(nothing)).foundation, None, "{nothing}");
+            assert_eq!(upgrade_state(&shell_answer(nothing)).immutable, None, "{nothing}");
         }
     }
 

@@ -181,7 +181,7 @@ async fn collect(
             ChannelMsg::ExtendedData { data, .. } => {
                 output.stderr.extend(&data[..]);
                 if !started {
-                    started = take_start(&mut output.stderr);
+                    started = strip_start(&mut output.stderr);
                     if started || count(&output.stderr, PROMPT.as_bytes()) > 1 {
                         gate.send_replace(if started { Gate::Open } else { Gate::Shut });
                     }
@@ -206,7 +206,7 @@ async fn collect(
 }
 
 /// Whether standard error contains the line [`STARTED`]. If so, removes everything up to the end of that line.
-fn take_start(stderr: &mut Vec<u8>) -> bool {
+fn strip_start(stderr: &mut Vec<u8>) -> bool {
     let mark = format!("{STARTED}\n").into_bytes();
     let Some(at) = stderr.windows(mark.len()).position(|w| w == mark) else { return false };
     stderr.drain(..at + mark.len());

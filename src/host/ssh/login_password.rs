@@ -60,7 +60,7 @@ pub(super) async fn with_password(
     if allowed.contains(&MethodKind::KeyboardInteractive) {
         return interactive(session, login, password, sent).await;
     }
-    Err(takes_none(login, &allowed))
+    Err(no_password_method(login, &allowed))
 }
 
 async fn interactive(
@@ -79,7 +79,7 @@ async fn interactive(
                 return Err(more(login, &remaining_methods));
             }
             Response::Failure { remaining_methods, .. } if !is_sent() => {
-                return Err(takes_none(login, &remaining_methods));
+                return Err(no_password_method(login, &remaining_methods));
             }
             Response::Failure { .. } => return Err(refused(login, password)),
             Response::InfoRequest { prompts, .. } => prompts,
@@ -91,7 +91,7 @@ async fn interactive(
                 sent.store(true, Ordering::Relaxed);
                 vec![secret]
             }
-            asked => return Err(asks(login, password, asked, is_sent())),
+            asked => return Err(unexpected_prompt(login, password, asked, is_sent())),
         };
         let answered = session.authenticate_keyboard_interactive_respond(answers).await;
         response = answered.map_err(|e| if is_sent() { unanswered(login, password, e) } else { lost(login, e) })?;
@@ -104,7 +104,7 @@ fn named(methods: &MethodSet) -> String {
     if names.is_empty() { "nothing more".into() } else { names.join(", ") }
 }
 
-fn takes_none(login: &Login<'_>, allowed: &MethodSet) -> Error {
+fn no_password_method(login: &Login<'_>, allowed: &MethodSet) -> Error {
     Error::unreachable(format!(
         "failed to log in as {} with a password: the SSH server accepts none (it accepts {})",
         login.user,
@@ -145,7 +145,7 @@ fn more(login: &Login<'_>, methods: &MethodSet) -> Error {
 }
 
 /// The error for prompts that a password alone does not answer: a code, a new password, or the password again.
-fn asks(login: &Login<'_>, password: &Password, asked: &[Prompt], sent: bool) -> Error {
+fn unexpected_prompt(login: &Login<'_>, password: &Password, asked: &[Prompt], sent: bool) -> Error {
     if sent {
         password.refuse(login.machine);
     }

@@ -28,8 +28,8 @@ pub(super) const PUT_BLOB: &str = concat!(
 mkdir -p -- "$d" || exit 1
 # What an upload that was cut off left an hour ago.
 find "$d" -maxdepth 1 -type f -name '.*.provision-??????' -mmin +60 -exec rm -f {} +
-room=$(($(df -Pk -- "$d" | tail -n 1 | tr -s ' ' | cut -d' ' -f4) * 1024))
-if [ "$room" -lt "$3" ]; then echo "No space left on device: $room bytes are free in $d, $3 are needed" >&2; exit 28; fi
+free=$(($(df -Pk -- "$d" | tail -n 1 | tr -s ' ' | cut -d' ' -f4) * 1024))
+if [ "$free" -lt "$3" ]; then echo "No space left on device: $free bytes are free in $d, $3 are needed" >&2; exit 28; fi
 p=$(beside "$d/$2") || exit 1
 cat >"$p" || { rm -f -- "$p"; exit 28; }
 [ "$(sha256 "$p")" = "$2" ] || { rm -f -- "$p"; exit 65; }

@@ -32,7 +32,7 @@ pub struct Decided {
 
 /// The settings of one name in the configuration.
 #[derive(Debug, Clone, PartialEq, Default)]
-pub struct Found {
+pub struct HostSettings {
     /// The address or name to connect to.
     pub host_name: Option<String>,
     /// The login name.
@@ -76,16 +76,19 @@ enum Active<'c> {
 
 /// Looks up a name in the configuration.
 #[must_use]
-pub fn find(config: &Config, query: &Query) -> Found {
-    let mut search =
-        Search { query, found: Found { user: query.user.clone(), ..Found::default() }, has_command: false };
+pub fn find(config: &Config, query: &Query) -> HostSettings {
+    let mut search = Search {
+        query,
+        found: HostSettings { user: query.user.clone(), ..HostSettings::default() },
+        has_command: false,
+    };
     search.items(&config.items, Active::Yes);
     search.found
 }
 
 struct Search<'q> {
     query: &'q Query,
-    found: Found,
+    found: HostSettings,
     /// Whether a ProxyCommand applies, including `ProxyCommand none`.
     has_command: bool,
 }
@@ -227,7 +230,7 @@ mod tests {
     use super::super::text::parse;
     use super::*;
 
-    fn found(text: &str, name: &str) -> Found {
+    fn found(text: &str, name: &str) -> HostSettings {
         let query = Query { name: name.into(), local_user: "me".into(), ..Query::default() };
         find(&parse("config", text, &|_| Vec::new()), &query)
     }

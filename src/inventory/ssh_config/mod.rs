@@ -2,14 +2,14 @@
 //! IdentityFile, ProxyJump, Include, Host, and Match by all, host, originalhost, user and localuser. This module does
 //! not read files itself: the caller provides them.
 
+mod additions;
 mod answer;
-mod found;
 mod pattern;
 mod read;
 mod text;
 
-pub use answer::{Decided, Found, Query, find};
-pub use found::SshFound;
+pub use additions::SshFound;
+pub use answer::{Decided, HostSettings, Query, find};
 pub use pattern::{glob, matches};
 pub(super) use read::read;
 pub use read::{Files, NoFiles};

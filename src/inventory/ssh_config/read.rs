@@ -5,8 +5,8 @@ use std::io;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
-use super::answer::{Decided, Found, Query, find};
-use super::found::SshFound;
+use super::additions::SshFound;
+use super::answer::{Decided, HostSettings, Query, find};
 use super::text::{Config, parse};
 use crate::inventory::host::{Host, Jump, Written};
 use crate::inventory::model::Inventory;
@@ -154,7 +154,7 @@ impl Lookup<'_> {
         }
     }
 
-    fn find(&mut self, name: &str, user: Option<&str>, decided: Decided) -> Found {
+    fn find(&mut self, name: &str, user: Option<&str>, decided: Decided) -> HostSettings {
         let user = user.map(str::to_owned);
         let query = Query { name: name.to_owned(), user, local_user: self.files.local_user(), decided };
         let found = find(self.config, &query);
@@ -182,7 +182,7 @@ impl Lookup<'_> {
     }
 
     /// The first private key that exists, because ssh skips missing ones. When none exists, the first one of the list.
-    fn key_file(&self, found: &Found, name: &str) -> Option<PathBuf> {
+    fn key_file(&self, found: &HostSettings, name: &str) -> Option<PathBuf> {
         let host = found.host_name.as_deref().unwrap_or(name);
         let user = found.user.clone().unwrap_or_else(|| self.files.local_user());
         let home = self.files.home();

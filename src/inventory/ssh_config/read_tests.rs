@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
 use super::*;
-use crate::inventory::parse::{Loaded, judge_with};
+use crate::inventory::parse::{Loaded, diagnose_with};
 use crate::inventory::{Diagnostic, Node, Severity};
 
 /// Files by their paths.
@@ -61,7 +61,7 @@ fn loaded(hosts: &str, config: &str) -> Result<Loaded, Vec<Diagnostic>> {
         ("/home/me/w1", String::new()),
         ("/conf.d/inner", "Host inner\n HostName 198.51.100.2\n ProxyJump none\nHost first\n ProxyJump none\n".into()),
     ]);
-    judge_with(&inventory(hosts), &InMemory(files))
+    diagnose_with(&inventory(hosts), &InMemory(files))
 }
 
 fn nodes_of(loaded: &Loaded) -> BTreeMap<String, Node> {
@@ -145,7 +145,7 @@ fn host_with_unsupported_ssh_config_is_unusable_and_the_inventory_still_loads() 
 
 #[test]
 fn inventory_loads_when_its_ssh_config_file_is_missing() {
-    let loaded = judge_with(&inventory(&worker("w1", 2, "")), &InMemory(BTreeMap::new()));
+    let loaded = diagnose_with(&inventory(&worker("w1", 2, "")), &InMemory(BTreeMap::new()));
     let loaded = loaded.unwrap_or_else(|d| panic!("{d:?}"));
     let missing = |text: &str| text.contains("failed to read /c");
     assert_eq!(loaded.warnings.iter().filter(|d| missing(&d.message)).count(), 1, "{:?}", loaded.warnings);

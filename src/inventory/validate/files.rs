@@ -21,7 +21,7 @@ pub(crate) fn missing_key_files(inventory: &Inventory, there: &dyn Fn(&FilePath)
     });
     let all: Vec<(Path, Files<'_>, Option<&Jumps>)> = shared.chain(hosts).collect();
     let mut found = Vec::new();
-    let mut look = |path: Path, file: Option<&FilePath>| {
+    let mut require = |path: Path, file: Option<&FilePath>| {
         let Some(file) = file.filter(|f| !there(f)) else { return };
         let what = match path.last().map(String::as_str) {
             Some("password_file") => "file with a password",
@@ -35,11 +35,11 @@ pub(crate) fn missing_key_files(inventory: &Inventory, there: &dyn Fn(&FilePath)
         ));
     };
     for (path, files, jumps) in all {
-        files.into_iter().for_each(|(key, file)| look(under(&path, key), file));
+        files.into_iter().for_each(|(key, file)| require(under(&path, key), file));
         for (index, jump) in jumps.into_iter().flat_map(|j| &j.0).enumerate() {
             let path = under(&under(&path, "jump"), index);
-            look(under(&path, "key_file"), jump.key_file.as_deref());
-            look(under(&path, "password_file"), jump.password_file.as_deref());
+            require(under(&path, "key_file"), jump.key_file.as_deref());
+            require(under(&path, "password_file"), jump.password_file.as_deref());
         }
     }
     found

@@ -41,7 +41,7 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
         overlaps(inventory, (path, what, *net), all.iter().take(index), found);
     }
     for (index, net) in network.pods.iter().enumerate() {
-        room(inventory, index, *net, found);
+        check_size(inventory, index, *net, found);
     }
     for (index, net) in network.services.iter().enumerate() {
         services_size(index, *net, found);
@@ -127,7 +127,7 @@ fn families(key: &str, what: &str, nets: &[IpNet], found: &mut Vec<Finding>) {
 }
 
 // Checks that the pod network has a part for each node.
-fn room(inventory: &Inventory, index: usize, net: IpNet, found: &mut Vec<Finding>) {
+fn check_size(inventory: &Inventory, index: usize, net: IpNet, found: &mut Vec<Finding>) {
     let network = &inventory.network;
     let (key, share, most) = match net {
         IpNet::V4(_) => ("node_prefix", network.node_prefix, 30),

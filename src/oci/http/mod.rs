@@ -17,4 +17,4 @@ pub(crate) use client::{builder, certificates, tls_config};
 pub(crate) use fault::{Settings, unreachable};
 pub(crate) use login::{Login, authorized, base64_basic, read_password};
 pub(crate) use retry::{ATTEMPTS, Attempts, FIRST_PAUSE, Failure, pause};
-pub(crate) use web::{Ask, Web};
+pub(crate) use web::{Web, WebRequest};

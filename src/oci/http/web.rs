@@ -29,7 +29,7 @@ pub(crate) struct Web<'a> {
 const MOST: u64 = 16 << 30;
 
 /// A request for a URL.
-pub(crate) struct Ask<'a> {
+pub(crate) struct WebRequest<'a> {
     web: &'a Web<'a>,
     /// Its URL.
     pub(crate) url: String,
@@ -65,14 +65,14 @@ impl<'a> Web<'a> {
     }
 
     /// A request for a file.
-    pub(crate) fn file(&self, url: impl Into<String>) -> Ask<'_> {
-        Ask { web: self, url: url.into(), accept: None, most: MOST, of: Of::File }
+    pub(crate) fn file(&self, url: impl Into<String>) -> WebRequest<'_> {
+        WebRequest { web: self, url: url.into(), accept: None, most: MOST, of: Of::File }
     }
 
     /// A request for `url`, which belongs to the repository `name` in `registry`.
-    pub(crate) fn of_repository(&self, registry: &str, name: &str, url: String) -> Ask<'_> {
+    pub(crate) fn of_repository(&self, registry: &str, name: &str, url: String) -> WebRequest<'_> {
         let of = Of::Repository { registry: registry.into(), name: name.into() };
-        Ask { web: self, url, accept: None, most: MOST, of }
+        WebRequest { web: self, url, accept: None, most: MOST, of }
     }
 
     /// Refuses an `http://` URL from a document with an `https://` URL, when it would receive a login.
@@ -102,7 +102,7 @@ impl<'a> Web<'a> {
     }
 }
 
-impl Ask<'_> {
+impl WebRequest<'_> {
     /// Sets the accepted media types.
     pub(crate) fn accepting(self, types: &[&str]) -> Self {
         Self { accept: Some(types.join(", ")), ..self }

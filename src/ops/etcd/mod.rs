@@ -9,8 +9,8 @@ mod snapshot;
 
 pub use drill::{drill, drill_with, record_drill};
 pub use newest::fetch_newest;
-pub use quorum::look_for_quorum;
 pub(super) use quorum::may_vote;
+pub use quorum::probe_quorum;
 pub use restore::{Restoration, restoration};
 pub use signer::signing_key;
-pub use snapshot::{healthy_member, remove_snapshot, snapshot_plan, take, take_and_keep};
+pub use snapshot::{healthy_member, remove_snapshot, snapshot, snapshot_and_keep, snapshot_plan};

@@ -22,7 +22,7 @@ pub async fn fetch_newest(ctx: &Context, to: &Path, readable: bool) -> Result<Pa
     let cluster = &ctx.inventory.cluster.name;
     let mut found = Vec::new();
     for host in ctx.hosts.keys() {
-        if let Answer::Dir(names) = ctx.ask(host, Probe::Dir(BACKUP_DIR.into())).await? {
+        if let Answer::Dir(names) = ctx.probe(host, Probe::Dir(BACKUP_DIR.into())).await? {
             // The names of other files could have any content.
             found.extend(names.into_iter().filter_map(|name| Some((time_of(cluster, &name)?, name, host))));
         }
@@ -47,7 +47,7 @@ pub async fn fetch_newest(ctx: &Context, to: &Path, readable: bool) -> Result<Pa
     let attempted = || format!("failed to write {}", target.display());
     let mut file = File::create_new(&target).context(attempted)?;
     fetch(ctx, host, &path, size, |piece| std::future::ready(file.write_all(&piece).context(attempted))).await?;
-    if let Answer::File(signature) = ctx.ask(host, Probe::Content(format!("{path}{SIGNATURE_SUFFIX}"))).await? {
+    if let Answer::File(signature) = ctx.probe(host, Probe::Content(format!("{path}{SIGNATURE_SUFFIX}"))).await? {
         let content = signature.content.unwrap_or_default();
         if content.len() as u64 > MAX_SIGNATURE {
             return Err(Error::invalid(format!("the signature of {path} is too long")).on(host));

@@ -12,9 +12,9 @@ use crate::inventory::Node;
 /// Whether the etcd of these control planes has a quorum.
 ///
 /// Errors: a host does not answer.
-pub async fn look_for_quorum(ctx: &Context, control_planes: &[Node]) -> Result<Quorum> {
+pub async fn probe_quorum(ctx: &Context, control_planes: &[Node]) -> Result<Quorum> {
     let asked = control_planes.iter().map(|node| async {
-        let (state, voters) = member(&ctx.ask(&node.name, etcd_quorum_probe()).await?);
+        let (state, voters) = member(&ctx.probe(&node.name, etcd_quorum_probe()).await?);
         Ok::<_, crate::core::error::Error>((node.name.clone(), state, voters))
     });
     let found = futures::future::try_join_all(asked).await?;
@@ -29,7 +29,7 @@ pub async fn look_for_quorum(ctx: &Context, control_planes: &[Node]) -> Result<Q
 ///
 /// Errors: the host does not answer.
 pub(crate) async fn may_vote(ctx: &Context, host: &str) -> Result<bool> {
-    Ok(is_possible_voter(&ctx.ask(host, etcd_quorum_probe()).await?))
+    Ok(is_possible_voter(&ctx.probe(host, etcd_quorum_probe()).await?))
 }
 
 /// Only a member that is known to be stopped cannot be part of a quorum, whatever the number of other voters is.

@@ -28,7 +28,7 @@ pub async fn healthy_member(ctx: &Context, control_planes: &[Node]) -> Result<Op
         if !ctx.hosts.contains_key(&node.name) {
             continue;
         }
-        let Answer::Shell { code: 0, stdout, .. } = ctx.ask(&node.name, etcd_probe()).await? else { continue };
+        let Answer::Shell { code: 0, stdout, .. } = ctx.probe(&node.name, etcd_probe()).await? else { continue };
         let health = stdout.lines().nth(1).and_then(|l| etcd_health(l).ok()).unwrap_or_default();
         let own = std::net::SocketAddr::new(node.address, 2379).to_string();
         if health.iter().any(|h| h.healthy && h.endpoint.ends_with(&format!("//{own}"))) {
@@ -41,7 +41,7 @@ pub async fn healthy_member(ctx: &Context, control_planes: &[Node]) -> Result<Op
 
 /// Takes a snapshot on `node` and writes the backup. The files of the snapshot are removed from the node in any case,
 /// also after a failure or an interruption.
-pub async fn take<W: Write>(
+pub async fn snapshot<W: Write>(
     ctx: &Context,
     node: &str,
     at: DateTime<Utc>,
@@ -49,13 +49,13 @@ pub async fn take<W: Write>(
     options: &Options,
     cancel: &Cancel,
 ) -> Result<BackupManifest> {
-    let manifest = take_and_keep(ctx, node, at, writer, options, cancel).await?;
+    let manifest = snapshot_and_keep(ctx, node, at, writer, options, cancel).await?;
     remove_snapshot(ctx, node).await?;
     Ok(manifest)
 }
 
-/// Like [`take`], but a successful snapshot stays on the node for a drill, until [`remove_snapshot`].
-pub async fn take_and_keep<W: Write>(
+/// Like [`snapshot`], but a successful snapshot stays on the node for a drill, until [`remove_snapshot`].
+pub async fn snapshot_and_keep<W: Write>(
     ctx: &Context,
     node: &str,
     at: DateTime<Utc>,
@@ -89,7 +89,7 @@ pub async fn remove_snapshot(ctx: &Context, node: &str) -> Result<()> {
 /// Errors (`Refused`): a rotation has not ended.
 pub async fn snapshot_plan(ctx: &Context, node: &str) -> Result<Plan> {
     let (dir, begun) = ROTATIONS.rsplit_once('/').unwrap_or_default();
-    if let Answer::Dir(names) = ctx.ask(node, Probe::Dir(dir.into())).await?
+    if let Answer::Dir(names) = ctx.probe(node, Probe::Dir(dir.into())).await?
         && let Some(name) = names.iter().find_map(|n| n.strip_prefix(begun))
     {
         // A controller manager does not start when the file of its CA contains two CAs. An encryption configuration with

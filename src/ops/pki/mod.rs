@@ -3,8 +3,8 @@
 
 mod collect;
 mod folder;
-mod take;
+mod install;
 
 pub use collect::{Collected, collect};
 pub use folder::{read_certificate, write_requests};
-pub use take::{Installed, install};
+pub use install::{Installed, install};

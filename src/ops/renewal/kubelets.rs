@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::look::Look;
+use super::node_state::NodeState;
 use crate::action::KubeletCertificate;
 use crate::action::execute::{Context, Program, content};
 use crate::cluster::facts::Facts;
@@ -22,21 +22,21 @@ pub(super) type Due = BTreeMap<String, Vec<KubeletCertificate>>;
 pub(super) async fn due(
     ctx: &Context,
     facts: &Facts,
-    looks: &BTreeMap<String, Look>,
+    states: &BTreeMap<String, NodeState>,
     signer: &str,
 ) -> Result<(Due, Vec<Error>)> {
     // An earlier run may have given these kubelets a certificate without restarting them.
-    let begun = looks.iter().filter(|(_, look)| look.begun);
+    let begun = states.iter().filter(|(_, state)| state.begun);
     let (mut all, mut refused): (Due, _) = (begun.map(|(host, _)| (host.clone(), Vec::new())).collect(), Vec::new());
-    if looks.values().all(|l| l.kubelet.is_empty()) {
+    if states.values().all(|l| l.kubelet.is_empty()) {
         return Ok((all, refused));
     }
     let path = Authority::Cluster.path();
     let ca = content(ctx, signer, &path).await?;
     let ca = ca.ok_or_else(|| Error::failed(format!("{path} is missing")).on(signer))?;
     for node in ctx.inventory.nodes() {
-        let Some(look) = looks.get(&node.name) else { continue };
-        match of_node(ctx, &node, look, &ca) {
+        let Some(state) = states.get(&node.name) else { continue };
+        match of_node(ctx, &node, state, &ca) {
             Ok(due) if due.is_empty() => {}
             Ok(due) => _ = all.insert(node.name, due),
             Err(error) if node.role.is_control_plane() => return Err(error),
@@ -49,7 +49,7 @@ pub(super) async fn due(
     Ok((all, refused))
 }
 
-fn of_node(ctx: &Context, node: &Node, look: &Look, ca: &str) -> Result<Vec<KubeletCertificate>> {
+fn of_node(ctx: &Context, node: &Node, state: &NodeState, ca: &str) -> Result<Vec<KubeletCertificate>> {
     let held = held(&ctx.inventory, node)?;
     let one = |(path, old): (&String, &Vec<u8>)| {
         let refused = |why: &str| {
@@ -63,7 +63,7 @@ fn of_node(ctx: &Context, node: &Node, look: &Look, ca: &str) -> Result<Vec<Kube
         let (host, path) = (node.name.clone(), path.clone());
         Ok(KubeletCertificate { host, path, request: request.clone(), old: certificate_pem(old) })
     };
-    look.kubelet.iter().map(one).collect()
+    state.kubelet.iter().map(one).collect()
 }
 
 /// Checks that the expired certificate was one that the CA issues for this request. The error is the difference.

@@ -1,7 +1,7 @@
 //! Plans that put new certificates into use in a running cluster, also when the old ones expired.
 
 mod kubelets;
-mod look;
+mod node_state;
 mod placement;
 mod planes;
 mod run;

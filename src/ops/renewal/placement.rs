@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::look::{Look, look_at};
+use super::node_state::{NodeState, read_node};
 use super::planes::sorted;
 use crate::action::execute::Context;
 use crate::core::error::{Error, Result};
@@ -21,13 +21,13 @@ pub async fn placement(ctx: &Context, given: &[Node], now: i64, before: Vec<Step
     let workers: Vec<Node> = workers.into_iter().cloned().collect();
     let all = ctx.inventory.control_planes();
     let Some(first) = all.first().map(|n| n.name.clone()) else { return Ok(before) };
-    let mut looks: BTreeMap<String, Look> = BTreeMap::new();
+    let mut states: BTreeMap<String, NodeState> = BTreeMap::new();
     for node in all.iter().chain(&workers) {
-        looks.insert(node.name.clone(), look_at(ctx, &node.name, now).await?);
+        states.insert(node.name.clone(), read_node(ctx, &node.name, now).await?);
     }
     let mut planes = Planes::default();
     if !control_planes.is_empty() {
-        planes = sorted(ctx, &looks).await?;
+        planes = sorted(ctx, &states).await?;
         if planes.broken.is_empty() {
             all_are_healthy(ctx).await?;
         }
@@ -37,16 +37,16 @@ pub async fn placement(ctx: &Context, given: &[Node], now: i64, before: Vec<Step
             .on(&node.name)
             .hint("sign new certificates for all control planes whose certificates expired, and install them"));
     }
-    let with = |wanted: fn(&Look) -> bool| -> BTreeSet<String> {
-        looks.iter().filter(|(_, look)| wanted(look)).map(|(host, _)| host.clone()).collect()
+    let with = |wanted: fn(&NodeState) -> bool| -> BTreeSet<String> {
+        states.iter().filter(|(_, state)| wanted(state)).map(|(host, _)| host.clone()).collect()
     };
     placement_steps(
         &Placement {
             inv: &ctx.inventory,
             planes: &planes,
             workers: &workers,
-            restarts: &with(|look| look.begun || !look.expired.is_empty()),
-            begun: &with(|look| look.begun),
+            restarts: &with(|state| state.begun || !state.expired.is_empty()),
+            begun: &with(|state| state.begun),
             api_host: &first,
         },
         before,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::look::Look;
+use super::node_state::NodeState;
 use crate::action::execute::{Context, is_healthy};
 use crate::core::error::Result;
 use crate::ops::etcd::may_vote;
@@ -15,16 +15,16 @@ use crate::plan::Planes;
 ///
 /// Errors (`Refused`): a control plane is not healthy for another reason, and its etcd member may be part of the quorum.
 /// This applies only while a healthy control plane has no unfinished renewal.
-pub(super) async fn sorted(ctx: &Context, looks: &BTreeMap<String, Look>) -> Result<Planes> {
+pub(super) async fn sorted(ctx: &Context, states: &BTreeMap<String, NodeState>) -> Result<Planes> {
     let (mut planes, mut ill, mut untouched) = (Planes::default(), Vec::new(), false);
     for node in ctx.inventory.control_planes() {
-        let look = looks.get(&node.name);
-        let begun = look.is_some_and(|l| l.begun);
+        let state = states.get(&node.name);
+        let begun = state.is_some_and(|l| l.begun);
         if is_healthy(ctx, &node).await? {
             planes.serves = true;
             untouched |= !begun;
             planes.healthy.push(node);
-        } else if begun || look.is_some_and(|l| !l.expired.is_empty()) {
+        } else if begun || state.is_some_and(|l| !l.expired.is_empty()) {
             planes.broken.push(node);
         } else {
             ill.push(node.clone());

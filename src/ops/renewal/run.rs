@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use chrono::Utc;
 
 use super::kubelets::due;
-use super::look::{Look, look_at};
+use super::node_state::{NodeState, read_node};
 use super::planes::sorted;
 use crate::action::execute::Context;
 use crate::cluster::facts::Facts;
@@ -46,14 +46,14 @@ pub struct Renewed {
 ///
 /// Errors: `Refused` when a CA expired, or a control plane is not healthy for another reason.
 pub async fn renewal(ctx: &Context, facts: &Facts) -> Result<PlannedRenewal> {
-    let (looks, mut refused) = look(ctx, facts).await?;
+    let (states, mut refused) = read_nodes(ctx, facts).await?;
     let all = ctx.inventory.control_planes();
-    refuse_ended_ca(&all, &looks)?;
+    refuse_ended_ca(&all, &states)?;
     let Some(first) = all.first().map(|n| n.name.as_str()) else {
         return Err(Error::invalid("the inventory has no control plane"));
     };
-    let mut planes = sorted(ctx, &looks).await?;
-    let (mut kubelets, more) = due(ctx, facts, &looks, first).await?;
+    let mut planes = sorted(ctx, &states).await?;
+    let (mut kubelets, more) = due(ctx, facts, &states, first).await?;
     refused.extend(more);
     let mut blocked = None;
     if planes.broken.is_empty()
@@ -71,7 +71,7 @@ pub async fn renewal(ctx: &Context, facts: &Facts) -> Result<PlannedRenewal> {
     let steps = renewal_steps(&plan::Renewal {
         inv: &ctx.inventory,
         planes: &planes,
-        certificates: &looks.iter().map(|(host, look)| (host.clone(), look.all.clone())).collect(),
+        certificates: &states.iter().map(|(host, state)| (host.clone(), state.all.clone())).collect(),
         kubelets: &kubelets,
         signer: first,
         now_s: clock(facts, first),
@@ -127,7 +127,7 @@ async fn unserved(ctx: &Context, api_host: &str) -> Result<Vec<Kubelet>> {
     if kubelets.is_empty() {
         return Ok(kubelets);
     }
-    if let Some(found) = Serving::read(&ctx.ask(api_host, serving_probe(&kubelets)).await?, &kubelets) {
+    if let Some(found) = Serving::read(&ctx.probe(api_host, serving_probe(&kubelets)).await?, &kubelets) {
         let waits =
             |k: &Kubelet| found.unserved.contains_key(&k.node) || found.approvals.iter().any(|a| a.node == k.node);
         kubelets.retain(waits);
@@ -142,23 +142,23 @@ fn clock(facts: &Facts, host: &str) -> i64 {
 }
 
 /// Probes every connected node. A worker that cannot be probed does not prevent the renewal of the control planes.
-async fn look(ctx: &Context, facts: &Facts) -> Result<(BTreeMap<String, Look>, Vec<Error>)> {
-    let (mut looks, mut failed) = (BTreeMap::new(), Vec::new());
+async fn read_nodes(ctx: &Context, facts: &Facts) -> Result<(BTreeMap<String, NodeState>, Vec<Error>)> {
+    let (mut states, mut failed) = (BTreeMap::new(), Vec::new());
     for node in ctx.inventory.nodes().into_iter().filter(|n| ctx.hosts.contains_key(&n.name)) {
-        match look_at(ctx, &node.name, clock(facts, &node.name)).await {
-            Ok(look) => _ = looks.insert(node.name, look),
+        match read_node(ctx, &node.name, clock(facts, &node.name)).await {
+            Ok(state) => _ = states.insert(node.name, state),
             Err(error) if node.role.is_control_plane() => return Err(error),
             Err(error) => failed.push(error),
         }
     }
-    Ok((looks, failed))
+    Ok((states, failed))
 }
 
 /// Refuses the renewal when a CA expired, because not even new certificates of such a CA are accepted. Only files on
 /// control planes count: the file of a worker does not show which CA the cluster uses.
-fn refuse_ended_ca(planes: &[Node], looks: &BTreeMap<String, Look>) -> Result<()> {
+fn refuse_ended_ca(planes: &[Node], states: &BTreeMap<String, NodeState>) -> Result<()> {
     let mut ended = planes.iter().filter_map(|node| {
-        let ca = looks.get(&node.name)?.expired.iter().find(|e| e.ca)?;
+        let ca = states.get(&node.name)?.expired.iter().find(|e| e.ca)?;
         Some((&node.name, ca))
     });
     ended.next().map_or(Ok(()), |(host, ca)| {

@@ -66,7 +66,7 @@ fn endpoint(names: &[String], authority: &str) -> Error {
 
 /// The error when none of the remaining control planes answers. `leaving` is true when one that leaves does.
 #[must_use]
-pub fn nobody_answers(leaving: bool) -> Error {
+pub fn api_unreachable(leaving: bool) -> Error {
     if leaving {
         return Error::refused(
             "none of the remaining control planes is in the cluster and answers, so the cluster would end",

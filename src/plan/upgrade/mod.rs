@@ -12,4 +12,4 @@ pub use dns::dns_refusal;
 pub use drains::{Loss, check_drains, drain_questions, forbidden_losses};
 pub use removals::{FlagInUse, GateInUse, InUse, dropped};
 pub use skew::{Running, etcd_refusals, refusals};
-pub use waves::{Presence, Wave, Worker, waves, without_room};
+pub use waves::{Presence, Wave, Worker, over_budget, waves};

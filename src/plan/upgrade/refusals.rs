@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::steps::{in_pools, upgrading};
-use super::{InUse, Running, dns_refusal, dropped, etcd_refusals, without_room};
+use super::{InUse, Running, dns_refusal, dropped, etcd_refusals, over_budget};
 use crate::bundle::{ArtifactKind, BundleManifest};
 use crate::cluster::facts::Facts;
 use crate::cluster::kubeadm::CLUSTER_ADMINS_SINCE;
@@ -58,15 +58,15 @@ pub(crate) fn refuse_upgrade(inv: &Inventory, bundle: &BundleManifest, facts: &F
             "build a new cluster of that version with these CAs, and move the workloads",
         );
     }
-    let mut judged = refusals(&running, target, inv);
-    judged.extend(oldest.map(|from| dropped(from, target, &InUse::of(inv))).transpose()?.unwrap_or_default());
-    judged.extend(dns(inv, bundle, facts, &wanted)?);
+    let mut violations = refusals(&running, target, inv);
+    violations.extend(oldest.map(|from| dropped(from, target, &InUse::of(inv))).transpose()?.unwrap_or_default());
+    violations.extend(dns(inv, bundle, facts, &wanted)?);
     let behind = upgrading(inv, facts);
-    judged.extend(without_room(&in_pools(&inv.workers(), facts), &inv.upgrade, &behind));
+    violations.extend(over_budget(&in_pools(&inv.workers(), facts), &inv.upgrade, &behind));
     match &facts.budgets {
         // With `force`, the drain deletes the remaining pods in spite of their budgets.
         Some(budgets) if inv.upgrade.drain.unfinished != Unfinished::Force => {
-            judged.extend(never(budgets, &behind));
+            violations.extend(never(budgets, &behind));
         }
         Some(_) => {}
         None => add(
@@ -74,7 +74,7 @@ pub(crate) fn refuse_upgrade(inv: &Inventory, bundle: &BundleManifest, facts: &F
             "run `kubectl get poddisruptionbudgets,pods -A` on a control plane: it shows the cause",
         ),
     }
-    found.extend(judged.into_iter().map(|r| (r.reason, r.way_out)));
+    found.extend(violations.into_iter().map(|r| (r.reason, r.way_out)));
     refuse(&format!("the upgrade to {wanted}"), &found)
 }
 

@@ -74,7 +74,7 @@ pub fn waves(workers: &[Worker<'_>], policy: &Upgrade) -> Vec<Wave> {
 
 /// The refusals for pools in which so many workers are unavailable that none of those in `behind` may be upgraded.
 #[must_use]
-pub fn without_room(workers: &[Worker<'_>], policy: &Upgrade, behind: &BTreeSet<String>) -> Vec<Refusal> {
+pub fn over_budget(workers: &[Worker<'_>], policy: &Upgrade, behind: &BTreeSet<String>) -> Vec<Refusal> {
     let mut found = Vec::new();
     for (pool, members) in pools(workers) {
         let most = policy.max_unavailable.of(members.len());
@@ -165,10 +165,10 @@ mod tests {
         workers[3].presence = Presence::Away;
         assert_eq!(shown(&waves(&workers, &two)), ["-*: w1", "-: w2", "-: w3", "-: w4", "-: w5"]);
         let all: BTreeSet<String> = workers.iter().map(|w| w.name.to_owned()).collect();
-        assert_eq!(without_room(&workers, &two, &all), []);
-        let said = without_room(&workers, &policy(1, Share::Percent(20)), &all);
+        assert_eq!(over_budget(&workers, &two, &all), []);
+        let said = over_budget(&workers, &policy(1, Share::Percent(20)), &all);
         assert!(said[0].reason.contains("1 of 5 nodes are cordoned or not Ready (w4)") && said.len() == 1, "{said:?}");
-        assert_eq!(without_room(&workers, &policy(1, Share::Percent(20)), &["w4".to_owned()].into()), []);
+        assert_eq!(over_budget(&workers, &policy(1, Share::Percent(20)), &["w4".to_owned()].into()), []);
     }
 
     fn any_share() -> impl Strategy<Value = Share> {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use time::OffsetDateTime;
 
-use super::look::{Found, file_of, look, manifest, mounted};
+use super::read::{ClusterKeys, file_of, manifest, mounted, read_keys};
 use crate::action::execute::{Context, content};
 use crate::action::upgrade::execute::{store_configuration, stored_configuration};
 use crate::action::{ControlPlaneSettings, Notes, RemoveOtherFiles, files, settings};
@@ -30,14 +30,14 @@ pub(super) async fn record(ctx: &Context, host: &str, mark: Mark) -> Result<()> 
 }
 
 /// The configuration with these keys.
-pub(super) fn config_of(found: &Found, keys: Keys) -> Result<&SecretText> {
+pub(super) fn config_of(found: &ClusterKeys, keys: Keys) -> Result<&SecretText> {
     found.configs.get(&keys).ok_or_else(|| Error::failed("no control plane has the new key"))
 }
 
 /// Stores the configurations of the rotation on a control plane: those of another control plane, or new ones. The one with
 /// only the new key is written last, so the files of an interrupted run do not count.
 pub(crate) async fn store(ctx: &Context, host: &str) -> Result<()> {
-    let mut configs = look(ctx).await?.configs;
+    let mut configs = read_keys(ctx).await?.configs;
     if configs.len() < Keys::ALL.len() {
         configs = new_configs(&configs)?;
     }
@@ -63,7 +63,7 @@ fn new_configs(configs: &Configs) -> Result<Configs> {
 ///
 /// Errors (`Refused`): another API server could not read what this one writes then, or is not healthy.
 pub(crate) async fn use_keys(ctx: &Context, host: &str, keys: Keys, notes: Notes<'_>) -> Result<()> {
-    let found = look(ctx).await?;
+    let found = read_keys(ctx).await?;
     ready_for(&found, keys).map_err(|e| e.hint(AGAIN))?;
     // Until this change, the API server may have written with the old key, so the earlier proof does not count any more.
     let proved = found.seen.iter().filter(|(_, seen)| keys != Keys::New && seen.cluster.is_some());
@@ -92,7 +92,7 @@ pub(crate) async fn use_keys(ctx: &Context, host: &str, keys: Keys, notes: Notes
 }
 
 /// Checks that every API server can read what one with `keys` writes, and everything that is stored.
-fn ready_for(found: &Found, keys: Keys) -> Result<()> {
+fn ready_for(found: &ClusterKeys, keys: Keys) -> Result<()> {
     let needed = match keys {
         Keys::Old | Keys::OldNew => return Ok(()),
         Keys::NewOld => Keys::OldNew,
@@ -111,7 +111,7 @@ fn ready_for(found: &Found, keys: Keys) -> Result<()> {
 /// Writes the new configuration to the cluster's own configuration, from which control planes join, and to the file beside
 /// the inventory.
 pub(crate) async fn save(ctx: &Context, host: &str) -> Result<()> {
-    let found = look(ctx).await?;
+    let found = read_keys(ctx).await?;
     let new = config_of(&found, Keys::New)?;
     let inv = ctx.inventory.with_encryption(new);
     let file = file_of(&inv)?;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::keys::{config_of, record};
-use super::look::look;
+use super::read::read_keys;
 use crate::action::execute::Context;
 use crate::action::execute::left_over::left_over;
 use crate::cluster::encryption::{Encrypted, EncryptionConfig, Keys, Mark};
@@ -23,7 +23,7 @@ const SHOWN: usize = 10;
 ///
 /// Errors (`Refused`): an API server still writes with the old key.
 async fn wanted(ctx: &Context) -> Result<Vec<Encrypted>> {
-    let found = look(ctx).await?;
+    let found = read_keys(ctx).await?;
     if let Some((host, _)) = found.seen.iter().find(|(_, seen)| seen.runs < Some(Keys::NewOld)) {
         return Err(Error::refused("its API server still encrypts with the old key").on(host));
     }

@@ -7,10 +7,10 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
 use super::authorities::coming;
-use super::look::{around, planes};
+use super::read::{around, planes};
 use crate::action::execute::{Context, give_to_kubelet, write, write_kubeconfig};
 use crate::cluster::kubeadm::{Request, held};
-use crate::cluster::rotation::{Family, Leaf, Pair, Phase, Seen, lacks, pair};
+use crate::cluster::rotation::{ClusterCa, Leaf, NodeState, Pair, RotationPhase, lacks, pair};
 use crate::core::error::{Error, Result};
 use crate::host::Script;
 use crate::inventory::Node;
@@ -18,55 +18,55 @@ use crate::inventory::Node;
 const SHORT: Duration = Duration::from_secs(60);
 
 /// Writes the files of a phase on a node.
-pub(crate) async fn write_trust(ctx: &Context, host: &str, family: Family, phase: Phase) -> Result<()> {
-    let all = around(ctx, family, host).await?;
-    let pair = &known_pair(ctx, host, family, &all)?;
+pub(crate) async fn write_trust(ctx: &Context, host: &str, cluster_ca: ClusterCa, phase: RotationPhase) -> Result<()> {
+    let all = around(ctx, cluster_ca, host).await?;
+    let pair = &known_pair(ctx, host, cluster_ca, &all)?;
     let node = ctx.inventory.nodes().into_iter().find(|n| n.name == host);
     let node = &node.ok_or_else(|| Error::failed("the inventory has no such node").on(host))?;
     let Some(seen) = all.get(host) else { return Ok(()) };
-    Work { ctx, family, node, phase, pair }.place(&all, seen).await
+    Work { ctx, cluster_ca, node, phase, pair }.place(&all, seen).await
 }
 
 /// Records that a node has completed a phase, including the restart of its programs.
 ///
 /// Errors: the node lacks something for that phase.
-pub(crate) async fn record(ctx: &Context, host: &str, family: Family, phase: Phase) -> Result<()> {
-    write(ctx, host, &format!("{}/reached", family.dir()), &format!("{}\n", phase.word()), 0o600).await?;
-    let all = around(ctx, family, host).await?;
-    let pair = known_pair(ctx, host, family, &all)?;
-    let lacking = all.get(host).map(|seen| lacks(family, seen, &pair, phase)).unwrap_or_default();
+pub(crate) async fn record(ctx: &Context, host: &str, cluster_ca: ClusterCa, phase: RotationPhase) -> Result<()> {
+    write(ctx, host, &format!("{}/reached", cluster_ca.dir()), &format!("{}\n", phase.word()), 0o600).await?;
+    let all = around(ctx, cluster_ca, host).await?;
+    let pair = known_pair(ctx, host, cluster_ca, &all)?;
+    let lacking = all.get(host).map(|seen| lacks(cluster_ca, seen, &pair, phase)).unwrap_or_default();
     if lacking.is_empty() {
         return Ok(());
     }
     Err(Error::failed(format!("it lacks {}", lacking.join(", "))).on(host))
 }
 
-fn known_pair(ctx: &Context, host: &str, family: Family, all: &BTreeMap<String, Seen>) -> Result<Pair> {
-    pair(family, &planes(ctx), all)?.ok_or_else(|| Error::failed("no control plane has both CAs").on(host))
+fn known_pair(ctx: &Context, host: &str, cluster_ca: ClusterCa, all: &BTreeMap<String, NodeState>) -> Result<Pair> {
+    pair(cluster_ca, &planes(ctx), all)?.ok_or_else(|| Error::failed("no control plane has both CAs").on(host))
 }
 
 /// One phase on one node.
 struct Work<'a> {
     ctx: &'a Context,
-    family: Family,
+    cluster_ca: ClusterCa,
     node: &'a Node,
-    phase: Phase,
+    phase: RotationPhase,
     pair: &'a Pair,
 }
 
 impl Work<'_> {
-    async fn place(&self, all: &BTreeMap<String, Seen>, seen: &Seen) -> Result<()> {
+    async fn place(&self, all: &BTreeMap<String, NodeState>, seen: &NodeState) -> Result<()> {
         let (ctx, host) = (self.ctx, self.node.name.as_str());
         let bundle = self.bundle(all)?;
-        if self.phase > Phase::Trust && self.node.role.is_control_plane() {
+        if self.phase > RotationPhase::Trust && self.node.role.is_control_plane() {
             // kubeadm signs with the key next to the CA's certificate. The key is written first, so the new certificate
             // shows that both are in place.
-            let args = [&*format!("{}/new.key", self.family.dir()), self.family.key()];
+            let args = [&*format!("{}/new.key", self.cluster_ca.dir()), self.cluster_ca.key()];
             ctx.script(host, Script::RotationPlaceKey, &args, SHORT, "put the CA's key into place").await?;
         }
-        write(ctx, host, self.family.cert(), &bundle, 0o644).await?;
+        write(ctx, host, self.cluster_ca.cert(), &bundle, 0o644).await?;
         let left: BTreeMap<&String, &Leaf> = match self.phase {
-            Phase::Trust => BTreeMap::new(),
+            RotationPhase::Trust => BTreeMap::new(),
             _ => seen.leaves.iter().filter(|(_, l)| l.by.as_ref() != Some(&self.pair.new)).collect(),
         };
         let mut signed = self.signed(all, &left).await?;
@@ -87,7 +87,7 @@ impl Work<'_> {
     /// new CA is read only for this.
     async fn signed<'a>(
         &self,
-        all: &BTreeMap<String, Seen>,
+        all: &BTreeMap<String, NodeState>,
         left: &BTreeMap<&'a String, &Leaf>,
     ) -> Result<BTreeMap<&'a str, String>> {
         if left.is_empty() {
@@ -97,7 +97,7 @@ impl Work<'_> {
         let held = held(&self.ctx.inventory, self.node)?;
         // This is checked before the key is read: a node gets only certificates that the inventory lists for it.
         let due = left.iter().map(|(path, leaf)| {
-            let request = held.get(*path).filter(|r| r.authority == self.family.authority());
+            let request = held.get(*path).filter(|r| r.authority == self.cluster_ca.authority());
             let request = request.ok_or_else(|| foreign(host, path, "the inventory names no such certificate"))?;
             if leaf.by.as_ref() != Some(&self.pair.old) {
                 return Err(foreign(host, path, "neither CA of this rotation issued it"));
@@ -105,7 +105,7 @@ impl Work<'_> {
             Ok((path.as_str(), request, &leaf.der))
         });
         let due = due.collect::<Result<Vec<_>>>()?;
-        let Some(ca) = coming(self.ctx, self.family, all).await? else {
+        let Some(ca) = coming(self.ctx, self.cluster_ca, all).await? else {
             return Err(Error::failed("no control plane has the new CA").on(host));
         };
         let issue = |(path, request, old): (&'a str, &Request, &Vec<u8>)| {
@@ -118,7 +118,7 @@ impl Work<'_> {
     }
 
     /// The CAs that are trusted after the phase, in PEM.
-    fn bundle(&self, all: &BTreeMap<String, Seen>) -> Result<String> {
+    fn bundle(&self, all: &BTreeMap<String, NodeState>) -> Result<String> {
         let text = |digest| all.values().find_map(|s| s.authorities.get(digest)).cloned();
         let texts: Option<Vec<String>> = self.pair.bundle(self.phase).iter().map(text).collect();
         texts.map(|t| t.concat()).ok_or_else(|| Error::failed("the certificate of a CA is missing").on(&self.node.name))

@@ -2,11 +2,11 @@
 
 mod authorities;
 mod files;
-mod look;
 mod publish;
+mod read;
 
 pub(crate) use authorities::{remove, store};
 pub(crate) use files::{record, write_trust};
-pub(crate) use look::others_are_healthy;
-pub use look::{look, nodes_of};
 pub(crate) use publish::publish;
+pub(crate) use read::others_are_healthy;
+pub use read::{nodes_of, read_state};

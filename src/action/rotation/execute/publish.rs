@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::look::around;
+use super::read::around;
 use crate::action::execute::older_pods::{older_pods, restart_owners};
 use crate::action::execute::{Context, write};
 use crate::action::{Notes, PublishCas};
-use crate::cluster::rotation::{Behind, Family, Phase, Workloads};
+use crate::cluster::rotation::{Behind, ClusterCa, RotationPhase, Workloads};
 use crate::core::error::{Error, Result};
 use crate::host::Script;
 
@@ -24,15 +24,15 @@ pub(crate) async fn publish(ctx: &Context, host: &str, action: &PublishCas, note
     let PublishCas { ca, phase, .. } = action;
     let dir = ca.dir();
     let timeout = ctx.inventory.verify.timeout_s.max(120).to_string();
-    let args = [ca.name(), ca.cert(), if *phase == Phase::Drop { "alone" } else { "both" }, &timeout];
+    let args = [ca.name(), ca.cert(), if *phase == RotationPhase::Drop { "alone" } else { "both" }, &timeout];
     let limit = Duration::from_secs(ctx.inventory.verify.timeout_s + 300);
     let now = ctx.script(host, Script::RotationPublish, &args, limit, "publish the cluster's CAs").await?.text();
-    if *ca == Family::Kubernetes && *phase != Phase::Switch {
+    if *ca == ClusterCa::Kubernetes && *phase != RotationPhase::Switch {
         // The time of the first run is kept: a run that continues does not restart the pods that were created since.
         let seen = around(ctx, *ca, host).await?;
-        let kept = seen.get(host).and_then(|s| s.since.clone()).filter(|_| *phase == Phase::Trust);
+        let kept = seen.get(host).and_then(|s| s.since.clone()).filter(|_| *phase == RotationPhase::Trust);
         let since = kept.unwrap_or_else(|| now.trim().to_owned());
-        if *phase == Phase::Trust {
+        if *phase == RotationPhase::Trust {
             write(ctx, host, &format!("{dir}/since"), &format!("{since}\n"), 0o600).await?;
         }
         restart_behind(ctx, host, action, &since, notes).await?;
@@ -57,7 +57,7 @@ async fn restart_behind(ctx: &Context, host: &str, action: &PublishCas, since: &
         }
         tokio::time::sleep(PAUSE).await;
     };
-    if action.phase == Phase::Drop || left.is_empty() || action.workloads == Workloads::Leave {
+    if action.phase == RotationPhase::Drop || left.is_empty() || action.workloads == Workloads::Leave {
         return Ok(());
     }
     let names: BTreeSet<String> = left.iter().map(Behind::words).collect();

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 
-use super::moves::signs_with;
-use super::{Family, Leaf, Move, Phase, Seen, all_moves, lacks, moves, pair};
+use super::changes::signs_with;
+use super::{Change, ClusterCa, Leaf, NodeState, RotationPhase, all_changes, changes, lacks, pair};
 use crate::core::Digest;
 use crate::core::error::Kind;
 
@@ -31,7 +31,7 @@ struct Running {
 struct World {
     order: Vec<String>,
     planes: Vec<String>,
-    seen: BTreeMap<String, Seen>,
+    seen: BTreeMap<String, NodeState>,
     runs: BTreeMap<String, Running>,
     /// The CAs that new pods trust.
     accounts: Vec<Digest>,
@@ -44,34 +44,34 @@ impl World {
         let node = |name: &String| {
             let leaf = |path: &str| (path.to_owned(), Leaf { by: Some(old()), der: Vec::new() });
             let plane = planes.contains(name);
-            let mut seen = Seen { key: plane, bundle: vec![old()], ..Seen::default() };
+            let mut seen = NodeState { key: plane, bundle: vec![old()], ..NodeState::default() };
             seen.trusts.insert(CONF.into(), vec![old()]);
             seen.leaves.extend([leaf(KUBELET)]);
             if plane {
                 seen.leaves.extend(LEAVES.map(leaf));
-                seen.signer = Some(Family::Kubernetes.cert().into());
+                seen.signer = Some(ClusterCa::Kubernetes.cert().into());
             }
             (name.clone(), seen)
         };
-        let seen: BTreeMap<String, Seen> = order.iter().map(node).collect();
-        let runs = |s: &Seen| Running { trusts: s.bundle.clone(), shows: vec![Some(old()); s.leaves.len()] };
+        let seen: BTreeMap<String, NodeState> = order.iter().map(node).collect();
+        let runs = |s: &NodeState| Running { trusts: s.bundle.clone(), shows: vec![Some(old()); s.leaves.len()] };
         let runs = seen.iter().map(|(n, s)| (n.clone(), runs(s))).collect();
         Self { order, planes, seen, runs, accounts: vec![old()] }
     }
 
-    fn next(&self, until: Phase) -> Vec<Move> {
-        moves(Family::Kubernetes, &self.order, &self.planes, &self.seen, until).unwrap_or_else(|e| panic!("{e}"))
+    fn next(&self, until: RotationPhase) -> Vec<Change> {
+        changes(ClusterCa::Kubernetes, &self.order, &self.planes, &self.seen, until).unwrap_or_else(|e| panic!("{e}"))
     }
 
     /// Makes a change in up to `time` parts. Returns whether it is complete.
-    fn carry_out(&mut self, one: &Move, mut time: u32) -> bool {
+    fn carry_out(&mut self, one: &Change, mut time: u32) -> bool {
         let mut begins = || {
             let on = time > 0;
             time = time.saturating_sub(1);
             on
         };
         match one {
-            Move::Stage(host) => {
+            Change::Stage(host) => {
                 let Some(seen) = self.seen.get_mut(host) else { return false };
                 seen.begun = true;
                 if !begins() {
@@ -79,8 +79,8 @@ impl World {
                 }
                 seen.staged = Some((old(), new()));
             }
-            Move::Node(host, phase) => {
-                let known = pair(Family::Kubernetes, &self.planes, &self.seen).ok().flatten();
+            Change::Node(host, phase) => {
+                let known = pair(ClusterCa::Kubernetes, &self.planes, &self.seen).ok().flatten();
                 let (Some(seen), Some(runs), Some(known)) = (self.seen.get_mut(host), self.runs.get_mut(host), known)
                 else {
                     return false;
@@ -96,7 +96,7 @@ impl World {
                     }
                     *trusts = known.bundle(*phase);
                 }
-                for leaf in seen.leaves.values_mut().filter(|_| *phase > Phase::Trust) {
+                for leaf in seen.leaves.values_mut().filter(|_| *phase > RotationPhase::Trust) {
                     if !begins() {
                         return false;
                     }
@@ -114,17 +114,17 @@ impl World {
                     return false;
                 }
                 seen.reached = Some(*phase);
-                assert!(lacks(Family::Kubernetes, seen, &known, *phase).is_empty());
+                assert!(lacks(ClusterCa::Kubernetes, seen, &known, *phase).is_empty());
             }
-            Move::Cluster(host, phase) => {
+            Change::Cluster(host, phase) => {
                 self.accounts = match phase {
-                    Phase::Drop => vec![new()],
+                    RotationPhase::Drop => vec![new()],
                     _ => vec![old(), new()],
                 };
                 let Some(seen) = self.seen.get_mut(host).filter(|_| begins()) else { return false };
                 seen.cluster = Some(*phase);
             }
-            Move::Clean(host) => {
+            Change::Clean(host) => {
                 let Some(seen) = self.seen.get_mut(host).filter(|_| begins()) else { return false };
                 (seen.begun, seen.staged, seen.reached, seen.cluster) = (false, None, None, None);
             }
@@ -166,9 +166,9 @@ proptest! {
         let mut cleaned = false;
         for _ in 0..100 {
             let (calls, time) = kills.next().unwrap_or((usize::MAX, u32::MAX));
-            let left = world.next(Phase::Drop);
-            let all = all_moves(Family::Kubernetes, &world.order, &world.planes, &world.seen, Phase::Drop);
-            prop_assert!(all.is_ok_and(|all| all.starts_with(&left) && matches!(all.last(), Some(Move::Clean(_)))));
+            let left = world.next(RotationPhase::Drop);
+            let all = all_changes(ClusterCa::Kubernetes, &world.order, &world.planes, &world.seen, RotationPhase::Drop);
+            prop_assert!(all.is_ok_and(|all| all.starts_with(&left) && matches!(all.last(), Some(Change::Clean(_)))));
             for (number, one) in left.iter().enumerate() {
                 let whole = world.carry_out(one, if number == calls { time } else { u32::MAX });
                 world.assert_all_nodes_trust_each_other();
@@ -176,7 +176,7 @@ proptest! {
                     break;
                 }
             }
-            if matches!(left.first(), Some(Move::Clean(_))) && world.seen.values().all(|s| !s.begun) {
+            if matches!(left.first(), Some(Change::Clean(_))) && world.seen.values().all(|s| !s.begun) {
                 cleaned = true;
                 break;
             }
@@ -185,7 +185,7 @@ proptest! {
         for seen in world.seen.values() {
             prop_assert_eq!(&seen.bundle, &vec![new()]);
             prop_assert!(seen.leaves.values().all(|l| l.by == Some(new())));
-            prop_assert!(seen.signer.as_deref().is_none_or(|s| s == Family::Kubernetes.cert()));
+            prop_assert!(seen.signer.as_deref().is_none_or(|s| s == ClusterCa::Kubernetes.cert()));
         }
     }
 }
@@ -193,12 +193,12 @@ proptest! {
 #[test]
 fn each_ca_rotation_phase_ends_on_all_nodes_before_the_next_phase() {
     let mut world = World::fresh(2, 1);
-    let planned = all_moves(Family::Kubernetes, &world.order, &world.planes, &world.seen, Phase::Drop);
+    let planned = all_changes(ClusterCa::Kubernetes, &world.order, &world.planes, &world.seen, RotationPhase::Drop);
     let mut all = Vec::new();
-    for until in Phase::ALL {
+    for until in RotationPhase::ALL {
         loop {
             let left = world.next(until);
-            let ends = left.is_empty() || matches!(left.first(), Some(Move::Clean(_)));
+            let ends = left.is_empty() || matches!(left.first(), Some(Change::Clean(_)));
             for one in left {
                 assert!(world.carry_out(&one, u32::MAX));
                 all.push(one);
@@ -209,12 +209,12 @@ fn each_ca_rotation_phase_ends_on_all_nodes_before_the_next_phase() {
         }
     }
     let h = str::to_owned;
-    let mut expected = vec![Move::Stage(h("cp1")), Move::Stage(h("cp2"))];
-    for phase in Phase::ALL {
-        expected.extend(["cp1", "cp2", "w1"].map(|n| Move::Node(h(n), phase)));
-        expected.push(Move::Cluster(h("cp1"), phase));
+    let mut expected = vec![Change::Stage(h("cp1")), Change::Stage(h("cp2"))];
+    for phase in RotationPhase::ALL {
+        expected.extend(["cp1", "cp2", "w1"].map(|n| Change::Node(h(n), phase)));
+        expected.push(Change::Cluster(h("cp1"), phase));
     }
-    expected.extend(["w1", "cp2", "cp1"].map(|n| Move::Clean(h(n))));
+    expected.extend(["w1", "cp2", "cp1"].map(|n| Change::Clean(h(n))));
     assert_eq!(all, expected);
     assert_eq!(planned.ok(), Some(expected));
 }
@@ -222,28 +222,28 @@ fn each_ca_rotation_phase_ends_on_all_nodes_before_the_next_phase() {
 #[test]
 fn kubelet_with_certificate_of_old_ca_is_switched_again() {
     let mut world = World::fresh(1, 1);
-    while !world.next(Phase::Switch).is_empty() {
-        for one in world.next(Phase::Switch) {
+    while !world.next(RotationPhase::Switch).is_empty() {
+        for one in world.next(RotationPhase::Switch) {
             world.carry_out(&one, u32::MAX);
         }
     }
     let Some(leaf) = world.seen.get_mut("w1").and_then(|s| s.leaves.get_mut(KUBELET)) else { panic!("no leaf") };
     leaf.by = Some(old());
-    assert_eq!(world.next(Phase::Drop), [Move::Node("w1".into(), Phase::Switch)]);
+    assert_eq!(world.next(RotationPhase::Drop), [Change::Node("w1".into(), RotationPhase::Switch)]);
 }
 
 #[test]
 fn interrupted_ca_rotation_phase_is_repeated_without_earlier_phases() {
-    for (done, cut) in [(Phase::Trust, Phase::Switch), (Phase::Switch, Phase::Drop)] {
+    for (done, cut) in [(RotationPhase::Trust, RotationPhase::Switch), (RotationPhase::Switch, RotationPhase::Drop)] {
         let mut world = World::fresh(2, 0);
         while !world.next(done).is_empty() {
             for one in world.next(done) {
                 world.carry_out(&one, u32::MAX);
             }
         }
-        let one = Move::Node("cp1".into(), cut);
+        let one = Change::Node("cp1".into(), cut);
         assert!(!world.carry_out(&one, 3));
-        assert_eq!(world.next(Phase::Drop).first(), Some(&one));
+        assert_eq!(world.next(RotationPhase::Drop).first(), Some(&one));
     }
 }
 
@@ -252,10 +252,10 @@ fn node_state_that_no_interrupted_ca_rotation_explains_is_refused() {
     let refused = |change: &dyn Fn(&mut World)| {
         let mut world = World::fresh(2, 1);
         change(&mut world);
-        let error = moves(Family::Kubernetes, &world.order, &world.planes, &world.seen, Phase::Drop).err();
+        let error = changes(ClusterCa::Kubernetes, &world.order, &world.planes, &world.seen, RotationPhase::Drop).err();
         assert_eq!(error.map(|e| e.kind()), Some(Kind::Refused));
     };
-    let on = |world: &mut World, host: &str, change: &dyn Fn(&mut Seen)| {
+    let on = |world: &mut World, host: &str, change: &dyn Fn(&mut NodeState)| {
         if let Some(seen) = world.seen.get_mut(host) {
             change(seen);
         }
@@ -265,7 +265,7 @@ fn node_state_that_no_interrupted_ca_rotation_explains_is_refused() {
     refused(&|w| on(w, "w1", &|s| s.bundle.push(new())));
     refused(&|w| on(w, "w1", &|s| s.leaves.values_mut().for_each(|l| l.by = None)));
     refused(&|w| on(w, "cp1", &|s| s.signer = Some("/elsewhere/ca.crt".into())));
-    refused(&|w| on(w, "w1", &|s| s.reached = Some(Phase::Trust)));
+    refused(&|w| on(w, "w1", &|s| s.reached = Some(RotationPhase::Trust)));
     refused(&|w| {
         on(w, "cp1", &|s| s.staged = Some((old(), new())));
         on(w, "cp2", &|s| s.staged = Some((old(), Digest::of(b"other"))));

@@ -11,7 +11,7 @@ use crate::host::{Answer, Probe};
 
 /// The certificates of one node.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(super) struct Look {
+pub(super) struct NodeState {
     /// All certificates of Kubernetes.
     pub(super) all: Vec<Certificate>,
     /// The expired ones.
@@ -23,12 +23,12 @@ pub(super) struct Look {
 }
 
 /// Probes a node. `now` is the time of its clock in seconds since the epoch.
-pub(super) async fn look_at(ctx: &Context, host: &str, now: i64) -> Result<Look> {
+pub(super) async fn read_node(ctx: &Context, host: &str, now: i64) -> Result<NodeState> {
     let answers = ctx.host(host)?.probe(&[certs_probe(&[]), Probe::File(RENEWING.into())]).await?;
     read(&answers, now).map_err(|e| e.on(host))
 }
 
-fn read(answers: &[Answer], now: i64) -> Result<Look> {
+fn read(answers: &[Answer], now: i64) -> Result<NodeState> {
     let [Answer::Shell { code: 0, stdout, .. }, begun] = answers else {
         return Err(Error::failed("failed to read the certificates"));
     };
@@ -40,5 +40,5 @@ fn read(answers: &[Answer], now: i64) -> Result<Look> {
             kubelet.entry(path).or_insert(block.contents);
         }
     }
-    Ok(Look { all, expired, kubelet, begun: matches!(begun, Answer::File(_)) })
+    Ok(NodeState { all, expired, kubelet, begun: matches!(begun, Answer::File(_)) })
 }

@@ -9,7 +9,7 @@ use crate::core::node_paths::ROTATIONS;
 /// A CA that kubeadm created, with all certificates that it signs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Family {
+pub enum ClusterCa {
     /// CA of the API servers, the kubelets and their clients
     Kubernetes,
     /// CA of the API aggregation layer
@@ -18,7 +18,7 @@ pub enum Family {
     Etcd,
 }
 
-impl Family {
+impl ClusterCa {
     /// The name on the command line.
     #[must_use]
     pub fn name(self) -> &'static str {

@@ -6,7 +6,7 @@ use futures::StreamExt as _;
 
 use crate::action::execute::{Context, is_healthy};
 use crate::cluster::kubeadm::held;
-use crate::cluster::rotation::{Family, Seen, resolve, rotation_probes, seen};
+use crate::cluster::rotation::{ClusterCa, NodeState, node_state, resolve, rotation_probes};
 use crate::core::error::{Error, Result};
 use crate::inventory::{Inventory, Node};
 
@@ -15,10 +15,10 @@ const AT_ONCE: usize = 8;
 
 /// The nodes that use the CA, control planes first, and the number of control planes.
 #[must_use]
-pub fn nodes_of(inv: &Inventory, family: Family) -> (Vec<Node>, usize) {
+pub fn nodes_of(inv: &Inventory, cluster_ca: ClusterCa) -> (Vec<Node>, usize) {
     let mut all = inv.control_planes();
     let planes = all.len();
-    if family.on_workers() {
+    if cluster_ca.on_workers() {
         all.extend(inv.nodes().into_iter().filter(|n| !n.role.is_control_plane()));
     }
     (all, planes)
@@ -27,27 +27,36 @@ pub fn nodes_of(inv: &Inventory, family: Family) -> (Vec<Node>, usize) {
 /// Probes every node that uses the CA.
 ///
 /// Errors: a node cannot be probed, or a certificate cannot be read.
-pub async fn look(ctx: &Context, family: Family, concurrency: usize) -> Result<BTreeMap<String, Seen>> {
-    look_at(ctx, family, &nodes_of(&ctx.inventory, family).0, concurrency).await
+pub async fn read_state(
+    ctx: &Context,
+    cluster_ca: ClusterCa,
+    concurrency: usize,
+) -> Result<BTreeMap<String, NodeState>> {
+    read_nodes(ctx, cluster_ca, &nodes_of(&ctx.inventory, cluster_ca).0, concurrency).await
 }
 
 /// Probes only the control planes and `host`, which is enough to change `host`.
-pub(super) async fn around(ctx: &Context, family: Family, host: &str) -> Result<BTreeMap<String, Seen>> {
-    let (mut nodes, _) = nodes_of(&ctx.inventory, family);
+pub(super) async fn around(ctx: &Context, cluster_ca: ClusterCa, host: &str) -> Result<BTreeMap<String, NodeState>> {
+    let (mut nodes, _) = nodes_of(&ctx.inventory, cluster_ca);
     nodes.retain(|n| n.role.is_control_plane() || n.name == host);
-    look_at(ctx, family, &nodes, AT_ONCE).await
+    read_nodes(ctx, cluster_ca, &nodes, AT_ONCE).await
 }
 
-async fn look_at(ctx: &Context, family: Family, nodes: &[Node], concurrency: usize) -> Result<BTreeMap<String, Seen>> {
+async fn read_nodes(
+    ctx: &Context,
+    cluster_ca: ClusterCa,
+    nodes: &[Node],
+    concurrency: usize,
+) -> Result<BTreeMap<String, NodeState>> {
     let one = |node: &Node| {
         let node = node.clone();
         async move {
-            let answers = ctx.host(&node.name)?.probe(&rotation_probes(family)).await?;
-            let seen = seen(family, &held(&ctx.inventory, &node)?, &answers).map_err(|e| e.on(&node.name))?;
+            let answers = ctx.host(&node.name)?.probe(&rotation_probes(cluster_ca)).await?;
+            let seen = node_state(cluster_ca, &held(&ctx.inventory, &node)?, &answers).map_err(|e| e.on(&node.name))?;
             Ok((node.name, seen))
         }
     };
-    let all: Vec<Result<(String, Seen)>> =
+    let all: Vec<Result<(String, NodeState)>> =
         futures::stream::iter(nodes.iter().map(one)).buffer_unordered(concurrency.max(1)).collect().await;
     let mut all = all.into_iter().collect::<Result<BTreeMap<_, _>>>()?;
     resolve(&mut all, &planes(ctx))?;

@@ -5,18 +5,18 @@ use std::collections::BTreeMap;
 use futures::future::try_join_all;
 
 use crate::action::execute::{Context, content};
-use crate::cluster::encryption::{Configs, HostAnswers, Keys, Seen, classify, encryption_probes, host_answers};
+use crate::cluster::encryption::{Configs, HostAnswers, KeyState, Keys, classify, encryption_probes, host_answers};
 use crate::cluster::kubeadm::StaticPods;
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::{KEY_ROTATION, MANIFEST_DIR};
 use crate::inventory::{ComponentFile, Inventory};
 
 /// The state of all control planes.
-pub struct Found {
+pub struct ClusterKeys {
     /// The configurations of the rotation, or that of the inventory when no rotation has started.
     pub(super) configs: Configs,
     /// By control plane, its state without keys.
-    pub seen: BTreeMap<String, Seen>,
+    pub seen: BTreeMap<String, KeyState>,
 }
 
 /// The file of the inventory with the key.
@@ -38,7 +38,7 @@ pub(super) fn file_of(inv: &Inventory) -> Result<&ComponentFile> {
 /// Probes all control planes.
 ///
 /// Errors: one cannot be probed, or the inventory has no file with a key.
-pub async fn look(ctx: &Context) -> Result<Found> {
+pub async fn read_keys(ctx: &Context) -> Result<ClusterKeys> {
     let inv = &ctx.inventory;
     let file = file_of(inv)?;
     let Some(own) = &file.content else { return Err(Error::failed("the file with the key was not read")) };
@@ -60,7 +60,7 @@ pub async fn look(ctx: &Context) -> Result<Found> {
         }
     }
     let seen = hosts.iter().map(|(name, host)| (name.clone(), classify(inv, &configs, host))).collect();
-    Ok(Found { configs, seen })
+    Ok(ClusterKeys { configs, seen })
 }
 
 /// The path on the node of the file that its API server finds at `path`.

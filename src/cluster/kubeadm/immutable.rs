@@ -11,7 +11,7 @@ use crate::inventory::{EtcdMode, Inventory};
 /// setting.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Foundation {
+pub struct ImmutableSettings {
     /// `controlPlaneEndpoint`, host and port.
     pub endpoint: Option<String>,
     /// `networking.podSubnet`, the primary IP family first.
@@ -24,7 +24,7 @@ pub struct Foundation {
     pub etcd: Option<EtcdMode>,
 }
 
-impl Foundation {
+impl ImmutableSettings {
     /// Returns the settings of the inventory.
     #[must_use]
     pub fn wanted(inv: &Inventory) -> Self {
@@ -77,26 +77,29 @@ mod tests {
     fn networks_endpoint_and_etcd_mode_are_read_from_cluster_configuration() {
         let text = KEPT.replace("serviceSubnet", "  serviceSubnet");
         let nets = |all: &[&str]| Some(all.iter().filter_map(|n| n.parse::<IpNet>().ok()).collect::<Vec<_>>());
-        let found = Foundation {
+        let found = ImmutableSettings {
             endpoint: Some("api.lab.internal:8443".into()),
             pods: nets(&["10.244.0.0/16", "fd00:1::/56"]),
             services: nets(&["10.96.0.0/16"]),
             domain: Some("cluster.local".into()),
             etcd: Some(EtcdMode::Stacked),
         };
-        assert_eq!(Foundation::read(&text), Some(found.clone()));
+        assert_eq!(ImmutableSettings::read(&text), Some(found.clone()));
         let beside =
             text.replace("  local:\n    dataDir: /var/lib/etcd", "  external:\n    endpoints: [https://e1:2379]");
-        assert_eq!(Foundation::read(&beside), Some(Foundation { etcd: Some(EtcdMode::External), ..found }));
+        assert_eq!(
+            ImmutableSettings::read(&beside),
+            Some(ImmutableSettings { etcd: Some(EtcdMode::External), ..found })
+        );
     }
 
     #[test]
     fn missing_or_invalid_values_of_cluster_configuration_are_unknown() {
-        assert_eq!(Foundation::read("kubernetesVersion: v1.36.2\n"), Some(Foundation::default()));
+        assert_eq!(ImmutableSettings::read("kubernetesVersion: v1.36.2\n"), Some(ImmutableSettings::default()));
         let odd = "networking:\n  podSubnet: ten\n  serviceSubnet: ''\netcd: {}\n";
-        assert_eq!(Foundation::read(odd), Some(Foundation::default()));
+        assert_eq!(ImmutableSettings::read(odd), Some(ImmutableSettings::default()));
         for nothing in ["", "- a\n", ":", "word"] {
-            assert_eq!(Foundation::read(nothing), None, "{nothing}");
+            assert_eq!(ImmutableSettings::read(nothing), None, "{nothing}");
         }
     }
 }

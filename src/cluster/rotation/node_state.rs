@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use x509_parser::pem::Pem;
 
-use super::family::Family;
-use super::phase::Phase;
+use super::ca::ClusterCa;
+use super::phase::RotationPhase;
 use crate::cluster::kubeadm::{Request, pem_blocks, unreadable};
 use crate::cluster::state::certs_probe;
 use crate::core::Digest;
@@ -15,7 +15,7 @@ use crate::host::{Answer, Probe, Query};
 
 /// The state of a CA and its rotation on one node. CAs are identified by the digests of their certificates.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Seen {
+pub struct NodeState {
     /// The directory of the rotation exists.
     pub begun: bool,
     /// The key of the CA exists.
@@ -33,9 +33,9 @@ pub struct Seen {
     /// The path of the CA with which the controller manager signs.
     pub signer: Option<String>,
     /// The last phase that this node has completed, including the restart of its programs.
-    pub reached: Option<Phase>,
+    pub reached: Option<RotationPhase>,
     /// The last phase that the whole cluster has completed.
-    pub cluster: Option<Phase>,
+    pub cluster: Option<RotationPhase>,
     /// The time since when new pods trust both CAs (RFC 3339, UTC).
     pub since: Option<String>,
     /// The certificates of the CAs in PEM format.
@@ -51,38 +51,38 @@ pub struct Leaf {
     pub der: Vec<u8>,
 }
 
-/// The probes for the state of a rotation, in the order in which [`seen`] reads their answers.
+/// The probes for the state of a rotation, in the order in which [`node_state`] reads their answers.
 #[must_use]
-pub fn rotation_probes(family: Family) -> [Probe; 2] {
-    let dir = family.dir();
+pub fn rotation_probes(cluster_ca: ClusterCa) -> [Probe; 2] {
+    let dir = cluster_ca.dir();
     let pairs = [format!("{dir}/old.crt"), format!("{dir}/new.crt")];
-    [certs_probe(&[&pairs[0], &pairs[1]]), Query::Rotation.probe(&[&dir, family.key()])]
+    [certs_probe(&[&pairs[0], &pairs[1]]), Query::Rotation.probe(&[&dir, cluster_ca.key()])]
 }
 
 /// Reads the answers to [`rotation_probes`]. `held` has the certificates that the node should have, by path.
 ///
 /// Errors: a probe failed, or a certificate cannot be read.
-pub fn seen(family: Family, held: &BTreeMap<String, Request>, answers: &[Answer]) -> Result<Seen> {
+pub fn node_state(cluster_ca: ClusterCa, held: &BTreeMap<String, Request>, answers: &[Answer]) -> Result<NodeState> {
     let [Answer::Shell { code: 0, stdout: certificates, .. }, Answer::Shell { code: 0, stdout: state, .. }] = answers
     else {
         return Err(Error::failed("failed to read the certificates"));
     };
-    let mut seen = Seen::default();
-    let dir = family.dir();
+    let mut seen = NodeState::default();
+    let dir = cluster_ca.dir();
     let (mut old, mut new) = (None, None);
     for (path, block) in pem_blocks(certificates)? {
         let digest = Digest::of(&block.contents);
-        if path == family.cert() {
+        if path == cluster_ca.cert() {
             seen.bundle.push(digest.clone());
         } else if path == format!("{dir}/old.crt") {
             old = Some(digest.clone());
         } else if path == format!("{dir}/new.crt") {
             new = Some(digest.clone());
         } else {
-            if held.get(&path).is_some_and(|r| r.authority == family.authority()) {
+            if held.get(&path).is_some_and(|r| r.authority == cluster_ca.authority()) {
                 // The first certificate of a file belongs to the node. The others are its intermediate CAs.
                 seen.leaves.entry(path).or_insert(Leaf { by: None, der: block.contents });
-            } else if family.signs(&path) {
+            } else if cluster_ca.signs(&path) {
                 seen.foreign.insert(path);
             }
             continue;
@@ -96,14 +96,14 @@ pub fn seen(family: Family, held: &BTreeMap<String, Request>, answers: &[Answer]
             Some(("key", _)) => seen.key = true,
             Some(("staged", "yes")) => seen.staged = old.clone().zip(new.clone()),
             Some(("signer", file)) => seen.signer = Some(file.to_owned()),
-            Some(("reached", word)) => seen.reached = Phase::read(word),
-            Some(("cluster", word)) => seen.cluster = Phase::read(word),
+            Some(("reached", word)) => seen.reached = RotationPhase::read(word),
+            Some(("cluster", word)) => seen.cluster = RotationPhase::read(word),
             Some(("since", time)) => seen.since = Some(time.to_owned()),
             _ if line.starts_with("data ") => trusts += &format!("{line}\n"),
             _ => {}
         }
     }
-    if family == Family::Kubernetes {
+    if cluster_ca == ClusterCa::Kubernetes {
         for (path, block) in pem_blocks(&trusts)? {
             seen.trusts.entry(path).or_default().push(Digest::of(&block.contents));
         }
@@ -114,7 +114,7 @@ pub fn seen(family: Family, held: &BTreeMap<String, Request>, answers: &[Answer]
 /// Sets [`Leaf::by`]: finds out which CA of the control planes signed each certificate.
 ///
 /// Errors: a certificate cannot be read.
-pub fn resolve(all: &mut BTreeMap<String, Seen>, planes: &[String]) -> Result<()> {
+pub fn resolve(all: &mut BTreeMap<String, NodeState>, planes: &[String]) -> Result<()> {
     let known: BTreeMap<Digest, String> =
         planes.iter().filter_map(|p| all.get(p)).flat_map(|s| s.authorities.clone()).collect();
     let mut authorities = Vec::new();

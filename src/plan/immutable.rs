@@ -3,19 +3,19 @@
 use ipnet::IpNet;
 
 use crate::cluster::facts::Facts;
-use crate::cluster::kubeadm::Foundation;
+use crate::cluster::kubeadm::ImmutableSettings;
 use crate::core::error::{Error, Result};
 use crate::inventory::{EndpointMode, EtcdMode, Inventory};
 
 /// Refuses a change of the networks, the DNS domain, the endpoint or the place of etcd, and lists every difference.
 /// Does nothing when no control plane reports the current settings. The name of the cluster is not compared here, but
 /// with the file on each host that names its cluster.
-pub(super) fn refuse_foundation(inv: &Inventory, facts: &Facts) -> Result<()> {
+pub(super) fn refuse_immutable(inv: &Inventory, facts: &Facts) -> Result<()> {
     let api_host = facts.api_host.as_ref().and_then(|v| facts.hosts.get(v));
-    let Some(has) = api_host.and_then(|h| h.upgrade.foundation.as_ref()) else {
+    let Some(has) = api_host.and_then(|h| h.upgrade.immutable.as_ref()) else {
         return Ok(());
     };
-    let wanted = Foundation::wanted(inv);
+    let wanted = ImmutableSettings::wanted(inv);
     let mut lines = String::new();
     let mut ways: Vec<&str> = Vec::new();
     let mut say = |what: &str, key: &str, pair: Option<(String, String)>, way: &'static str| {
@@ -81,12 +81,12 @@ mod tests {
     /// The facts of a cluster that was created with the inventory `made`.
     fn facts(made: &Inventory) -> Facts {
         let mut host = HostFacts::default();
-        host.upgrade.foundation = Some(Foundation::wanted(made));
+        host.upgrade.immutable = Some(ImmutableSettings::wanted(made));
         Facts { api_host: Some("cp1".into()), hosts: [("cp1".into(), host)].into(), ..Facts::default() }
     }
 
     fn refused(made: &str, now: &str) -> String {
-        let Err(error) = refuse_foundation(&read(now), &facts(&read(made))) else { panic!("nothing is refused") };
+        let Err(error) = refuse_immutable(&read(now), &facts(&read(made))) else { panic!("nothing is refused") };
         assert_eq!(error.kind(), Kind::Refused);
         error.report()
     }
@@ -98,7 +98,7 @@ mod tests {
             "{INVENTORY}[network]\npods = [\"10.244.0.0/16\"]\nservices = [\"10.96.0.0/16\"]\ndomain = \"cluster.local\"\n"
         )
         .replace("\"haproxy\"\n", "\"haproxy\"\nhost = \"api.lab.internal\"\nport = 8443\n");
-        assert!(refuse_foundation(&read(&said), &made).is_ok());
+        assert!(refuse_immutable(&read(&said), &made).is_ok());
     }
 
     #[test]
@@ -157,10 +157,10 @@ mod tests {
         let other = read(&format!("{INVENTORY}[network]\npods = [\"10.99.0.0/16\"]\n"));
         let mut silent = facts(&read(INVENTORY));
         silent.api_host = None;
-        assert!(refuse_foundation(&other, &silent).is_ok());
-        assert!(refuse_foundation(&other, &Facts::default()).is_ok());
+        assert!(refuse_immutable(&other, &silent).is_ok());
+        assert!(refuse_immutable(&other, &Facts::default()).is_ok());
         let mut unread = facts(&read(INVENTORY));
         unread.hosts.insert("cp1".into(), HostFacts::default());
-        assert!(refuse_foundation(&other, &unread).is_ok());
+        assert!(refuse_immutable(&other, &unread).is_ok());
     }
 }

@@ -54,7 +54,7 @@ pub enum Record {
 
 /// The state of the rotation on one control plane.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Seen {
+pub struct KeyState {
     /// The directory of the rotation exists.
     pub begun: bool,
     /// The digests of the configurations of the rotation, if the control plane has all of them.
@@ -69,7 +69,7 @@ pub struct Seen {
 
 /// One change of a rotation.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Move {
+pub enum Change {
     /// Store the configurations of the rotation on this control plane. The first one creates the new key.
     Store(String),
     /// Give the API server of this control plane these keys.
@@ -85,7 +85,7 @@ pub enum Move {
 /// All changes that start or complete the rotation, in order, if every one succeeds. `planes` are the control planes.
 ///
 /// Errors (`Refused`): a control plane has other settings or another key than the inventory or this rotation.
-pub fn moves(planes: &[String], seen: &BTreeMap<String, Seen>) -> Result<Vec<Move>> {
+pub fn changes(planes: &[String], seen: &BTreeMap<String, KeyState>) -> Result<Vec<Change>> {
     let state = |host: &String| seen.get(host).cloned().unwrap_or_default();
     let Some(first) = planes.first() else {
         return Err(Error::refused("the cluster has no control plane"));
@@ -105,30 +105,30 @@ pub fn moves(planes: &[String], seen: &BTreeMap<String, Seen>) -> Result<Vec<Mov
     planes.iter().try_for_each(|host| known(host, &state(host), begun))?;
     // An API server with the old key in the first place may have written since the last encryption.
     let is_encrypted = mark.is_some() && planes.iter().all(|host| state(host).runs >= Some(Keys::NewOld));
-    let mut all: Vec<Move> =
-        planes.iter().filter(|host| state(host).staged.is_none()).cloned().map(Move::Store).collect();
+    let mut all: Vec<Change> =
+        planes.iter().filter(|host| state(host).staged.is_none()).cloned().map(Change::Store).collect();
     for keys in [Keys::OldNew, Keys::NewOld, Keys::New] {
         if keys == Keys::New && !is_encrypted {
-            all.push(Move::Encrypt(first.clone()));
+            all.push(Change::Encrypt(first.clone()));
         }
         let behind = |host: &&String| {
             let state = state(host);
             state.runs < Some(keys) || state.runs == Some(keys) && state.record == Record::Unfinished
         };
-        all.extend(planes.iter().filter(behind).map(|host| Move::Use(host.clone(), keys)));
+        all.extend(planes.iter().filter(behind).map(|host| Change::Use(host.clone(), keys)));
     }
-    all.push(Move::Save(first.clone()));
+    all.push(Change::Save(first.clone()));
     all.extend(remove(planes.iter()));
     Ok(all)
 }
 
 /// The first control plane records what the cluster has completed, so its state is removed last.
-fn remove<'a>(planes: impl DoubleEndedIterator<Item = &'a String>) -> Vec<Move> {
-    planes.rev().cloned().map(Move::Remove).collect()
+fn remove<'a>(planes: impl DoubleEndedIterator<Item = &'a String>) -> Vec<Change> {
+    planes.rev().cloned().map(Change::Remove).collect()
 }
 
 /// Checks that the settings and the keys of a control plane are known.
-fn known(host: &str, seen: &Seen, begun: bool) -> Result<()> {
+fn known(host: &str, seen: &KeyState, begun: bool) -> Result<()> {
     const APPLY: &str = "run `provision apply` (`provision plan` shows the difference), then run this command again";
     const RESTORE: &str =
         "restore the previous settings of the control planes in the inventory until the rotation has ended";
@@ -158,8 +158,8 @@ mod tests {
         ["cp1", "cp2"].map(str::to_owned).to_vec()
     }
 
-    fn seen(of: [(Option<Keys>, Record, bool); 2]) -> BTreeMap<String, Seen> {
-        let one = |(runs, record, begun): (Option<Keys>, Record, bool)| Seen {
+    fn key_states(of: [(Option<Keys>, Record, bool); 2]) -> BTreeMap<String, KeyState> {
+        let one = |(runs, record, begun): (Option<Keys>, Record, bool)| KeyState {
             begun,
             staged: begun.then(|| vec![Digest::of(b"new")]),
             runs,
@@ -173,27 +173,30 @@ mod tests {
     fn each_key_rotation_step_ends_on_all_control_planes_before_the_next() {
         use Keys::{New, NewOld, Old, OldNew};
         let (one, two) = ("cp1".to_owned(), "cp2".to_owned());
-        let all = moves(&planes(), &seen([(Some(Old), Record::Current, false); 2])).unwrap();
-        let on = |keys: Keys| [Move::Use(one.clone(), keys), Move::Use(two.clone(), keys)];
-        let ends = [Move::Save(one.clone()), Move::Remove(two.clone()), Move::Remove(one.clone())];
-        let mut wanted = vec![Move::Store(one.clone()), Move::Store(two.clone())];
+        let all = changes(&planes(), &key_states([(Some(Old), Record::Current, false); 2])).unwrap();
+        let on = |keys: Keys| [Change::Use(one.clone(), keys), Change::Use(two.clone(), keys)];
+        let ends = [Change::Save(one.clone()), Change::Remove(two.clone()), Change::Remove(one.clone())];
+        let mut wanted = vec![Change::Store(one.clone()), Change::Store(two.clone())];
         wanted.extend(on(OldNew));
         wanted.extend(on(NewOld));
-        wanted.push(Move::Encrypt(one.clone()));
+        wanted.push(Change::Encrypt(one.clone()));
         wanted.extend(on(New));
         wanted.extend(ends.clone());
         assert_eq!(all, wanted);
         // A killed run is continued at the control plane whose change had not ended.
-        let cut = seen([(Some(NewOld), Record::Unfinished, true), (Some(OldNew), Record::Current, true)]);
-        let all = moves(&planes(), &cut).unwrap();
-        assert_eq!(all[..3], [&on(NewOld)[..], &[Move::Encrypt(one.clone())]].concat());
+        let cut = key_states([(Some(NewOld), Record::Unfinished, true), (Some(OldNew), Record::Current, true)]);
+        let all = changes(&planes(), &cut).unwrap();
+        assert_eq!(all[..3], [&on(NewOld)[..], &[Change::Encrypt(one.clone())]].concat());
         // Without its record, everything that the old key may have encrypted is encrypted again before it is removed.
-        let mut late = seen([(Some(New), Record::Current, true), (Some(NewOld), Record::Current, true)]);
-        assert_eq!(moves(&planes(), &late).unwrap()[..2], [Move::Encrypt(one.clone()), Move::Use(two.clone(), New)]);
+        let mut late = key_states([(Some(New), Record::Current, true), (Some(NewOld), Record::Current, true)]);
+        assert_eq!(
+            changes(&planes(), &late).unwrap()[..2],
+            [Change::Encrypt(one.clone()), Change::Use(two.clone(), New)]
+        );
         late.get_mut("cp1").unwrap().cluster = Some(Mark::Encrypted);
-        assert_eq!(moves(&planes(), &late).unwrap()[0], Move::Use(two, New));
+        assert_eq!(changes(&planes(), &late).unwrap()[0], Change::Use(two, New));
         late.get_mut("cp1").unwrap().cluster = Some(Mark::Saved);
-        assert_eq!(moves(&planes(), &late).unwrap(), ends[1..]);
+        assert_eq!(changes(&planes(), &late).unwrap(), ends[1..]);
     }
 
     #[test]
@@ -205,11 +208,11 @@ mod tests {
             ((Some(Keys::Old), Record::Unfinished, false), "has not ended"),
             ((None, Record::Current, true), "not part of this rotation"),
         ] {
-            let error = moves(&planes(), &seen([old, one])).unwrap_err().report();
+            let error = changes(&planes(), &key_states([old, one])).unwrap_err().report();
             assert!(error.contains(why) && error.contains("cp2") && error.contains("Hint:"), "{error}");
         }
-        let mut two = seen([(Some(Keys::Old), Record::Current, true); 2]);
+        let mut two = key_states([(Some(Keys::Old), Record::Current, true); 2]);
         two.get_mut("cp2").unwrap().staged = Some(vec![Digest::of(b"other")]);
-        assert!(moves(&planes(), &two).unwrap_err().to_string().contains("two rotations"));
+        assert!(changes(&planes(), &two).unwrap_err().to_string().contains("two rotations"));
     }
 }

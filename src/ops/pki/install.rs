@@ -44,14 +44,14 @@ pub async fn install(ctx: &Context, nodes: &[Node], from: &Path, now: i64) -> Re
     let planes = ctx.inventory.control_planes();
     for node in nodes.iter().chain(&planes) {
         if !found.contains_key(&node.name) {
-            let keys = node_keys(&ctx.ask(&node.name, node_keys_probe()).await?);
+            let keys = node_keys(&ctx.probe(&node.name, node_keys_probe()).await?);
             found.insert(node.name.clone(), keys);
         }
     }
     let (mut all, mut reported, mut wrong) = (Vec::new(), Vec::new(), Vec::new());
     for node in nodes {
         let keys = found.get(&node.name).cloned().unwrap_or_default();
-        let (install, installed, problems) = judge(&ctx.inventory, node, &keys, from, now)?;
+        let (install, installed, problems) = check_certificates(&ctx.inventory, node, &keys, from, now)?;
         all.push(install);
         reported.push(installed);
         wrong.extend(problems);
@@ -67,7 +67,7 @@ pub async fn install(ctx: &Context, nodes: &[Node], from: &Path, now: i64) -> Re
     Ok((all, reported))
 }
 
-fn judge(
+fn check_certificates(
     inv: &Inventory,
     node: &Node,
     keys: &NodeKeys,
