@@ -26,6 +26,12 @@ pub struct SavedPlan {
     bytes: Vec<u8>,
 }
 
+/// The part of a saved plan that all formats have.
+#[derive(serde::Deserialize)]
+struct Header {
+    format_version: u32,
+}
+
 impl SavedPlan {
     /// Reads a plan that `provision plan --out` saved.
     ///
@@ -33,12 +39,14 @@ impl SavedPlan {
     pub fn read(path: &Path) -> Result<Self> {
         let bytes = std::fs::read(path)
             .map_err(|e| Error::invalid(format!("failed to read the plan {}", path.display())).source(e))?;
-        let plan: Plan = serde_json::from_slice(&bytes)
-            .map_err(|e| Error::invalid(format!("failed to parse the plan {}", path.display())).source(e))?;
-        if plan.format_version != PLAN_FORMAT {
-            return Err(Error::invalid(format!("the plan {} has format {}", path.display(), plan.format_version))
+        let malformed = |e| Error::invalid(format!("failed to parse the plan {}", path.display())).source(e);
+        // The steps of another format may not parse, so the version is read first.
+        let Header { format_version } = serde_json::from_slice(&bytes).map_err(malformed)?;
+        if format_version != PLAN_FORMAT {
+            return Err(Error::invalid(format!("the plan {} has format {format_version}", path.display()))
                 .hint("create it again with this version: `provision plan --out FILE`"));
         }
+        let plan = serde_json::from_slice(&bytes).map_err(malformed)?;
         Ok(Self { plan, digest: Digest::of(&bytes), path: path.to_owned(), bytes })
     }
 
@@ -165,6 +173,14 @@ mod tests {
         let plan = Plan { change, ..Plan::of("prod", Vec::new()) };
         std::fs::write(path, serde_json::to_vec_pretty(&plan).unwrap()).unwrap();
         SavedPlan::read(path).unwrap()
+    }
+
+    #[test]
+    fn plan_of_another_format_is_refused_with_a_hint_although_its_steps_do_not_parse() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, r#"{"format_version": 1, "steps": [{"action": "unknown"}]}"#).unwrap();
+        let report = SavedPlan::read(file.path()).err().unwrap().report();
+        assert!(report.contains("has format 1") && report.contains("plan --out"), "{report}");
     }
 
     #[test]
