@@ -36,9 +36,7 @@ pub(crate) async fn encrypt_again(ctx: &Context, host: &str) -> Result<()> {
         left_over(ctx, host, UNIT, WRITE_TIMEOUT).await?;
         let args = [resource.as_str(), &prefix, "encrypt"];
         let command = Command::script(Script::EncryptedObjects, &args).timeout(WRITE_TIMEOUT).unit(UNIT);
-        let shown = Command::new(["encrypted-objects"].into_iter().chain(args));
-        let attempted = format!("encrypt all {resource} again");
-        ctx.run_shown(host, &command, &shown).await?.check(host, &shown, &attempted)?;
+        ctx.must(host, command, &format!("encrypt all {resource} again")).await?;
     }
     Ok(())
 }
