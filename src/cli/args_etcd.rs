@@ -206,6 +206,9 @@ pub struct Drill {
     /// Test a backup without a signature of [[backup.signers]]
     #[arg(long)]
     pub allow_unsigned: bool,
+    /// Print the steps and change nothing
+    #[arg(long)]
+    pub dry_run: bool,
 }
 
 /// `provision etcd restore`

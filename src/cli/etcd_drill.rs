@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use chrono::{DateTime, Utc};
 use serde_json::json;
 
+use super::apply::print_text;
 use super::args::Global;
 use super::args_etcd::Drill;
 use super::etcd_backup::{OF_HOSTS, Opening, of_cluster, open};
@@ -20,8 +21,9 @@ use crate::cluster::state::{cluster_status, cluster_status_probe};
 use crate::core::error::{Context as _, Error, Kind, Result};
 use crate::core::node_paths::{DRILL_RESULT, ETCD_SNAPSHOT_DIR, METRICS_DIR};
 use crate::engine::{Cancel, Lease};
-use crate::inventory::{EtcdMode, Inventory};
+use crate::inventory::{EtcdMode, Inventory, Node};
 use crate::ops::{Hosts, etcd};
+use crate::plan::render;
 use crate::report::Format;
 
 const COMMAND: &str = "etcd drill";
@@ -50,6 +52,13 @@ pub(super) async fn drill(args: &Drill, global: &Global) -> Result<ExitCode> {
     let mut lease = Lease::acquire(&inv.cluster.name, COMMAND)?;
     let facts = gather(&inv, &hosts, global.concurrency).await?;
     hosts.retain(|name, _| facts.hosts.get(name).and_then(|h| h.state.claim.as_ref()) == Some(&inv.cluster.name));
+    if args.dry_run {
+        may_start(&facts)?;
+        let ctx = Context::for_probes(&hosts, &inv);
+        let plan = etcd::archive_drill_plan(&ctx, &healthy_node(&ctx).await?.name, &manifest.snapshot);
+        print_text(global, &render(&plan, global.verbose));
+        return Ok(ExitCode::SUCCESS);
+    }
     lease.enter(&inv, &hosts).await?;
     // Another operation may have ended between the first probes and the lease.
     may_start(&gather(&inv, &hosts, global.concurrency).await?)?;
@@ -119,11 +128,16 @@ struct Restored {
     now: Option<u64>,
 }
 
+async fn healthy_node(ctx: &Context) -> Result<Node> {
+    let member = etcd::healthy_member(ctx, &ctx.inventory.control_planes()).await?;
+    member.map(|(node, _)| node).ok_or_else(|| {
+        Error::failed("no control plane has a healthy etcd member; the backup was not tested")
+            .hint("run `provision status`")
+    })
+}
+
 async fn restored(ctx: &Context, file: &File, snapshot: &Snapshot, operation: &Operation) -> Result<Restored> {
-    let Some((node, _)) = etcd::healthy_member(ctx, &ctx.inventory.control_planes()).await? else {
-        return Err(Error::failed("no control plane has a healthy etcd member; the backup was not tested")
-            .hint("run `provision status`"));
-    };
+    let node = healthy_node(ctx).await?;
     match etcd::drill_with(ctx, &node.name, (file, snapshot), &operation.options(), operation.cancel()).await? {
         Drilled::Proved { revision, keys } => {
             let members = cluster_status(&ctx.probe(&node.name, cluster_status_probe()).await?).1;

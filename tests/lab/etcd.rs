@@ -202,6 +202,10 @@ pub fn backed_up_by_itself(lab: &Lab, keys: &Keys) -> String {
 fn newest_backup_is_proved(lab: &Lab, keys: &Keys) {
     println!("-- etcd drill");
     let inventory = lab.inventory();
+    let journals = lab.journals().len();
+    let plan = lab.done(&["etcd", "drill", "-i", &inventory, "--identity", &keys.secret(), "--dry-run"]);
+    assert!(plan.contains("snapshot") && !plan.contains("restored on cp"), "{plan}");
+    assert_eq!(lab.journals().len(), journals, "a dry run started an operation");
     let said = lab.done(&["etcd", "drill", "-i", &inventory, "--identity", &keys.secret()]);
     assert!(said.contains("restored on cp") && said.contains(" keys, taken "), "{said}");
     for node in ["cp1", "cp2", "cp3"] {

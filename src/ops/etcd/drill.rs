@@ -43,6 +43,16 @@ async fn run(
     data.drilled.get().cloned().ok_or_else(misplaced)
 }
 
+fn uploaded_snapshot() -> String {
+    format!("{ETCD_DRILL_DIR}/snapshot.db")
+}
+
+/// The plan that [`drill_with`] executes.
+#[must_use]
+pub fn archive_drill_plan(ctx: &Context, host: &str, snapshot: &Snapshot) -> Plan {
+    drill_plan(&ctx.inventory, host, &uploaded_snapshot(), &snapshot.digest, Some(snapshot.size))
+}
+
 /// Copies a snapshot to a node, restores it there like [`drill`], and removes it from the node in any case.
 pub async fn drill_with(
     ctx: &Context,
@@ -51,11 +61,10 @@ pub async fn drill_with(
     options: &Options,
     cancel: &Cancel,
 ) -> Result<Drilled> {
-    let path = format!("{ETCD_DRILL_DIR}/snapshot.db");
-    let plan = drill_plan(&ctx.inventory, host, &path, &snapshot.digest, Some(snapshot.size));
+    let plan = archive_drill_plan(ctx, host, snapshot);
     let file = file.try_clone().context(|| "failed to open the snapshot of the backup".into())?;
     let result = run(ctx, &plan, Some(file), options, cancel).await;
-    let clean = Command::new(["rm", "-f", "--", &path]);
+    let clean = Command::new(["rm", "-f", "--", &uploaded_snapshot()]);
     let cleaned = ctx.must(host, clean, "remove the snapshot from the node").await;
     let drilled = result?;
     cleaned?;

@@ -7,7 +7,7 @@ mod restore;
 mod signer;
 mod snapshot;
 
-pub use drill::{drill, drill_with, record_drill};
+pub use drill::{archive_drill_plan, drill, drill_with, record_drill};
 pub use newest::fetch_newest;
 pub(super) use quorum::may_vote;
 pub use quorum::probe_quorum;
