@@ -40,6 +40,7 @@ fn a_cluster_lives() {
     full_disk(&lab);
     killed_in_three_places(&lab);
     whole(&lab);
+    endpoint::silent_client_is_disconnected(&lab);
     audit::passes(&lab);
     drift::by_hand(&lab);
     pages::work_in_a_browser(&lab);

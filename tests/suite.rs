@@ -20,6 +20,7 @@ mod lab;
 mod monitoring;
 mod node_scripts;
 mod packages;
+mod process;
 mod quoting;
 mod reference;
 mod registry;

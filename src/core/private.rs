@@ -19,3 +19,22 @@ pub fn write_private(path: &Path, content: &[u8]) -> Result<()> {
     file.as_file().sync_all().context(writing)?;
     file.persist(path).context(writing).map(drop)
 }
+
+#[cfg(test)]
+mod tests {
+    use std::fs::{self, File, Permissions};
+    use std::os::unix::fs::PermissionsExt as _;
+
+    #[test]
+    fn readable_file_is_replaced_by_a_private_one_and_its_readers_keep_the_old_content() -> std::io::Result<()> {
+        let dir = tempfile::tempdir()?;
+        let path = dir.path().join("plan.json");
+        fs::write(&path, "old")?;
+        fs::set_permissions(&path, Permissions::from_mode(0o644))?;
+        let reader = File::open(&path)?;
+        assert!(super::write_private(&path, b"new").is_ok());
+        assert_eq!(fs::metadata(&path)?.permissions().mode() & 0o777, 0o600);
+        assert_eq!([std::io::read_to_string(reader)?, fs::read_to_string(&path)?], ["old", "new"]);
+        Ok(())
+    }
+}

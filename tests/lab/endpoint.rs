@@ -1,4 +1,4 @@
-//! The API's virtual address, held by the real keepalived in front of haproxy.
+//! The API's endpoint: the real haproxy, and the virtual address that keepalived holds in front of it.
 
 use super::harness::{Lab, wait_for};
 
@@ -30,4 +30,10 @@ pub fn virtual_address_moves(lab: &Lab) {
         if moved && answered { Ok(()) } else { Err(format!("{address} is on {now:?}: {text}")) }
     });
     println!("   away from {holder} after {:.0} s", begun.elapsed().as_secs_f64());
+}
+
+/// haproxy closes a connection without a TLS handshake after 10 s. The API server would close it only after 32 s.
+pub fn silent_client_is_disconnected(lab: &Lab) {
+    println!("-- a silent client of haproxy");
+    lab.must("w1", "timeout 28 bash -c 'exec 3<>/dev/tcp/127.0.0.1/8443 || exit 1; cat <&3; [ $SECONDS -ge 9 ]'");
 }
