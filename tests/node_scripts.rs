@@ -1,6 +1,7 @@
 //! Scripts for nodes that need a kernel, run with the real programs in a network namespace.
 
 mod etcd_drill;
+mod power_loss;
 
 use std::process::Command;
 

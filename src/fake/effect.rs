@@ -51,6 +51,7 @@ impl World {
                 | Script::RotationPlaceKey
                 | Script::RotationPublish => self.rotation_script(name, script, &args, &command.stdin, now),
                 Script::Lease => self.lease(name, &args),
+                Script::Kubeadm => self.kubeadm(name, &args, &command.stdin, now, half),
                 Script::ApproveCertificates => self.approve_certificates(name, &command.stdin, now),
                 Script::SignCertificates => self.sign_certificates(name, &command.stdin),
                 _ => self.script(name, script, &args, now, half),

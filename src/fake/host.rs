@@ -226,7 +226,7 @@ impl Host for FakeHost {
         let fault = self.begin()?;
         // The configuration is on standard input. A join with its configuration in another place would not be
         // recognized here.
-        let joins = command.argv.starts_with(&["kubeadm".into(), "join".into()])
+        let joins = command.line().starts_with("kubeadm join ")
             && String::from_utf8_lossy(&command.stdin).contains("controlPlane:");
         if joins {
             let mut world = self.cluster.world();

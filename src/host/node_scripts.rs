@@ -38,11 +38,11 @@ scripts! {
     ApiAnswers "api-answers": "action/join/api_answers.sh";
     Append "append": "action/execute/append.sh";
     ApproveCertificates "approve-certificates": "action/serving/approve_certificates.sh";
-    Uninstall "uninstall": "action/reset/iptables.sh", "action/reset/uninstall.sh";
     Clear "clear": "action/reset/reset.sh";
     ClusterInfo "cluster-info": "action/restore/cluster_info.sh";
     ControlPlaneSettings "control-plane-settings":
         "action/settings/static_pod_tasks.sh",
+        "action/execute/kubeadm_flushed.sh",
         "action/settings/settings_control_plane.sh";
     Cordon "cordon": "action/drain/cordon.sh";
     EncryptedObjects "encrypted-objects": "cluster/state/etcd_access.sh", "action/encryption/execute/objects.sh";
@@ -57,14 +57,16 @@ scripts! {
     FirewallTry "firewall-try": "action/firewall/firewall_previous.sh", "action/firewall/firewall_try.sh";
     FirewallUndo "firewall-undo": "action/firewall/firewall_previous.sh", "action/firewall/firewall_undo.sh";
     Gate "gate": "action/gate/command.sh";
-    Import "import": "host/sha256.sh", "action/images/import.sh";
+    Import "import": "host/sha256.sh", "action/images/unpacked.sh", "action/images/import.sh";
     Install "install": "host/sha256.sh", "action/files/check_blob.sh", "action/files/install.sh";
     Keep "keep": "host/sha256.sh", "action/upgrade/keep.sh";
-    KubeadmUpgrade "kubeadm-upgrade": "action/upgrade/kubeadm_upgrade.sh";
+    Kubeadm "kubeadm": "action/execute/kubeadm_flushed.sh", "action/execute/kubeadm.sh";
+    KubeadmUpgrade "kubeadm-upgrade": "action/execute/kubeadm_flushed.sh", "action/upgrade/kubeadm_upgrade.sh";
     KubeletRestart "kubelet-restart": "action/settings/kubelet_up.sh", "action/settings/kubelet_restart.sh";
     KubeletSettings "kubelet-settings":
         "action/settings/kubelet_up.sh",
         "action/settings/keep_serving.sh",
+        "action/execute/kubeadm_flushed.sh",
         "action/settings/settings_kubelet.sh";
     Lease "lease": "host/lease.sh";
     LeaveCordon "leave-cordon": "action/drain/leave_cordon.sh";
@@ -107,6 +109,7 @@ scripts! {
     TestAccount "test-account": "action/network/test_account.sh";
     TestPodNetwork "test-pod-network": "action/network/test_pod_network.sh";
     Uncordon "uncordon": "action/drain/uncordon.sh";
+    Uninstall "uninstall": "action/reset/iptables.sh", "action/reset/uninstall.sh";
     Unpack "unpack": "host/sha256.sh", "action/files/check_blob.sh", "action/files/unpack.sh";
     UpgradeAddons "upgrade-addons": "action/upgrade/upgrade_addons.sh";
     UploadSettings "upload-settings": "action/settings/settings_upload.sh";

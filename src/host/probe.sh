@@ -55,7 +55,14 @@ sysctl_() { if [ -r "$2" ]; then echo "$1 sysctl $(tr -s '\t\n ' '   ' <"$2" | s
 dir() { if [ -d "$2" ]; then echo "$1 names $(ls -1A -- "$2" | b64)"; else echo "$1 absent"; fi; }
 # blobs NUMBER HEX...: the sizes of those blobs that the store has. The number is that of the first probe for a blob.
 blobs() { n=$1; shift; echo "$n blobs $(cd "$store" 2>/dev/null && stat -c '%n %s' -- "$@" 2>/dev/null | b64)"; }
-images() { if o=$(timeout 20 ctr -n k8s.io images ls 2>/dev/null); then echo "$1 images $(printf %s "$o" | b64)"; else echo "$1 absent"; fi; }
+# images NUMBER: the images of containerd, without those whose import did not end (see import.sh).
+images() {
+    o=$(timeout 20 ctr -n k8s.io images ls 2>/dev/null) || { echo "$1 absent"; return; }
+    for m in /var/lib/provision/import/*.unflushed; do
+        [ ! -e "$m" ] || o=$(printf %s "$o" | sed "/ sha256:$(basename "$m" .unflushed | tr -cd 0-9a-f) /d")
+    done
+    echo "$1 images $(printf %s "$o" | b64)"
+}
 shell() {
     timeout 60 sh -c "$2" >"$t/o" 2>"$t/e" </dev/null
     c=$? e=

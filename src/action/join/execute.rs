@@ -171,7 +171,7 @@ async fn run_kubeadm(
 ) -> Result<()> {
     // The input of a unit is stored in memory and is removed when the unit ends, even if this program was killed.
     // Therefore it may contain the credentials of a join.
-    let mut argv: Vec<String> = ["kubeadm", verb, "--config", "/dev/stdin"].map(str::to_owned).into();
+    let mut argv: Vec<String> = [verb, "--config", "/dev/stdin"].map(str::to_owned).into();
     if verb == "init" {
         argv.push("--skip-token-print".into());
     }
@@ -181,7 +181,8 @@ async fn run_kubeadm(
     if !ignore.is_empty() {
         argv.push(format!("--ignore-preflight-errors={}", ignore.join(",")));
     }
-    let command = Command::new(argv).stdin(config).timeout(KUBEADM_TIMEOUT).unit(unit_of(verb));
+    let args: Vec<&str> = argv.iter().map(String::as_str).collect();
+    let command = Command::script(Script::Kubeadm, &args).stdin(config).timeout(KUBEADM_TIMEOUT).unit(unit_of(verb));
     let output = ctx.run(host, &command).await?;
     if output.ok() {
         return Ok(());

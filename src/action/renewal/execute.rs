@@ -37,7 +37,7 @@ const SIGN: Task =
 pub(crate) async fn renew(ctx: &Context, host: &str, action: &RenewCertificates) -> Result<()> {
     // A command of an earlier run could change the certificates after they were read.
     left_over(ctx, host, UNIT, TIMEOUT).await?;
-    let command = Command::new(["kubeadm", "certs", "renew", "all"]).timeout(TIMEOUT).unit(UNIT);
+    let command = Command::script(Script::Kubeadm, &["certs", "renew", "all"]).timeout(TIMEOUT).unit(UNIT);
     ctx.must(host, command, "renew the certificates").await?;
     let Answer::Shell { code: 0, stdout, .. } = ctx.probe(host, certs_probe(&[])).await? else {
         return Err(Error::failed("failed to read the certificates").on(host));

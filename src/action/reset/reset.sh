@@ -9,7 +9,8 @@ systemctl stop provision-kubeadm-init.service provision-kubeadm-join.service 2>/
 systemctl stop kubelet.service 2>/dev/null
 rm -f /run/provision/provision-kubeadm-*
 # The static pods of provision stay on disk, but must not start before kubeadm starts the kubelet again.
-if command -v ctr >/dev/null 2>&1 && timeout 10 ctr -n k8s.io version >/dev/null 2>&1; then
+# Not `ctr version`: it fails when a power loss has emptied the file with the id of containerd.
+if command -v ctr >/dev/null 2>&1 && timeout 10 ctr -n k8s.io namespaces ls >/dev/null 2>&1; then
     for i in 1 2 3; do
         tasks=$(ctr -n k8s.io tasks ls -q 2>/dev/null)
         [ -z "$tasks" ] && break
@@ -22,7 +23,7 @@ if command -v ctr >/dev/null 2>&1 && timeout 10 ctr -n k8s.io version >/dev/null
     # The CRI plugin of containerd caches its containers. It would report deleted ones to the next kubelet, which could
     # never terminate their pods.
     systemctl -q is-active containerd && systemctl restart containerd
-    for i in $(seq 20); do timeout 10 ctr -n k8s.io version >/dev/null 2>&1 && break; sleep 0.5; done
+    for i in $(seq 20); do timeout 10 ctr -n k8s.io namespaces ls >/dev/null 2>&1 && break; sleep 0.5; done
 fi
 grep -oE ' /var/lib/kubelet(/[^ ]*)? ' /proc/mounts | sort -r | while read -r m; do umount -l "$m" 2>/dev/null; done
 grep -o ' /run/netns/cni-[^ ]*' /proc/mounts | sort -r | while read -r m; do umount -l "$m" 2>/dev/null; rm -f "$m"; done

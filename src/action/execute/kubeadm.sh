@@ -1,0 +1,2 @@
+# Runs the program with all arguments.
+kubeadm "$@"
