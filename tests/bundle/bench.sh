@@ -13,14 +13,15 @@ cache=${PROVISION_CACHE:-$HOME/.cache/provision}
 export PROVISION_LAB_DIR=$work/labs PROVISION_STATE=$work/state
 trap '"$provision" lab down --name bundlebench >/dev/null 2>&1 || true; kill "${pids[@]}" 2>/dev/null || true; rm -rf "$work"' EXIT
 "$provision" lab down --name bundlebench >/dev/null
-"$provision" lab up --name bundlebench --control-planes 1 --workers 0 --no-apply >/dev/null 2>"$work/up.log" || { tail "$work/up.log"; exit 1; }
+"$provision" lab up --name bundlebench --source debian --control-planes 1 --workers 0 --no-apply >/dev/null 2>"$work/up.log" || { tail "$work/up.log"; exit 1; }
 cp "$work/labs/bundlebench/inventory.toml" "$work/inventory.toml"
 "$provision" lab down --name bundlebench >/dev/null
 
 # The lab's upstream again, on other ports.
 free() { python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])'; }
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' "$work/inventory.toml" | head -n 1)
-www=$cache/lab/debian/www-$version http=$(free) registry=$(free) serve=$(free)
+www=$(sh src/lab/debian.sh "$cache/lab/debian" "$version" | sed -n 's/^www=//p')
+http=$(free) registry=$(free) serve=$(free)
 cat >"$work/nginx.conf" <<N
 daemon off; master_process off; pid $work/nginx.pid; error_log $work/nginx.log; events {}
 http { access_log off; sendfile on; server { listen 127.0.0.1:$http; root $www; } }

@@ -18,6 +18,7 @@ export PROVISION_CACHE=$work/cache
 # Both versions are built when they do not exist. The second one takes about a minute after the first.
 for v in 1.20.2 1.20.5; do sh src/lab/debian.sh "$parts" "$v" >"$work/parts-$v"; done
 
+www() { sed -n 's#^www=.*/##p' "$work/parts-$1"; }
 free() { python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])'; }
 http=$(free) registry=$(free)
 cat >"$work/nginx.conf" <<N
@@ -25,7 +26,7 @@ daemon off; master_process off; pid $work/nginx.pid; error_log $work/nginx.log; 
 http { access_log off; sendfile on; server {
     listen 127.0.0.1:$http; root $parts;
     location = / { return 204; }
-    location / { try_files /www-1.20.2\$uri /www-1.20.5\$uri =404; }
+    location / { try_files /$(www 1.20.2)\$uri /$(www 1.20.5)\$uri =404; }
 } }
 N
 cat >"$work/registry.yml" <<R
@@ -39,8 +40,8 @@ docker-registry serve "$work/registry.yml" >/dev/null 2>&1 & pids+=($!)
 until curl -sf "127.0.0.1:$registry/v2/" >/dev/null && curl -sf "127.0.0.1:$http/"; do sleep 0.2; done
 for v in 1.20.2 1.20.5; do
     value() { sed -n "s/^$1=//p" "$work/parts-$v"; }
-    grep -o '"org.opencontainers.image.ref.name":"[^"]*"' "$parts/images-$v/index.json" | cut -d'"' -f4 | while read -r image; do
-        skopeo copy -q --dest-tls-verify=false "oci:$parts/images-$v:$image" "docker://127.0.0.1:$registry/$image"
+    grep -o '"org.opencontainers.image.ref.name":"[^"]*"' "$(value images)/index.json" | cut -d'"' -f4 | while read -r image; do
+        skopeo copy -q --dest-tls-verify=false "oci:$(value images):$image" "docker://127.0.0.1:$registry/$image"
     done
     cat >"$work/$v.toml" <<I
 [cluster]
