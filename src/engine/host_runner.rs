@@ -60,7 +60,7 @@ impl HostRunner {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The next steps whose probes are sent together with those of `step`. `looks_again` is
+    /// The next steps whose probes are sent together with those of `step`. `probes_again` is
     /// true after the change of `step`.
     fn companions(&self, step: &Step, probes_again: bool) -> &[Step] {
         let (Some(steps), Some(at)) = (self.by_host.get(&step.host), self.place.get(&step.id)) else { return &[] };

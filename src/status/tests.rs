@@ -229,7 +229,7 @@ fn each_problem_sets_the_health_of_its_host() {
     assert!(page(&cluster).contains("unreachable"));
 }
 
-/// Only a cluster that does not work may cause an alarm. Therefore drift does not change `well`, which determines the
+/// Only a cluster that does not work may cause an alarm. Therefore drift does not change `healthy`, which determines the
 /// exit code.
 #[test]
 fn drift_alone_does_not_change_the_exit_code() {

@@ -28,7 +28,7 @@ pub fn same(before: &str, after: &str, what: &str) {
     assert!(gone.is_empty() && new.is_empty(), "{what}:\ngone: {gone:#?}\nnew: {new:#?}");
 }
 
-/// Waits until `look` succeeds, and returns its result. The limit is `seconds` on a machine of normal speed. The error
+/// Waits until `poll` succeeds, and returns its result. The limit is `seconds` on a machine of normal speed. The error
 /// names what was waited for and the last state.
 pub fn wait_for<T>(what: &str, seconds: u64, mut poll: impl FnMut() -> Result<T, String>) -> T {
     let (begun, limit) = (std::time::Instant::now(), patience(seconds));
