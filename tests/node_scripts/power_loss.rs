@@ -28,13 +28,10 @@ fn imported_image_is_complete_after_a_power_loss() {
 
 #[test]
 fn image_is_unpacked_again_after_a_power_loss_during_its_import() {
-    // The script is killed when containerd has unpacked the image. Any other process may write the files to disk, so the
-    // test empties them itself.
-    let report = run(r#"store_image; start_containerd
-        echo '/usr/bin/ctr "$@"; [ "$4" != import ] || kill -9 $PPID' >ctr; chmod +x ctr
-        import || rm ctr
+    // Any other process may write the files to disk, so the test empties them itself.
+    let report = run("store_image; start_containerd; import_until_killed
         power_loss; truncate -s 0 /var/lib/containerd/*.overlayfs/snapshots/*/fs/*
-        start_containerd; report; import; report"#);
+        start_containerd; report; import; report");
     assert_eq!(report, "listed 0: \nlisted 1: lower upper\n");
 }
 
@@ -46,4 +43,35 @@ fn files_of_kubeadm_are_complete_after_a_power_loss() {
         echo recorded >/var/lib/marker; sync /var/lib/marker
         power_loss; cat /var/lib/marker /var/lib/kubelet/config.yaml"#);
     assert_eq!(content, "recorded\nsettings\n");
+}
+
+#[test]
+fn import_fails_when_a_damaged_layer_cannot_be_removed() {
+    let report = run(r#"store_image; start_containerd; import_until_killed
+        echo '[ "$4" != rm ] || { echo "input/output error" >&2; exit 1; }; exec /usr/bin/ctr "$@"' >ctr; chmod +x ctr
+        if import 2>&1; then echo imported; fi; report"#);
+    assert_eq!(report, "input/output error\nlisted 0: lower upper\n");
+}
+
+#[test]
+fn import_keeps_layers_that_a_container_uses_and_removes_a_partly_unpacked_one() {
+    let snapshots = run(r#"store_image; start_containerd; import_until_killed
+        snapshots() { ctr -n k8s.io snapshots "$@"; }
+        lower=sha256:$(digest lower.tar)
+        upper=$(snapshots ls | awk -v parent="$lower" '$2 == parent { print $1 }')
+        snapshots prepare container "$lower"
+        snapshots prepare "extract-1-abcd $upper" "$lower"
+        import; report; snapshots ls | sed -n 's/^\(container\|extract\).*/\1/p'"#);
+    assert_eq!(snapshots, "listed 1: lower upper\ncontainer\n");
+}
+
+#[test]
+fn kubeadm_succeeds_when_the_kubelet_removes_a_file_before_it_is_written_to_disk() {
+    let output = run(r#"mkdir -p /var/lib/kubelet/pki; touch /var/lib/kubelet/pki/new.pem
+        echo 'exit 0' >kubeadm
+        echo 'rm -f /var/lib/kubelet/pki/new.pem; exec /usr/bin/sync "$@"' >sync; chmod +x kubeadm sync
+        sh -c "$KUBEADM" && echo removed file
+        touch /var/lib/kubelet/config.yaml; echo 'exit 1' >sync
+        sh -c "$KUBEADM" || echo failed disk"#);
+    assert_eq!(output, "removed file\nfailed disk\n");
 }

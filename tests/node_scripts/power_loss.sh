@@ -45,6 +45,13 @@ import() {
         application/vnd.oci.image.manifest.v1+json /var/lib/blobs/*
 }
 
+# Kills the import when containerd has unpacked the image.
+import_until_killed() {
+    # shellcheck disable=SC2016 # the wrapper expands them
+    echo '/usr/bin/ctr "$@"; [ "$4" != import ] || kill -9 $PPID' >ctr && chmod +x ctr
+    import || rm ctr
+}
+
 # Prints how often the probe of images lists the image, and the content of its unpacked files.
 report() {
     listed=$(sh -c "$PROBE" | sed -n 's/^0 images //p' | base64 -d | grep -c example.com/app:1 || true)

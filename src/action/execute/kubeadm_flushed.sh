@@ -2,10 +2,9 @@
 # could leave empty certificates and manifests on a node whose change is recorded as complete.
 kubeadm() {
     command kubeadm "$@" || return
-    set --
     for _f in /etc/kubernetes/* /etc/kubernetes/manifests/* /etc/kubernetes/pki/* /etc/kubernetes/pki/etcd/* \
         /var/lib/kubelet/*.yaml /var/lib/kubelet/*.env /var/lib/kubelet/pki/*; do
-        [ ! -f "$_f" ] || set -- "$@" "$_f"
+        # The kubelet may remove a file meanwhile.
+        [ ! -f "$_f" ] || sync -- "$_f" || [ ! -e "$_f" ] || return 1
     done
-    [ $# = 0 ] || sync -- "$@"
 }

@@ -14,7 +14,11 @@ remove_unpacked() {
     for chain in $top_first; do
         # A layer that was unpacked only in part has a temporary name.
         printf '%s\n' "$snapshots" | sed -n "s/^\(\(extract-[^ ]* \)\{0,1\}$chain\) .*/\1/p" | while read -r key; do
-            ctr -n k8s.io snapshots rm "$key" </dev/null || true
-        done
+            error=$(ctr -n k8s.io snapshots rm "$key" 2>&1 </dev/null) || case $error in
+            # The layer is in use, or the garbage collector has removed it meanwhile.
+            *'failed precondition'* | *'not found'*) ;;
+            *) printf '%s\n' "$error" >&2 && exit 1 ;;
+            esac
+        done || return 1
     done
 }
