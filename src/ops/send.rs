@@ -34,6 +34,6 @@ pub async fn send_syslog(server: &str, ca: Option<&Path>, messages: &[String]) -
     let hint = "check the address, and that the server's CA is in --ca";
     match tokio::time::timeout(TIMEOUT, sending).await {
         Ok(sent) => sent.context(|| format!("failed to send the journal to {server}")).map_err(|e| e.hint(hint)),
-        Err(_) => Err(Error::failed(format!("{server} did not take the journal within 30 s")).hint(hint)),
+        Err(_) => Err(Error::failed(format!("{server} did not accept the journal within 30 s")).hint(hint)),
     }
 }

@@ -68,7 +68,7 @@ pub(super) fn check(inventory: &Inventory, json: &Value, found: &mut Vec<Finding
             found.push(Finding::error(
                 under(&under(&at(["charts"]), index), "name"),
                 format!("[platform] installs release \"{}\" too", shown(&own.name)),
-                "remove or rename one of the two; [platform] takes `version` and `values` as a chart does",
+                "remove or rename one of the two; [platform] accepts `version` and `values` as a chart does",
             ));
         }
     }
