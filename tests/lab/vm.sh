@@ -21,6 +21,10 @@ end() {
     if [ $code != 0 ]; then
         mkdir -p lab-evidence/vm
         cp "$work"/*.log "$lab/inventory.toml" "$lab/machines/cp1/console.log" lab-evidence/vm/ 2>/dev/null || true
+        if [ -n "${address:-}" ]; then
+            echo 'journalctl --no-pager' | on >lab-evidence/vm/journal.log || true
+            echo 'tail -n 300 /var/log/pods/*/*/*.log' | on >lab-evidence/vm/pods.log || true
+        fi
         echo "failed; evidence is in lab-evidence/vm" >&2
     fi
     "$provision" lab down --name $name >/dev/null 2>&1 || true
