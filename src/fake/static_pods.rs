@@ -10,7 +10,7 @@ use crate::host::{Probe, Query};
 const RESYNC_AFTER: u64 = 12;
 /// How long the static pods are down then, in seconds.
 const RESYNC_TAKES: u64 = 40;
-/// The time between two probes of static pods, in seconds.
+/// The default time between two probes of static pods, in seconds.
 const PROBE_SECONDS: u64 = 75;
 const COMPONENTS: [&str; 4] = ["etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler"];
 
@@ -38,7 +38,7 @@ impl World {
     /// Advances the time when the probes include one of static pods, which is repeated after a pause.
     pub(super) fn time_passes(&mut self, probes: &[Probe]) {
         if probes.iter().any(|p| matches!(p, Probe::Shell(Query::StaticPods, _))) {
-            self.seconds += PROBE_SECONDS;
+            self.seconds += self.static_pods_probe_s.unwrap_or(PROBE_SECONDS);
         }
     }
 

@@ -10,6 +10,7 @@ use provision::core::Digest;
 use provision::core::error::Kind;
 use provision::fake::{FakeCluster, Fault};
 use provision::inventory::Inventory;
+use provision::plan::Step;
 
 use crate::support::world::{
     self, INVENTORY, apply_once, assert_sound, bundle, connect, converge, copy, every_call_faulted, execute, need,
@@ -209,29 +210,38 @@ async fn minor_upgrade_killed_after_any_call_converges_in_the_second_run() {
     }
 }
 
+/// The steps of a plan without the omitted ones. A step that needs an omitted step gets the needs of that step.
+fn without(steps: &[Step], omit: impl Fn(&Step) -> bool) -> Vec<Step> {
+    let (omitted, mut others): (Vec<_>, Vec<_>) = steps.iter().cloned().partition(omit);
+    for step in &mut others {
+        while let Some(at) = step.needs.iter().position(|id| omitted.iter().any(|o| o.id == *id)) {
+            let id = step.needs.swap_remove(at);
+            step.needs.extend(omitted.iter().filter(|o| o.id == id).flat_map(|o| o.needs.clone()));
+        }
+    }
+    others
+}
+
 #[tokio::test(start_paused = true)]
 async fn next_control_plane_is_upgraded_only_after_the_kubelet_restarted_static_pods() {
-    let (fake, inv, bundle) = minor("1.35.6", "1.36.3").await;
+    let (fake, mut inv, bundle) = minor("1.35.6", "1.36.3").await;
+    inv.upgrade.gate_timeout_s = 300;
     let hosts = connect(&fake, &inv).await.unwrap();
     let steps = plan(&inv, &bundle, &hosts).await.unwrap();
     assert_eq!(steps.iter().filter(|s| matches!(s.action, Action::WaitStaticPods(_))).count(), 3);
-    // Without the wait for static pods, the probe of the members may still find one that is down. Without both, two are
-    // down at the same time.
-    let (checks, mut others): (Vec<_>, Vec<_>) = steps
-        .iter()
-        .cloned()
-        .partition(|s| matches!(s.action, Action::WaitStaticPods(_)) || s.id.ends_with("/etcd-again"));
-    for step in &mut others {
-        while let Some(at) = step.needs.iter().position(|id| checks.iter().any(|l| l.id == *id)) {
-            let omitted = step.needs.swap_remove(at);
-            step.needs.extend(checks.iter().filter(|l| l.id == omitted).flat_map(|l| l.needs.clone()));
-        }
+    // The first probes are answered before the kubelet restarts its pods.
+    fake.world().static_pods_probe_s = Some(2);
+    // The probe of the members may find one that is down by chance, so the wait must suffice without that probe.
+    let waiting = without(&steps, |s| s.id.ends_with("/etcd-again"));
+    let careless = without(&waiting, |s| matches!(s.action, Action::WaitStaticPods(_)));
+    for (steps, loses_quorum) in [(waiting, false), (careless, true)] {
+        let fake = copy(&fake);
+        let result = execute(&inv, connect(&fake, &inv).await.unwrap(), steps).await;
+        let violations = fake.world().violations.join("; ");
+        let lost = violations.contains("etcd lost its quorum while kubelets restarted static pods");
+        assert_eq!(lost, loses_quorum, "{violations}");
+        assert!(loses_quorum || result.is_ok(), "{result:?}");
     }
-    let careless = copy(&fake);
-    let hosts = connect(&careless, &inv).await.unwrap();
-    let _ = execute(&inv, hosts, others).await;
-    let violations = careless.world().violations.join("; ");
-    assert!(violations.contains("etcd lost its quorum while kubelets restarted static pods"), "{violations}");
     let hosts = connect(&fake, &inv).await.unwrap();
     execute(&inv, hosts, steps).await.unwrap();
     assert_at(&fake, "v1.36.3", "with the wait");
