@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # One node in a virtual machine with its own kernel: cgroup v2 with systemd as its manager, kernel modules, sysctls,
-# swap, kubeadm's own preflight, a reset during a phase, a reboot. It is not a part of tests/run, because it takes more
-# than half an hour without hardware virtualization. Prints what it checks, and fails at the first difference, with the
+# swap, kubeadm's own preflight, a reset during a phase, a reboot. It is not a part of tests/run, because it takes about
+# 20 minutes without hardware virtualization. Prints what it checks, and fails at the first difference, with the
 # console and logs in lab-evidence/vm.
 # Usage: vm.sh [ARGUMENTS OF `lab up --vm`]
 # PROVISION_LAB_PROGRAM: the program to test; by default, the release binary is built
