@@ -1,5 +1,5 @@
 //! End-to-end tests in the lab, with real components: sshd, systemd, containerd, kubeadm, etcd, a registry, an HTTP
-//! server. One cluster goes through its whole life in order, because each part needs the one before it.
+//! server. The parts of a test share one cluster and run in order.
 //!
 //! The lab needs root and podman's packages; `tests/run` runs it. It never skips a test: what cannot run fails.
 
@@ -11,6 +11,8 @@ mod etcd;
 mod external;
 mod firewall;
 mod harness;
+mod install;
+mod load;
 mod login;
 mod nodes;
 mod operators;
@@ -28,19 +30,25 @@ mod watch;
 
 use harness::{Lab, same, stderr, stdout, wait_for};
 
+/// A highly available cluster is installed, although the first attempts fail or are killed.
+#[test]
+#[ignore = "needs root and podman; run by tests/run"]
+fn a_cluster_is_installed() {
+    let lab = Lab::prepare("install", 3, 2);
+    install::survives_faults(&lab);
+    endpoint::silent_client_is_disconnected(&lab);
+    journal(&lab);
+}
+
+/// A running cluster is audited, corrected after manual changes, loses hosts, and gets other settings under load.
 #[test]
 #[ignore = "needs root and podman; run by tests/run"]
 fn a_cluster_lives() {
     let lab = Lab::prepare("e2e", 3, 2);
-    air_gap(&lab);
     // The first login of a user leaves files that are not from provision (sudo's lecture, a session).
     lab.done(&["preflight", "-i", &lab.inventory()]);
     let before = lab.footprint("w2");
-    bad_input_changes_nothing(&lab);
-    full_disk(&lab);
-    killed_in_three_places(&lab);
-    whole(&lab);
-    endpoint::silent_client_is_disconnected(&lab);
+    lab.applied();
     audit::passes(&lab);
     drift::by_hand(&lab);
     pages::work_in_a_browser(&lab);
@@ -48,6 +56,7 @@ fn a_cluster_lives() {
     kubeconfig(&lab);
     reset_and_rejoin(&lab, &before);
     lost_host(&lab);
+    settings::are_rolled_under_load(&lab);
     journal(&lab);
 }
 
@@ -108,7 +117,8 @@ fn nodes_come_and_go() {
     nodes::come_and_go(&lab);
 }
 
-/// Certificates are checked, a backup is created, and etcd loses its majority and is restored.
+/// Certificates are checked, the key for Secrets is rotated, a backup is created, and etcd loses its majority and is
+/// restored.
 #[test]
 #[ignore = "needs root and podman; run by tests/run"]
 fn etcd_is_lost_and_comes_back() {
@@ -118,6 +128,7 @@ fn etcd_is_lost_and_comes_back() {
     lab.applied();
     etcd::certificates_are_checked(&lab);
     etcd::secrets_are_encrypted(&lab);
+    rotation::another_key(&lab);
     lab.must("cp1", "kubectl --kubeconfig /etc/kubernetes/admin.conf create configmap before");
     etcd::backed_up(&lab, &keys);
     let backup = etcd::backed_up_by_itself(&lab, &keys);
@@ -127,8 +138,8 @@ fn etcd_is_lost_and_comes_back() {
     etcd::no_secret_was_recorded(&lab);
 }
 
-/// The key for Secrets and the cluster's CA, which signs the certificates of kubelets, are rotated while a client writes
-/// and watches. The API has a virtual address, which moves at the end.
+/// The cluster's CA, which signs the certificates of kubelets, is rotated while a client writes and watches. The API has
+/// a virtual address, which moves at the end.
 #[test]
 #[ignore = "needs root and podman; run by tests/run"]
 fn a_ca_is_rotated() {
@@ -138,7 +149,6 @@ fn a_ca_is_rotated() {
     lab.is_cut_off();
     lab.applied();
     serving::turned_on(&lab);
-    rotation::another_key(&lab);
     rotation::another_ca(&lab);
     serving::is_signed(&lab);
     endpoint::virtual_address_moves(&lab);
@@ -151,128 +161,6 @@ fn a_ca_is_rotated() {
 fn etcd_of_its_own() {
     let lab = Lab::prepare("apart", 1, 3);
     external::lives(&lab);
-}
-
-/// A node can reach only the other nodes: there is no route to other networks, and this machine's loopback cannot be
-/// reached.
-fn air_gap(lab: &Lab) {
-    println!("-- air gap");
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let port = listener.local_addr().unwrap().port();
-    for node in lab.nodes() {
-        let route = lab.exec(&node, "ip route get 1.1.1.1");
-        assert!(!route.0, "{node} has a route out: {}", route.1);
-        let gateway = lab.address("cp1").rsplit_once('.').unwrap().0.to_owned() + ".1";
-        for target in ["127.0.0.1", &gateway] {
-            let reach = lab.exec(&node, &format!("timeout 3 bash -c '</dev/tcp/{target}/{port}'"));
-            assert!(!reach.0, "{node} reaches {target}:{port} of this machine");
-        }
-        let peer = lab.address(if node == "cp1" { "w1" } else { "cp1" });
-        let reach = lab.exec(&node, &format!("timeout 3 bash -c '</dev/tcp/{peer}/22'"));
-        assert!(reach.0, "{node} does not reach {peer}: {}", reach.1);
-    }
-}
-
-/// Each wrong input has its documented exit code and changes no host.
-fn bad_input_changes_nothing(lab: &Lab) {
-    println!("-- bad input");
-    let untouched = lab.footprint("w1");
-    let broken = lab.edited("broken.toml", |t| t.replace("[cluster]", "[cluster"));
-    assert_eq!(lab.provision(&["plan", "-i", &broken, "-b", &lab.bundle()]).status.code(), Some(3));
-    let out = lab.provision(&["apply", "-y", "-i", &lab.inventory(), "-b", "/nonexistent"]);
-    assert_eq!(out.status.code(), Some(3), "{}", stderr(&out));
-    assert!(stderr(&out).contains("Hint:"), "{}", stderr(&out));
-
-    // A host key that is not the pinned one.
-    let other = lab.edited("wrong-key.toml", |t| {
-        let keys: Vec<&str> = t.lines().filter(|l| l.starts_with("host_key")).collect();
-        t.replacen(keys[1], keys[0], 1)
-    });
-    let out = lab.provision(&["apply", "-y", "-i", &other, "-b", &lab.bundle()]);
-    assert_eq!(out.status.code(), Some(4), "{}", stderr(&out));
-    assert!(stderr(&out).contains("HAS CHANGED") && stderr(&out).contains("cp2"), "{}", stderr(&out));
-
-    // sudo requires a password, and the wrong one is given.
-    lab.must("w2", "echo 'admin:right horse' | chpasswd; echo 'admin ALL=(ALL) ALL' >/etc/sudoers.d/admin");
-    let with_password = lab.edited("sudo.toml", |t| {
-        t.replace("{ method = \"passwordless\" }", "{ method = \"env\", env = \"LAB_SUDO\" }")
-    });
-    let out = lab.provision_env(&["plan", "-i", &with_password, "-b", &lab.bundle()], &[("LAB_SUDO", "wrong")]);
-    assert_eq!(out.status.code(), Some(1), "{}", stderr(&out));
-    assert!(stderr(&out).contains("w2: sudo did not accept the password"), "{}", stderr(&out));
-    // The right password works, on hosts that require it and on those that do not.
-    let out = lab.provision_env(&["plan", "-i", &with_password, "-b", &lab.bundle()], &[("LAB_SUDO", "right horse")]);
-    assert_eq!(out.status.code(), Some(0), "{}", stderr(&out));
-    lab.must("w2", "echo 'admin ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/admin; passwd -q -d admin");
-
-    // A bundle without its signature.
-    let signatures = lab.file("bundle/signatures");
-    std::fs::rename(&signatures, lab.file("signatures")).unwrap();
-    let out = lab.provision(&["apply", "-y", "-i", &lab.inventory(), "-b", &lab.bundle()]);
-    assert_eq!(out.status.code(), Some(3), "{}", stderr(&out));
-    assert!(stderr(&out).contains("sign"), "{}", stderr(&out));
-    std::fs::rename(lab.file("signatures"), &signatures).unwrap();
-
-    // A flipped byte in the bundle: `bundle verify` finds it before anything is changed. Without that command, the node
-    // finds it.
-    let flipped = lab.flip_a_blob();
-    let out = lab.provision(&["bundle", "verify", &lab.bundle()]);
-    assert_eq!(out.status.code(), Some(3), "{}", stderr(&out));
-    assert!(stderr(&out).contains(&flipped.digest), "{}", stderr(&out));
-    same(&untouched, &lab.footprint("w1"), "a host was changed");
-    let out = lab.provision(&["apply", "-y", "-i", &lab.inventory(), "-b", &lab.bundle()]);
-    assert_eq!(out.status.code(), Some(3), "{}", stderr(&out));
-    assert!(stderr(&out).contains("is damaged in the bundle"), "{}", stderr(&out));
-    flipped.repair();
-    lab.done(&["bundle", "verify", &lab.bundle(), "-i", &lab.inventory()]);
-}
-
-/// A node whose disk is full: the error names the node with the message of its system. The other nodes have their
-/// blobs, and the next run continues.
-fn full_disk(lab: &Lab) {
-    println!("-- full disk");
-    lab.must("w2", "mkdir -p /var/lib/provision && mount -t tmpfs -o size=24m tmpfs /var/lib/provision");
-    let out = lab.apply();
-    assert_eq!(out.status.code(), Some(1), "{}", stderr(&out));
-    let said = stderr(&out);
-    assert!(said.contains("w2: no space left for a blob") && said.contains("Hint: free some space"), "{said}");
-    lab.must("w1", "ls /var/lib/provision/blobs/sha256 | grep -v partial");
-    lab.must("w2", "! ls /var/lib/provision/blobs/sha256 | grep partial");
-    lab.must("w2", "umount /var/lib/provision");
-}
-
-/// `kill -9` during distribute, init and join: the next run continues every time.
-fn killed_in_three_places(lab: &Lab) {
-    println!("-- killed in distribute, init and join");
-    // Blobs are sent in the order of their digests until the damaged one, so the number of blobs that remain varies.
-    lab.apply_killed_at("distribute/", 0);
-    assert!(lab.exec("cp1", "ls /var/lib/provision/blobs/sha256 | grep -v partial").0, "nothing was distributed");
-    lab.apply_killed_at("init/cp1/kubeadm", 0);
-    lab.apply_killed_at("join-control-plane/cp2/kubeadm", 0);
-    lab.applied();
-}
-
-/// The cluster matches the inventory, and a second apply changes nothing.
-fn whole(lab: &Lab) {
-    println!("-- whole");
-    let status: serde_json::Value =
-        serde_json::from_str(&lab.done(&["status", "--format", "json", "-i", &lab.inventory()])).unwrap();
-    let hosts = status["hosts"].as_array().unwrap();
-    assert_eq!(hosts.len(), 5);
-    assert!(hosts.iter().all(|h| h["ready"] == true), "{status:#}");
-    assert_eq!(hosts.iter().filter(|h| h["etcd"] == "member").count(), 3, "{status:#}");
-    let out = lab.apply();
-    assert!(out.status.success() && stdout(&out).ends_with("no changes\n"), "{}{}", stdout(&out), stderr(&out));
-    lab.settled();
-    for node in lab.nodes() {
-        let (_, left) = lab.exec(&node, "ls /run/provision/*.in /run/provision/*.yaml 2>/dev/null");
-        assert_eq!(left.trim(), "", "{node} keeps the input of its join");
-        // Neither a token nor a certificate key is left.
-        lab.must(
-            &node,
-            "! cat /run/provision/* 2>/dev/null | grep -E '(^|[^a-z0-9])[a-z0-9]{6}[.][a-z0-9]{16}($|[^a-z0-9])|(^|[^:0-9a-f])[0-9a-f]{64}'",
-        );
-    }
 }
 
 /// A host of one cluster is refused for another cluster.

@@ -5,8 +5,8 @@ use std::process::Output;
 use std::sync::atomic::Ordering;
 
 use super::harness::{Lab, patience, stderr, stdout};
+use super::load::{Reader, answers, workload};
 use super::release;
-use super::upgrade::{Reader, answers, workload};
 
 /// The lab's inventory without these hosts, and with a drain that ends soon after the grace period of a pod, which is
 /// 10 s.

@@ -1,6 +1,35 @@
-//! A setting with which the only control plane does not start.
+//! Other settings for a running cluster.
 
 use super::harness::{Lab, stderr, stdout};
+use super::load::{Load, kubectl};
+use super::upgrade::add_gates;
+
+/// Changes one argument and one name of the API servers, and one setting of the kubelets.
+pub fn are_rolled_under_load(lab: &Lab) {
+    println!("-- settings under load");
+    let inventory = &lab.inventory();
+    add_gates(inventory);
+    let load = Load::start(lab);
+    let text = std::fs::read_to_string(inventory).unwrap();
+    let api = "[apiserver]\nextra_args = { max-mutating-requests-inflight = \"211\" }\ncert_sans = [\"api.other.example\"]\n\n";
+    let text = text.replacen("[kubelet.config]\n", &format!("{api}[kubelet.config]\nmaxPods = 97\n"), 1);
+    std::fs::write(inventory, text).unwrap();
+    lab.applied();
+    for node in lab.nodes().iter().filter(|n| n.starts_with("cp")) {
+        let running = "tr '\\0' ' ' </proc/$(pgrep -x kube-apiserver)/cmdline";
+        let (_, line) = lab.exec(node, running);
+        assert!(line.contains("--max-mutating-requests-inflight=211"), "{node}: {line}");
+        let ask =
+            "kubectl --kubeconfig /etc/kubernetes/admin.conf --tls-server-name api.other.example --server https://";
+        let (ok, said) = lab.exec(node, &format!("{ask}{}:6443 get --raw /readyz", lab.address(node)));
+        assert!(ok && said.trim() == "ok", "{node}: {said}");
+    }
+    let path = "'jsonpath={range .items[*]}{.status.allocatable.pods} {end}'";
+    let pods = kubectl(lab, &format!("get nodes -o {path}"));
+    assert!(pods.split_whitespace().all(|n| n == "97"), "{pods}");
+    assert!(lab.applied().ends_with("no changes\n"));
+    load.end();
+}
 
 /// An audit policy that the API server refuses. No other API server answers meanwhile. The rollback begins when the API
 /// server has failed several times, and does not wait until the gate times out.

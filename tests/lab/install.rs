@@ -1,0 +1,135 @@
+//! An installation without a network, with wrong input, a full disk and a killed command.
+
+use super::harness::{Lab, same, stderr, stdout};
+
+pub fn survives_faults(lab: &Lab) {
+    air_gap(lab);
+    // The first login of a user leaves files that are not from provision (sudo's lecture, a session).
+    lab.done(&["preflight", "-i", &lab.inventory()]);
+    bad_input_changes_nothing(lab);
+    full_disk(lab);
+    killed_in_three_places(lab);
+    whole(lab);
+}
+
+/// A node can reach only the other nodes: there is no route to other networks, and this machine's loopback cannot be
+/// reached.
+fn air_gap(lab: &Lab) {
+    println!("-- air gap");
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = listener.local_addr().unwrap().port();
+    for node in lab.nodes() {
+        let route = lab.exec(&node, "ip route get 1.1.1.1");
+        assert!(!route.0, "{node} has a route out: {}", route.1);
+        let gateway = lab.address("cp1").rsplit_once('.').unwrap().0.to_owned() + ".1";
+        for target in ["127.0.0.1", &gateway] {
+            let reach = lab.exec(&node, &format!("timeout 3 bash -c '</dev/tcp/{target}/{port}'"));
+            assert!(!reach.0, "{node} reaches {target}:{port} of this machine");
+        }
+        let peer = lab.address(if node == "cp1" { "w1" } else { "cp1" });
+        let reach = lab.exec(&node, &format!("timeout 3 bash -c '</dev/tcp/{peer}/22'"));
+        assert!(reach.0, "{node} does not reach {peer}: {}", reach.1);
+    }
+}
+
+/// Each wrong input has its documented exit code and changes no host.
+fn bad_input_changes_nothing(lab: &Lab) {
+    println!("-- bad input");
+    let untouched = lab.footprint("w1");
+    let broken = lab.edited("broken.toml", |t| t.replace("[cluster]", "[cluster"));
+    assert_eq!(lab.provision(&["plan", "-i", &broken, "-b", &lab.bundle()]).status.code(), Some(3));
+    let out = lab.provision(&["apply", "-y", "-i", &lab.inventory(), "-b", "/nonexistent"]);
+    assert_eq!(out.status.code(), Some(3), "{}", stderr(&out));
+    assert!(stderr(&out).contains("Hint:"), "{}", stderr(&out));
+
+    // A host key that is not the pinned one.
+    let other = lab.edited("wrong-key.toml", |t| {
+        let keys: Vec<&str> = t.lines().filter(|l| l.starts_with("host_key")).collect();
+        t.replacen(keys[1], keys[0], 1)
+    });
+    let out = lab.provision(&["apply", "-y", "-i", &other, "-b", &lab.bundle()]);
+    assert_eq!(out.status.code(), Some(4), "{}", stderr(&out));
+    assert!(stderr(&out).contains("HAS CHANGED") && stderr(&out).contains("cp2"), "{}", stderr(&out));
+
+    // sudo requires a password, and the wrong one is given.
+    lab.must("w2", "echo 'admin:right horse' | chpasswd; echo 'admin ALL=(ALL) ALL' >/etc/sudoers.d/admin");
+    let with_password = lab.edited("sudo.toml", |t| {
+        t.replace("{ method = \"passwordless\" }", "{ method = \"env\", env = \"LAB_SUDO\" }")
+    });
+    let out = lab.provision_env(&["plan", "-i", &with_password, "-b", &lab.bundle()], &[("LAB_SUDO", "wrong")]);
+    assert_eq!(out.status.code(), Some(1), "{}", stderr(&out));
+    assert!(stderr(&out).contains("w2: sudo did not accept the password"), "{}", stderr(&out));
+    // The right password works, on hosts that require it and on those that do not.
+    let out = lab.provision_env(&["plan", "-i", &with_password, "-b", &lab.bundle()], &[("LAB_SUDO", "right horse")]);
+    assert_eq!(out.status.code(), Some(0), "{}", stderr(&out));
+    lab.must("w2", "echo 'admin ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/admin; passwd -q -d admin");
+
+    // A bundle without its signature.
+    let signatures = lab.file("bundle/signatures");
+    std::fs::rename(&signatures, lab.file("signatures")).unwrap();
+    let out = lab.provision(&["apply", "-y", "-i", &lab.inventory(), "-b", &lab.bundle()]);
+    assert_eq!(out.status.code(), Some(3), "{}", stderr(&out));
+    assert!(stderr(&out).contains("sign"), "{}", stderr(&out));
+    std::fs::rename(lab.file("signatures"), &signatures).unwrap();
+
+    // A flipped byte in the bundle: `bundle verify` finds it before anything is changed. Without that command, the node
+    // finds it.
+    let flipped = lab.flip_a_blob();
+    let out = lab.provision(&["bundle", "verify", &lab.bundle()]);
+    assert_eq!(out.status.code(), Some(3), "{}", stderr(&out));
+    assert!(stderr(&out).contains(&flipped.digest), "{}", stderr(&out));
+    same(&untouched, &lab.footprint("w1"), "a host was changed");
+    let out = lab.provision(&["apply", "-y", "-i", &lab.inventory(), "-b", &lab.bundle()]);
+    assert_eq!(out.status.code(), Some(3), "{}", stderr(&out));
+    assert!(stderr(&out).contains("is damaged in the bundle"), "{}", stderr(&out));
+    flipped.repair();
+    lab.done(&["bundle", "verify", &lab.bundle(), "-i", &lab.inventory()]);
+}
+
+/// A node whose disk is full: the error names the node with the message of its system. The other nodes have their
+/// blobs, and the next run continues.
+fn full_disk(lab: &Lab) {
+    println!("-- full disk");
+    lab.must("w2", "mkdir -p /var/lib/provision && mount -t tmpfs -o size=24m tmpfs /var/lib/provision");
+    let out = lab.apply();
+    assert_eq!(out.status.code(), Some(1), "{}", stderr(&out));
+    let said = stderr(&out);
+    assert!(said.contains("w2: no space left for a blob") && said.contains("Hint: free some space"), "{said}");
+    lab.must("w1", "ls /var/lib/provision/blobs/sha256 | grep -v partial");
+    lab.must("w2", "! ls /var/lib/provision/blobs/sha256 | grep partial");
+    lab.must("w2", "umount /var/lib/provision");
+}
+
+/// `kill -9` during distribute, init and join: the next run continues every time.
+fn killed_in_three_places(lab: &Lab) {
+    println!("-- killed in distribute, init and join");
+    // Blobs are sent in the order of their digests until the damaged one, so the number of blobs that remain varies.
+    lab.apply_killed_at("distribute/", 0);
+    assert!(lab.exec("cp1", "ls /var/lib/provision/blobs/sha256 | grep -v partial").0, "nothing was distributed");
+    lab.apply_killed_at("init/cp1/kubeadm", 0);
+    lab.apply_killed_at("join-control-plane/cp2/kubeadm", 0);
+    lab.applied();
+}
+
+/// The cluster matches the inventory, and a second apply changes nothing.
+fn whole(lab: &Lab) {
+    println!("-- whole");
+    let status: serde_json::Value =
+        serde_json::from_str(&lab.done(&["status", "--format", "json", "-i", &lab.inventory()])).unwrap();
+    let hosts = status["hosts"].as_array().unwrap();
+    assert_eq!(hosts.len(), 5);
+    assert!(hosts.iter().all(|h| h["ready"] == true), "{status:#}");
+    assert_eq!(hosts.iter().filter(|h| h["etcd"] == "member").count(), 3, "{status:#}");
+    let out = lab.apply();
+    assert!(out.status.success() && stdout(&out).ends_with("no changes\n"), "{}{}", stdout(&out), stderr(&out));
+    lab.settled();
+    for node in lab.nodes() {
+        let (_, left) = lab.exec(&node, "ls /run/provision/*.in /run/provision/*.yaml 2>/dev/null");
+        assert_eq!(left.trim(), "", "{node} keeps the input of its join");
+        // Neither a token nor a certificate key is left.
+        lab.must(
+            &node,
+            "! cat /run/provision/* 2>/dev/null | grep -E '(^|[^a-z0-9])[a-z0-9]{6}[.][a-z0-9]{16}($|[^a-z0-9])|(^|[^:0-9a-f])[0-9a-f]{64}'",
+        );
+    }
+}
