@@ -117,8 +117,7 @@ fn nodes_come_and_go() {
     nodes::come_and_go(&lab);
 }
 
-/// Certificates are checked, the key for Secrets is rotated, a backup is created, and etcd loses its majority and is
-/// restored.
+/// Certificates are checked, a backup is created, and etcd loses its majority and is restored.
 #[test]
 #[ignore = "needs root and podman; run by tests/run"]
 fn etcd_is_lost_and_comes_back() {
@@ -128,7 +127,6 @@ fn etcd_is_lost_and_comes_back() {
     lab.applied();
     etcd::certificates_are_checked(&lab);
     etcd::secrets_are_encrypted(&lab);
-    rotation::another_key(&lab);
     lab.must("cp1", "kubectl --kubeconfig /etc/kubernetes/admin.conf create configmap before");
     etcd::backed_up(&lab, &keys);
     let backup = etcd::backed_up_by_itself(&lab, &keys);
@@ -138,8 +136,8 @@ fn etcd_is_lost_and_comes_back() {
     etcd::no_secret_was_recorded(&lab);
 }
 
-/// The cluster's CA, which signs the certificates of kubelets, is rotated while a client writes and watches. The API has
-/// a virtual address, which moves at the end.
+/// The key for Secrets and the cluster's CA, which signs the certificates of kubelets, are rotated while a client writes
+/// and watches. The API has a virtual address, which moves at the end.
 #[test]
 #[ignore = "needs root and podman; run by tests/run"]
 fn a_ca_is_rotated() {
@@ -149,6 +147,7 @@ fn a_ca_is_rotated() {
     lab.is_cut_off();
     lab.applied();
     serving::turned_on(&lab);
+    rotation::another_key(&lab);
     rotation::another_ca(&lab);
     serving::is_signed(&lab);
     endpoint::virtual_address_moves(&lab);

@@ -7,7 +7,7 @@ use std::process::{Child, Command, Output, Stdio};
 use std::time::Duration;
 
 pub struct Lab {
-    pub name: &'static str,
+    name: &'static str,
     dir: PathBuf,
     state: tempfile::TempDir,
 }

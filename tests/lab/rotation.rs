@@ -65,7 +65,7 @@ pub fn another_ca(lab: &Lab) {
 pub fn another_key(lab: &Lab) {
     println!("-- certs rotate-encryption-key");
     let inventory = lab.inventory();
-    let command = ["certs", "rotate-encryption-key", "-i", &inventory, "--confirm", lab.name];
+    let command = ["certs", "rotate-encryption-key", "-i", &inventory, "--confirm", "ca"];
     let kubectl = "kubectl --kubeconfig /etc/kubernetes/admin.conf";
     lab.must("cp1", &format!("{kubectl} create secret generic kept --from-literal=word=visible"));
     // The start of the value in etcd, up to the name of the key.
