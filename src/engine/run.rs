@@ -149,7 +149,14 @@ impl Engine {
         self.tally.started(index);
         let (runner, sink) = (Arc::clone(&self.runner), Arc::clone(&self.sink));
         let (policy, cancel) = (self.policy.clone(), self.cancel.clone());
-        let task = self.tasks.spawn(async move { perform(&step, &*runner, &policy, &*sink, &cancel).await });
+        // A journal that failed to record the start of this step has requested a stop.
+        let may_run = !cancel.is_requested();
+        let task = self.tasks.spawn(async move {
+            if !may_run {
+                return Err(Error::new(Kind::Interrupted, "interrupted before it changed the host"));
+            }
+            perform(&step, &*runner, &policy, &*sink, &cancel).await
+        });
         self.running.insert(task.id(), (index, Instant::now()));
     }
 

@@ -195,6 +195,26 @@ async fn second_run_of_the_same_plan_changes_nothing() {
     assert_eq!((second.unwrap().changed, memory.applied("init/a/kubeadm")), (0, 1));
 }
 
+/// Requests a stop at the start of a step, as a journal does that cannot record this event.
+struct FullAt(&'static str, Cancel);
+impl Sink for FullAt {
+    fn event(&self, event: &Event) {
+        if matches!(event, Event::StepStarted { step, .. } if step == self.0) {
+            self.1.request();
+        }
+    }
+}
+
+#[tokio::test]
+async fn step_whose_start_is_not_in_the_journal_does_not_change_its_host() {
+    let (memory, cancel) = (Arc::new(Memory::default()), Cancel::new());
+    let sink = Arc::new(FullAt("init/a/kubeadm", cancel.clone()));
+    let result =
+        run(&small(), Arc::<Memory>::clone(&memory), &Options::new("op".into(), "apply", 4), sink, cancel).await;
+    assert_eq!(result.unwrap_err().kind(), Kind::Interrupted);
+    assert_eq!((memory.applied("runtime/a/x"), memory.applied("init/a/kubeadm")), (1, 0));
+}
+
 #[tokio::test]
 async fn step_failure_names_its_host_and_counts_the_steps_not_run() {
     let memory = Memory::with_faults(&[("prepare/a/swap", &[Fault::Fails])]);
