@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 
 use provision::bundle::SigningKey;
-use provision::core::{Digest, Event, Sink as _};
+use provision::core::{Approval, Digest, Event, Outcome, Sink as _};
 use provision::engine::Journal;
 
 /// A directory with the keys `operator` and `other`, and an inventory that lists the first one.
@@ -42,7 +42,12 @@ END"#);
         let journal =
             Journal::create_in(self.0.path(), cluster, key.unwrap_or("none"), "apply", key.map(open)).unwrap();
         for line in ["swapoff -a", "kubeadm reset", r#"echo ,"signature":"x"}"#] {
-            journal.event(&Event::Command { host: "cp1".into(), line: line.into(), ended: "exit 0".into() });
+            journal.event(&Event::Command {
+                host: "cp1".into(),
+                line: line.into(),
+                ended: "exit 0".into(),
+                seconds: None,
+            });
         }
         journal.event(&Event::Ended { ok: true, error: None, seconds: 1.0 });
         journal.finish().unwrap();
@@ -115,4 +120,39 @@ fn operation_without_the_key_of_an_operator_is_refused() {
     let desk = Desk::new();
     ends(desk.sh("$0 lock break --confirm prod"), 5, "must be signed; nothing was changed");
     ends(desk.sh("$0 lock break --confirm prod --operator-key other.key"), 5, "not the key of an operator");
+}
+
+#[test]
+fn html_page_shows_who_changed_what_and_is_not_written_for_a_changed_journal() {
+    let desk = Desk::new();
+    let journal = Journal::create_in(desk.0.path(), "prod", "op", "apply", None).unwrap();
+    let (host, hostile) = (|| "cp1".to_owned(), "<script>alert(1)</script>");
+    let started = |step: &str, title: &str| Event::StepStarted { step: step.into(), host: host(), title: title.into() };
+    let ended = |step: &str, outcome| Event::StepEnded { step: step.into(), host: host(), outcome, seconds: 1.0 };
+    for event in [
+        Event::Approved(Approval::Without { reason: "incident 7".into() }),
+        Event::LoggedIn { host: host(), user: "admin".into(), key: Some("SHA256:abc".into()) },
+        started("a", "turn swap off"),
+        ended("a", Outcome::Changed),
+        started("b", "load a module"),
+        ended("b", Outcome::Unchanged),
+        started("c", "import an image"),
+        ended("c", Outcome::Failed { error: hostile.into() }),
+        started("d", "run kubeadm"),
+    ] {
+        journal.event(&event);
+    }
+    let export = format!("$0 journal export {} --html page.html && cat page.html", journal.path().display());
+    let (code, page) = desk.sh(&export);
+    assert!(code == 0 && !page.contains("<script"), "{page}");
+    let (summary, entries) = page.split_once("All entries").unwrap();
+    let (summary, changes) = summary.split_once("<h2>Changes").unwrap();
+    for text in ["incident 7", "logged in as admin with the key SHA256:abc", "it was killed", "d: run kubeadm"] {
+        assert!(summary.contains(text), "{text}: {summary}");
+    }
+    assert!(changes.contains("turn swap off") && changes.contains("failed: &lt;script"), "{changes}");
+    assert!(!changes.contains("load a module") && entries.contains("load a module"), "{page}");
+    desk.sh(&format!("rm page.html; sed -i s/admin/other/ {}", journal.path().display()));
+    ends(desk.sh(&export), 3, "is not valid");
+    assert!(!desk.0.path().join("page.html").exists());
 }

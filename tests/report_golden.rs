@@ -37,7 +37,7 @@ fn recorded() -> Vec<Event> {
         Event::PhaseStarted { phase: PhaseId::Prepare, steps: 2 },
         started("prepare/cp1/swap", "cp1", "turn swap off"),
         started("prepare/worker-1/swap", "worker-1", "turn swap off"),
-        Event::Command { host: "cp1".into(), line: "swapoff -a".into(), ended: "exit 0".into() },
+        Event::Command { host: "cp1".into(), line: "swapoff -a".into(), ended: "exit 0".into(), seconds: None },
         ended("prepare/cp1/swap", "cp1", Outcome::Unchanged, 0.1),
         ended("prepare/worker-1/swap", "worker-1", Outcome::Changed, 0.25),
         Event::PhaseEnded { phase: PhaseId::Prepare, seconds: 0.3 },

@@ -75,7 +75,7 @@ impl Spec for WriteSecretFile {
         true
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        execute::write(ctx, host, &self.path, self.content.expose(), self.mode).await
+        ctx.write_secret(host, &self.path, self.content.expose().as_bytes(), self.mode).await
     }
 }
 

@@ -45,6 +45,9 @@ pub struct Export {
     /// A PEM file with certificates to trust besides those of the system
     #[arg(long, value_name = "FILE", requires = "to")]
     pub ca: Option<PathBuf>,
+    /// Write one HTML page for an auditor instead of messages
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["to", "form"])]
+    pub html: Option<PathBuf>,
 }
 
 /// `provision lock`

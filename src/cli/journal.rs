@@ -5,13 +5,15 @@ use std::process::ExitCode;
 
 use super::args::{Global, JournalCommand};
 use super::args_access::{Export, VerifyJournal};
+use super::bundle_inspect::write_whole;
 use super::survey::{connect_some, load};
 use crate::core::error::{Context as _, Error, Result};
+use crate::core::escape::visible;
 use crate::engine::{list_journals, verify_journal};
 use crate::inventory::Inventory;
 use crate::ops::journal::{Heads, signer};
 use crate::ops::send_syslog;
-use crate::report::{ExportFormat, messages, render_journal};
+use crate::report::{ExportFormat, journal_page, messages, render_journal};
 
 pub(super) async fn journal(command: JournalCommand, global: &Global) -> Result<ExitCode> {
     match command {
@@ -30,11 +32,17 @@ pub(super) async fn journal(command: JournalCommand, global: &Global) -> Result<
     Ok(ExitCode::SUCCESS)
 }
 
-/// Prints the messages, or sends them to a server.
+/// Prints the messages, sends them to a server, or writes a page.
 async fn export(args: &Export) -> Result<()> {
+    let journal = verify_journal(&args.file)?;
+    if let Some(file) = &args.html {
+        write_whole(file, &visible(&journal_page(&journal)?))?;
+        eprintln!("{}: written", file.display());
+        return Ok(());
+    }
     // A server for syslog cannot read JSON alone.
     let form = if args.to.is_some() && args.form == ExportFormat::Json { ExportFormat::Syslog } else { args.form };
-    let messages = messages(&verify_journal(&args.file)?, form);
+    let messages = messages(&journal, form);
     match &args.to {
         None => messages.iter().for_each(|message| println!("{message}")),
         Some(server) => {

@@ -15,6 +15,7 @@ use crate::core::error::{Error, Result};
 use crate::core::version::KubeVersion;
 use crate::core::write_private;
 use crate::inventory::Inventory;
+use crate::ops::Hosts;
 use crate::ops::access::credentials;
 
 /// The first minor version that limits the lifetime of a client certificate.
@@ -31,7 +32,10 @@ pub(super) async fn kubeconfig(args: &Kubeconfig, global: &Global) -> Result<Exi
     let inv = load(&args.inventory.inventory)?;
     let operation = Operation::begin(COMMAND, &inv, global)?;
     let making = async {
-        let admin = fetch(&inv, global).await?;
+        let (hosts, errors) = connect_some(&inv.control_planes(), global).await;
+        operation.uses(&hosts);
+        operation.note(purpose(args));
+        let admin = admin_conf(&inv, &hosts, errors).await?;
         match (&args.user, &args.group) {
             _ if args.login => {
                 let oidc = inv.security.oidc.as_ref().ok_or_else(|| {
@@ -53,6 +57,17 @@ pub(super) async fn kubeconfig(args: &Kubeconfig, global: &Global) -> Result<Exi
     write_private(&args.out, text.as_bytes())?;
     eprintln!("wrote {}", args.out.display());
     Ok(ExitCode::SUCCESS)
+}
+
+/// Which access the command gives, for the journal.
+fn purpose(args: &Kubeconfig) -> String {
+    match (&args.user, &args.group) {
+        _ if args.login => "a kubeconfig without credentials, for the identity provider".to_owned(),
+        (Some(user), Some(group)) => {
+            format!("a certificate for the user {user} of the group {group}, valid for {} s", args.ttl.as_secs())
+        }
+        _ => "the administrator's kubeconfig, which has all permissions".to_owned(),
+    }
 }
 
 /// The kubeconfig of a person: the user, the group, and how long the certificate is valid.
@@ -84,8 +99,13 @@ async fn personal(
 
 /// The text of an administrator's kubeconfig, which is a secret.
 pub(super) async fn fetch(inv: &Inventory, global: &Global) -> Result<String> {
-    let (hosts, mut errors) = connect_some(&inv.control_planes(), global).await;
-    match facts::kubeconfig(inv, &hosts).await? {
+    let (hosts, errors) = connect_some(&inv.control_planes(), global).await;
+    admin_conf(inv, &hosts, errors).await
+}
+
+/// `errors` are those of the control planes that are not among `hosts`.
+async fn admin_conf(inv: &Inventory, hosts: &Hosts, mut errors: Vec<Error>) -> Result<String> {
+    match facts::kubeconfig(inv, hosts).await? {
         Some(text) => Ok(text),
         None => Err(errors
             .pop()

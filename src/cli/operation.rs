@@ -1,9 +1,10 @@
 //! An operation on hosts: its journal and its progress report. It may execute several plans, because a later plan can
 //! depend on what an earlier one changed.
 
+use std::collections::BTreeSet;
 use std::io::IsTerminal as _;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
 use chrono::{SecondsFormat, Utc};
@@ -19,6 +20,7 @@ use crate::core::error::{Error, Kind, Result};
 use crate::core::state::user_and_host;
 use crate::core::{Approval, Event, Sink, new_operation_id};
 use crate::engine::{Cancel, Journal, Lease, Options, Summary, execute};
+use crate::host::Identity;
 use crate::inventory::Inventory;
 use crate::ops::{Hosts, Webhook};
 use crate::plan::Plan;
@@ -35,6 +37,8 @@ pub(super) struct Operation {
     cancel: Cancel,
     begun: Instant,
     notice: Notice,
+    /// The hosts whose login the journal has.
+    logins: Mutex<BTreeSet<String>>,
 }
 
 impl Operation {
@@ -58,7 +62,17 @@ impl Operation {
         let concurrency = global.concurrency;
         let notice =
             Notice::begin(webhook, json!({ "cluster": inv.cluster.name, "operation": id, "command": command }));
-        Ok(Self { id, command, concurrency, journal, sink, cancel, begun: Instant::now(), notice })
+        Ok(Self {
+            id,
+            command,
+            concurrency,
+            journal,
+            sink,
+            cancel,
+            begun: Instant::now(),
+            notice,
+            logins: Mutex::default(),
+        })
     }
 
     /// The request of a signal to stop.
@@ -66,8 +80,24 @@ impl Operation {
         &self.cancel
     }
 
+    /// Records the logins to these hosts, each one once.
+    pub(super) fn uses(&self, hosts: &Hosts) {
+        let mut recorded = self.logins.lock().unwrap_or_else(PoisonError::into_inner);
+        for (name, host) in hosts {
+            if let Some(Identity { user, key }) = host.identity().filter(|_| recorded.insert(name.clone())) {
+                self.sink.event(&Event::LoggedIn { host: name.clone(), user, key });
+            }
+        }
+    }
+
+    /// Records a fact about work that is not a plan.
+    pub(super) fn note(&self, text: String) {
+        self.sink.event(&Event::Note { step: self.command.into(), text });
+    }
+
     /// A context for changes that belong to this operation.
     pub(super) fn context(&self, inv: &Inventory, hosts: &Hosts, bundle: Option<&Bundle>) -> Context {
+        self.uses(hosts);
         let bundle = bundle.cloned();
         let blob = move |digest: &_| match &bundle {
             Some(bundle) => bundle.blob(digest),

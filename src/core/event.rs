@@ -89,6 +89,29 @@ pub enum Event {
         line: String,
         /// The exit status, or the error.
         ended: String,
+        /// Seconds. Journals of earlier builds do not have them.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        seconds: Option<f64>,
+    },
+    /// A file was written on a host. Only the journal records this event.
+    FileWritten {
+        /// The host.
+        host: String,
+        /// The path of the file.
+        path: String,
+        /// The permission bits in octal, like `0644`.
+        mode: String,
+        /// The digest of the content. `None` for a secret, because a password can be guessed from its digest.
+        digest: Option<Digest>,
+    },
+    /// The operation uses an SSH login. Only the journal records this event.
+    LoggedIn {
+        /// The host.
+        host: String,
+        /// The user on the host.
+        user: String,
+        /// The fingerprint of the user's key, as in the log of sshd. `None` for a login without a key.
+        key: Option<String>,
     },
     /// A stop was requested: the running steps end, and no other step starts.
     Stopping {
@@ -107,6 +130,14 @@ pub enum Event {
     /// An event of a newer version.
     #[serde(other)]
     Unknown,
+}
+
+impl Event {
+    /// Whether only the journal records the event, and the output does not show it.
+    #[must_use]
+    pub fn is_for_journal(&self) -> bool {
+        matches!(self, Self::Command { .. } | Self::FileWritten { .. } | Self::LoggedIn { .. })
+    }
 }
 
 /// The permission to change a cluster.

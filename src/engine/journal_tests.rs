@@ -15,7 +15,7 @@ fn events() -> Vec<Event> {
         Event::PhaseStarted { phase: PhaseId::Prepare, steps: 1 },
         Event::StepStarted { step: step(), host: "a".into(), title: "turn swap off".into() },
         Event::Progress { step: step(), done: 1, total: 2 },
-        Event::Command { host: "a".into(), line: "swapoff -a".into(), ended: "exit 0".into() },
+        Event::Command { host: "a".into(), line: "swapoff -a".into(), ended: "exit 0".into(), seconds: None },
         Event::StepEnded { step: step(), host: "a".into(), outcome: Outcome::Changed, seconds: 0.5 },
         Event::PhaseEnded { phase: PhaseId::Prepare, seconds: 0.5 },
         Event::Ended { ok: true, error: None, seconds: 0.6 },

@@ -18,6 +18,15 @@ pub struct FileSpec {
     pub mode: u32,
 }
 
+/// How provision logged in to a host.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Identity {
+    /// The user on the host.
+    pub user: String,
+    /// The SHA-256 fingerprint of the user's key, as `ssh-keygen -l` prints it. `None` for a login without a key.
+    pub key: Option<String>,
+}
+
 /// One machine. Every method works there as root. Implementations: [`super::ssh::SshHost`] and [`super::LocalHost`].
 ///
 /// An error has the kind `Unreachable` when the connection is its cause.
@@ -25,6 +34,11 @@ pub struct FileSpec {
 pub trait Host: Send + Sync {
     /// The name of the node in the inventory.
     fn name(&self) -> &str;
+
+    /// The first login to the host. `None` for a host that needs none.
+    fn identity(&self) -> Option<Identity> {
+        None
+    }
 
     /// Answers all `probes` in one round trip. The answers have the order of the probes.
     async fn probe(&self, probes: &[Probe]) -> Result<Vec<Answer>>;

@@ -9,7 +9,7 @@ mod probe;
 pub mod script;
 pub mod ssh;
 
-pub use api::{Connector, FileSpec, Host};
+pub use api::{Connector, FileSpec, Host, Identity};
 pub use command::{Command, DEFAULT_TIMEOUT, DiskFault, ExitState, Output};
 pub use lease::{Fence, LeaseReply, LeaseRequest, LeaseState};
 pub use local::LocalHost;

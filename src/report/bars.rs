@@ -124,6 +124,8 @@ impl State {
             | Event::Drift(_)
             | Event::Retry { .. }
             | Event::Command { .. }
+            | Event::FileWritten { .. }
+            | Event::LoggedIn { .. }
             | Event::Unknown => {}
         }
     }

@@ -58,6 +58,8 @@ fn facts(event: &Event) -> Facts {
             of("step-ended", severity, Some(host), Some(step))
         }
         Event::Command { host, .. } => of("command", 6, Some(host), None),
+        Event::FileWritten { host, .. } => of("file-written", 6, Some(host), None),
+        Event::LoggedIn { host, .. } => of("logged-in", 5, Some(host), None),
         Event::Stopping { .. } => of("stopping", 4, None, None),
         Event::Ended { ok, .. } => of("ended", if *ok { 5 } else { 3 }, None, None),
         Event::Unknown => of("unknown", 6, None, None),
@@ -168,7 +170,12 @@ mod tests {
 
     #[test]
     fn value_with_line_break_and_equals_sign_adds_no_cef_field() {
-        let line = Event::Command { host: "w1".into(), line: "x\noutcome=success".into(), ended: "exit 0".into() };
+        let line = Event::Command {
+            host: "w1".into(),
+            line: "x\noutcome=success".into(),
+            ended: "exit 0".into(),
+            seconds: None,
+        };
         let cef = messages(&journal(line), ExportFormat::Cef).concat();
         assert!(!cef.contains('\n') && cef.contains("outcome\\=success"), "{cef}");
     }

@@ -43,7 +43,17 @@ pub(super) fn describe(event: &Event) -> String {
             Outcome::Skipped { why } => format!("{step}: skipped: {why:?}"),
             Outcome::Failed { error } => format!("{step}: failed after {seconds:.1}s: {error:?}"),
         },
-        Event::Command { host, line, ended } => format!("{host}: ran {line:?}: {ended}"),
+        Event::Command { host, line, ended, seconds } => {
+            format!("{host}: ran {line:?}: {ended}{}", seconds.map(|s| format!(", {s:.1}s")).unwrap_or_default())
+        }
+        Event::FileWritten { host, path, mode, digest } => {
+            let content = digest.as_ref().map_or_else(|| "a secret".to_owned(), ToString::to_string);
+            format!("{host}: wrote {path:?}, mode {mode}: {content}")
+        }
+        Event::LoggedIn { host, user, key } => {
+            let how = key.as_ref().map_or_else(|| "without a key".to_owned(), |key| format!("with the key {key}"));
+            format!("{host}: logged in as {user} {how}")
+        }
         Event::Stopping { running } => format!("interrupted with {running} steps running"),
         Event::Ended { ok: true, seconds, .. } => format!("succeeded after {seconds:.1}s"),
         Event::Ended { ok: false, error, seconds } => {

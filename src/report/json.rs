@@ -6,7 +6,7 @@ use std::sync::{Mutex, PoisonError};
 use crate::core::escape::visible;
 use crate::core::{Event, Sink};
 
-/// Writes every event as one line of JSON, except remote commands, which only the journal records.
+/// Writes every event as one line of JSON, except those that only the journal records.
 pub struct Json {
     out: Mutex<Box<dyn Write + Send>>,
 }
@@ -21,7 +21,7 @@ impl Json {
 
 impl Sink for Json {
     fn event(&self, event: &Event) {
-        if matches!(event, Event::Command { .. }) {
+        if event.is_for_journal() {
             return;
         }
         // A closed reader must not stop the operation.

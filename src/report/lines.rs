@@ -88,6 +88,8 @@ impl Lines {
             | Event::Note { .. }
             | Event::Progress { .. }
             | Event::Command { .. }
+            | Event::FileWritten { .. }
+            | Event::LoggedIn { .. }
             | Event::Unknown => Vec::new(),
         }
     }

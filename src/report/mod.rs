@@ -6,6 +6,7 @@ mod export;
 mod journal;
 mod json;
 mod lines;
+mod page;
 mod plain;
 mod tee;
 
@@ -18,6 +19,7 @@ pub use bars::Bars;
 pub use export::{ExportFormat, messages};
 pub use journal::render as render_journal;
 pub use json::Json;
+pub use page::html as journal_page;
 pub use plain::Plain;
 pub use tee::Tee;
 

@@ -7,15 +7,17 @@ use super::harness::{Lab, stderr, stdout};
 use crate::support::manual::book;
 use crate::support::npm;
 
-/// Checks the pages that the audit and the test of drift have written, and those of the bundle and of the saved plan.
+/// Checks the pages that the audit and the test of drift have written, and those of the bundle, the saved plan and a journal.
 /// With UPDATE_PAGES=1, copies pictures and the report of the audit to the manual.
 pub fn work_in_a_browser(lab: &Lab) {
     println!("-- pages in a browser");
     lab.done(&["bundle", "inspect", &lab.bundle(), "--html", &lab.file("inspect.html")]);
     lab.done(&["plan", "show", &lab.file("saved.json"), "--html", &lab.file("plan.html")]);
+    let journal = lab.journals().pop().unwrap();
+    lab.done(&["journal", "export", &journal.to_string_lossy(), "--html", &lab.file("journal.html")]);
     let out = Command::new("node")
         .arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/lab/pages.cjs"))
-        .args(["status", "inspect", "plan", "audit"].map(|name| lab.file(&format!("{name}.html"))))
+        .args(["status", "inspect", "plan", "audit", "journal"].map(|name| lab.file(&format!("{name}.html"))))
         .env("NODE_PATH", npm::install(&["playwright-core@1.56.1", "axe-core@4.10.3"]))
         .output()
         .unwrap();

@@ -16,7 +16,7 @@ use crate::cluster::state::is_valid_ca;
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::escape::comment;
-use crate::host::{Answer, FileSpec, Probe};
+use crate::host::{Answer, Probe};
 
 /// The validity of a CA in days, for the whole life of a cluster.
 const CA_DAYS: i64 = 3650;
@@ -202,8 +202,7 @@ impl Ca {
 
 /// Writes a key to a file that only root can read.
 pub(crate) async fn secret(ctx: &Context, host: &str, path: &str, key: &SecretString) -> Result<()> {
-    let content = key.expose_secret().as_bytes().to_vec();
-    ctx.host(host)?.write_file(&FileSpec { path: path.into(), content, mode: 0o600 }).await
+    ctx.write_secret(host, path, key.expose_secret().as_bytes(), 0o600).await
 }
 
 /// The content of a file. `None` when the file does not exist or is not text.

@@ -6,11 +6,13 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use tokio::time::Instant;
+
 use super::backup_data::BackupData;
 use crate::backup::Backup;
 use crate::core::error::{Error, Result};
 use crate::core::{Blob, Digest, Event, NullSink, Sink};
-use crate::host::{Answer, Command, Host, Output, Probe, Script};
+use crate::host::{Answer, Command, FileSpec, Host, Output, Probe, Script};
 use crate::inventory::Inventory;
 
 /// Returns a blob on the operator's machine.
@@ -24,7 +26,7 @@ pub struct Context {
     pub blob: BlobSource,
     /// The inventory.
     pub inventory: Arc<Inventory>,
-    /// Receives an event for every remote command.
+    /// Receives an event for every remote command and every written file.
     pub sink: Arc<dyn Sink>,
     /// The program that runs on nodes for tasks with keys. `None` is the program that runs now.
     pub program: Option<PathBuf>,
@@ -110,10 +112,29 @@ impl Context {
 
     /// Runs a command that is recorded as `shown`. The result is `Ok` also when the command ran and failed.
     pub(crate) async fn run_shown(&self, host: &str, command: &Command, shown: &Command) -> Result<Output> {
+        let begun = Instant::now();
         let output = self.host(host)?.run(command).await;
+        let seconds = Some(begun.elapsed().as_secs_f64());
         let ended = output.as_ref().map_or_else(ToString::to_string, |o| o.exit.to_string());
-        self.sink.event(&Event::Command { host: host.to_owned(), line: shown.line(), ended });
+        self.sink.event(&Event::Command { host: host.to_owned(), line: shown.line(), ended, seconds });
         output
+    }
+
+    /// Writes a file that belongs to root, and records it with its digest.
+    pub(crate) async fn write(&self, host: &str, path: &str, content: &[u8], mode: u32) -> Result<()> {
+        self.write_recorded(host, FileSpec { path: path.into(), content: content.into(), mode }, true).await
+    }
+
+    /// Writes a file with a secret that belongs to root, and records it without its digest.
+    pub(crate) async fn write_secret(&self, host: &str, path: &str, content: &[u8], mode: u32) -> Result<()> {
+        self.write_recorded(host, FileSpec { path: path.into(), content: content.into(), mode }, false).await
+    }
+
+    async fn write_recorded(&self, host: &str, file: FileSpec, with_digest: bool) -> Result<()> {
+        self.host(host)?.write_file(&file).await?;
+        let (mode, digest) = (format!("{:04o}", file.mode), with_digest.then(|| Digest::of(&file.content)));
+        self.sink.event(&Event::FileWritten { host: host.to_owned(), path: file.path, mode, digest });
+        Ok(())
     }
 
     /// Sends one probe to a host.

@@ -8,14 +8,14 @@ use crate::action::{InstallBlob, PutBlob, RemoveOtherFiles, UnpackBlob, WriteBlo
 use crate::cluster::state::with_block;
 use crate::core::StepNote;
 use crate::core::error::{Error, Result};
-use crate::host::{Answer, Command, FileSpec, Probe, Script};
+use crate::host::{Answer, Command, Probe, Script};
 
 /// The time limit to hash and copy the largest blob.
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Writes a file that belongs to root.
 pub(crate) async fn write(ctx: &Context, host: &str, path: &str, content: &str, mode: u32) -> Result<()> {
-    ctx.host(host)?.write_file(&FileSpec { path: path.into(), content: content.into(), mode }).await
+    ctx.write(host, path, content.as_bytes(), mode).await
 }
 
 pub(crate) async fn remove(ctx: &Context, host: &str, path: &str) -> Result<()> {

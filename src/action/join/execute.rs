@@ -12,7 +12,7 @@ use crate::action::{KubeadmInit, KubeadmJoin};
 use crate::cluster::kubeadm::{Discovery, ca_hash, certificate_key, token, upload_certs_document, with_discovery};
 use crate::core::error::{Error, Kind, Result};
 use crate::core::node_paths::CLUSTER_CA;
-use crate::host::{Answer, Command, FileSpec, Output, Probe, Script};
+use crate::host::{Answer, Command, Output, Probe, Script};
 use crate::inventory::EtcdMode;
 
 /// kubeadm ends by itself after 4 to 5 minutes. A slow disk doubles that.
@@ -125,7 +125,7 @@ async fn upload_certs(ctx: &Context, join_host: &str) -> Result<SecretString> {
     let node = node.ok_or_else(|| Error::failed(format!("{join_host} is not in the inventory")))?;
     let path = "/run/provision/kubeadm-upload-certs.yaml";
     let content = upload_certs_document(&ctx.inventory, &node)?.into_bytes();
-    ctx.host(join_host)?.write_file(&FileSpec { path: path.into(), content, mode: 0o600 }).await?;
+    ctx.write(join_host, path, &content, 0o600).await?;
     let command = kubeadm(["init", "phase", "upload-certs", "--upload-certs", "--config", path]).secret();
     let made = ctx.must(join_host, command, "upload the certificates").await;
     let _ = ctx.run(join_host, &Command::new(["rm", "-f", "--", path])).await;

@@ -23,7 +23,7 @@ use crate::cluster::rotation::Behind;
 use crate::core::StepNote;
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::{ETCD_RESTORE_DIR, RESTORING};
-use crate::host::{Command, FileSpec, Script};
+use crate::host::{Command, Script};
 
 const TIMEOUT: Duration = Duration::from_secs(600);
 
@@ -51,8 +51,11 @@ pub(crate) async fn place(ctx: &Context, host: &str, action: &PlaceBackup) -> Re
     // The file stops `apply` from installing a control plane until the restore has ended: there is no cluster to join yet.
     write(ctx, host, RESTORING, &format!("{}\n", action.taken_at), 0o644).await?;
     for (path, content) in &source(ctx)?.backup.files {
-        let mode = if is_key(path) { 0o600 } else { 0o644 };
-        ctx.host(host)?.write_file(&FileSpec { path: path.clone(), content: content.clone(), mode }).await?;
+        if is_key(path) {
+            ctx.write_secret(host, path, content, 0o600).await?;
+        } else {
+            ctx.write(host, path, content, 0o644).await?;
+        }
     }
     let attempted = "put etcd's data into place";
     ctx.script(host, Script::EtcdPlace, &[ETCD_RESTORE_DIR], TIMEOUT, attempted).await.map(drop)

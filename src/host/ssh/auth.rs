@@ -91,11 +91,9 @@ async fn with_file(
             return with_identity(session, login, &path, key, at_agent).await;
         }
     };
-    let hash = rsa_hash(session).await;
-    session
-        .authenticate_publickey(login.user, PrivateKeyWithHashAlg::new(Arc::new(key), hash))
-        .await
-        .map_err(|e| lost(login, e))
+    let (hash, public) = (rsa_hash(session).await, key.public_key().clone());
+    let answer = session.authenticate_publickey(login.user, PrivateKeyWithHashAlg::new(Arc::new(key), hash)).await;
+    Ok(login.answered(&public, answer.map_err(|e| lost(login, e))?))
 }
 
 fn not_loaded(login: &Login<'_>, path: &Path, e: russh::keys::Error) -> Error {
@@ -134,8 +132,8 @@ async fn with_identity(
             .hint(UNLOCK));
     }
     let hash = rsa_hash(session).await;
-    let answer = session.authenticate_publickey_with(login.user, key, hash, &mut signing).await;
-    answer.map_err(|e| lost(login, std::io::Error::other(format!("{e:?}"))))
+    let answer = session.authenticate_publickey_with(login.user, key.clone(), hash, &mut signing).await;
+    Ok(login.answered(&key, answer.map_err(|e| lost(login, std::io::Error::other(format!("{e:?}"))))?))
 }
 
 /// Signs with the agent. `at_agent` is true while the login waits for the agent, so that a timeout names the cause.
@@ -193,8 +191,8 @@ async fn with_agent(session: &mut Handle<Verifier>, login: &Login<'_>, at_agent:
     for key in keys {
         let hash = rsa_hash(session).await;
         offered += 1;
-        let result = session.authenticate_publickey_with(login.user, key, hash, &mut signing).await;
-        match result {
+        let result = session.authenticate_publickey_with(login.user, key.clone(), hash, &mut signing).await;
+        match result.map(|answer| login.answered(&key, answer)) {
             Ok(result) if result.success() => return Ok(()),
             // The server has closed the connection. sshd does so after MaxAuthTries keys.
             Ok(_) if session.is_closed() => {

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use russh::client;
@@ -93,6 +93,8 @@ pub struct SshConnector {
 /// An authenticated connection to a verified host. It keeps the connections to its jump hosts open.
 pub(super) struct Session {
     pub(super) handle: Handle<Verifier>,
+    /// The fingerprint of the key of the login.
+    pub(super) key: Option<String>,
     _jumps: Vec<Handle<Verifier>>,
 }
 
@@ -137,7 +139,7 @@ impl SshConnector {
             let name = format!("{node} (jump host {})", jump.address);
             let end = jump_end(&name, target, jump, passphrase.clone());
             let before = target.jumps.get(index.wrapping_sub(1)).map(|j| j.address.as_str());
-            let handle = self.open_end(hops.last().zip(before), &end).await?;
+            let (handle, _) = self.open_end(hops.last().zip(before), &end).await?;
             hops.push(handle);
         }
         let end = End {
@@ -152,12 +154,13 @@ impl SshConnector {
             password: target.password.clone(),
         };
         let last = target.jumps.last().map(|j| j.address.as_str());
-        let handle = self.open_end(hops.last().zip(last), &end).await?;
-        Ok(Session { handle, _jumps: hops })
+        let (handle, key) = self.open_end(hops.last().zip(last), &end).await?;
+        Ok(Session { handle, key, _jumps: hops })
     }
 
-    /// Opens the connection to a host or a jump host, through `hop` if there is one.
-    async fn open_end(&self, hop: Option<Hop<'_>>, end: &End<'_>) -> Result<Handle<Verifier>> {
+    /// Opens the connection to a host or a jump host, through `hop` if there is one. Also returns the fingerprint of
+    /// the key of the login.
+    async fn open_end(&self, hop: Option<Hop<'_>>, end: &End<'_>) -> Result<(Handle<Verifier>, Option<String>)> {
         let password = match &end.password {
             Some(named) => {
                 let password = self.passwords.login(end.node, end.user, named).await?;
@@ -178,13 +181,14 @@ impl SshConnector {
             passphrase: end.passphrase.clone(),
             password: password.as_deref(),
             agent: self.options.agent_socket.as_deref(),
+            accepted: OnceLock::new(),
         };
         let deadline = Deadline::after(self.options.login_timeout);
         let (mut handle, guard) = self.exchange_keys(hop, end, deadline).await?;
         login(&mut handle, &credentials, deadline).await?;
         // From here on the connection ends when its handle is dropped, or when keepalives remain unanswered.
         guard.disarm();
-        Ok(handle)
+        Ok((handle, credentials.accepted.into_inner()))
     }
 
     /// Connects to a host, exchanges keys and verifies the host. When the server closes the connection before that, this

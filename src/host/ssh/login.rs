@@ -1,7 +1,10 @@
 //! What all methods of authentication share.
 
 use std::path::Path;
+use std::sync::OnceLock;
 
+use russh::client::AuthResult;
+use russh::keys::{HashAlg, PublicKey};
 use secrecy::SecretString;
 
 use super::password::Password;
@@ -19,6 +22,18 @@ pub(super) struct Login<'a> {
     /// The socket of the SSH agent. The agent is used when there is neither a key file nor a password, and when the key
     /// file cannot sign without it.
     pub(super) agent: Option<&'a Path>,
+    /// The fingerprint of the key that the server accepted.
+    pub(super) accepted: OnceLock<String>,
+}
+
+impl Login<'_> {
+    /// Records `key` if the server accepted it, and returns the server's answer.
+    pub(super) fn answered(&self, key: &PublicKey, answer: AuthResult) -> AuthResult {
+        if answer.success() {
+            self.accepted.get_or_init(|| key.fingerprint(HashAlg::Sha256).to_string());
+        }
+        answer
+    }
 }
 
 pub(super) fn lost(login: &Login<'_>, e: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Error {

@@ -22,7 +22,7 @@ use crate::core::escape::shell_line;
 use crate::core::node_paths::NODE_BLOB_DIR;
 use crate::core::{Blob, Digest};
 use crate::host::{
-    Answer, Command, Connector, DEFAULT_TIMEOUT, ExitState, Fence, FileSpec, Host, Output, Probe, script,
+    Answer, Command, Connector, DEFAULT_TIMEOUT, ExitState, Fence, FileSpec, Host, Identity, Output, Probe, script,
 };
 use crate::inventory::{Node, SshTarget};
 
@@ -52,6 +52,7 @@ pub struct SshHost {
     connector: Arc<SshConnector>,
     name: String,
     target: SshTarget,
+    identity: Identity,
     root: Root,
     control: Mutex<Option<Arc<Session>>>,
     bulk: Mutex<Option<Arc<Session>>>,
@@ -71,6 +72,7 @@ impl SshHost {
             connector,
             name: node.name.clone(),
             target: node.ssh.clone(),
+            identity: Identity { user: node.ssh.user.clone(), key: session.key.clone() },
             root,
             control: Mutex::new(Some(Arc::new(session))),
             bulk: Mutex::new(None),
@@ -268,6 +270,10 @@ impl SshHost {
 impl Host for SshHost {
     fn name(&self) -> &str {
         &self.name
+    }
+
+    fn identity(&self) -> Option<Identity> {
+        Some(self.identity.clone())
     }
 
     async fn probe(&self, probes: &[Probe]) -> Result<Vec<Answer>> {

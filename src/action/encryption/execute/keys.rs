@@ -15,14 +15,13 @@ use crate::core::error::{Error, Result};
 use crate::core::node_paths::{COMPONENT_FILES, KEY_ROTATION};
 use crate::core::secret::SecretText;
 use crate::core::write_private;
-use crate::host::{Command, FileSpec};
+use crate::host::Command;
 use crate::inventory::ComponentFile;
 
 const AGAIN: &str = "run the same command again: it continues";
 
 async fn write_secret(ctx: &Context, host: &str, path: String, text: &SecretText) -> Result<()> {
-    let content = text.expose().as_bytes().to_vec();
-    ctx.host(host)?.write_file(&FileSpec { path, content, mode: 0o600 }).await
+    ctx.write_secret(host, &path, text.expose().as_bytes(), 0o600).await
 }
 
 pub(super) async fn record(ctx: &Context, host: &str, mark: Mark) -> Result<()> {
