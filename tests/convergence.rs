@@ -8,6 +8,7 @@ mod external;
 mod faults;
 mod firewall;
 mod kubeconfig;
+mod lease;
 mod monitoring;
 mod names;
 mod nodes;

@@ -1,4 +1,4 @@
-//! `provision lock`: the leases of the hosts
+//! `provision lock`: the leases of the hosts, and the Lease object
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -10,17 +10,21 @@ use super::confirm;
 use super::operation::Operation;
 use super::survey::{connect_some, load};
 use crate::core::error::{Context as _, Error, Result};
-use crate::engine::{Holder, ask_lease};
+use crate::engine::{Holder, LeaseObject, ask_lease};
 use crate::host::{LeaseReply, LeaseRequest, LeaseState};
 use crate::inventory::Inventory;
 use crate::ops::Hosts;
 use crate::report::Format;
 
-/// The lease of one host.
+/// The name of the Lease object in the output. No host can have it.
+const OBJECT: &str = "lease/provision";
+
+/// The lease of one host, or the Lease object.
 #[derive(Serialize)]
 struct Shown {
     name: String,
-    token: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    token: Option<u64>,
     /// Seconds until the lease expires. `None`: no operation holds it.
     #[serde(skip_serializing_if = "Option::is_none")]
     expires_in_s: Option<u64>,
@@ -32,7 +36,17 @@ struct Shown {
 impl Shown {
     fn new(name: &str, reply: &LeaseReply) -> Self {
         let expires_in_s = (reply.state == LeaseState::Held).then_some(reply.left_s);
-        Self { name: name.to_owned(), token: reply.token, expires_in_s, operation: Holder::of(&reply.description) }
+        Self {
+            name: name.to_owned(),
+            token: Some(reply.token),
+            expires_in_s,
+            operation: Holder::of(&reply.description),
+        }
+    }
+
+    fn of_object(object: &LeaseObject) -> Self {
+        let expires_in_s = Some(object.left_s()).filter(|left| *left > 0);
+        Self { name: OBJECT.into(), token: None, expires_in_s, operation: Holder::of(&object.description()) }
     }
 
     fn line(&self) -> String {
@@ -47,34 +61,39 @@ impl Shown {
     }
 }
 
-/// Connects to the hosts that answer, and sends each one the request.
+/// Connects to the hosts that answer, and sends each one the request. Also returns the Lease object, when the API
+/// answers.
 ///
 /// Errors: no host answers.
 async fn request_all(
     inv: &Inventory,
     request: LeaseRequest<'_>,
     global: &Global,
-) -> Result<Vec<(String, Result<LeaseReply>)>> {
+) -> Result<(Vec<(String, Result<LeaseReply>)>, Option<LeaseObject>)> {
     let (hosts, mut errors): (Hosts, _) = connect_some(&inv.machines(), global).await;
     if hosts.is_empty() && !errors.is_empty() {
         return Err(errors.remove(0));
     }
     errors.iter().for_each(|error| eprintln!("Warning: {error}"));
     let asked = hosts.iter().map(|(name, host)| async move { (name.clone(), ask_lease(host, request).await) });
-    Ok(futures::future::join_all(asked).await)
+    let planes: Vec<_> = inv.control_planes().iter().filter_map(|node| hosts.get(&node.name)).cloned().collect();
+    Ok((futures::future::join_all(asked).await, LeaseObject::read(&planes).await))
 }
 
 pub(super) async fn show(path: &Path, global: &Global) -> Result<ExitCode> {
     let inv = load(path)?;
     let mut shown = Vec::new();
-    for (name, reply) in request_all(&inv, LeaseRequest::Show, global).await? {
+    let (replies, object) = request_all(&inv, LeaseRequest::Show, global).await?;
+    for (name, reply) in replies {
         shown.push(Shown::new(&name, &reply?));
     }
+    let object = object.as_ref().map(Shown::of_object);
     if global.format == Format::Json {
-        let report = serde_json::json!({ "cluster": inv.cluster.name, "hosts": shown });
+        let report = serde_json::json!({ "cluster": inv.cluster.name, "hosts": shown, "lease_object": object });
         println!("{report:#}");
         return Ok(ExitCode::SUCCESS);
     }
+    shown.extend(object);
     let width = shown.iter().map(|s| s.name.len()).max().unwrap_or_default();
     for lease in shown {
         println!("{:width$}  {}", lease.name, lease.line());
@@ -91,11 +110,20 @@ pub(super) async fn end(path: &Path, confirmation: Option<&str>, global: &Global
     let operation = Operation::begin("lock break", &inv, global)?;
     let work = async {
         let mut ended = Vec::new();
-        for (name, reply) in request_all(&inv, LeaseRequest::Break, global).await? {
+        let (replies, object) = request_all(&inv, LeaseRequest::Break, global).await?;
+        for (name, reply) in replies {
             reply.context(|| format!("failed to end the lock on {name}; it has ended on: {}", ended.join(", ")))?;
             ended.push(name);
         }
-        Ok::<_, Error>(ended)
+        if let Some(object) = object.filter(|object| object.left_s() > 0) {
+            if !object.end().await {
+                let done = ended.join(", ");
+                return Err(Error::failed(format!("failed to end the lock in {OBJECT}; it has ended on: {done}"))
+                    .hint("run this command again, or wait until that lock expires"));
+            }
+            ended.push(OBJECT.into());
+        }
+        Ok(ended)
     };
     let result = operation.work(work).await;
     println!("the lock on cluster {cluster} has ended on {}", operation.end(result)?.join(", "));

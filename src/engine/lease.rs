@@ -1,4 +1,5 @@
-//! The right to change a cluster: a lock on the operator's machine, and a lease on every host that the operation uses.
+//! The right to change a cluster: a lock on the operator's machine, a lease on every host that the operation uses, and
+//! a Lease object in the cluster.
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
@@ -17,6 +18,7 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::AbortHandle;
 
 use super::journal::{list_in, verify};
+use super::lease_object::Claim;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::node_paths::LEASE_DIR;
 use crate::core::state::{path_part, private_dir, state_dir, timestamp, user_and_host};
@@ -33,6 +35,8 @@ const RENEW_EVERY: Duration = Duration::from_secs(60);
 const RELEASE: Duration = Duration::from_secs(10);
 /// How many operations a host may have seen that the first control plane has not.
 const MOST_AHEAD: u64 = 1_000_000;
+/// A token that no host has.
+const NO_TOKEN: u64 = u64::MAX;
 /// The number of earlier operations whose leases an operator may continue.
 const REMEMBERED: usize = 8;
 
@@ -128,9 +132,10 @@ impl Lease {
     /// Takes the lease on these hosts, so that no operator on another machine can change them. From now on every change
     /// over these connections carries the token of the lease.
     ///
-    /// The first control plane decides between operators who start at the same time.
+    /// The first control plane decides between operators who start at the same time. When the operation does not reach
+    /// every control plane, another one may have the others, and the Lease object decides.
     ///
-    /// Errors: `Refused` when another operation holds the lease of a host. The message names that operation.
+    /// Errors: `Refused` when another operation holds the lease of a host, or the object. The message names that operation.
     pub async fn enter(&mut self, inv: &Inventory, hosts: &BTreeMap<String, Arc<dyn Host>>) -> Result<()> {
         let planes: Vec<String> = inv.control_planes().into_iter().map(|node| node.name).collect();
         let mut order: Vec<&Arc<dyn Host>> = hosts.values().collect();
@@ -145,8 +150,20 @@ impl Lease {
         write_private(&self.ids, ids.as_bytes())?;
         let earlier = earlier.join(" ");
         let wanted = Wanted { id: &id, earlier: &earlier, description: &description, cluster: &self.cluster };
+        let reached = planes.iter().filter_map(|name| hosts.get(name)).cloned().collect();
+        let operator = self.operator(&id)?;
+        let claim = Arc::new(Claim { planes: reached, operator, description: description.clone(), seconds: SECONDS });
+        let has_all = claim.planes.len() == planes.len();
         let mut granted = Vec::new();
-        let token = match wanted.acquire_all(first, others, &planes, &mut granted).await {
+        let acquired = async {
+            let token = wanted.acquire_all(first, others, &planes, &mut granted).await?;
+            hosts.values().for_each(|host| host.fence(Fence::new(token)));
+            match claim.take(has_all).await {
+                Some(other) => Err(held(&self.cluster, &other.description(), other.left_s())),
+                None => Ok::<_, Error>(token),
+            }
+        };
+        let token = match acquired.await {
             Ok(token) => token,
             Err(error) => {
                 let release = granted
@@ -157,11 +174,19 @@ impl Lease {
             }
         };
         let hosts: Vec<Arc<dyn Host>> = hosts.values().cloned().collect();
-        hosts.iter().for_each(|host| host.fence(Fence::new(token)));
         write_private(&self.ids, id.as_bytes())?;
-        let renewal = tokio::spawn(renew(hosts.clone(), token)).abort_handle();
-        self.on_hosts = Some(OnHosts { hosts, token, renewal });
+        let renewal = tokio::spawn(renew(hosts.clone(), token, Arc::clone(&claim), has_all)).abort_handle();
+        self.on_hosts = Some(OnHosts { hosts, token, claim, renewal });
         Ok(())
+    }
+
+    /// The name of this operator in the Lease object: the id of the operator's first operation.
+    fn operator(&self, id: &str) -> Result<String> {
+        let path = self.ids.with_extension("operator");
+        match std::fs::read_to_string(&path) {
+            Ok(known) if !known.is_empty() => Ok(known),
+            _ => write_private(&path, id.as_bytes()).map(|()| id.to_owned()),
+        }
     }
 
     /// The ids of the journals that this process has written since it has the lock, each with its last hash. The hosts keep
@@ -210,6 +235,7 @@ impl Drop for Lease {
 struct OnHosts {
     hosts: Vec<Arc<dyn Host>>,
     token: u64,
+    claim: Arc<Claim>,
     renewal: AbortHandle,
 }
 
@@ -223,6 +249,7 @@ impl OnHosts {
     /// Ends the lease on the hosts that answer in time. On the others it expires.
     async fn release(self, journals: &str) {
         self.renewal.abort();
+        let _ = tokio::time::timeout(RELEASE, self.claim.release()).await;
         let release = self.hosts.iter().map(|host| ask(host, LeaseRequest::Release { token: self.token, journals }));
         let _ = tokio::time::timeout(RELEASE, join_all(release)).await;
     }
@@ -230,10 +257,17 @@ impl OnHosts {
 
 /// Extends the lease until this task is aborted. A failure has no effect here: when another operation has taken the
 /// lease, the hosts refuse the next change.
-async fn renew(hosts: Vec<Arc<dyn Host>>, token: u64) {
+async fn renew(hosts: Vec<Arc<dyn Host>>, token: u64, claim: Arc<Claim>, has_all: bool) {
     loop {
         tokio::time::sleep(RENEW_EVERY).await;
         join_all(hosts.iter().map(|host| ask(host, LeaseRequest::Renew { token, seconds: SECONDS }))).await;
+        // A silent control plane must not delay the next renewal on the other hosts.
+        let other = tokio::time::timeout(RENEW_EVERY, claim.take(false)).await.ok().flatten();
+        // An operation with all control planes ignores another holder, which a restored etcd may contain. Any other
+        // operation may share no host with that holder, so it gives up its token.
+        if other.is_some() && !has_all {
+            return hosts.iter().for_each(|host| host.fence(Fence::new(NO_TOKEN)));
+        }
     }
 }
 
@@ -293,22 +327,31 @@ impl Wanted<'_> {
         let Self { id, earlier, description, cluster } = *self;
         let reply =
             ask(host, LeaseRequest::Take { follows, token, id, earlier, seconds: SECONDS, description }).await?;
-        let by = Holder::of(&reply.description).map_or_else(|| "another operation".to_owned(), |h| h.words());
         let error = match reply.state {
             LeaseState::Granted if reply.token > token.saturating_add(MOST_AHEAD) => {
                 Error::failed("the host returned an impossible token of its lease")
                     .hint(format!("remove {LEASE_DIR} on the host if no other operation runs"))
             }
             LeaseState::Granted => return Ok(reply.token),
-            LeaseState::Busy => Error::refused(format!("a command of {by} still runs on the host"))
-                .hint("run this command again when it has ended; every command has a time limit"),
-            _ => Error::refused(format!("cluster {cluster} is locked by {by}")).hint(format!(
-                "wait until it has ended; if its machine crashed, the lock expires in {} s, and `provision lock break` ends it at once",
-                reply.left_s
-            )),
+            LeaseState::Busy => {
+                Error::refused(format!("a command of {} still runs on the host", by(&reply.description)))
+                    .hint("run this command again when it has ended; every command has a time limit")
+            }
+            _ => held(cluster, &reply.description, reply.left_s),
         };
         Err(error.on(host.name()))
     }
+}
+
+/// The operation of this description, in words.
+fn by(description: &str) -> String {
+    Holder::of(description).map_or_else(|| "another operation".to_owned(), |holder| holder.words())
+}
+
+fn held(cluster: &str, description: &str, left_s: u64) -> Error {
+    Error::refused(format!("cluster {cluster} is locked by {}", by(description))).hint(format!(
+        "wait until it has ended; if its machine crashed, the lock expires in {left_s} s, and `provision lock break` ends it at once"
+    ))
 }
 
 fn locked(file: &mut File, cluster: &str) -> Error {

@@ -4,6 +4,7 @@ mod cancel;
 mod host_runner;
 mod journal;
 mod lease;
+mod lease_object;
 mod retry;
 pub mod run;
 mod runner;
@@ -18,6 +19,7 @@ pub use journal::{
     verify as verify_journal,
 };
 pub use lease::{Holder, Lease, ask as ask_lease};
+pub use lease_object::LeaseObject;
 pub use retry::{RetryPolicy, with_retries};
 pub use run::{Options, run};
 pub use runner::Runner;

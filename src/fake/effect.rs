@@ -90,6 +90,7 @@ impl World {
                 self.log.push(format!("{name}: kubeadm {}", args.join(" ")));
                 self.kubeadm(name, args, &command.stdin, now, half)
             }
+            ["kubectl", "--kubeconfig", _, "replace", "--raw", ..] => self.write_lease_object(name, &command.stdin),
             ["kubectl", "--kubeconfig", _, args @ ..] => {
                 self.log.push(format!("{name}: kubectl {}", args.join(" ")));
                 self.kubectl(name, args)

@@ -1,8 +1,10 @@
-//! The lease of a machine, as `src/host/lease.sh` keeps it.
+//! The lease of a machine, as `src/host/lease.sh` keeps it, and the Lease object.
+
+use serde_json::{Value, json};
 
 use super::effect::{broken, done};
 use super::world::World;
-use crate::host::Output;
+use crate::host::{Answer, Output};
 
 /// The lease of a machine.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -15,6 +17,28 @@ pub struct MachineLease {
 }
 
 impl World {
+    /// The answer to the probe `lease-object`.
+    pub(super) fn read_lease_object(&self, name: &str) -> Answer {
+        let is_installed = self.machines.get(name).is_some_and(|m| m.has("/etc/kubernetes/admin.conf"));
+        let code = if is_installed { self.through_admin(name).map_or(1, |()| 0) } else { 3 };
+        let list = json!({ "items": self.lease_object.as_slice() });
+        Answer::Shell { code, stdout: format!("{}\n{list}\n", self.seconds), stderr: String::new() }
+    }
+
+    /// Replaces the Lease object if the request has its current version.
+    pub(super) fn write_lease_object(&mut self, name: &str, body: &[u8]) -> Output {
+        let mut new: Value = serde_json::from_slice(body).unwrap_or_default();
+        let version = |object: &Value| object["metadata"]["resourceVersion"].clone();
+        if self.through_admin(name).is_err()
+            || self.lease_object.as_ref().map(version).unwrap_or_default() != version(&new)
+        {
+            return broken(1, "the object has been modified");
+        }
+        new["metadata"]["resourceVersion"] = self.next_serial().to_string().into();
+        self.lease_object = Some(new);
+        done("")
+    }
+
     /// The script that takes, renews and ends a lease.
     pub(super) fn lease(&mut self, name: &str, args: &[&str]) -> Output {
         let [_, _, action, token, id, earlier, seconds, description] = args else { return broken(2, "arguments") };

@@ -63,6 +63,9 @@ impl World {
     fn shell(&self, name: &str, query: Query, args: &[String]) -> Answer {
         let mut words = args.iter().map(String::as_str);
         let arg = words.next().unwrap_or_default();
+        if query == Query::LeaseObject {
+            return self.read_lease_object(name);
+        }
         let result = match query {
             Query::Facts => Ok(self.facts(name)),
             Query::NodeState => Ok(self.node_state(name, arg)),

@@ -109,6 +109,8 @@ pub struct World {
     pub most_away: usize,
     /// The values that are encrypted in etcd.
     pub values: super::encryption::Values,
+    /// The Lease object of provision.
+    pub lease_object: Option<serde_json::Value>,
     /// Node objects.
     pub nodes: BTreeMap<String, NodeRecord>,
     /// The ids of the members of etcd, by name.

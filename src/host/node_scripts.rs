@@ -138,6 +138,7 @@ scripts! {
     Identity "identity": "cluster/state/identity.sh";
     KubeadmStatus "kubeadm-status": "cluster/state/kubeadm_status.sh";
     Kubelet "kubelet": "cluster/state/kubelet.sh";
+    LeaseObject "lease-object": "cluster/state/lease_object.sh";
     Manifest "manifest": "cluster/state/manifest.sh";
     Module "module": "cluster/state/module_state.sh", "cluster/state/module.sh";
     Namespace "namespace": "cluster/state/namespace.sh";

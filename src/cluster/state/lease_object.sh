@@ -1,0 +1,6 @@
+# Prints the time in seconds since the epoch, and a list with the Lease object of provision if it exists.
+# Exit status 3: the host is not a control plane yet.
+[ -s /etc/kubernetes/admin.conf ] || exit 3
+date +%s
+kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=5s get --raw \
+    '/apis/coordination.k8s.io/v1/namespaces/kube-system/leases?fieldSelector=metadata.name%3Dprovision'
