@@ -18,6 +18,7 @@ mod runtime;
 mod secrets;
 mod serving;
 mod settings;
+mod token_key;
 mod upgrade;
 mod upgrade_drains;
 

@@ -30,6 +30,7 @@ mod serving;
 mod settings;
 mod spec;
 mod system;
+pub mod token_key;
 mod units;
 mod upgrade;
 
@@ -72,6 +73,7 @@ pub use settings::{ControlPlaneSettings, KubeletSettings, ProxySettings, Runtime
 pub(crate) use settings::{control_plane_behind, ready_pods, ready_pods_probe};
 pub use spec::{Disruption, Notes, Spec};
 pub use system::{LoadModule, SetSysctl, SwapOff};
+pub use token_key::{EndTokenKeyRotation, ReplaceTokens, StoreTokenKey, WriteTokenKeys};
 pub use units::Unit;
 pub(crate) use upgrade::kept_path;
 pub use upgrade::{KeepVersion, KubeadmUpgrade, UpgradeAddons, WaitNodeVersion};
@@ -192,6 +194,10 @@ actions! {
     CheckEncryption: Quiet, Repeat;
     SaveEncryptionKey: Quiet, Repeat;
     RemoveEncryptionKey: Quiet, Repeat;
+    StoreTokenKey: Quiet, Repeat;
+    WriteTokenKeys: Quiet, Repeat;
+    ReplaceTokens: RestartsService, Repeat;
+    EndTokenKeyRotation: Quiet, Repeat;
     // A backup is one encrypted stream, in which nothing can be written again.
     SaveSnapshot: Quiet, Once;
     ReadBackupFiles: Quiet, Once;

@@ -98,6 +98,39 @@ pub enum CertsCommand {
     /// After an interruption run the same command again: it continues from what it finds on the control planes. Until the
     /// rotation has ended, `plan` and `apply` are refused.
     RotateEncryptionKey(RotateEncryptionKey),
+    /// Replace the key that signs the tokens of service accounts while the cluster runs
+    ///
+    /// Trust: every API server accepts tokens of the old and of the new key. Switch: the new key signs. Drop: the tokens
+    /// in use are replaced, and then the old key is no longer accepted. One control plane changes after the other, each
+    /// only while all others are healthy.
+    ///
+    /// After an interruption run the same command again: it continues from what it finds on the control planes. Until the
+    /// rotation has ended, `plan` and `apply` are refused.
+    RotateServiceAccountKey(RotateServiceAccountKey),
+}
+
+/// `provision certs rotate-service-account-key`
+#[derive(Debug, Clone, Args)]
+pub struct RotateServiceAccountKey {
+    /// The inventory
+    #[command(flatten)]
+    pub inventory: InventoryArg,
+    /// Stop after this phase, to let pods renew their tokens or to give clients new ones
+    #[arg(long, value_enum, value_name = "PHASE", default_value = "drop")]
+    pub until: RotationPhase,
+    /// What to do with pods and Secrets outside kube-system that may have a token of the old key: stop (exit 5) until you
+    /// have replaced them, restart their owners and replace the tokens, or keep them
+    #[arg(long, value_enum, default_value = "wait")]
+    pub workloads: Workloads,
+    /// Print the steps and change nothing
+    #[arg(long, conflicts_with = "confirm")]
+    pub dry_run: bool,
+    /// The confirmation
+    #[command(flatten)]
+    pub confirm: ConfirmArg,
+    /// A saved plan
+    #[command(flatten)]
+    pub file: PlanFile,
 }
 
 /// `provision certs rotate-encryption-key`

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use super::args::{Cli, Command};
+use super::args::{Cli, Command, Global};
 use super::args_access::LockCommand;
 use super::args_catalog::CatalogCommand;
 use super::args_etcd::{CertsCommand, EtcdCommand};
@@ -11,9 +11,9 @@ use super::args_node::NodeCommand;
 use super::args_plan::PlanCommand;
 use super::confirm::Consent;
 use super::{
-    apply, audit, bundle, catalog, certs, certs_csr, certs_encryption, certs_install, certs_keys, certs_renew,
-    certs_rotate, etcd_drill, etcd_restore, etcd_signers, etcd_snapshot, help, init, journal, kubeconfig, lab, lock,
-    node_remove, node_replace, plan, plan_saved, preflight, reset, serve, status, validate,
+    apply, audit, bundle, catalog, certs, certs_csr, certs_install, certs_keys, certs_renew, certs_rotate,
+    certs_rotate_keys, etcd_drill, etcd_restore, etcd_signers, etcd_snapshot, help, init, journal, kubeconfig, lab,
+    lock, node_remove, node_replace, plan, plan_saved, preflight, reset, serve, status, validate,
 };
 use crate::core::error::{Context as _, Result};
 use crate::report::Format;
@@ -67,22 +67,7 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
             }
             Command::Etcd(EtcdCommand::SigningKey) => etcd_signers::signing_key(),
             Command::Etcd(EtcdCommand::Restore(args)) => etcd_restore::restore(&args, &global).await,
-            Command::Certs(CertsCommand::Renew { inventory, dry_run, yes, file }) => {
-                certs_renew::renew(&inventory.inventory, Consent::new(dry_run, yes), &file, &global).await
-            }
-            Command::Certs(CertsCommand::Csr { inventory, out, dry_run }) => {
-                certs_csr::csr(&inventory.inventory, &out, dry_run, &global).await
-            }
-            Command::Certs(CertsCommand::Install { inventory, from, dry_run, yes }) => {
-                certs_install::run(&inventory.inventory, &from, Consent::new(dry_run, yes), &global).await
-            }
-            Command::Certs(CertsCommand::Keys) => certs_keys::keys(),
-            Command::Certs(CertsCommand::Sign) => certs_keys::sign_here(),
-            Command::Certs(CertsCommand::RotateEncryptionKey(args)) => certs_encryption::rotate(&args, &global).await,
-            Command::Certs(CertsCommand::RotateCa(args)) => certs_rotate::rotate_ca(&args, &global).await,
-            Command::Certs(CertsCommand::Check { inventory, days }) => {
-                certs::check(&inventory.inventory, days, &global).await
-            }
+            Command::Certs(command) => certificates(command, &global).await,
             Command::Lock(LockCommand::Show(inventory)) => lock::show(&inventory.inventory, &global).await,
             Command::Lock(LockCommand::Break { inventory, confirm }) => {
                 lock::end(&inventory.inventory, confirm.as_deref(), &global).await
@@ -98,4 +83,24 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
         runtime.shutdown_timeout(STILL_RUNNING);
     }
     result
+}
+
+async fn certificates(command: CertsCommand, global: &Global) -> Result<ExitCode> {
+    match command {
+        CertsCommand::Renew { inventory, dry_run, yes, file } => {
+            certs_renew::renew(&inventory.inventory, Consent::new(dry_run, yes), &file, global).await
+        }
+        CertsCommand::Csr { inventory, out, dry_run } => {
+            certs_csr::csr(&inventory.inventory, &out, dry_run, global).await
+        }
+        CertsCommand::Install { inventory, from, dry_run, yes } => {
+            certs_install::run(&inventory.inventory, &from, Consent::new(dry_run, yes), global).await
+        }
+        CertsCommand::Keys => certs_keys::keys(),
+        CertsCommand::Sign => certs_keys::sign_here(),
+        CertsCommand::RotateEncryptionKey(args) => certs_rotate_keys::encryption(&args, global).await,
+        CertsCommand::RotateServiceAccountKey(args) => certs_rotate_keys::service_accounts(&args, global).await,
+        CertsCommand::RotateCa(args) => certs_rotate::rotate_ca(&args, global).await,
+        CertsCommand::Check { inventory, days } => certs::check(&inventory.inventory, days, global).await,
+    }
 }

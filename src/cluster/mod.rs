@@ -7,5 +7,6 @@ pub mod kubeadm;
 pub mod ports;
 pub mod rotation;
 pub mod state;
+pub mod token_key;
 
 pub use budgets::{Amount, Budget, budgets, never};

@@ -27,10 +27,17 @@ pub const PKI_DIR: &str = "/etc/kubernetes/pki";
 pub const CLUSTER_CA: &str = "/etc/kubernetes/pki/ca.crt";
 /// The key of the cluster's CA.
 pub const CLUSTER_CA_KEY: &str = "/etc/kubernetes/pki/ca.key";
-/// The start of the directories with the state of a rotation: one for each CA, and [`KEY_ROTATION`].
+/// The start of the directories with the state of a rotation: one for each CA, [`KEY_ROTATION`] and
+/// [`TOKEN_KEY_ROTATION`].
 pub const ROTATIONS: &str = "/etc/kubernetes/pki/rotation-";
 /// The directory on a control plane with the state of the rotation of the key that encrypts Secrets in etcd.
 pub const KEY_ROTATION: &str = "/etc/kubernetes/pki/rotation-encryption-key";
+/// The directory on a control plane with the state of the rotation of [`TOKEN_KEY`].
+pub const TOKEN_KEY_ROTATION: &str = "/etc/kubernetes/pki/rotation-service-account-key";
+/// The key that signs the tokens of service accounts.
+pub const TOKEN_KEY: &str = "/etc/kubernetes/pki/sa.key";
+/// The public keys whose tokens the API server accepts.
+pub const TOKEN_PUBLIC_KEYS: &str = "/etc/kubernetes/pki/sa.pub";
 /// The directory of the certificates and keys on a host of etcd.
 pub const ETCD_DIR: &str = "/etc/provision/etcd";
 /// The directory on a control plane for the client certificate and key of an external etcd that `provision` built. It

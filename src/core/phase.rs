@@ -64,6 +64,8 @@ pub enum PhaseId {
     RotateCa,
     /// Replaces the key that encrypts Secrets in etcd, one control plane at a time.
     RotateEncryptionKey,
+    /// Replaces the key that signs the tokens of service accounts, one control plane at a time.
+    RotateTokenKey,
     /// Removes nodes from the cluster, one after the other.
     Leave,
     /// Uninstalls Kubernetes from a host.
@@ -104,6 +106,7 @@ impl PhaseId {
             Self::RenewControlPlane => "renew-control-plane",
             Self::RotateCa => "rotate-ca",
             Self::RotateEncryptionKey => "rotate-encryption-key",
+            Self::RotateTokenKey => "rotate-token-key",
             Self::Leave => "leave",
             Self::Reset => "reset",
         }
@@ -158,7 +161,7 @@ pub struct PhaseSpec {
 }
 
 /// All phases, in their order.
-pub const PHASES: [PhaseId; 31] = [
+pub const PHASES: [PhaseId; 32] = [
     PhaseId::Preflight,
     PhaseId::Prepare,
     PhaseId::Distribute,
@@ -188,6 +191,7 @@ pub const PHASES: [PhaseId; 31] = [
     PhaseId::RenewControlPlane,
     PhaseId::RotateCa,
     PhaseId::RotateEncryptionKey,
+    PhaseId::RotateTokenKey,
     PhaseId::Leave,
     PhaseId::Reset,
 ];
@@ -232,6 +236,7 @@ pub const fn spec(id: PhaseId) -> PhaseSpec {
         PhaseId::RenewControlPlane => ("Renew certificates of the control planes", ControlPlanes, InOrder, false),
         PhaseId::RotateCa => ("Rotate a CA", AllHosts, InOrder, false),
         PhaseId::RotateEncryptionKey => ("Rotate the encryption key", ControlPlanes, InOrder, false),
+        PhaseId::RotateTokenKey => ("Rotate the key of service accounts", ControlPlanes, InOrder, false),
         // Each removal must leave etcd its quorum, and the other nodes need time to take over the pods.
         PhaseId::Leave => ("Remove nodes", AllHosts, InOrder, false),
         PhaseId::Reset => ("Reset the hosts", AllHosts, Concurrent, false),

@@ -143,6 +143,7 @@ impl World {
                 let old = ["kube-apiserver"].into_iter().chain(etcd).filter(|c| self.reads_once.contains(*c));
                 done(old.map(|c| format!("{c}\n")).collect::<String>())
             }
+            (Script::ReplaceTokens, [_, scope, _]) => self.replace_tokens(name, scope),
             (Script::ClusterInfo, [_]) => done(""),
             (Script::EncryptedObjects, [_, prefix, mode]) => self.encrypted_objects(name, prefix, mode),
             (Script::PlaceCertificates, ["place", dir, words @ ..]) => self.place_certificates(name, dir, words, now),
@@ -215,6 +216,9 @@ impl World {
             return broken(1, format!("no new container of {} runs", args[0]));
         }
         self.signs_by(name, args, now);
+        if args[0] == "kube-apiserver" {
+            self.load_token_keys(name);
+        }
         let held_back = script == Script::StaticPodRestart && args.len() > 1 && self.held_back.contains(args[0]);
         done(if held_back { "waiting\n" } else { "" })
     }

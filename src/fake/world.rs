@@ -109,6 +109,8 @@ pub struct World {
     pub most_away: usize,
     /// The values that are encrypted in etcd.
     pub values: super::encryption::Values,
+    /// The tokens of service accounts.
+    pub account_tokens: super::tokens::AccountTokens,
     /// The Lease object of provision.
     pub lease_object: Option<serde_json::Value>,
     /// Node objects.

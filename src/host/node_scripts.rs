@@ -89,6 +89,7 @@ scripts! {
     PlaceCertificates "place-certificates": "cluster/state/place_certificates.sh";
     ProxySettings "proxy-settings": "action/settings/settings_proxy.sh";
     Release "release": "host/sha256.sh", "action/files/check_blob.sh", "action/addons/release.sh";
+    ReplaceTokens "replace-tokens": "action/token_key/replace_tokens.sh";
     Rollback "rollback": "host/sha256.sh", "action/upgrade/rollback.sh";
     RotationKeep "rotation-keep": "action/rotation/execute/keep.sh";
     RotationKubeconfig "rotation-kubeconfig": "action/renewal/kubeconfig.sh";

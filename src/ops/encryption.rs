@@ -1,12 +1,13 @@
 //! Plans the replacement of the key with which the API servers encrypt Secrets in etcd.
 
+use super::key_checks::{refuse_others, refuse_unhealthy};
 use crate::action::encryption::execute::read_keys;
-use crate::action::execute::{Context, is_healthy};
+use crate::action::execute::Context;
 use crate::backup::Backup;
 use crate::cluster::encryption::{EncryptionConfig, missing_keys};
 use crate::cluster::facts::Facts;
-use crate::cluster::rotation::{ENCRYPTION_KEY, continue_with, unfinished};
-use crate::cluster::state::{etcd_probe, plain_version};
+use crate::cluster::rotation::ENCRYPTION_KEY;
+use crate::cluster::state::etcd_probe;
 use crate::core::error::{Error, Result};
 use crate::core::secret::SecretText;
 use crate::host::Answer;
@@ -33,7 +34,7 @@ pub struct PlannedKey {
 /// provision can replace.
 pub async fn encryption_rotation(ctx: &Context, facts: &Facts) -> Result<PlannedKey> {
     let inv = &ctx.inventory;
-    refuse_others(inv, facts)?;
+    refuse_others(inv, facts, ENCRYPTION_KEY)?;
     let found = read_keys(ctx).await?;
     let begun = found.seen.values().any(|seen| seen.begun);
     if let Some(file) = inv.encryption_file() {
@@ -50,13 +51,7 @@ pub async fn encryption_rotation(ctx: &Context, facts: &Facts) -> Result<Planned
                 .hint("the new key is written to this file: run the command where it is kept")
         })?;
     }
-    for plane in inv.control_planes() {
-        if !is_healthy(ctx, &plane).await? {
-            return Err(Error::refused("the control plane is not healthy; nothing was changed")
-                .on(plane.name)
-                .hint("repair it first: `provision status` shows more"));
-        }
-    }
+    refuse_unhealthy(ctx).await?;
     let steps = encryption_steps(inv, &found.seen)?;
     let first = inv.control_planes().into_iter().next().map(|plane| plane.name).unwrap_or_default();
     if !matches!(ctx.probe(&first, etcd_probe()).await?, Answer::Shell { code: 0, .. }) {
@@ -65,49 +60,6 @@ pub async fn encryption_rotation(ctx: &Context, facts: &Facts) -> Result<Planned
             .hint("provision must have built etcd; `provision status` shows its members"));
     }
     Ok(PlannedKey { plan: Plan::of(&inv.cluster.name, steps), begun })
-}
-
-/// Refuses a cluster whose control planes are not exactly those of the inventory, in its version.
-fn refuse_others(inv: &Inventory, facts: &Facts) -> Result<()> {
-    let planes = inv.control_planes();
-    let version = inv.version_name();
-    for plane in &planes {
-        let host = facts.hosts.get(&plane.name);
-        let state = host.map(|h| &h.state);
-        if state.and_then(|s| s.claim.as_ref()) != Some(&inv.cluster.name) || !state.is_some_and(|s| s.kubelet_conf) {
-            return Err(Error::refused(format!("the host is not a control plane of cluster {}", inv.cluster.name))
-                .on(&plane.name)
-                .hint("every API server must get the new key: run `provision apply`, or remove the host from the inventory"));
-        }
-        if let Some(other) = state.and_then(|s| s.rotation.as_deref()).filter(|name| *name != ENCRYPTION_KEY) {
-            return Err(Error::refused(unfinished(other))
-                .on(&plane.name)
-                .hint(format!("continue it with `{}`", continue_with(other))));
-        }
-        let other = |found: &String| found != plain_version(&version);
-        if host.is_some_and(|h| h.upgrade.components.values().any(other)) {
-            return Err(Error::refused(format!(
-                "the control plane does not run Kubernetes {version} of the inventory"
-            ))
-            .on(&plane.name)
-            .hint("complete the upgrade with `provision apply` first"));
-        }
-    }
-    let roles = ["node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master"];
-    let objects = facts.nodes.iter().flatten().filter(|node| roles.iter().any(|role| node.labels.contains_key(*role)));
-    let unknown: Vec<&str> =
-        objects.map(|node| node.name.as_str()).filter(|name| planes.iter().all(|p| p.name != *name)).collect();
-    if facts.nodes.is_none() || !unknown.is_empty() {
-        let why = if unknown.is_empty() {
-            "no control plane lists the nodes of the cluster".to_owned()
-        } else {
-            format!("control planes of the cluster that are not in the inventory: {}", unknown.join(", "))
-        };
-        return Err(Error::refused(why).hint(
-            "every API server must get the new key: add the host to the inventory, or run `provision node remove NAME`",
-        ));
-    }
-    Ok(())
 }
 
 /// Refuses a restore after which the API servers could not read the Secrets of the backup, because the key was rotated

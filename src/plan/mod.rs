@@ -47,6 +47,7 @@ mod snapshot;
 mod steps;
 mod sysctls;
 mod textdiff;
+mod token_key;
 pub mod upgrade;
 
 pub use assemble::{Observations, assemble, questions};
@@ -69,3 +70,4 @@ pub use restore::{Restore, after_clearing, led_by, of_host, restore_steps, witho
 pub use rotation::{Rotation, rotation_steps};
 pub use snapshot::{backup_plan, drill_plan};
 pub use textdiff::file_diff;
+pub use token_key::token_key_steps;

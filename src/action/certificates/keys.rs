@@ -26,7 +26,7 @@ use crate::host::Script;
 const KEYS: Task = Task { verb: "keys", script: Script::MakeKeys, attempted: "create the keys" };
 
 /// kubeadm before 1.22 accepts only RSA keys for service accounts. kubeadm itself uses this length.
-const RSA_BITS: usize = 2048;
+pub(crate) const RSA_BITS: usize = 2048;
 
 /// The keys and requests that a node has to create.
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -3,16 +3,22 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use tokio::time::Instant;
+
 use super::cluster::kubectl;
 use super::context::Context;
 use crate::action::Notes;
-use crate::cluster::rotation::{Behind, behind};
+use crate::cluster::rotation::{Behind, Workloads, behind};
 use crate::core::StepNote;
 use crate::core::error::{Error, FailedCommand, Result};
 use crate::host::{Answer, Query};
 
 /// The time limit of one rollout.
 const ROLLOUT: Duration = Duration::from_secs(1800);
+/// How long deleted pods may take to end.
+const ENDING: Duration = Duration::from_secs(300);
+/// The pause between two probes of these pods.
+const PAUSE: Duration = Duration::from_secs(1);
 
 /// The pods that may use the API and were created before `since` (RFC 3339 in UTC).
 ///
@@ -25,6 +31,30 @@ pub(crate) async fn older_pods(ctx: &Context, host: &str, since: &str) -> Result
             .on(host)
             .command(FailedCommand::new("kubectl get pods", "failed", &stderr))),
         _ => Err(Error::failed("the host gave no answer").on(host)),
+    }
+}
+
+/// Restarts the owners of pods that were created before `since`: in kube-system always, elsewhere with
+/// [`Workloads::Restart`]. Returns the older pods that remain.
+pub(crate) async fn restart_older(
+    ctx: &Context,
+    host: &str,
+    since: &str,
+    workloads: Workloads,
+    notes: Notes<'_>,
+) -> Result<Vec<Behind>> {
+    let ours = |b: &Behind| b.namespace == "kube-system" || workloads == Workloads::Restart;
+    let pods = older_pods(ctx, host, since).await?;
+    // The result is not needed: the next probe lists the pods of owners that did not restart.
+    restart_owners(ctx, host, pods.into_iter().filter(ours), notes).await?;
+    let until = Instant::now() + ENDING;
+    loop {
+        let left = older_pods(ctx, host, since).await?;
+        // A rollout can succeed before the last old pod has ended.
+        if !left.iter().any(|b| b.ends) || Instant::now() >= until {
+            return Ok(left);
+        }
+        tokio::time::sleep(PAUSE).await;
     }
 }
 

@@ -18,5 +18,5 @@ pub(crate) use changes::signs_with;
 pub use changes::{Change, Pair, all_changes, changes, lacks, pair};
 pub use node_state::{Leaf, NodeState, node_state, resolve, rotation_probes};
 pub use phase::RotationPhase;
-pub use unfinished::{ENCRYPTION_KEY, continue_with, unfinished};
+pub use unfinished::{ENCRYPTION_KEY, SERVICE_ACCOUNT_KEY, continue_with, unfinished};
 pub use workloads::{Behind, Workloads, behind};

@@ -1,4 +1,4 @@
-//! The phases of a CA rotation.
+//! The phases of the rotation of a CA, or of the key of service accounts.
 
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
@@ -7,11 +7,11 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RotationPhase {
-    /// Every node trusts both CAs, and the old one still signs
+    /// Both the old and the new one are trusted, and the old one still signs
     Trust,
-    /// The new CA signs, and all certificates in use are from it; the old one is still trusted
+    /// The new one signs, and the old one is still trusted
     Switch,
-    /// Only the new CA is trusted
+    /// Only the new one is trusted
     Drop,
 }
 

@@ -3,15 +3,15 @@
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
-/// What happens to pods outside kube-system that were created before they could trust the new CA.
+/// What happens to pods outside kube-system that were created before a rotation changed their CA or their token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Workloads {
-    /// Stop before the switch while there are such pods, and list their owners.
+    /// Stop while there are such pods, and list their owners.
     Wait,
     /// Restart their Deployments, DaemonSets and StatefulSets, one after the other.
     Restart,
-    /// Keep them. Those that use the API fail after the switch until you restart them.
+    /// Keep them. Those that use the API may fail until you restart them.
     Leave,
 }
 

@@ -3,20 +3,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use tokio::time::Instant;
-
 use super::read::around;
-use crate::action::execute::older_pods::{older_pods, restart_owners};
+use crate::action::execute::older_pods::restart_older;
 use crate::action::execute::{Context, write};
 use crate::action::{Notes, PublishCas};
 use crate::cluster::rotation::{Behind, ClusterCa, RotationPhase, Workloads};
 use crate::core::error::{Error, Result};
 use crate::host::Script;
-
-/// How long deleted pods may take to end.
-const ENDING: Duration = Duration::from_secs(300);
-/// The pause between two probes of these pods.
-const PAUSE: Duration = Duration::from_secs(1);
 
 /// Publishes the CAs to joining hosts, service accounts and aggregated API servers, and restarts older pods. Then
 /// records that the cluster has completed the phase.
@@ -44,19 +37,7 @@ pub(crate) async fn publish(ctx: &Context, host: &str, action: &PublishCas, note
 ///
 /// Errors (`Refused`): pods remain that trust only the old CA, unless `workloads` is `Leave`.
 async fn restart_behind(ctx: &Context, host: &str, action: &PublishCas, since: &str, notes: Notes<'_>) -> Result<()> {
-    let ours = |b: &Behind| b.namespace == "kube-system" || action.workloads == Workloads::Restart;
-    let pods = older_pods(ctx, host, since).await?;
-    // The result is not needed: the next probe lists the pods of owners that did not restart.
-    restart_owners(ctx, host, pods.into_iter().filter(ours), notes).await?;
-    let until = Instant::now() + ENDING;
-    let left = loop {
-        let left = older_pods(ctx, host, since).await?;
-        // A rollout can succeed before the last old pod has ended.
-        if !left.iter().any(|b| b.ends) || Instant::now() >= until {
-            break left;
-        }
-        tokio::time::sleep(PAUSE).await;
-    };
+    let left = restart_older(ctx, host, since, action.workloads, notes).await?;
     if action.phase == RotationPhase::Drop || left.is_empty() || action.workloads == Workloads::Leave {
         return Ok(());
     }

@@ -1,0 +1,79 @@
+//! The steps that replace the key that signs the tokens of service accounts. Pure.
+
+use std::collections::BTreeMap;
+
+use super::model::Step;
+use super::steps::Steps;
+use crate::action::{self, Action};
+use crate::cluster::rotation::{RotationPhase, Workloads};
+use crate::cluster::token_key::{Change, REACHED, TokenKeyState, changes, path};
+use crate::core::PhaseId;
+use crate::core::error::Result;
+use crate::inventory::{Inventory, Node};
+
+const PHASE: PhaseId = PhaseId::RotateTokenKey;
+
+/// The steps that start or continue the rotation, up to the phase `until`. One control plane changes after the other.
+///
+/// Errors (`Refused`): the control planes are in a state that no interrupted rotation leaves.
+pub fn token_key_steps(
+    inv: &Inventory,
+    seen: &BTreeMap<String, TokenKeyState>,
+    until: RotationPhase,
+    workloads: Workloads,
+) -> Result<Vec<Step>> {
+    let planes = inv.control_planes();
+    let names: Vec<String> = planes.iter().map(|node| node.name.clone()).collect();
+    let mut steps = Steps::new(inv);
+    for one in changes(&names, seen, until)? {
+        match one {
+            Change::Store(host) => {
+                let store = Action::StoreTokenKey(action::StoreTokenKey {});
+                steps.add(PHASE, &host, "store", store, "a run that continues the rotation finds the key here");
+            }
+            Change::Use(host, phase) => {
+                planes.iter().filter(|node| node.name == host).for_each(|node| steps.token_keys(node, phase));
+            }
+            Change::Replace(host) => {
+                let replace = Action::ReplaceTokens(action::ReplaceTokens { workloads });
+                steps.add(PHASE, &host, "tokens", replace, "tokens of the old key stop working in the next phase");
+            }
+            Change::Remove(host) => {
+                let end = Action::EndTokenKeyRotation(action::EndTokenKeyRotation {});
+                steps.add(PHASE, &host, "remove", end, "no API server accepts the old key any more");
+            }
+        }
+    }
+    Ok(steps.all)
+}
+
+impl Steps<'_> {
+    /// One phase on one control plane.
+    fn token_keys(&mut self, node: &Node, phase: RotationPhase) {
+        let (host, id) = (node.name.as_str(), |what: &str| format!("{}-{what}", phase.word()));
+        let check = Action::CheckControlPlanes(action::CheckControlPlanes {});
+        self.add(PHASE, host, &id("check"), check, "they have to serve the cluster while this one restarts");
+        let write = Action::WriteTokenKeys(action::WriteTokenKeys { phase });
+        self.add(PHASE, host, &id("keys"), write, "all control planes complete a phase before the next one starts");
+        let manager = match phase {
+            RotationPhase::Trust => None,
+            RotationPhase::Switch => Some("it signs the tokens in Secrets, and reads the key only at the start"),
+            RotationPhase::Drop => Some("its controllers may have tokens of the old key"),
+        };
+        let api_server = ("kube-apiserver", "it reads the keys only at the start");
+        for (component, why) in [api_server].into_iter().chain(manager.map(|why| ("kube-controller-manager", why))) {
+            let restart =
+                action::RestartStaticPods { components: vec![component.into()], recreate: true, signer: None };
+            self.add(PHASE, host, &id(component), Action::RestartStaticPods(restart), why);
+        }
+        self.healthy(PHASE, node, &id("healthy"));
+        let record = action::WriteFile { path: path(REACHED), content: format!("{}\n", phase.word()), mode: 0o600 };
+        self.add(
+            PHASE,
+            host,
+            &id("record"),
+            Action::WriteFile(record),
+            "a run that continues the rotation starts here",
+        );
+    }
+}
