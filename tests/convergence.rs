@@ -16,6 +16,7 @@ mod recorded;
 mod rotation;
 mod runtime;
 mod secrets;
+mod selinux;
 mod serving;
 mod settings;
 mod token_key;

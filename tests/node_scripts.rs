@@ -2,6 +2,7 @@
 
 mod etcd_drill;
 mod power_loss;
+mod selinux;
 
 use std::process::Command;
 

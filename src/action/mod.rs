@@ -26,6 +26,7 @@ mod renewal;
 mod reset;
 mod restore;
 pub mod rotation;
+mod selinux;
 mod serving;
 mod settings;
 mod spec;
@@ -68,6 +69,7 @@ pub use renewal::{
 pub use reset::{ResetHost, ResetPartial};
 pub use restore::{ClearControlPlane, ForgetLostNodes, PlaceBackup, PublishEndpoint, RestartOlderPods, StageSnapshot};
 pub use rotation::{CheckControlPlanes, PublishCas, RecordPhase, RemoveOldCa, RestartKubelet, StoreCas, WriteTrust};
+pub use selinux::{RestoreSelinux, SetSelinux};
 pub use serving::ApproveServing;
 pub use settings::{ControlPlaneSettings, KubeletSettings, ProxySettings, RuntimeSettings, UploadSettings};
 pub(crate) use settings::{control_plane_behind, ready_pods, ready_pods_probe};
@@ -125,6 +127,8 @@ actions! {
     LoadModule: Quiet, Repeat;
     SetSysctl: Quiet, Repeat;
     SwapOff: Quiet, Repeat;
+    SetSelinux: Quiet, Repeat;
+    RestoreSelinux: Quiet, Repeat;
     PutBlob: Quiet, Repeat;
     InstallBlob: Quiet, Repeat;
     UnpackBlob: Quiet, Repeat;

@@ -94,6 +94,8 @@ pub const KUBELET_CLIENT: &str = "/var/lib/kubelet/pki/kubelet-client-current.pe
 pub const FIREWALL_RULES: &str = "/etc/provision/firewall.nft";
 /// The unit that loads the firewall rules. It is the last file that is removed with them.
 pub const FIREWALL_UNIT_FILE: &str = "/etc/systemd/system/provision-firewall.service";
+/// The file with the mode of SELinux from before provision set one. While it exists, installed files get their labels.
+pub const SELINUX_BEFORE: &str = "/etc/provision/selinux-before";
 /// The directory of what provision keeps on a node, such as the files of failed inits and joins.
 pub const STATE_DIR: &str = "/var/lib/provision";
 /// The directory of the host's lease. It is not below [`STATE_DIR`], because `reset` deletes that directory while it holds

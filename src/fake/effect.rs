@@ -3,6 +3,7 @@
 use super::machine::{FakeFile, Machine};
 use super::world::World;
 use crate::core::Digest;
+use crate::core::node_paths::SELINUX_BEFORE;
 use crate::host::{Command, ExitState, Output, Script};
 
 pub(super) fn done(text: impl Into<String>) -> Output {
@@ -260,6 +261,7 @@ impl World {
                 m.sysctls.insert((*key).to_owned(), (*value).to_owned());
                 done("")
             }
+            (Script::SetSelinux, _) => set_selinux(m, args.first(), now),
             (Script::Swapoff, []) => {
                 m.swap = false;
                 m.write("/etc/fstab.provision-before", b"", 0o644, now);
@@ -319,6 +321,16 @@ fn place(m: &mut Machine, path: &str, hex: &str, mode: &str, now: u64) -> Output
         return broken(2, "bad arguments");
     };
     m.files.insert(path.to_owned(), FakeFile { content: Vec::new(), digest, mode, mtime: now, ends: None });
+    done("")
+}
+
+/// Sets the mode of SELinux. Without one, only the record of provision is removed.
+fn set_selinux(m: &mut Machine, mode: Option<&&str>, now: u64) -> Output {
+    m.files.remove(SELINUX_BEFORE);
+    if let Some(mode) = mode {
+        m.selinux = Some((*mode).to_owned());
+        m.write(SELINUX_BEFORE, b"permissive\n", 0o644, now);
+    }
     done("")
 }
 

@@ -44,6 +44,8 @@ pub struct Machine {
     pub modules: BTreeSet<String>,
     /// Swap is on.
     pub swap: bool,
+    /// The mode of SELinux. `None` when it is disabled.
+    pub selinux: Option<String>,
     /// The content store: digest to size.
     pub blobs: BTreeMap<Digest, u64>,
     /// Images: name to digest.

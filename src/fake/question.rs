@@ -3,7 +3,9 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
+use super::machine::Machine;
 use super::world::World;
+use crate::core::node_paths::SELINUX_BEFORE;
 use crate::host::{Answer, FileKind, FileState, Probe, Query, UnitState};
 
 impl World {
@@ -70,6 +72,10 @@ impl World {
             Query::Facts => Ok(self.facts(name)),
             Query::NodeState => Ok(self.node_state(name, arg)),
             Query::Module => Ok(self.module(name, arg)),
+            Query::Selinux => {
+                let is_set = |m: &&Machine| m.selinux.as_deref() == Some(arg) && m.has(SELINUX_BEFORE);
+                Ok(if self.machines.get(name).filter(is_set).is_some() { "" } else { "it differs\n" }.into())
+            }
             Query::Swap => Ok(if self.machines.get(name).is_some_and(|m| m.swap) {
                 "/dev/sda2 partition 1 0 -2\n".into()
             } else {
@@ -162,6 +168,7 @@ impl World {
             m.address,
             u8::from(m.swap),
         ) + if m.read_only { "read_only=/etc,/usr/local/bin,/var/lib,\n" } else { "" }
+            + &m.selinux.as_ref().map(|mode| format!("selinux={mode}\n")).unwrap_or_default()
             + &if self.now_s == 0 {
                 String::new()
             } else {

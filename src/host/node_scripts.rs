@@ -98,6 +98,10 @@ scripts! {
     RotationPublish "rotation-publish": "action/rotation/execute/publish.sh";
     RuntimeSettings "runtime-settings": "action/settings/settings_runtime.sh";
     ServedCertificates "served-certificates": "action/renewal/served.sh";
+    SetSelinux "set-selinux":
+        "cluster/state/selinux_common.sh",
+        "action/selinux/selinux_config.sh",
+        "action/selinux/set_selinux.sh";
     SettingsBack "settings-back": "action/settings/static_pod_tasks.sh", "action/settings/settings_back.sh";
     SignCertificates "sign-certificates": "action/execute/program.sh";
     Snapshot "snapshot": "cluster/state/etcd_access.sh", "action/upgrade/snapshot.sh";
@@ -110,7 +114,7 @@ scripts! {
     TestAccount "test-account": "action/network/test_account.sh";
     TestPodNetwork "test-pod-network": "action/network/test_pod_network.sh";
     Uncordon "uncordon": "action/drain/uncordon.sh";
-    Uninstall "uninstall": "action/reset/iptables.sh", "action/reset/uninstall.sh";
+    Uninstall "uninstall": "action/reset/iptables.sh", "action/selinux/selinux_config.sh", "action/reset/uninstall.sh";
     Unpack "unpack": "host/sha256.sh", "action/files/check_blob.sh", "action/files/unpack.sh";
     UpgradeAddons "upgrade-addons": "action/upgrade/upgrade_addons.sh";
     UploadSettings "upload-settings": "action/settings/settings_upload.sh";
@@ -155,6 +159,7 @@ scripts! {
     Release "release": "cluster/state/release.sh";
     Releases "releases": "cluster/state/releases.sh";
     Rotation "rotation": "cluster/state/kubeconfigs.sh", "cluster/state/rotation.sh";
+    Selinux "selinux": "cluster/state/selinux_common.sh", "cluster/state/selinux.sh";
     Serving "serving": "cluster/state/serving.sh";
     Snapshot "snapshot": "cluster/state/snapshot.sh";
     Starts "starts": "cluster/state/starts.sh";

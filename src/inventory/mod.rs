@@ -70,7 +70,9 @@ pub use registry::{Registry, RegistryMode};
 pub use resolve::{ApiEndpoint, EtcdAccess, Node, SshTarget};
 pub use sample::{SAMPLE, production_sample};
 pub use schema::schema;
-pub use security::{KubeletCertificates, Profile, STRONG_CIPHERS, Security, Waiver, WeakArguments};
+pub use security::{
+    KubeletCertificates, Profile, STRONG_CIPHERS, Security, Selinux, SelinuxMode, Waiver, WeakArguments,
+};
 pub use sources::{RegistryAuth, Sources};
 pub(crate) use trust::key_id;
 pub use trust::{PublicKey, Signer, Trust, UnsignedBundle};

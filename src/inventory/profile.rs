@@ -80,6 +80,14 @@ pub(super) fn apply_profile(inv: &mut Inventory) {
             &[("enable-admission-plugins", "NodeRestriction,EventRateLimit,DenyServiceExternalIPs")],
         );
     }
+    if inv.security.always_pull_images {
+        let plugins = inv.apiserver.extra_args.entry("enable-admission-plugins".into());
+        // The argument replaces that of kubeadm.
+        let plugins = plugins.or_insert_with(|| "NodeRestriction".into());
+        if plugins.split(',').all(|name| name.trim() != "AlwaysPullImages") {
+            plugins.push_str(",AlwaysPullImages");
+        }
+    }
     if configured {
         let text = authentication(inv.security.oidc.as_ref());
         file_argument(&mut inv.apiserver, "authentication-config", AUTHENTICATION, text);
@@ -237,6 +245,19 @@ mod tests {
         let oidc = "[apiserver.extra_args]\noidc-issuer-url = \"https://login.example\"";
         assert_eq!(files("1.36.2", oidc), paths(&["audit-policy", "admission"]));
         assert!(!hardened("1.20.2", "").kubelet.config.contains_key("seccompDefault"));
+    }
+
+    #[test]
+    fn always_pull_images_adds_its_plugin_and_needs_a_registry() {
+        let with = "always_pull_images = true\n[registry]\nmode = \"builtin\"\nhosts = [\"cp1\"]";
+        for version in ["1.20.2", "1.36.2"] {
+            let plugins = &hardened(version, with).apiserver.extra_args["enable-admission-plugins"];
+            assert!(plugins.starts_with("NodeRestriction,") && plugins.ends_with(",AlwaysPullImages"), "{plugins}");
+        }
+        let text = "cluster = { name = \"t\", version = \"1.36.2\" }\nendpoint.mode = \"first-node\"\n\
+                    security.always_pull_images = true\nhosts = [{ name = \"a\", address = \"192.0.2.1\", role = \"both\" }]";
+        let problems = format!("{:?}", parse(text).err());
+        assert!(problems.contains("no registry") && problems.contains("only with the profile"), "{problems}");
     }
 
     /// Written by a user, the arguments of the profile have to be valid too.

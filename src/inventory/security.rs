@@ -46,6 +46,13 @@ pub struct Security {
     /// Which connections the hosts accept. Without this table: what the rules of the site allow.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub firewall: Option<Firewall>,
+    /// SELinux on the nodes. Without this table: as the site has set it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub selinux: Option<Selinux>,
+    /// With the profile "hardened" and a registry: every start of a container pulls its image, so that a pod cannot use
+    /// an image that is on the node only because another pod had the credentials. No pod starts while the registry is down.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub always_pull_images: bool,
     /// Who signs the certificates with which kubelets serve logs, `kubectl exec` and metrics. Without this key:
     /// "self-signed".
     #[serde(skip_serializing_if = "KubeletCertificates::are_self_signed")]
@@ -58,11 +65,40 @@ pub struct Security {
     pub waivers: Vec<Waiver>,
 }
 
+/// `[security.selinux]`: the mode of SELinux on the nodes. Installed programs get the labels of the node's policy.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Selinux {
+    /// The mode, now and after a reboot.
+    pub mode: SelinuxMode,
+}
+
+/// A mode of SELinux.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum SelinuxMode {
+    /// Violations of the policy are denied.
+    Enforcing,
+    /// Violations of the policy are only logged.
+    Permissive,
+}
+
+impl SelinuxMode {
+    /// The name in `/etc/selinux/config`.
+    #[must_use]
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Enforcing => "enforcing",
+            Self::Permissive => "permissive",
+        }
+    }
+}
+
 /// `[[security.waivers]]`: an accepted failure of an item of `provision audit`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Waiver {
-    /// The number of the item, like "1.2.5".
+    /// The number of the item, like "1.2.5" or "V-242393".
     pub item: String,
     /// Why the site accepts it.
     pub reason: String,

@@ -10,6 +10,7 @@ use super::mirrors::HostsFile;
 use super::model::StepId;
 use super::package_steps::packages;
 use super::registry_steps;
+use super::selinux::selinux;
 use super::serial::record;
 use super::sysctls::{Sysctl, sysctls};
 use crate::action;
@@ -109,6 +110,7 @@ pub(super) fn before_join(input: &Input<'_>, node: &Node, steps: &mut HostSteps<
     if inv.kubelet.config.get("failSwapOn") != Some(&serde_json::Value::Bool(false)) {
         prepare("swap", Action::SwapOff(action::SwapOff {}), "the kubelet refuses to start with swap on");
     }
+    selinux(inv, facts, steps);
     let mut installs = installs(input, node, arch)?;
     installs.extend(registry_steps::program(input, node, arch)?);
     let images = input.parts.preloaded(arch, node.role.is_control_plane())?;

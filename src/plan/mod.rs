@@ -41,6 +41,7 @@ mod restore;
 #[cfg(test)]
 mod restore_tests;
 mod rotation;
+mod selinux;
 mod serial;
 mod settings_steps;
 mod snapshot;

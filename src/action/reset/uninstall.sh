@@ -15,6 +15,7 @@ if [ -s /var/lib/provision/sysctl.before ]; then
     while IFS='=' read -r k v; do printf %s "$v" >"/proc/sys/$(printf %s "$k" | tr . /)" 2>/dev/null; done </var/lib/provision/sysctl.before
 fi
 [ -e /etc/fstab.provision-before ] && mv -f /etc/fstab.provision-before /etc/fstab && swapon -a 2>/dev/null
+restore_selinux
 if grep -q '^# BEGIN provision' /etc/hosts; then
     new=$(beside /etc/hosts) && sed '/^# BEGIN provision/,/^# END provision/d' /etc/hosts >"$new" &&
         chmod --reference=/etc/hosts "$new" && mv -fT "$new" /etc/hosts

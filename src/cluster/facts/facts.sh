@@ -21,7 +21,7 @@ case $(stat -fc %T /sys/fs/cgroup) in
     cgroup2fs) echo cgroup=v2 ;;
     *) if [ -d /sys/fs/cgroup/unified ]; then echo cgroup=hybrid; else echo cgroup=v1; fi ;;
 esac
-[ "$(cat /sys/fs/selinux/enforce 2>/dev/null)" = 1 ] && echo selinux=enforcing
+case $(cat /sys/fs/selinux/enforce 2>/dev/null) in 1) echo selinux=enforcing ;; 0) echo selinux=permissive ;; esac
 echo "swap=$(tail -n +2 /proc/swaps | wc -l)"
 echo "systemd=$(systemctl is-system-running 2>/dev/null)"
 missing=

@@ -13,9 +13,9 @@ use crate::cluster::state::{
     upgrade_state,
 };
 use crate::core::Digest;
-use crate::core::node_paths::{CNI_CONF, FIREWALL_UNIT_FILE, METRICS_TIMER_FILE, SNAPSHOT_TIMER_FILE};
+use crate::core::node_paths::{CNI_CONF, FIREWALL_UNIT_FILE, METRICS_TIMER_FILE, SELINUX_BEFORE, SNAPSHOT_TIMER_FILE};
 use crate::host::{Answer, Probe, Query};
-use crate::inventory::{Arch, EtcdMode, Inventory, Node};
+use crate::inventory::{Arch, EtcdMode, Inventory, Node, SelinuxMode};
 
 /// Commands that a host must have before provision changes it.
 pub const NEEDED_COMMANDS: &str =
@@ -85,9 +85,12 @@ pub struct HostFacts {
     /// The number of processors.
     pub cpus: u64,
     pub cgroup: CgroupVersion,
-    /// Whether SELinux enforces its policy.
+    /// The mode of SELinux. `None` when it is disabled.
     #[serde(default)]
-    pub selinux: bool,
+    pub selinux: Option<SelinuxMode>,
+    /// Whether provision has set the mode of SELinux.
+    #[serde(default)]
+    pub own_selinux: bool,
     /// The number of active swap areas.
     pub swap: u64,
     /// `systemctl is-system-running`
@@ -260,6 +263,7 @@ pub fn fact_probes(inv: &Inventory, node: &Node) -> Vec<Probe> {
         Probe::File(SNAPSHOT_TIMER_FILE.into()),
         Probe::File(METRICS_TIMER_FILE.into()),
         Probe::File(FIREWALL_UNIT_FILE.into()),
+        Probe::File(SELINUX_BEFORE.into()),
     ];
     if node.role.is_control_plane() {
         probes.push(crate::cluster::state::nodes_probe());
@@ -357,7 +361,8 @@ pub fn host_facts(probes: &[Probe], answers: &[Answer], sent_ms: i64, received_m
             "hybrid" => CgroupVersion::Hybrid,
             _ => CgroupVersion::V2,
         },
-        selinux: text("selinux") == "enforcing",
+        selinux: [SelinuxMode::Enforcing, SelinuxMode::Permissive].into_iter().find(|m| m.as_str() == text("selinux")),
+        own_selinux: exists(SELINUX_BEFORE),
         swap: number("swap"),
         systemd: text("systemd"),
         missing_commands: list("missing_commands"),

@@ -13,7 +13,7 @@ use crate::cluster::state::{Membership, ModuleState};
 use crate::core::kubernetes::CGROUP_V2_FROM;
 use crate::core::version::KubeVersion;
 use crate::host::DiskFault;
-use crate::inventory::{CHECKS, CgroupDriver, EndpointMode, Inventory, Node, Role};
+use crate::inventory::{CHECKS, CgroupDriver, EndpointMode, Inventory, Node, Role, SelinuxMode};
 
 /// Ports that must be free before a host joins.
 fn needed_ports(inv: &Inventory, node: &Node, host: &HostFacts) -> Vec<u16> {
@@ -237,6 +237,30 @@ fn of_cluster(
     }
 }
 
+fn selinux(inv: &Inventory, host: &HostFacts, joins: bool, find: &mut impl FnMut(&str, Severity, String, &str)) {
+    use SelinuxMode::{Enforcing, Permissive};
+    let (severity, message, remedy) = match (host.selinux, inv.security.selinux.as_ref().map(|selinux| selinux.mode)) {
+        (None, Some(_)) => (
+            Severity::Error,
+            "SELinux is disabled, and the inventory sets its mode",
+            "enable SELinux, label the file systems (`fixfiles -F onboot`) and reboot; or remove [security.selinux]",
+        ),
+        // All nodes would change at the same time, and the policy may deny what their pods do.
+        (Some(Permissive), Some(Enforcing)) if !joins => (
+            Severity::Error,
+            "SELinux is permissive on a running node, and the inventory sets it to enforcing",
+            "check the denials (`ausearch -m avc`), and run `setenforce 1` on one node after the other; then run apply",
+        ),
+        (Some(Enforcing), None) | (_, Some(Enforcing)) if joins => (
+            Severity::Warning,
+            "SELinux is enforcing, and provision was not tested with it",
+            "install container-selinux and test a cluster first; or set mode = \"permissive\" in [security.selinux]",
+        ),
+        _ => return,
+    };
+    find("selinux", severity, message.into(), remedy);
+}
+
 /// The checks that matter only to the kubelet and to pods.
 fn for_kubernetes(inv: &Inventory, host: &HostFacts, joins: bool, find: &mut impl FnMut(&str, Severity, String, &str)) {
     let version = inv.cluster.version.parse::<KubeVersion>().map_or(0, |v| v.minor);
@@ -268,15 +292,7 @@ fn for_kubernetes(inv: &Inventory, host: &HostFacts, joins: bool, find: &mut imp
             "install the kernel's module package; or add \"modules\" to preflight.ignore if pods work without it",
         );
     }
-    if joins && host.selinux {
-        find(
-            "selinux",
-            Severity::Warning,
-            "SELinux is enforcing, and provision was not tested with it".into(),
-            "make it permissive; or install container-selinux and set enable_selinux = true for containerd's CRI plugin in \
-             runtime.containerd_config",
-        );
-    }
+    selinux(inv, host, joins, find);
     if host.swap > 0 {
         let kept = inv.kubelet.config.get("failSwapOn") == Some(&serde_json::Value::Bool(false));
         let remedy = if kept {

@@ -140,7 +140,8 @@ fn required_programs_depend_on_kubernetes_version() {
 #[test]
 fn enforcing_selinux_is_a_warning_for_joining_host() {
     let mut facts = Facts::default();
-    let host = HostFacts { hostname: "cp".into(), selinux: true, ..healthy_host() };
+    let host =
+        HostFacts { hostname: "cp".into(), selinux: Some(crate::inventory::SelinuxMode::Enforcing), ..healthy_host() };
     facts.hosts.insert("cp".into(), host);
     let found = preflight(&inventory("1.36.2", ""), &facts);
     let of: Vec<Severity> = found.iter().filter(|f| f.check == "selinux").map(|f| f.severity).collect();

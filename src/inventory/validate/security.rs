@@ -10,7 +10,7 @@ use super::syntax::{is_base_url, is_dns_label, is_env_name};
 use crate::inventory::model::Inventory;
 use crate::inventory::redact::shown;
 use crate::inventory::tree::{Finding, at, under};
-use crate::inventory::{Access, AccessRole, KubeletCertificates};
+use crate::inventory::{Access, AccessRole, KubeletCertificates, Profile, RegistryMode};
 
 /// Validates `[notify]`.
 pub(super) fn check_notify(inventory: &Inventory, found: &mut Vec<Finding>) {
@@ -134,7 +134,24 @@ fn check_kubelets(inventory: &Inventory, found: &mut Vec<Finding>) {
     }
 }
 
+fn check_pulls(inventory: &Inventory, found: &mut Vec<Finding>) {
+    if !inventory.security.always_pull_images {
+        return;
+    }
+    let mut add = |message: &str, help: &str| {
+        found.push(Finding::error(at(["security", "always_pull_images"]), message, help));
+    };
+    if inventory.security.profile != Profile::Hardened {
+        add("this setting works only with the profile \"hardened\"", "set profile = \"hardened\", or remove it");
+    }
+    if inventory.registry.mode == RegistryMode::Preload && inventory.runtime.mirrors.is_empty() {
+        let help = "set mode = \"builtin\" or \"external\" in [registry], or remove it";
+        add("no pod could start, because the nodes have no registry to pull from", help);
+    }
+}
+
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
+    check_pulls(inventory, found);
     check_kubelets(inventory, found);
     let security = &inventory.security;
     check_oidc(inventory, found);
