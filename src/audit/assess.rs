@@ -1,6 +1,6 @@
 //! What an audit reads, and its judgement.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
@@ -8,8 +8,12 @@ use super::catalogue::{Argument, Catalogue, Item, On, Owner};
 use super::report::{Evidence, Finding, Report, Status};
 use super::value::passes;
 use crate::core::node_paths::MANIFEST_DIR;
+use crate::core::version::KubeVersion;
 use crate::host::{Answer, FileState, Probe, Query};
-use crate::inventory::{Inventory, Node, Waiver};
+use crate::inventory::{AccessRole, Inventory, Node, Waiver};
+
+/// The groups that have the role cluster-admin in every cluster of kubeadm.
+const ADMINISTRATORS: [&str; 2] = ["system:masters", "kubeadm:cluster-admins"];
 
 /// The answers to the probes, by host.
 type Answers = BTreeMap<String, BTreeMap<Probe, Answer>>;
@@ -19,15 +23,30 @@ fn manifest(component: &str) -> Probe {
 }
 
 fn script(name: &str) -> Probe {
-    Query::Audit.probe(&[name])
+    Query::Audit.probe(&name.split(' ').collect::<Vec<_>>())
 }
 
 fn configz(node: &str) -> Probe {
     Query::Configz.probe(&[node])
 }
 
-fn hosts(item: &Item, inv: &Inventory) -> Vec<Node> {
-    if item.on == On::Node || item.kubelet.is_some() { inv.nodes() } else { inv.control_planes() }
+fn applies(item: &Item, inv: &Inventory) -> bool {
+    item.before.zip(inv.cluster.version.parse::<KubeVersion>().ok()).is_none_or(|(before, now)| now.minor < before)
+}
+
+/// The item and those whose evidence it includes, each with every host to which it applies.
+fn checks<'a>(item: &'a Item, inv: &Inventory, api_host: &str) -> Vec<(&'a Item, Node)> {
+    let parts = std::iter::once(item).chain(&item.others).filter(|_| applies(item, inv));
+    let hosts = |part: &'a Item| {
+        let is_checked = move |node: &Node| match part.on {
+            On::ControlPlane => node.role.is_control_plane() || part.kubelet.is_some(),
+            On::Node => true,
+            On::Worker => !node.role.is_control_plane(),
+            On::Api => node.name == api_host,
+        };
+        inv.nodes().into_iter().filter(is_checked).map(move |node| (part, node))
+    };
+    parts.flat_map(hosts).collect()
 }
 
 /// The probes of every host. The API server of `api_host` is asked for the configuration of the kubelets.
@@ -41,7 +60,7 @@ pub fn questions(catalogue: &Catalogue, inv: &Inventory, api_host: &str) -> BTre
         }
     };
     for item in &catalogue.items {
-        for node in hosts(item, inv) {
+        for (item, node) in checks(item, inv, api_host) {
             item.files.iter().for_each(|path| ask(&node.name, Probe::File(path.clone())));
             if let Some(Argument { of, .. }) = &item.argument {
                 ask(&node.name, manifest(of));
@@ -61,10 +80,11 @@ pub fn questions(catalogue: &Catalogue, inv: &Inventory, api_host: &str) -> BTre
 #[must_use]
 pub fn assess(catalogue: &Catalogue, inv: &Inventory, api_host: &str, answers: &Answers, today: &str) -> Report {
     let findings = catalogue.items.iter().map(|item| {
-        let evidence: Vec<Evidence> =
-            hosts(item, inv).iter().flat_map(|node| evidence(item, &node.name, api_host, answers)).collect();
+        let of = |(part, node): (&Item, Node)| evidence(part, inv, &node.name, api_host, answers);
+        let evidence: Vec<Evidence> = checks(item, inv, api_host).into_iter().flat_map(of).collect();
         let waiver = inv.security.waivers.iter().find(|w| w.item == item.id);
-        let (status, reason) = status(item, &evidence, waiver, today);
+        let (status, reason) =
+            if applies(item, inv) { status(item, &evidence, waiver, today) } else { (Status::NotApplicable, None) };
         Finding {
             id: item.id.clone(),
             title: item.title.clone(),
@@ -101,13 +121,15 @@ fn status(item: &Item, evidence: &[Evidence], waiver: Option<&Waiver>, today: &s
         Some(w) => (Status::Failed, Some(format!("the waiver of {} expired on {}", w.owner, w.until))),
         None => match &item.explained {
             // The explanation is about a setting, not about a host that did not answer.
-            Some(why) if evidence.iter().all(|e| e.passes || e.known) => (Status::Explained, Some(why.clone())),
+            Some(why) if evidence.iter().all(|e| e.passes || e.known && e.found.contains(&item.explained_when)) => {
+                (Status::Explained, Some(why.clone()))
+            }
             _ => (Status::Failed, None),
         },
     }
 }
 
-fn evidence(item: &Item, host: &str, api_host: &str, answers: &Answers) -> Vec<Evidence> {
+fn evidence(item: &Item, inv: &Inventory, host: &str, api_host: &str, answers: &Answers) -> Vec<Evidence> {
     let answer = |host: &str, probe: &Probe| answers.get(host).and_then(|all| all.get(probe));
     let one = |found: String, passes: bool, known: bool| vec![Evidence { host: host.to_owned(), found, passes, known }];
     let unknown = |what: &str| one(format!("{what} could not be read"), false, false);
@@ -135,6 +157,9 @@ fn evidence(item: &Item, host: &str, api_host: &str, answers: &Answers) -> Vec<E
     }
     if let Some(name) = &item.script {
         return match answer(host, &script(name)) {
+            Some(Answer::Shell { code: 0, stdout, .. }) if item.only_administrators => {
+                administrators(inv, host, stdout)
+            }
             Some(Answer::Shell { code: 0, stdout, .. }) => {
                 let said = stdout.trim();
                 one(format!("{name}: {said}"), passes(item, Some(said)), true)
@@ -158,6 +183,17 @@ fn evidence(item: &Item, host: &str, api_host: &str, answers: &Answers) -> Vec<E
             }),
         })
         .collect()
+}
+
+/// Counts the subjects with the role cluster-admin, of which `output` has one on each line.
+fn administrators(inv: &Inventory, host: &str, output: &str) -> Vec<Evidence> {
+    let named = inv.security.access.iter().filter(|access| access.role == AccessRole::ClusterAdmin);
+    let groups: Vec<&str> = named.map(|access| access.group.as_str()).chain(ADMINISTRATORS).collect();
+    let one = |found: String, passes: bool| Evidence { host: host.to_owned(), found, passes, known: true };
+    let subjects: BTreeSet<&str> = output.lines().collect();
+    let is_named = |subject: &str| subject.strip_prefix("Group ").is_some_and(|group| groups.contains(&group));
+    let count = one(format!("subjects with the role cluster-admin: {}", subjects.len()), true);
+    std::iter::once(count).chain(subjects.iter().map(|subject| one((*subject).to_owned(), is_named(subject)))).collect()
 }
 
 fn file_passes(item: &Item, file: &FileState) -> bool {

@@ -11,7 +11,7 @@ mod tests;
 mod value;
 
 pub use assess::{assess, questions};
-pub use catalogue::{Catalogue, Topic, cis};
+pub use catalogue::{Benchmark, Catalogue, Topic, catalogue};
 pub use html::html;
 pub use junit::junit;
 pub use oscal::oscal;

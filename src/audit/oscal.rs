@@ -12,6 +12,11 @@ fn uuid(text: &str) -> String {
     format!("{}-{}-5{}-a{}-{}", &hex[..8], &hex[8..12], &hex[13..16], &hex[17..20], &hex[20..32])
 }
 
+/// The id of an item as a token of OSCAL, which starts with a letter. The numbers of the STIG do.
+fn target(id: &str) -> String {
+    if id.starts_with(char::is_alphabetic) { id.to_owned() } else { format!("cis-{id}") }
+}
+
 /// Returns the document. `at` is the time of the audit, RFC 3339.
 #[must_use]
 pub fn oscal(report: &Report, at: &str) -> Value {
@@ -36,7 +41,7 @@ pub fn oscal(report: &Report, at: &str) -> Value {
         }
         json!({
             "uuid": id(&format!("finding {}", f.id)), "title": f.title, "description": f.remedy,
-            "target": { "type": "objective-id", "target-id": format!("cis-{}", f.id), "status": status },
+            "target": { "type": "objective-id", "target-id": target(&f.id), "status": status },
             "related-observations": [{ "observation-uuid": id(&format!("observation {}", f.id)) }],
         })
     };

@@ -57,7 +57,11 @@ fn answer(inv: &Inventory, probe: &Probe) -> Answer {
 }
 
 fn report(inv: &Inventory, change: impl Fn(&str, &Probe) -> Option<Answer>) -> Report {
-    let catalogue = cis().unwrap();
+    report_of(Benchmark::Cis, inv, change)
+}
+
+fn report_of(benchmark: Benchmark, inv: &Inventory, change: impl Fn(&str, &Probe) -> Option<Answer>) -> Report {
+    let catalogue = catalogue(benchmark).unwrap();
     let answers = questions(&catalogue, inv, "cp1").into_iter().map(|(host, probes)| {
         let all = probes.into_iter().map(|p| {
             let answer = change(&host, &p).unwrap_or_else(|| answer(inv, &p));
@@ -74,9 +78,9 @@ fn status(report: &Report, id: &str) -> Status {
 
 #[test]
 fn every_catalogue_item_has_a_unique_id_a_topic_and_one_evidence_source() {
-    let catalogue = cis().unwrap();
+    let [cis, stig] = [Benchmark::Cis, Benchmark::Stig].map(|benchmark| catalogue(benchmark).unwrap());
     let mut ids = BTreeSet::new();
-    for item in &catalogue.items {
+    for item in cis.items.iter().chain(&stig.items) {
         let sources = [
             !item.files.is_empty(),
             item.argument.is_some(),
@@ -84,7 +88,8 @@ fn every_catalogue_item_has_a_unique_id_a_topic_and_one_evidence_source() {
             item.script.is_some(),
             item.manual,
         ];
-        assert_eq!(sources.iter().filter(|s| **s).count(), 1, "{}", item.id);
+        let own = sources.iter().filter(|s| **s).count();
+        assert!(own == 1 || own == 0 && !item.others.is_empty(), "{}", item.id);
         let expects = item.set.is_some()
             || !item.is.is_empty()
             || !item.not.is_empty()
@@ -94,12 +99,17 @@ fn every_catalogue_item_has_a_unique_id_a_topic_and_one_evidence_source() {
             || item.strong_ciphers
             || item.mode.is_some()
             || item.owner.is_some()
+            || item.only_administrators
             || item.manual;
-        assert!(expects, "{} would pass with any value", item.id);
-        assert!(catalogue.topics.contains_key(&item.topic) && !item.remedy.is_empty(), "{}", item.id);
+        assert!(expects || own == 0, "{} would pass with any value", item.id);
+        assert!(
+            stig.topics.contains_key(&item.topic) && !item.title.is_empty() && !item.remedy.is_empty(),
+            "{}",
+            item.id
+        );
         assert!(ids.insert(item.id.clone()), "{} is there twice", item.id);
     }
-    assert!(ids.len() > 80, "{}", ids.len());
+    assert_eq!((cis.items.len(), stig.items.len()), (96, 94));
 }
 
 #[test]
@@ -137,9 +147,51 @@ fn audit_item_fails_when_one_host_differs_and_the_report_names_the_host() {
 #[test]
 fn failed_probes_neither_pass_nor_explain_an_audit_item() {
     let failed = |_: &str, _: &Probe| Some(Answer::Shell { code: 1, stdout: String::new(), stderr: "x".into() });
-    let report = report(&inventory(""), failed);
-    let counts = report.counts();
-    assert_eq!((counts.passed, counts.explained), (0, 0), "{}", counts.words());
+    for benchmark in [Benchmark::Cis, Benchmark::Stig] {
+        let counts = report_of(benchmark, &inventory(""), failed).counts();
+        assert_eq!((counts.passed, counts.explained), (0, 0), "{}", counts.words());
+    }
+}
+
+fn printed(stdout: &str) -> Option<Answer> {
+    Some(Answer::Shell { code: 0, stdout: stdout.into(), stderr: String::new() })
+}
+
+#[test]
+fn stig_item_needs_its_own_evidence_and_that_of_the_cis_items_that_it_names() {
+    let of = |argument: &str, config: &str| {
+        let report = report_of(Benchmark::Stig, &inventory(""), |_, probe| match probe {
+            Probe::Shell(Query::Configz, _) => printed(&format!("{{\"kubeletconfig\": {config}}}")),
+            _ => printed(argument),
+        });
+        status(&report, "V-242387")
+    };
+    assert_eq!(of("none", "{}"), Status::Passed);
+    assert_eq!((of("--read-only-port=0", "{}"), of("none", "{\"readOnlyPort\": 1}")), (Status::Failed, Status::Failed));
+}
+
+#[test]
+fn explanation_covers_a_missing_argument_but_not_a_weak_value() {
+    let of = |command: &str| {
+        let manifest = format!("spec: {{ containers: [{{ command: [{command}] }}] }}");
+        let report = report_of(Benchmark::Stig, &inventory(""), |_, _| Some(file(0o600, 0, &manifest)));
+        // The second item applies only to versions before 1.25.
+        assert_eq!(status(&report, "V-242437"), Status::NotApplicable);
+        status(&report, "V-242379")
+    };
+    let all = ["etcd", "--auto-tls=false", "--auto-tls=true"].map(of);
+    assert_eq!(all, [Status::Explained, Status::Passed, Status::Failed]);
+}
+
+#[test]
+fn administrator_that_neither_kubeadm_nor_the_inventory_names_fails_the_audit() {
+    let inv = inventory("[[security.access]]\ngroup = \"ops\"\nrole = \"cluster-admin\"");
+    let of = |more: &str| report(&inv, |_, _| printed(&format!("Group system:masters\nGroup ops\n{more}")));
+    assert_eq!(status(&of(""), "5.1.1"), Status::Passed);
+    assert!(text(&of(""), true).contains("subjects with the role cluster-admin: 2"));
+    for other in ["User ops", "Group shop", "ServiceAccount ci/runner"] {
+        assert_eq!(status(&of(other), "5.1.1"), Status::Failed, "{other}");
+    }
 }
 
 #[test]

@@ -156,13 +156,16 @@ pub enum Command {
         #[arg(long, value_name = "FILE")]
         metrics: Option<PathBuf>,
     },
-    /// Compare the running cluster with the CIS Kubernetes Benchmark
+    /// Compare the running cluster with the CIS Kubernetes Benchmark or the STIG of DISA
     ///
     /// Reads files, arguments and settings on the nodes and changes nothing. Exits with 2 when an item failed.
     Audit {
         /// The inventory, whose [[security.waivers]] accept failures
         #[command(flatten)]
         inventory: InventoryArg,
+        /// The list of items
+        #[arg(long, value_enum, default_value_t)]
+        benchmark: crate::audit::Benchmark,
         /// Also write an HTML page, with the evidence of every item
         #[arg(long, value_name = "FILE")]
         html: Option<PathBuf>,

@@ -8,7 +8,7 @@ use chrono::{SecondsFormat, Utc};
 use super::args::Global;
 use super::bundle_inspect::write_whole;
 use super::survey::{connect, load};
-use crate::audit::{assess, cis, html, junit, oscal, questions, text};
+use crate::audit::{Benchmark, assess, catalogue, html, junit, oscal, questions, text};
 use crate::cluster::facts::{gather, observe};
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::escape::visible;
@@ -24,10 +24,11 @@ pub(super) struct Files {
     pub(super) oscal: Option<PathBuf>,
 }
 
-pub(super) async fn audit(path: &Path, files: &Files, global: &Global) -> Result<ExitCode> {
+pub(super) async fn audit(path: &Path, benchmark: Benchmark, files: &Files, global: &Global) -> Result<ExitCode> {
     let inv = load(path)?;
-    let catalogue = cis()?;
-    if let Some(unknown) = inv.security.waivers.iter().find(|w| !catalogue.items.iter().any(|i| i.id == w.item)) {
+    let known = [catalogue(Benchmark::Cis)?.items, catalogue(Benchmark::Stig)?.items].concat();
+    let catalogue = catalogue(benchmark)?;
+    if let Some(unknown) = inv.security.waivers.iter().find(|w| !known.iter().any(|i| i.id == w.item)) {
         return Err(Error::invalid(format!(
             "the waiver of {} names item {}, which does not exist",
             unknown.owner, unknown.item

@@ -52,9 +52,9 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
                 let files = [html, metrics];
                 status::status(&inventory.inventory, &files, &global).await
             }
-            Command::Audit { inventory, html, junit, oscal } => {
+            Command::Audit { inventory, benchmark, html, junit, oscal } => {
                 let files = audit::Files { html, junit, oscal };
-                audit::audit(&inventory.inventory, &files, &global).await
+                audit::audit(&inventory.inventory, benchmark, &files, &global).await
             }
             Command::Kubeconfig(args) => kubeconfig::kubeconfig(&args, &global).await,
             Command::Reset(args) => reset::reset(&args, &global).await,

@@ -1,7 +1,16 @@
-# $1 what to find out; prints one word or value.
+# $1 what to find out, then its arguments; prints one word or value, or "none" in place of an empty list.
 export PATH=$PATH:/usr/local/bin
 api=/etc/kubernetes/manifests/kube-apiserver.yaml
 argument() { sed -n "s/^ *- --$1=//p" "$api" | head -n 1; }
+kube() { kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=60s "$@"; }
+# Prints the lines of $1 as a list of limited length.
+listed() { printf '%s\n' "$1" | awk 'NF && ++n <= 20 { all = all (n > 1 ? ", " : "") $0 } END { print n ? all (n > 20 ? " and " (n - 20) " more" : "") : "none" }'; }
+# Prints the directory in /proc of the program $1.
+process() { grep -lxs -- "$1" /proc/[0-9]*/comm | sed -n '1s|/comm$||p'; }
+# Prints the namespace, the name and the field $1 of the containers of each pod.
+containers() {
+    kube get pods --all-namespaces -o "jsonpath={range .items[*]}{.metadata.namespace} {.metadata.name} {.spec.containers[*].$1} {.spec.initContainers[*].$1}{\"\\n\"}{end}"
+}
 case $1 in
 anonymous)
     # No authenticator reads a password, so the request counts as anonymous.
@@ -17,12 +26,9 @@ encryption)
     # The path is that in the container. The first provider encrypts; only its name is printed.
     file=$(argument encryption-provider-config)
     [ -n "$file" ] || { echo 'no configuration'; exit; }
-    for comm in /proc/[0-9]*/comm; do
-        [ "$(cat "$comm" 2>/dev/null)" = kube-apiserver ] || continue
-        grep -v '^ *#' "${comm%/comm}/root$file" | grep -oE '(aescbc|aesgcm|secretbox|kms|identity)"?:' | head -n 1 | tr -d '":'
-        exit
-    done
-    echo 'kube-apiserver does not run'
+    server=$(process kube-apiserver)
+    [ -n "$server" ] || { echo 'kube-apiserver does not run'; exit; }
+    grep -v '^ *#' "$server/root$file" | grep -oE '(aescbc|aesgcm|secretbox|kms|identity)"?:' | head -n 1 | tr -d '":'
     ;;
 etcd-ca)
     ours=$(argument client-ca-file) its=$(argument etcd-cafile)
@@ -33,4 +39,66 @@ kube-proxy-metrics)
     open=$(cat /proc/net/tcp /proc/net/tcp6 2>/dev/null | awk '$4 == "0A" && $2 ~ /:2809$/ { print $2 }')
     if printf '%s\n' "$open" | grep -vqE '^(0100007F|00000000000000000000000001000000):2809$|^$'; then echo 'every address'; else echo loopback; fi
     ;;
+cluster-admins)
+    kube get clusterrolebindings -o 'go-template={{range .items}}{{if eq .roleRef.name "cluster-admin"}}{{range .subjects}}{{.kind}} {{with .namespace}}{{.}}/{{end}}{{.name}}{{"\n"}}{{end}}{{end}}{{end}}'
+    ;;
+default-namespaces)
+    all=$(for n in default kube-public kube-node-lease; do kube -n $n get all -o name || exit 1; done) || exit 1
+    listed "$(printf '%s\n' "$all" | grep -vx service/kubernetes)"
+    ;;
+dashboard) all=$(kube get pods --all-namespaces -l k8s-app=kubernetes-dashboard -o name) && listed "$all" ;;
+privileged-host-ports)
+    all=$(containers 'ports[*].hostPort') || exit 1
+    listed "$(printf '%s\n' "$all" | awk '$1 !~ /^kube-(system|public|node-lease)$/ { for (i = 3; i <= NF; i++) if ($i < 1024) print $1 "/" $2 ":" $i }')"
+    ;;
+secrets-in-environment)
+    keys=$(containers 'env[*].valueFrom.secretKeyRef.name') && whole=$(containers 'envFrom[*].secretRef.name') || exit 1
+    listed "$(printf '%s\n' "$keys" "$whole" | awk 'NF > 2 { print $1 "/" $2 }' | sort -u)"
+    ;;
+images-in-several-versions)
+    all=$(containers image) || exit 1
+    listed "$(printf '%s\n' "$all" | awk '{ for (i = 3; i <= NF; i++) print $i }' | sort -u | sed 's/@.*//; s|:[^:/]*$||' | sort | uniq -d)"
+    ;;
+kubectl-minor) kubectl version --client -o json | sed -n 's/.*"gitVersion": "v1\.\([0-9]*\).*/\1/p' ;;
+kubelet-argument)
+    kubelet=$(process kubelet)
+    [ -n "$kubelet" ] || exit 1
+    listed "$(tr '\0' '\n' <"$kubelet/cmdline" | grep -E -- "^--$2(=|\$)")"
+    ;;
+kubelet-file)
+    # A running kubelet also reports the files that it has created itself.
+    all=$(sed -n "/^$2:/p" /var/lib/kubelet/config.yaml) && listed "$all"
+    ;;
+feature-gate)
+    # The files that turn the gate $2 on. Go reads all these values as true.
+    listed "$(grep -lisE -- "$2\"?(=|: *)(true|t|1)\b" /etc/kubernetes/manifests/* /var/lib/kubelet/config.yaml "$(process kubelet)/cmdline")"
+    ;;
+sshd)
+    for unit in ssh.service sshd.service ssh.socket sshd.socket; do
+        if systemctl "is-$2" --quiet "$unit" 2>/dev/null; then echo yes; exit; fi
+    done
+    echo no
+    ;;
+audit-policy)
+    server=$(process kube-apiserver) file=$(argument audit-policy-file)
+    [ -n "$file" ] || { echo 'no policy'; exit; }
+    rules=$(grep -v '^ *#' "$server/root$file") || exit 1
+    case $(printf %s "$rules" | tr -d ' \n"') in *rules:-level:RequestResponse) echo 'every request with its content' ;; *) echo 'other rules' ;; esac
+    ;;
+not-owned-by)
+    # The files below $3 that do not belong to the user and the group $2.
+    [ -d "$3" ] || { echo none; exit; }
+    all=$(find "$3" -printf '%u:%g %p\n') && listed "$(printf '%s\n' "$all" | grep -v "^$2:$2 ")"
+    ;;
+more-open-than)
+    # The files named $4 below $3 that have more permissions than $2.
+    [ -d "$3" ] || { echo none; exit; }
+    all=$(find "$3" -type f -name "$4" -perm "/$(printf %o $((07777 & ~0$2)))" -printf '%m %p\n') && listed "$all"
+    ;;
+kube-proxy-kubeconfig)
+    # $2 is a format of stat. kubeadm mounts the file from a ConfigMap.
+    proxy=$(process kube-proxy)
+    if [ -n "$proxy" ]; then stat -L -c "$2" "$proxy/root/var/lib/kube-proxy/kubeconfig.conf"; else echo 'no kube-proxy'; fi
+    ;;
+*) exit 2 ;;
 esac
