@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::execute::Context;
 use super::{Notes, Spec};
+use crate::cluster::release::ReleaseName;
 use crate::cluster::state::addons::{is_released, manifest_probe, release_probe};
 use crate::core::Digest;
 use crate::core::error::Result;
@@ -81,5 +82,31 @@ impl Spec for HelmRelease {
     }
     async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
         execute::release(ctx, host, self, notes).await
+    }
+}
+
+/// Uninstall a Helm release with its objects. The step runs on a control plane.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct UninstallRelease {
+    /// The release.
+    pub release: ReleaseName,
+    /// How long helm waits until the objects are deleted, in seconds.
+    pub timeout_s: u64,
+}
+
+#[async_trait]
+impl Spec for UninstallRelease {
+    fn title(&self) -> String {
+        format!("uninstall release {}", self.release)
+    }
+    fn probes(&self) -> Vec<Probe> {
+        vec![self.release.probe(false)]
+    }
+    fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
+        matches!(first, Answer::Shell { code: 0, stdout, .. } if stdout.trim() == "absent")
+    }
+    async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
+        execute::uninstall(ctx, host, self).await
     }
 }

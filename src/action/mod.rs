@@ -37,7 +37,7 @@ mod upgrade;
 
 use serde::{Deserialize, Serialize};
 
-pub use addons::{ApplyManifest, HelmRelease};
+pub use addons::{ApplyManifest, HelmRelease, UninstallRelease};
 pub use backup::{DrillSnapshot, FetchSnapshot, ReadBackupFiles, SaveSnapshot, SendSnapshot};
 pub use certificates::{CreateKeys, PlaceCertificates, ShareServiceAccounts};
 pub use control_plane::{RestartPods, WaitControlPlane, WaitStaticPods};
@@ -158,6 +158,7 @@ actions! {
     TestPodNetwork: None, Repeat;
     ApplyManifest: Quiet, Repeat;
     HelmRelease: Quiet, Repeat;
+    UninstallRelease: RemovesRelease, Repeat;
     EtcdSnapshot: Quiet, Repeat;
     KeepVersion: Quiet, Repeat;
     KubeadmUpgrade: RestartsService, Once;

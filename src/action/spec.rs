@@ -92,6 +92,8 @@ pub enum Disruption {
     MovesPods,
     /// A node or a member of etcd joins or leaves the cluster.
     Membership,
+    /// The objects of a Helm release are deleted.
+    RemovesRelease,
     /// Kubernetes and its data are removed from the host.
     Destructive,
 }
@@ -106,6 +108,7 @@ impl Disruption {
             Self::RestartsService => "restarts a service",
             Self::MovesPods => "moves pods to other nodes",
             Self::Membership => "changes the cluster's members",
+            Self::RemovesRelease => "REMOVES a release with its objects",
             Self::Destructive => "REMOVES Kubernetes and its data from the host",
         }
     }

@@ -190,6 +190,9 @@ pub enum Command {
     /// Remove and replace nodes
     #[command(subcommand)]
     Node(NodeCommand),
+    /// Remove a chart or a component of the platform
+    #[command(subcommand)]
+    Chart(super::args_chart::ChartCommand),
     /// Back up and restore the cluster's state
     #[command(subcommand)]
     Etcd(EtcdCommand),

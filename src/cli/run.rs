@@ -6,14 +6,15 @@ use std::time::Duration;
 use super::args::{Cli, Command, Global};
 use super::args_access::LockCommand;
 use super::args_catalog::CatalogCommand;
+use super::args_chart::ChartCommand;
 use super::args_etcd::{CertsCommand, EtcdCommand};
 use super::args_node::NodeCommand;
 use super::args_plan::PlanCommand;
 use super::confirm::Consent;
 use super::{
     apply, audit, bundle, catalog, certs, certs_csr, certs_install, certs_keys, certs_renew, certs_rotate,
-    certs_rotate_keys, etcd_drill, etcd_restore, etcd_signers, etcd_snapshot, help, init, journal, kubeconfig, lab,
-    lock, node_remove, node_replace, plan, plan_saved, preflight, reset, serve, status, validate,
+    certs_rotate_keys, chart, etcd_drill, etcd_restore, etcd_signers, etcd_snapshot, help, init, journal, kubeconfig,
+    lab, lock, node_remove, node_replace, plan, plan_saved, preflight, reset, serve, status, validate,
 };
 use crate::core::error::{Context as _, Result};
 use crate::report::Format;
@@ -60,6 +61,7 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
             Command::Reset(args) => reset::reset(&args, &global).await,
             Command::Node(NodeCommand::Remove(args)) => node_remove::remove(&args, &global).await,
             Command::Node(NodeCommand::Replace(args)) => node_replace::replace(&args, &global).await,
+            Command::Chart(ChartCommand::Remove(args)) => chart::remove(&args, &global).await,
             Command::Etcd(EtcdCommand::Snapshot(args)) => etcd_snapshot::snapshot(&args, &global).await,
             Command::Etcd(EtcdCommand::Drill(args)) => etcd_drill::drill(&args, &global).await,
             Command::Etcd(EtcdCommand::Signers { inventory }) => {

@@ -5,6 +5,7 @@ pub mod encryption;
 pub mod facts;
 pub mod kubeadm;
 pub mod ports;
+pub mod release;
 pub mod rotation;
 pub mod state;
 pub mod token_key;

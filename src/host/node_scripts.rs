@@ -115,6 +115,7 @@ scripts! {
     TestPodNetwork "test-pod-network": "action/network/test_pod_network.sh";
     Uncordon "uncordon": "action/drain/uncordon.sh";
     Uninstall "uninstall": "action/reset/iptables.sh", "action/selinux/selinux_config.sh", "action/reset/uninstall.sh";
+    UninstallRelease "uninstall-release": "action/addons/uninstall_release.sh";
     Unpack "unpack": "host/sha256.sh", "action/files/check_blob.sh", "action/files/unpack.sh";
     UpgradeAddons "upgrade-addons": "action/upgrade/upgrade_addons.sh";
     UploadSettings "upload-settings": "action/settings/settings_upload.sh";
@@ -157,6 +158,7 @@ scripts! {
     Reach "reach": "cluster/state/reach.sh";
     ReadyPods "ready-pods": "cluster/state/ready_pods.sh";
     Release "release": "cluster/state/release.sh";
+    ReleaseObjects "release-objects": "cluster/state/release_objects.sh";
     Releases "releases": "cluster/state/releases.sh";
     Rotation "rotation": "cluster/state/kubeconfigs.sh", "cluster/state/rotation.sh";
     Selinux "selinux": "cluster/state/selinux_common.sh", "cluster/state/selinux.sh";

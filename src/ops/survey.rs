@@ -51,7 +51,7 @@ pub async fn survey(
         findings.iter().map(|f| format!("{}: {}: {}", f.host, f.check, f.message)).collect();
     let releases = facts.api_host.as_ref().and_then(|v| answers.get(v)?.get(&releases_probe()));
     for left in releases.into_iter().flat_map(|answer| left_over_releases(answer, inv)) {
-        warnings.push(format!("release {left} of provision is not in the inventory any more; it is not changed"));
+        warnings.push(format!("release {left} of provision is not in the inventory any more; it is not changed, and `provision chart remove {left}` removes it"));
     }
     Ok(Plan {
         format_version: PLAN_FORMAT,

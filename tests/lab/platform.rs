@@ -237,7 +237,7 @@ fn a_broken_upgrade_is_rolled_back(lab: &Lab) {
     routes(lab, "shop.example", "good morning");
 }
 
-/// A component that is no longer in the inventory is reported and not changed. `helm uninstall` removes it.
+/// A component that is no longer in the inventory is reported and not changed. `chart remove` names its data and removes it.
 fn one_component_is_removed(lab: &Lab) {
     println!("-- removal of one component");
     let inventory = lab.edited("removed.toml", |t| {
@@ -255,7 +255,20 @@ fn one_component_is_removed(lab: &Lab) {
     let left = "release policy/policy of provision is not in the inventory any more";
     let said = plan();
     assert!(said.contains(left), "{said}");
-    lab.must("cp1", "KUBECONFIG=/etc/kubernetes/admin.conf helm uninstall policy -n policy --wait");
+    let remove = ["chart", "remove", "policy/policy", "-i", &inventory];
+    let listed = ["chart", "remove", "policy/policy", "-i", &lab.inventory(), "--confirm", "policy/policy"];
+    for refused in [&listed[..], &[&remove[..], &["--confirm", "policy"]].concat()] {
+        assert_eq!(lab.provision(refused).status.code(), Some(5), "{refused:?}");
+    }
+    let saved = lab.file("removal.json");
+    let said = lab.done(&[&remove[..], &["--save-plan", &saved]].concat());
+    let named = ["DELETES: the definition rules.policy.example", "keeps: the Secret policy/decisions"];
+    assert!(named.iter().all(|line| said.contains(line)), "{said}");
+    let exists = || ["get crd rules.policy.example", "-n policy get secret decisions"].map(|line| kubectl(lab, line).0);
+    assert_eq!(exists(), [true, true]);
+    lab.done(&[&remove[..], &["--plan", &saved]].concat());
+    assert_eq!(exists(), [false, true]);
+    assert!(lab.done(&remove).starts_with("no changes"));
     let said = plan();
     assert!(!said.contains(left), "{said}");
     let (ok, text) = kubectl(lab, &format!("-n team {POD}"));

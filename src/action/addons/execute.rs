@@ -6,7 +6,7 @@ use base64::Engine as _;
 
 use crate::action::execute::context::Context;
 use crate::action::execute::left_over::left_over;
-use crate::action::{ApplyManifest, HelmRelease, blob_path};
+use crate::action::{ApplyManifest, HelmRelease, Spec as _, UninstallRelease, blob_path};
 use crate::cluster::state::{RELEASE_LABEL, release_mark};
 use crate::core::StepNote;
 use crate::core::error::{Error, Result};
@@ -91,6 +91,22 @@ pub(crate) async fn release(
         ),
     };
     output.check(host, &shown, &what).map(drop).map_err(|e| e.hint(hint))
+}
+
+pub(crate) async fn uninstall(ctx: &Context, host: &str, action: &UninstallRelease) -> Result<()> {
+    let UninstallRelease { release, timeout_s } = action;
+    // An installation of the same release uses this unit too.
+    let unit = format!("provision-helm-{}-{}", release.namespace, release.name);
+    let time_limit = Duration::from_secs(timeout_s.saturating_add(120));
+    left_over(ctx, host, &unit, time_limit).await?;
+    if action.satisfied(&[ctx.probe(host, release.probe(false)).await?]) {
+        return Ok(());
+    }
+    let command =
+        Command::script(Script::UninstallRelease, &[&release.name, &release.namespace, &timeout_s.to_string()]);
+    ctx.must(host, command.unit(&unit).timeout(time_limit), &action.title()).await.map(drop).map_err(|e| {
+        e.hint("an object may wait for a finalizer or a hook: read `kubectl get events` in the namespace, then run the same command again")
+    })
 }
 
 #[cfg(test)]

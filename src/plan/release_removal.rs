@@ -1,0 +1,77 @@
+//! The plan that removes a Helm release. Pure.
+
+use super::model::{Plan, Step};
+use crate::action::{self, Action};
+use crate::cluster::release::{ReleaseName, data_of};
+use crate::core::PhaseId;
+use crate::core::error::{Error, Result};
+use crate::inventory::{Inventory, catalog};
+
+/// How long helm waits until the objects are deleted, in seconds.
+const TIMEOUT_S: u64 = 600;
+
+/// Plans the removal of a release through the control plane `host`. `found` is the output of the release's probe with its
+/// objects. `None` when the cluster has no such release.
+///
+/// Errors (`Refused`): the inventory lists the release, it is the pod network, or provision did not install it.
+pub fn release_removal_plan(inv: &Inventory, host: &str, release: &ReleaseName, found: &str) -> Result<Option<Plan>> {
+    let refused =
+        |why: &str, hint: &str| Err(Error::refused(format!("release {release} is not removed: {why}")).hint(hint));
+    if inv.charts.iter().any(|chart| chart.namespace == release.namespace && chart.name == release.name) {
+        let hint =
+            "remove its entry from [[charts]], [platform] or [[security.access]] first: `apply` would install it again";
+        return refused("the inventory lists it", hint);
+    }
+    let manifest = match found.split_once('\n') {
+        Some(("absent", _)) => return Ok(None),
+        Some(("ours", manifest)) => manifest,
+        _ => return refused("provision did not install it", "remove it with `helm uninstall`"),
+    };
+    if is_pod_network(release) {
+        return refused(
+            "it is the pod network, which every pod needs",
+            "install a new cluster for another pod network",
+        );
+    }
+    let data: String = data_of(manifest, release)?.into_iter().map(|line| line + "\n").collect();
+    let uninstall =
+        Action::UninstallRelease(action::UninstallRelease { release: release.clone(), timeout_s: TIMEOUT_S });
+    let what = format!("uninstall-{}.{}", release.namespace, release.name);
+    let mut step = Step::new(PhaseId::Addons, host, &what, uninstall, "the inventory no longer lists it");
+    step.diff = Some(if data.is_empty() {
+        "it has no volumes, Secrets, namespaces or custom resources\n".into()
+    } else {
+        data
+    });
+    Ok(Some(Plan::of(&inv.cluster.name, vec![step])))
+}
+
+fn is_pod_network(release: &ReleaseName) -> bool {
+    let mut networks = catalog().iter().filter(|entry| entry.layer == "cni" && entry.namespace == release.namespace);
+    networks.any(|entry| entry.name == release.name || entry.parts.iter().any(|part| part.name == release.name))
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "a test")]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_release_of_provision_that_the_inventory_does_not_list_is_removed() {
+        let inv = crate::inventory::parse(include_str!("../../inventories/charts.toml")).unwrap().inventory;
+        let plan = |release: &str, found: &str| release_removal_plan(&inv, "cp1", &release.parse().unwrap(), found);
+        for (release, found, why) in [
+            ("hello/hello", "ours\n", "the inventory lists it"),
+            ("shop/web", "other\n", "did not install it"),
+            ("shop/web", "", "did not install it"),
+            ("kube-system/cilium", "ours\n", "the pod network"),
+        ] {
+            assert!(plan(release, found).unwrap_err().to_string().contains(why), "{release}");
+        }
+        assert_eq!(plan("shop/web", "absent\n").unwrap(), None);
+        let removal =
+            plan("shop/web", "ours\nkind: PersistentVolumeClaim\nmetadata: { name: files }\n").unwrap().unwrap();
+        let text = crate::plan::render(&removal, false);
+        assert!(text.contains("DELETES: the volume claim shop/files") && text.contains("REMOVES a release"), "{text}");
+    }
+}
