@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::execute::{Context, cluster};
 use super::{Notes, Spec, upgrade};
-use crate::cluster::kubeadm::{etcd_health, etcd_members};
+use crate::cluster::kubeadm::{Member, Members, etcd_health, etcd_members};
 use crate::cluster::state::cluster::etcd_probe;
 use crate::cluster::state::etcd::{
     etcd_client_probe, etcd_host_probe, etcd_identity_probe, is_client_whole, is_entered, is_member_whole,
@@ -131,6 +131,19 @@ impl Spec for WaitEtcdMembers {
     }
     fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
         etcd_is_whole(first, &self.members)
+    }
+    fn last_seen(&self, answers: &[Answer]) -> Option<String> {
+        let Some(Answer::Shell { stdout, .. }) = answers.first() else { return None };
+        let line = |member: &Member| {
+            let state = match (member.name.is_empty(), member.voter, member.healthy) {
+                (true, ..) => "has not started",
+                (_, false, _) => "is a learner",
+                (.., false) => "does not answer or has no leader",
+                _ => "is healthy",
+            };
+            format!("{} at {} {state}\n", if member.name.is_empty() { "a member" } else { &member.name }, member.host)
+        };
+        Some(Members::read(stdout).ok()?.0.iter().map(line).collect())
     }
     async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
         let what = format!("etcd's members are not {}, all healthy", self.members.join(", "));
