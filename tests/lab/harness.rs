@@ -10,6 +10,8 @@ pub struct Lab {
     name: &'static str,
     dir: PathBuf,
     state: tempfile::TempDir,
+    /// The environment variables of every command.
+    pub env: Vec<(&'static str, String)>,
 }
 
 pub fn stdout(out: &Output) -> String {
@@ -79,7 +81,7 @@ impl Lab {
     /// The same with more arguments for `lab up`.
     pub fn prepare_from(name: &'static str, control_planes: u8, workers: u8, more: &[&str]) -> Self {
         let state = tempfile::tempdir().unwrap();
-        let lab = Self { name, dir: state.path().join("labs").join(name), state };
+        let lab = Self { name, dir: state.path().join("labs").join(name), state, env: Vec::new() };
         let _ = std::fs::remove_file(lab.transcript());
         lab.command(&["lab", "down", "--name", name]).output().unwrap();
         let (planes, workers) = (control_planes.to_string(), workers.to_string());
@@ -104,7 +106,7 @@ impl Lab {
         }
     }
 
-    fn command(&self, args: &[&str]) -> Command {
+    pub fn command(&self, args: &[&str]) -> Command {
         // The release build is used when it exists, because hosts of other distributions can run only that one.
         let program = std::env::var("PROVISION_LAB_PROGRAM").unwrap_or_else(|_| env!("CARGO_BIN_EXE_provision").into());
         let mut command = Command::new(program);
@@ -112,6 +114,7 @@ impl Lab {
             .args(args)
             .env("PROVISION_LAB_DIR", self.state.path().join("labs"))
             .env("PROVISION_STATE", self.state.path().join("state"))
+            .envs(self.env.clone())
             .stdin(Stdio::null());
         command
     }
@@ -134,7 +137,7 @@ impl Lab {
         std::io::Write::write_all(&mut file, text.as_bytes()).unwrap();
     }
 
-    fn transcript(&self) -> PathBuf {
+    pub fn transcript(&self) -> PathBuf {
         Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("lab-{}.txt", self.name))
     }
 

@@ -1,6 +1,7 @@
 //! An installation without a network, with wrong input, a full disk and a killed command.
 
 use super::harness::{Lab, same, stderr, stdout};
+use super::kills;
 
 pub fn survives_faults(lab: &Lab) {
     air_gap(lab);
@@ -8,7 +9,7 @@ pub fn survives_faults(lab: &Lab) {
     lab.done(&["preflight", "-i", &lab.inventory()]);
     bad_input_changes_nothing(lab);
     full_disk(lab);
-    killed_in_three_places(lab);
+    killed_in_four_places(lab);
     whole(lab);
 }
 
@@ -100,14 +101,16 @@ fn full_disk(lab: &Lab) {
     lab.must("w2", "umount /var/lib/provision");
 }
 
-/// `kill -9` during distribute, init and join: the next run continues every time.
-fn killed_in_three_places(lab: &Lab) {
+/// `kill -9` during distribute, init and join, and at a place that the commit selects: the next run continues every time.
+fn killed_in_four_places(lab: &Lab) {
     println!("-- killed in distribute, init and join");
     // Blobs are sent in the order of their digests until the damaged one, so the number of blobs that remain varies.
     lab.apply_killed_at("distribute/", 0);
     assert!(lab.exec("cp1", "ls /var/lib/provision/blobs/sha256 | grep -v partial").0, "nothing was distributed");
     lab.apply_killed_at("init/cp1/kubeadm", 0);
     lab.apply_killed_at("join-control-plane/cp2/kubeadm", 0);
+    let phase = ["join-worker", "verify"][usize::from(kills::drawn("phase", 2) == 1)];
+    kills::in_phase(lab, &["-i", &lab.inventory(), "-b", &lab.bundle()], phase, 5000);
     lab.applied();
 }
 

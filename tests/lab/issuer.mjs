@@ -1,13 +1,22 @@
-// A real OpenID Connect provider for the lab: the npm package oidc-provider.
-// Usage: node issuer.mjs ADDRESS PORT CERTIFICATE KEY CA. Logs in as `ann` of the group `shop-team` in the way a browser does,
-// prints the ID token on one line, and serves until its standard input ends.
+// A real OpenID Connect provider for the lab: the npm package oidc-provider, with the accounts and groups of an LDAP server.
+// Usage: node issuer.mjs ADDRESS PORT CERTIFICATE KEY CA LDAP_URL. Logs in as `ann` in the way a browser does, prints the ID
+// token on one line, and serves until its standard input ends.
+import { execFileSync, spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import https from 'node:https';
+import { text } from 'node:stream/consumers';
 import Provider from 'oidc-provider';
 
-const [address, port, cert, key, ca] = process.argv.slice(2);
+const [address, port, cert, key, ca, directory] = process.argv.slice(2);
 const issuer = `https://${address}:${port}`;
 const callback = 'https://client.example/callback';
+
+const person = (id) => `uid=${id},dc=example`;
+
+function groups(id) {
+  const found = execFileSync('ldapsearch', ['-x', '-LLL', '-H', directory, '-b', 'dc=example', `(member=${person(id)})`, 'cn']);
+  return [...found.toString().matchAll(/^cn: (.*)$/gm)].map((match) => match[1]);
+}
 
 const provider = new Provider(issuer, {
   clients: [{
@@ -18,9 +27,23 @@ const provider = new Provider(issuer, {
     token_endpoint_auth_method: 'none',
   }],
   claims: { openid: ['sub', 'groups'] },
-  findAccount: (_, id) => ({ accountId: id, claims: () => ({ sub: id, groups: ['shop-team'] }) }),
-  features: { devInteractions: { enabled: true } },
+  findAccount: (_, id) => ({ accountId: id, claims: () => ({ sub: id, groups: groups(id) }) }),
+  features: { devInteractions: { enabled: false } },
 });
+
+// The forms of the provider. The directory checks the password.
+async function interact(request, response) {
+  const form = new URLSearchParams(await text(request));
+  const { prompt, session } = await provider.interactionDetails(request, response);
+  if (prompt.name === 'consent') {
+    const grant = new provider.Grant({ accountId: session.accountId, clientId: 'kubernetes' });
+    grant.addOIDCScope('openid');
+    return provider.interactionFinished(request, response, { consent: { grantId: await grant.save() } });
+  }
+  const bind = spawnSync('ldapwhoami', ['-x', '-H', directory, '-D', person(form.get('login')), '-w', form.get('password')]);
+  if (bind.status !== 0) return response.writeHead(401).end();
+  return provider.interactionFinished(request, response, { login: { accountId: form.get('login') } });
+}
 
 const cookies = new Map();
 
@@ -48,13 +71,17 @@ function request(url, form) {
 async function login() {
   const query = { client_id: 'kubernetes', response_type: 'id_token', scope: 'openid', redirect_uri: callback, nonce: 'n' };
   let at = await request(`${issuer}/auth?${new URLSearchParams(query)}`);
-  for (const form of [{ prompt: 'login', login: 'ann', password: 'x' }, { prompt: 'consent' }]) {
+  const wrong = await request(at, { login: 'ann', password: 'wrong' }).catch((error) => error.message);
+  if (!wrong.includes('answered 401')) throw new Error(`a wrong password was not refused: ${wrong}`);
+  for (const form of [{ login: 'ann', password: 'right' }, { prompt: 'consent' }]) {
     at = await request(await request(at, form));
   }
   return new URLSearchParams(new URL(at).hash.slice(1)).get('id_token');
 }
 
-const server = https.createServer({ cert: fs.readFileSync(cert), key: fs.readFileSync(key) }, provider.callback());
+const serve = provider.callback();
+const server = https.createServer({ cert: fs.readFileSync(cert), key: fs.readFileSync(key) }, (request, response) =>
+  (request.url.startsWith('/interaction/') ? interact : serve)(request, response));
 server.listen(Number(port), address, async () => {
   console.log(await login());
 });

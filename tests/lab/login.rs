@@ -1,14 +1,55 @@
-//! People log in at a real `OpenID Connect` provider.
+//! People log in at a real `OpenID Connect` provider, whose accounts and groups are in a real LDAP server.
 
 use std::io::{BufRead as _, BufReader};
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 
-use super::harness::{Lab, stderr};
+use super::harness::{Lab, stderr, wait_for};
 use crate::support::npm;
 
 const PORT: &str = "9443";
 
-/// A group of the provider gets a role. The provider runs in the network of `node`, because the lab's nodes reach only
+const ENTRIES: &str = "\
+dn: dc=example\nobjectClass: domain\ndc: example\n
+dn: uid=ann,dc=example\nobjectClass: account\nobjectClass: simpleSecurityObject\nuid: ann\nuserPassword: right\n
+dn: cn=shop-team,dc=example\nobjectClass: groupOfNames\ncn: shop-team\nmember: uid=ann,dc=example\n";
+
+/// slapd on a Unix socket. It ends when this is dropped.
+struct Directory {
+    server: Child,
+    url: String,
+    _dir: tempfile::TempDir,
+}
+
+impl Directory {
+    fn start() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let at = dir.path().display().to_string();
+        let (config, entries) = (format!("{at}/slapd.conf"), format!("{at}/entries.ldif"));
+        let text = format!(
+            "include /etc/ldap/schema/core.schema\ninclude /etc/ldap/schema/cosine.schema\nmodulepath /usr/lib/ldap\n\
+             moduleload back_mdb\ndatabase mdb\nsuffix dc=example\ndirectory {at}\n"
+        );
+        std::fs::write(&config, text).unwrap();
+        std::fs::write(&entries, ENTRIES).unwrap();
+        let out = Command::new("/usr/sbin/slapadd").args(["-f", &config, "-l", &entries]).output().unwrap();
+        assert!(out.status.success(), "{}", stderr(&out));
+        let url = format!("ldapi://{}", format!("{at}/socket").replace('/', "%2F"));
+        let server = Command::new("/usr/sbin/slapd").args(["-d", "0", "-f", &config, "-h", &url]).spawn().unwrap();
+        let this = Self { server, url, _dir: dir };
+        wait_for("slapd", 30, || {
+            std::os::unix::net::UnixStream::connect(format!("{at}/socket")).map_err(|e| e.to_string())
+        });
+        this
+    }
+}
+
+impl Drop for Directory {
+    fn drop(&mut self) {
+        let _ = self.server.kill().and_then(|()| self.server.wait());
+    }
+}
+
+/// A group of the directory gets a role. The provider runs in the network of `node`, because the lab's nodes reach only
 /// each other.
 pub fn with_a_provider(lab: &Lab, node: &str, inventory: &str, bundle: &str) {
     println!("-- identity provider");
@@ -24,9 +65,10 @@ pub fn with_a_provider(lab: &Lab, node: &str, inventory: &str, bundle: &str) {
     // Modules are searched beside the program.
     std::os::unix::fs::symlink(npm::install(&["oidc-provider@8.8.1"]), lab.file("node_modules")).unwrap();
     std::fs::write(at("issuer.mjs"), include_str!("issuer.mjs")).unwrap();
+    let directory = Directory::start();
     let mut provider = Command::new("nsenter")
         .args(["--net", "--target", &lab.pid(node), "node", &at("issuer.mjs"), &address, PORT])
-        .args([at("ca.pem"), at("key.pem"), at("ca.pem")])
+        .args([at("ca.pem"), at("key.pem"), at("ca.pem"), directory.url.clone()])
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(std::fs::File::create(at("log")).unwrap())

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use super::harness::{Lab, stderr, stdout, wait_for};
 
-fn signal(name: &str, pid: u32) {
+pub fn signal(name: &str, pid: u32) {
     let sent = Command::new("kill").args(["-s", name, &pid.to_string()]).status().unwrap();
     assert!(sent.success(), "{name}");
 }

@@ -20,6 +20,7 @@ fn a_builtin_registry() {
     let upstream = chart::Upstream::start();
     let with = upstream.inventory_and(
         "[registry]\nmode = \"builtin\"\nhosts = [\"w1\", \"w2\"]\n\
+         [security]\nalways_pull_images = true\n\
          [[security.access]]\ngroup = \"shop\"\nrole = \"developer\"\nnamespaces = [\"shop\"]\n",
     );
     let lab = Lab::prepare_with("registry", 1, 2, Some(&with));
@@ -34,6 +35,9 @@ fn a_builtin_registry() {
     lab.must("w1", "iptables -I INPUT -p tcp --dport 5443 -j REJECT --reject-with tcp-reset");
     lab.done(&[&["apply", "-y"][..], &both].concat());
     assert_eq!(chart::page(&lab), "good morning");
+    let policy =
+        "-n kube-system get pods -l k8s-app=kube-proxy -o 'jsonpath={.items[0].spec.containers[0].imagePullPolicy}'";
+    assert_eq!(super::load::kubectl(&lab, policy), "Always");
     let may = "kubectl --kubeconfig /etc/kubernetes/admin.conf auth can-i create pods --as ann --as-group shop";
     lab.must("cp1", &format!("{may} -n shop && ! {may} -n default"));
     for node in lab.nodes() {
