@@ -10,6 +10,7 @@ use serde_yaml_ng::Value;
 use super::state::RELEASE_LABEL;
 use crate::core::error::{Error, Result};
 use crate::host::{Probe, Query};
+use crate::inventory::{is_dns_label, is_dns_name};
 
 /// The namespace and the name of a release.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,12 +26,8 @@ impl FromStr for ReleaseName {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let is_name = |part: &str| {
-            let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
-            part.starts_with(is_plain) && part.chars().all(|c| is_plain(c) || "-.".contains(c))
-        };
         match text.split_once('/') {
-            Some((namespace, name)) if is_name(namespace) && is_name(name) => {
+            Some((namespace, name)) if is_dns_label(namespace) && is_dns_name(name) => {
                 Ok(Self { namespace: namespace.into(), name: name.into() })
             }
             _ => Err("write the namespace and the name as `provision plan` shows them, like shop/web"),

@@ -78,3 +78,4 @@ pub(crate) use trust::key_id;
 pub use trust::{PublicKey, Signer, Trust, UnsignedBundle};
 pub use upgrade::{Drain, Gate, GateCheck, LostPods, Share, Unfinished, Upgrade};
 pub use upstream::{SignatureScheme, UpstreamSigner};
+pub(crate) use validate::syntax::{is_dns_label, is_dns_name};

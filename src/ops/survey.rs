@@ -8,6 +8,7 @@ use crate::bundle::BundleManifest;
 use crate::cluster::facts::{
     Between, Facts, Finding, Patience, Severity, gather_settled, observe, observe_answered, preflight, reach,
 };
+use crate::cluster::release::ReleaseName;
 use crate::cluster::state::{left_over_releases, releases_probe};
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
@@ -51,7 +52,10 @@ pub async fn survey(
         findings.iter().map(|f| format!("{}: {}: {}", f.host, f.check, f.message)).collect();
     let releases = facts.api_host.as_ref().and_then(|v| answers.get(v)?.get(&releases_probe()));
     for left in releases.into_iter().flat_map(|answer| left_over_releases(answer, inv)) {
-        warnings.push(format!("release {left} of provision is not in the inventory any more; it is not changed, and `provision chart remove {left}` removes it"));
+        // The name comes from a host, and the operator may copy the command into a shell.
+        let how = left.parse::<ReleaseName>().map(|name| format!(", and `provision chart remove {name}` removes it"));
+        let how = how.unwrap_or_default();
+        warnings.push(format!("release {left} of provision is not in the inventory any more; it is not changed{how}"));
     }
     Ok(Plan {
         format_version: PLAN_FORMAT,

@@ -26,7 +26,7 @@ mod secrets;
 mod security;
 mod sources;
 mod spans;
-mod syntax;
+pub(super) mod syntax;
 mod trust;
 mod upgrade;
 mod upstream;

@@ -6,12 +6,12 @@ use crate::core::escape::is_hidden;
 use crate::core::image::full_name;
 
 /// Whether the text is a DNS label (RFC 1123), like the name of a cluster.
-pub(super) fn is_dns_label(text: &str) -> bool {
+pub(crate) fn is_dns_label(text: &str) -> bool {
     text.len() <= 63 && is_framed(text, |b| b.is_ascii_lowercase() || b.is_ascii_digit(), |b| b == b'-')
 }
 
 /// Whether the text is a DNS subdomain (RFC 1123), like the name of a node: labels with dots between them.
-pub(super) fn is_dns_name(text: &str) -> bool {
+pub(crate) fn is_dns_name(text: &str) -> bool {
     text.len() <= 253 && text.split('.').all(is_dns_label)
 }
 
