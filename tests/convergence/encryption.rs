@@ -3,20 +3,19 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::Arc;
 
 use proptest::prelude::*;
 use provision::action::execute::Context;
 use provision::cluster::facts::gather;
-use provision::core::error::{Error, Kind, Result};
-use provision::core::{Blob, Digest, Sink};
+use provision::core::Digest;
+use provision::core::error::{Kind, Result};
 use provision::fake::{FakeCluster, Fault};
 use provision::inventory::Inventory;
 use provision::ops::{encryption_configuration, encryption_rotation};
 
-use super::rotation::Recorded;
+use super::rotation::run_recorded;
 use crate::support::world::{
-    INVENTORY, apply_once, assert_sound, bundle, connect, copy, need, plan_ids, read, run, sampled, undisturbed,
+    INVENTORY, apply_once, assert_sound, bundle, connect, copy, need, plan_ids, read, sampled, undisturbed,
 };
 
 const DIR: &str = "/etc/kubernetes/pki/rotation-encryption-key";
@@ -64,16 +63,11 @@ async fn rotate_with(fake: &FakeCluster, inv: &Inventory) -> Result<()> {
     let hosts = connect(fake, inv).await?;
     let facts = gather(inv, &hosts, 3).await?;
     let rotation = encryption_rotation(&Context::for_probes(&hosts, inv), &facts).await?;
-    let sink = Arc::new(Recorded::default());
-    let blob = Box::new(|_: &_| Ok(Blob { pieces: Vec::new() }));
-    let ctx = Context::new(hosts, blob, Arc::new(inv.clone()), Arc::clone(&sink) as Arc<dyn Sink>);
-    let result = run(ctx, &rotation.plan).await;
-    let shown = sink.0.lock().unwrap().clone() + &serde_json::to_string(&rotation.plan).unwrap();
-    let shown = shown + &result.as_ref().err().map(Error::report).unwrap_or_default();
+    let (result, shown) = run_recorded(hosts, inv, &rotation.plan).await;
     for (_, secret) in PLANES.iter().flat_map(|name| fake.world().keys_of(name)) {
         assert!(!secret.is_empty() && !shown.contains(&secret), "a key was shown");
     }
-    result.map(drop)
+    result
 }
 
 /// Whether the rotation has ended: its state is removed, and the old key too.

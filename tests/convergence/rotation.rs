@@ -13,10 +13,12 @@ use provision::core::{Blob, Digest, Event, Sink};
 use provision::fake::{FakeCluster, Fault, FaultRow};
 use provision::inventory::Inventory;
 use provision::ops::rotation::{Done, Wish, rotation};
+use provision::plan::Plan;
 use rcgen::{CertificateParams, DnType, ExtendedKeyUsagePurpose, Issuer, KeyPair};
 
 use crate::support::world::{
-    INVENTORY, ONE_BY_ONE, assert_sound, bundle, connect, copy, in_words, plan_ids, read, run as execute, undisturbed,
+    Hosts, INVENTORY, ONE_BY_ONE, assert_sound, bundle, connect, copy, in_words, plan_ids, read, run as execute,
+    undisturbed,
 };
 
 const CA: &str = include_str!("../../src/fake/ca.pem");
@@ -32,6 +34,17 @@ impl Sink for Recorded {
     fn event(&self, event: &Event) {
         *self.0.lock().unwrap() += &serde_json::to_string(event).unwrap();
     }
+}
+
+/// Executes a plan. Also returns all that a user could read: the events, the plan and the error.
+pub async fn run_recorded(hosts: Hosts, inv: &Inventory, plan: &Plan) -> (Result<()>, String) {
+    let sink = Arc::new(Recorded::default());
+    let blob = Box::new(|_: &_| Ok(Blob { pieces: Vec::new() }));
+    let ctx = Context::new(hosts, blob, Arc::new(inv.clone()), Arc::clone(&sink) as Arc<dyn Sink>);
+    let result = execute(ctx, plan).await.map(drop);
+    let shown = sink.0.lock().unwrap().clone() + &serde_json::to_string(plan).unwrap();
+    let shown = shown + &result.as_ref().err().map(Error::report).unwrap_or_default();
+    (result, shown)
 }
 
 pub fn leaf(name: &str, group: &str) -> String {

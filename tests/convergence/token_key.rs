@@ -1,24 +1,21 @@
 //! The key of service accounts is rotated, and every API server accepts the tokens of every other one all the time.
 //! After any failure, running the rotation again completes it.
 
-use std::sync::Arc;
-
 use provision::action::execute::Context;
 use provision::cluster::facts::gather;
 use provision::cluster::rotation::RotationPhase::{self, Drop, Switch, Trust};
 use provision::cluster::rotation::Workloads::{self, Leave, Restart, Wait};
 use provision::cluster::token_key::{NEW_PRIVATE, REACHED, path};
-use provision::core::error::{Error, Kind, Result};
+use provision::core::error::{Kind, Result};
 use provision::core::node_paths::{TOKEN_KEY, TOKEN_KEY_ROTATION, TOKEN_PUBLIC_KEYS};
-use provision::core::{Blob, Sink};
 use provision::fake::{FakeCluster, FaultRow, Watch, World};
 use provision::inventory::Inventory;
 use provision::ops::token_key_rotation;
 use rsa::pkcs8::{DecodePrivateKey as _, EncodePublicKey as _, LineEnding};
 
-use super::rotation::Recorded;
+use super::rotation::run_recorded;
 use crate::support::world::{
-    ONE_BY_ONE, assert_sound, bundle, connect, copy, in_words, inventory, plan_ids, run, sampled, undisturbed,
+    ONE_BY_ONE, assert_sound, bundle, connect, copy, in_words, inventory, plan_ids, sampled, undisturbed,
 };
 
 const PLANES: [&str; 3] = ["cp1", "cp2", "cp3"];
@@ -64,15 +61,10 @@ async fn rotate(fake: &FakeCluster, inv: &Inventory, until: RotationPhase, workl
     let hosts = connect(fake, inv).await?;
     let facts = gather(inv, &hosts, 3).await?;
     let rotation = token_key_rotation(&Context::for_probes(&hosts, inv), &facts, until, workloads).await?;
-    let sink = Arc::new(Recorded::default());
-    let blob = Box::new(|_: &_| Ok(Blob { pieces: Vec::new() }));
-    let ctx = Context::new(hosts, blob, Arc::new(inv.clone()), Arc::clone(&sink) as Arc<dyn Sink>);
-    let result = run(ctx, &rotation.plan).await;
-    let shown = sink.0.lock().unwrap().clone() + &serde_json::to_string(&rotation.plan).unwrap();
-    let shown = shown + &result.as_ref().err().map(Error::report).unwrap_or_default();
+    let (result, shown) = run_recorded(hosts, inv, &rotation.plan).await;
     let key = fake.world().machines["cp1"].files[TOKEN_KEY].clone();
     assert!(!shown.contains("PRIVATE KEY") && !shown.contains(key.digest.hex()), "a key was shown");
-    result.map(drop)
+    result
 }
 
 fn has_state(fake: &FakeCluster) -> bool {
