@@ -103,7 +103,7 @@ impl Claim {
     /// Takes or renews the object. With `overrides`, also when another operator holds it. Returns the object when
     /// another operator keeps it.
     ///
-    /// An API that does not answer or accepts no write is no obstacle: commands must be able to repair it.
+    /// The operation continues when the API does not answer or accepts no write, so that it can repair the API.
     pub(super) async fn take(&self, overrides: bool) -> Option<LeaseObject> {
         for _ in 0..ATTEMPTS {
             let found = LeaseObject::read(&self.planes).await?;
