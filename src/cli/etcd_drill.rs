@@ -59,7 +59,7 @@ pub(super) async fn drill(args: &Drill, global: &Global) -> Result<ExitCode> {
         print_text(global, &render(&plan, global.verbose));
         return Ok(ExitCode::SUCCESS);
     }
-    lease.enter(&inv, &hosts).await?;
+    super::operation::enter_unapproved(&mut lease, &inv, &hosts).await?;
     // Another operation may have ended between the first probes and the lease.
     may_start(&gather(&inv, &hosts, global.concurrency).await?)?;
     let operation = Operation::begin(COMMAND, &inv, global)?;

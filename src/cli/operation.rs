@@ -234,7 +234,19 @@ impl Sink for Part {
 pub(super) async fn enter(lease: &mut Lease, inv: &Inventory, hosts: &Hosts, global: &Global) -> Result<()> {
     approved(inv, global)?;
     operator::key(inv, global)?;
-    lease.enter(inv, hosts).await
+    enter_unapproved(lease, inv, hosts).await
+}
+
+/// The same for an operation that needs no approval.
+pub(super) async fn enter_unapproved(lease: &mut Lease, inv: &Inventory, hosts: &Hosts) -> Result<()> {
+    lease.enter(inv, hosts).await?;
+    if lease.is_partial() {
+        eprintln!(
+            "warning: the lock does not cover all control planes, and the API did not store it; make sure that no other \
+             operator changes the cluster"
+        );
+    }
+    Ok(())
 }
 
 /// Refuses a change without the approvals that the inventory requires.

@@ -18,7 +18,7 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::AbortHandle;
 
 use super::journal::{list_in, verify};
-use super::lease_object::Claim;
+use super::lease_object::{Claim, Claimed};
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::node_paths::LEASE_DIR;
 use crate::core::state::{path_part, private_dir, state_dir, timestamp, user_and_host};
@@ -159,12 +159,12 @@ impl Lease {
             let token = wanted.acquire_all(first, others, &planes, &mut granted).await?;
             hosts.values().for_each(|host| host.fence(Fence::new(token)));
             match claim.take(has_all).await {
-                Some(other) => Err(held(&self.cluster, &other.description(), other.left_s())),
-                None => Ok::<_, Error>(token),
+                Claimed::Held(other) => Err(held(&self.cluster, &other.description(), other.left_s())),
+                claimed => Ok::<_, Error>((token, matches!(claimed, Claimed::Taken))),
             }
         };
-        let token = match acquired.await {
-            Ok(token) => token,
+        let (token, has_object) = match acquired.await {
+            Ok(acquired) => acquired,
             Err(error) => {
                 let release = granted
                     .iter()
@@ -176,8 +176,15 @@ impl Lease {
         let hosts: Vec<Arc<dyn Host>> = hosts.values().cloned().collect();
         write_private(&self.ids, id.as_bytes())?;
         let renewal = tokio::spawn(renew(hosts.clone(), token, Arc::clone(&claim), has_all)).abort_handle();
-        self.on_hosts = Some(OnHosts { hosts, token, claim, renewal });
+        let is_partial = !has_all && !has_object && !claim.planes.is_empty();
+        self.on_hosts = Some(OnHosts { hosts, token, claim, renewal, is_partial });
         Ok(())
+    }
+
+    /// Whether an operator who reaches only other control planes could get the lease too.
+    #[must_use]
+    pub fn is_partial(&self) -> bool {
+        self.on_hosts.as_ref().is_some_and(|on_hosts| on_hosts.is_partial)
     }
 
     /// The name of this operator in the Lease object: the id of the operator's first operation.
@@ -237,6 +244,7 @@ struct OnHosts {
     token: u64,
     claim: Arc<Claim>,
     renewal: AbortHandle,
+    is_partial: bool,
 }
 
 impl std::fmt::Debug for OnHosts {
@@ -262,10 +270,10 @@ async fn renew(hosts: Vec<Arc<dyn Host>>, token: u64, claim: Arc<Claim>, has_all
         tokio::time::sleep(RENEW_EVERY).await;
         join_all(hosts.iter().map(|host| ask(host, LeaseRequest::Renew { token, seconds: SECONDS }))).await;
         // A silent control plane must not delay the next renewal on the other hosts.
-        let other = tokio::time::timeout(RENEW_EVERY, claim.take(false)).await.ok().flatten();
+        let claimed = tokio::time::timeout(RENEW_EVERY, claim.take(false)).await;
         // An operation with all control planes ignores another holder, which a restored etcd may contain. Any other
         // operation may share no host with that holder, so it gives up its token.
-        if other.is_some() && !has_all {
+        if matches!(claimed, Ok(Claimed::Held(_))) && !has_all {
             return hosts.iter().for_each(|host| host.fence(Fence::new(NO_TOKEN)));
         }
     }

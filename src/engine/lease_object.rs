@@ -99,25 +99,32 @@ pub(super) struct Claim {
     pub(super) seconds: u64,
 }
 
+/// The result of a claim.
+pub(super) enum Claimed {
+    Taken,
+    /// Another operator keeps the object.
+    Held(LeaseObject),
+    /// The API does not answer or accepts no write. The operation continues, so that it can repair the API.
+    Unavailable,
+}
+
 impl Claim {
-    /// Takes or renews the object. With `overrides`, also when another operator holds it. Returns the object when
-    /// another operator keeps it.
-    ///
-    /// The operation continues when the API does not answer or accepts no write, so that it can repair the API.
-    pub(super) async fn take(&self, overrides: bool) -> Option<LeaseObject> {
+    /// Takes or renews the object. With `overrides`, also when another operator holds it.
+    pub(super) async fn take(&self, overrides: bool) -> Claimed {
         for _ in 0..ATTEMPTS {
-            let found = LeaseObject::read(&self.planes).await?;
+            let Some(found) = LeaseObject::read(&self.planes).await else { break };
             if !overrides && found.left_s() > 0 && found.holder() != self.operator {
-                return Some(found);
+                return Claimed::Held(found);
             }
-            let now = DateTime::from_timestamp(found.now_s, 0)?.to_rfc3339_opts(SecondsFormat::Micros, true);
+            let Some(now) = DateTime::from_timestamp(found.now_s, 0) else { break };
+            let now = now.to_rfc3339_opts(SecondsFormat::Micros, true);
             let spec =
                 json!({ "holderIdentity": self.operator, "leaseDurationSeconds": self.seconds, "renewTime": now });
             if found.write(&self.description, spec).await {
-                break;
+                return Claimed::Taken;
             }
         }
-        None
+        Claimed::Unavailable
     }
 
     /// Ends the lease if this operation holds it. After a failure it expires.

@@ -100,6 +100,10 @@ async fn lease_is_granted_while_the_api_does_not_answer() {
     let mut alone = inv.clone();
     alone.hosts.retain(|host| host.name == "cp1");
     let hosts = connect(&fake, &alone).await.unwrap();
-    Lease::acquire_in(dir.path(), "lab", "reset").unwrap().enter(&inv, &hosts).await.unwrap();
-    assert_eq!(lease_object(&fake), None);
+    let mut lease = Lease::acquire_in(dir.path(), "lab", "reset").unwrap();
+    lease.enter(&inv, &hosts).await.unwrap();
+    assert_eq!((lease_object(&fake), lease.is_partial()), (None, true));
+
+    let (healthy, dir) = running().await;
+    assert!(!enter(&healthy, dir.path(), LEFT).await.unwrap().0.is_partial());
 }
