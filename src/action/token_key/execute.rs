@@ -1,6 +1,6 @@
 //! Replaces the key of service accounts on the control planes, and the tokens in the cluster.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -16,7 +16,7 @@ use crate::action::Notes;
 use crate::action::certificates::keys::RSA_BITS;
 use crate::action::execute::older_pods::restart_older;
 use crate::action::execute::{Context, content, write};
-use crate::cluster::rotation::{Behind, RotationPhase, Workloads};
+use crate::cluster::rotation::{Behind, RotationPhase, Workloads, some_names};
 use crate::cluster::token_key::{NEW_PRIVATE, NEW_PUBLIC, OLD_PUBLIC, PublicKeys, REPLACED, TokenKeyState, path};
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::node_paths::{TOKEN_KEY, TOKEN_KEY_ROTATION, TOKEN_PUBLIC_KEYS};
@@ -130,11 +130,10 @@ pub(crate) async fn replace_tokens(ctx: &Context, host: &str, workloads: Workloa
     let since = i64::try_from(since).ok().and_then(|seconds| DateTime::from_timestamp(seconds, 0));
     let since = since.ok_or_else(|| Error::failed("the time of the switch cannot be read").on(host))?;
     let pods = restart_older(ctx, host, &since.to_rfc3339_opts(SecondsFormat::Secs, true), workloads, notes).await?;
-    let left: BTreeSet<String> = pods.iter().map(Behind::words).chain(secrets.text().lines().map(Into::into)).collect();
+    let left = some_names(pods.iter().map(Behind::words).chain(secrets.text().lines().map(Into::into)));
     if left.is_empty() || workloads == Workloads::Leave {
         return write(ctx, host, &path(REPLACED), "yes\n", 0o600).await;
     }
-    let left: String = left.iter().map(|name| format!("\n  {name}")).collect();
     Err(Error::refused(format!("the old key is still accepted, because these may use its tokens:{left}"))
         .on(host)
         .hint("restart these workloads, create these Secrets again and give their clients the new tokens; then run the same command again")

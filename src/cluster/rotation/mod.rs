@@ -19,4 +19,4 @@ pub use changes::{Change, Pair, all_changes, changes, lacks, pair};
 pub use node_state::{Leaf, NodeState, node_state, resolve, rotation_probes};
 pub use phase::RotationPhase;
 pub use unfinished::{ENCRYPTION_KEY, SERVICE_ACCOUNT_KEY, continue_with, unfinished};
-pub use workloads::{Behind, Workloads, behind};
+pub use workloads::{Behind, Workloads, behind, some_names};

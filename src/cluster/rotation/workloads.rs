@@ -1,5 +1,7 @@
 //! Pods that read the CA of their service account before it contained the new one.
 
+use std::collections::BTreeSet;
+
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
@@ -39,6 +41,16 @@ impl Behind {
     }
 }
 
+/// The first names, each once and on a line of its own, and the number of the others. A control plane reported them.
+#[must_use]
+pub fn some_names(names: impl IntoIterator<Item = String>) -> String {
+    const MOST: usize = 40;
+    const LONGEST: usize = 330;
+    let names: BTreeSet<String> = names.into_iter().map(|name| name.chars().take(LONGEST).collect()).collect();
+    let more = names.len().checked_sub(MOST).filter(|more| *more > 0).map(|more| format!("and {more} more"));
+    names.into_iter().take(MOST).chain(more).map(|line| format!("\n  {line}")).collect()
+}
+
 /// The pods in the output of the probe `token-pods` that mount the CA of a service account, were created before `since`
 /// and have not ended. `since` has the format of the pods' own times, RFC 3339 in UTC.
 #[must_use]
@@ -67,6 +79,13 @@ pub fn behind(text: &str, since: &str) -> Vec<Behind> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn list_of_workloads_is_bounded() {
+        let text = some_names((0..5000).map(|n| format!("{n:04}{}", "x".repeat(5000))));
+        assert!(text.len() < 16_000 && text.ends_with("\n  and 4960 more"), "{}", text.len());
+        assert_eq!(some_names(["b", "a", "b"].map(String::from)), "\n  a\n  b");
+    }
 
     #[test]
     fn pods_with_service_account_ca_from_before_rotation_are_listed() {

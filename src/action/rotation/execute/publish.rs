@@ -1,13 +1,12 @@
 //! The part of a phase that concerns the cluster as a whole.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::read::around;
 use crate::action::execute::older_pods::restart_older;
 use crate::action::execute::{Context, write};
 use crate::action::{Notes, PublishCas};
-use crate::cluster::rotation::{Behind, ClusterCa, RotationPhase, Workloads};
+use crate::cluster::rotation::{Behind, ClusterCa, RotationPhase, Workloads, some_names};
 use crate::core::error::{Error, Result};
 use crate::host::Script;
 
@@ -41,8 +40,7 @@ async fn restart_behind(ctx: &Context, host: &str, action: &PublishCas, since: &
     if action.phase == RotationPhase::Drop || left.is_empty() || action.workloads == Workloads::Leave {
         return Ok(());
     }
-    let names: BTreeSet<String> = left.iter().map(Behind::words).collect();
-    let names: String = names.iter().map(|n| format!("\n  {n}")).collect();
+    let names = some_names(left.iter().map(Behind::words));
     Err(Error::refused(format!(
         "every node trusts both CAs, but these have pods that were created before {since} and trust only the old one:{names}"
     ))
