@@ -3,6 +3,7 @@
 mod delta;
 mod formats;
 mod full;
+mod git;
 mod once;
 mod sbom;
 mod sign;

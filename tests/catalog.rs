@@ -6,16 +6,19 @@ use std::path::Path;
 use std::process::Command;
 
 use clap::Parser as _;
-use provision::bundle::Lock;
+use provision::bundle::{Bundle, Lock, NamedBy};
 use provision::cli::args::Cli;
-use provision::inventory::{CatalogEntry, ChartFrom, as_toml, catalog, component_page, parse};
+use provision::inventory::{CatalogEntry, ChartFrom, as_toml, catalog, component_page, load, parse};
 
 use crate::support::manual::{book, same};
 use crate::support::site::{Site, text};
+use crate::support::world::{fresh, plan_ids};
 
 /// The marks in docs/src/platform.md around the table of components.
 const BEGIN: &str = "<!-- components: UPDATE_PAGES=1 writes this table -->\n";
 const END: &str = "<!-- end -->\n";
+/// The page with the images of all components.
+const IMAGES: &str = "platform/images.md";
 
 /// The registries of the catalogue's images, besides docker.io and registry.k8s.io.
 const REGISTRIES: [&str; 7] =
@@ -98,7 +101,11 @@ fn line(entry: &CatalogEntry, all: bool) -> String {
 
 /// Locks with placeholders for all images that provision requests, and returns the output.
 fn lock(site: &Site) -> String {
-    let mut known = BTreeSet::new();
+    // Each lock stops at the first missing images, so the images of the last run save most attempts.
+    let page = std::fs::read_to_string(book().join(IMAGES)).unwrap();
+    let listed = page.lines().filter_map(|row| Some(row.strip_prefix("| `")?.split_once('`')?.0.split_once('/')?.1));
+    let mut known: BTreeSet<String> = listed.filter(|image| image.contains(':')).map(str::to_owned).collect();
+    known.iter().for_each(|image| site.image(image));
     loop {
         let out = site.bundle("c", &["lock"]);
         let log = site.upstream.log();
@@ -113,25 +120,58 @@ fn lock(site: &Site) -> String {
     }
 }
 
-/// `helm pull --untar` writes such charts. The images are placeholders: this test shows that provision can make a
-/// bundle of the charts, and that their objects name no address outside the site. PROVISION_COMPONENT selects one.
-#[test]
-#[ignore = "needs the charts of the catalogue in the directory PROVISION_CHARTS"]
-fn charts_of_the_catalogue_build_a_bundle_without_external_addresses() {
-    let charts = std::env::var_os("PROVISION_CHARTS").unwrap();
-    let one = std::env::var("PROVISION_COMPONENT").ok();
+/// A site with the real helm and the charts of the directory PROVISION_CHARTS, as `helm pull --untar` writes them.
+fn site_with_charts(more: &str) -> Site {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/charts/helm.sh");
     let helm = Command::new(script).arg("4").output().unwrap();
     let helm = std::fs::read(String::from_utf8(helm.stdout).unwrap().trim()).unwrap();
-    let mut failed = Vec::new();
-    for entry in catalog().iter().filter(|entry| one.as_ref().is_none_or(|name| *name == entry.name)) {
-        let result = std::panic::catch_unwind(|| {
-            let platform = format!("\n[platform]\n{}\n", line(entry, true));
-            let site = Site::with_helm(&helm, "4.2.3", &platform);
-            let base = &site.upstream.base;
-            let more: String = REGISTRIES.iter().map(|registry| format!("\"{registry}\" = \"{base}\"\n")).collect();
-            site.edit("[sources.registries]\n", &format!("[sources.registries]\n{more}"));
-            std::os::unix::fs::symlink(&charts, site.path("charts")).unwrap();
+    let site = Site::with_helm(&helm, "4.2.3", more);
+    let base = &site.upstream.base;
+    let more: String = REGISTRIES.iter().map(|registry| format!("\"{registry}\" = \"{base}\"\n")).collect();
+    site.edit("[sources.registries]\n", &format!("[sources.registries]\n{more}"));
+    std::os::unix::fs::symlink(std::env::var_os("PROVISION_CHARTS").unwrap(), site.path("charts")).unwrap();
+    site
+}
+
+/// The heading of a component on the page of images.
+fn heading(entry: &CatalogEntry) -> String {
+    format!("\n## {} {}\n", entry.name, entry.version)
+}
+
+/// The table with the images of a component, and why the bundle has each of them.
+fn images(entry: &CatalogEntry, lock: &Lock) -> String {
+    let mut rows = BTreeMap::new();
+    for named in lock.charts.iter().flat_map(|chart| &chart.named) {
+        let why = match named.by {
+            NamedBy::Container => "a container".to_owned(),
+            NamedBy::Inventory | NamedBy::Table => "the component starts it".to_owned(),
+            NamedBy::Possible => format!("named in {}", named.object),
+            NamedBy::Dismissed => format!("**not in the bundle**: {}", named.reason.as_deref().unwrap_or("dismissed")),
+        };
+        rows.entry(&named.image).or_insert_with(BTreeSet::new).insert((named.by, why));
+    }
+    let rows = rows.iter().map(|(image, why)| format!("| `{image}` | {} |\n", why.first().unwrap().1));
+    format!("{}\n| Image | Why |\n|---|---|\n{}", heading(entry), rows.collect::<String>())
+}
+
+#[test]
+fn page_of_images_has_the_current_version_of_every_component() {
+    let page = std::fs::read_to_string(book().join(IMAGES)).unwrap();
+    let missing: Vec<String> = catalog().iter().map(heading).filter(|heading| !page.contains(heading)).collect();
+    assert!(missing.is_empty(), "run the tests with PROVISION_CHARTS and UPDATE_PAGES=1 for {missing:?}");
+}
+
+/// The images are placeholders: this test shows that provision can make a bundle of the charts, and that their objects
+/// name no address outside the site. PROVISION_COMPONENT selects components, separated by commas.
+#[test]
+#[ignore = "needs the charts of the catalogue in the directory PROVISION_CHARTS"]
+fn charts_of_the_catalogue_build_a_bundle_without_external_addresses() {
+    let chosen = std::env::var("PROVISION_COMPONENT").ok();
+    let old = std::fs::read_to_string(book().join(IMAGES)).unwrap();
+    let (mut page, mut failed) = (old.split("\n## ").next().unwrap().to_owned(), Vec::new());
+    for entry in catalog() {
+        let bundled = || {
+            let site = site_with_charts(&format!("\n[platform]\n{}\n", line(entry, true)));
             let said = lock(&site);
             let lock = Lock::load(&site.path("bundle.lock.toml")).unwrap();
             println!("{}: {} charts\n{said}", entry.name, lock.charts.len());
@@ -139,10 +179,92 @@ fn charts_of_the_catalogue_build_a_bundle_without_external_addresses() {
             site.ok("c", &["verify", "bundle", "-i", "inventory.toml", "--egress"]);
             site.edit(&line(entry, true), &line(entry, false));
             site.ok("c", &["verify", "bundle", "-i", "inventory.toml", "--egress"]);
-        });
-        if result.is_err() {
-            failed.push(entry.name.as_str());
-        }
+            images(entry, &lock)
+        };
+        let is_chosen = chosen.as_ref().is_none_or(|names| names.split(',').any(|name| name == entry.name));
+        let table = is_chosen.then(|| std::panic::catch_unwind(bundled).map_err(|_| failed.push(&entry.name)).ok());
+        let before = || Some(heading(entry) + old.split_once(&heading(entry))?.1.split("\n## ").next()?);
+        page += &table.flatten().or_else(before).unwrap_or_default();
     }
+    same(&book().join(IMAGES), &page);
     assert!(failed.is_empty(), "{failed:?}");
+}
+
+/// The inventory of `init --profile production` with the defaults of all other layers, and with the sources of the site.
+fn production(site: &Site) -> toml::Table {
+    let read = |name: &str| std::fs::read_to_string(site.path(name)).unwrap().parse::<toml::Table>().unwrap();
+    let mut init = Command::new(env!("CARGO_BIN_EXE_provision"));
+    let out = init.current_dir(site.path("")).args(["init", "--profile", "production", "new"]).output().unwrap();
+    assert!(out.status.success(), "{}", text(&out));
+    std::fs::rename(site.path("new/encryption.yaml"), site.path("encryption.yaml")).unwrap();
+    let mut all = read("new/inventory.toml");
+    all.extend(read("inventory.toml").into_iter().filter(|(key, _)| key != "hosts"));
+    let platform = all["platform"].as_table_mut().unwrap();
+    // The default registry is the built-in one, and two layers have a second default.
+    let is_first = |entry: &CatalogEntry| catalog().iter().find(|first| first.layer == entry.layer) == Some(entry);
+    let is_default =
+        |e: &&CatalogEntry| (is_first(e) && e.layer != "registry") || ["descheduler", "loki"].contains(&&*e.name);
+    for entry in catalog().iter().filter(is_default) {
+        let mut component = line(entry, false).parse::<toml::Table>().unwrap().remove(&entry.layer).unwrap();
+        let mut others = match platform.remove(&entry.layer) {
+            Some(toml::Value::Array(others)) => others,
+            Some(toml::Value::Table(settings)) => {
+                component.as_table_mut().unwrap().extend(settings);
+                Vec::new()
+            }
+            name => {
+                assert!(name.is_none_or(|name| name.as_str() == Some(&entry.name)), "{}", entry.layer);
+                Vec::new()
+            }
+        };
+        others.push(component);
+        platform.insert(entry.layer.clone(), others.into());
+    }
+    platform.insert("isolated_namespaces".into(), vec!["shop"].into());
+    all
+}
+
+/// All defaults together: each chart is rendered with the APIs of those before it. The hosts are simulated.
+#[tokio::test(start_paused = true)]
+#[ignore = "needs the charts of the catalogue in the directory PROVISION_CHARTS"]
+async fn production_platform_is_locked_built_closed_and_planned_as_a_whole() {
+    let site = site_with_charts("");
+    std::fs::write(site.path("inventory.toml"), production(&site).to_string()).unwrap();
+    println!("{}", lock(&site));
+    site.ok("c", &["build"]);
+    site.ok("c", &["verify", "bundle", "-i", "inventory.toml", "--egress"]);
+    let loaded = load(&site.path("inventory.toml")).unwrap();
+    assert_eq!(loaded.warnings, []);
+    let (inv, bundle) = (loaded.inventory, Bundle::open(&site.path("bundle")).unwrap());
+    let ids = plan_ids(&fresh(&inv, bundle.manifest()), &inv, bundle.manifest()).await.unwrap();
+    let releases: Vec<&str> = ids.iter().filter_map(|id| id.strip_prefix("addons/cp-1/release-")).collect();
+    println!("{} steps, {} components, the releases {releases:?}", ids.len(), inv.platform.entries().count());
+    assert_eq!((releases.len(), releases[0]), (inv.charts.len(), "kube-system.cilium"));
+}
+
+#[test]
+fn own_catalogue_is_checked_listed_and_replaces_built_in_components() {
+    let site = Site::new();
+    let run = |args: &[&str]| {
+        let out = Command::new(env!("CARGO_BIN_EXE_provision")).current_dir(site.path("")).args(args).output().unwrap();
+        (out.status.code().unwrap(), text(&out))
+    };
+    site.edit("[[hosts]]", "[platform]\ncatalog = \"own\"\ningress = \"traefik\"\n[[hosts]]");
+    assert!(run(&["validate"]).1.contains("there is no own beside the inventory"));
+
+    std::fs::create_dir(site.path("own")).unwrap();
+    assert_eq!(run(&["catalog", "check", "own"]).0, 3);
+    let own = include_str!("../bundles/catalog/traefik.toml").replace("41.3.0", "99.0.0");
+    std::fs::write(site.path("own/traefik.toml"), &own).unwrap();
+    assert_eq!(run(&["catalog", "check", "own"]), (0, "traefik: valid; it replaces the built-in component\n".into()));
+    let listed = run(&["catalog", "list", "--dir", "own"]).1;
+    assert!(listed.contains("99.0.0") && !listed.contains("41.3.0"), "{listed}");
+    let charts = load(&site.path("inventory.toml")).unwrap().inventory.charts;
+    assert_eq!(charts[0].version.as_deref(), Some("99.0.0"));
+
+    std::fs::write(site.path("own/traefik.toml"), own.replace("@replicas@", "@replica@")).unwrap();
+    for args in [&["validate"][..], &["catalog", "check", "own"]] {
+        let (code, said) = run(args);
+        assert!(code == 3 && said.contains("own/traefik.toml:22:23"), "{said}");
+    }
 }

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::execute::Context;
 use super::{Notes, Spec};
-use crate::cluster::state::upgrade::VERIFY_NAMESPACE;
 use crate::core::error::Result;
+use crate::core::kubernetes::VERIFY_NAMESPACE;
 use crate::host::{Answer, Probe, Query};
 
 /// Run a test pod on every node, and send requests between all of them over the pod network.
@@ -19,6 +19,9 @@ pub struct TestPodNetwork {
     pub image: String,
     /// The names of the nodes.
     pub nodes: Vec<String>,
+    /// Whether to test also that a network policy blocks the requests.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub policies: bool,
     /// The timeout in seconds.
     pub timeout_s: u64,
 }
@@ -26,7 +29,8 @@ pub struct TestPodNetwork {
 #[async_trait]
 impl Spec for TestPodNetwork {
     fn title(&self) -> String {
-        format!("test the pod network on {} nodes", self.nodes.len())
+        let what = if self.policies { "pod network and policies" } else { "the pod network" };
+        format!("test {what} on {} nodes", self.nodes.len())
     }
     fn probes(&self) -> Vec<Probe> {
         vec![Query::Namespace.probe(&[VERIFY_NAMESPACE])]

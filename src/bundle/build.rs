@@ -12,6 +12,7 @@ use super::charts::{add_addons, addons};
 use super::documents::{Maker, write_documents};
 use super::form::{Form, Output, claim, staged};
 use super::full::Writing as _;
+use super::git::add_git;
 use super::layout::{artifact_manifest, index, listed};
 use super::lock::is_archive;
 use super::lockfile::{Lock, LockedFile, LockedImage};
@@ -63,6 +64,7 @@ pub async fn build(
     .await?;
     artifacts.extend(images);
     artifacts.extend(add_addons(&partial, &registries, lock, sink.as_ref()).await?);
+    artifacts.extend(add_git(&partial, &lock.git, sink.as_ref()).await?);
     artifacts.extend(add_packages(&partial, &registries.web, &lock.packages, concurrency, sink.as_ref()).await?);
     add_signatures(&partial, &registries, lock, &mut artifacts, sink.as_ref()).await?;
     let lock_digest = lock.digest()?;
@@ -73,6 +75,7 @@ pub async fn build(
         serial: lock.serial,
         artifacts,
         addons: addons(lock),
+        git: lock.git.clone(),
     };
     let canonical = manifest.to_canonical_json();
     manifest = serde_json::from_str(&canonical).context(|| "failed to read bundle.json back".into())?;

@@ -12,7 +12,7 @@ use crate::core::nearest::nearest;
 use crate::inventory::{Inventory, PackageKind};
 
 /// The names that select all parts of a kind.
-const KINDS: [&str; 5] = ["files", "images", "charts", "manifests", "packages"];
+const KINDS: [&str; 6] = ["files", "images", "charts", "manifests", "git", "packages"];
 
 /// Parts of a lock by name.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -25,6 +25,8 @@ pub(super) struct Parts {
     pub(super) charts: BTreeSet<(String, String)>,
     /// Names of raw manifests.
     pub(super) manifests: BTreeSet<String>,
+    /// Names of git repositories.
+    pub(super) git: BTreeSet<String>,
     /// Types of packages.
     pub(super) packages: BTreeSet<PackageKind>,
 }
@@ -37,6 +39,7 @@ impl Parts {
             images: lock.images.iter().map(|i| i.name.clone()).collect(),
             charts: lock.charts.iter().map(|c| (c.namespace.clone(), c.name.clone())).collect(),
             manifests: lock.manifests.iter().map(|m| m.name.clone()).collect(),
+            git: lock.git.iter().map(|g| g.name.clone()).collect(),
             packages: lock.packages.iter().map(|p| p.kind).collect(),
         }
     }
@@ -51,6 +54,7 @@ impl Parts {
             images: images.iter().cloned().chain(added.filter_map(|i| full_name(i))).collect(),
             charts: inv.charts.iter().map(|c| (c.namespace.clone(), c.name.clone())).collect(),
             manifests: inv.manifests.iter().map(|m| m.name.clone()).collect(),
+            git: inv.git.iter().map(|g| g.name.clone()).collect(),
             packages: inv.packages.repository.iter().map(|r| r.kind).collect(),
         }
     }
@@ -61,6 +65,7 @@ impl Parts {
         self.images.extend(other.images);
         self.charts.extend(other.charts);
         self.manifests.extend(other.manifests);
+        self.git.extend(other.git);
         self.packages.extend(other.packages);
         self
     }
@@ -79,6 +84,7 @@ impl Parts {
             images: self.images.iter().filter(|i| is_image(i)).cloned().collect(),
             charts: self.charts.iter().filter(|c| is_chart(c)).cloned().collect(),
             manifests: self.manifests.iter().filter(|m| *m == name).cloned().collect(),
+            git: self.git.iter().filter(|g| *g == name).cloned().collect(),
             packages: self.packages.iter().copied().filter(|k| k.as_str() == name).collect(),
         };
         if found.is_empty() { self.of_kind(name) } else { found }
@@ -91,6 +97,7 @@ impl Parts {
             "images" => Self { images: all.images, ..Self::default() },
             "charts" => Self { charts: all.charts, ..Self::default() },
             "manifests" => Self { manifests: all.manifests, ..Self::default() },
+            "git" => Self { git: all.git, ..Self::default() },
             "packages" => Self { packages: all.packages, ..Self::default() },
             _ => Self::default(),
         }
@@ -125,7 +132,7 @@ fn unknown(known: &Parts, lock: &Lock, inv: &Inventory, name: &str) -> Error {
     }
     let mut all: BTreeSet<&str> = known.files.iter().chain(&known.images).map(String::as_str).collect();
     all.extend(known.charts.iter().map(|(_, name)| name.as_str()));
-    all.extend(known.manifests.iter().map(String::as_str));
+    all.extend(known.manifests.iter().chain(&known.git).map(String::as_str));
     all.extend(known.packages.iter().map(|k| k.as_str()));
     let all: Vec<&str> = all.into_iter().collect();
     let error = Error::invalid(format!(

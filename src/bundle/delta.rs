@@ -71,6 +71,7 @@ fn of_manifest(manifest: &BundleManifest) -> BTreeSet<Digest> {
 fn of_lock(lock: &Lock, manifest: &BundleManifest) -> BTreeSet<Digest> {
     let files = lock.files.iter().map(|f| &f.sha256).chain(lock.packages.iter().map(|p| &p.sha256));
     let addons = lock.charts.iter().map(|c| &c.sha256).chain(lock.manifests.iter().map(|m| &m.sha256));
+    let addons = addons.chain(lock.git.iter().map(|g| &g.sha256));
     let signatures = lock.signatures.iter().map(|s| &s.sha256);
     let pinned: BTreeSet<&Digest> =
         files.chain(addons).chain(signatures).chain(lock.images.iter().flat_map(|i| i.manifests.values())).collect();

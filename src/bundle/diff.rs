@@ -148,6 +148,7 @@ fn of_lock(lock: &Lock) -> Vec<(Key, Entry)> {
     let charts = lock.charts.iter().filter(|c| seen.insert((&c.chart, &c.version, &c.sha256)));
     let charts: Vec<_> = charts.map(|c| pinned(ArtifactKind::Chart, &c.chart, &c.version, &c.sha256)).collect();
     let manifests = lock.manifests.iter().map(|m| pinned(ArtifactKind::Manifest, &m.name, m.sha256.short(), &m.sha256));
+    let git = lock.git.iter().map(|g| pinned(ArtifactKind::Git, &g.name, g.sha256.short(), &g.sha256));
     let packages = lock.packages.iter().map(|p| {
         let entry = Entry { version: p.version.clone(), digest: p.sha256.clone(), size: None };
         ((ArtifactKind::Package, package_name(p.kind, &p.name), p.arch.as_str().to_owned()), entry)
@@ -164,7 +165,7 @@ fn of_lock(lock: &Lock) -> Vec<(Key, Entry)> {
         ((ArtifactKind::Signature, name.to_owned(), arch_name(arch).to_owned()), entry)
     });
     let signatures: Vec<_> = signatures.collect();
-    files.chain(images).chain(charts).chain(manifests).chain(packages).chain(signatures).collect()
+    files.chain(images).chain(charts).chain(manifests).chain(git).chain(packages).chain(signatures).collect()
 }
 
 /// Splits the full name of an image into name and tag, or name and digest.

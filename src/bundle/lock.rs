@@ -9,6 +9,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use super::charts::{Selection, lock_addons};
 use super::checksum::find_checksum;
 use super::fetch::fetch;
+use super::git::lock_git;
 use super::limit::MAX_TEXT;
 use super::lockfile::{LOCK_FORMAT, Lock, LockedFile, LockedImage};
 use super::manifest::ArtifactKind;
@@ -50,6 +51,7 @@ pub async fn lock(inv: &Inventory, sink: Arc<dyn Sink>) -> Result<Lock> {
         images,
         charts: addons.charts,
         manifests: addons.manifests,
+        git: lock_git(&inv.git, sink.as_ref()).await?,
         packages: Vec::new(),
         signatures: Vec::new(),
     };

@@ -8,7 +8,7 @@ use chrono::{Datelike as _, NaiveDate};
 use serde::{Deserialize, Serialize};
 
 use super::limit::read_text;
-use super::manifest::{ArtifactKind, NamedImage, is_zero};
+use super::manifest::{ArtifactKind, LockedGit, NamedImage, is_zero};
 use super::os_packages::LockedPackage;
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
@@ -40,6 +40,9 @@ pub struct Lock {
     /// Raw manifests.
     #[serde(rename = "manifest", default, skip_serializing_if = "Vec::is_empty")]
     pub manifests: Vec<LockedManifest>,
+    /// git repositories.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub git: Vec<LockedGit>,
     /// Packages of the operating system.
     #[serde(rename = "package", default, skip_serializing_if = "Vec::is_empty")]
     pub packages: Vec<LockedPackage>,
@@ -207,6 +210,7 @@ impl Lock {
         self.charts.sort_by(|a, b| (&a.namespace, &a.name).cmp(&(&b.namespace, &b.name)));
         self.manifests.sort_by(|a, b| a.name.cmp(&b.name));
         self.packages.sort_by(|a, b| (a.kind, &a.name, a.arch).cmp(&(b.kind, &b.name, b.arch)));
+        self.git.sort();
         self.signatures.sort();
     }
 

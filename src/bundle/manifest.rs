@@ -1,5 +1,6 @@
 //! `bundle.json`, the manifest of a bundle. [`BundleManifest::to_canonical_json`] writes its only valid form.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -29,6 +30,9 @@ pub struct BundleManifest {
     /// The charts and raw manifests to install on the cluster, with the images that they need.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub addons: Vec<Addon>,
+    /// The git repositories with their commits, sorted by name.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub git: Vec<LockedGit>,
 }
 
 /// A chart or raw manifest of the inventory to install on the cluster.
@@ -56,6 +60,20 @@ pub struct Addon {
     /// What refers to each image, sorted. Bundles of earlier versions do not have it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub named: Vec<NamedImage>,
+}
+
+/// A locked git repository.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct LockedGit {
+    /// Its name in the inventory.
+    pub name: String,
+    /// Its URL.
+    pub url: String,
+    /// The digest of its file in the bundle.
+    pub sha256: Digest,
+    /// The id of the commit or annotated tag, by the full name of each branch and tag.
+    pub refs: BTreeMap<String, String>,
 }
 
 /// A reference to an image in a chart, manifest or inventory.
@@ -123,6 +141,8 @@ pub enum ArtifactKind {
     Manifest,
     /// A package of the operating system (deb, rpm), or an index of such packages.
     Package,
+    /// A git repository.
+    Git,
     /// Any other file.
     File,
     /// A signature by an upstream project: of a file, with the name of that file, or of an image, with the name that

@@ -13,6 +13,7 @@ mod documents;
 mod fetch;
 mod form;
 mod full;
+mod git;
 mod inspect;
 mod known;
 mod layout;
@@ -49,8 +50,8 @@ pub use build::build;
 pub use cache::cache_dir;
 pub(crate) use charts::check_yaml;
 pub use charts::{
-    Copies, Naming, Outside, Pods, Resources, Toleration, Why, addon_gaps, addon_inputs, chart_warnings, egress,
-    keep_local, known_addons, naming, requests, why,
+    ByRelease, Copies, Naming, Outside, Pods, Resources, Toleration, Why, addon_gaps, addon_inputs, chart_warnings,
+    egress, keep_local, known_addons, naming, release_changes, requests, why,
 };
 pub use checksum::find_checksum;
 pub use delta::{delta, merge};
@@ -59,6 +60,7 @@ pub use diff::{Change, Diff, Entry as DiffEntry, diff};
 pub use documents::{Maker, image_labels, write_documents};
 pub use form::{Form, Output, Written, parse_size};
 pub(crate) use full::Writing;
+pub use git::push_git;
 pub(crate) use inspect::human;
 pub use inspect::{Contents, Entry, Group, INSPECT_FORMAT, Totals, contents, html, text};
 pub use known::Known;
@@ -68,7 +70,8 @@ pub use licences::{Labels, Licence, LicenceBasis, NO_ASSERTION, licence};
 pub use lock::lock;
 pub use lockfile::{LOCK_FORMAT, Lock, LockedChart, LockedFile, LockedImage, LockedManifest, LockedSignature};
 pub use manifest::{
-    Addon, Artifact, ArtifactKind, BUNDLE_FORMAT, BlobRef, BundleManifest, Member, NamedBy, NamedImage, Verified,
+    Addon, Artifact, ArtifactKind, BUNDLE_FORMAT, BlobRef, BundleManifest, LockedGit, Member, NamedBy, NamedImage,
+    Verified,
 };
 pub use pack::pack;
 pub use program::{ProgramCopy, keep_program};

@@ -23,8 +23,9 @@ const LOCK_AGAIN: &str = "run `provision bundle lock` without --update to create
 /// - an image, with or without its tag
 /// - the release of a chart, also as NAMESPACE/NAME
 /// - a raw manifest
+/// - a git repository
 /// - `deb` or `rpm`, for all packages of that type, which are resolved together
-/// - `files`, `images`, `charts`, `manifests` or `packages`, for all parts of that kind
+/// - `files`, `images`, `charts`, `manifests`, `git` or `packages`, for all parts of that kind
 ///
 /// Images that a new kubeadm, chart or manifest needs are locked too, and helm for the first chart. A chart is locked
 /// again when the API versions that precede it have changed. Images that are no longer needed remain until
@@ -83,6 +84,10 @@ pub async fn relock(
     lock.manifests.retain(|m| !chosen.manifests.contains(&m.name));
     lock.manifests.extend(addons.manifests);
 
+    all_requested(&chosen.git, asked.git.iter().map(|g| g.name.clone()))?;
+    lock.git.retain(|g| !chosen.git.contains(&g.name));
+    lock.git.extend(super::git::lock_git(&asked.git, sink.as_ref()).await?);
+
     lock.images.retain(|i| !chosen.images.contains(&i.name));
     needed.extend(chosen.images);
     needed.retain(|name| !lock.images.iter().any(|i| i.name == *name));
@@ -106,11 +111,12 @@ pub async fn relock(
     Ok(lock)
 }
 
-/// The inventory with only the chosen charts, manifests and package repositories.
+/// The inventory with only the chosen charts, manifests, git repositories and package repositories.
 fn narrowed(inv: &Inventory, chosen: &Parts) -> Inventory {
     let mut asked = inv.clone();
     asked.charts.retain(|c| chosen.charts.contains(&(c.namespace.clone(), c.name.clone())));
     asked.manifests.retain(|m| chosen.manifests.contains(&m.name));
+    asked.git.retain(|g| chosen.git.contains(&g.name));
     asked.packages.repository.retain(|r| chosen.packages.contains(&r.kind));
     asked
 }

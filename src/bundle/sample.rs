@@ -40,6 +40,7 @@ pub(super) fn manifest() -> BundleManifest {
         kubernetes: "1.36.2".into(),
         lock: Digest::of(b"lock"),
         serial: 0,
+        git: Vec::new(),
         artifacts: artifacts.map(|(kind, name, version)| artifact(kind, name, version)).into(),
         addons: Vec::new(),
     }

@@ -163,6 +163,7 @@ pub fn closure(inv: &Inventory, manifest: &BundleManifest) -> Vec<String> {
         }
     }
     missing.extend(missing_packages(inv, manifest));
+    missing.extend(super::git::missing_git(inv, manifest));
     missing
 }
 

@@ -14,6 +14,7 @@ use crate::core::error::{Error, Result};
 use crate::engine::Lease;
 use crate::inventory::Inventory;
 use crate::ops::SavedPlan;
+use crate::ops::{describe_upgrades, undescribed};
 use crate::plan::{Plan, render, render_drift};
 use crate::report::Format;
 
@@ -40,7 +41,7 @@ async fn applied(inputs: &Inputs, saved: Option<&Path>, shown: Shown, global: &G
     let mut lease = Lease::acquire(&inv.cluster.name, "apply")?;
     let hosts = connect(&inv.machines(), global).await?;
     enter(&mut lease, &inv, &hosts, global).await?;
-    let plan = survey(&inv, &bundle, &hosts, global).await?;
+    let mut plan = survey(&inv, &bundle, &hosts, global).await?;
     if let Some(saved) = &saved {
         refuse_stale(&saved.plan, &plan)?;
     }
@@ -54,6 +55,7 @@ async fn applied(inputs: &Inputs, saved: Option<&Path>, shown: Shown, global: &G
         return Ok(ExitCode::SUCCESS);
     }
     if shown.plan {
+        describe_upgrades(&inv, &bundle, &hosts, &mut plan).await;
         print_text(global, &render(&plan, global.verbose));
     }
     if shown.asks {
@@ -108,7 +110,7 @@ fn refuse_stale(saved: &Plan, now: &Plan) -> Result<()> {
             changed.push(format!("host {name}"));
         }
     }
-    if changed.is_empty() && saved.steps == now.steps {
+    if changed.is_empty() && undescribed(&saved.steps) == now.steps {
         return Ok(());
     }
     if changed.is_empty() {

@@ -15,7 +15,7 @@ use super::args_plan::{PlanCommand, Request};
 use crate::core::Approval;
 use crate::report::Format;
 
-pub use super::args_registry::{Push, Serve};
+pub use super::args_registry::{Push, PushGit, Serve};
 
 /// Build offline bundles, and install highly available kubeadm clusters on Linux hosts over SSH.
 #[derive(Debug, Parser)]
@@ -231,8 +231,8 @@ pub enum BundleCommand {
         /// The lock
         #[arg(short, long, value_name = "FILE", default_value = "bundle.lock.toml")]
         lock: PathBuf,
-        /// Add or update only this file, image, chart, manifest or set of packages (deb, rpm), or all `files`,
-        /// `images`, `charts`, `manifests` or `packages`, and keep every other pin; repeat it for several
+        /// Add or update only this file, image, chart, manifest, git repository or set of packages (deb, rpm), or all
+        /// `files`, `images`, `charts`, `manifests`, `git` or `packages`, and keep every other pin; repeat it for several
         #[arg(long, value_name = "NAME")]
         update: Vec<String>,
         /// Accept expired metadata and keys of package repositories
@@ -357,6 +357,8 @@ pub enum BundleCommand {
     },
     /// Push the content of a bundle to a registry
     Push(Push),
+    /// Push a git repository of a bundle to a git server
+    PushGit(PushGit),
     /// List every artifact with size, source, licence, and how it was verified
     Inspect {
         /// The bundle; with --why also a lock

@@ -1,4 +1,4 @@
-//! The arguments of `provision serve` and `provision bundle push`.
+//! The arguments of `provision serve`, `provision bundle push` and `provision bundle push-git`.
 
 use std::path::PathBuf;
 
@@ -69,4 +69,22 @@ pub struct Push {
     /// Push raw manifests too, which may contain Secrets
     #[arg(long)]
     pub manifests: bool,
+}
+
+/// `provision bundle push-git`
+#[derive(Debug, Clone, Args)]
+pub struct PushGit {
+    /// The name of the repository in the bundle
+    pub name: String,
+    /// The URL of the repository on the server; git logs in with its own configuration
+    pub url: String,
+    /// The bundle
+    #[arg(short, long, value_name = "BUNDLE", env = "PROVISION_BUNDLE")]
+    pub bundle: PathBuf,
+    /// Refuse a bundle that lacks signatures or content that this inventory specifies
+    #[arg(short, long, value_name = "FILE")]
+    pub inventory: Option<PathBuf>,
+    /// Replace tags and branches that have other commits on the server
+    #[arg(long)]
+    pub force: bool,
 }

@@ -54,6 +54,7 @@ pub(super) async fn bundle(command: BundleCommand, global: &Global) -> Result<Ex
             bundle_sign::sign(&bundle, &key, &password, expires, global).await?;
         }
         BundleCommand::Push(args) => return super::bundle_push::push(&args, global).await,
+        BundleCommand::PushGit(args) => super::bundle_push::push_git(&args).await?,
         BundleCommand::Inspect { bundle, why: Some(image), html: _ } => {
             super::bundle_inspect::why(&bundle, &image, global.format)?;
         }

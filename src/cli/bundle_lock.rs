@@ -42,6 +42,7 @@ pub(super) async fn lock(
     let more: String = [
         ("charts", made.charts.len()),
         ("manifests", made.manifests.len()),
+        ("git repositories", made.git.len()),
         ("packages", made.packages.len()),
         ("upstream signatures", made.signatures.len()),
     ]

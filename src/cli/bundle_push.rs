@@ -1,8 +1,8 @@
-//! `provision bundle push`
+//! `provision bundle push` and `provision bundle push-git`
 
 use std::process::ExitCode;
 
-use super::args::{Global, Push};
+use super::args::{Global, Push, PushGit};
 use super::progress::sink;
 use super::survey::open_for;
 use crate::core::error::{Error, Kind, Result};
@@ -43,4 +43,12 @@ pub(super) async fn push(args: &Push, global: &Global) -> Result<ExitCode> {
         done.manifests
     );
     Ok(ExitCode::SUCCESS)
+}
+
+pub(super) async fn push_git(args: &PushGit) -> Result<()> {
+    let bundle = open_for(&args.bundle, args.inventory.as_deref())?;
+    for (name, id) in crate::bundle::push_git(&bundle, &args.name, &args.url, args.force).await? {
+        println!("{name} is {id}");
+    }
+    Ok(())
 }

@@ -1,31 +1,81 @@
 //! `provision catalog`: the components of `[platform]`
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use super::args::Global;
+use super::args_catalog::OwnCatalog;
 use super::bundle_inspect::write_whole;
 use crate::core::error::{Context as _, Error, Kind, Result};
 use crate::core::nearest::nearest;
-use crate::inventory::{CatalogEntry, DASHBOARDS, RULES, as_toml, catalog, component_line};
+use crate::inventory::{
+    CatalogEntry, DASHBOARDS, RULES, as_toml, catalog, component_line, read_component, render_for_stderr,
+};
 use crate::report::Format;
 
-pub(super) fn list(global: &Global) -> Result<ExitCode> {
+/// Reads all components in a directory.
+///
+/// Errors (`Invalid`): it has none, or a file has problems. The report contains those of all files.
+fn read_all(dir: &Path) -> Result<Vec<CatalogEntry>> {
+    let unreadable = |path: &Path, e| Error::invalid(format!("failed to read {}", path.display())).source(e);
+    let files = std::fs::read_dir(dir).and_then(|all| all.map(|file| Ok(file?.path())).collect());
+    let mut files: Vec<PathBuf> = files.map_err(|e| unreadable(dir, e))?;
+    files.retain(|file| file.extension().is_some_and(|ending| ending == "toml"));
+    files.sort();
+    let (mut entries, mut reports) = (Vec::new(), Vec::new());
+    for file in &files {
+        let text = std::fs::read_to_string(file).map_err(|e| unreadable(file, e))?;
+        match read_component(&file.file_stem().unwrap_or_default().to_string_lossy(), &text) {
+            Ok(entry) => entries.push(entry),
+            Err(problems) => reports.push(render_for_stderr(&file.display().to_string(), &text, &problems)),
+        }
+    }
+    if !reports.is_empty() {
+        let what = format!("{} of {} components in {} have problems", reports.len(), files.len(), dir.display());
+        return Err(Error::invalid(what).diagnostics(reports.join("\n")));
+    }
+    if entries.is_empty() {
+        return Err(Error::invalid(format!("{} has no components", dir.display()))
+            .hint("name the directory with the files NAME.toml"));
+    }
+    Ok(entries)
+}
+
+/// The built-in components, followed by the user's own, which replace those of the same name.
+fn components(own: &OwnCatalog) -> Result<Vec<CatalogEntry>> {
+    let own = own.dir.as_deref().map(read_all).transpose()?.unwrap_or_default();
+    let mut all = catalog().to_vec();
+    all.retain(|entry| !own.iter().any(|other| other.name == entry.name));
+    all.extend(own);
+    Ok(all)
+}
+
+pub(super) fn check(dir: &Path) -> Result<ExitCode> {
+    for entry in read_all(dir)? {
+        let is_built_in = catalog().iter().any(|other| other.name == entry.name);
+        println!("{}: valid{}", entry.name, if is_built_in { "; it replaces the built-in component" } else { "" });
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+pub(super) fn list(own: &OwnCatalog, global: &Global) -> Result<ExitCode> {
+    let all = components(own)?;
     if global.format == Format::Json {
-        println!("{}", json(catalog())?);
+        println!("{}", json(&all)?);
         return Ok(ExitCode::SUCCESS);
     }
-    let width = |of: fn(&CatalogEntry) -> &str| catalog().iter().map(|entry| of(entry).len()).max().unwrap_or(0);
+    let width = |of: fn(&CatalogEntry) -> &str| all.iter().map(|entry| of(entry).len()).max().unwrap_or(0);
     let (layers, names, versions) = (width(|e| &e.layer), width(|e| &e.name), width(|e| &e.version));
-    for CatalogEntry { layer, name, version, title, .. } in catalog() {
+    for CatalogEntry { layer, name, version, title, .. } in &all {
         println!("{layer:layers$}  {name:names$}  {version:versions$}  {title}");
     }
     Ok(ExitCode::SUCCESS)
 }
 
-pub(super) fn show(name: &str, global: &Global) -> Result<ExitCode> {
-    let names: Vec<&str> = catalog().iter().map(|entry| entry.name.as_str()).collect();
-    let entry = catalog().iter().find(|entry| entry.name == name).ok_or_else(|| {
+pub(super) fn show(name: &str, own: &OwnCatalog, global: &Global) -> Result<ExitCode> {
+    let all = components(own)?;
+    let names: Vec<&str> = all.iter().map(|entry| entry.name.as_str()).collect();
+    let entry = all.iter().find(|entry| entry.name == name).ok_or_else(|| {
         let near = nearest(name, &names).map_or_else(|| names.join(", "), |near| format!("did you mean {near}?"));
         Error::new(Kind::Usage, format!("the catalogue has no component {name}")).hint(near)
     })?;
@@ -56,9 +106,8 @@ fn text(entry: &CatalogEntry) -> String {
     let CatalogEntry { name, title, licence, namespace, version, kubernetes_from, tested, .. } = entry;
     let mut text = format!(
         "{name}: {title}\nchart {version} in the namespace {namespace}, Kubernetes 1.{kubernetes_from} or later, {licence}\n\
-         tested on {}: {}\n\n[platform]\n{}\n",
-        tested.on,
-        tested.state.words(),
+         tested {}\n\n[platform]\n{}\n",
+        tested.words(),
         component_line(entry)
     );
     if !entry.settings.is_empty() {

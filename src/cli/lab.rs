@@ -183,6 +183,7 @@ mod tests {
             kubernetes: "1.36.2".into(),
             lock: digest.clone(),
             serial: 0,
+            git: Vec::new(),
             artifacts: vec![kubectl],
             addons: Vec::new(),
         };

@@ -26,6 +26,7 @@ pub(super) async fn plan(
     let bundle = open_bundle(&bundle_of(inputs)?, &inv)?;
     let hosts = connect(&inv.machines(), global).await?;
     let mut found = survey(&inv, &bundle, &hosts, global).await?;
+    crate::ops::describe_upgrades(&inv, &bundle, &hosts, &mut found).await;
     found.change = request.change()?;
     let json = || serde_json::to_string_pretty(&found).context(|| "failed to write the plan".into());
     if let Some(out) = out {

@@ -32,8 +32,9 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
     let result = runtime.block_on(async move {
         match cli.command {
             Command::Init { dir, profile } => init::init(&dir, profile).map(|()| ExitCode::SUCCESS),
-            Command::Catalog(CatalogCommand::List) => catalog::list(&global),
-            Command::Catalog(CatalogCommand::Show { name }) => catalog::show(&name, &global),
+            Command::Catalog(CatalogCommand::List(own)) => catalog::list(&own, &global),
+            Command::Catalog(CatalogCommand::Show { name, own }) => catalog::show(&name, &own, &global),
+            Command::Catalog(CatalogCommand::Check { dir }) => catalog::check(&dir),
             Command::Catalog(CatalogCommand::Rules { dir }) => catalog::rules(&dir),
             Command::Validate(i) => {
                 validate::validate(&i.inventory, global.format == Format::Json).map(|()| ExitCode::SUCCESS)

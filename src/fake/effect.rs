@@ -15,7 +15,7 @@ pub(super) fn broken(code: u32, text: impl Into<String>) -> Output {
 }
 
 /// Scripts that write nothing to the disk of their machine.
-const WITHOUT_DISK: [Script; 14] = [
+const WITHOUT_DISK: [Script; 15] = [
     Script::ApiAnswers,
     Script::ClusterInfo,
     Script::Cordon,
@@ -27,6 +27,7 @@ const WITHOUT_DISK: [Script; 14] = [
     Script::ServedCertificates,
     Script::SystemPods,
     Script::TestPodNetwork,
+    Script::TestPolicies,
     Script::Uncordon,
     Script::UpgradeAddons,
     Script::Why,
@@ -129,7 +130,7 @@ impl World {
     fn cluster_script(&mut self, name: &str, script: Script, args: &[&str], now: u64, half: bool) -> Option<Output> {
         let output = match (script, args) {
             (Script::Clear, [dir]) => self.clear(name, dir, now),
-            (Script::ApiAnswers | Script::TestAccount, _) => {
+            (Script::ApiAnswers | Script::TestAccount | Script::TestPolicies, _) => {
                 if self.api_answers(name) {
                     done("")
                 } else {

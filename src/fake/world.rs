@@ -242,7 +242,7 @@ impl World {
                 m.runs("kubelet.service")
                     && m.runs("containerd.service")
                     && m.has("/etc/kubernetes/kubelet.conf")
-                    && m.has(crate::core::node_paths::CNI_CONF)
+                    && (m.has(crate::core::node_paths::CNI_CONF) || self.releases.contains_key("kube-system/cilium"))
                     && !self.runtime_is_broken(node)
                     && !m
                         .kubelet

@@ -113,6 +113,7 @@ scripts! {
     Systemctl "systemctl": "action/units/systemctl.sh";
     TestAccount "test-account": "action/network/test_account.sh";
     TestPodNetwork "test-pod-network": "action/network/test_pod_network.sh";
+    TestPolicies "test-policies": "action/network/test_policies.sh";
     Uncordon "uncordon": "action/drain/uncordon.sh";
     Uninstall "uninstall": "action/reset/iptables.sh", "action/selinux/selinux_config.sh", "action/reset/uninstall.sh";
     UninstallRelease "uninstall-release": "action/addons/uninstall_release.sh";

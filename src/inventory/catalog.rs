@@ -26,14 +26,24 @@ pub struct CatalogEntry {
     /// The Pod Security Standard that its pods need.
     pub pod_security: PodSecurity,
     /// The first minor version of Kubernetes 1 that it supports.
+    #[serde(default = "oldest_minor")]
     pub kubernetes_from: u32,
+    /// The first version of Linux that it supports: major and minor version. Preflight checks the nodes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub linux_from: Option<(u32, u32)>,
+    /// Whether this pod network enforces network policies. `apply` tests that it does.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub network_policies: bool,
     /// Where its chart comes from.
     pub source: ChartSource,
-    /// The version of its chart.
+    /// The version of its chart. May be empty when the source is a path.
+    #[serde(default)]
     pub version: String,
     /// The day of that version.
+    #[serde(default)]
     pub released: String,
     /// How far the component was tested.
+    #[serde(default)]
     pub tested: CatalogTest,
     /// The other layers that it needs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -67,6 +77,18 @@ pub struct CatalogEntry {
     pub objects: Vec<Value>,
 }
 
+impl CatalogEntry {
+    /// The name of the release with the component's `objects`.
+    pub(super) fn objects_release(&self) -> String {
+        format!("{}-objects", self.name)
+    }
+
+    /// The names of all releases that the component may have.
+    pub fn releases(&self) -> impl Iterator<Item = String> {
+        self.parts.iter().map(|part| part.name.clone()).chain([self.name.clone(), self.objects_release()])
+    }
+}
+
 /// Another chart of a component, like that of its operator, from the same place.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -90,7 +112,7 @@ pub struct CatalogPart {
 }
 
 /// How far a component was tested.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CatalogTest {
     /// The last thing that was done with it.
@@ -100,9 +122,12 @@ pub struct CatalogTest {
 }
 
 /// What was done with a component. Each includes those before it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Tested {
+    /// Its file records no test.
+    #[default]
+    Untested,
     /// helm rendered its charts with the values of the catalogue.
     Rendered,
     /// A bundle with its charts was locked, built and verified, with placeholders for its images.
@@ -111,18 +136,20 @@ pub enum Tested {
     Installed,
 }
 
-impl Tested {
-    /// The test in a sentence.
+impl CatalogTest {
+    /// The test in a sentence that follows the word "tested".
     #[must_use]
-    pub fn words(self) -> &'static str {
-        match self {
-            Self::Rendered => "its charts were rendered; it was not installed on a cluster",
-            Self::Bundled => {
+    pub fn words(&self) -> String {
+        let what = match self.state {
+            Tested::Untested => return "by its author, if at all: the file records no test".into(),
+            Tested::Rendered => "its charts were rendered; it was not installed on a cluster",
+            Tested::Bundled => {
                 "a bundle with its charts was locked, built and verified, with placeholders for its images; \
                  it was not installed on a cluster"
             }
-            Self::Installed => "it was installed on a cluster",
-        }
+            Tested::Installed => "it was installed on a cluster",
+        };
+        format!("on {}: {what}", self.on)
     }
 }
 
@@ -140,6 +167,13 @@ pub struct CatalogSetting {
     /// The value when the inventory has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub default: Option<Value>,
+    /// The values that it can have. Empty: any of the example's type.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub choices: Vec<Value>,
+}
+
+fn oldest_minor() -> u32 {
+    20
 }
 
 fn default_timeout() -> u64 {
@@ -147,10 +181,11 @@ fn default_timeout() -> u64 {
 }
 
 /// The first component of a layer is the default one.
-const FILES: [&str; 35] = [
+const FILES: [&str; 37] = [
     include_str!("../../bundles/catalog/cilium.toml"),
     include_str!("../../bundles/catalog/calico.toml"),
     include_str!("../../bundles/catalog/flannel.toml"),
+    include_str!("../../bundles/catalog/kube-ovn.toml"),
     include_str!("../../bundles/catalog/cert-manager.toml"),
     include_str!("../../bundles/catalog/snapshot-controller.toml"),
     include_str!("../../bundles/catalog/longhorn.toml"),
@@ -176,6 +211,7 @@ const FILES: [&str; 35] = [
     include_str!("../../bundles/catalog/loki.toml"),
     include_str!("../../bundles/catalog/kyverno.toml"),
     include_str!("../../bundles/catalog/gatekeeper.toml"),
+    include_str!("../../bundles/catalog/kubewarden.toml"),
     include_str!("../../bundles/catalog/falco.toml"),
     include_str!("../../bundles/catalog/dex.toml"),
     include_str!("../../bundles/catalog/keycloak.toml"),
@@ -255,7 +291,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::inventory::validate::is_secret_key;
+    use crate::inventory::read_component;
 
     #[test]
     fn placeholders_are_replaced_by_settings_and_omitted_without_a_value() {
@@ -278,16 +314,10 @@ mod tests {
         names.sort_unstable();
         names.dedup();
         for text in FILES {
-            let entry: CatalogEntry = toml::from_str(text).unwrap_or_else(|e| panic!("{e}: {text}"));
-            assert!(names.contains(&entry.name.as_str()), "{}", entry.name);
-            assert_eq!(catalog_text(&entry.name), text);
-            for (name, setting) in &entry.settings {
-                let used = format!("@{name}@");
-                assert!(text.contains(&used), "{}: nothing uses {name}", entry.name);
-                assert!(!is_secret_key(name), "{}: an inventory must not have {name}", entry.name);
-                let same = |d: &Value| std::mem::discriminant(d) == std::mem::discriminant(&setting.example);
-                assert!(setting.default.as_ref().is_none_or(same), "{}: {name}", entry.name);
-            }
+            let name = text.split('"').nth(1).unwrap_or_default();
+            let entry = read_component(name, text).unwrap_or_else(|all| panic!("{name}: {all:?}"));
+            assert_eq!(catalog_text(name), text);
+            assert!(entry.tested.state > Tested::Untested && !entry.released.is_empty(), "{name}");
         }
         assert_eq!(names.len(), FILES.len());
     }

@@ -50,8 +50,9 @@ pub fn component_page(entry: &CatalogEntry, others: &[&CatalogEntry]) -> String 
         page += "\n## Settings\n\n| Key | Meaning | Default | Example |\n|---|---|---|---|\n";
         page += &entry.settings.iter().map(|(name, setting)| setting_row(name, setting)).collect::<String>();
     }
+    page += "\n## Images\n\nSee [the table of its images](images.md).\n";
     if !entry.images.is_empty() {
-        page += "\n## Images\n\nThe bundle also contains these images, which no rendered object shows:\n\n";
+        page += "No rendered object shows these:\n\n";
         page += &entry.images.iter().map(|image| format!("- `{image}`\n")).collect::<String>();
     }
     if let Some((_, values)) = catalog_text(name).split_once("\n[values") {
@@ -87,12 +88,13 @@ fn facts(entry: &CatalogEntry, others: &[&CatalogEntry]) -> Vec<(&'static str, S
     let standard = entry.pod_security.as_str();
     rows.push(("Namespace", format!("`{}`, with the Pod Security Standard `{standard}`", entry.namespace)));
     rows.push(("Kubernetes", format!("1.{} or later", entry.kubernetes_from)));
+    rows.extend(entry.linux_from.map(|(major, minor)| ("Linux", format!("{major}.{minor} or later"))));
     if !entry.needs.is_empty() {
         let needs: Vec<String> = entry.needs.iter().map(|layer| format!("`{layer}`")).collect();
         rows.push(("Needs", format!("{} in `[platform]`, or your own charts for it", needs.join(" and "))));
     }
     rows.push(("Licence", format!("{}{}", entry.licence, duties(&entry.licence))));
-    rows.push(("Tested", format!("on {}: {}", entry.tested.on, entry.tested.state.words())));
+    rows.push(("Tested", entry.tested.words()));
     rows
 }
 

@@ -8,6 +8,13 @@ use std::path::PathBuf;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 
+use super::tuning::Tuning;
+
+/// The label with the zone of a node.
+pub const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
+/// The label with the rack of a node.
+pub const RACK_LABEL: &str = "topology.kubernetes.io/rack";
+
 /// A host's role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
@@ -55,6 +62,16 @@ pub struct Host {
     /// The pool whose settings apply to the host.
     #[serde(default)]
     pub pool: Option<String>,
+    /// Whether this worker joins only when its pool needs it to reach its `size`. Spare hosts are used in the order of
+    /// the inventory. No command connects to the unused ones.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub spare: bool,
+    /// The zone, like a datacenter or a fire compartment. It becomes the label `topology.kubernetes.io/zone`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zone: Option<String>,
+    /// The rack within the zone. It becomes the label `topology.kubernetes.io/rack`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rack: Option<String>,
     /// Where SSH listens, when it is not `address` (a NAT or a management network).
     #[serde(default)]
     pub ssh_address: Option<String>,
@@ -126,6 +143,19 @@ pub struct HostSettings {
     pub labels: BTreeMap<String, String>,
     /// Node taints.
     pub taints: Vec<String>,
+    /// The zone, like a datacenter or a fire compartment. It becomes the label `topology.kubernetes.io/zone`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zone: Option<String>,
+    /// The rack within the zone. It becomes the label `topology.kubernetes.io/rack`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rack: Option<String>,
+    /// The number of hosts of a pool that are nodes: all that are not `spare`, and as many spare ones as it takes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub size: Option<usize>,
+    /// Settings of the kernel, and how the kubelet assigns CPUs and memory. Those of a pool override those of
+    /// `[defaults]` by key.
+    #[serde(skip_serializing_if = "Tuning::is_empty")]
+    pub tuning: Tuning,
 }
 
 /// How `provision` gets root privileges on a host. The password itself is never in the inventory.

@@ -178,7 +178,10 @@ mod tests {
             let said = problems(platform);
             assert!(said.contains(wanted), "{platform}: {said}");
         }
-        assert_eq!(problems("logging = { name = \"fluent-bit\", outputs = \"[OUTPUT]\\n    Name stdout\" }"), "");
+        assert_eq!(
+            problems("logging = { name = \"fluent-bit\", routes = [], outputs = \"[OUTPUT]\\n    Name stdout\" }"),
+            ""
+        );
         assert_eq!(problems("ingress = { name = \"traefik\", values = { auth = { existingSecret = \"web\" } } }"), "");
         assert_eq!(problems("storage = [\"longhorn\", \"local-path\"]\nlogging = \"loki\""), "");
         assert_eq!(problems("logging = \"loki\"\n[[charts]]\nname = \"disks\"\nsource = { path = \"disks\" }"), "");

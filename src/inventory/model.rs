@@ -15,7 +15,9 @@ use super::certificates::Certificates;
 use super::charts::{Chart, RawManifest, Tools};
 use super::component::Component;
 use super::etcd::Etcd;
+use super::git::GitRepository;
 use super::host::{Host, HostSettings};
+use super::kubelet::Kubelet;
 use super::monitoring::Monitoring;
 use super::notify::Notify;
 use super::packages::Packages;
@@ -95,6 +97,9 @@ pub struct Inventory {
     /// Files of Kubernetes objects, applied before the charts.
     #[serde(default)]
     pub manifests: Vec<RawManifest>,
+    /// git repositories that the bundle contains.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub git: Vec<GitRepository>,
     /// The directory of the inventory file. The paths of charts, manifests and values are relative to it.
     #[serde(skip)]
     #[schemars(skip)]
@@ -126,6 +131,10 @@ pub struct Inventory {
     /// The hosts.
     #[serde(default)]
     pub hosts: Vec<Host>,
+    /// The spare hosts that their pools do not need. They are removed from `hosts` when the inventory is loaded.
+    #[serde(skip)]
+    #[schemars(skip)]
+    pub spares: Vec<Host>,
     /// The settings that `ssh_config` supplies, by the name of the host. They are read when the inventory is loaded.
     #[serde(skip)]
     #[schemars(skip)]
@@ -344,24 +353,6 @@ impl Kubeadm {
     #[must_use]
     pub fn skips_preflight(&self) -> bool {
         self.skip_phases.iter().any(|p| p == "preflight")
-    }
-}
-
-/// `[kubelet]`
-#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields, default)]
-pub struct Kubelet {
-    /// Extra command line arguments, without the leading dashes.
-    pub extra_args: BTreeMap<String, String>,
-    /// Merged into the KubeletConfiguration.
-    pub config: BTreeMap<String, serde_json::Value>,
-}
-
-impl Kubelet {
-    /// Whether the kubelet may start on cgroup v1 even where it refuses to by default.
-    #[must_use]
-    pub fn accepts_cgroup_v1(&self) -> bool {
-        self.config.get("failCgroupV1") == Some(&serde_json::Value::Bool(false))
     }
 }
 

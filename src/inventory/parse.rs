@@ -18,6 +18,7 @@ use super::profile::apply_profile;
 use super::registry::RegistryMode;
 use super::schema::schema;
 use super::sources::RegistryAuth;
+use super::spares::set_spares_aside;
 use super::ssh_config::{Files, NoFiles, matches};
 use super::tree::{Finding, Tree};
 use super::{ssh_config, structure, validate};
@@ -228,7 +229,7 @@ fn diagnose(
         return Err(broken.iter().map(|e| syntax(text, e)).collect());
     }
     let tree = Tree { text, root };
-    let shape = structure::check(&schema(), tree.root.get_ref());
+    let mut shape = structure::check(&schema(), tree.root.get_ref());
     let mut findings = shape.findings;
     let mut inventory = match Inventory::deserialize(&shape.json) {
         Ok(inventory) => Some(inventory),
@@ -242,6 +243,9 @@ fn diagnose(
     if let Some(inventory) = &mut inventory {
         let mut authorities = validate::read_authorities(inventory, content);
         authorities.extend(validate::read_oidc_ca(inventory, content));
+        let unread = validate::read_own_components(&mut inventory.platform, beside, content);
+        shape.poisoned.extend(unread.iter().map(|finding| finding.path.clone()));
+        findings.extend(unread);
         let (ways, wrong) = ssh_config::read(inventory, ssh);
         inventory.ssh = ways;
         let inventory = &*inventory;
@@ -258,6 +262,7 @@ fn diagnose(
     diagnostics.sort_by_key(|d| (d.line, d.column));
     match inventory {
         Some(mut inventory) if diagnostics.iter().all(|d| d.severity == Severity::Warning) => {
+            set_spares_aside(&mut inventory);
             apply_profile(&mut inventory);
             install_platform(&mut inventory);
             Ok(Loaded { inventory, warnings: diagnostics, text: text.to_owned() })

@@ -2,15 +2,27 @@
 //!
 //! Each component becomes a chart as in `[[charts]]`, so everything that reads an inventory handles it like one.
 
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::catalog::{CatalogEntry, catalog};
 use super::layers::{Components, PlatformComponent};
 
 /// `[platform]`: what runs on the cluster besides Kubernetes. `provision catalog list` shows the components.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Platform {
+    /// A directory with your own components, relative to the inventory. Its file `NAME.toml` defines the component
+    /// NAME, and replaces a built-in one of that name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub catalog: Option<PathBuf>,
+    /// The components of `catalog` that the inventory names. They are read when the inventory is loaded.
+    #[serde(skip_deserializing, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(skip)]
+    pub(super) own: BTreeMap<String, CatalogEntry>,
     /// The pod network. `[cni] plugin` is then "none".
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cni: Option<Components>,
@@ -65,15 +77,34 @@ pub struct Platform {
     /// Installs applications from git repositories.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gitops: Option<Components>,
+    /// Components of your own catalogue that belong to no other layer. They are installed last.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub other: Option<Components>,
     /// Namespaces whose pods reach only DNS and the API, until other network policies allow more.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub isolated_namespaces: Vec<String>,
 }
 
 impl Platform {
-    /// The components in the order of installation.
-    pub(super) fn components(&self) -> impl Iterator<Item = Placed<'_>> {
-        let all = [
+    /// The component of this name in the inventory's own catalogue, or else in the built-in one.
+    pub(super) fn entry(&self, name: &str) -> Option<&CatalogEntry> {
+        self.own.get(name).or_else(|| catalog().iter().find(|entry| entry.name == name))
+    }
+
+    /// The definitions of the inventory's components, in the order of installation.
+    pub fn entries(&self) -> impl Iterator<Item = &CatalogEntry> {
+        self.components().filter_map(|placed| self.entry(placed.component.name()))
+    }
+
+    /// The component that is the pod network.
+    #[must_use]
+    pub fn pod_network(&self) -> Option<&CatalogEntry> {
+        self.entries().find(|entry| entry.layer == "cni")
+    }
+
+    /// The keys with components, in the order of installation.
+    pub(super) fn layers(&self) -> [(&'static str, &Option<Components>); 19] {
+        [
             ("cni", &self.cni),
             ("certificates", &self.certificates),
             ("snapshots", &self.snapshots),
@@ -92,8 +123,13 @@ impl Platform {
             ("backup", &self.backup),
             ("registry", &self.registry),
             ("gitops", &self.gitops),
-        ];
-        all.into_iter().flat_map(|(layer, components)| {
+            ("other", &self.other),
+        ]
+    }
+
+    /// The components in the order of installation.
+    pub(super) fn components(&self) -> impl Iterator<Item = Placed<'_>> {
+        self.layers().into_iter().flat_map(|(layer, components)| {
             let components: &[PlatformComponent] = components.as_ref().map_or(&[], |all| all.0.as_slice());
             let placed = move |(index, component)| Placed { layer, index, component, components };
             components.iter().enumerate().map(placed)

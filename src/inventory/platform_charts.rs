@@ -1,6 +1,6 @@
 //! Creates the charts of the components in `[platform]`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use serde::Deserialize;
@@ -8,18 +8,45 @@ use serde_json::{Value, json};
 
 use super::access::access_charts;
 use super::catalog::{CatalogEntry, CatalogPart, CatalogSetting, catalog, fill, lacks};
+use super::catalog_page::as_toml;
 use super::charts::{Chart, ChartSource};
 use super::host::Role;
 use super::layers::{PlatformComponent, class, is_default};
 use super::model::{CniPlugin, Inventory};
 use super::monitoring::rules_and_dashboards;
 use super::objects_chart::{KUBE_SYSTEM, objects_chart};
-use super::platform::Placed;
+use super::platform::{Placed, Platform};
+use crate::core::kubernetes::VERIFY_NAMESPACE;
 use crate::core::nearest::nearest;
 use crate::core::version::KubeVersion;
 
 /// The port of the API servers behind the Service `kubernetes`.
 const API_PORT: u16 = 6443;
+
+/// The keys of [`Common`]. No setting can have such a name.
+pub(super) const COMMON_KEYS: [&str; 9] =
+    ["name", "version", "source", "timeout_s", "images", "values", "values_files", "part_values", "default"];
+
+/// The placeholders that every component can use: see [`site`].
+pub(super) const FACTS: [&str; 17] = [
+    "cluster",
+    "domain",
+    "dual-stack",
+    "pods-v4",
+    "pods-v6",
+    "services-v4",
+    "api-host",
+    "api-port",
+    "no-kube-proxy",
+    "snapshots",
+    "no-mesh",
+    "replicas",
+    "votes",
+    "service-type",
+    "platform-namespaces",
+    "default",
+    "default-text",
+];
 
 /// The keys that every component has.
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -60,7 +87,7 @@ impl Wrong {
 /// Errors: all problems of its settings.
 pub(super) fn charts_of(inv: &Inventory, placed: Placed<'_>) -> Result<Vec<Chart>, Vec<Wrong>> {
     let common = common(placed.component)?;
-    let entry = entry(placed.layer, &common.name)?;
+    let entry = entry(&inv.platform, placed.layer, &common.name)?;
     let minor = inv.cluster.version.parse::<KubeVersion>().map_or(u32::MAX, |version| version.minor);
     if minor < entry.kubernetes_from && common.version.is_none() {
         let message = format!("{} {} needs Kubernetes 1.{} or later", entry.name, entry.version, entry.kubernetes_from);
@@ -71,13 +98,10 @@ pub(super) fn charts_of(inv: &Inventory, placed: Placed<'_>) -> Result<Vec<Chart
         return Err(Wrong::new(Some("default"), message, "remove it; components of `storage` and `ingress` have one"));
     }
     unknown_parts(entry, &common)?;
-    let mut known = site(inv);
-    let default = is_default(placed.components, placed.index);
-    // The values of annotations are texts.
-    known.extend([("default", json!(default)), ("default-text", json!(default.to_string()))]);
+    let mut known = site(inv, is_default(placed.components, placed.index));
     known.extend(settings(entry, &common.settings)?);
     let source = common.source.clone().unwrap_or_else(|| entry.source.clone());
-    let version = Some(common.version.clone().unwrap_or_else(|| entry.version.clone()));
+    let version = common.version.clone().or_else(|| Some(entry.version.clone()).filter(|v| !v.is_empty()));
     let chart = |name: &str, source: ChartSource| Chart {
         // kube-system has pods of Kubernetes itself.
         pod_security: Some(entry.pod_security).filter(|_| entry.namespace != KUBE_SYSTEM),
@@ -105,8 +129,7 @@ pub(super) fn charts_of(inv: &Inventory, placed: Placed<'_>) -> Result<Vec<Chart
     if entry.rules {
         objects.extend(rules_and_dashboards(entry));
     }
-    let more =
-        (!objects.is_empty()).then(|| objects_chart(&format!("{}-objects", entry.name), &entry.namespace, objects));
+    let more = (!objects.is_empty()).then(|| objects_chart(&entry.objects_release(), &entry.namespace, objects));
     let before = entry.parts.iter().filter(|part| !part.after).map(part);
     let after = entry.parts.iter().filter(|part| part.after).map(part);
     Ok(before.chain([main]).chain(after).chain(more).collect())
@@ -135,12 +158,12 @@ fn common(component: &PlatformComponent) -> Result<Common, Vec<Wrong>> {
     Ok(common)
 }
 
-fn entry(layer: &str, name: &str) -> Result<&'static CatalogEntry, Vec<Wrong>> {
-    let of_layer: Vec<&CatalogEntry> = catalog().iter().filter(|entry| entry.layer == layer).collect();
-    of_layer.iter().find(|entry| entry.name == name).copied().ok_or_else(|| {
-        let names: Vec<&str> = of_layer.iter().map(|entry| entry.name.as_str()).collect();
-        let message = format!("\"{name}\" is not a component for `{layer}`");
-        Wrong::new(Some("name"), message, format!("known here: {}; install others with [[charts]]", names.join(", ")))
+fn entry<'a>(platform: &'a Platform, layer: &str, name: &str) -> Result<&'a CatalogEntry, Vec<Wrong>> {
+    platform.entry(name).filter(|entry| entry.layer == layer).ok_or_else(|| {
+        let names: Vec<&str> = catalog().iter().filter(|e| e.layer == layer).map(|e| e.name.as_str()).collect();
+        let known = if names.is_empty() { String::new() } else { format!("known here: {}; ", names.join(", ")) };
+        let help = format!("{known}define it in the directory `platform.catalog`, or install it with [[charts]]");
+        Wrong::new(Some("name"), format!("\"{name}\" is not a component for `{layer}`"), help)
     })
 }
 
@@ -160,37 +183,51 @@ fn settings<'a>(
     }
     let mut all = BTreeMap::new();
     for (name, setting) in &entry.settings {
-        let CatalogSetting { help, example, required, default } = setting;
+        let CatalogSetting { help, example, required, default, choices } = setting;
+        let shown = as_toml(example);
         let value = given.get(name).or(default.as_ref()).cloned().unwrap_or(Value::Null);
         if value.is_null() && *required {
             let message = format!("{} needs `{name}`: {help}", entry.name);
-            wrong.extend(Wrong::new(None, message, format!("add it like {name} = {example}")));
+            wrong.extend(Wrong::new(None, message, format!("add it like {name} = {shown}")));
         } else if !value.is_null() && std::mem::discriminant(&value) != std::mem::discriminant(example) {
             let message = format!("`{name}` has the wrong type");
-            wrong.extend(Wrong::new(Some(name), message, format!("write it like {name} = {example}")));
+            wrong.extend(Wrong::new(Some(name), message, format!("write it like {name} = {shown}")));
+        } else if !value.is_null() && !choices.is_empty() && !choices.contains(&value) {
+            let help = format!("use one of {}", as_toml(&json!(choices)));
+            wrong.extend(Wrong::new(Some(name), format!("`{name}` has an unknown value"), help));
         }
         all.insert(name.as_str(), value);
     }
     if wrong.is_empty() { Ok(all) } else { Err(wrong) }
 }
 
-/// What the catalogue knows of the cluster.
-fn site(inv: &Inventory) -> BTreeMap<&'static str, Value> {
+/// The values of [`FACTS`]. `default`: whether the class of the component is the default one.
+fn site(inv: &Inventory, default: bool) -> BTreeMap<&'static str, Value> {
     let nodes = inv.hosts.iter().filter(|host| matches!(host.role, Role::Worker | Role::Both)).count();
     let pods = |ipv4: bool| inv.network.pods.iter().find(|network| network.addr().is_ipv4() == ipv4);
     let service = if inv.platform.load_balancer.is_some() { "LoadBalancer" } else { "NodePort" };
+    let namespaces: BTreeSet<&str> =
+        inv.platform.entries().map(|e| e.namespace.as_str()).chain([KUBE_SYSTEM, VERIFY_NAMESPACE]).collect();
     BTreeMap::from([
         ("cluster", json!(inv.cluster.name)),
         ("domain", json!(inv.network.domain)),
         ("dual-stack", json!(inv.network.pods.len() > 1)),
         ("pods-v4", json!(pods(true))),
         ("pods-v6", json!(pods(false))),
+        ("services-v4", json!(inv.network.services.iter().find(|network| network.addr().is_ipv4()))),
+        ("api-host", json!(inv.api_endpoint().host)),
+        ("api-port", json!(inv.api_endpoint().port)),
+        ("no-kube-proxy", json!(inv.kubeadm.skip_phases.iter().any(|p| p == "addon" || p == "addon/kube-proxy"))),
         ("snapshots", json!(inv.platform.snapshots.is_some())),
         ("no-mesh", json!(inv.platform.mesh.is_none())),
         // Replicas of a component that tolerates the loss of a node, and of one that votes.
         ("replicas", json!(nodes.clamp(1, 2))),
         ("votes", json!(if nodes < 3 { 1 } else { 3 })),
         ("service-type", json!(service)),
+        ("platform-namespaces", json!(namespaces)),
+        ("default", json!(default)),
+        // The values of annotations are texts.
+        ("default-text", json!(default.to_string())),
     ])
 }
 
@@ -296,6 +333,21 @@ mod tests {
     }
 
     #[test]
+    fn every_placeholder_that_a_component_may_use_has_a_value() {
+        let inv = read("").unwrap_or_else(|e| panic!("{e}")).inventory;
+        assert_eq!(site(&inv, true).into_keys().collect::<BTreeSet<_>>(), BTreeSet::from(FACTS));
+    }
+
+    #[test]
+    fn every_setting_of_the_catalogue_accepts_its_example() {
+        for entry in catalog() {
+            let settings = entry.settings.iter().map(|(name, s)| format!(", {name} = {}", as_toml(&s.example)));
+            let line = format!("{} = {{ name = \"{}\"{} }}", entry.layer, entry.name, settings.collect::<String>());
+            assert!(!charts(&line).is_empty(), "{line}");
+        }
+    }
+
+    #[test]
     fn platform_pod_network_replaces_the_default_bridge_plugin() {
         let of = |platform: &str| read(platform).unwrap_or_else(|e| panic!("{e}")).inventory.cni.plugin;
         assert_eq!((of("cni = \"cilium\""), of("")), (CniPlugin::None, CniPlugin::Bridge));
@@ -325,6 +377,12 @@ mod tests {
             ("ingress = \"metallb\"", "\"metallb\" is not a component for `ingress`: known here: traefik"),
             ("ingress = { values = {} }", "`name` is missing"),
             ("ingress = { name = \"traefik\", timeout_s = \"x\" }", "a key has a wrong type"),
+            ("ingress = { name = \"traefik\", version = \">=1\" }", "7:41 \">=1\" is not an exact version"),
+            ("ingress = { name = \"traefik\", images = [\"A B\"] }", "is not the name of an image"),
+            (
+                "policy = { name = \"kyverno\", baseline = \"on\" }",
+                "unknown value: use one of [\"Audit\", \"Enforce\"]",
+            ),
             ("ingres = \"traefik\"", "did you mean `ingress`?"),
             ("isolated_namespaces = [\"shop\"]", "the pod network \"bridge\" does not enforce network policies"),
             (

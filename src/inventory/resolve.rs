@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
-use super::host::{Host, HostSettings, Jump, LoginPassword, Role, Sudo, SudoMethod, Written};
+use super::host::{Host, HostSettings, Jump, LoginPassword, RACK_LABEL, Role, Sudo, SudoMethod, Written, ZONE_LABEL};
 use super::model::{EndpointMode, Inventory, Network};
+use super::tuning::Tuning;
 use crate::core::node_paths::ETCD_CLIENT_DIR;
 
 /// One host with all settings resolved. A setting of the host overrides that of its pool, which overrides that of
@@ -168,6 +169,13 @@ impl Inventory {
         }
     }
 
+    /// The tuning of the nodes of a pool, or of those without a pool.
+    #[must_use]
+    pub fn tuning(&self, pool: Option<&str>) -> Tuning {
+        let own = pool.and_then(|name| self.pools.get(name)).map(|pool| pool.tuning.clone());
+        own.unwrap_or_default().over(self.defaults.tuning.clone())
+    }
+
     /// The API endpoint with its defaults applied.
     #[must_use]
     pub fn api_endpoint(&self) -> ApiEndpoint {
@@ -188,9 +196,16 @@ impl Inventory {
         let empty = HostSettings::default();
         let pool = host.pool.as_ref().and_then(|p| self.pools.get(p)).unwrap_or(&empty);
         let defaults = &self.defaults;
-        let mut labels = defaults.labels.clone();
-        labels.extend(pool.labels.clone());
-        labels.extend(host.labels.clone());
+        let mut labels = BTreeMap::new();
+        for (own, zone, rack) in [
+            (&defaults.labels, &defaults.zone, &defaults.rack),
+            (&pool.labels, &pool.zone, &pool.rack),
+            (&host.labels, &host.zone, &host.rack),
+        ] {
+            labels.extend(own.clone());
+            labels.extend(zone.clone().map(|zone| (ZONE_LABEL.to_owned(), zone)));
+            labels.extend(rack.clone().map(|rack| (RACK_LABEL.to_owned(), rack)));
+        }
         let mut taints: Vec<String> = Vec::new();
         for taint in defaults.taints.iter().chain(&pool.taints).chain(&host.taints) {
             if !taints.contains(taint) {

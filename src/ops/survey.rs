@@ -15,7 +15,10 @@ use crate::core::error::{Context as _, Error, Result};
 use crate::host::Host;
 use crate::inventory::Inventory;
 use crate::plan::upgrade::{check_drains, drain_questions};
-use crate::plan::{Fingerprints, Observations, PLAN_FORMAT, Plan, Step, assemble, desired, drift, lint, questions};
+use crate::plan::{
+    Fingerprints, Observations, PLAN_FORMAT, Plan, Step, assemble, desired, drift, lint, network_probes, questions,
+    refuse_other_network,
+};
 
 /// Connected hosts by name.
 pub type Hosts = BTreeMap<String, Arc<dyn Host>>;
@@ -100,11 +103,14 @@ pub async fn planned(
     let wanted = desired(inv, bundle, facts)?;
     let mut asked = questions(&wanted);
     if let Some(api_host) = &facts.api_host {
-        asked.entry(api_host.clone()).or_default().push(releases_probe());
+        asked.entry(api_host.clone()).or_default().extend(network_probes().into_iter().chain([releases_probe()]));
     }
     // Without a control plane that answers, a repeated probe of the API cannot succeed.
     let limit = if facts.api_host.is_some() { probing.patience.answer } else { Duration::ZERO };
     let answers = observe_answered(hosts, &asked, probing.concurrency, limit).await?;
+    if let Some(of_cluster) = facts.api_host.as_ref().and_then(|host| answers.get(host)) {
+        refuse_other_network(inv, of_cluster)?;
+    }
     let steps = assemble(&wanted, &answers);
     let broken = lint(inv, facts, &steps);
     if broken.is_empty() {

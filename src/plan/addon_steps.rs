@@ -10,6 +10,7 @@ use crate::cluster::state::release_mark;
 use crate::core::PhaseId;
 use crate::core::error::{Error, Result};
 use crate::core::version::KubeVersion;
+use crate::inventory::CatalogEntry;
 
 /// The first minor version with a reliable server-side apply. Older ones refuse, for example, a port without a protocol
 /// (kubernetes/kubernetes#98576).
@@ -22,7 +23,7 @@ pub(super) fn addon_steps(input: &Input<'_>, api_host: &str, after: &[StepId]) -
     let version: KubeVersion = input.inv.cluster.version.parse()?;
     let server_side = version.minor >= SERVER_SIDE_FROM_MINOR;
     let mut add = |what: String, addon: &Addon, action: Action, why: String| {
-        let id = format!("{}/{api_host}/{what}", PhaseId::Addons.as_str());
+        let id = step_id(api_host, &what);
         // Several releases may use the same chart, so the id contains the release and not the digest.
         let blob = format!("blob-{what}");
         let put = Action::PutBlob(action::PutBlob {
@@ -60,9 +61,22 @@ pub(super) fn addon_steps(input: &Input<'_>, api_host: &str, after: &[StepId]) -
             pod_security: chart.pod_security,
         });
         let why = format!("chart version {} with the values of the inventory", addon.version);
-        add(format!("release-{}.{}", chart.namespace, chart.name), addon, action, why);
+        add(release_step(&chart.namespace, &chart.name), addon, action, why);
     }
     Ok(steps.into_steps())
+}
+
+fn step_id(api_host: &str, what: &str) -> StepId {
+    format!("{}/{api_host}/{what}", PhaseId::Addons.as_str())
+}
+
+fn release_step(namespace: &str, name: &str) -> String {
+    format!("release-{namespace}.{name}")
+}
+
+/// The ids of the steps that may install the releases of a component.
+pub(super) fn component_steps(entry: &CatalogEntry, api_host: &str) -> Vec<StepId> {
+    entry.releases().map(|name| step_id(api_host, &release_step(&entry.namespace, &name))).collect()
 }
 
 fn find<'a>(input: &Input<'a>, kind: ArtifactKind, namespace: &str, name: &str) -> Result<&'a Addon> {

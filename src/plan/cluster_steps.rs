@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use super::addon_steps::component_steps;
 use super::desired::{Desired, HostSteps, When};
 use super::input::{Input, Joined};
 use super::model::StepId;
@@ -32,13 +33,15 @@ pub(super) fn cluster_steps(
     let mut steps = HostSteps::new(api_host);
     labels(inv, joined, lasts, &mut steps);
     certificates_of_kubelets(inv, api_host, joined, lasts, &mut steps);
-    // Without a CNI plugin of provision, nodes stay NotReady until the user installs one, so there is nothing to wait
-    // for.
-    let pods_run = inv.cni.plugin != CniPlugin::None;
+    // With a pod network that the user installs later, nodes stay NotReady, so there is nothing to wait for.
+    let component = inv.platform.pod_network();
+    let pods_run = inv.cni.plugin != CniPlugin::None || component.is_some();
+    let releases = component.map(|entry| component_steps(entry, api_host)).unwrap_or_default();
     let mut add = |what: String, action: Action, why: String, when: When| {
         steps.add(PhaseId::Verify, &what, action, why);
         steps.when(when);
         steps.first_after(lasts);
+        steps.after(releases.iter().cloned());
     };
     for node in inv.nodes().into_iter().filter(|_| pods_run) {
         let own = host_ids.get(node.name.as_str()).cloned().unwrap_or_default();
@@ -76,6 +79,7 @@ pub(super) fn cluster_steps(
             .values()
             .flatten()
             .filter(|id| id.starts_with("cni/") || id.ends_with("/kubeadm"))
+            .chain(&releases)
             .cloned()
             .collect();
         add(
@@ -83,6 +87,7 @@ pub(super) fn cluster_steps(
             Action::TestPodNetwork(action::TestPodNetwork {
                 image: inv.verify.image.clone(),
                 nodes: inv.nodes().into_iter().map(|n| n.name).collect(),
+                policies: component.is_some_and(|entry| entry.network_policies),
                 timeout_s,
             }),
             "pods on all nodes must reach each other, directly and through a Service".into(),

@@ -9,6 +9,7 @@ use super::input::{Input, has_runtime_turn};
 use super::mirrors::HostsFile;
 use super::model::StepId;
 use super::package_steps::packages;
+use super::pod_network::record_network;
 use super::registry_steps;
 use super::selinux::selinux;
 use super::serial::record;
@@ -97,7 +98,7 @@ pub(super) fn before_join(input: &Input<'_>, node: &Node, steps: &mut HostSteps<
         );
     }
     let bridge_nf = facts.bridge_nf || facts.module("br_netfilter") == ModuleState::Loadable;
-    let sysctls = sysctls(inv, facts, bridge_nf);
+    let sysctls = sysctls(inv, node, facts, bridge_nf);
     let settings: Vec<(&str, &str)> = sysctls.iter().map(|s| (s.key.as_str(), s.value.as_str())).collect();
     prepare(
         "sysctl-file",
@@ -413,6 +414,7 @@ fn balancer(input: &Input<'_>, node: &Node, add: &mut impl FnMut(&str, Action, &
 
 /// The configuration of the CNI plugin `bridge`, and the routes to the pods of the other nodes and to Services.
 pub(super) fn cni(input: &Input<'_>, node: &Node, steps: &mut HostSteps<'_>) -> Result<()> {
+    record_network(input.inv, node, steps);
     if input.inv.cni.plugin != CniPlugin::Bridge {
         return Ok(());
     }

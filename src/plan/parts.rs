@@ -66,7 +66,7 @@ impl<'a> Parts<'a> {
     /// The text of a `bundle.json` that lists only the images.
     pub(super) fn images_alone(&self) -> String {
         let artifacts = self.images().into_iter().cloned().collect();
-        BundleManifest { artifacts, addons: Vec::new(), ..self.bundle.clone() }.to_canonical_json()
+        BundleManifest { artifacts, addons: Vec::new(), git: Vec::new(), ..self.bundle.clone() }.to_canonical_json()
     }
 
     /// The images for this architecture that are imported before a host in this role joins. With a registry these are

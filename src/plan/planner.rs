@@ -19,6 +19,7 @@ use super::pod_cidr::allot;
 use super::registry_steps::registry;
 use super::serial::refuse_older;
 use super::settings_steps::{component_files, keep_settings, settings_steps};
+use super::spares::refuse_running_spares;
 use super::upgrade::refusals::refuse_upgrade;
 use super::upgrade::steps::{upgrade_steps, upgrading};
 use crate::action;
@@ -45,6 +46,7 @@ pub const HOSTS_MARKER: &str = "provision api endpoint";
 /// certificate forbids the plan (`Refused`).
 pub fn desired(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Result<Vec<Desired>> {
     refuse_immutable(inv, facts)?;
+    refuse_running_spares(inv, facts)?;
     refuse_older(inv, bundle, facts)?;
     refuse_upgrade(inv, bundle, facts)?;
     refuse_certificates(inv, facts)?;

@@ -54,6 +54,7 @@ pub(super) fn bundle() -> BundleManifest {
         kubernetes: "1.36.2".into(),
         lock: Digest::of(b""),
         serial: 0,
+        git: Vec::new(),
         artifacts: binaries.into_iter().chain(archives).chain(images).collect(),
         addons: Vec::new(),
     }

@@ -48,7 +48,7 @@ pub fn release_removal_plan(inv: &Inventory, host: &str, release: &ReleaseName, 
 
 fn is_pod_network(release: &ReleaseName) -> bool {
     let mut networks = catalog().iter().filter(|entry| entry.layer == "cni" && entry.namespace == release.namespace);
-    networks.any(|entry| entry.name == release.name || entry.parts.iter().any(|part| part.name == release.name))
+    networks.any(|entry| entry.releases().any(|name| name == release.name))
 }
 
 #[cfg(test)]

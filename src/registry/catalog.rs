@@ -76,13 +76,14 @@ impl Refers {
 
 impl Catalog {
     /// Reads the manifests of a bundle and the places of its other blobs, but not their content. The raw manifests of
-    /// Kubernetes objects are included only with `raw`, because they may contain Secrets.
+    /// Kubernetes objects are included only with `raw`, because they may contain Secrets. git repositories are never
+    /// included.
     ///
     /// Errors (`Invalid`): a manifest or a blob is missing, or a manifest does not match its digest.
     pub async fn read(bundle: &Bundle, raw: bool) -> Result<Self> {
         let mut this = Self { repositories: BTreeMap::new(), blobs: HashMap::new(), by_upstream: HashMap::new() };
         let mut tagged: BTreeMap<(String, String), Vec<&Artifact>> = BTreeMap::new();
-        let published = |a: &&Artifact| raw || a.kind != ArtifactKind::Manifest;
+        let published = |a: &&Artifact| a.kind != ArtifactKind::Git && (raw || a.kind != ArtifactKind::Manifest);
         for artifact in bundle.manifest().artifacts.iter().filter(published) {
             let place = place(artifact)?;
             this.add(bundle, artifact, &place).await.context(|| format!("failed to serve {}", artifact.name))?;

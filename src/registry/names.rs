@@ -48,7 +48,7 @@ pub fn place(artifact: &Artifact) -> Result<Place> {
         ArtifactKind::Chart => ours("charts/", tag(&artifact.version)),
         ArtifactKind::Manifest => ours("manifests/", versioned()),
         ArtifactKind::Package => ours("packages/", versioned()),
-        ArtifactKind::File => ours("files/", versioned()),
+        ArtifactKind::Git | ArtifactKind::File => ours("files/", versioned()),
         ArtifactKind::Binary | ArtifactKind::Archive => ours("", versioned()),
     })
 }

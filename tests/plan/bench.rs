@@ -188,6 +188,7 @@ fn bundle() -> BundleManifest {
         kubernetes: "1.36.2".into(),
         lock: Digest::of(b""),
         serial: 0,
+        git: Vec::new(),
         artifacts: binaries.into_iter().chain(archives).chain(images).map(made).collect(),
         addons: Vec::new(),
     }

@@ -158,6 +158,7 @@ pub fn bundle(inv: &Inventory) -> BundleManifest {
         kubernetes: version.into(),
         lock: Digest::of(b"lock"),
         serial: 2_027_013_100,
+        git: Vec::new(),
         artifacts,
         addons: addons.map(|(kind, namespace, name)| addon(kind, namespace, name)).into(),
     }

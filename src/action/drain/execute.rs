@@ -7,8 +7,9 @@ use tokio::time::Instant;
 use crate::action::execute::cluster::kubectl;
 use crate::action::execute::context::Context;
 use crate::action::{Drain, Evacuate, network};
-use crate::cluster::state::{VERIFY_NAMESPACE, movable_pods, pods_probe};
+use crate::cluster::state::{movable_pods, pods_probe};
 use crate::core::error::{Error, FailedCommand, Result};
+use crate::core::kubernetes::VERIFY_NAMESPACE;
 use crate::host::{Answer, Script};
 use crate::inventory::{LostPods, Unfinished};
 

@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
+use serde_json::{Value, json};
+
 use crate::action::TestPodNetwork;
 use crate::action::execute::cluster::kubectl;
 use crate::action::execute::context::Context;
-use crate::cluster::state::VERIFY_NAMESPACE;
 use crate::core::StepNote;
 use crate::core::error::{Error, Result};
+use crate::core::kubernetes::VERIFY_NAMESPACE;
 use crate::host::Script;
 
 pub(crate) async fn test(
@@ -16,7 +18,7 @@ pub(crate) async fn test(
     action: &TestPodNetwork,
     notes: &(dyn Fn(StepNote) + Send + Sync),
 ) -> Result<()> {
-    let TestPodNetwork { image, nodes, timeout_s } = action;
+    let TestPodNetwork { image, nodes, policies, timeout_s } = action;
     remove(ctx, host).await?;
     let limit = timeout_s.to_string();
     let time_limit = Duration::from_secs(timeout_s + 60);
@@ -39,6 +41,15 @@ pub(crate) async fn test(
     )
     .await
     .map_err(|e: Error| e.hint(format!("the pods are kept: run `kubectl -n {VERIFY_NAMESPACE} get pods -o wide`")))?;
+    if *policies {
+        notes(StepNote::Text("a network policy must block the test pods".into()));
+        let client = pod("policy-client", "provision-client", image, &json!({})).to_string();
+        ctx.must(host, kubectl(["apply", "-f", "-"]).stdin(client), "create the client of the test pods").await?;
+        let hint = "the nodes may not isolate any pod: read the logs of the pod network's agents, then run apply again";
+        let tested =
+            ctx.script(host, Script::TestPolicies, &args, time_limit, "block the test pods with a network policy");
+        tested.await.map_err(|e| e.hint(hint))?;
+    }
     remove(ctx, host).await
 }
 
@@ -50,33 +61,38 @@ pub(crate) async fn remove(ctx: &Context, host: &str) -> Result<()> {
 }
 
 fn manifest(image: &str, nodes: &[String]) -> String {
-    let mut items = vec![serde_json::json!({
+    let mut items = vec![json!({
         "apiVersion": "v1", "kind": "Service",
         "metadata": { "name": "provision-verify", "namespace": VERIFY_NAMESPACE },
         "spec": { "selector": { "app": "provision-verify" }, "ports": [{ "port": 8080 }] },
     })];
-    items.extend(nodes.iter().map(|node| {
-        serde_json::json!({
-            "apiVersion": "v1", "kind": "Pod",
-            "metadata": { "name": format!("verify-{node}"), "namespace": VERIFY_NAMESPACE, "labels": { "app": "provision-verify" } },
-            "spec": {
-                // A label selects the node, not `nodeName`, so that the scheduler is tested too.
-                "nodeSelector": { "kubernetes.io/hostname": node },
-                "tolerations": [{ "operator": "Exists" }],
-                "terminationGracePeriodSeconds": 0,
-                "automountServiceAccountToken": false,
-                // The Pod Security Standard "restricted" allows these pods.
-                "securityContext": {
-                    "runAsNonRoot": true, "runAsUser": 65534, "runAsGroup": 65534,
-                    "seccompProfile": { "type": "RuntimeDefault" },
-                },
-                "containers": [{
-                    "name": "http", "image": image, "imagePullPolicy": "Never",
-                    "securityContext": { "allowPrivilegeEscalation": false, "capabilities": { "drop": ["ALL"] } },
-                    "command": ["/bin/sh", "-c", "exec busybox httpd -f -p 8080 -h /etc"],
-                }],
+    // A label selects the node, not `nodeName`, so that the scheduler is tested too.
+    let on = |node: &String| {
+        pod(&format!("verify-{node}"), "provision-verify", image, &json!({ "kubernetes.io/hostname": node }))
+    };
+    items.extend(nodes.iter().map(on));
+    json!({ "apiVersion": "v1", "kind": "List", "items": items }).to_string()
+}
+
+fn pod(name: &str, app: &str, image: &str, node_selector: &Value) -> Value {
+    json!({
+        "apiVersion": "v1", "kind": "Pod",
+        "metadata": { "name": name, "namespace": VERIFY_NAMESPACE, "labels": { "app": app } },
+        "spec": {
+            "nodeSelector": node_selector,
+            "tolerations": [{ "operator": "Exists" }],
+            "terminationGracePeriodSeconds": 0,
+            "automountServiceAccountToken": false,
+            // The Pod Security Standard "restricted" allows these pods.
+            "securityContext": {
+                "runAsNonRoot": true, "runAsUser": 65534, "runAsGroup": 65534,
+                "seccompProfile": { "type": "RuntimeDefault" },
             },
-        })
-    }));
-    serde_json::json!({ "apiVersion": "v1", "kind": "List", "items": items }).to_string()
+            "containers": [{
+                "name": "http", "image": image, "imagePullPolicy": "Never",
+                "securityContext": { "allowPrivilegeEscalation": false, "capabilities": { "drop": ["ALL"] } },
+                "command": ["/bin/sh", "-c", "exec busybox httpd -f -p 8080 -h /etc"],
+            }],
+        },
+    })
 }

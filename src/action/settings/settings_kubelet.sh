@@ -13,13 +13,18 @@ for f in config.yaml kubeadm-flags.env; do
 done
 kubeadm upgrade node phase kubelet-config || exit 1
 chmod 644 "$flags" && put "$flags" "$k/kubeadm-flags.env" || exit 1
-if up; then
+# The kubelet does not start with the checkpoints of another policy or of other reserved resources. The node is drained.
+static=$(grep -ilE '(cpu|memory)-?manager-?policy(=|: )static' \
+    "$k/config.yaml" "$k/kubeadm-flags.env" "$kept/before/config.yaml" "$kept/before/kubeadm-flags.env")
+forget() { [ -z "$static" ] || { systemctl stop kubelet && rm -f "$k/cpu_manager_state" "$k/memory_manager_state"; }; }
+if forget && up; then
     rm -rf "$kept/before/config.yaml" "$kept/before/kubeadm-flags.env"
     [ -n "$4" ] || grep -q '^serverTLSBootstrap: true' "$k/config.yaml" || rm -f "$k"/pki/kubelet-server-current.pem
     exit 0
 fi
 journalctl --no-pager -q -n 8 -o cat -u kubelet 2>/dev/null | cut -c1-300 >&2
 for f in config.yaml kubeadm-flags.env; do put "$kept/before/$f" "$k/$f"; done
+forget
 if up; then
     rm -f "$kept/before/config.yaml" "$kept/before/kubeadm-flags.env"
     echo "the kubelet did not start with the new settings and was rolled back" >&2

@@ -139,7 +139,7 @@ fn walk(node: &Node, path: &str, depth: usize, found: &mut dyn FnMut(&str, Strin
             let lines = text.lines().filter(|line| !line.trim_start().starts_with('#'));
             lines.flat_map(hosts).for_each(|host| found(path, host));
         }
-        Node::Number(_) | Node::Flag(_) | Node::Other => {}
+        Node::Number(_) | Node::Fraction(_) | Node::Flag(_) | Node::Other => {}
     }
     Ok(())
 }

@@ -55,6 +55,7 @@ fn site(dir: &Path, helm: &[u8]) -> (Inventory, Bundle) {
         kubernetes: "1.36.2".into(),
         lock: Digest::of(b""),
         serial: 0,
+        git: Vec::new(),
         artifacts: vec![artifact],
         addons: vec![addon],
     };

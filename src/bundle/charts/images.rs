@@ -189,7 +189,7 @@ impl Search<'_> {
                 Ok(())
             }
             Node::Text(text) => self.text(text, object, at),
-            Node::Number(_) | Node::Flag(_) | Node::Other => Ok(()),
+            Node::Number(_) | Node::Fraction(_) | Node::Flag(_) | Node::Other => Ok(()),
         }
     }
 

@@ -2,6 +2,7 @@
 
 mod apis;
 mod build;
+mod changes;
 mod egress;
 mod gaps;
 mod helm;
@@ -18,6 +19,7 @@ mod why;
 mod yaml;
 
 pub(super) use build::{add_addons, addons};
+pub use changes::{ByRelease, release_changes};
 pub use egress::{Outside, egress};
 pub use gaps::{addon_gaps, addon_inputs, known_addons};
 pub use local::keep_local;

@@ -5,10 +5,10 @@ use std::io::Read as _;
 use super::gaps::{apis_for, apis_of_manifests, helm_of, is_of, known_addons, proven};
 use super::helm::HelmRelease;
 use crate::bundle::limit::MAX_TEXT;
-use crate::bundle::manifest::ArtifactKind;
+use crate::bundle::manifest::{Addon, ArtifactKind};
 use crate::bundle::store::Bundle;
 use crate::core::error::{Context as _, Result};
-use crate::inventory::Inventory;
+use crate::inventory::{Chart, Inventory};
 
 /// Calls `each` with the name and the YAML documents of every manifest and every release of the inventory, in the order
 /// in which they are installed. Charts and manifests that the bundle does not contain are skipped. Blocks while helm
@@ -33,16 +33,31 @@ pub(super) fn for_each_rendered(
             each(&format!("manifest {}", manifest.name), &text)?;
         }
     }
-    let mut before = apis_of_manifests(inv, &known);
+    for_each_release(inv, bundle, &known, None, &mut |chart, yaml| each(&format!("release {}", chart.name), yaml))
+}
+
+/// The same for the releases. With `upgraded`, only those that it selects are rendered, as upgrades.
+pub(super) fn for_each_release(
+    inv: &Inventory,
+    bundle: &Bundle,
+    known: &[Addon],
+    upgraded: Option<&dyn Fn(&Chart) -> bool>,
+    each: &mut dyn FnMut(&Chart, &str) -> Result<()>,
+) -> Result<()> {
+    let mut before = apis_of_manifests(inv, known);
     let helm = if inv.charts.is_empty() { None } else { Some(helm_of(bundle)?) };
     for (chart, helm) in inv.charts.iter().zip(helm.iter().cycle()) {
         let Some(addon) = known.iter().find(|addon| is_of(addon, chart)) else { continue };
         let apis = apis_for(chart, &before);
         before.extend(addon.apis.iter().cloned());
+        if upgraded.is_some_and(|is_selected| !is_selected(chart)) {
+            continue;
+        }
         let packed = helm.keep(&proven(bundle, &addon.digest)?)?;
         let values = chart.values_texts();
-        let yaml = helm.template(&HelmRelease::of(chart, &packed, &values, &inv.cluster.version, &apis), false)?;
-        each(&format!("release {}", chart.name), &yaml)?;
+        let yaml =
+            helm.template(&HelmRelease::of(chart, &packed, &values, &inv.cluster.version, &apis), upgraded.is_some())?;
+        each(chart, &yaml)?;
     }
     Ok(())
 }

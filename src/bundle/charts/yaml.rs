@@ -34,6 +34,7 @@ pub(super) enum Node {
     Text(String),
     /// A whole number, as its digits.
     Number(String),
+    Fraction(f64),
     Flag(bool),
     Other,
 }
@@ -116,8 +117,8 @@ impl<'de> Visitor<'de> for NodeVisitor<'_> {
     fn visit_u128<E>(self, _: u128) -> Result<Node, E> {
         Ok(Node::Other)
     }
-    fn visit_f64<E>(self, _: f64) -> Result<Node, E> {
-        Ok(Node::Other)
+    fn visit_f64<E>(self, number: f64) -> Result<Node, E> {
+        Ok(Node::Fraction(number))
     }
     fn visit_unit<E>(self) -> Result<Node, E> {
         Ok(Node::Other)

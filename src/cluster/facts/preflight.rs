@@ -183,6 +183,19 @@ fn resources(
     }
 }
 
+fn linux_of_components(inv: &Inventory, host: &HostFacts, find: &mut impl FnMut(&str, Severity, String, &str)) {
+    let mut numbers = host.kernel.split(|c: char| !c.is_ascii_digit()).map_while(|number| number.parse::<u32>().ok());
+    let Some(has) = numbers.next().zip(numbers.next()) else { return };
+    for entry in inv.platform.entries() {
+        if let Some((major, minor)) = entry.linux_from.filter(|from| has < *from) {
+            let message =
+                format!("{} needs Linux {major}.{minor} or later, and the host has {}.{}", entry.name, has.0, has.1);
+            let remedy = "upgrade the kernel; if its vendor supports the component, add \"kernel\" to preflight.ignore";
+            find("kernel", Severity::Error, message, remedy);
+        }
+    }
+}
+
 /// Checks what the host has of a cluster, be it this one or another one.
 fn of_cluster(
     inv: &Inventory,
@@ -292,6 +305,7 @@ fn for_kubernetes(inv: &Inventory, host: &HostFacts, joins: bool, find: &mut imp
             "install the kernel's module package; or add \"modules\" to preflight.ignore if pods work without it",
         );
     }
+    linux_of_components(inv, host, find);
     selinux(inv, host, joins, find);
     if host.swap > 0 {
         let kept = inv.kubelet.config.get("failSwapOn") == Some(&serde_json::Value::Bool(false));

@@ -52,6 +52,14 @@ fn preflight_reports_no_errors_on_healthy_host() {
 }
 
 #[test]
+fn kernel_that_is_too_old_for_a_component_is_refused() {
+    let inv = inventory("1.36.3", "[platform]\ncni = \"cilium\"\n");
+    let said = |kernel: &str| errors(&inv, |host| host.kernel = kernel.into());
+    assert_eq!(said("5.4.0-216-generic")[0], "cp: kernel: cilium needs Linux 5.10 or later, and the host has 5.4");
+    assert_eq!([said("5.10.0"), said("6.1.0-37-amd64"), said("")].concat(), [""; 0]);
+}
+
+#[test]
 fn cgroup_v1_is_refused_unless_both_kubelet_and_kubeadm_allow_it() {
     let v1 = |host: &mut HostFacts| {
         host.cgroup = CgroupVersion::V1;

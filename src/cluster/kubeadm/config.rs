@@ -161,6 +161,7 @@ pub(super) fn kubelet_args(inv: &Inventory, node: &Node) -> Result<BTreeMap<Stri
         args.insert("rotate-certificates".into(), "false".into());
     }
     args.extend(inv.kubelet.extra_args.clone());
+    args.extend(inv.tuning(node.pool.as_deref()).kubelet_args(&inv.kubelet));
     Ok(args)
 }
 

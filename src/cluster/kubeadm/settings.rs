@@ -246,6 +246,9 @@ pub struct KubeletSettings {
     pub args: BTreeMap<String, String>,
     /// The part of the KubeletConfiguration that is specified.
     pub config: Value,
+    /// The number of huge pages. The kubelet reads it from the kernel when it starts, so it restarts for another one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub huge_pages: Option<u32>,
 }
 
 /// The variable of kubeadm-flags.env that the kubelet's unit names.
@@ -267,7 +270,8 @@ const KUBEADM_FLAGS: [&str; 9] = [
 impl KubeletSettings {
     /// Returns the settings of the inventory.
     pub fn wanted(inv: &Inventory, node: &Node) -> Result<Self> {
-        Ok(Self { args: kubelet_args(inv, node)?, config: kubelet_configuration(inv) })
+        let huge_pages = inv.tuning(node.pool.as_deref()).huge_pages;
+        Ok(Self { args: kubelet_args(inv, node)?, config: kubelet_configuration(inv), huge_pages })
     }
 
     /// Returns the copy that is kept on a host.

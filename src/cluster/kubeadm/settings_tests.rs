@@ -103,6 +103,7 @@ fn certificate_names_are_compared_regardless_of_case_and_ip_notation() -> std::r
 #[test]
 fn kubelet_arguments_of_inventory_replace_previous_arguments() {
     let args = |all: &[(&str, &str)]| KubeletSettings {
+        huge_pages: None,
         args: all.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect(),
         config: json!({}),
     };
@@ -185,7 +186,7 @@ proptest! {
         args in prop::collection::btree_map("[a-z-]{3,12}", "[a-z0-9/.: \"'\\\\$`%]{0,8}", 0..6),
         old in "(--[a-z-]{3,9}=[a-z0-9]{0,4} ){0,5}",
     ) {
-        let settings = KubeletSettings { args: args.clone(), config: Value::Null };
+        let settings = KubeletSettings { huge_pages: None, args: args.clone(), config: Value::Null };
         let before = format!("KUBELET_KUBEADM_ARGS=\"{old} --network-plugin=cni\"\n");
         let after = settings.flags(&before);
         prop_assert!(settings.is_on("", &after));

@@ -7,11 +7,9 @@ use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::kubeadm::{self, CORDONED_BY, ImmutableSettings, NodeObject, UPGRADING_TO};
+use crate::core::kubernetes::VERIFY_NAMESPACE;
 use crate::core::version::KubeVersion;
 use crate::host::{Answer, Probe, Query};
-
-/// The namespace of the test pods. It exists only while a test runs, or after a failed test.
-pub(crate) const VERIFY_NAMESPACE: &str = "provision-verify";
 
 /// The static pods of a control plane that have the version of Kubernetes.
 const COMPONENTS: [&str; 3] = ["kube-apiserver", "kube-controller-manager", "kube-scheduler"];

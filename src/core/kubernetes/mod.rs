@@ -6,12 +6,14 @@ mod etcd;
 mod flags;
 mod gates;
 mod removals;
+mod sysctls;
 
 pub use component::Component;
 pub use etcd::{external_etcd_floor, floor_before, stacked_etcd_floor};
 pub use flags::{UnknownFlag, unknown_flag};
 pub use gates::{GateFault, gate_fault, kubeadm_gate_fault, locked_between};
 pub use removals::{Gone, GoneFlags, Table, table};
+pub use sysctls::{FILTER_BRIDGES, FORWARD_IPV4, FORWARD_IPV6, KERNEL_DEFAULTS, is_required_sysctl};
 
 /// The first minor version that needs containerd 2. Its kubelet reads the cgroup driver with `RuntimeConfig` of CRI and
 /// has no fallback, and only containerd 2 supports that call. `getCgroupDriverFromCRI` in cmd/kubelet/app/server.go of
@@ -23,3 +25,6 @@ pub const CONTAINERD_2_FROM: u32 = 37;
 /// refuses cgroup v1 (`CgroupsValidator` in k8s.io/system-validators):
 /// <https://git.k8s.io/enhancements/keps/sig-node/5573-remove-cgroup-v1>.
 pub const CGROUP_V2_FROM: u32 = 35;
+
+/// The namespace of the test pods of provision. It exists only while a test runs, or after a failed test.
+pub const VERIFY_NAMESPACE: &str = "provision-verify";

@@ -52,11 +52,11 @@ fn minor(version: &str) -> (u32, u32) {
     (parts.next().unwrap_or(0), parts.next().unwrap_or(0))
 }
 
-fn twice(path: &Path, what: &str) -> Finding {
+pub(super) fn twice(path: &Path, what: &str) -> Finding {
     Finding::error(under(path, "name"), format!("there is a second {what}"), "rename or remove one of the two")
 }
 
-fn check_chart(chart: &Chart, path: &Path, found: &mut Vec<Finding>) {
+pub(super) fn check_chart(chart: &Chart, path: &Path, found: &mut Vec<Finding>) {
     name(&under(path, "name"), &chart.name, MAX_RELEASE, found);
     name(&under(path, "namespace"), &chart.namespace, 63, found);
     let source = under(path, "source");
@@ -154,7 +154,7 @@ fn check_manifest(manifest: &RawManifest, path: &Path, found: &mut Vec<Finding>)
     ignored(&under(path, "ignore_images"), &manifest.ignore_images, found);
 }
 
-fn name(path: &Path, name: &str, most: usize, found: &mut Vec<Finding>) {
+pub(super) fn name(path: &Path, name: &str, most: usize, found: &mut Vec<Finding>) {
     if !is_dns_label(name) || name.len() > most {
         found.push(Finding::error(
             path.clone(),

@@ -184,6 +184,7 @@ fn check_host(inventory: &Inventory, host: &Host, path: &Path, found: &mut Vec<F
         key_passphrase_env: None,
         password: (host.password_env.as_deref(), host.password_file.as_deref(), host.password_prompt),
         labels: &host.labels,
+        place: [("zone", host.zone.as_deref()), ("rack", host.rack.as_deref())],
         taints: &host.taints,
     };
     settings.check(path, found);
@@ -201,6 +202,7 @@ fn check_settings(inventory: &Inventory, found: &mut Vec<Finding>) {
             key_passphrase_env: settings.key_passphrase_env.as_deref(),
             password: (settings.password_env.as_deref(), settings.password_file.as_deref(), settings.password_prompt),
             labels: &settings.labels,
+            place: [("zone", settings.zone.as_deref()), ("rack", settings.rack.as_deref())],
             taints: &settings.taints,
         };
         settings.check(&path, found);
@@ -235,6 +237,8 @@ struct Settings<'a> {
     key_passphrase_env: Option<&'a str>,
     password: Password<'a>,
     labels: &'a BTreeMap<String, String>,
+    /// The keys whose values become labels.
+    place: [(&'static str, Option<&'a str>); 2],
     taints: &'a [String],
 }
 
@@ -274,13 +278,12 @@ impl Settings<'_> {
                 let mut finding = Finding::error(at_key, message, "set the host's role instead");
                 finding.on_key = true;
                 found.push(finding);
-            } else if !is_label_value(value) {
-                found.push(Finding::error(
-                    at_key,
-                    format!("\"{}\" is not a label's value", shown(value)),
-                    "use at most 63 letters, digits, -, _ and ., with a letter or digit at both ends",
-                ));
+            } else {
+                check_label_value(at_key, value, found);
             }
+        }
+        for (key, value) in self.place {
+            check_label_value(under(path, key), value.unwrap_or_default(), found);
         }
         for (index, taint) in self.taints.iter().enumerate().filter(|(_, t)| !is_taint(t)) {
             found.push(Finding::error(
@@ -290,6 +293,16 @@ impl Settings<'_> {
                  NoExecute",
             ));
         }
+    }
+}
+
+fn check_label_value(path: Path, value: &str, found: &mut Vec<Finding>) {
+    if !is_label_value(value) {
+        found.push(Finding::error(
+            path,
+            format!("\"{}\" is not a label's value", shown(value)),
+            "use at most 63 letters, digits, -, _ and ., with a letter or digit at both ends",
+        ));
     }
 }
 

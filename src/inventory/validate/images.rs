@@ -24,7 +24,7 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
     }
 }
 
-fn all(path: &Path, images: &[String], found: &mut Vec<Finding>) {
+pub(super) fn all(path: &Path, images: &[String], found: &mut Vec<Finding>) {
     for (index, image) in images.iter().enumerate() {
         one(under(path, index), image, found);
     }

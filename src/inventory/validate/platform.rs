@@ -1,9 +1,12 @@
 //! Validates `[platform]`.
 
+use std::collections::BTreeMap;
+
 use serde_json::Value;
 
+use super::charts::check_chart;
+use super::images;
 use super::syntax::is_dns_label;
-use crate::inventory::catalog::catalog;
 use crate::inventory::layers::{class, marked, single};
 use crate::inventory::model::{CniPlugin, Inventory};
 use crate::inventory::platform::Placed;
@@ -37,7 +40,7 @@ fn check_needs(inventory: &Inventory, placed: Placed<'_>, path: &Path, found: &m
     if !inventory.charts.is_empty() || !inventory.manifests.is_empty() {
         return;
     }
-    let entry = catalog().iter().find(|entry| entry.name == placed.component.name());
+    let entry = inventory.platform.entry(placed.component.name());
     for need in entry.into_iter().flat_map(|entry| &entry.needs) {
         if !inventory.platform.components().any(|other| other.layer == need) {
             let message = format!("{} needs `{need}`, which [platform] does not have", shown(placed.component.name()));
@@ -50,10 +53,23 @@ fn check_needs(inventory: &Inventory, placed: Placed<'_>, path: &Path, found: &m
 /// Rules for a component are in [`charts_of`], which needs them too.
 pub(super) fn check(inventory: &Inventory, json: &Value, found: &mut Vec<Finding>) {
     let platform = &inventory.platform;
+    let mut releases = BTreeMap::new();
     for placed in platform.components() {
         let Placed { layer, index, .. } = placed;
         let path = under(&at(["platform", layer]), index);
-        for wrong in charts_of(inventory, placed).err().into_iter().flatten() {
+        let (charts, problems) = charts_of(inventory, placed).map_or_else(|all| (Vec::new(), all), |c| (c, Vec::new()));
+        let name = placed.component.name();
+        for chart in charts {
+            if chart.name == name {
+                check_chart(&chart, &path, found);
+                images::all(&under(&path, "images"), &chart.images, found);
+            }
+            let message = format!("two components have the release \"{}\"", shown(&chart.name));
+            if releases.insert((chart.namespace, chart.name), name).is_some_and(|other| other != name) {
+                found.push(Finding::error(path.clone(), message, "rename one of the two in your catalogue"));
+            }
+        }
+        for wrong in problems {
             // A component that is only a name has no table with keys.
             let key = wrong.key.filter(|key| json.pointer(&format!("/platform/{layer}/{index}/{key}")).is_some());
             let path = key.map_or_else(|| path.clone(), |key| under(&path, key));
@@ -84,12 +100,20 @@ pub(super) fn check(inventory: &Inventory, json: &Value, found: &mut Vec<Finding
         if !is_dns_label(namespace) {
             let message = format!("\"{}\" is not a namespace", shown(namespace));
             found.push(Finding::error(path, message, "use lower-case letters, digits and dashes, like \"shop\""));
-        } else if platform.cni.is_none() && inventory.cni.plugin == CniPlugin::Bridge {
+        } else if let Some(network) = without_policies(inventory) {
             found.push(Finding::error(
                 path,
-                "the pod network \"bridge\" does not enforce network policies",
-                "set platform.cni, or cni.plugin = \"none\" and install a pod network that enforces them",
+                format!("the pod network \"{network}\" does not enforce network policies"),
+                "set platform.cni = \"cilium\", or cni.plugin = \"none\" and install a pod network that enforces them",
             ));
         }
     }
+}
+
+/// The name of the pod network, when it is known not to enforce network policies.
+fn without_policies(inventory: &Inventory) -> Option<&str> {
+    if inventory.platform.cni.is_none() {
+        return (inventory.cni.plugin == CniPlugin::Bridge).then_some("bridge");
+    }
+    inventory.platform.pod_network().filter(|entry| !entry.network_policies).map(|entry| entry.name.as_str())
 }

@@ -1,9 +1,9 @@
 //! Runs all rules.
 
 use super::{
-    arguments, backup, certificates, charts, cluster, component_files, dual_stack, endpoint, firewall, hidden, hosts,
-    images, kubernetes, network, packages, platform, registry, secrets, security, sources, spans, trust, upgrade,
-    upstream, weak,
+    arguments, backup, certificates, charts, cluster, component_files, dual_stack, endpoint, firewall, git, hidden,
+    hosts, images, kubernetes, network, packages, platform, pools, registry, secrets, security, sources, spans, spread,
+    trust, tuning, upgrade, upstream, weak,
 };
 use crate::inventory::model::Inventory;
 use crate::inventory::tree::Finding;
@@ -25,9 +25,13 @@ pub(crate) fn validate(inventory: &Inventory, json: &serde_json::Value) -> Vec<F
     network::check(inventory, &mut found);
     dual_stack::check(inventory, &mut found);
     hosts::check(inventory, &mut found);
+    pools::check(inventory, &mut found);
+    spread::check(inventory, &mut found);
+    tuning::check(inventory, &mut found);
     sources::check(inventory, &mut found);
     registry::check(inventory, &mut found);
     charts::check(inventory, &mut found);
+    git::check(inventory, &mut found);
     packages::check(inventory, &mut found);
     platform::check(inventory, json, &mut found);
     trust::check(inventory, json, &mut found);

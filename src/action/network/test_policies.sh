@@ -1,0 +1,25 @@
+# Arguments: $1 the namespace, $2 the timeout in seconds. The client must reach all test pods, then none of them while
+# a network policy exists, and then all of them again: only the policy can have blocked them.
+export KUBECONFIG=/etc/kubernetes/admin.conf
+ns=$1 until=$(($(date +%s) + $2))
+ips=$(kubectl -n "$ns" get pods -l app=provision-verify -o 'jsonpath={.items[*].status.podIP}') && [ -n "$ips" ] || exit 1
+# Repeats the requests until each has the result $1, "open" or "blocked". $2 is the error.
+all_are() {
+    until said=$(kubectl -n "$ns" exec policy-client -- /bin/sh -c 'want=$1 n=0; shift; for ip in "$@"; do
+            case $ip in *:*) u="[$ip]" ;; *) u=$ip ;; esac
+            (busybox timeout 3 busybox wget -q -O - "http://$u:8080/hostname" >/dev/null 2>&1 && is=open || is=blocked
+             [ $is = "$want" ] || echo "$ip is $is") 2>/dev/null &
+            n=$((n + 1)); [ $((n % 64)) != 0 ] || wait
+        done; wait' sh "$1" $ips 2>&1) && [ -z "$said" ]; do
+        [ "$(date +%s)" -lt "$until" ] || { printf '%s\n' "$said" | head -n 6 >&2; echo "$2" >&2; exit 1; }
+        sleep 1
+    done
+}
+all_are open "the client does not reach the test pods without a policy"
+kubectl -n "$ns" apply -f - >/dev/null <<'POLICY' || exit 1
+{"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "deny"},
+ "spec": {"podSelector": {}, "policyTypes": ["Ingress"]}}
+POLICY
+all_are blocked "the pod network does not enforce a policy that denies all connections"
+kubectl -n "$ns" delete networkpolicy deny >/dev/null || exit 1
+all_are open "the client does not reach the test pods after the policy was deleted"

@@ -1,0 +1,199 @@
+//! Reads and validates the file of a component of a catalogue.
+
+use std::io::ErrorKind;
+use std::path::Path as FilePath;
+
+use serde_json::{Value, json};
+use toml::de::DeTable;
+
+use super::charts::check_chart;
+use super::images;
+use super::syntax::is_dns_label;
+use crate::inventory::diagnostic::{Diagnostic, Severity};
+use crate::inventory::objects_chart::objects_chart;
+use crate::inventory::platform_charts::{COMMON_KEYS, FACTS};
+use crate::inventory::redact::{is_secret_key, shown};
+use crate::inventory::tree::{Finding, Tree, at, each, under};
+use crate::inventory::{CatalogEntry, Chart, Platform};
+
+/// Reads the text of the file `NAME.toml`.
+///
+/// # Errors
+/// The problems of the text, with their places.
+pub fn read_component(name: &str, text: &str) -> Result<CatalogEntry, Vec<Diagnostic>> {
+    let unreadable = |e: toml::de::Error| {
+        let help = "see \"Your own components\" in the manual";
+        vec![Diagnostic::new(Severity::Error, text, e.span().unwrap_or(0..0), e.message().trim_end(), help)]
+    };
+    let tree = Tree { text, root: DeTable::parse(text).map_err(unreadable)? };
+    let entry: CatalogEntry = toml::from_str(text).map_err(unreadable)?;
+    let mut found = Vec::new();
+    if entry.name != name {
+        let message = format!("the file {}.toml defines \"{}\"", shown(name), shown(&entry.name));
+        found.push(Finding::error(at(["name"]), message, "give the file and the component the same name"));
+    }
+    layers(&entry, &mut found);
+    charts(&entry, &mut found);
+    settings(&entry, &mut found);
+    if found.is_empty() { Ok(entry) } else { Err(found.into_iter().map(|finding| tree.place(finding)).collect()) }
+}
+
+fn layers(entry: &CatalogEntry, found: &mut Vec<Finding>) {
+    let known = Platform::default().layers().map(|(layer, _)| layer);
+    let needs = entry.needs.iter().enumerate().map(|(index, layer)| (under(&at(["needs"]), index), layer));
+    for (path, layer) in needs.chain([(at(["layer"]), &entry.layer)]) {
+        if !known.contains(&layer.as_str()) {
+            let message = format!("\"{}\" is not a layer", shown(layer));
+            found.push(Finding::error(path, message, format!("use one of {}", known.join(", "))));
+        }
+    }
+    if entry.network_policies && entry.layer != "cni" {
+        found.push(Finding::error(at(["network_policies"]), "only a pod network enforces policies", "remove it"));
+    }
+}
+
+/// The charts of a component have the rules of `[[charts]]`.
+fn charts(entry: &CatalogEntry, found: &mut Vec<Finding>) {
+    let version = Some(entry.version.clone()).filter(|version| !version.is_empty());
+    let main = Chart {
+        version: version.clone(),
+        timeout_s: entry.timeout_s,
+        ignore_images: entry.ignore_images.clone(),
+        ..Chart::new(&entry.name, &entry.namespace, entry.source.clone())
+    };
+    check_chart(&main, &Vec::new(), found);
+    images::all(&at(["images"]), &entry.images, found);
+    // The other charts would repeat the problems of this one.
+    if !found.is_empty() {
+        return;
+    }
+    check_chart(&objects_chart(&entry.objects_release(), &entry.namespace, Vec::new()), &Vec::new(), found);
+    for (index, part) in entry.parts.iter().enumerate() {
+        let path = under(&at(["parts"]), index);
+        let chart = Chart {
+            version: part.version.clone().or_else(|| version.clone()),
+            ..Chart::new(&part.name, &entry.namespace, entry.source.beside(&part.chart))
+        };
+        check_chart(&chart, &path, found);
+        images::all(&under(&path, "images"), &part.images, found);
+    }
+}
+
+fn settings(entry: &CatalogEntry, found: &mut Vec<Finding>) {
+    let mut used = Vec::new();
+    let parts: Vec<Value> = entry.parts.iter().map(|part| json!({ "values": part.values })).collect();
+    each(&json!({ "values": entry.values, "objects": entry.objects, "parts": parts }), &mut |path, value| {
+        used.extend(placeholders(value.as_str().unwrap_or_default()).map(|name| (path.clone(), name.to_owned())));
+        true
+    });
+    for (name, setting) in &entry.settings {
+        let other_type = |value: &Value| std::mem::discriminant(value) != std::mem::discriminant(&setting.example);
+        let (problem, help) = if COMMON_KEYS.contains(&name.as_str()) {
+            ("is a name that every component has", "rename the setting".to_owned())
+        } else if is_secret_key(name) {
+            ("is the name of a secret, which no inventory may contain", "set it in a file of `values_files`".to_owned())
+        } else if setting.default.as_ref().is_some_and(other_type) {
+            ("has a default and an example of different types", "use the same type for both".to_owned())
+        } else if !used.iter().any(|(_, placeholder)| placeholder == name) {
+            ("has no effect", format!("write \"@{}@\" in `values` or `objects`, or remove the setting", shown(name)))
+        } else {
+            continue;
+        };
+        let finding = Finding::error(at(["settings", name]), format!("`{}` {problem}", shown(name)), help);
+        found.push(Finding { on_key: true, ..finding });
+    }
+    for (path, name) in used {
+        if !entry.settings.contains_key(&name) && !FACTS.contains(&name.as_str()) {
+            let help = format!("add [settings.{name}], or use one of {}", FACTS.join(", "));
+            found.push(Finding::error(path, format!("@{name}@ is not a setting"), help));
+        }
+    }
+}
+
+/// The names in `@NAME@`.
+fn placeholders(text: &str) -> impl Iterator<Item = &str> {
+    let is_name =
+        |name: &str| !name.is_empty() && name.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_".contains(&b));
+    let mut rest = text;
+    std::iter::from_fn(move || {
+        loop {
+            let (_, begun) = rest.split_once('@')?;
+            let (name, after) = begun.split_once('@')?;
+            rest = if is_name(name) { after } else { begun };
+            if is_name(name) {
+                return Some(name);
+            }
+        }
+    })
+}
+
+/// Reads the components of `platform.catalog` that the inventory names. `content` returns the text of a file relative to
+/// the inventory, or `None` when files are not read.
+pub(crate) fn read_own_components(
+    platform: &mut Platform,
+    there: &dyn Fn(&FilePath) -> bool,
+    content: &dyn Fn(&FilePath) -> Option<std::io::Result<String>>,
+) -> Vec<Finding> {
+    let Some(dir) = platform.catalog.clone() else { return Vec::new() };
+    if !there(&dir) {
+        // Built-in components of the same names would replace those of the directory.
+        let message = format!("there is no {} beside the inventory", shown(&dir.display().to_string()));
+        return vec![Finding::error(at(["platform", "catalog"]), message, "copy it together with the inventory")];
+    }
+    let (mut found, mut own) = (Vec::new(), Vec::new());
+    for placed in platform.components().filter(|placed| is_dns_label(placed.component.name())) {
+        let name = placed.component.name();
+        let path = under(&at(["platform", placed.layer]), placed.index);
+        let file = dir.join(format!("{name}.toml"));
+        let place = shown(&file.display().to_string());
+        match content(&file).map(|text| text.map(|text| read_component(name, &text))) {
+            None => {}
+            Some(Err(e)) if e.kind() == ErrorKind::NotFound => {}
+            Some(Err(e)) => {
+                found.push(Finding::error(path, format!("failed to read {place}: {e}"), "make it readable"))
+            }
+            Some(Ok(Err(problems))) => found.extend(problems.into_iter().map(|d| {
+                Finding::error(path.clone(), format!("{place}:{}:{}: {}", d.line, d.column, d.message), d.help)
+            })),
+            Some(Ok(Ok(mut entry))) => {
+                entry.source.path = entry.source.path.map(|chart| dir.join(chart));
+                own.push((name.to_owned(), entry));
+            }
+        }
+    }
+    platform.own.extend(own);
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SHOP: &str = "name = \"shop\"\nlayer = \"other\"\ntitle = \"A shop\"\nlicence = \"MIT\"\nnamespace = \"shop\"\n\
+        pod_security = \"restricted\"\nsource = { path = \"shop\" }\n[settings.host]\nhelp = \"its name\"\n\
+        example = \"shop.example\"\n[values]\nurl = \"mail@@host@ @@replicas@\"\n";
+
+    #[test]
+    fn problems_of_a_component_are_reported_with_their_position() {
+        assert!(read_component("shop", SHOP).is_ok());
+        for (old, new, wanted) in [
+            ("name = \"shop\"", "name = \"web\"", "1:8 the file shop.toml defines \"web\""),
+            ("\"other\"", "\"others\"", "2:9 \"others\" is not a layer"),
+            ("title", "titel", "3:1 unknown field `titel`"),
+            ("namespace = \"shop\"", "namespace = \"a b\"", "5:13 \"a b\" is not a DNS label"),
+            ("{ path = \"shop\" }", "{ oci = \"oci://r.example/shop\" }", "7:10 the version of this chart is missing"),
+            ("source", "parts = [{ name = \"A\", chart = \"a\" }]\nsource", "7:19 \"A\" is not a DNS label"),
+            ("source", "network_policies = true\nsource", "only a pod network enforces policies"),
+            ("host", "images", "8:11 `images` is a name that every component has"),
+            ("host", "password", "`password` is the name of a secret"),
+            ("help", "default = 1\nhelp", "`host` has a default and an example of different types"),
+            ("@host@", "@hots@", "`host` has no effect"),
+            ("@replicas@", "@replica@", "12:7 @replica@ is not a setting"),
+            ("[values]", "[values", "11:8"),
+        ] {
+            let all = read_component("shop", &SHOP.replace(old, new)).err().unwrap_or_default();
+            let said: String = all.iter().map(|d| format!("{}:{} {}\n", d.line, d.column, d.message)).collect();
+            assert!(said.contains(wanted), "{new}: {said}");
+        }
+    }
+}
