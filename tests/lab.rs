@@ -15,6 +15,7 @@ mod install;
 mod kills;
 mod load;
 mod login;
+mod network;
 mod nodes;
 mod operators;
 mod pages;

@@ -63,10 +63,9 @@ impl Upstream {
         });
         let dir = tempfile::tempdir().unwrap();
         let chart = Path::new(env!("CARGO_MANIFEST_DIR")).join("inventories/charts/hello");
+        let sources = sources(address);
         let inventory = format!(
-            "[tools]\nhelm_version = \"{VERSION}\"\n[sources]\nhelm = \"http://{address}\"\n\
-             [sources.registries]\n\"quay.io\" = \"http://{address}\"\n\
-             [[charts]]\nname = \"hello\"\nnamespace = \"hello\"\nsource = {{ path = \"{}\" }}\ntimeout_s = 60\n\
+            "{sources}[[charts]]\nname = \"hello\"\nnamespace = \"hello\"\nsource = {{ path = \"{}\" }}\ntimeout_s = 60\n\
              pod_security = \"baseline\"\n\
              [charts.values]\nmessage = \"good morning\"\nproxy = {{ image = \"docker.io/library/haproxy:2.6\" }}\n",
             chart.display()
@@ -81,11 +80,26 @@ impl Upstream {
 
     /// The same inventory with `more` at its end.
     pub fn inventory_and(&self, more: &str) -> String {
-        let text = std::fs::read_to_string(self.inventory()).unwrap();
+        self.written(&(std::fs::read_to_string(self.inventory()).unwrap() + more))
+    }
+
+    /// The same without the sample chart.
+    pub fn helm_and(&self, more: &str) -> String {
+        self.written(&(sources(self.address) + more))
+    }
+
+    fn written(&self, inventory: &str) -> String {
         let path = self.dir.path().join("more.toml");
-        std::fs::write(&path, format!("{text}{more}")).unwrap();
+        std::fs::write(&path, inventory).unwrap();
         path.to_string_lossy().into_owned()
     }
+}
+
+fn sources(address: std::net::SocketAddr) -> String {
+    format!(
+        "[tools]\nhelm_version = \"{VERSION}\"\n[sources]\nhelm = \"http://{address}\"\n\
+         [sources.registries]\n\"quay.io\" = \"http://{address}\"\n"
+    )
 }
 
 impl Drop for Upstream {

@@ -91,7 +91,7 @@ fn images(scripts: &Path) -> Files {
     files
 }
 
-fn kubectl(lab: &Lab, line: &str) -> (bool, String) {
+pub(super) fn kubectl(lab: &Lab, line: &str) -> (bool, String) {
     lab.exec("cp1", &format!("kubectl --kubeconfig /etc/kubernetes/admin.conf {line}"))
 }
 
