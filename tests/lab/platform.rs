@@ -1,6 +1,7 @@
 //! A platform of charts on a cluster: monitoring, an ingress and an admission webhook. One component is upgraded, the
 //! broken upgrade of another one is rolled back, and the third one is removed.
 
+use std::collections::BTreeMap;
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
@@ -8,6 +9,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use provision::core::Digest;
+use provision::inventory::RULES;
 use serde_json::{Value, json};
 
 use super::chart::{Files, Upstream};
@@ -32,6 +34,9 @@ fn a_platform_lives() {
     let charts = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/lab/platform");
     let upstream = Upstream::with(images(&charts));
     let more = include_str!("platform/inventory.toml").replace("CHARTS", &charts.display().to_string());
+    let rules = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&rules, json!({ "rules": BTreeMap::from(RULES) }).to_string()).unwrap();
+    let more = more.replace("RULES", &rules.path().display().to_string());
     let lab = Lab::prepare_with("platform", 1, 1, Some(&upstream.inventory_and(&more)));
     drop(upstream);
     lab.is_cut_off();
@@ -39,6 +44,7 @@ fn a_platform_lives() {
     lab.settled();
     node_metrics(&lab);
     monitoring(&lab);
+    rules_are_evaluated(&lab);
     routes(&lab, "shop.example", "good morning");
     routes(&lab, "other.example", "no route for this host name");
     policy(&lab);
@@ -151,6 +157,16 @@ fn monitoring(lab: &Lab) {
         let named = |alert: &Value| alert["labels"]["alertname"] == "Watchdog" && alert["status"]["state"] == "active";
         if alerts.as_array().is_some_and(|all| all.iter().any(named)) { Ok(()) } else { Err(alerts.to_string()) }
     });
+}
+
+/// Prometheus has loaded all rules of provision, and computes the objective of availability from the requests to the API server.
+fn rules_are_evaluated(lab: &Lab) {
+    wait_for_value(lab, "count(slo:apiserver_requests:rate5m%7Bslo=%22availability%22%7D)", "1");
+    let said = ask(lab, "prometheus:9090", "v1/rules").unwrap();
+    let groups = said["data"]["groups"].as_array().unwrap().iter().filter(|group| group["name"] != "platform");
+    let rules: Vec<&Value> = groups.flat_map(|group| group["rules"].as_array().unwrap()).collect();
+    assert_eq!(rules.len(), RULES.iter().map(|(_, text)| text.matches(" expr:").count()).sum::<usize>());
+    assert!(rules.iter().all(|rule| rule["health"] != "err"), "{rules:#?}");
 }
 
 /// Waits until the ingress answers with this page for a host name, at the address of each node.
@@ -273,6 +289,5 @@ fn one_component_is_removed(lab: &Lab) {
     assert!(!said.contains(left), "{said}");
     let (ok, text) = kubectl(lab, &format!("-n team {POD}"));
     assert!(ok, "the webhook still refuses pods: {text}");
-    let said = lab.done(&[&["apply", "-y"][..], &both].concat());
-    assert!(said.ends_with("no changes\n"), "{said}");
+    lab.applies_nothing(&inventory, &lab.bundle());
 }

@@ -3,11 +3,14 @@ kind: ConfigMap
 metadata:
   name: prometheus
 data:
+  {{- range $name, $text := .Values.rules }}
+  {{ $name }}.rules: {{ $text | quote }}
+  {{- end }}
   prometheus.yml: |
     global:
       scrape_interval: {{ .Values.interval }}
       evaluation_interval: {{ .Values.interval }}
-    rule_files: [/etc/prometheus/rules.yml]
+    rule_files: [/etc/prometheus/rules.yml, "/etc/prometheus/*.rules"]
     alerting:
       alertmanagers:
         - kubernetes_sd_configs:
