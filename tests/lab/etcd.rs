@@ -269,7 +269,7 @@ pub fn lost_and_restored(lab: &Lab, keys: &Keys, backup: &str) {
     lab.must("cp1", "! ls -d /var/lib/provision/before-restore-*");
     // The kubelet has no containers of the previous cluster any more, so a pod from that time can be deleted.
     lab.must("cp2", "kubectl --kubeconfig /etc/kubernetes/admin.conf -n kube-system delete pods -l k8s-app=kube-proxy --field-selector spec.nodeName=cp2 --timeout=300s");
-    lab.applies_nothing(&lab.inventory(), &lab.bundle());
+    assert!(lab.applied().ends_with("no changes\n"));
     lab.must("cp1", "systemctl is-active provision-etcd-snapshot.timer");
 }
 

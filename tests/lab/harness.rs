@@ -161,15 +161,6 @@ impl Lab {
         self.done(&["apply", "-y", "-i", &self.inventory(), "-b", &self.bundle()])
     }
 
-    /// Checks that `apply` changes nothing. On a busy machine a component may be restarting: `apply` then only waits for
-    /// it, and is repeated.
-    pub fn applies_nothing(&self, inventory: &str, bundle: &str) {
-        let apply = || self.done(&["apply", "-y", "-i", inventory, "-b", bundle]);
-        let only_waits = |said: &String| said.contains("\nPlan: 0 changes and ");
-        let said = std::iter::repeat_with(apply).take(3).find(|said| !only_waits(said));
-        assert!(said.as_ref().is_some_and(|said| said.ends_with("no changes\n")), "{said:?}");
-    }
-
     /// Starts a command, and kills it with SIGKILL as soon as the shell line `reached` succeeds on a node. `what`
     /// describes that state.
     pub fn killed_at(&self, args: &[&str], node: &str, what: &str, reached: &str) {

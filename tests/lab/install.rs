@@ -1,6 +1,6 @@
 //! An installation without a network, with wrong input, a full disk and a killed command.
 
-use super::harness::{Lab, same, stderr};
+use super::harness::{Lab, same, stderr, stdout};
 use super::kills;
 
 pub fn survives_faults(lab: &Lab) {
@@ -123,7 +123,8 @@ fn whole(lab: &Lab) {
     assert_eq!(hosts.len(), 5);
     assert!(hosts.iter().all(|h| h["ready"] == true), "{status:#}");
     assert_eq!(hosts.iter().filter(|h| h["etcd"] == "member").count(), 3, "{status:#}");
-    lab.applies_nothing(&lab.inventory(), &lab.bundle());
+    let out = lab.apply();
+    assert!(out.status.success() && stdout(&out).ends_with("no changes\n"), "{}{}", stdout(&out), stderr(&out));
     lab.settled();
     for node in lab.nodes() {
         let (_, left) = lab.exec(&node, "ls /run/provision/*.in /run/provision/*.yaml 2>/dev/null");

@@ -50,7 +50,8 @@ fn names(text: &str) -> Vec<String> {
 
 /// Checks that `apply` has nothing to do, and that the cluster consists of these nodes.
 fn is_settled(lab: &Lab, inventory: &str, through: &str, nodes: &[&str]) {
-    lab.applies_nothing(inventory, &lab.bundle());
+    let out = lab.provision(&["apply", "-y", "-i", inventory, "-b", &lab.bundle()]);
+    assert!(out.status.success() && stdout(&out).ends_with("no changes\n"), "{}{}", stdout(&out), stderr(&out));
     assert_eq!(names(&kubectl(lab, through, "get nodes -o name")), nodes);
     let planes: Vec<&str> = nodes.iter().copied().filter(|n| n.starts_with("cp")).collect();
     assert_eq!(members(lab, through), planes);

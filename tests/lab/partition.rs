@@ -137,5 +137,5 @@ fn during_an_upgrade(lab: &Lab) {
     let apply = [&["apply", "-y"][..], &both].concat();
     lab.done(&apply);
     ["cp1", "cp2", "cp3"].iter().for_each(|node| runs(node, &to));
-    lab.applies_nothing(&inventory, &bundle);
+    assert!(lab.done(&apply).ends_with("no changes\n"));
 }

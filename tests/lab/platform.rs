@@ -289,5 +289,6 @@ fn one_component_is_removed(lab: &Lab) {
     assert!(!said.contains(left), "{said}");
     let (ok, text) = kubectl(lab, &format!("-n team {POD}"));
     assert!(ok, "the webhook still refuses pods: {text}");
-    lab.applies_nothing(&inventory, &lab.bundle());
+    let said = lab.done(&[&["apply", "-y"][..], &both].concat());
+    assert!(said.ends_with("no changes\n"), "{said}");
 }

@@ -52,7 +52,7 @@ pub fn another_ca(lab: &Lab) {
     lab.must("cp1", "! kubectl --kubeconfig /run/old.conf --insecure-skip-tls-verify --request-timeout=5s get ns 2>&1 | grep -q kube-system");
     lab.must("cp1", "k='kubectl --kubeconfig /etc/kubernetes/admin.conf'; [ \"$($k -n kube-system get configmap extension-apiserver-authentication -o 'jsonpath={.data.client-ca-file}' | grep -c BEGIN)\" = 1 ]");
     lab.done(&["certs", "check", "-i", &inventory]);
-    lab.applies_nothing(&lab.inventory(), &lab.bundle());
+    assert!(lab.applied().ends_with("no changes\n"));
     // A host joins with the current CA of the cluster.
     lab.done(&["reset", "-i", &inventory, "--host", "w1", "--confirm", "w1"]);
     lab.applied();
@@ -121,6 +121,6 @@ pub fn another_key(lab: &Lab) {
     for path in lab.journals() {
         assert!(!std::fs::read_to_string(&path).unwrap().contains(secret.trim()), "{}", path.display());
     }
-    lab.applies_nothing(&lab.inventory(), &lab.bundle());
+    assert!(lab.applied().ends_with("no changes\n"));
     lab.settled();
 }

@@ -31,7 +31,7 @@ pub fn turned_on(lab: &Lab) {
     println!("   {} logs read, {} not", lab.exec("cp1", "wc -l </run/logs-read").1.trim(), errors.lines().count());
     assert!(!errors.contains("tls") && !errors.contains("x509"), "{errors}");
     is_signed(lab);
-    lab.applies_nothing(&lab.inventory(), &lab.bundle());
+    assert!(lab.applied().ends_with("no changes\n"));
     lab.done(&["certs", "check", "-i", &lab.inventory()]);
 }
 

@@ -27,7 +27,7 @@ pub fn are_rolled_under_load(lab: &Lab) {
     let path = "'jsonpath={range .items[*]}{.status.allocatable.pods} {end}'";
     let pods = kubectl(lab, &format!("get nodes -o {path}"));
     assert!(pods.split_whitespace().all(|n| n == "97"), "{pods}");
-    lab.applies_nothing(&lab.inventory(), &lab.bundle());
+    assert!(lab.applied().ends_with("no changes\n"));
     load.end();
 }
 

@@ -90,7 +90,7 @@ pub fn key_is_rotated(lab: &Lab) -> Vec<String> {
     // The controllers have tokens of the new key.
     kubectl(lab, "-n shop rollout restart deploy/app");
     kubectl(lab, "-n shop rollout status deploy/app --timeout=300s");
-    lab.applies_nothing(&lab.inventory(), &lab.bundle());
+    assert!(lab.applied().ends_with("no changes\n"));
     let key = lab.exec("cp1", &format!("! ls -d {dir} 2>/dev/null && sed -n 3p /etc/kubernetes/pki/sa.key"));
     assert!(key.0, "{}", key.1);
     old.into_iter().chain(new).chain([key.1.trim().to_owned()]).collect()

@@ -84,7 +84,8 @@ pub fn lives(lab: &Lab) {
         kubectl(lab, "-n kube-system get daemonset kube-proxy -o 'jsonpath={.spec.template.spec.containers[0].image}'");
     assert!(proxy.ends_with(&format!(":v{to}")), "{proxy}");
     lab.must("cp1", &format!("test -s /var/lib/provision/snapshots/before-v{to}.db"));
-    lab.applies_nothing(&inventory, &bundle);
+    let out = apply();
+    assert!(out.status.success() && stdout(&out).ends_with("no changes\n"), "{}{}", stdout(&out), stderr(&out));
     record::cluster(lab);
     load.end();
 }
