@@ -45,7 +45,8 @@ pub(crate) async fn test(
         notes(StepNote::Text("a network policy must block the test pods".into()));
         let client = pod("policy-client", "provision-client", image, &json!({})).to_string();
         ctx.must(host, kubectl(["apply", "-f", "-"]).stdin(client), "create the client of the test pods").await?;
-        let hint = "the nodes may not isolate any pod: read the logs of the pod network's agents, then run apply again";
+        let hint =
+            "network policies may have no effect: read the logs of the pod network's agents, then run apply again";
         let tested =
             ctx.script(host, Script::TestPolicies, &args, time_limit, "block the test pods with a network policy");
         tested.await.map_err(|e| e.hint(hint))?;
