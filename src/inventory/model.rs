@@ -348,6 +348,12 @@ impl Kubeadm {
         self.ignore_preflight_errors.iter().any(|i| i.eq_ignore_ascii_case("all") || i.eq_ignore_ascii_case(check))
     }
 
+    /// Whether kubeadm does not install kube-proxy.
+    #[must_use]
+    pub fn skips_kube_proxy(&self) -> bool {
+        self.skip_phases.iter().any(|p| matches!(p.as_str(), "addon" | "addon/kube-proxy"))
+    }
+
     /// Whether the preflight checks of `kubeadm init` and `kubeadm join` are skipped. This has no effect on the checks
     /// of `kubeadm upgrade`.
     #[must_use]

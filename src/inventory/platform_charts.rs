@@ -217,7 +217,7 @@ fn site(inv: &Inventory, default: bool) -> BTreeMap<&'static str, Value> {
         ("services-v4", json!(inv.network.services.iter().find(|network| network.addr().is_ipv4()))),
         ("api-host", json!(inv.api_endpoint().host)),
         ("api-port", json!(inv.api_endpoint().port)),
-        ("no-kube-proxy", json!(inv.kubeadm.skip_phases.iter().any(|p| p == "addon" || p == "addon/kube-proxy"))),
+        ("no-kube-proxy", json!(inv.kubeadm.skips_kube_proxy())),
         ("snapshots", json!(inv.platform.snapshots.is_some())),
         ("no-mesh", json!(inv.platform.mesh.is_none())),
         // Replicas of a component that tolerates the loss of a node, and of one that votes.

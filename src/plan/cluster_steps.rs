@@ -197,7 +197,7 @@ fn watches(input: &Input<'_>, first: &str, joined: &BTreeMap<&str, Joined>, last
     let joins = planes.iter().filter(|n| n.name != first).filter_map(|n| joined.get(n.name.as_str()));
     let joins: Vec<StepId> = joins.map(|j| j.step.clone()).collect();
     let voters = inv.cluster.version.parse::<KubeVersion>().is_ok_and(|v| v.minor < ETCD_LEARNERS_SINCE);
-    let skipped = inv.kubeadm.skip_phases.iter().any(|p| matches!(p.as_str(), "addon" | "addon/kube-proxy"));
+    let skipped = inv.kubeadm.skips_kube_proxy();
     let mut all = Vec::new();
     for node in inv.nodes() {
         let is_first = node.name == first;

@@ -115,7 +115,7 @@ pub(super) fn settings_steps(input: &Input<'_>, api_host: &str, previous: &[Step
         lasts.extend(nodes.iter().map(|n| runtime_id(PhaseId::SettingsWorker, n)));
         maker.wait(api_host, PhaseId::SettingsWorker, &format!("wave-{}", number + 1), ready, lasts);
     }
-    let skipped = inv.kubeadm.skip_phases.iter().any(|p| matches!(p.as_str(), "addon" | "addon/kube-proxy"));
+    let skipped = inv.kubeadm.skips_kube_proxy();
     if !skipped {
         maker.proxy(speaker)?;
     }

@@ -72,7 +72,7 @@ fn services(inventory: &Inventory, found: &mut Vec<Finding>) {
             "write the range like \"30000-32767\"",
         ));
     }
-    let skipped = inventory.kubeadm.skip_phases.iter().any(|p| matches!(p.as_str(), "addon" | "addon/kube-proxy"));
+    let skipped = inventory.kubeadm.skips_kube_proxy();
     if skipped && !firewall.node_port_sources.is_empty() {
         found.push(Finding::error(
             under(&table, "node_port_sources"),
