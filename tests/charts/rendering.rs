@@ -6,7 +6,7 @@ use std::process::Command;
 
 use provision::bundle::Lock;
 
-use crate::support::site::{Site, text};
+use crate::support::site::{Site, platform_inventory, text};
 
 /// The real helm of this major version.
 fn helm(major: &str) -> Vec<u8> {
@@ -174,8 +174,7 @@ fn platform_component_is_locked_as_a_chart_and_its_objects() {
 /// The lab installs these charts, and changes the image of one of them.
 #[test]
 fn lab_charts_are_locked_with_all_images_and_have_no_external_address() {
-    let charts = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/lab/platform");
-    let more = include_str!("../lab/platform/inventory.toml").replace("CHARTS", &charts.display().to_string());
+    let (more, _rules) = platform_inventory();
     let site = Site::with_helm(&helm("4"), "4.2.3", &more);
     let registry = format!("[sources.registries]\n\"quay.io\" = \"{}\"\n", site.upstream.base);
     site.edit("[sources.registries]\n", &registry);

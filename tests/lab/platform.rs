@@ -1,7 +1,6 @@
 //! A platform of charts on a cluster: monitoring, an ingress and an admission webhook. One component is upgraded, the
 //! broken upgrade of another one is rolled back, and the third one is removed.
 
-use std::collections::BTreeMap;
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
@@ -15,6 +14,7 @@ use serde_json::{Value, json};
 use super::chart::{Files, Upstream};
 use super::firewall;
 use super::harness::{Lab, stderr, stdout, wait_for};
+use crate::support::site::platform_inventory;
 
 /// The images that `platform/images.sh` makes: repository, tag and program.
 const IMAGES: [(&str, &str, &str); 4] = [
@@ -33,10 +33,7 @@ const POD: &str = "run pod --image=docker.io/library/busybox:1.36 --dry-run=serv
 fn a_platform_lives() {
     let charts = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/lab/platform");
     let upstream = Upstream::with(images(&charts));
-    let more = include_str!("platform/inventory.toml").replace("CHARTS", &charts.display().to_string());
-    let rules = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(&rules, json!({ "rules": BTreeMap::from(RULES) }).to_string()).unwrap();
-    let more = more.replace("RULES", &rules.path().display().to_string());
+    let (more, _rules) = platform_inventory();
     let lab = Lab::prepare_with("platform", 1, 1, Some(&upstream.inventory_and(&more)));
     drop(upstream);
     lab.is_cut_off();

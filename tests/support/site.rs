@@ -1,12 +1,14 @@
 //! The upstream of a small cluster on loopback, and `provision bundle` in a directory of its own. The kubeadm of this
 //! upstream is a script that lists images; the lab's tests use the real one.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::sync::LazyLock;
 
 use flate2::Compression;
 use provision::core::Digest;
+use provision::inventory::RULES;
 use serde_json::json;
 
 use crate::support::server::Server;
@@ -228,6 +230,17 @@ impl Site {
         assert_eq!(out.status.code(), Some(code), "{args:?}: {}", text(&out));
         text(&out)
     }
+}
+
+/// The settings of the lab's platform, and the file with the rules of provision that they name.
+pub fn platform_inventory() -> (String, tempfile::NamedTempFile) {
+    let charts = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/lab/platform");
+    let rules = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&rules, json!({ "rules": BTreeMap::from(RULES) }).to_string()).unwrap();
+    let settings = include_str!("../lab/platform/inventory.toml")
+        .replace("RULES", &rules.path().display().to_string())
+        .replace("CHARTS", &charts.display().to_string());
+    (settings, rules)
 }
 
 pub fn text(out: &Output) -> String {
