@@ -25,13 +25,22 @@ impl fmt::Display for Refusal {
 
 /// Names for a sentence. After the first five, only the number of the others.
 pub(crate) fn listed<'a>(names: impl IntoIterator<Item = &'a str>) -> String {
-    const SHOWN: usize = 5;
-    let names: Vec<&str> = names.into_iter().collect();
-    let (first, rest) = names.split_at(names.len().min(SHOWN));
-    match rest.len() {
-        0 => first.join(", "),
-        more => format!("{} and {more} more", first.join(", ")),
-    }
+    listed_up_to(5, names)
+}
+
+/// The first `most` names for a sentence, and the number of the others.
+pub(crate) fn listed_up_to(most: usize, names: impl IntoIterator<Item = impl Into<String>>) -> String {
+    let mut first = lines_up_to(most, names);
+    let others = first.split_off(first.len().min(most));
+    [vec![first.join(", ")], others].concat().join(" ")
+}
+
+/// The first `most` lines, and a last one with the number of the others.
+pub(crate) fn lines_up_to(most: usize, lines: impl IntoIterator<Item = impl Into<String>>) -> Vec<String> {
+    let mut lines = lines.into_iter();
+    let mut first: Vec<String> = lines.by_ref().take(most).map(Into::into).collect();
+    first.extend(Some(lines.count()).filter(|more| *more > 0).map(|more| format!("and {more} more")));
+    first
 }
 
 #[cfg(test)]

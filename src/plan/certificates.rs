@@ -12,6 +12,7 @@ use crate::cluster::state::{Membership, SERVICE_ACCOUNTS};
 use crate::core::PhaseId;
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::NODE_KEYS;
+use crate::core::refusal::lines_up_to;
 use crate::inventory::{Inventory, Node};
 
 /// The maximum number of reasons that the error lists.
@@ -46,13 +47,9 @@ pub(super) fn refuse_certificates(inv: &Inventory, facts: &Facts) -> Result<()> 
     if wrong.is_empty() {
         return Ok(());
     }
-    let more = wrong.len().saturating_sub(NAMED);
-    let mut lines: String = wrong.iter().take(NAMED).map(|w| format!("\n  {w}")).collect();
-    if more > 0 {
-        lines += &format!("\n  and {more} more");
-    }
+    let lines = lines_up_to(NAMED, wrong).join("\n  ");
     Err(with_how_to_sign(Error::refused(format!(
-        "nodes lack certificates that the external CAs have to sign; nothing was changed:{lines}"
+        "nodes lack certificates that the external CAs have to sign; nothing was changed:\n  {lines}"
     ))))
 }
 

@@ -8,6 +8,7 @@ use super::yaml::{Node, budget, documents};
 use crate::bundle::store::Bundle;
 use crate::core::Digest;
 use crate::core::error::{Error, Result};
+use crate::core::refusal::{lines_up_to, listed_up_to};
 use crate::inventory::{Chart, Inventory};
 
 /// The most deleted objects, and the most other ones, that are listed for a release.
@@ -91,18 +92,10 @@ fn differences(old: &Objects, new: &Objects) -> String {
         };
         let paths = before.keys().chain(now.keys()).filter(|path| before.get(*path) != now.get(*path));
         let paths: BTreeSet<String> = paths.map(|path| path.trim_start_matches('.').to_owned()).collect();
-        (!paths.is_empty()).then(|| format!("changes {name}: {}", some(paths, MOST_FIELDS).join(", ")))
+        (!paths.is_empty()).then(|| format!("changes {name}: {}", listed_up_to(MOST_FIELDS, paths)))
     });
-    let lines = [some(deleted, MOST_OBJECTS), some(others, MOST_OBJECTS)].concat();
+    let lines = [lines_up_to(MOST_OBJECTS, deleted), lines_up_to(MOST_OBJECTS, others)].concat();
     if lines.is_empty() { "no object changes\n".into() } else { lines.join("\n") + "\n" }
-}
-
-/// The first items, and the number of the others.
-fn some(all: impl IntoIterator<Item = String>, most: usize) -> Vec<String> {
-    let mut all = all.into_iter();
-    let mut first: Vec<String> = all.by_ref().take(most).collect();
-    first.extend(Some(all.count()).filter(|more| *more > 0).map(|more| format!("and {more} more")));
-    first
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use super::model::Facts;
 use crate::cluster::kubeadm::API_PORT;
 use crate::cluster::ports::ports;
 use crate::cluster::state::Membership;
+use crate::core::refusal::listed_up_to;
 use crate::host::{Answer, Probe, Query};
 use crate::inventory::{EndpointMode, Inventory, Node, RegistryMode, Role};
 
@@ -293,9 +294,7 @@ fn finding(inv: &Inventory, host: &str, severity: Severity, message: String, rem
 }
 
 fn names(all: &BTreeSet<&str>) -> String {
-    let shown: Vec<&str> = all.iter().take(MAX_NAMES).copied().collect();
-    let rest = all.len() - shown.len();
-    if rest == 0 { shown.join(", ") } else { format!("{} and {rest} more", shown.join(", ")) }
+    listed_up_to(MAX_NAMES, all.iter().copied())
 }
 
 /// Returns the finding for a host that others do not reach. Its remedy opens all ports that the role of the host needs.

@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
+use crate::core::refusal::lines_up_to;
+
 /// What happens to pods outside kube-system that were created before a rotation changed their CA or their token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -47,8 +49,7 @@ pub fn some_names(names: impl IntoIterator<Item = String>) -> String {
     const MOST: usize = 40;
     const LONGEST: usize = 330;
     let names: BTreeSet<String> = names.into_iter().map(|name| name.chars().take(LONGEST).collect()).collect();
-    let more = names.len().checked_sub(MOST).filter(|more| *more > 0).map(|more| format!("and {more} more"));
-    names.into_iter().take(MOST).chain(more).map(|line| format!("\n  {line}")).collect()
+    lines_up_to(MOST, names).iter().map(|line| format!("\n  {line}")).collect()
 }
 
 /// The pods in the output of the probe `token-pods` that mount the CA of a service account, were created before `since`

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::action::{self, Action};
 use crate::cluster::state::{losses, pods_probe};
 use crate::core::error::{Error, Result};
+use crate::core::refusal::listed_up_to;
 use crate::host::Probe;
 use crate::inventory::{Inventory, LostPods, Unfinished};
 use crate::plan::assemble::Observations;
@@ -64,7 +65,7 @@ pub fn forbidden_losses(inv: &Inventory, steps: &mut [Step], seen: &Observations
             if pods.is_empty() {
                 continue;
             }
-            let named = format!("{what}: {}", listed(pods));
+            let named = format!("{what}: {}", listed_up_to(10, pods.as_slice()));
             if deletes {
                 notes.push(format!("deletes {named}"));
             } else if may_skip {
@@ -93,16 +94,6 @@ pub fn check_drains(inv: &Inventory, steps: &mut [Step], seen: &Observations) ->
     let keys: Vec<String> = keys.into_iter().map(|key| format!("upgrade.drain.{key} = \"delete\"")).collect();
     Err(Error::refused(format!("failed to plan the drain of nodes: pods would be lost; nothing was changed:{lines}"))
         .hint(format!("move or delete these pods yourself, or set {} in the inventory", keys.join(" and "))))
-}
-
-/// The names in one line. After the first ten, only the number of the others.
-fn listed(names: &[String]) -> String {
-    const SHOWN: usize = 10;
-    let (first, rest) = names.split_at(names.len().min(SHOWN));
-    match rest.len() {
-        0 => first.join(", "),
-        more => format!("{} and {more} more", first.join(", ")),
-    }
 }
 
 #[cfg(test)]
