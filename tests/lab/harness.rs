@@ -86,8 +86,8 @@ impl Lab {
         lab.command(&["lab", "down", "--name", name]).output().unwrap();
         let (planes, workers) = (control_planes.to_string(), workers.to_string());
         let args = ["lab", "up", "--name", name, "--control-planes", &planes, "--workers", &workers, "--no-apply"];
-        let args = [&args[..], more].concat();
-        let status = lab.command(&args).status().unwrap();
+        let source = if more.contains(&"--also") { Vec::new() } else { super::release::source_args() };
+        let status = lab.command(&args).args(more).args(source).status().unwrap();
         assert!(status.success(), "lab up failed");
         lab
     }

@@ -29,6 +29,12 @@ pub fn upgrade_args() -> Vec<String> {
     source.into_iter().flatten().chain(["--also", &to]).map(str::to_owned).collect()
 }
 
+/// The arguments of `lab up` for a test without an upgrade. `tests/run --newest` selects the newest version for it.
+pub fn source_args() -> Vec<String> {
+    let source = std::env::var("PROVISION_TEST_SOURCE").into_iter();
+    source.flat_map(|source| ["--source".into(), source]).collect()
+}
+
 /// The versions whose subdirectory of `dir` contains kubeadm, the oldest first.
 fn versions(dir: &Path) -> Vec<KubeVersion> {
     let names = std::fs::read_dir(dir).unwrap().map(|e| e.unwrap());
