@@ -7,7 +7,8 @@ pub const CLAIM_FILE: &str = "/etc/provision/cluster";
 pub const JOINED_FILE: &str = "/etc/provision/joined";
 /// The file of a control plane with the serial number of the newest bundle that the cluster has used.
 pub const BUNDLE_FILE: &str = "/etc/provision/bundle";
-/// The name of the component that is the pod network, on a control plane.
+/// The name of the component that is the pod network, then its releases like `NAMESPACE/NAME`, one on each line. On a
+/// control plane.
 pub const POD_NETWORK_FILE: &str = "/etc/provision/pod-network";
 /// The start of the directory for the data of a control plane from before a restore. The time follows.
 pub const BEFORE_RESTORE: &str = "/var/lib/provision/before-restore-";

@@ -1,9 +1,10 @@
 //! Plans the removal of a Helm release.
 
-use crate::action::execute::Context;
+use crate::action::execute::{Context, content};
 use crate::cluster::facts::Facts;
 use crate::cluster::release::ReleaseName;
 use crate::core::error::{Error, FailedCommand, Result};
+use crate::core::node_paths::POD_NETWORK_FILE;
 use crate::host::Answer;
 use crate::plan::{Plan, release_removal_plan};
 
@@ -17,8 +18,9 @@ pub async fn release_removal(ctx: &Context, facts: &Facts, release: &ReleaseName
         return Err(Error::refused(format!("no control plane of cluster {cluster} answers; nothing was changed"))
             .hint("`provision status` shows the state of each host"));
     };
+    let network = content(ctx, host, POD_NETWORK_FILE).await?.unwrap_or_default();
     match ctx.probe(host, release.probe(true)).await? {
-        Answer::Shell { code: 0, stdout, .. } => release_removal_plan(&ctx.inventory, host, release, &stdout),
+        Answer::Shell { code: 0, stdout, .. } => release_removal_plan(&ctx.inventory, host, release, &stdout, &network),
         Answer::Shell { stderr, .. } => Err(Error::failed(format!("failed to read release {release}"))
             .on(host)
             .command(FailedCommand::new("helm get manifest", "failed", &stderr))

@@ -12,11 +12,12 @@ use crate::inventory::{CniPlugin, Inventory, Node, is_dns_label};
 
 const BRIDGE: &str = "bridge";
 
-/// Records on a control plane which component is the pod network.
+/// Records on a control plane which component is the pod network, and its releases.
 pub(super) fn record_network(inv: &Inventory, node: &Node, steps: &mut HostSteps<'_>) {
     if let Some(network) = inv.platform.pod_network().filter(|_| node.role.is_control_plane()) {
-        let file =
-            action::WriteFile { path: POD_NETWORK_FILE.into(), content: format!("{}\n", network.name), mode: 0o644 };
+        let releases: String = network.releases().map(|name| format!("{}/{name}\n", network.namespace)).collect();
+        let content = format!("{}\n{releases}", network.name);
+        let file = action::WriteFile { path: POD_NETWORK_FILE.into(), content, mode: 0o644 };
         steps.add(
             PhaseId::Cni,
             "record",
@@ -41,7 +42,11 @@ pub fn refuse_other_network(inv: &Inventory, answers: &BTreeMap<Probe, Answer>) 
         Some(Answer::File(file)) => Some(String::from_utf8_lossy(file.content.as_deref().unwrap_or_default())),
         _ => None,
     });
-    let has = recorded.as_deref().map(str::trim).filter(|name| is_dns_label(name)).or(bridge.map(|_| BRIDGE));
+    let has = recorded
+        .as_deref()
+        .and_then(|text| text.lines().next())
+        .filter(|name| is_dns_label(name))
+        .or(bridge.map(|_| BRIDGE));
     let wanted = inv.platform.pod_network().map(|network| network.name.as_str());
     match has.zip(wanted.or((inv.cni.plugin == CniPlugin::Bridge).then_some(BRIDGE))) {
         Some((has, wanted)) if has != wanted => Err(Error::refused(format!(

@@ -11,10 +11,16 @@ use crate::inventory::{Inventory, catalog};
 const TIMEOUT_S: u64 = 600;
 
 /// Plans the removal of a release through the control plane `host`. `found` is the output of the release's probe with its
-/// objects. `None` when the cluster has no such release.
+/// objects, and `network` is the host's record of the pod network. `None` when the cluster has no such release.
 ///
 /// Errors (`Refused`): the inventory lists the release, it is the pod network, or provision did not install it.
-pub fn release_removal_plan(inv: &Inventory, host: &str, release: &ReleaseName, found: &str) -> Result<Option<Plan>> {
+pub fn release_removal_plan(
+    inv: &Inventory,
+    host: &str,
+    release: &ReleaseName,
+    found: &str,
+    network: &str,
+) -> Result<Option<Plan>> {
     let refused =
         |why: &str, hint: &str| Err(Error::refused(format!("release {release} is not removed: {why}")).hint(hint));
     if inv.charts.iter().any(|chart| chart.namespace == release.namespace && chart.name == release.name) {
@@ -27,7 +33,7 @@ pub fn release_removal_plan(inv: &Inventory, host: &str, release: &ReleaseName, 
         Some(("ours", manifest)) => manifest,
         _ => return refused("provision did not install it", "remove it with `helm uninstall`"),
     };
-    if is_pod_network(release) {
+    if is_pod_network(release, network) {
         return refused(
             "it is the pod network, which every pod needs",
             "install a new cluster for another pod network",
@@ -46,9 +52,11 @@ pub fn release_removal_plan(inv: &Inventory, host: &str, release: &ReleaseName, 
     Ok(Some(Plan::of(&inv.cluster.name, vec![step])))
 }
 
-fn is_pod_network(release: &ReleaseName) -> bool {
+/// Only the record names a component of the user's own catalogue that the inventory no longer lists.
+fn is_pod_network(release: &ReleaseName, record: &str) -> bool {
     let mut networks = catalog().iter().filter(|entry| entry.layer == "cni" && entry.namespace == release.namespace);
-    networks.any(|entry| entry.releases().any(|name| name == release.name))
+    record.lines().any(|line| line == release.to_string())
+        || networks.any(|entry| entry.releases().any(|name| name == release.name))
 }
 
 #[cfg(test)]
@@ -59,12 +67,15 @@ mod tests {
     #[test]
     fn only_a_release_of_provision_that_the_inventory_does_not_list_is_removed() {
         let inv = crate::inventory::parse(include_str!("../../inventories/charts.toml")).unwrap().inventory;
-        let plan = |release: &str, found: &str| release_removal_plan(&inv, "cp1", &release.parse().unwrap(), found);
+        let network = "own\nnet/own-operator\nnet/own\n";
+        let plan =
+            |release: &str, found: &str| release_removal_plan(&inv, "cp1", &release.parse().unwrap(), found, network);
         for (release, found, why) in [
             ("hello/hello", "ours\n", "the inventory lists it"),
             ("shop/web", "other\n", "did not install it"),
             ("shop/web", "", "did not install it"),
             ("kube-system/cilium", "ours\n", "the pod network"),
+            ("net/own-operator", "ours\n", "the pod network"),
         ] {
             assert!(plan(release, found).unwrap_err().to_string().contains(why), "{release}");
         }

@@ -85,8 +85,7 @@ impl Drop for Kms {
 
 /// Starts the plugin with its socket on cp1, and adds it to the inventory. `None` for a version without KMS v2.
 fn start_kms(lab: &Lab) -> Option<Kms> {
-    let all = table(&std::fs::read_to_string(lab.inventory()).unwrap());
-    let minor: u32 = all["cluster"]["version"].as_str().unwrap().split('.').nth(1).unwrap().parse().unwrap();
+    let minor = super::release::minor(lab);
     if minor < KMS_FROM {
         println!("   1.{minor} has neither KMS v2 nor Pod Security Admission");
         return None;
@@ -180,6 +179,9 @@ fn unsafe_changes_are_refused(lab: &Lab) {
     println!("-- refusals");
     let said = refused(lab, |all| drop(all.remove("platform")));
     assert!(said.contains("it is network, and the inventory says bridge"), "{said}");
+    let without = changed(lab, "wrong.toml", |all| drop(all.remove("platform")));
+    let out = lab.provision(&["chart", "remove", "network/network", "--dry-run", "-i", &without]);
+    assert!(stderr(&out).contains("it is the pod network"), "{}{}", stdout(&out), stderr(&out));
     let said = refused(lab, |all| all["pools"]["db"]["size"] = 0.into());
     assert!(said.contains("provision node remove w1"), "{said}");
 }
