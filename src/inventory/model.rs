@@ -348,6 +348,12 @@ impl Kubeadm {
         self.ignore_preflight_errors.iter().any(|i| i.eq_ignore_ascii_case("all") || i.eq_ignore_ascii_case(check))
     }
 
+    /// Whether kubeadm does not install CoreDNS.
+    #[must_use]
+    pub fn skips_coredns(&self) -> bool {
+        self.skip_phases.iter().any(|p| matches!(p.as_str(), "addon" | "addon/coredns"))
+    }
+
     /// Whether kubeadm does not install kube-proxy.
     #[must_use]
     pub fn skips_kube_proxy(&self) -> bool {

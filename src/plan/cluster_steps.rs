@@ -62,7 +62,7 @@ pub(super) fn cluster_steps(
             When::DriftOrWith(joined.values().map(|j| j.step.clone()).collect()),
         );
     }
-    let skipped = inv.kubeadm.skip_phases.iter().any(|p| matches!(p.as_str(), "addon" | "addon/coredns"));
+    let skipped = inv.kubeadm.skips_coredns();
     if !skipped && inv.nodes().len() > 1 {
         let moves = |id: &&StepId| id.ends_with("/kubeadm") || id.ends_with("/uncordon");
         let moved: Vec<StepId> = host_ids.values().flatten().filter(moves).cloned().collect();

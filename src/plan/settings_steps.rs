@@ -163,7 +163,7 @@ impl Maker<'_> {
 
     fn upload(&mut self, speaker: &Node) -> Result<()> {
         let inv = self.input.inv;
-        let dns = !inv.kubeadm.skip_phases.iter().any(|p| matches!(p.as_str(), "addon" | "addon/coredns"));
+        let dns = !inv.kubeadm.skips_coredns();
         // The upgrade of the first control plane writes the image names before it does anything else.
         let first = self.planes.first().is_some_and(|n| kubeadm_will_upgrade(self.input, &n.name));
         let action = Action::UploadSettings(action::UploadSettings {

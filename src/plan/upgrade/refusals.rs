@@ -83,7 +83,7 @@ fn dns(inv: &Inventory, bundle: &BundleManifest, facts: &Facts, wanted: &str) ->
     let state = facts.api_host.as_ref().and_then(|api_host| facts.hosts.get(api_host)).map(|host| &host.upgrade);
     // kubeadm writes the new version into the configuration of the cluster after it has made this check itself.
     let state = state.filter(|s| s.configured.as_deref() != Some(wanted));
-    let skipped = inv.kubeadm.skip_phases.iter().any(|p| matches!(p.as_str(), "addon" | "addon/coredns"));
+    let skipped = inv.kubeadm.skips_coredns();
     let Some(tag) = state.and_then(|s| s.coredns.as_deref()).filter(|_| !skipped) else { return Ok(None) };
     // The bundle contains the release that kubeadm installs, unless the inventory specifies another one.
     let own = match inv.kubeadm.coredns_tag {

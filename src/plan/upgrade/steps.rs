@@ -212,9 +212,8 @@ impl Maker<'_> {
     /// Upgrades kube-proxy and CoreDNS when the cluster does not have the planned versions.
     fn addons(&self, previous: &[StepId]) -> Result<Vec<Desired>> {
         let inv = self.input.inv;
-        let installed = |addon: &str| !inv.kubeadm.skip_phases.iter().any(|p| p == "addon" || p == addon);
-        let proxy_tag = installed("addon/kube-proxy").then(|| self.version.clone());
-        let coredns_tag = self.input.images.coredns_tag.clone().filter(|_| installed("addon/coredns"));
+        let proxy_tag = (!inv.kubeadm.skips_kube_proxy()).then(|| self.version.clone());
+        let coredns_tag = self.input.images.coredns_tag.clone().filter(|_| !inv.kubeadm.skips_coredns());
         let state =
             self.input.facts.api_host.as_deref().and_then(|v| self.input.facts.hosts.get(v)).map(|h| &h.upgrade);
         // A control plane that cannot read the configuration of the cluster cannot report the versions of the addons
@@ -414,7 +413,7 @@ impl Maker<'_> {
     /// from the start.
     fn ignored(&self) -> Vec<String> {
         let kubeadm = &self.input.inv.kubeadm;
-        let skipped = kubeadm.skip_phases.iter().any(|p| matches!(p.as_str(), "addon" | "addon/coredns"));
+        let skipped = kubeadm.skips_coredns();
         // Without CoreDNS there is no configuration to migrate and no image. The check `ImagePull` covers all images,
         // but the phase `images` has imported the others.
         let missing: &[&str] =
