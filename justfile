@@ -23,14 +23,14 @@ quick:
     RUSTDOCFLAGS=-Dwarnings cargo doc --no-deps
     PROVISION_TEST_CALLS=32 cargo test
 
-# Every fault at every call, which takes long, and the table of it in the manual
+# The simulated faults without sampling, which takes long, and a table of the attempts
 faults:
     rm -rf target/faults
     cargo test --lib lease
     CARGO_PROFILE_DEV_OPT_LEVEL=2 cargo test --test suite -- convergence:: backup::restore:: ssh::
-    tests/faults/table.sh --write
+    tests/faults/table.sh
 
-# The lab against a hand-written kubeadm script, the bundle against other tools, planning of 5,000 nodes
+# The lab against a baseline script with kubeadm, the bundle against other tools, planning of 5,000 nodes
 bench:
     tests/plan/bench.sh
     tests/lab/bench.sh

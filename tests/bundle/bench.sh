@@ -41,7 +41,7 @@ PROVISION_CACHE=$work/lockcache "$provision" bundle lock -i "$work/inventory.tom
 files=$(awk -F'"' '/^sha256 = /{s=$2} /^url = /{print s, $2}' "$lock" | sed 's/sha256://')
 images=$(awk -F'"' '/^\[\[image\]\]/{i=1} i && /^name = /{print $2; i=0}' "$lock")
 seconds() { /usr/bin/time -f '%e %U %S %M' -o "$work/time" "$@" >"$work/out" 2>"$work/err" || { tail -n 20 "$work/err"; exit 1; }; cat "$work/time"; }
-hand() { # what the script of a careful engineer does, one step after the other
+hand() { # the baseline script: download, check and copy, one step after the other
     mkdir -p "$work/hand"
     while read -r sum url; do
         curl -sf -o "$work/hand/file" "$url"

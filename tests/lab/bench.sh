@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The benchmark of the lab: the same cluster of 3 control planes and 2 workers, by hand (floor.sh) and with `provision
+# The benchmark of the lab: the same cluster of 3 control planes and 2 workers, by the baseline script floor.sh and with `provision
 # apply`, in one run on one machine, and the time of a plan and an apply without changes. Prints ratios and checks
 # nothing.
 set -euo pipefail
@@ -15,7 +15,7 @@ both=(-i "$work/bench/inventory.toml" -b "$work/bench/bundle")
 
 up
 "$provision" plan "${both[@]}" --out "$work/plan.json" >/dev/null
-echo "== by hand"
+echo "== baseline script"
 tests/lab/floor.sh "$work/bench" "$work/plan.json" | tee "$work/floor"
 floor=$(sed -n 's/^whole *\([0-9.]*\) s/\1/p' "$work/floor")
 
@@ -29,7 +29,7 @@ trips=$(sed -n 's/.*: \([0-9]*\) round trips/\1/p' "$work/err" | sort -n | tail 
 read -r again _ <<<"$(seconds "$provision" apply -y "${both[@]}")"
 bytes=$(du -sb "$work/bench/bundle" | cut -f1)
 echo "== figures"
-awk -v a="$apply" -v f="$floor" -v v="$verify" 'BEGIN { printf "apply %.1f s, by hand %.1f s: ratio %.2f (without phase verify, which the script has not: %.2f)\n", a, f, a/f, (a-v)/f }'
+awk -v a="$apply" -v f="$floor" -v v="$verify" 'BEGIN { printf "apply %.1f s, baseline script %.1f s: ratio %.2f (without phase verify, which the script has not: %.2f)\n", a, f, a/f, (a-v)/f }'
 echo "no-change plan $plan s, apply $again s, at most $trips round trips a host"
 echo "peak memory: apply $((rss / 1024)) MB distributing a bundle of $((bytes / 1000000)) MB, plan $((plan_rss / 1024)) MB"
 echo "release binary: $(stat -c %s "$provision") bytes"

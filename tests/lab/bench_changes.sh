@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # The benchmark of small changes to a running cluster: renewed certificates, and another argument for each component of
-# three control planes. They are made by hand as kubernetes.io describes ("Certificate management with kubeadm",
-# "Reconfiguring a kubeadm cluster") and with `provision`, one after the other on one cluster in one run. Prints seconds
+# three control planes. A baseline script makes them as kubernetes.io describes ("Certificate management with kubeadm",
+# "Reconfiguring a kubeadm cluster"), and so does `provision`, one after the other on one cluster in one run. Prints seconds
 # and ratios, and checks nothing.
 # Usage: bench_changes.sh
 # PROVISION_LAB_DIST: other release binaries than Debian's; the oldest ones are used
@@ -38,7 +38,7 @@ local_() { sed /certificate-authority-data/d /etc/kubernetes/admin.conf | kubect
 healthy() { etcd && local_ 6443 /readyz && local_ 10257 /healthz && local_ 10259 /healthz; }
 until healthy; do sleep 0.5; done'
 
-renew_by_hand() { # The manifests are moved away for 20 s, so that the kubelet creates all static pods again.
+renew_baseline() { # The manifests are moved away for 20 s, so that the kubelet creates all static pods again.
     local h
     for h in $planes; do
         { echo 'set -e; kubeadm certs renew all >/dev/null 2>&1; mkdir -p /run/away; cd /etc/kubernetes/manifests'
@@ -46,7 +46,7 @@ renew_by_hand() { # The manifests are moved away for 20 s, so that the kubelet c
           echo "$healthy"; } | on "$h"
     done
 }
-argument_by_hand() { # COMPONENT FLAG: adds the flag to kubeadm's manifest, so that the kubelet creates the pod again
+argument_baseline() { # COMPONENT FLAG: adds the flag to kubeadm's manifest, so that the kubelet creates the pod again
     local h
     for h in $planes; do
         { echo "set -e; m=/etc/kubernetes/manifests/$1.yaml; sed 's/^\( *\)- $1\$/&\n\1- --$2/' \$m >/etc/kubernetes/.new"
@@ -63,18 +63,18 @@ argument_by_provision() { # COMPONENT FLAG=VALUE
     "$provision" apply -y -i "$lab/changed.toml" -b "$lab/bundle" >"$work/apply.log" 2>&1 || { tail -n 20 "$work/apply.log"; exit 1; }
 }
 measure() { local begun; begun=$(now); "$@"; awk -v ns=$(($(now) - begun)) 'BEGIN { printf "%.1f", ns / 1e9 }'; }
-row() { awk -v what="$1" -v hand="$2" -v ours="$3" 'BEGIN { printf "%-56s %8.1f %10.1f %6.2f\n", what, hand, ours, ours / hand }'; }
+row() { awk -v what="$1" -v base="$2" -v ours="$3" 'BEGIN { printf "%-56s %8.1f %10.1f %6.2f\n", what, base, ours, ours / base }'; }
 renew_by_provision() { "$provision" certs renew --yes -i "$lab/inventory.toml" >"$work/renew.log" 2>&1 || { tail -n 20 "$work/renew.log"; exit 1; }; }
 
-printf '%-56s %8s %10s %6s\n' "seconds, three control planes" "by hand" provision ratio
-# `provision` runs first: the kubelet delays the start of a container that has ended twice, and by hand all of them end.
+printf '%-56s %8s %10s %6s\n' "seconds, three control planes" baseline provision ratio
+# `provision` runs first: the kubelet delays the start of a container that has ended twice, and the baseline ends all of them.
 ours=$(measure renew_by_provision)
-hand=$(measure renew_by_hand)
-row "certificates renewed" "$hand" "$ours"
-argument() { # TITLE COMPONENT FLAG-BY-PROVISION FLAG-BY-HAND
+base=$(measure renew_baseline)
+row "certificates renewed" "$base" "$ours"
+argument() { # TITLE COMPONENT FLAG-BY-PROVISION FLAG-OF-BASELINE
     ours=$(measure argument_by_provision "$2" "$3")
-    hand=$(measure argument_by_hand "$2" "$4")
-    row "an argument of $1" "$hand" "$ours"
+    base=$(measure argument_baseline "$2" "$4")
+    row "an argument of $1" "$base" "$ours"
 }
 argument "the scheduler" kube-scheduler v=3 profiling=false
 argument "the API server" kube-apiserver v=3 profiling=false

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The benchmark of an upgrade under load: the lab's cluster of 3 control planes and 2 workers, by hand
+# The benchmark of an upgrade under load: the lab's cluster of 3 control planes and 2 workers, by the baseline script
 # (floor_upgrade.sh) and with `provision apply`, in one run on one machine, each on its own cluster. Prints seconds, a
 # ratio and failed requests, and checks nothing.
 # Usage: bench_upgrade.sh [VERSION]
@@ -70,7 +70,7 @@ unload() {
     kubectl_ get nodes -o "'jsonpath={range .items[*]}{.metadata.name} {.status.nodeInfo.kubeletVersion}{\"  \"}{end}'"; echo
 }
 
-echo "== by hand; load average before: $(cut -d' ' -f1 /proc/loadavg)"
+echo "== baseline script; load average before: $(cut -d' ' -f1 /proc/loadavg)"
 up
 load
 cpu=$(processors)
@@ -95,7 +95,7 @@ steps() { events "[.[] | select(.event == \"step-ended\" and (.step | test(\"^up
 whole=$(events '[.[] | select(.event == "ended") | .seconds] | add')
 echo "== figures (seconds)"
 row() { printf '%-44s %8s %10s\n' "$1" "${2:+$(printf %.1f "$2")}" "${3:+$(printf %.1f "$3")}"; }
-printf '%-44s %8s %10s\n' "" "by hand" provision
+printf '%-44s %8s %10s\n' "" baseline provision
 row "connect, look at all hosts, refusals, plan" "" "$(jq -n "$apply - $whole")"
 row "files, binaries and images on all nodes" "$(jq -n "$(floor send) + $(floor images)")" "$(phases 'prepare|distribute|packages|runtime|cni|registry|images')"
 row "etcd snapshot" "" "$(phases snapshot)"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The baseline of the benchmark: the lab's cluster created by hand with kubeadm, like in an engineer's shell script:
+# The baseline of the benchmark: the lab's cluster created by a plain shell script with kubeadm:
 # without checks, plan and journal, and with everything sent to all nodes in parallel. It uses the same parts and the
 # same file contents (from the bundle and a saved plan), so that only the method differs.
 # Usage: floor.sh LAB_DIR PLAN.json     Prints seconds per stage; the last line is the total.

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The baseline of the upgrade benchmark: the lab's cluster upgraded by hand, as described in "Upgrading kubeadm
+# The baseline of the upgrade benchmark: the lab's cluster upgraded by a script, as described in "Upgrading kubeadm
 # clusters" on kubernetes.io: kubeadm, drain, kubelet, Ready, uncordon, one node after the other. There are no checks,
 # no snapshot, no gates and no rollback. Binaries and images come from the bundle of the new version. They are sent to
 # all nodes and imported in parallel before the first node is upgraded.
