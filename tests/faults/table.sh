@@ -1,9 +1,8 @@
 #!/usr/bin/env bash
-# tests/faults/table.sh [--write]   prints the faults that the tests of the last run tried, and how often the operation
-#                                   survived. With --write, also writes the table into docs/src/faults.md, with the date.
+# Prints the faults that the tests of the last run tried, and how often the operation survived. It counts attempts: see
+# the limits in docs/src/faults.md.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-page=docs/src/faults.md
 rows=${CARGO_TARGET_DIR:-target}/faults
 files=("$rows"/*.tsv)
 [ -e "${files[0]}" ] || { echo "no test has recorded a fault in $rows: run \`cargo test\` first" >&2; exit 1; }
@@ -26,12 +25,3 @@ table() {
 }
 
 table
-if [ "${1:-}" = --write ]; then
-    new=$(mktemp)
-    trap 'rm -f "$new"' EXIT
-    sed '/^<!-- written by tests\/faults\/table.sh -->$/q' "$page" >"$new"
-    { printf '\nThe run of %s' "$(date -u +%F)"
-      if [ -n "${PROVISION_TEST_CALLS:-}" ]; then printf ', at one of %s calls' "${PROVISION_TEST_CALLS%%:*}"; fi
-      printf ':\n\n'; table; } >>"$new"
-    cat "$new" >"$page"
-fi
