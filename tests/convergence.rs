@@ -12,6 +12,7 @@ mod lease;
 mod monitoring;
 mod names;
 mod nodes;
+mod other_runtime;
 mod platform;
 mod recorded;
 mod rotation;

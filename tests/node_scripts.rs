@@ -1,7 +1,9 @@
 //! Scripts for nodes that need a kernel, run with the real programs in a network namespace.
 
 mod etcd_drill;
+mod other_runtime;
 mod power_loss;
+mod scratch_host;
 mod selinux;
 
 use std::process::Command;

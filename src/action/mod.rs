@@ -20,6 +20,7 @@ mod join;
 mod leave;
 mod network;
 mod nodes;
+mod other_runtime;
 mod packages;
 mod registry;
 mod renewal;
@@ -60,6 +61,7 @@ pub use leave::{ForgetNode, LeaveEtcd};
 pub use network::TestPodNetwork;
 pub use nodes::{NodeMeta, WaitNodeReady};
 pub(crate) use nodes::{node_object, same_taint};
+pub use other_runtime::SaveOtherRuntime;
 pub use packages::{InstallPackages, LocalFile};
 pub use registry::{RegistryIdentity, RegistryTrust};
 pub use renewal::{
@@ -129,6 +131,7 @@ actions! {
     SwapOff: Quiet, Repeat;
     SetSelinux: Quiet, Repeat;
     RestoreSelinux: Quiet, Repeat;
+    SaveOtherRuntime: Quiet, Repeat;
     PutBlob: Quiet, Repeat;
     InstallBlob: Quiet, Repeat;
     UnpackBlob: Quiet, Repeat;

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::execute::Context;
 use super::{Notes, Spec};
 use crate::cluster::state::node_state::{is_complete, node_state, node_state_probe};
+use crate::cluster::state::runtimes::{other_runtimes, runtimes_probe};
 use crate::core::error::Result;
 use crate::host::{Answer, Probe};
 
@@ -71,11 +72,20 @@ impl Spec for ResetHost {
     }
     fn probes(&self) -> Vec<Probe> {
         let paths = self.files.iter().chain(&self.dirs).map(|p| Probe::File(p.clone()));
-        std::iter::once(node_state_probe(&self.node)).chain(paths).collect()
+        [node_state_probe(&self.node), runtimes_probe()].into_iter().chain(paths).collect()
     }
     fn is_done(&self, first: &Answer, answers: &[Answer]) -> bool {
         let state = node_state(first);
-        !state.kubelet_conf && state.manifests.is_empty() && answers[1..].iter().all(|a| *a == Answer::Absent)
+        let Some(other) = answers.get(1).and_then(other_runtimes) else { return false };
+        // Some of the paths belong to the other runtime. If provision never changed the host, all of them do.
+        let removed = if other.names.is_empty() {
+            answers[2..].iter().all(|a| *a == Answer::Absent)
+        } else {
+            state.claim.is_none()
+                && !(state.bootstrap_conf || state.admin_conf || state.etcd_data)
+                && state.ca.is_empty()
+        };
+        !state.kubelet_conf && state.manifests.is_empty() && !other.saved && removed
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
         execute::host(ctx, host, self).await

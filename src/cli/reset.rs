@@ -38,7 +38,11 @@ pub(super) async fn reset(args: &Reset, global: &Global) -> Result<ExitCode> {
         let staying: Vec<_> = inv.control_planes().into_iter().filter(|n| !names.contains(&n.name)).collect();
         hosts.extend(connect_some(&staying, global).await.0);
     }
-    let plan = reset_plan(&inv, &names);
+    let mut plan = reset_plan(&inv, &names);
+    for (name, host) in facts.hosts.iter().filter(|(_, host)| !host.other_runtimes.is_empty()) {
+        let others = host.other_runtimes.keys().cloned().collect::<Vec<_>>().join(", ");
+        plan.warnings.push(format!("{name} keeps what provision did not install, with its data: {others}"));
+    }
     if !saved.settle(&plan)? {
         return Ok(ExitCode::SUCCESS);
     }

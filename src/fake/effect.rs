@@ -262,6 +262,15 @@ impl World {
                 m.sysctls.insert((*key).to_owned(), (*value).to_owned());
                 done("")
             }
+            (Script::SaveRuntime, _) => {
+                let copies = args.iter().filter_map(|path| Some(((*path).to_owned(), m.files.get(*path)?.clone())));
+                m.saved_runtime = m.saved_runtime.take().or(Some(copies.collect()));
+                done("")
+            }
+            (Script::RestoreRuntime, _) => {
+                m.files.extend(m.saved_runtime.take().unwrap_or_default());
+                done("")
+            }
             (Script::SetSelinux, _) => set_selinux(m, args.first(), now),
             (Script::Swapoff, []) => {
                 m.swap = false;

@@ -64,6 +64,8 @@ pub struct Machine {
     pub clock_ahead_s: i64,
     /// The machine does not answer, and nothing runs on it.
     pub dead: bool,
+    /// The copies of the files of another container runtime.
+    pub saved_runtime: Option<BTreeMap<String, FakeFile>>,
 }
 
 impl Machine {
@@ -148,6 +150,12 @@ impl Machine {
         let own: String = own.map(|l| format!("{l}\n")).collect();
         self.write("/etc/hosts", own.as_bytes(), 0o644, self.reloaded);
         self.kept_rules();
+    }
+
+    /// The lines of `other_runtimes.sh`.
+    pub(super) fn other_runtimes(&self) -> String {
+        let docker = self.files.keys().any(|path| path.starts_with("/var/lib/docker/"));
+        if docker { "runtime.Docker=it has data in /var/lib/docker\n".into() } else { String::new() }
     }
 
     pub fn remove_below(&mut self, dir: &str) {

@@ -70,6 +70,9 @@ impl World {
         }
         let result = match query {
             Query::Facts => Ok(self.facts(name)),
+            Query::Runtimes => Ok(self.machines.get(name).map_or_else(String::new, |m| {
+                m.other_runtimes() + if m.saved_runtime.is_some() { "saved\nend\n" } else { "end\n" }
+            })),
             Query::NodeState => Ok(self.node_state(name, arg)),
             Query::Module => Ok(self.module(name, arg)),
             Query::Selinux => {
@@ -168,6 +171,7 @@ impl World {
             m.address,
             u8::from(m.swap),
         ) + if m.read_only { "read_only=/etc,/usr/local/bin,/var/lib,\n" } else { "" }
+            + &m.other_runtimes()
             + &m.selinux.as_ref().map(|mode| format!("selinux={mode}\n")).unwrap_or_default()
             + &if self.now_s == 0 {
                 String::new()

@@ -90,6 +90,7 @@ scripts! {
     ProxySettings "proxy-settings": "action/settings/settings_proxy.sh";
     Release "release": "host/sha256.sh", "action/files/check_blob.sh", "action/addons/release.sh";
     ReplaceTokens "replace-tokens": "action/token_key/replace_tokens.sh";
+    RestoreRuntime "restore-runtime": "action/other_runtime/restore.sh";
     Rollback "rollback": "host/sha256.sh", "action/upgrade/rollback.sh";
     RotationKeep "rotation-keep": "action/rotation/execute/keep.sh";
     RotationKubeconfig "rotation-kubeconfig": "action/renewal/kubeconfig.sh";
@@ -97,6 +98,7 @@ scripts! {
     RotationPlaceKey "rotation-place-key": "action/rotation/execute/place_key.sh";
     RotationPublish "rotation-publish": "action/rotation/execute/publish.sh";
     RuntimeSettings "runtime-settings": "action/settings/settings_runtime.sh";
+    SaveRuntime "save-runtime": "cluster/state/other_runtimes.sh", "action/other_runtime/save.sh";
     ServedCertificates "served-certificates": "action/renewal/served.sh";
     SetSelinux "set-selinux":
         "cluster/state/selinux_common.sh",
@@ -139,7 +141,7 @@ scripts! {
     EtcdHost "etcd-host": "cluster/state/etcd_host.sh";
     EtcdQuorum "etcd-quorum": "cluster/state/etcd_access.sh", "cluster/state/etcd_quorum.sh";
     ExternalEtcd "external-etcd": "cluster/state/external_etcd.sh";
-    Facts "facts": "cluster/state/module_state.sh", "cluster/facts/facts.sh";
+    Facts "facts": "cluster/state/module_state.sh", "cluster/state/other_runtimes.sh", "cluster/facts/facts.sh";
     Firewall "firewall": "cluster/state/firewall.sh";
     FirewallTable "firewall-table": "cluster/state/firewall_table.sh";
     Identity "identity": "cluster/state/identity.sh";
@@ -162,6 +164,7 @@ scripts! {
     ReleaseObjects "release-objects": "cluster/state/release_objects.sh";
     Releases "releases": "cluster/state/releases.sh";
     Rotation "rotation": "cluster/state/kubeconfigs.sh", "cluster/state/rotation.sh";
+    Runtimes "runtimes": "cluster/state/other_runtimes.sh", "cluster/state/runtimes.sh";
     Selinux "selinux": "cluster/state/selinux_common.sh", "cluster/state/selinux.sh";
     Serving "serving": "cluster/state/serving.sh";
     Snapshot "snapshot": "cluster/state/snapshot.sh";

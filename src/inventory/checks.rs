@@ -6,6 +6,7 @@ pub const CHECKS: &[&str] = &[
     "arch",
     "systemd",
     "commands",
+    "runtime",
     "cgroup",
     "modules",
     "kernel",

@@ -283,6 +283,18 @@ pub struct Runtime {
     pub containerd_config: BTreeMap<String, serde_json::Value>,
     /// Registry mirrors: registry host to mirror URLs, tried in order.
     pub mirrors: BTreeMap<String, Vec<String>>,
+    /// Allows hosts with a container runtime that `provision` did not install, like Docker. `apply` replaces containerd
+    /// and its configuration. `reset` restores them, and keeps the data of containerd.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub allow_other_runtime: Option<OtherRuntime>,
+}
+
+/// The exact text that allows hosts with another container runtime.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum OtherRuntime {
+    /// The only accepted value.
+    #[serde(rename = "I accept that containerd is replaced")]
+    Accepted,
 }
 
 /// The cgroup driver of kubelet and containerd.

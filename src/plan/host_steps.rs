@@ -79,6 +79,10 @@ pub(super) fn before_join(input: &Input<'_>, node: &Node, steps: &mut HostSteps<
     let facts = input.facts.hosts.get(&node.name).unwrap_or(&unknown);
     let arch = arch_of(input, node)?;
     let mut prepare = |what: &str, action: Action, why: &str| steps.add(PhaseId::Prepare, what, action, why);
+    // Before the claim: from then on, the data of containerd counts as that of provision.
+    if facts.state.claim.is_none() && !facts.other_runtimes.is_empty() {
+        prepare("other-runtime", Action::SaveOtherRuntime(action::SaveOtherRuntime {}), "a reset restores them");
+    }
     prepare("claim", file(CLAIM_FILE, format!("{}\n", inv.cluster.name)), "records which cluster the host belongs to");
     if let Some(record) = record(input.parts.serial()).filter(|_| node.role.is_control_plane()) {
         prepare("bundle", record, "from now on the cluster refuses older bundles");

@@ -53,7 +53,6 @@ const FILES: &[&str] = &[
 
 /// Directories that only provision and its containerd and kubelet use.
 const DIRS: &[&str] = &[
-    "/etc/provision",
     "/var/lib/provision",
     "/run/provision",
     "/var/lib/containerd",
@@ -65,6 +64,8 @@ const DIRS: &[&str] = &[
     // For a unit with a dynamic user, systemd keeps the state directory at both paths.
     "/var/lib/provision-etcd",
     "/var/lib/private/provision-etcd",
+    // Last: without the claim in it, remaining data of containerd counts as that of another runtime.
+    "/etc/provision",
 ];
 
 /// The action that uninstalls Kubernetes from a host.

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::action::ResetHost;
 use crate::action::execute::cluster::kubectl;
 use crate::action::execute::context::Context;
 use crate::action::leave::execute::remove_member;
+use crate::action::{ResetHost, other_runtime};
 use crate::core::error::{Error, Kind, Result};
 use crate::core::node_paths::STATE_DIR;
 use crate::core::{JOINED_FILE, StepNote};
@@ -79,14 +79,15 @@ pub(crate) async fn clear(
 
 /// Removes a node from its cluster, then removes Kubernetes and everything of `provision` from the host.
 pub(crate) async fn host(ctx: &Context, host: &str, action: &ResetHost) -> Result<()> {
-    let ResetHost { node, files, units, dirs } = action;
+    let (ResetHost { node, files, units, dirs }, shared) = &other_runtime::spare(ctx, host, action).await?;
     let control_plane = ctx.inventory.control_planes().iter().any(|n| n.name == *node);
     let etcd = &ctx.inventory.etcd;
     let member = control_plane && etcd.mode == EtcdMode::Stacked || etcd.runs_on(node);
     leave(ctx, node, member, false).await?;
     clear(ctx, host, "", "clear the node", &|_| {}).await?;
     let (units, files, dirs) = (units.join(" "), files.join(" "), dirs.join(" "));
-    ctx.script(host, Script::Uninstall, &[&units, &files, &dirs], TIMEOUT, "reset the host").await.map(drop)
+    ctx.script(host, Script::Uninstall, &[&units, &files, &dirs], TIMEOUT, "reset the host").await?;
+    if *shared { other_runtime::restore(ctx, host).await } else { Ok(()) }
 }
 
 fn unanswered(node: &str, through: &str) -> Error {

@@ -5,12 +5,14 @@ for u in $1; do systemctl disable --now "$u" >/dev/null 2>&1; done
 # Firewall rules that were not confirmed have a timer in place of the unit.
 systemctl stop 'provision-firewall-undo-*' >/dev/null 2>&1
 nft delete table inet provision >/dev/null 2>&1
+# When the data of containerd stays, another runtime uses it, and its containers keep their shims, mounts and interfaces.
+case " $3 " in *' /var/lib/containerd '*) shared= ;; *) shared=yes ;; esac
 # containerd's shims outlive it by design.
-for p in $(ps -eo pid=,comm= | grep ' containerd-shim' | sed 's/^ *//' | cut -d' ' -f1); do kill -9 "$p" 2>/dev/null; done
+[ -n "$shared" ] || for p in $(ps -eo pid=,comm= | grep ' containerd-shim' | sed 's/^ *//' | cut -d' ' -f1); do kill -9 "$p" 2>/dev/null; done
 sleep 0.3
-grep -oE ' (/run/containerd|/var/lib/containerd|/var/lib/kubelet)/[^ ]*' /proc/mounts | sort -r | while read -r m; do umount -l "$m" 2>/dev/null; done
+[ -n "$shared" ] || grep -oE ' (/run/containerd|/var/lib/containerd|/var/lib/kubelet)/[^ ]*' /proc/mounts | sort -r | while read -r m; do umount -l "$m" 2>/dev/null; done
 for i in cni0 kube-ipvs0 nodelocaldns; do ip link del "$i" 2>/dev/null; done
-for i in $(ip -o link show type veth 2>/dev/null | grep -o 'veth[0-9a-f]*@' | tr -d @); do ip link del "$i" 2>/dev/null; done
+[ -n "$shared" ] || for i in $(ip -o link show type veth 2>/dev/null | grep -o 'veth[0-9a-f]*@' | tr -d @); do ip link del "$i" 2>/dev/null; done
 if [ -s /var/lib/provision/sysctl.before ]; then
     while IFS='=' read -r k v; do printf %s "$v" >"/proc/sys/$(printf %s "$k" | tr . /)" 2>/dev/null; done </var/lib/provision/sysctl.before
 fi

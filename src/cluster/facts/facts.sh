@@ -58,6 +58,7 @@ for k in max_user_instances max_user_watches; do
     [ -r "$f" ] && echo "inotify.$k=$(cat "$f")"
     [ -w "$f" ] || echo "inotify_read_only=yes"
 done
+other_runtimes
 echo "etcd_dir=$(ls -A /var/lib/etcd 2>/dev/null | head -n 1)"
 echo "ports=$(ss -Hltn 2>/dev/null | while read -r _ _ _ l _; do printf '%s,' "${l##*:}"; done)"
 echo "filesystems=$(tr -d '\t' </proc/filesystems | sed 's/^nodev//' | tr '\n' ',')"

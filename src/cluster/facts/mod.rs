@@ -13,6 +13,7 @@ mod members;
 mod model;
 mod preflight;
 mod reach;
+mod runtime_checks;
 
 pub use capacity::{Capacity, capacity};
 pub use certificates::gather_certificates;

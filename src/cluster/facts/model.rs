@@ -171,6 +171,9 @@ pub struct HostFacts {
     /// Whether containerd runs.
     #[serde(default)]
     pub runs_containers: bool,
+    /// The container runtimes that provision did not install, each with the evidence for it.
+    #[serde(default)]
+    pub other_runtimes: BTreeMap<String, String>,
 }
 
 /// The certificates of a host.
@@ -390,6 +393,7 @@ pub fn host_facts(probes: &[Probe], answers: &[Answer], sent_ms: i64, received_m
         unmanaged: to(unmanaged_probe()).map(unmanaged).unwrap_or_default(),
         certificates: to(certs_probe(&[])).map(HostCertificates::read).unwrap_or_default(),
         keys: to(node_keys_probe()).map(node_keys).unwrap_or_default(),
+        other_runtimes: prefixed("runtime."),
         runs_containers: matches!(to(Probe::Unit(RUNTIME_UNIT.into())), Some(Answer::Unit(u)) if u.active == "active"),
         runtime: RUNTIME_FILES.iter().filter_map(|path| digest_of(path, to(Probe::File((*path).into()))?)).collect(),
     }

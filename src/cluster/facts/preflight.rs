@@ -8,6 +8,7 @@ use super::firewall_checks::closed_ports;
 use super::kubeadm_checks::{etcd_data, external_etcd, kubeadm_checks, refused_by_kubeadm};
 use super::members::{members, shares};
 use super::model::{CgroupVersion, Facts, HostFacts, INOTIFY};
+use super::runtime_checks::other_runtimes;
 use crate::cluster::rotation::{continue_with, unfinished};
 use crate::cluster::state::{Membership, ModuleState};
 use crate::core::kubernetes::CGROUP_V2_FROM;
@@ -43,7 +44,8 @@ fn needed_ports(inv: &Inventory, node: &Node, host: &HostFacts) -> Vec<u16> {
 
 /// Runs every check on every host, and the checks that compare hosts. Findings of the checks in `preflight.ignore`
 /// become warnings, except those of `membership`, `ca`, `rotation` and `restore`: the inventory cannot override a host
-/// of another cluster, a CA that only a part of the nodes trusts, or an interrupted restore.
+/// of another cluster, a CA that only a part of the nodes trusts, or an interrupted restore. `runtime` has a
+/// key of its own.
 #[must_use]
 pub fn preflight(inv: &Inventory, facts: &Facts) -> Vec<Finding> {
     let mut all = Vec::new();
@@ -56,7 +58,7 @@ pub fn preflight(inv: &Inventory, facts: &Facts) -> Vec<Finding> {
     all.extend(members(inv, facts));
     all.extend(shares(inv, facts));
     for finding in &mut all {
-        let ignorable = !matches!(finding.check.as_str(), "membership" | "ca" | "rotation" | "restore");
+        let ignorable = !matches!(finding.check.as_str(), "membership" | "ca" | "rotation" | "restore" | "runtime");
         if ignorable && inv.preflight.ignore.contains(&finding.check) {
             finding.severity = Severity::Warning;
         }
@@ -102,6 +104,7 @@ fn one_host(inv: &Inventory, facts: &Facts, node: &Node, host: &HostFacts, all: 
     let joins = matches!(membership, Membership::Absent | Membership::Partial(_));
     if node.role != Role::Etcd {
         for_kubernetes(inv, host, joins, &mut find);
+        other_runtimes(inv, host, &mut find);
         if joins {
             kubeadm_checks(inv, node, host, &mut find);
         }

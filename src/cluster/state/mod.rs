@@ -14,6 +14,7 @@ pub(crate) mod node_state;
 pub(crate) mod pki;
 pub(crate) mod registry;
 mod render;
+pub(crate) mod runtimes;
 mod serving;
 pub(crate) mod starts;
 pub(crate) mod static_pods;

@@ -1,0 +1,24 @@
+//! Finds container runtimes that provision did not install. Pure.
+
+use super::finding::Severity;
+use super::model::HostFacts;
+use crate::inventory::Inventory;
+
+/// Reports each other runtime. It is an error until provision has changed the host, unless the inventory accepts it.
+pub(super) fn other_runtimes(inv: &Inventory, host: &HostFacts, find: &mut impl FnMut(&str, Severity, String, &str)) {
+    let (severity, remedy) = match (inv.runtime.allow_other_runtime.is_some(), host.state.claim.is_some()) {
+        (true, true) => return,
+        (true, false) => (
+            Severity::Warning,
+            "apply replaces containerd and its configuration, and restarts it; reset restores them and keeps the data",
+        ),
+        (false, claimed) => (
+            if claimed { Severity::Warning } else { Severity::Error },
+            "uninstall it and move its data away; or set allow_other_runtime = \"I accept that containerd is replaced\" \
+             in [runtime]",
+        ),
+    };
+    for (name, evidence) in &host.other_runtimes {
+        find("runtime", severity, format!("it has {name}, which provision did not install: {evidence}"), remedy);
+    }
+}
