@@ -2,6 +2,7 @@
 
 mod etcd_drill;
 mod other_runtime;
+mod portable;
 mod power_loss;
 mod scratch_host;
 mod selinux;

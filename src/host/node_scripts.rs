@@ -57,7 +57,7 @@ scripts! {
     FirewallTry "firewall-try": "action/firewall/firewall_previous.sh", "action/firewall/firewall_try.sh";
     FirewallUndo "firewall-undo": "action/firewall/firewall_previous.sh", "action/firewall/firewall_undo.sh";
     Gate "gate": "action/gate/command.sh";
-    Import "import": "host/sha256.sh", "action/images/unpacked.sh", "action/images/import.sh";
+    Import "import": "host/sha256.sh", "action/images/unpacked.sh", "action/images/tar.sh", "action/images/import.sh";
     Install "install": "host/sha256.sh", "action/files/check_blob.sh", "action/files/install.sh";
     Keep "keep": "host/sha256.sh", "action/upgrade/keep.sh";
     Kubeadm "kubeadm": "action/execute/kubeadm_flushed.sh", "action/execute/kubeadm.sh";

@@ -6,6 +6,7 @@ use super::backup_steps::drills;
 use super::desired::{HostSteps, When};
 use super::firewall_steps::firewall;
 use super::input::{Input, has_runtime_turn};
+use super::kernel_steps::kernel;
 use super::mirrors::HostsFile;
 use super::model::StepId;
 use super::package_steps::packages;
@@ -13,12 +14,11 @@ use super::pod_network::record_network;
 use super::registry_steps;
 use super::selinux::selinux;
 use super::serial::record;
-use super::sysctls::{Sysctl, sysctls};
 use crate::action;
 use crate::action::{Action, UnpackMember};
 use crate::bundle::{Artifact, ArtifactKind};
 use crate::cluster::facts::{HostFacts, RUNTIME_FILES};
-use crate::cluster::state::{Membership, ModuleState, template};
+use crate::cluster::state::{Membership, template};
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::{
     CLAIM_FILE, CNI_CONF, CONTAINERD_CONFIG, CONTAINERD_PROGRAM, CONTAINERD_UNIT, MANIFEST_DIR, REGISTRY_CA, UNIT_DIR,
@@ -87,33 +87,14 @@ pub(super) fn before_join(input: &Input<'_>, node: &Node, steps: &mut HostSteps<
     if let Some(record) = record(input.parts.serial()).filter(|_| node.role.is_control_plane()) {
         prepare("bundle", record, "from now on the cluster refuses older bundles");
     }
-    let modules: Vec<&str> =
-        facts.modules.keys().map(String::as_str).filter(|m| facts.module(m) != ModuleState::Missing).collect();
-    prepare(
-        "modules-file",
-        file("/etc/modules-load.d/provision.conf", template::modules_conf(&modules)?),
-        "the kernel modules must be loaded at every boot",
-    );
-    for module in &modules {
-        prepare(
-            &format!("module-{module}"),
-            Action::LoadModule(action::LoadModule { module: (*module).to_owned() }),
-            "containerd and kube-proxy need this module",
-        );
-    }
-    let bridge_nf = facts.bridge_nf || facts.module("br_netfilter") == ModuleState::Loadable;
-    let sysctls = sysctls(inv, node, facts, bridge_nf);
-    let settings: Vec<(&str, &str)> = sysctls.iter().map(|s| (s.key.as_str(), s.value.as_str())).collect();
-    prepare(
-        "sysctl-file",
-        file("/etc/sysctl.d/90-provision.conf", template::sysctl_conf(&settings)?),
-        "the kernel settings must survive a reboot",
-    );
-    for Sysctl { key, value, reason } in sysctls {
-        prepare(&format!("sysctl-{key}"), Action::SetSysctl(action::SetSysctl { key, value }), reason);
-    }
+    kernel(inv, node, facts, PhaseId::Prepare, steps)?;
     if inv.kubelet.config.get("failSwapOn") != Some(&serde_json::Value::Bool(false)) {
-        prepare("swap", Action::SwapOff(action::SwapOff {}), "the kubelet refuses to start with swap on");
+        steps.add(
+            PhaseId::Prepare,
+            "swap",
+            Action::SwapOff(action::SwapOff {}),
+            "the kubelet refuses to start with swap on",
+        );
     }
     selinux(inv, facts, steps);
     let mut installs = installs(input, node, arch)?;
@@ -128,6 +109,7 @@ pub(super) fn before_join(input: &Input<'_>, node: &Node, steps: &mut HostSteps<
     let phase = |a: &Artifact| if in_turn(a) { phase_of(node) } else { PhaseId::Runtime };
     distribute(steps, &node.name, &installs, &images, &served, phase);
     packages(input, node, arch, steps)?;
+    kernel(inv, node, facts, PhaseId::Packages, steps)?;
     firewall(input, node, steps)?;
     for (artifact, action) in installs.into_iter().filter(|(a, _)| phase(a) == PhaseId::Runtime) {
         steps.add(PhaseId::Runtime, &artifact.name, action, format!("{} {}", artifact.name, artifact.version));

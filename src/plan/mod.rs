@@ -19,6 +19,7 @@ mod firewall_steps;
 mod host_steps;
 mod immutable;
 mod input;
+mod kernel_steps;
 mod leave;
 #[cfg(test)]
 mod leave_tests;

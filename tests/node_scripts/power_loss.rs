@@ -27,6 +27,14 @@ fn imported_image_is_complete_after_a_power_loss() {
 }
 
 #[test]
+fn image_is_imported_without_tar_and_with_the_programs_of_busybox() {
+    let report = run("store_image; start_containerd; echo 'exit 127' >tar; chmod +x tar
+        for p in cat head od stat sync sha256sum; do ln -s /bin/busybox $p; done
+        import; report");
+    assert_eq!(report, "listed 1: lower upper\n");
+}
+
+#[test]
 fn image_is_unpacked_again_after_a_power_loss_during_its_import() {
     // Any other process may write the files to disk, so the test empties them itself.
     let report = run("store_image; start_containerd; import_until_killed

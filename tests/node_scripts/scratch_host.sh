@@ -22,6 +22,15 @@ enable) touch "/run/units/is-enabled/$1" ;;
 esac
 END
 chmod +x /usr/local/bin/systemctl
+# Replaces the basic programs by those of BusyBox, and removes those that a minimal system lacks.
+minimal_busybox() {
+    for p in awk base64 basename cat chmod chown cp cut date dd df dirname find grep gzip head ln ls mkdir mktemp mv nproc od \
+        readlink rm rmdir sed sha256sum sleep sort stat sync tail timeout touch tr uname wc; do
+        busybox ln -s "$(command -v busybox)" /usr/local/bin/$p
+    done
+    rm -f /usr/bin/tar /usr/bin/cmp /usr/bin/openssl
+    hash -r
+}
 write() { mkdir -p "${1%/*}" && printf '%s\n' "${2:-x}" >"$1"; }
 # run SCRIPT ARGUMENT...
 run() { text=$1; shift; sh -c "$text" sh "$@"; }

@@ -19,7 +19,7 @@ printf '{"schemaVersion":2,"manifests":[{"mediaType":"%s","digest":"sha256:%s","
 marker=$t.unflushed
 [ ! -e "$marker" ] || remove_unpacked "$@" || exit 1
 touch "$marker" && sync "$marker" "${t%/*}" || exit 1
-tar -C "$t" -cf - oci-layout index.json blobs | ctr -n k8s.io images import - >"$t/log" 2>&1 || { cat "$t/log" >&2; exit 1; }
+(cd "$t" && tar_of oci-layout index.json blobs/sha256/*) | ctr -n k8s.io images import - >"$t/log" 2>&1 || { cat "$t/log" >&2; exit 1; }
 ctr -n k8s.io images label "$name" io.cri-containerd.image=managed io.cri-containerd.pinned=pinned >/dev/null || exit 1
 root=$(containerd config dump 2>/dev/null | sed -n 's/^root = .\(.*\).$/\1/p')
 sync -f "${root:-/var/lib/containerd}" && rm -f "$marker" && sync "${t%/*}"

@@ -10,7 +10,7 @@ new=$(beside "$m") || exit 1
 ids() { ctr -n k8s.io containers ls -q "labels.\"io.kubernetes.container.name\"==$c,labels.\"io.kubernetes.pod.namespace\"==kube-system"; }
 runs() { ctr -n k8s.io tasks ls | grep -q "^$1 .*RUNNING"; }
 old=$(ids) || exit 1
-mark="    $key: \"$(date -u +%Y-%m-%dT%H:%M:%S.%NZ)\""
+mark="    $key: \"$(date -u +%Y-%m-%dT%H:%M:%SZ)-$$\""
 if grep -q '^  annotations:$' "$m"; then at='^  annotations:$' put=$mark; else at='^metadata:$' put="  annotations:\\n$mark"; fi
 signer=
 [ -z "$2" ] || signer="s|\( --cluster-signing-cert-file=\).*|\1$2|;s|\( --cluster-signing-key-file=\).*|\1$3|"

@@ -1,20 +1,25 @@
 # Prints the facts of a host for the planner as key=value lines. Read-only; coreutils, systemd and iproute2 only.
 # A name server that does not answer delays every program that resolves a name. The answer itself does not matter.
-(timeout 5 getent -s dns hosts "$3" >/dev/null 2>&1; [ $? != 124 ] || echo name_server=silent) &
+(timeout 5 getent -s dns hosts "$3" >/dev/null 2>&1; case $? in 124 | 143) echo name_server=silent ;; esac) &
 echo "hostname=$(uname -n)"
 echo "machine=$(uname -m)"
 echo "kernel=$(uname -r)"
 . /etc/os-release 2>/dev/null
 echo "os_id=${ID:-unknown}"
 echo "os_version=${VERSION_ID:-}"
-echo "now_ms=$(date +%s%3N)"
+# Only GNU's date limits the digits of %N, and that of BusyBox may have no %N.
+now=$(date +%s.%N)
+case $now in
+*.[0-9][0-9][0-9][0-9][0-9][0-9][0-9][0-9][0-9]) now=${now%??????} && echo "now_ms=${now%.*}${now#*.}" ;;
+*) echo "now_ms=${now%%.*}500" && echo clock_step_ms=1000 ;;
+esac
 echo "boot_id=$(cat /proc/sys/kernel/random/boot_id)"
 echo "machine_id=$(cat /etc/machine-id 2>/dev/null)"
 echo "product_uuid=$(cat /sys/class/dmi/id/product_uuid 2>/dev/null)"
 echo "macs=$(for i in /sys/class/net/*; do [ -e "$i/address" ] && [ "$(basename "$(readlink -f "$i/..")")" != virtual ] 2>/dev/null; case ${i##*/} in lo | veth* | cni* | docker* | kube-*) ;; *) cat "$i/address" ;; esac; done | sort -u | tr '\n' ',')"
 echo "addresses=$(ip -o addr show scope global 2>/dev/null | while read -r _ _ _ a _; do printf '%s,' "${a%/*}"; done)"
 echo "memory_mib=$(($(sed -n 's/^MemTotal: *\([0-9]*\).*/\1/p' /proc/meminfo) / 1024))"
-echo "disk_free_mib=$(df -Pm /var/lib 2>/dev/null | tail -n 1 | tr -s ' ' | cut -d' ' -f4)"
+echo "disk_free_mib=$(($(stat -fc '%a * %S' /var/lib 2>/dev/null || echo 0) / 1048576))"
 echo "read_only=$(for d in /etc /usr/local/bin /var/lib; do [ ! -d "$d" ] || [ -w "$d" ] || printf '%s,' "$d"; done)"
 echo "cpus=$(nproc)"
 case $(stat -fc %T /sys/fs/cgroup) in

@@ -8,6 +8,7 @@
 
 use super::finding::Severity;
 use super::model::{CgroupVersion, HostFacts, KERNEL_OPTIONS};
+use super::program_checks::installs_program;
 use crate::core::kubernetes::external_etcd_floor;
 use crate::core::version::{KubeVersion, Release};
 use crate::inventory::{EtcdMode, Inventory, Node};
@@ -30,7 +31,7 @@ const CONTROLLERS_V2: [&str; 4] = ["cpu", "cpuset", "memory", "pids"];
 /// Programs that kubeadm requires: name, first minor version that requires it, first later one that does not, and
 /// remedy. Sources: pull request 126952 of kubernetes/kubernetes for conntrack; kubeadm before 1.31 runs crictl.
 const PROGRAMS: [(&str, u32, u32, &str); 4] = [
-    ("conntrack", 0, 32, "install the package conntrack (conntrack-tools on RPM systems)"),
+    ("conntrack", 0, 32, "install the package conntrack (conntrack-tools on RPM systems), or list it in [packages]"),
     ("crictl", 0, 31, "remove runtime.crictl_version, so that the bundle contains crictl"),
     ("losetup", LIST_FROM, u32::MAX, "install the package util-linux"),
     ("cp", LIST_FROM, u32::MAX, "install the package coreutils"),
@@ -71,7 +72,8 @@ pub(super) fn kubeadm_checks(
         }
     }
     for (program, from, before, remedy) in PROGRAMS {
-        let brought = program == "crictl" && inv.runtime.crictl_version.as_deref() != Some("");
+        let brought = program == "crictl" && inv.runtime.crictl_version.as_deref() != Some("")
+            || installs_program(inv, node, host, program);
         let wanted =
             (from..before).contains(&minor) && !brought && host.missing_for_kubeadm.iter().any(|c| c == program);
         if wanted && refused_by_kubeadm(inv, &format!("FileExisting-{program}")) {

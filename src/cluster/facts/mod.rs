@@ -12,6 +12,7 @@ mod kubeconfig;
 mod members;
 mod model;
 mod preflight;
+mod program_checks;
 mod reach;
 mod runtime_checks;
 
@@ -23,5 +24,6 @@ pub use gather::{Patience, gather, gather_settled, observe, observe_answered, re
 pub use kubeconfig::kubeconfig;
 pub use model::{CgroupVersion, Facts, HostCertificates, HostFacts, INOTIFY, RUNTIME_FILES};
 pub use preflight::preflight;
+pub use program_checks::installs_modules;
 pub use reach::{Between, Firewall, needed, reach_findings, reach_questions};
 pub(crate) use reach::{filtered_ports, reach_probe};

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::finding::Severity;
 use crate::cluster::Budget;
 use crate::cluster::kubeadm::{Certificate, EtcdMember, Members, NodeObject, Stranger, certificates, strangers};
 use crate::cluster::state::{
@@ -19,7 +20,7 @@ use crate::inventory::{Arch, EtcdMode, Inventory, Node, SelinuxMode};
 
 /// Commands that a host must have before provision changes it.
 pub const NEEDED_COMMANDS: &str =
-    "sh tar stat sha256sum base64 systemctl systemd-run ip iptables mount nsenter modprobe sysctl ss df";
+    "sh gzip awk find stat sha256sum base64 systemctl systemd-run ip iptables mount nsenter modprobe sysctl ss df";
 /// Commands that some versions of kubeadm require: see [`super::kubeadm_checks`].
 const KUBEADM_COMMANDS: &str = "conntrack crictl losetup cp";
 /// The minimum values of the `fs.inotify` settings on a host that runs pods. The defaults of the kernel are 128 and
@@ -236,6 +237,13 @@ pub struct Facts {
 }
 
 impl Facts {
+    /// The severity of a finding that must not block a running cluster, an upgrade or a restore: an error only for a
+    /// host that provision has not changed yet, and for all hosts until the cluster exists.
+    pub(super) fn for_new_hosts(&self, host: &HostFacts) -> Severity {
+        let exists = || self.api_host.is_some() || self.hosts.values().any(|h| h.state.joined || h.state.restoring);
+        if host.state.claim.is_some() && exists() { Severity::Warning } else { Severity::Error }
+    }
+
     /// Returns the state of a host in relation to the inventory's cluster; `Absent` for a host without facts.
     #[must_use]
     pub fn membership(&self, inv: &Inventory, node: &Node) -> Membership {
@@ -257,7 +265,7 @@ impl Facts {
 pub fn fact_probes(inv: &Inventory, node: &Node) -> Vec<Probe> {
     let files: Vec<&str> = external_files(inv, node).into_iter().filter(|f| !f.contains(char::is_whitespace)).collect();
     let options = KERNEL_OPTIONS.join(" ");
-    let commands = format!("{NEEDED_COMMANDS}{}", if needs_nft(inv) { " nft" } else { "" });
+    let commands = format!("{NEEDED_COMMANDS}{}", if inv.own_firewall().is_some() { " nft" } else { "" });
     let words = [&*commands, NEEDED_MODULES, &node.name, KUBEADM_COMMANDS, &files.join(" "), &options];
     let mut probes = vec![
         Query::Facts.probe(&words),
@@ -291,12 +299,6 @@ pub fn fact_probes(inv: &Inventory, node: &Node) -> Vec<Probe> {
     probes.extend(RUNTIME_FILES.map(|path| Probe::File(path.into())));
     probes.push(Probe::Unit(RUNTIME_UNIT.into()));
     probes
-}
-
-/// Whether the hosts must have the program `nft` already, because the bundle does not install it.
-fn needs_nft(inv: &Inventory) -> bool {
-    let installs = inv.packages.repository.iter().any(|r| r.names.iter().any(|name| name == "nftables"));
-    inv.own_firewall().is_some() && !installs
 }
 
 /// The files for an external etcd that provision does not build. A control plane must have them.
@@ -348,7 +350,8 @@ pub fn host_facts(probes: &[Probe], answers: &[Answer], sent_ms: i64, received_m
         os_id: text("os_id"),
         os_version: text("os_version"),
         clock_offset_ms: if now_ms == 0 { 0 } else { now_ms.saturating_sub(i64::midpoint(sent_ms, received_ms)) },
-        clock_uncertainty_ms: u64::try_from(received_ms - sent_ms).unwrap_or(0) / 2,
+        clock_uncertainty_ms: u64::try_from(received_ms - sent_ms).unwrap_or(0) / 2
+            + number("clock_step_ms").min(1000) / 2,
         boot_id: text("boot_id"),
         machine_id: text("machine_id"),
         product_uuid: text("product_uuid"),

@@ -8,9 +8,10 @@ use super::firewall_checks::closed_ports;
 use super::kubeadm_checks::{etcd_data, external_etcd, kubeadm_checks, refused_by_kubeadm};
 use super::members::{members, shares};
 use super::model::{CgroupVersion, Facts, HostFacts, INOTIFY};
+use super::program_checks::{modules, programs};
 use super::runtime_checks::other_runtimes;
 use crate::cluster::rotation::{continue_with, unfinished};
-use crate::cluster::state::{Membership, ModuleState};
+use crate::cluster::state::Membership;
 use crate::core::kubernetes::CGROUP_V2_FROM;
 use crate::core::version::KubeVersion;
 use crate::host::DiskFault;
@@ -92,18 +93,12 @@ fn one_host(inv: &Inventory, facts: &Facts, node: &Node, host: &HostFacts, all: 
             "provision needs systemd as PID 1",
         );
     }
-    if !host.missing_commands.is_empty() {
-        find(
-            "commands",
-            Severity::Error,
-            format!("missing: {}", host.missing_commands.join(", ")),
-            "install the packages that contain them (iproute2, iptables, nftables, kmod, procps, util-linux, tar)",
-        );
-    }
+    programs(inv, node, host, facts.for_new_hosts(host), &mut find);
     let membership = facts.membership(inv, node);
     let joins = matches!(membership, Membership::Absent | Membership::Partial(_));
     if node.role != Role::Etcd {
         for_kubernetes(inv, host, joins, &mut find);
+        modules(inv, node, host, &mut find);
         other_runtimes(inv, host, &mut find);
         if joins {
             kubeadm_checks(inv, node, host, &mut find);
@@ -298,14 +293,6 @@ fn for_kubernetes(inv: &Inventory, host: &HostFacts, joins: bool, find: &mut imp
             Severity::Warning,
             "cgroup v1 with the systemd driver".into(),
             "use cgroup v2, for which the systemd driver is meant",
-        );
-    }
-    for (module, _) in host.modules.iter().filter(|(m, _)| host.module(m) == ModuleState::Missing) {
-        find(
-            "modules",
-            Severity::Error,
-            format!("kernel module {module} is neither built in nor loadable"),
-            "install the kernel's module package; or add \"modules\" to preflight.ignore if pods work without it",
         );
     }
     linux_of_components(inv, host, find);

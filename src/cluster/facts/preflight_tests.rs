@@ -185,3 +185,30 @@ fn external_etcd_with_old_version_or_missing_key_file_is_reported() {
     let said = errors(&inv, |h| h.missing_files = vec!["/e/k".into()]);
     assert!(said.len() == 1 && said[0].contains("/e/k"), "{said:?}");
 }
+
+#[test]
+fn programs_and_modules_are_not_missing_when_the_printed_packages_are_listed() {
+    let minimal = |h: &mut HostFacts| {
+        h.os_id = "rocky".into();
+        h.missing_commands = vec!["iptables".into(), "ss".into()];
+        h.missing_for_kubeadm = vec!["conntrack".into()];
+        h.modules = [("br_netfilter".into(), "missing".into())].into();
+    };
+    let said = |kind: &str, more: &str| {
+        let names = r#"["iproute", "iptables-nft", "conntrack-tools", "kernel-modules-extra"]"#;
+        let table = format!(
+            "[[packages.repository]]\nname = \"r\"\ntype = \"{kind}\"\nurl = \"https://r.example/\"\nnames = {names}\n\
+             keyring = \"/k\"\n{more}"
+        );
+        errors(&inventory("1.30.1", &table), minimal)
+    };
+    assert_eq!(said("rpm", ""), [""; 0]);
+    assert_eq!(said("deb", "suite = \"s\"\ncomponents = [\"main\"]\n").len(), 3, "another distribution's packages");
+    let mut host = healthy_host();
+    minimal(&mut host);
+    let found = preflight(&inventory("1.36.3", ""), &Facts { hosts: [("cp".into(), host)].into(), ..Facts::default() });
+    assert!(
+        found.iter().any(|f| f.remedy.contains("(iproute, iptables-nft), or list them in [packages]")),
+        "{found:?}"
+    );
+}

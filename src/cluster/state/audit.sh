@@ -32,7 +32,7 @@ encryption)
     ;;
 etcd-ca)
     ours=$(argument client-ca-file) its=$(argument etcd-cafile)
-    if cmp -s "$ours" "$its"; then echo 'the same CA'; else echo differs; fi
+    if [ -r "$ours" ] && [ "$(cat "$ours")" = "$(cat "$its")" ]; then echo 'the same CA'; else echo differs; fi
     ;;
 kube-proxy-metrics)
     # Port 10249 in hexadecimal; the address is 127.0.0.1 or ::1.
@@ -88,12 +88,12 @@ audit-policy)
 not-owned-by)
     # The files below $3 that do not belong to the user and the group $2.
     [ -d "$3" ] || { echo none; exit; }
-    all=$(find "$3" -printf '%u:%g %p\n') && listed "$(printf '%s\n' "$all" | grep -v "^$2:$2 ")"
+    all=$(find "$3" -exec stat -c '%U:%G %n' {} +) && listed "$(printf '%s\n' "$all" | grep -v "^$2:$2 ")"
     ;;
 more-open-than)
     # The files named $4 below $3 that have more permissions than $2.
     [ -d "$3" ] || { echo none; exit; }
-    all=$(find "$3" -type f -name "$4" -perm "/$(printf %o $((07777 & ~0$2)))" -printf '%m %p\n') && listed "$all"
+    all=$(find "$3" -type f -name "$4" -perm "/$(printf %o $((07777 & ~0$2)))" -exec stat -c '%a %n' {} +) && listed "$all"
     ;;
 kube-proxy-kubeconfig)
     # $2 is a format of stat. kubeadm mounts the file from a ConfigMap.

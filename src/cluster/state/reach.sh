@@ -2,7 +2,7 @@
 # host answers that nothing listens there); silent (no answer in 2 seconds); rejected (a router or a firewall says no);
 # unknown. Or "tools none" where no program at hand makes connections. Nothing is sent over a connection.
 tried=$(timeout 2 bash -c ': </dev/tcp/127.0.0.1/1' 2>&1)
-case $?$tried in 0* | 124* | *refused* | *reset*) tool=bash ;; *) tool='' ;; esac
+case $?$tried in 0* | 124* | 143* | *refused* | *reset*) tool=bash ;; *) tool='' ;; esac
 if [ "$tool" = bash ]; then
     try() { timeout 2 bash -c ': <"/dev/tcp/$1/$2"' bash "$1" "$2" 2>&1; }
 elif command -v perl >/dev/null; then
@@ -23,7 +23,8 @@ one() {
     said=$(try "$a" "$2")
     case $? in
     0) echo "open $1 $2" ;;
-    124) echo "silent $1 $2" ;;
+    # The timeout of BusyBox ends with the status of the signal.
+    124 | 143) echo "silent $1 $2" ;;
     *)
         case $said in
         *refused* | *reset*) echo "closed $1 $2" ;;
