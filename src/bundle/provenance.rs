@@ -11,8 +11,9 @@ use crate::inventory::Sources;
 
 const STATEMENT: &str = "https://in-toto.io/Statement/v1";
 const PREDICATE: &str = "https://slsa.dev/provenance/v1";
-/// The build type of SLSA. The URL is a section of the README that describes `externalParameters`.
-const BUILD_TYPE: &str = concat!(env!("CARGO_PKG_REPOSITORY"), "#bundle-provenance-v1");
+/// The build type of SLSA: an identifier, not an address of this project. `bundle verify` of every build requires exactly
+/// this text, so it cannot change without refusing existing bundles.
+const BUILD_TYPE: &str = "https://github.com/provision/provision#bundle-provenance-v1";
 
 /// The data of a statement.
 #[derive(Debug, Clone, Copy)]
