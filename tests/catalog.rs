@@ -28,19 +28,18 @@ const REGISTRIES: [&str; 7] =
 fn every_component_has_a_page_that_is_up_to_date() {
     let mut layers: BTreeMap<&str, Vec<&CatalogEntry>> = BTreeMap::new();
     catalog().iter().for_each(|entry| layers.entry(&entry.layer).or_default().push(entry));
-    let mut table = "| Layer | Component | Purpose | Tested |\n|---|---|---|---|\n".to_owned();
+    let mut table = "| Layer | Component | Purpose | Tier |\n|---|---|---|---|\n".to_owned();
     let summary = std::fs::read_to_string(book().join("SUMMARY.md")).unwrap();
     for entry in catalog() {
         let others = &layers[entry.layer.as_str()];
         let (name, default) = (&entry.name, others[0].name == entry.name && others.len() > 1);
         let mark = if default { " (default)" } else { "" };
-        let state = as_toml(&serde_json::to_value(entry.tested.state).unwrap());
         writeln!(
             table,
             "| `{}` | [{name}](platform/{name}.md){mark} | {} | {} |",
             entry.layer,
             entry.title,
-            state.trim_matches('"')
+            entry.tested.state.tier()
         )
         .unwrap();
         same(&book().join(format!("platform/{name}.md")), &component_page(entry, others));

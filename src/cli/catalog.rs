@@ -106,7 +106,7 @@ fn text(entry: &CatalogEntry) -> String {
     let CatalogEntry { name, title, licence, namespace, version, kubernetes_from, tested, .. } = entry;
     let mut text = format!(
         "{name}: {title}\nchart {version} in the namespace {namespace}, Kubernetes 1.{kubernetes_from} or later, {licence}\n\
-         tested {}\n\n[platform]\n{}\n",
+         tier: {}\n\n[platform]\n{}\n",
         tested.words(),
         component_line(entry)
     );

@@ -117,7 +117,8 @@ pub struct CatalogPart {
 pub struct CatalogTest {
     /// The last thing that was done with it.
     pub state: Tested,
-    /// The day of the test.
+    /// The day of the test, if the file names one. The built-in files do not.
+    #[serde(default)]
     pub on: String,
 }
 
@@ -132,24 +133,39 @@ pub enum Tested {
     Rendered,
     /// A bundle with its charts was locked, built and verified, with placeholders for its images.
     Bundled,
+    /// Its releases were installed on a real control plane, with simulated pods.
+    Simulated,
     /// It was installed on a cluster.
     Installed,
 }
 
+impl Tested {
+    /// The tier of the support matrix.
+    #[must_use]
+    pub fn tier(self) -> &'static str {
+        match self {
+            Self::Untested | Self::Rendered | Self::Bundled => "not run",
+            Self::Simulated => "simulated",
+            Self::Installed => "run once",
+        }
+    }
+}
+
 impl CatalogTest {
-    /// The test in a sentence that follows the word "tested".
+    /// The tier and the test in one line.
     #[must_use]
     pub fn words(&self) -> String {
         let what = match self.state {
-            Tested::Untested => return "by its author, if at all: the file records no test".into(),
-            Tested::Rendered => "its charts were rendered; it was not installed on a cluster",
+            Tested::Untested => return "unknown (the file records no test)".into(),
+            Tested::Rendered => "its charts were rendered",
             Tested::Bundled => {
-                "a bundle with its charts was locked, built and verified, with placeholders for its images; \
-                 it was not installed on a cluster"
+                "a bundle with its charts was locked, built and verified, with placeholders for its images"
             }
+            Tested::Simulated => "its releases were installed on a real control plane, and its pods were simulated",
             Tested::Installed => "it was installed on a cluster",
         };
-        format!("on {}: {what}", self.on)
+        let day = if self.on.is_empty() { String::new() } else { format!("on {}, ", self.on) };
+        format!("{} ({day}{what})", self.state.tier())
     }
 }
 
@@ -318,7 +334,15 @@ mod tests {
             let entry = read_component(name, text).unwrap_or_else(|all| panic!("{name}: {all:?}"));
             assert_eq!(catalog_text(name), text);
             assert!(entry.tested.state > Tested::Untested && !entry.released.is_empty(), "{name}");
+            assert_eq!(entry.tested.on, "", "{name}");
         }
         assert_eq!(names.len(), FILES.len());
+    }
+
+    #[test]
+    fn day_of_a_test_is_optional_and_shown_when_a_file_has_it() {
+        let words = |text: &str| toml::from_str::<CatalogTest>(text).map(|test| test.words()).unwrap_or_default();
+        assert_eq!(words("state = 'installed'"), "run once (it was installed on a cluster)");
+        assert_eq!(words("state = 'rendered'\non = '2027-01-31'"), "not run (on 2027-01-31, its charts were rendered)");
     }
 }

@@ -94,7 +94,7 @@ fn facts(entry: &CatalogEntry, others: &[&CatalogEntry]) -> Vec<(&'static str, S
         rows.push(("Needs", format!("{} in `[platform]`, or your own charts for it", needs.join(" and "))));
     }
     rows.push(("Licence", format!("{}{}", entry.licence, duties(&entry.licence))));
-    rows.push(("Tested", entry.tested.words()));
+    rows.push(("[Tier](../support.md#components)", entry.tested.words()));
     rows
 }
 
