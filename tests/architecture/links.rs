@@ -1,4 +1,5 @@
-//! Every link in the documentation leads to a page, a heading or a file, and the summary lists every page.
+//! Every link in the documentation leads to a page, a heading or a file, and the summary lists every page, and no page
+//! is a log of test runs.
 
 use std::path::{Path, PathBuf};
 
@@ -28,14 +29,46 @@ fn links(text: &str) -> Vec<String> {
     ends.map(|(target, _)| target.split_whitespace().next().unwrap_or_default().to_owned()).collect()
 }
 
-#[test]
-fn documentation_links_resolve_and_the_summary_lists_every_page() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+/// The pages of the manual and those at the top of the repository.
+fn pages(root: &Path) -> Vec<PathBuf> {
     let mut pages: Vec<PathBuf> = Vec::new();
     of_kind(&root.join("docs"), "md", &mut pages);
     for entry in std::fs::read_dir(root).unwrap() {
         pages.extend(Some(entry.unwrap().path()).filter(|path| path.extension().is_some_and(|e| e == "md")));
     }
+    pages
+}
+
+/// Whether the text has a date like 2027-01-31 outside backticks, where it is an example of a value.
+fn has_date(line: &str) -> bool {
+    let shape = |text: &str| text.replace(|c: char| c.is_ascii_digit(), "0");
+    line.split('`').step_by(2).any(|text| shape(text).contains("0000-00-00"))
+}
+
+/// Evidence of a run belongs in the history, and the runs are those of scripts.
+#[test]
+fn documentation_has_no_dates_of_runs_and_credits_no_person() {
+    const CREDIT: [&str; 6] = ["by hand", "by eye", "by a person", "hand-written", "manually", "manual run"];
+    let mut wrong = Vec::new();
+    // The references are generated from the help of the program.
+    for page in
+        pages(Path::new(env!("CARGO_MANIFEST_DIR"))).iter().filter(|p| !p.with_file_name("").ends_with("reference"))
+    {
+        let text = prose(&std::fs::read_to_string(page).unwrap());
+        // The page of a component has the day on which upstream released its chart.
+        let dated = text.lines().filter(|line| has_date(line) && !line.starts_with("| Chart |"));
+        let words = text.to_lowercase().split_whitespace().collect::<Vec<_>>().join(" ");
+        let credit = CREDIT.into_iter().filter(|phrase| words.contains(phrase));
+        wrong.extend(dated.chain(credit).map(|found| format!("{}: {found}", page.display())));
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(has_date("Run on 2027-01-31:") && !has_date("like `key-2027-01-31`"));
+}
+
+#[test]
+fn documentation_links_resolve_and_the_summary_lists_every_page() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let pages = pages(root);
     let (mut wrong, mut count) = (Vec::new(), 0);
     for page in &pages {
         let text = prose(&std::fs::read_to_string(page).unwrap());
