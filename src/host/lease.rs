@@ -35,11 +35,12 @@ impl Fence {
     /// The command holds a shared lock as long as it runs. Another operator receives the lease only when no command
     /// holds it any more.
     pub(super) fn guard(&self, line: &str) -> String {
+        // Processes that the command leaves behind must not inherit the lock.
         let script = format!(
-            "read -r n <\"$1/lease\"; if [ \"$n\" = \"$2\" ]; then shift 2; exec \"$@\"; fi; echo '{LOST_TEXT}' >&2; exit {LOST}"
+            "exec 9>>\"$1/busy\" && flock -s 9 || exit 1; read -r n <\"$1/lease\"; \
+             if [ \"$n\" = \"$2\" ]; then shift 2; (exec \"$@\" 9>&-); exit; fi; echo '{LOST_TEXT}' >&2; exit {LOST}"
         );
-        let (busy, token) = (format!("{}/busy", self.dir), self.token.to_string());
-        let words = ["flock", "-o", "-s", &busy, "sh", "-c", &script, "sh", &self.dir, &token];
+        let words = ["sh", "-c", &script, "sh", &self.dir, &self.token.to_string()];
         format!("{} {line}", shell_line(&words))
     }
 

@@ -5,8 +5,13 @@
 d=$1 claim=$2 action=$3 token=$4 id=$5 earlier=$6 seconds=$7 text=$8
 umask 077
 n=0 by='' until=0 what=''
+# lock DESCRIPTOR SECONDS: the flock of BusyBox has no time limit.
+lock() {
+    tries=$(($2 * 20))
+    until flock -n "$1"; do [ $((tries -= 1)) -gt 0 ] || return 1; sleep 0.05; done
+}
 if [ "$action" != show ]; then
-    { mkdir -p -- "$d" && exec 8>"$d/lock" && flock -w 10 8; } || { echo "failed to lock $d" >&2; exit 1; }
+    { mkdir -p -- "$d" && exec 8>"$d/lock" && lock 8 10; } || { echo "failed to lock $d" >&2; exit 1; }
 fi
 [ ! -e "$d/lease" ] || { read -r n; read -r by; read -r until; read -r what; } <"$d/lease"
 case $n:$until in *[!0-9:]* | :* | *:) echo "$d/lease is damaged; remove it if no other operation runs" >&2; exit 1 ;; esac
@@ -28,7 +33,7 @@ take | follow)
         # A host follows the control planes, which have given the lease to this operation.
         [ "$left" = 0 ] || [ "$action" = follow ] || say held "$n" "$left" "$what"
         exec 9>"$d/busy"
-        flock -w 5 9 || say busy "$n" 0 "$what"
+        lock 9 5 || say busy "$n" 0 "$what"
         ;;
     esac
     if [ "$n" -gt "$token" ] || { [ "$n" = "$token" ] && [ "$by" != "$id" ]; }; then token=$((n + 1)); fi

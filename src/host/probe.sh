@@ -1,11 +1,22 @@
 # The functions that answer probes. Each prints one line: the number of the probe, a keyword, and fields.
 export LC_ALL=C PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+up=0.00
+[ ! -r /proc/uptime ] || read -r up _ </proc/uptime
 # In memory, so that a host whose disk is full or read-only still answers.
 t=$(mktemp -d -p /run 2>/dev/null || mktemp -d) || exit 1
 trap 'rm -rf "$t"' EXIT
-up=0.00
-[ ! -r /proc/uptime ] || read -r up _ </proc/uptime
-now_us=$(date +%s%6N)
+# meta PATH: sets s to its mode, owner, group, size and time, and size, changed and key. Only %y and %z have fractions
+# of a second in all of GNU, uutils and BusyBox.
+meta() {
+    s=$(stat -c '%a %u %g %s %Y %y %d-%i %Z %z' -- "$1") || return 1
+    # shellcheck disable=SC2086 # The fields of stat.
+    set -- $s
+    s="$1 $2 $3 $4 $5.${7#*.}" size=$4 changed=${10} key=$9-$4-$5.${7#*.}-${10}.${12#*.}
+}
+# The time of the new directory is the current time: `date` has no portable format for fractions of a second.
+meta "$t" || exit 1
+s=${s##* }
+now_us=$((${s%.*} * 1000000 + 1${s#*.} / 1000 - 1000000))
 boot_us=$((now_us - ${up%.*} * 1000000 - 1${up#*.} * 10000 + 1000000))
 # The digest of a large file is cached for up to ten minutes, as long as its metadata does not change.
 digests=/run/provision/digests period=$((now_us / 600000000))
@@ -24,18 +35,14 @@ digest() {
 # file NUMBER PATH CONTENT: with CONTENT 1 also at most 1 MiB of a regular file. Its digest is left to the reader when that
 # is all of it.
 file() {
-    if [ -L "$2" ]; then echo "$1 link $(stat -c '%a %u %g %s %.Y' -- "$2") $(readlink -- "$2" | b64)"
+    if { [ ! -L "$2" ] && [ ! -e "$2" ]; } || ! meta "$2"; then echo "$1 absent"
+    elif [ -L "$2" ]; then echo "$1 link $s $(readlink -- "$2" | b64)"
     elif [ -f "$2" ]; then
-        n=$1 p=$2 c=$3
-        s=$(stat -c '%a %u %g %s %.Y %d-%i %.Z' -- "$p") || { echo "$n absent"; return; }
-        # shellcheck disable=SC2086 # The fields of stat.
-        set -- $s
-        if [ "$c" = 1 ] && [ "$4" -le 1048576 ]; then echo "$n file $1 $2 $3 $4 $5 - +$(b64 <"$p")"; return; fi
-        s="$1 $2 $3 $4 $5 $(digest "$p" "$4" "$6-$4-$5-$7" "${7%.*}")"
-        if [ "$c" = 1 ]; then echo "$n file $s +$(head -c 1048576 -- "$p" | b64)"; else echo "$n file $s -"; fi
-    elif [ -d "$2" ]; then echo "$1 dir $(stat -c '%a %u %g %s %.Y' -- "$2")"
-    elif [ -e "$2" ]; then echo "$1 other $(stat -c '%a %u %g %s %.Y' -- "$2")"
-    else echo "$1 absent"; fi
+        if [ "$3" = 1 ] && [ "$size" -le 1048576 ]; then echo "$1 file $s - +$(b64 <"$2")"; return; fi
+        s="$s $(digest "$2" "$size" "$key" "$changed")"
+        if [ "$3" = 1 ]; then echo "$1 file $s +$(head -c 1048576 -- "$2" | b64)"; else echo "$1 file $s -"; fi
+    elif [ -d "$2" ]; then echo "$1 dir $s"
+    else echo "$1 other $s"; fi
 }
 unit() {
     l='' a='' e='' r='' m=0

@@ -12,7 +12,7 @@ pub(super) const WRITE_FILE: &str = concat!(
 mkdir -p -- "$(dirname -- "$1")" && p=$(beside "$1") || exit 1
 cat >"$p" || { rm -f -- "$p"; exit 28; }
 [ "$(sha256 "$p")" = "$3" ] || { rm -f -- "$p"; exit 65; }
-chown 0:0 -- "$p" && chmod "$2" -- "$p" && sync -- "$p" && mv -fT -- "$p" "$1" || { rm -f -- "$p"; exit 1; }
+chown -- 0:0 "$p" && chmod -- "$2" "$p" && sync -- "$p" && mv -fT -- "$p" "$1" || { rm -f -- "$p"; exit 1; }
 "#
 );
 
@@ -33,7 +33,7 @@ if [ "$free" -lt "$3" ]; then echo "No space left on device: $free bytes are fre
 p=$(beside "$d/$2") || exit 1
 cat >"$p" || { rm -f -- "$p"; exit 28; }
 [ "$(sha256 "$p")" = "$2" ] || { rm -f -- "$p"; exit 65; }
-chmod 0444 -- "$p" && mv -fT -- "$p" "$d/$2" || { rm -f -- "$p"; exit 1; }
+chmod -- 0444 "$p" && mv -fT -- "$p" "$d/$2" || { rm -f -- "$p"; exit 1; }
 "#
 );
 
