@@ -47,7 +47,7 @@ pub(super) async fn renew(path: &Path, consent: Consent, file: &PlanFile, global
     let (workers, unreached) = connect_some(&inv.workers(), global).await;
     // The warnings come before the renewal, because it may fail.
     for error in unreached {
-        eprintln!("Warning: {error}; its kubelet's certificate is not checked");
+        eprintln!("Warning: {}; its kubelet's certificate is not checked", error.in_short());
     }
     hosts.extend(workers);
     if consent != Consent::DryRun {

@@ -37,7 +37,7 @@ pub(super) async fn drill(args: &Drill, global: &Global) -> Result<ExitCode> {
     let given = args.backup.as_deref().map(|path| open(path, &opening)).transpose()?;
     let (mut hosts, errors) = connect_some(&inv.control_planes(), global).await;
     for error in &errors {
-        eprintln!("Warning: {error}");
+        eprintln!("Warning: {}", error.in_short());
     }
     // The backup is copied and decrypted before the lock, so that no other command waits for it.
     let (backup, snapshot, signed) = match given {

@@ -62,7 +62,7 @@ pub(super) async fn snapshot(args: &Snapshot, global: &Global) -> Result<ExitCod
         None => connect_some(&inv.control_planes(), global).await,
     };
     for error in &errors {
-        eprintln!("Warning: {error}");
+        eprintln!("Warning: {}", error.in_short());
     }
     // A backup must not come from another cluster's control plane.
     let facts = gather(&inv, &hosts, global.concurrency).await?;

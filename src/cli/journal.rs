@@ -99,6 +99,6 @@ async fn heads(inv: &Inventory, global: &Global) -> Result<Heads> {
     if hosts.is_empty() && !errors.is_empty() {
         return Err(errors.remove(0));
     }
-    errors.iter().for_each(|error| eprintln!("Warning: {error}"));
+    errors.iter().for_each(|error| eprintln!("Warning: {}", error.in_short()));
     Heads::read(&hosts).await
 }

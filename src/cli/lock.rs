@@ -74,7 +74,7 @@ async fn request_all(
     if hosts.is_empty() && !errors.is_empty() {
         return Err(errors.remove(0));
     }
-    errors.iter().for_each(|error| eprintln!("Warning: {error}"));
+    errors.iter().for_each(|error| eprintln!("Warning: {}", error.in_short()));
     let asked = hosts.iter().map(|(name, host)| async move { (name.clone(), ask_lease(host, request).await) });
     let planes: Vec<_> = inv.control_planes().iter().filter_map(|node| hosts.get(&node.name)).cloned().collect();
     Ok((futures::future::join_all(asked).await, LeaseObject::read(&planes).await))

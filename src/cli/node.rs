@@ -53,7 +53,7 @@ impl<'a> Leaving<'a> {
         })?;
         let (answering, errors) = connect_some(&leaving, global).await;
         for error in errors {
-            eprintln!("Warning: {error}; provision treats the host as lost");
+            eprintln!("Warning: {}; provision treats the host as lost", error.in_short());
         }
         hosts.extend(answering);
         if !saved.is_written() {

@@ -39,7 +39,7 @@ pub(super) async fn status(path: &Path, files: &[Option<PathBuf>; 2], global: &G
         inv: &inv,
         facts: &facts,
         answers: &answers,
-        errors: errors.iter().map(Error::to_string).collect(),
+        errors: errors.iter().map(Error::in_short).collect(),
         inventory: inventory_digest(&inv)?.to_string(),
         last,
         checked_at: Utc::now().to_rfc3339_opts(SecondsFormat::Secs, true),

@@ -87,11 +87,15 @@ pub(super) async fn connect(nodes: &[Node], global: &Global) -> Result<Hosts> {
         0 => Ok(hosts),
         1 => Err(errors.remove(0)),
         n => {
-            let all = errors.iter().map(|e| format!("\n  {e}")).collect::<String>();
-            let first = errors.remove(0);
-            let mut error = Error::new(first.kind(), format!("{n} of {} hosts cannot be used:{all}", nodes.len()));
-            for hint in first.hints() {
-                error = error.hint(hint.clone());
+            errors.sort_by(|a, b| a.host().cmp(&b.host()));
+            let all = errors.iter().map(|e| format!("\n  {}", e.in_short())).collect::<String>();
+            let mut error = Error::new(errors[0].kind(), format!("{n} of {} hosts cannot be used:{all}", nodes.len()));
+            let mut seen = std::collections::BTreeSet::new();
+            for hint in errors.iter().flat_map(Error::hints).filter(|hint| seen.insert(*hint)) {
+                let hosts: Vec<&str> =
+                    errors.iter().filter(|e| e.hints().contains(hint)).filter_map(Error::host).collect();
+                error =
+                    error.hint(if hosts.len() == n { hint.clone() } else { format!("{}: {hint}", hosts.join(", ")) });
             }
             Err(error)
         }

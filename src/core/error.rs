@@ -195,8 +195,8 @@ impl Error {
                 let said = command.stderr_tail.lines().last().map(|l| format!(": {l}")).unwrap_or_default();
                 parts.push(format!("{}{said}", command.ended));
             }
+            parts.extend(error.0.source.as_ref().map(ToString::to_string));
             last = error.0.source.as_deref().and_then(|s| s.downcast_ref());
-            parts.extend(last.map(ToString::to_string));
         }
         parts.join("; ")
     }
