@@ -36,8 +36,9 @@ const KEYS_ONLY: &str = "PasswordAuthentication no\nUsePAM no\n";
 /// answer to a shell probe. The script runs only read-only probes.
 const ANSWERS: &str = r#"LIES=${0%/*}
 export LIES
-case $SSH_ORIGINAL_COMMAND in
-*" sh -s") { cat "$LIES/shell"; sed '/^shell() {$/,/^}$/d'; } | sh ;;
+read -r request
+case $request in
+*" sh -s") echo provision: the shell is ready; echo provision: stdout starts; { cat "$LIES/shell"; sed '/^shell() {$/,/^}$/d'; } | sh ;;
 *) exit 1 ;;
 esac
 "#;

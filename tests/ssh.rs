@@ -1,6 +1,7 @@
 //! The SSH adapter with a real sshd on loopback. This runs as root, because sshd needs it.
 
 mod agent;
+mod algorithms;
 mod config;
 mod disks;
 mod given_up;
@@ -10,8 +11,10 @@ mod lines;
 mod login_limits;
 mod passwords;
 mod proxy;
+mod shells;
 mod silent;
 mod sudo;
+mod sudo_rs;
 
 use std::path::PathBuf;
 use std::sync::Arc;

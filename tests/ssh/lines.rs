@@ -185,7 +185,7 @@ async fn upload_to_a_host_that_stops_answering_fails_after_the_timeout() {
 }
 
 /// Imitates systemd, which runs a unit apart from the connection.
-const SYSTEMD: [(&str, &str); 2] = [
+pub const SYSTEMD: [(&str, &str); 2] = [
     (
         "systemd-run",
         "while [ \"$1\" != sh ]; do shift; done\nsetsid \"$@\" </dev/null >/dev/null 2>&1 &\necho $! >/run/pid",

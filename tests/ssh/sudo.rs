@@ -64,7 +64,7 @@ impl Admin {
     }
 
     /// A node with this password for sudo.
-    fn with_password(&self, name: &str, password: &str) -> Node {
+    pub fn with_password(&self, name: &str, password: &str) -> Node {
         let file = self.sshd.file("password");
         std::fs::write(&file, format!("{password}\n")).unwrap();
         self.node(name, Sudo { method: SudoMethod::File, env: None, file: Some(file) })
@@ -78,7 +78,7 @@ impl Drop for Admin {
     }
 }
 
-fn run(program: &str, args: &[&str], input: &str) {
+pub fn run(program: &str, args: &[&str], input: &str) {
     use std::io::Write as _;
     let mut child = std::process::Command::new(program)
         .args(args)
@@ -89,12 +89,12 @@ fn run(program: &str, args: &[&str], input: &str) {
     assert!(child.wait().unwrap().success(), "{program} {args:?}");
 }
 
-async fn error_of(node: &Node) -> String {
+pub async fn error_of(node: &Node) -> String {
     refused(node, "/nonexistent".into()).await.report()
 }
 
 /// Runs commands as root, with and without input.
-async fn assert_runs_as_root(what: &str, node: &Node) {
+pub async fn assert_runs_as_root(what: &str, node: &Node) {
     let host = connect(node).await.unwrap_or_else(|e| panic!("{what}: {}", e.report()));
     let sh = |text: &str| Command::new(["sh", "-c", text, "sh", "a b"]);
     let out = host.run(&sh("id -u; echo \"$1\"; echo err >&2; exit 3")).await.unwrap();

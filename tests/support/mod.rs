@@ -10,4 +10,5 @@ pub mod server;
 pub mod site;
 pub mod sshd;
 pub mod tls;
+pub mod trixie;
 pub mod world;

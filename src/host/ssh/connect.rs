@@ -1,9 +1,8 @@
 //! SSH connections, directly or through jump hosts. The host key of every end is verified, and every wait has a limit.
 
-use std::borrow::Cow;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
@@ -15,6 +14,7 @@ use tokio::sync::Semaphore;
 use tokio_io_timeout::TimeoutWriter;
 use tokio_util::sync::DropGuard;
 
+use super::algorithms::{none_in_common, preferred};
 use super::auth::login;
 use super::deadline::{Cuttable, Deadline, silent};
 use super::login::Login;
@@ -95,6 +95,8 @@ pub(super) struct Session {
     pub(super) handle: Handle<Verifier>,
     /// The fingerprint of the key of the login.
     pub(super) key: Option<String>,
+    /// Whether a login on this connection has started `/bin/sh`.
+    pub(super) reaches_sh: AtomicBool,
     _jumps: Vec<Handle<Verifier>>,
 }
 
@@ -155,7 +157,7 @@ impl SshConnector {
         };
         let last = target.jumps.last().map(|j| j.address.as_str());
         let (handle, key) = self.open_end(hops.last().zip(last), &end).await?;
-        Ok(Session { handle, key, _jumps: hops })
+        Ok(Session { handle, key, reaches_sh: AtomicBool::new(false), _jumps: hops })
     }
 
     /// Opens the connection to a host or a jump host, through `hop` if there is one. Also returns the fingerprint of
@@ -280,16 +282,14 @@ impl SshConnector {
         deadline: Deadline,
     ) -> Result<Started> {
         let keepalive = self.options.keepalive;
-        let mut config = client::Config {
+        let config = client::Config {
             nodelay: true,
             keepalive_interval: Some(keepalive),
             keepalive_max: UNANSWERED,
             inactivity_timeout: None,
+            preferred: preferred(&trust),
             ..client::Config::default()
         };
-        if let Some(algorithms) = trust.algorithms() {
-            config.preferred.key = Cow::Owned(algorithms);
-        }
         let refused = Arc::new(Mutex::new(None));
         let verifier = Verifier { trust, refused: Arc::clone(&refused) };
         // russh sends no keepalive messages while it waits for a write.
@@ -314,6 +314,9 @@ impl SshConnector {
             (Err(_), Some(refusal)) => Err(refusal),
             (Err(closed @ (russh::Error::Disconnect | russh::Error::HUP | russh::Error::IO(_))), None) => {
                 Ok(Started::Closed(closed))
+            }
+            (Err(russh::Error::NoCommonAlgo { kind, ours, theirs }), None) => {
+                Err(none_in_common(shown, &kind, &ours, &theirs).on(node))
             }
             (Err(e), None) => {
                 Err(Error::unreachable(format!("failed to connect to {shown}")).on(node).source(e).hint(REACH_HINT))

@@ -1,24 +1,26 @@
 //! Runs one command over one SSH channel.
 
 use std::sync::OnceLock;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use russh::client::{Handle, Msg};
-use russh::{ChannelMsg, ChannelReadHalf, ChannelWriteHalf};
+use russh::client::Msg;
+use russh::{ChannelMsg, ChannelReadHalf, ChannelWriteHalf, Sig};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::watch;
 
+use super::connect::Session;
 use super::deadline::Deadline;
-use super::sudo::{PROMPT, STARTED, STDIN_MARK, Start, Wrapped};
-use super::trust::Verifier;
+use super::shell::{LOGIN, Stage, Stream, request};
+use super::sudo::{PROMPT, STDIN_MARK, Wrapped, is_sudo_rs};
 use crate::host::{ExitState, Output};
 
-/// How many bytes of standard error are kept until the command starts.
-const MAX_BEFORE_START: usize = 64 * 1024;
 /// The size of one write to a channel, in bytes.
 const CHUNK: usize = 256 * 1024;
 /// The time limit for the request to close a channel, which may have to wait for other requests.
 const CLOSING: Duration = Duration::from_secs(1);
+/// The time for sudo to end after a signal.
+const DYING: Duration = Duration::from_secs(5);
 
 /// Why a command has no result.
 #[derive(Debug)]
@@ -56,23 +58,24 @@ pub(super) struct Limits {
 /// The result of a command line.
 pub(super) struct Ran {
     pub(super) output: Output,
-    /// Whether the command itself started. If not, standard error contains the messages of sudo.
-    pub(super) started: bool,
+    /// Unless the command started, the output has the messages of the login or of sudo.
+    pub(super) stage: Stage,
 }
 
-/// Whether the command's standard input may be sent.
+/// What decides whether input may be sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Gate {
-    Waiting,
-    Open,
+    At(Stage),
     /// sudo refused the password. It would read the next input as another password.
     Shut,
+    /// As `Shut`, and sudo would read the end of the input as empty passwords, which can lock the account.
+    Kill,
 }
 
 /// Runs a command line, sends it the password and then `stdin`, and reads the output until the channel is closed. If no
 /// exit status arrived by then, the result is [`ExitState::Lost`]. On an error, this function closes the channel.
 pub(super) async fn exec(
-    session: &Handle<Verifier>,
+    session: &Session,
     wrapped: &Wrapped,
     stdin: impl AsyncRead + Unpin + Send,
     limits: Limits,
@@ -82,8 +85,8 @@ pub(super) async fn exec(
     let channel: OnceLock<ChannelWriteHalf<Msg>> = OnceLock::new();
     let work = async {
         let opening = async {
-            let channel = session.channel_open_session().await?;
-            channel.exec(true, wrapped.line.as_str()).await?;
+            let channel = session.handle.channel_open_session().await?;
+            channel.exec(true, LOGIN).await?;
             Ok(channel)
         };
         let opened = tokio::time::timeout(limits.reply, opening).await.map_err(|_| Broken::NotOpened(limits.reply))?;
@@ -94,9 +97,9 @@ pub(super) async fn exec(
             })?
             .split();
         let write = channel.get_or_init(|| write);
-        let (gate, mut at_gate) = watch::channel(Gate::Waiting);
-        let feed = feed(write, wrapped, stdin, &mut at_gate, limits.reply, sent);
-        let collect = collect(&mut read, &gate, wrapped.start == Start::AtOnce, limits);
+        let (gate, mut at_gate) = watch::channel(Gate::At(Stage::Login));
+        let feed = feed(session, write, wrapped, stdin, &mut at_gate, limits.reply, sent);
+        let collect = collect(&mut read, &gate, limits);
         // `feed` may never end when the command does not read its input, so the end of `collect` ends both.
         tokio::pin!(feed, collect);
         let mut fed = false;
@@ -120,9 +123,10 @@ pub(super) async fn exec(
     result
 }
 
-/// Sends the password, and then `stdin` as soon as the gate is open. Write errors are ignored, because a command may end
-/// before it has read all its input. Its output shows why.
+/// Sends the command line, the password, and then `stdin` as soon as the gate allows. Write errors are ignored, because a
+/// command may end before it has read all its input. Its output shows why.
 async fn feed(
+    session: &Session,
     write: &ChannelWriteHalf<Msg>,
     wrapped: &Wrapped,
     mut stdin: impl AsyncRead + Unpin + Send,
@@ -131,12 +135,31 @@ async fn feed(
     sent: &(dyn Fn(u64) + Send + Sync),
 ) {
     let mut writer = write.make_writer();
+    let mut past = async |stage| {
+        let passed = at_gate.wait_for(|gate| !matches!(gate, Gate::At(at) if *at <= stage));
+        tokio::time::timeout(reply, passed).await.ok()?.ok().map(|gate| *gate)
+    };
     let _ = async {
-        writer.write_all(&wrapped.password).await?;
-        if wrapped.start == Start::AnnouncedThenFed {
-            let opened = tokio::time::timeout(reply, at_gate.wait_for(|g| *g != Gate::Waiting)).await;
-            if !opened.is_ok_and(|gate| gate.is_ok_and(|gate| *gate == Gate::Open)) {
+        writer.write_all(request(&wrapped.line).as_bytes()).await?;
+        // A login may start another shell, which would run the input. Each connection checks this once, because it costs
+        // a round trip.
+        if !session.reaches_sh.load(Ordering::Relaxed) {
+            if past(Stage::Login).await.is_none() {
                 return Ok(());
+            }
+            session.reaches_sh.store(true, Ordering::Relaxed);
+        }
+        if !wrapped.password.is_empty() {
+            writer.write_all(&wrapped.password).await?;
+            match past(Stage::Ready).await {
+                Some(Gate::At(_)) => {}
+                Some(Gate::Shut) | None => return Ok(()),
+                Some(Gate::Kill) => {
+                    let _ = write.signal(Sig::KILL).await;
+                    // The channel closes before this time is over, unless the server ignores signals.
+                    tokio::time::sleep(DYING).await;
+                    return Ok(());
+                }
             }
             writer.write_all(format!("{STDIN_MARK}\n").as_bytes()).await?;
         }
@@ -148,19 +171,12 @@ async fn feed(
         Ok::<(), std::io::Error>(())
     }
     .await;
-    let _ = writer.shutdown().await;
     let _ = write.eof().await;
 }
 
-/// Reads the output until the server closes the channel. Opens the gate when the command starts; `started` is whether it
-/// does not announce its start.
-async fn collect(
-    read: &mut ChannelReadHalf,
-    gate: &watch::Sender<Gate>,
-    mut started: bool,
-    limits: Limits,
-) -> Result<Ran, Broken> {
-    let mut output = Output { exit: ExitState::Lost, stdout: Vec::new(), stderr: Vec::new() };
+/// Reads the output until the server closes the channel, and sets the gate.
+async fn collect(read: &mut ChannelReadHalf, gate: &watch::Sender<Gate>, limits: Limits) -> Result<Ran, Broken> {
+    let (mut exit, mut stdout, mut stderr) = (ExitState::Lost, Stream::stdout(), Stream::stderr());
     let (reply_by, mut replied) = (Deadline::after(limits.reply), false);
     loop {
         let message = if replied {
@@ -168,49 +184,31 @@ async fn collect(
         } else {
             tokio::time::timeout_at(reply_by.until(), read.wait()).await.map_err(|_| Broken::NoReply(limits.reply))?
         };
-        let Some(message) = message else { return Ok(Ran { output, started }) };
+        let Some(message) = message else {
+            let stage = stdout.stage;
+            return Ok(Ran { output: Output { exit, stdout: stdout.finish(), stderr: stderr.finish() }, stage });
+        };
         replied |= !matches!(message, ChannelMsg::WindowAdjusted { .. });
         match message {
             ChannelMsg::Failure => return Err(Broken::NotAllowed),
-            ChannelMsg::Data { data } => {
-                output.stdout.extend(&data[..]);
-                if output.stdout.len() > limits.output {
-                    return Err(Broken::TooMuch(limits.output));
-                }
-            }
-            ChannelMsg::ExtendedData { data, .. } => {
-                output.stderr.extend(&data[..]);
-                if !started {
-                    started = strip_start(&mut output.stderr);
-                    if started || count(&output.stderr, PROMPT.as_bytes()) > 1 {
-                        gate.send_replace(if started { Gate::Open } else { Gate::Shut });
-                    }
-                    // Each message causes a new search through all of it, so its size is limited.
-                    if !started && output.stderr.len() > MAX_BEFORE_START {
-                        output.stderr.drain(..output.stderr.len() - MAX_BEFORE_START);
-                    }
-                }
-                if output.stderr.len() > limits.output {
-                    return Err(Broken::TooMuch(limits.output));
-                }
-            }
-            ChannelMsg::ExitStatus { exit_status } => output.exit = ExitState::Code(exit_status),
-            ChannelMsg::ExitSignal { signal_name, .. } => {
-                output.exit = ExitState::Signal(format!("{signal_name:?}"));
-            }
+            ChannelMsg::Data { data } => stdout.push(&data[..]),
+            ChannelMsg::ExtendedData { data, .. } => stderr.push(&data[..]),
+            ChannelMsg::ExitStatus { exit_status } => exit = ExitState::Code(exit_status),
+            ChannelMsg::ExitSignal { signal_name, .. } => exit = ExitState::Signal(format!("{signal_name:?}")),
             // The end of the output and the exit status arrive in any order, so only a closed channel ends the
             // loop.
             _ => {}
         }
+        if stdout.exceeds(limits.output) || stderr.exceeds(limits.output) {
+            return Err(Broken::TooMuch(limits.output));
+        }
+        let in_sudo = stdout.stage == Stage::Ready && stderr.stage == Stage::Ready;
+        gate.send_replace(match in_sudo && count(&stderr.bytes, PROMPT.as_bytes()) > 1 {
+            true if is_sudo_rs(&stderr.bytes) => Gate::Kill,
+            true => Gate::Shut,
+            false => Gate::At(stdout.stage),
+        });
     }
-}
-
-/// Whether standard error contains the line [`STARTED`]. If so, removes everything up to the end of that line.
-fn strip_start(stderr: &mut Vec<u8>) -> bool {
-    let mark = format!("{STARTED}\n").into_bytes();
-    let Some(at) = stderr.windows(mark.len()).position(|w| w == mark) else { return false };
-    stderr.drain(..at + mark.len());
-    true
 }
 
 fn count(text: &[u8], part: &[u8]) -> usize {

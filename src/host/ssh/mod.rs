@@ -1,5 +1,6 @@
 //! SSH connections with russh. No other module uses russh.
 
+mod algorithms;
 mod auth;
 mod connect;
 mod deadline;
@@ -10,6 +11,7 @@ mod login;
 mod login_password;
 mod password;
 mod session;
+mod shell;
 mod sudo;
 mod transient;
 mod trust;

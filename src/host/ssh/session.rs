@@ -14,6 +14,7 @@ use super::deadline::silent;
 use super::exec::{Broken, Limits, Ran, exec};
 use super::limit::limited;
 use super::password::Verdict;
+use super::shell::Stage;
 use super::sudo::{Root, Wrapped};
 use super::upload::{PUT_BLOB, WRITE_FILE, WRONG_CONTENT, not_stored};
 use super::{sudo, transient};
@@ -149,12 +150,22 @@ impl SshHost {
         Fence::check(&self.name, self.unless_refused(ran)?)
     }
 
-    /// Returns the output, or an error when sudo did not run the command.
+    /// Returns the output, or an error when the login or sudo did not run the command.
     fn unless_refused(&self, ran: Ran) -> Result<Output> {
-        if ran.started || ran.output.exit == ExitState::Lost {
+        if ran.stage == Stage::Started || ran.output.exit == ExitState::Lost {
             return Ok(ran.output);
         }
         let said = String::from_utf8_lossy(&ran.output.stderr);
+        if ran.stage == Stage::Login {
+            let (user, printed) = (&self.target.user, ran.output.text());
+            return Err(Error::failed(format!("the login of {user} did not run the command"))
+                .on(&self.name)
+                .command(FailedCommand::new("/bin/sh", ran.output.exit.to_string(), &format!("{printed}{said}")))
+                .hint(format!(
+                    "make `echo id | ssh {user}@HOST /bin/sh` work: check the user's shell, that its startup files neither \
+                     read input nor start another shell, and ForceCommand and command= of sshd"
+                )));
+        }
         Err(self.root.refusal(&self.name, &self.target.user, &ran.output.exit, &said))
     }
 
@@ -172,7 +183,7 @@ impl SshHost {
         self.trips.fetch_add(1, Ordering::Relaxed);
         let options = &self.connector.options;
         let limits = Limits { reply: options.login_timeout, total: timeout, output: options.max_output };
-        let mut result = exec(&session.handle, wrapped, &mut stdin, limits, sent).await;
+        let mut result = exec(&session, wrapped, &mut stdin, limits, sent).await;
         // A command that runs for minutes must not delay the others, such as the renewal of the lease. An idle connection may
         // be full for a moment after its last command, a new one is not.
         for new in [false, true] {
@@ -180,7 +191,7 @@ impl SshHost {
                 break;
             }
             let another = self.another(new).await?;
-            result = exec(&another.handle, wrapped, &mut stdin, limits, sent).await;
+            result = exec(&another, wrapped, &mut stdin, limits, sent).await;
             if result.is_ok() {
                 self.more.lock().await.push(another);
             }

@@ -7,17 +7,18 @@ use secrecy::ExposeSecret as _;
 use secrecy::zeroize::Zeroizing;
 
 use super::password::{Password, Verdict};
+use super::shell::marked;
 use crate::core::error::{Error, FailedCommand, Result};
 use crate::host::ExitState;
 
-/// The line that the remote shell writes to standard error right before it runs the command. Everything before this
-/// line is from sudo.
-pub(super) const STARTED: &str = "provision: the command starts";
 /// The prompt that sudo prints. A second prompt means that sudo refused the password.
 pub(super) const PROMPT: &str = "provision: sudo asks for a password ";
 /// The line before the standard input of the command. A password that sudo did not read comes before this line and is
 /// skipped.
 pub(super) const STDIN_MARK: &str = "provision: stdin follows";
+
+/// Runs the arguments of a script as a program, also when the shell has a command of that name.
+const RUN: &str = "(exec \"$@\")";
 
 /// The output of a [`trial`] when sudo read the password.
 const ASKED: &str = "asked";
@@ -35,24 +36,12 @@ pub(super) enum Root {
     Password(Arc<Password>),
 }
 
-/// How a command line reports that its command starts, and when the standard input may be sent.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Start {
-    /// The command starts at once and reports nothing.
-    AtOnce,
-    /// [`STARTED`] is written to standard error before the command starts.
-    Announced,
-    /// As `Announced`. The standard input is sent only after that line, because sudo would read it as further
-    /// passwords. It follows the line [`STDIN_MARK`].
-    AnnouncedThenFed,
-}
-
-/// A command line for a remote login shell.
+/// A command line for `/bin/sh` on the host.
 pub(super) struct Wrapped {
     pub(super) line: String,
-    /// The standard input for sudo: the password and a line feed, or nothing.
+    /// The standard input for sudo: the password and a line feed, or nothing. After a password, other input is sent only
+    /// when the command has started, because sudo would read it as further passwords. It follows the line [`STDIN_MARK`].
     pub(super) password: Zeroizing<Vec<u8>>,
-    pub(super) start: Start,
 }
 
 impl Root {
@@ -60,36 +49,24 @@ impl Root {
     ///
     /// Errors: the password was refused before.
     pub(super) fn wrap(&self, node: &str, environment: &str, command: &str, has_input: bool) -> Result<Wrapped> {
-        let none = || Zeroizing::new(Vec::new());
+        let without_password =
+            |sudo: &str| Wrapped { line: line(sudo, environment, RUN, command), password: Zeroizing::new(Vec::new()) };
         Ok(match self {
-            Self::Login => {
-                Wrapped { line: format!("env {environment} {command}"), password: none(), start: Start::AtOnce }
-            }
-            Self::Passwordless => {
-                let script = format!("echo \"{STARTED}\" >&2; exec \"$@\"");
-                Wrapped {
-                    line: format!("env LC_ALL=C sudo -n -- env {environment} sh -c '{script}' sh {command}"),
-                    password: none(),
-                    start: Start::Announced,
-                }
-            }
+            Self::Login => without_password(""),
+            Self::Passwordless => without_password("env LC_ALL=C sudo -n -- "),
             Self::Password(password) if has_input => {
                 // Without the mark the input was truncated, and the command must not run with an empty input instead.
-                let script = format!(
-                    "echo \"{STARTED}\" >&2; \
-                     while IFS= read -r l; do [ \"$l\" = \"{STDIN_MARK}\" ] && exec \"$@\"; done; exit 1"
-                );
-                with_password(password, node, environment, &script, command, Start::AnnouncedThenFed)?
+                let script = format!("until [ \"$l\" = \"{STDIN_MARK}\" ]; do IFS= read -r l || exit 1; done; {RUN}");
+                with_password(password, node, environment, &script, command)?
             }
             Self::Password(password) => {
-                let script = format!("echo \"{STARTED}\" >&2; exec \"$@\" </dev/null");
-                with_password(password, node, environment, &script, command, Start::Announced)?
+                with_password(password, node, environment, &format!("{RUN} </dev/null"), command)?
             }
         })
     }
 
     /// Returns the error for a command that did not start because of sudo, and records that sudo refused the password
-    /// if that may be the reason. `said` is the standard error, which has only messages of sudo or of the login shell.
+    /// if that may be the reason. `said` is the standard error, which has only messages of sudo.
     pub(super) fn refusal(&self, node: &str, user: &str, exit: &ExitState, said: &str) -> Error {
         let refusal = Refusal::of(exit, said);
         let error = match refusal {
@@ -122,8 +99,8 @@ impl Root {
 /// Errors: the password was refused before.
 pub(super) fn trial(password: &Password, node: &str, environment: &str) -> Result<Wrapped> {
     let script =
-        format!("echo \"{STARTED}\" >&2; if IFS= read -r l; then echo \"{NOT_ASKED}\"; else echo \"{ASKED}\"; fi");
-    with_password(password, node, environment, &script, "", Start::Announced)
+        format!("if IFS= read -r l && [ \"$l\" != \"{STDIN_MARK}\" ]; then echo {NOT_ASKED}; else echo {ASKED}; fi");
+    with_password(password, node, environment, &script, "")
 }
 
 /// Reads the output of a [`trial`] that started.
@@ -131,21 +108,24 @@ pub(super) fn verdict(stdout: &[u8]) -> Verdict {
     if stdout.trim_ascii() == ASKED.as_bytes() { Verdict::Accepted } else { Verdict::NotAsked }
 }
 
-fn with_password(
-    password: &Password,
-    node: &str,
-    environment: &str,
-    script: &str,
-    command: &str,
-    start: Start,
-) -> Result<Wrapped> {
+/// Whether the prompt in these messages is that of sudo-rs, which puts it in brackets.
+pub(super) fn is_sudo_rs(said: &[u8]) -> bool {
+    String::from_utf8_lossy(said).contains(&format!("[sudo: {PROMPT}"))
+}
+
+/// Returns the line that runs `script` with the words of `command` as its arguments.
+fn line(sudo: &str, environment: &str, script: &str, command: &str) -> String {
+    format!("exec {sudo}env {environment} sh -c '{}' sh {command}", marked(script))
+}
+
+fn with_password(password: &Password, node: &str, environment: &str, script: &str, command: &str) -> Result<Wrapped> {
     let secret = password.for_host(node)?.expose_secret();
-    let mut line = Zeroizing::new(Vec::with_capacity(secret.len() + 1));
-    line.extend_from_slice(secret.as_bytes());
-    line.push(b'\n');
+    let mut input = Zeroizing::new(Vec::with_capacity(secret.len() + 1));
+    input.extend_from_slice(secret.as_bytes());
+    input.push(b'\n');
     // -k: sudo requires the password even if it was entered a moment ago. -S: sudo reads it from standard input.
-    let text = format!("env LC_ALL=C sudo -k -S -p '{PROMPT}' -- env {environment} sh -c '{script}' sh {command}");
-    Ok(Wrapped { line: text.trim_end().to_owned(), password: line, start })
+    let sudo = format!("env LC_ALL=C sudo -k -S -p '{PROMPT}' -- ");
+    Ok(Wrapped { line: line(&sudo, environment, script, command), password: input })
 }
 
 /// Why sudo did not run a command.
@@ -160,10 +140,13 @@ enum Refusal {
 }
 
 impl Refusal {
-    /// Reads the reason from the exact messages of sudo 1.8 and 1.9 in the C locale.
+    /// Reads the reason from the exact messages of sudo 1.8 and 1.9, and of sudo-rs, in the C locale.
     fn of(exit: &ExitState, said: &str) -> Self {
-        let lines = || said.split(PROMPT).flat_map(str::lines).map(str::trim);
-        let sudo = || lines().filter_map(|l| l.strip_prefix("sudo: "));
+        // sudo-rs prints `[sudo: PROMPT] Password: ` and its next message on one line.
+        let parts =
+            || said.split(PROMPT).map(|p| p.strip_prefix(']').and_then(|p| p.split_once(": ")).map_or(p, |p| p.1));
+        let lines = || parts().flat_map(str::lines).map(str::trim);
+        let sudo = || lines().filter_map(|l| l.strip_prefix("sudo: ").or(l.strip_prefix("sudo-rs: ")));
         let no_sudo = |l: &str| {
             l.contains("sudo") && (l.contains("not found") || l.contains("No such file") || l.contains("can't execute"))
         };
@@ -173,7 +156,8 @@ impl Refusal {
             Self::NoTerminal
         } else if sudo().any(is_about_password) {
             Self::Password
-        } else if lines().any(is_not_allowed) {
+        } else if lines().chain(sudo()).any(is_not_allowed) || sudo().any(|l| l.ends_with("I'm afraid I can't do that"))
+        {
             Self::NotAllowed
         } else {
             Self::Other
@@ -185,9 +169,19 @@ impl Refusal {
 fn is_about_password(line: &str) -> bool {
     let counted = line.split_once(" incorrect password attempt");
     counted.is_some_and(|(n, rest)| n.parse::<u32>().is_ok() && matches!(rest, "" | "s"))
-        || ["no password was provided", "a password is required", "a terminal is required", "no tty present"]
-            .iter()
-            .any(|start| line.starts_with(start))
+        || line.ends_with(" incorrect authentication attempts")
+        || [
+            "no password was provided",
+            "a password is required",
+            "a terminal is required",
+            "no tty present",
+            "interactive authentication is required",
+            "Authentication failed, try again",
+            "Authentication required but not attempted",
+            "Incorrect authentication attempt",
+        ]
+        .iter()
+        .any(|start| line.starts_with(start))
 }
 
 fn is_not_allowed(line: &str) -> bool {

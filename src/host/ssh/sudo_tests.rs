@@ -26,6 +26,10 @@ fn refusal_reason_is_parsed_only_from_messages_of_sudo() {
         ("Sorry, user admin may not run sudo on w2.", Refusal::NotAllowed),
         ("env: 'sudo': No such file or directory", Refusal::NoSudo),
         ("env: can't execute 'sudo': No such file or directory", Refusal::NoSudo),
+        ("sudo-rs: interactive authentication is required", Refusal::Password),
+        ("sudo: maximum 3 incorrect authentication attempts", Refusal::Password),
+        ("sudo-rs: I'm sorry admin. I'm afraid I can't do that", Refusal::NotAllowed),
+        ("sudo: Sorry, user admin may not run sudo on w2.", Refusal::NotAllowed),
         // Only lines in sudo's own format count.
         ("Error from server: system:node is not allowed to list pods", Refusal::Other),
         ("the pod is not allowed to run sudo on w2", Refusal::Other),
@@ -63,9 +67,7 @@ fn command_arguments_are_preserved_with_and_without_sudo() -> Result<()> {
         let line = wrapped.line.replace("sudo -n -- ", "");
         let out = std::process::Command::new("sh").args(["-c", &line]).output();
         let out = out.map_err(|e| Error::failed("sh").source(e))?;
-        assert_eq!(out.stdout, b"a b|$x|it's|");
-        let announced = wrapped.start == Start::Announced;
-        assert_eq!(out.stderr == format!("{STARTED}\n").into_bytes(), announced);
+        assert_eq!(out.stdout, b"provision: stdout starts\na b|$x|it's|provision: stdout ends\n");
         assert!(wrapped.password.is_empty());
     }
     Ok(())

@@ -61,22 +61,20 @@ impl Trust {
         Ok(Self { node: node.into(), address: address.into(), port, known, origin, files })
     }
 
-    /// Returns the host key algorithms to request: only those of the recorded keys, so that a host with several keys
-    /// presents one that can be compared. `None` when no key is recorded.
-    pub(super) fn algorithms(&self) -> Option<Vec<Algorithm>> {
-        let mut all: Vec<Algorithm> = Vec::new();
-        for key in &self.known.keys {
-            match key.algorithm() {
-                // An RSA key has three signature algorithms. The oldest one (SHA-1) is omitted.
-                Algorithm::Rsa { .. } => {
-                    all.push(Algorithm::Rsa { hash: Some(HashAlg::Sha512) });
-                    all.push(Algorithm::Rsa { hash: Some(HashAlg::Sha256) });
-                }
-                other => all.push(other),
-            }
-        }
-        all.dedup();
-        (!all.is_empty()).then_some(all)
+    /// Returns the host key algorithms to request. Those of the recorded keys come first, so that a host with several
+    /// keys presents one that can be compared. With the others, an error can show the key of a host that has none of them.
+    pub(super) fn algorithms(&self) -> Vec<Algorithm> {
+        let mut all = russh::Preferred::DEFAULT.key.to_vec();
+        // An RSA key has three signature algorithms. The oldest one (SHA-1) is omitted.
+        all.retain(|algorithm| *algorithm != Algorithm::Rsa { hash: None });
+        all.sort_by_key(|algorithm| !self.has_type(algorithm));
+        all
+    }
+
+    /// Whether a key for this algorithm is recorded.
+    fn has_type(&self, algorithm: &Algorithm) -> bool {
+        let is_rsa = algorithm.clone().is_rsa();
+        self.known.keys.iter().any(|key| key.algorithm() == *algorithm || (is_rsa && key.algorithm().is_rsa()))
     }
 
     fn accepts(&self, key: &PublicKey) -> bool {
@@ -104,6 +102,16 @@ impl Trust {
             } else {
                 error
             }
+        } else if !self.has_type(&key.algorithm()) {
+            let recorded: Vec<String> = self.known.keys.iter().map(|key| key.algorithm().to_string()).collect();
+            let (address, port, recorded) = (&self.address, self.port, recorded.join(", "));
+            Error::unreachable(format!(
+                "{address}:{port} offers no host key of the recorded type {recorded}: it shows {shown}, which is not known"
+            ))
+            .hint(
+                "the host was switched to FIPS mode or reinstalled, or someone intercepts the connection: compare the key \
+                 with `ssh-keygen -lf` of its file in /etc/ssh, on the console of the host",
+            )
         } else {
             Error::unreachable(format!(
                 "THE HOST KEY OF {}:{} HAS CHANGED: it shows {shown}, which is not the recorded one",
