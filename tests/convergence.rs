@@ -21,6 +21,7 @@ mod secrets;
 mod selinux;
 mod serving;
 mod settings;
+mod site;
 mod token_key;
 mod upgrade;
 mod upgrade_drains;

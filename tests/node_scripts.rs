@@ -6,6 +6,7 @@ mod portable;
 mod power_loss;
 mod scratch_host;
 mod selinux;
+mod site;
 
 use std::process::Command;
 

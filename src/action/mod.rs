@@ -33,6 +33,7 @@ mod settings;
 mod spec;
 mod system;
 pub mod token_key;
+mod trust;
 mod units;
 mod upgrade;
 
@@ -78,6 +79,7 @@ pub(crate) use settings::{control_plane_behind, ready_pods, ready_pods_probe};
 pub use spec::{Disruption, Notes, Spec};
 pub use system::{LoadModule, SetSysctl, SwapOff};
 pub use token_key::{EndTokenKeyRotation, ReplaceTokens, StoreTokenKey, WriteTokenKeys};
+pub use trust::TrustPrograms;
 pub use units::Unit;
 pub(crate) use upgrade::kept_path;
 pub use upgrade::{KeepVersion, KubeadmUpgrade, UpgradeAddons, WaitNodeVersion};
@@ -135,6 +137,7 @@ actions! {
     PutBlob: Quiet, Repeat;
     InstallBlob: Quiet, Repeat;
     UnpackBlob: Quiet, Repeat;
+    TrustPrograms: Quiet, Repeat;
     // The package manager may still run on the host and hold its lock.
     InstallPackages: Quiet, Once;
     Unit: RestartsService, Repeat;

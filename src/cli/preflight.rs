@@ -10,8 +10,8 @@ use crate::cluster::facts::{Between, Facts, Finding, Severity, capacity, gather,
 use crate::core::error::{Error, Result};
 use crate::inventory::{CHECKS, Inventory};
 use crate::ops::{Hosts, planned, refuse};
-use crate::plan::Step;
 use crate::plan::upgrade::{drain_questions, forbidden_losses};
+use crate::plan::{Step, space_findings, sysctl_findings};
 use crate::report::Format;
 
 pub(super) async fn preflight(inputs: &Inputs, global: &Global) -> Result<ExitCode> {
@@ -24,6 +24,7 @@ pub(super) async fn preflight(inputs: &Inputs, global: &Global) -> Result<ExitCo
     let facts = gather(&inv, &hosts, global.concurrency).await?;
     let mut findings = check(&inv, &facts);
     findings.extend(reach(&inv, &facts, Between::All, &hosts, global.concurrency).await?);
+    findings.extend(sysctl_findings(&inv, &facts));
     let mut fit = None;
     match bundle.as_ref().ok().map(|bundle| requests(&inv, bundle)) {
         Some(Ok(pods)) => {
@@ -36,12 +37,12 @@ pub(super) async fn preflight(inputs: &Inputs, global: &Global) -> Result<ExitCo
     }
     let lost = match bundle {
         Ok(_) if refuse(&findings).is_err() => Err(Error::refused("other checks failed")),
-        Ok(bundle) => drains(&inv, &bundle, &hosts, &facts, global).await,
+        Ok(bundle) => of_plan(&inv, &bundle, &hosts, &facts, global).await,
         Err(error) => Err(error),
     };
     match lost {
         Ok(lost) => findings.extend(lost),
-        Err(error) => eprintln!("drains are not checked for pods that would be lost: {error}"),
+        Err(error) => eprintln!("the space for the bundle, and drains that would lose pods, are not checked: {error}"),
     }
     if global.format == Format::Json {
         println!(
@@ -68,8 +69,8 @@ pub(super) async fn preflight(inputs: &Inputs, global: &Global) -> Result<ExitCo
     Ok(ExitCode::SUCCESS)
 }
 
-/// The pods that the next `apply` would lose when it drains nodes, as findings.
-async fn drains(
+/// The space that the next `apply` would lack, and the pods that it would lose when it drains nodes.
+async fn of_plan(
     inv: &Inventory,
     bundle: &Bundle,
     hosts: &Hosts,
@@ -77,7 +78,9 @@ async fn drains(
     global: &Global,
 ) -> Result<Vec<Finding>> {
     let (mut steps, _) = planned(inv, bundle.manifest(), hosts, facts, probing(global)).await?;
-    lost_pods(inv, hosts, &mut steps, global.concurrency).await
+    let mut findings = space_findings(inv, bundle.manifest(), facts, &steps);
+    findings.extend(lost_pods(inv, hosts, &mut steps, global.concurrency).await?);
+    Ok(findings)
 }
 
 async fn lost_pods(inv: &Inventory, hosts: &Hosts, steps: &mut [Step], concurrency: usize) -> Result<Vec<Finding>> {

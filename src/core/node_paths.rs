@@ -99,6 +99,8 @@ pub const FIREWALL_RULES: &str = "/etc/provision/firewall.nft";
 pub const FIREWALL_UNIT_FILE: &str = "/etc/systemd/system/provision-firewall.service";
 /// The file with the mode of SELinux from before provision set one. While it exists, installed files get their labels.
 pub const SELINUX_BEFORE: &str = "/etc/provision/selinux-before";
+/// The programs that fapolicyd trusts for provision. While the file exists, each installed program is added to it.
+pub const TRUST_FILE: &str = "/etc/fapolicyd/trust.d/provision";
 /// The directory of what provision keeps on a node, such as the files of failed inits and joins.
 pub const STATE_DIR: &str = "/var/lib/provision";
 /// The directory of the host's lease. It is not below [`STATE_DIR`], because `reset` deletes that directory while it holds

@@ -122,8 +122,14 @@ impl World {
         if self.machines.get(name).is_some_and(|m| m.read_only) && !WITHOUT_DISK.contains(&script) {
             return broken(1, "Read-only file system");
         }
-        self.cluster_script(name, script, args, now, half)
-            .unwrap_or_else(|| self.machine_script(name, script, args, now))
+        let output = self
+            .cluster_script(name, script, args, now, half)
+            .unwrap_or_else(|| self.machine_script(name, script, args, now));
+        let trusts = matches!(script, Script::Install | Script::Unpack | Script::Rollback | Script::TrustPrograms);
+        if let Some(m) = self.machines.get_mut(name).filter(|_| trusts) {
+            m.trust_programs(script == Script::TrustPrograms, now);
+        }
+        output
     }
 
     /// A script that concerns more than its own machine. `None` for any other script.
@@ -152,7 +158,7 @@ impl World {
             (Script::EtcdStage, [dir, member, _, hex]) => self.stage(name, dir, member, hex, now),
             (Script::EtcdPlace, [dir]) => self.place_etcd(name, dir, now),
             (Script::EtcdSnapshot, [dir]) => self.snapshot(name, dir, now),
-            (Script::EtcdDrillSpace, _) => done(""),
+            (Script::EtcdDrillSpace | Script::TrustPrograms, _) => done(""),
             (Script::EtcdDrill, [_, path, hex]) => self.drill(name, path, hex),
             (Script::EtcdMember, _) => self.change_members(args),
             (Script::Systemctl, [crate::cluster::state::ETCD_UNIT, _, "run"]) => {

@@ -64,6 +64,8 @@ pub struct Machine {
     pub clock_ahead_s: i64,
     /// The machine does not answer, and nothing runs on it.
     pub dead: bool,
+    /// More lines of the facts, as `site.sh` prints them.
+    pub site: String,
     /// The copies of the files of another container runtime.
     pub saved_runtime: Option<BTreeMap<String, FakeFile>>,
 }
@@ -150,6 +152,17 @@ impl Machine {
         let own: String = own.map(|l| format!("{l}\n")).collect();
         self.write("/etc/hosts", own.as_bytes(), 0o644, self.reloaded);
         self.kept_rules();
+    }
+
+    /// Lists all programs in the trust file of fapolicyd, if it exists or is to be created.
+    pub(super) fn trust_programs(&mut self, create: bool, now: u64) {
+        let path = crate::core::node_paths::TRUST_FILE;
+        if create || self.has(path) {
+            let programs = self.files.iter().filter(|(_, file)| file.mode & 0o111 != 0);
+            let entries: String =
+                programs.map(|(at, f)| format!("{at} {} {}\n", f.content.len(), f.digest.hex())).collect();
+            self.write(path, entries.as_bytes(), 0o644, now);
+        }
     }
 
     /// The lines of `other_runtimes.sh`.

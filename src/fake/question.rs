@@ -172,6 +172,7 @@ impl World {
             u8::from(m.swap),
         ) + if m.read_only { "read_only=/etc,/usr/local/bin,/var/lib,\n" } else { "" }
             + &m.other_runtimes()
+            + &m.site
             + &m.selinux.as_ref().map(|mode| format!("selinux={mode}\n")).unwrap_or_default()
             + &if self.now_s == 0 {
                 String::new()

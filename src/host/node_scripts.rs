@@ -58,7 +58,7 @@ scripts! {
     FirewallUndo "firewall-undo": "action/firewall/firewall_previous.sh", "action/firewall/firewall_undo.sh";
     Gate "gate": "action/gate/command.sh";
     Import "import": "host/sha256.sh", "action/images/unpacked.sh", "action/images/tar.sh", "action/images/import.sh";
-    Install "install": "host/sha256.sh", "action/files/check_blob.sh", "action/files/install.sh";
+    Install "install": "host/sha256.sh", "action/files/check_blob.sh", "action/files/trust.sh", "action/files/install.sh";
     Keep "keep": "host/sha256.sh", "action/upgrade/keep.sh";
     Kubeadm "kubeadm": "action/execute/kubeadm_flushed.sh", "action/execute/kubeadm.sh";
     KubeadmUpgrade "kubeadm-upgrade": "action/execute/kubeadm_flushed.sh", "action/upgrade/kubeadm_upgrade.sh";
@@ -91,7 +91,7 @@ scripts! {
     Release "release": "host/sha256.sh", "action/files/check_blob.sh", "action/addons/release.sh";
     ReplaceTokens "replace-tokens": "action/token_key/replace_tokens.sh";
     RestoreRuntime "restore-runtime": "action/other_runtime/restore.sh";
-    Rollback "rollback": "host/sha256.sh", "action/upgrade/rollback.sh";
+    Rollback "rollback": "host/sha256.sh", "action/files/trust.sh", "action/upgrade/rollback.sh";
     RotationKeep "rotation-keep": "action/rotation/execute/keep.sh";
     RotationKubeconfig "rotation-kubeconfig": "action/renewal/kubeconfig.sh";
     RotationKubeletPem "rotation-kubelet-pem": "action/renewal/kubelet_pem.sh";
@@ -116,10 +116,11 @@ scripts! {
     TestAccount "test-account": "action/network/test_account.sh";
     TestPodNetwork "test-pod-network": "action/network/test_pod_network.sh";
     TestPolicies "test-policies": "action/network/test_policies.sh";
+    TrustPrograms "trust-programs": "host/sha256.sh", "action/files/trust.sh", "action/files/trust_programs.sh";
     Uncordon "uncordon": "action/drain/uncordon.sh";
     Uninstall "uninstall": "action/reset/iptables.sh", "action/selinux/selinux_config.sh", "action/reset/uninstall.sh";
     UninstallRelease "uninstall-release": "action/addons/uninstall_release.sh";
-    Unpack "unpack": "host/sha256.sh", "action/files/check_blob.sh", "action/files/unpack.sh";
+    Unpack "unpack": "host/sha256.sh", "action/files/check_blob.sh", "action/files/trust.sh", "action/files/unpack.sh";
     UpgradeAddons "upgrade-addons": "action/upgrade/upgrade_addons.sh";
     UploadSettings "upload-settings": "action/settings/settings_upload.sh";
     Why "why": "action/execute/why.sh";
@@ -141,7 +142,7 @@ scripts! {
     EtcdHost "etcd-host": "cluster/state/etcd_host.sh";
     EtcdQuorum "etcd-quorum": "cluster/state/etcd_access.sh", "cluster/state/etcd_quorum.sh";
     ExternalEtcd "external-etcd": "cluster/state/external_etcd.sh";
-    Facts "facts": "cluster/state/module_state.sh", "cluster/state/other_runtimes.sh", "cluster/facts/facts.sh";
+    Facts "facts": "cluster/state/module_state.sh", "cluster/state/other_runtimes.sh", "cluster/facts/site.sh", "cluster/facts/facts.sh";
     Firewall "firewall": "cluster/state/firewall.sh";
     FirewallTable "firewall-table": "cluster/state/firewall_table.sh";
     Identity "identity": "cluster/state/identity.sh";

@@ -398,7 +398,7 @@ pub struct Preflight {
     pub control_plane_memory_mib: u64,
     /// The minimum memory of a worker, in MiB.
     pub worker_memory_mib: u64,
-    /// The minimum free disk space under /var/lib, in MiB.
+    /// The minimum free disk space for the data of containerd, in MiB. On a host with only etcd, for the data of etcd.
     pub free_disk_mib: u64,
     /// The maximum clock difference between hosts, in milliseconds.
     pub clock_skew_ms: u64,

@@ -17,7 +17,7 @@ use crate::inventory::Inventory;
 use crate::plan::upgrade::{check_drains, drain_questions};
 use crate::plan::{
     Fingerprints, Observations, PLAN_FORMAT, Plan, Step, assemble, desired, drift, lint, network_probes, questions,
-    refuse_other_network,
+    refuse_other_network, space_findings, sysctl_findings,
 };
 
 /// Connected hosts by name.
@@ -50,6 +50,8 @@ pub async fn survey(
     findings.extend(reach(inv, &facts, Between::Joining, hosts, probing.concurrency).await?);
     refuse(&findings)?;
     let (mut steps, answers) = planned(inv, bundle, hosts, &facts, probing).await?;
+    findings.extend(space_findings(inv, bundle, &facts, &steps).into_iter().chain(sysctl_findings(inv, &facts)));
+    refuse(&findings)?;
     drains(inv, hosts, &mut steps, probing.concurrency).await?;
     let mut warnings: Vec<String> =
         findings.iter().map(|f| format!("{}: {}: {}", f.host, f.check, f.message)).collect();

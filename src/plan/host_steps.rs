@@ -14,6 +14,7 @@ use super::pod_network::record_network;
 use super::registry_steps;
 use super::selinux::selinux;
 use super::serial::record;
+use super::trust::trust;
 use crate::action;
 use crate::action::{Action, UnpackMember};
 use crate::bundle::{Artifact, ArtifactKind};
@@ -58,6 +59,7 @@ pub(super) fn etcd_alone<'a>(input: &Input<'_>, node: &'a Node) -> Result<HostSt
     let installs = etcd_installs(input, node, arch_of(input, node)?)?;
     distribute(&mut steps, &node.name, &installs, &[], &[], |_| PhaseId::Runtime);
     firewall(input, node, &mut steps)?;
+    trust(input, node, &installs, &mut steps);
     for (artifact, action) in installs {
         steps.add(PhaseId::Runtime, &artifact.name, action, format!("{} {}", artifact.name, artifact.version));
     }
@@ -111,6 +113,7 @@ pub(super) fn before_join(input: &Input<'_>, node: &Node, steps: &mut HostSteps<
     packages(input, node, arch, steps)?;
     kernel(inv, node, facts, PhaseId::Packages, steps)?;
     firewall(input, node, steps)?;
+    trust(input, node, &installs, steps);
     for (artifact, action) in installs.into_iter().filter(|(a, _)| phase(a) == PhaseId::Runtime) {
         steps.add(PhaseId::Runtime, &artifact.name, action, format!("{} {}", artifact.name, artifact.version));
     }

@@ -4,6 +4,7 @@ mod addon_steps;
 mod assemble;
 mod backup_steps;
 mod certificates;
+mod checks;
 mod cluster_steps;
 mod desired;
 #[cfg(test)]
@@ -53,10 +54,12 @@ mod steps;
 mod sysctls;
 mod textdiff;
 mod token_key;
+mod trust;
 pub mod upgrade;
 
 pub use assemble::{Observations, assemble, questions};
 pub use certificates::{HOW_TO_SIGN, key_steps, with_how_to_sign};
+pub use checks::{space_findings, sysctl_findings};
 pub use desired::{Desired, When};
 pub use drift::drift;
 pub use encryption::encryption_steps;

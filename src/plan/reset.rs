@@ -24,6 +24,7 @@ const FILES: &[&str] = &[
     crate::core::node_paths::METRICS_PROGRAM,
     crate::core::node_paths::FIREWALL_UNIT_FILE,
     crate::core::node_paths::PROVISION_PROGRAM,
+    crate::core::node_paths::TRUST_FILE,
     "/etc/sysctl.d/90-provision.conf",
     "/etc/modules-load.d/provision.conf",
     "/etc/apt/sources.list.d/provision.sources",

@@ -5,7 +5,7 @@ b=$1; check "$b" "$2"; shift 2
 t=$(mktemp -d /var/lib/provision/unpack.XXXXXX) || exit 1
 trap 'rm -f "$t"/*; rmdir "$t"' EXIT
 gzip -dc <"$b" >"$t/all" || exit 1
-at=0
+at=0 programs=''
 while size=$(dd if="$t/all" bs=1 skip=$((at + 124)) count=12 2>/dev/null | tr -cd 0-7) && [ -n "$size" ]; do
     size=$((0$size))
     tail -c +$((at + 513)) "$t/all" 2>/dev/null | head -c "$size" >"$t/entry" && h=$(sha256 "$t/entry") || exit 1
@@ -16,5 +16,8 @@ rm -f "$t/all"
 while [ $# -gt 0 ]; do
     [ -f "$t/$3" ] || { echo "the archive has no $1 with the sha256 $3" >&2; exit 1; }
     mkdir -p -- "$(dirname -- "$2")" && put "$t/$3" "$2" "$4" || exit 1
+    programs="$programs $2"
     shift 4
 done
+# shellcheck disable=SC2086 # No path contains white space.
+trust $programs

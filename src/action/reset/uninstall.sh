@@ -40,6 +40,7 @@ for d in /etc/systemd/system/kubelet.service.d /etc/kubernetes/manifests /etc/ku
     /etc/containerd/certs.d /etc/containerd /etc/modules-load.d /etc/provision /opt/containerd/bin /opt/containerd/lib \
     /opt/containerd /usr/libexec/kubernetes/kubelet-plugins/volume/exec /usr/libexec/kubernetes/kubelet-plugins/volume \
     /usr/libexec/kubernetes/kubelet-plugins /usr/libexec/kubernetes /lib/modules /run/netns /run/nri; do rmdir "$d" 2>/dev/null; done
+if systemctl -q is-active fapolicyd; then timeout 30 fapolicyd-cli --update >/dev/null 2>&1; fi
 systemctl daemon-reload
 systemctl reset-failed >/dev/null 2>&1
 exit 0

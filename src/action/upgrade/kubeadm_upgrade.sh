@@ -5,7 +5,8 @@ export KUBECONFIG=/etc/kubernetes/admin.conf PATH=$PATH:/usr/local/bin
 if ! command -v crictl >/dev/null; then
     # kubeadm before 1.31 checks images with crictl. When the bundle has none, a replacement queries containerd and
     # pulls nothing.
-    d=/run/provision/bin
+    # Not in /run, which is often mounted noexec.
+    d=/var/lib/provision/bin
     mkdir -p "$d" || exit 1
     cat >"$d/crictl" <<'SCRIPT'
 #!/bin/sh

@@ -10,6 +10,9 @@ systemctl stop kubelet
 while read -r h m f; do
     put "$1/$h" "$f" "$m" || exit 1
 done <"$2"
+# If this fails, fapolicyd may still allow the programs, so they are started.
+# shellcheck disable=SC2046 # No path contains white space.
+trust $(cut -d' ' -f3 "$2")
 systemctl daemon-reload
 if grep -q ' /usr/local/bin/containerd$' "$2"; then
     systemctl reset-failed containerd 2>/dev/null

@@ -16,7 +16,10 @@ esac
 echo "boot_id=$(cat /proc/sys/kernel/random/boot_id)"
 echo "machine_id=$(cat /etc/machine-id 2>/dev/null)"
 echo "product_uuid=$(cat /sys/class/dmi/id/product_uuid 2>/dev/null)"
-echo "macs=$(for i in /sys/class/net/*; do [ -e "$i/address" ] && [ "$(basename "$(readlink -f "$i/..")")" != virtual ] 2>/dev/null; case ${i##*/} in lo | veth* | cni* | docker* | kube-*) ;; *) cat "$i/address" ;; esac; done | sort -u | tr '\n' ',')"
+echo "macs=$(for i in /sys/class/net/*; do
+    case ${i##*/} in lo | veth* | cni* | cali* | lxc* | docker* | kube-*) continue ;; esac
+    case $(readlink "$i") in */virtual/*) ;; *) cat "$i/address" 2>/dev/null ;; esac
+done | grep -vx '[0:]*' | sort -u | tr '\n' ',')"
 echo "addresses=$(ip -o addr show scope global 2>/dev/null | while read -r _ _ _ a _; do printf '%s,' "${a%/*}"; done)"
 echo "memory_mib=$(($(sed -n 's/^MemTotal: *\([0-9]*\).*/\1/p' /proc/meminfo) / 1024))"
 echo "disk_free_mib=$(($(stat -fc '%a * %S' /var/lib 2>/dev/null || echo 0) / 1048576))"
@@ -72,4 +75,7 @@ echo "bridge_nf=$bridge"
 for m in $2; do
     echo "module.$m=$(module_state "$m")"
 done
+# shellcheck disable=SC2086 # A list of directories, one on each line.
+(IFS='
+' && set -f && set -- $7 && set +f && unset IFS && site "$@")
 wait

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::finding::Severity;
+use super::site::{Site, directories};
 use crate::cluster::Budget;
 use crate::cluster::kubeadm::{Certificate, EtcdMember, Members, NodeObject, Stranger, certificates, strangers};
 use crate::cluster::state::{
@@ -69,7 +70,7 @@ pub struct HostFacts {
     pub machine_id: String,
     /// DMI product UUID, empty where there is none.
     pub product_uuid: String,
-    /// MAC addresses.
+    /// The MAC addresses of the interfaces that are not virtual.
     pub macs: Vec<String>,
     /// IP addresses with global scope.
     pub addresses: Vec<String>,
@@ -175,6 +176,9 @@ pub struct HostFacts {
     /// The container runtimes that provision did not install, each with the evidence for it.
     #[serde(default)]
     pub other_runtimes: BTreeMap<String, String>,
+    /// File systems, networks, and programs that change the host at boot.
+    #[serde(default)]
+    pub site: Site,
 }
 
 /// The certificates of a host.
@@ -264,9 +268,9 @@ impl Facts {
 #[must_use]
 pub fn fact_probes(inv: &Inventory, node: &Node) -> Vec<Probe> {
     let files: Vec<&str> = external_files(inv, node).into_iter().filter(|f| !f.contains(char::is_whitespace)).collect();
-    let options = KERNEL_OPTIONS.join(" ");
+    let (options, dirs) = (KERNEL_OPTIONS.join(" "), directories(inv, node).join("\n"));
     let commands = format!("{NEEDED_COMMANDS}{}", if inv.own_firewall().is_some() { " nft" } else { "" });
-    let words = [&*commands, NEEDED_MODULES, &node.name, KUBEADM_COMMANDS, &files.join(" "), &options];
+    let words = [&*commands, NEEDED_MODULES, &node.name, KUBEADM_COMMANDS, &files.join(" "), &options, &dirs];
     let mut probes = vec![
         Query::Facts.probe(&words),
         node_state_probe(&node.name),
@@ -396,6 +400,7 @@ pub fn host_facts(probes: &[Probe], answers: &[Answer], sent_ms: i64, received_m
         unmanaged: to(unmanaged_probe()).map(unmanaged).unwrap_or_default(),
         certificates: to(certs_probe(&[])).map(HostCertificates::read).unwrap_or_default(),
         keys: to(node_keys_probe()).map(node_keys).unwrap_or_default(),
+        site: Site::read(stdout),
         other_runtimes: prefixed("runtime."),
         runs_containers: matches!(to(Probe::Unit(RUNTIME_UNIT.into())), Some(Answer::Unit(u)) if u.active == "active"),
         runtime: RUNTIME_FILES.iter().filter_map(|path| digest_of(path, to(Probe::File((*path).into()))?)).collect(),

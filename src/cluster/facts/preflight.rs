@@ -3,13 +3,16 @@
 use std::collections::BTreeMap;
 
 use super::certificate_checks::{expired_certificates, remedy_of_silence};
+use super::disk_checks::{free_space, mount_options};
 use super::finding::{Finding, Severity};
 use super::firewall_checks::closed_ports;
 use super::kubeadm_checks::{etcd_data, external_etcd, kubeadm_checks, refused_by_kubeadm};
 use super::members::{members, shares};
 use super::model::{CgroupVersion, Facts, HostFacts, INOTIFY};
+use super::network_checks::{hidden, macs, other_subnet};
 use super::program_checks::{modules, programs};
 use super::runtime_checks::other_runtimes;
+use super::site_checks::{at_boot, fapolicyd};
 use crate::cluster::rotation::{continue_with, unfinished};
 use crate::cluster::state::Membership;
 use crate::core::kubernetes::CGROUP_V2_FROM;
@@ -93,7 +96,8 @@ fn one_host(inv: &Inventory, facts: &Facts, node: &Node, host: &HostFacts, all: 
             "provision needs systemd as PID 1",
         );
     }
-    programs(inv, node, host, facts.for_new_hosts(host), &mut find);
+    let new = facts.for_new_hosts(host);
+    programs(inv, node, host, new, &mut find);
     let membership = facts.membership(inv, node);
     let joins = matches!(membership, Membership::Absent | Membership::Partial(_));
     if node.role != Role::Etcd {
@@ -110,7 +114,8 @@ fn one_host(inv: &Inventory, facts: &Facts, node: &Node, host: &HostFacts, all: 
             external_etcd(inv, node, host, &mut find);
         }
     }
-    resources(&inv.preflight, node, host, membership == Membership::Absent, &mut find);
+    resources(inv, node, host, membership == Membership::Absent, new, &mut find);
+    of_site(inv, node, host, new, &mut find);
     disk_and_names(host, &mut find);
     // The hostname of a host with a domain is often only the first label.
     let own = [Some(node.name.as_str()), node.name.split('.').next()];
@@ -154,30 +159,44 @@ fn disk_and_names(host: &HostFacts, find: &mut impl FnMut(&str, Severity, String
     }
 }
 
-/// Checks the memory, and the disk of a host that is new to the cluster.
-fn resources(
-    limits: &crate::inventory::Preflight,
+/// Checks how the site has set up the host. `new` is the severity of a finding that must not block a running cluster.
+fn of_site(
+    inv: &Inventory,
     node: &Node,
     host: &HostFacts,
-    is_new: bool,
+    new: Severity,
     find: &mut impl FnMut(&str, Severity, String, &str),
 ) {
+    mount_options(inv, host, new, find);
+    fapolicyd(host, new, find);
+    if node.role != Role::Etcd {
+        hidden(inv, host, new, find);
+        other_subnet(inv, node, host, new, find);
+        at_boot(inv, host, find);
+    }
+}
+
+/// Checks the memory, and the disks of a host that is absent from the cluster.
+fn resources(
+    inv: &Inventory,
+    node: &Node,
+    host: &HostFacts,
+    absent: bool,
+    new: Severity,
+    find: &mut impl FnMut(&str, Severity, String, &str),
+) {
+    let limits = &inv.preflight;
     let wanted = if node.role.is_control_plane() { limits.control_plane_memory_mib } else { limits.worker_memory_mib };
     if host.memory_mib < wanted {
         find(
             "memory",
-            Severity::Error,
+            new,
             format!("{} MiB of memory, {wanted} MiB required", host.memory_mib),
             "add memory to the host, or lower preflight.*_memory_mib",
         );
     }
-    if host.disk_free_mib < limits.free_disk_mib && is_new {
-        find(
-            "disk",
-            Severity::Error,
-            format!("{} MiB free under /var/lib, {} MiB required", host.disk_free_mib, limits.free_disk_mib),
-            "free some space, or lower preflight.free_disk_mib",
-        );
+    if absent {
+        free_space(inv, node, host, new, find);
     }
 }
 
@@ -320,12 +339,12 @@ fn for_kubernetes(inv: &Inventory, host: &HostFacts, joins: bool, find: &mut imp
 }
 
 fn between_hosts(inv: &Inventory, facts: &Facts, all: &mut Vec<Finding>) {
-    type Field = fn(&HostFacts) -> Vec<String>;
+    type Field = fn(&Node, &HostFacts) -> Vec<String>;
     let unique: [(&str, Severity, Field, &str); 3] = [
         (
             "machine-id",
             Severity::Error,
-            |h| vec![h.machine_id.clone()],
+            |_, h| vec![h.machine_id.clone()],
             "rm /etc/machine-id && systemd-machine-id-setup on one of them, then reboot it",
         ),
         (
@@ -333,15 +352,20 @@ fn between_hosts(inv: &Inventory, facts: &Facts, all: &mut Vec<Finding>) {
             // Containers and some clouds share it. kubeadm uses it only to distinguish nodes, and the names do that
             // too.
             Severity::Warning,
-            |h| vec![h.product_uuid.clone()],
+            |_, h| vec![h.product_uuid.clone()],
             "give each virtual machine its own UUID",
         ),
-        ("mac", Severity::Error, |h| h.macs.clone(), "give each network interface its own MAC address"),
+        ("mac", Severity::Error, macs, "give each network interface its own MAC address"),
     ];
+    let machines = inv.machines();
+    let mut hosts: Vec<_> = machines.iter().filter_map(|node| Some((node, facts.hosts.get(&node.name)?))).collect();
+    // Members come first, so that the host that joins is reported.
+    hosts.sort_by_cached_key(|(node, host)| (facts.for_new_hosts(host), node.name.clone()));
     for (check, severity, field, remedy) in unique {
         let mut seen: BTreeMap<String, &str> = BTreeMap::new();
-        for (name, host) in &facts.hosts {
-            for value in field(host).into_iter().filter(|v| !v.is_empty()) {
+        for (node, host) in &hosts {
+            let (name, severity) = (&node.name, severity.min(facts.for_new_hosts(host)));
+            for value in field(node, host).into_iter().filter(|v| !v.is_empty()) {
                 if let Some(first) = seen.get(&value) {
                     all.push(Finding {
                         check: check.into(),

@@ -1,0 +1,171 @@
+//! How the site has set up a host: file systems, networks, and programs that change the host at boot.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use ipnet::IpNet;
+use serde::{Deserialize, Serialize};
+
+use crate::core::node_paths::STATE_DIR;
+use crate::inventory::{EtcdMode, Inventory, Node, Role};
+
+pub(super) const BIN_DIR: &str = "/usr/local/bin";
+pub(super) const SBIN_DIR: &str = "/usr/local/sbin";
+pub(super) const CNI_DIR: &str = "/opt/cni/bin";
+pub(super) const KUBELET_DIR: &str = "/var/lib/kubelet";
+
+/// The facts that `site.sh` prints.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Site {
+    /// By directory that the cluster writes to, its file system.
+    pub places: BTreeMap<String, Place>,
+    /// The addresses with global scope.
+    pub addresses: Vec<Address>,
+    /// The routes of the main table. On a host that provision has changed, only those without a gateway.
+    pub routes: Vec<Route>,
+    /// The addresses that the host needs, each with what it is, like a name server.
+    pub peers: BTreeMap<IpAddr, String>,
+    /// The sources of trust of fapolicyd. Empty when it neither runs nor starts at boot.
+    pub fapolicyd: Vec<String>,
+    /// By key, the file and the value of the last setting that is read after those of provision.
+    pub later_sysctls: BTreeMap<String, (String, String)>,
+    /// What turns swap on at boot, except /etc/fstab.
+    pub swap: Vec<String>,
+    /// The file that makes cloud-init write /etc/hosts at every boot.
+    pub cloud_init_hosts: Option<String>,
+    /// Whether nm-cloud-setup runs or starts at boot.
+    pub cloud_setup: bool,
+}
+
+/// A file system.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Place {
+    /// Its device number. Bind mounts of one file system have the same.
+    pub device: String,
+    pub free_mib: u64,
+    pub noexec: bool,
+    pub read_only: bool,
+    /// The mount point.
+    pub mount: String,
+}
+
+/// An address of a host.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Address {
+    /// The address with the length of its subnet.
+    pub net: IpNet,
+    pub interface: String,
+    /// Empty when the interface has none.
+    pub mac: String,
+}
+
+/// A route of a host.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Route {
+    pub to: IpNet,
+    /// The gateway. `None` for a network on the link.
+    pub via: Option<IpAddr>,
+    pub interface: String,
+}
+
+/// The directory of containerd's images and containers.
+#[must_use]
+pub fn containerd_dir(inv: &Inventory) -> &str {
+    let root = inv.runtime.containerd_config.get("root").and_then(|root| root.as_str());
+    root.filter(|root| root.starts_with('/')).unwrap_or("/var/lib/containerd")
+}
+
+/// The directory of the data of etcd, on a host that runs it.
+pub(super) fn etcd_dir(inv: &Inventory, node: &Node) -> Option<&'static str> {
+    let stacked = inv.etcd.mode == EtcdMode::Stacked && node.role.is_control_plane();
+    stacked.then_some("/var/lib/etcd").or(inv.etcd.runs_on(&node.name).then_some("/var/lib/private/provision-etcd"))
+}
+
+/// The directories that provision and the cluster write to on a host.
+pub(super) fn directories<'a>(inv: &'a Inventory, node: &Node) -> Vec<&'a str> {
+    let mut all = vec!["/etc", BIN_DIR, STATE_DIR];
+    all.extend(etcd_dir(inv, node));
+    if node.role != Role::Etcd {
+        all.extend([SBIN_DIR, CNI_DIR, containerd_dir(inv), KUBELET_DIR, "/var/log/pods"]);
+    }
+    all
+}
+
+fn network(text: &str) -> Option<IpNet> {
+    text.parse().ok().or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from))
+}
+
+fn place(line: &str) -> Option<(String, Place)> {
+    let (dir, rest) = line.split_once('\t')?;
+    let [device, free, options, mount] = rest.splitn(4, ' ').collect::<Vec<_>>()[..] else { return None };
+    let has = |option: &str| options.split(',').any(|o| o == option);
+    let (device, mount, free_mib) = (device.into(), mount.into(), free.parse().ok()?);
+    Some((dir.into(), Place { device, free_mib, noexec: has("noexec"), read_only: has("ro"), mount }))
+}
+
+fn address(line: &str) -> Option<Address> {
+    let mut words = line.split_whitespace();
+    let (net, interface) = (network(words.next()?)?, words.next()?.into());
+    let mac = words.next().filter(|mac| mac.len() >= 17 && mac.contains(|c| c != '0' && c != ':'));
+    Some(Address { net, interface, mac: mac.unwrap_or_default().into() })
+}
+
+fn sysctl(line: &str) -> Option<(String, (String, String))> {
+    let (file, setting) = line.split_once('\t')?;
+    let (key, value) = setting.split_once('=')?;
+    let key = key.trim().trim_start_matches('-').replace('/', ".");
+    // Two names of one setting.
+    let key = if key == "net.ipv4.conf.all.forwarding" { "net.ipv4.ip_forward".into() } else { key };
+    Some((key, (file.into(), value.split_whitespace().collect::<Vec<_>>().join(" "))))
+}
+
+impl Site {
+    /// Reads the output of the script for the facts. Lines that cannot be read are omitted.
+    #[must_use]
+    pub fn read(stdout: &str) -> Self {
+        let mut site = Self::default();
+        for (key, value) in stdout.lines().filter_map(|line| line.strip_prefix("site.")?.split_once('=')) {
+            match key {
+                "place" => site.places.extend(place(value)),
+                "address" => site.addresses.extend(address(value)),
+                "route" => site.route(value),
+                "name_server" => site.peers.extend(value.parse().ok().map(|ip| (ip, "the name server".into()))),
+                "host" => {
+                    let entry = value.split_once(' ').and_then(|(ip, name)| Some((ip.parse().ok()?, name)));
+                    if let Some((ip, name)) = entry {
+                        site.peers.entry(ip).or_insert_with(|| format!("{name} of /etc/hosts at"));
+                    }
+                }
+                "fapolicyd" => site.fapolicyd = value.split(',').map(|source| source.trim().into()).collect(),
+                "sysctl" => site.later_sysctls.extend(sysctl(value)),
+                "swap" => site.swap.push(value.into()),
+                "cloud_init_hosts" => site.cloud_init_hosts = Some(value.into()),
+                "cloud_setup" => site.cloud_setup = true,
+                _ => {}
+            }
+        }
+        site
+    }
+
+    /// Adds a line of `ip route`. Of a default route, only the gateway matters.
+    fn route(&mut self, line: &str) {
+        let words: Vec<&str> = line.split_whitespace().collect();
+        let after = |name: &str| words.iter().position(|word| *word == name).and_then(|at| words.get(at + 1).copied());
+        let via = after("via").and_then(|via| via.parse().ok());
+        let Some((to, interface)) = words.first().zip(after("dev")) else { return };
+        match network(to) {
+            Some(to) if via.is_some() || !words.contains(&"via") => {
+                self.routes.push(Route { to, via, interface: interface.into() });
+            }
+            _ if *to == "default" => self.peers.extend(via.map(|via| (via, "the gateway".into()))),
+            _ => {}
+        }
+    }
+
+    /// Whether fapolicyd is in use and reads the files of /etc/fapolicyd/trust.d.
+    #[must_use]
+    pub fn reads_trust_files(&self) -> bool {
+        self.fapolicyd.iter().any(|source| source == "file")
+    }
+}

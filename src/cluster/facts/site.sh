@@ -1,0 +1,47 @@
+# site DIRECTORY...: prints how the site has set up the host, as `site.KEY=VALUE` lines. A key may be repeated.
+site() {
+    for dir; do place "$dir"; done
+    ip -o addr show scope global 2>/dev/null | head -n 200 | while read -r _ link _ address _; do
+        echo "site.address=$address $link $(cat "/sys/class/net/$link/address" 2>/dev/null)"
+    done
+    # A node has a route for each other node or pod, and they look like those of the site.
+    own='^$' && [ ! -s /etc/provision/cluster ] || own=' via '
+    { ip -4 route && ip -6 route; } 2>/dev/null | grep -vE "$own| dev (cali|lxc)" | head -n 500 | sed 's/^/site.route=/'
+    cat /etc/resolv.conf /run/systemd/resolve/resolv.conf 2>/dev/null | awk '$1 == "nameserver" && ++n <= 20 { print "site.name_server=" $2 }'
+    sed '/^# BEGIN provision/,/^# END provision/d; s/#.*//' /etc/hosts 2>/dev/null | awk 'NF > 1 && ++n <= 100 { print "site.host=" $1, $2 }'
+    if starts fapolicyd; then
+        sources=$(sed -n 's/^ *trust *= *//p' /etc/fapolicyd/fapolicyd.conf 2>/dev/null)
+        echo "site.fapolicyd=${sources:-rpmdb,file}"
+    fi
+    later_sysctls | head -n 500
+    if [ -e /etc/systemd/zram-generator.conf ] || grep -q '^/dev/zram' /proc/swaps; then echo site.swap=zram; fi
+    for f in /etc/systemd/system/*.swap; do [ ! -s "$f" ] || echo "site.swap=$f"; done
+    # The last file with the key decides.
+    [ -e /etc/cloud/cloud-init.disabled ] ||
+        grep -Hs '^manage_etc_hosts *:' /etc/cloud/cloud.cfg /etc/cloud/cloud.cfg.d/*.cfg /var/lib/cloud/instance/vendor-cloud-config.txt \
+            /var/lib/cloud/instance/cloud-config.txt | tail -n 1 | grep -iE ': *.?(true|yes|on|template)' | sed 's/:.*//; s/^/site.cloud_init_hosts=/'
+    if starts nm-cloud-setup.timer || starts nm-cloud-setup; then echo site.cloud_setup=yes; fi
+}
+starts() { systemctl -q is-active "$1" 2>/dev/null || [ "$(systemctl is-enabled "$1" 2>/dev/null)" = enabled ]; }
+# place DIRECTORY: the file system that has the directory, or will have it: device, free MiB, options and mount point.
+place() {
+    at=$1
+    until [ -d "$at" ]; do at=${at%/*} && at=${at:-/}; done
+    at=$(cd -P -- "$at" && pwd) || return
+    mount=$(at=$at/ awk '{ p = $5; gsub(/\\040/, " ", p); q = p == "/" ? p : p "/" }
+        index(ENVIRON["at"], q) == 1 && length(q) >= n { n = length(q); found = $6 " " p } END { print found }' /proc/self/mountinfo)
+    [ -w "$at" ] || mount=ro,$mount
+    free=$(stat -fc '%a * %S' "$at") && echo "site.place=$1	$(stat -c %d "$at") $((($free) / 1048576)) $mount"
+}
+# The settings of the files that systemd-sysctl reads after that of provision, in its order: by name, where a file in
+# /etc hides one of the same name elsewhere. `sysctl --system` reads /etc/sysctl.conf last.
+later_sysctls() {
+    {
+        for f in /etc/sysctl.d/*.conf /run/sysctl.d/*.conf /usr/local/lib/sysctl.d/*.conf /usr/lib/sysctl.d/*.conf; do
+            [ ! -e "$f" ] || echo "$f"
+        done | LC_ALL=C awk -F/ '$NF > "90-provision.conf" && !seen[$NF]++ { print $NF "/" $0 }' | LC_ALL=C sort -t/ -k1,1 | cut -d/ -f2-
+        echo /etc/sysctl.conf
+    } | while IFS= read -r f; do
+        [ ! -f "$f" ] || awk '/^[ \t]*[^#; \t].*=/ { gsub(/\t/, " "); print "site.sysctl=" FILENAME "\t" $0 }' "$f"
+    done
+}
