@@ -46,7 +46,7 @@ esac
 const SHELL: &str = r#"shell() {
     name=${2#*:}
     text=$LIES/${name%% *}
-    [ -e "$text" ] || text=$LIES/other
+    [ -f "$text" ] || text=$LIES/other
     echo "$1 shell 0 +$(base64 -w0 <"$text") +"
 }
 "#;
