@@ -237,6 +237,26 @@ fn scripts_do_not_run_data_with_eval_or_xargs_sh() {
     }
 }
 
+/// `rm -r` deletes the content of whatever is mounted below a directory. `remove_tree` of src/host/remove.sh refuses that.
+#[test]
+fn directories_of_nodes_are_removed_only_by_the_function_that_checks_for_mounts() {
+    let (root, mut all) = (Path::new(env!("CARGO_MANIFEST_DIR")), Vec::new());
+    of_kind(&root.join("src"), "sh", &mut all);
+    of_kind(&root.join("templates"), "tera", &mut all);
+    for path in all.iter().filter(|path| !path.starts_with(root.join("src/lab"))) {
+        let text = std::fs::read_to_string(path).unwrap();
+        for line in text.lines().filter(|line| ["rm -r", "rm -fr", "rm -R"].iter().any(|rm| line.contains(rm))) {
+            // Nothing is mounted in a directory that the script has just created, or in its cache in memory.
+            let own = line.trim_start().starts_with("trap ") && text.contains("mktemp -d") || line.contains("$digests");
+            assert!(own, "{}: {line}", path.display());
+        }
+    }
+    only_in(&["\"-rf\""], &[]);
+    for script in provision::host::Script::ALL.iter().filter(|script| script.text().contains("remove_tree ")) {
+        assert!(script.text().contains("remove_tree() "), "{} lacks host/remove.sh", script.name());
+    }
+}
+
 /// Words and phrases with a plain term: create again, repair, healthy, report, roll back, release, omitted, continue.
 const GONE: [&str; 21] = [
     "anew",

@@ -4,6 +4,7 @@ mod etcd_drill;
 mod other_runtime;
 mod portable;
 mod power_loss;
+mod reset;
 mod scratch_host;
 mod selinux;
 mod site;

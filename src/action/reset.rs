@@ -10,7 +10,7 @@ use super::{Notes, Spec};
 use crate::cluster::state::node_state::{is_complete, node_state, node_state_probe};
 use crate::cluster::state::runtimes::{other_runtimes, runtimes_probe};
 use crate::core::error::Result;
-use crate::host::{Answer, Probe};
+use crate::host::{Answer, FileKind, Probe};
 
 /// Clear the state that a failed init or join left, so that kubeadm can run again. Never planned for a complete
 /// member.
@@ -71,15 +71,17 @@ impl Spec for ResetHost {
         "reset the host".to_owned()
     }
     fn probes(&self) -> Vec<Probe> {
-        let paths = self.files.iter().chain(&self.dirs).map(|p| Probe::File(p.clone()));
-        [node_state_probe(&self.node), runtimes_probe()].into_iter().chain(paths).collect()
+        let files = self.files.iter().map(|path| Probe::File(path.clone()));
+        let dirs = self.dirs.iter().flat_map(|path| [Probe::File(path.clone()), Probe::Dir(path.clone())]);
+        [node_state_probe(&self.node), runtimes_probe()].into_iter().chain(files).chain(dirs).collect()
     }
     fn is_done(&self, first: &Answer, answers: &[Answer]) -> bool {
         let state = node_state(first);
         let Some(other) = answers.get(1).and_then(other_runtimes) else { return false };
         // Some of the paths belong to the other runtime. If provision never changed the host, all of them do.
         let removed = if other.names.is_empty() {
-            answers[2..].iter().all(|a| *a == Answer::Absent)
+            let Some((files, dirs)) = answers[2..].split_at_checked(self.files.len()) else { return false };
+            files.iter().all(|a| *a == Answer::Absent) && dirs.chunks(2).all(is_cleared)
         } else {
             state.claim.is_none()
                 && !(state.bootstrap_conf || state.admin_conf || state.etcd_data)
@@ -89,5 +91,16 @@ impl Spec for ResetHost {
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
         execute::host(ctx, host, self).await
+    }
+}
+
+/// Whether the answers for a path and for its entries show nothing of ours. A mount point and a link belong to the site,
+/// and so may the entries of a link's target.
+fn is_cleared(answers: &[Answer]) -> bool {
+    match answers {
+        [Answer::Absent, _] => true,
+        [Answer::File(file), _] if file.kind == FileKind::Link => true,
+        [_, Answer::Dir(names)] => names.iter().all(|name| name == "lost+found"),
+        _ => false,
     }
 }

@@ -70,12 +70,6 @@ impl World {
                 }
                 done("")
             }
-            ["rm", "-rf", "--", dirs @ ..] => {
-                if let Some(m) = self.machines.get_mut(name) {
-                    dirs.iter().for_each(|dir| m.remove_below(dir));
-                }
-                done("")
-            }
             ["mkdir", ..] => done(""),
             ["dd", args @ ..] => self.dd(name, args),
             ["stat", "-c", "%s", "--", path] => {
@@ -167,12 +161,6 @@ impl World {
                 m.units.entry(crate::cluster::state::ETCD_UNIT.into()).or_default().enabled = true;
                 self.start_etcd(name, now)
             }
-            (Script::Uninstall, [units, files, dirs]) => {
-                if let Some(m) = self.machines.get_mut(name) {
-                    m.wipe(units, files, dirs);
-                }
-                done("")
-            }
             (Script::LeaveCordon | Script::LeaveUncordon, [node]) => {
                 self.leaving(name, node, script == Script::LeaveCordon)
             }
@@ -260,6 +248,7 @@ impl World {
                 m.images.insert((*image).to_owned(), format!("sha256:{manifest}"));
                 done("")
             }
+            (Script::RemoveTree | Script::Uninstall, _) => removal(m, script, args),
             (Script::PackagesDeb, [_, _, _, files @ ..]) => packages(m, files),
             (Script::Sysctl, [key, value]) => {
                 if !m.sysctls.contains_key(*key) {
@@ -325,6 +314,16 @@ impl World {
         m.units.entry("kubelet.service".into()).or_default().active = false;
         done(if kept { "kept\n" } else { "" })
     }
+}
+
+/// Imitates the scripts that remove directories, or everything of provision.
+fn removal(m: &mut Machine, script: Script, args: &[&str]) -> Output {
+    match (script, args) {
+        (Script::RemoveTree, dirs) => dirs.iter().for_each(|dir| m.remove_below(dir)),
+        (_, [units, files, dirs, _]) => m.wipe(units, files, dirs),
+        _ => return broken(2, "wrong arguments"),
+    }
+    done("")
 }
 
 /// The file in which a host keeps the exit status of a unit.

@@ -48,7 +48,7 @@ renew)
 release)
     [ "$n" = "$token" ] || say lost "$n" "$left" "$what"
     # The token stays as long as the host belongs to a cluster, so that it only grows.
-    if [ ! -e "$claim" ]; then rm -rf -- "$d"; say free "$n" 0 "$what"; fi
+    if [ ! -e "$claim" ]; then remove_tree "$d"; say free "$n" 0 "$what"; fi
     keep "$n" "$by" 0 "$what"
     # The description is here the ids of journals, each with its last hash.
     set -f

@@ -38,49 +38,65 @@ scripts! {
     ApiAnswers "api-answers": "action/join/api_answers.sh";
     Append "append": "action/execute/append.sh";
     ApproveCertificates "approve-certificates": "action/serving/approve_certificates.sh";
-    Clear "clear": "action/reset/reset.sh";
+    Clear "clear":
+        "host/remove.sh",
+        "action/execute/copy_tree.sh",
+        "action/reset/data_dirs.sh",
+        "action/reset/reset.sh";
     ClusterInfo "cluster-info": "action/restore/cluster_info.sh";
     ControlPlaneSettings "control-plane-settings":
+        "host/remove.sh",
         "action/settings/static_pod_tasks.sh",
         "action/execute/kubeadm_flushed.sh",
         "action/settings/settings_control_plane.sh";
     Cordon "cordon": "action/drain/cordon.sh";
     EncryptedObjects "encrypted-objects": "cluster/state/etcd_access.sh", "action/encryption/execute/objects.sh";
-    EtcdDrill "etcd-drill": "action/execute/etcd_util.sh", "action/backup/drill.sh";
+    EtcdDrill "etcd-drill": "host/remove.sh", "action/execute/etcd_util.sh", "action/backup/drill.sh";
     EtcdDrillSpace "etcd-drill-space": "action/backup/drill_space.sh";
     EtcdMember "etcd-member": "cluster/state/etcd_access.sh", "action/etcd/etcd_member.sh";
-    EtcdPlace "etcd-place": "action/restore/etcd_place.sh";
-    EtcdSnapshot "etcd-snapshot": "action/execute/etcd_util.sh", "action/backup/snapshot.sh";
-    EtcdStage "etcd-stage": "action/execute/etcd_util.sh", "action/restore/etcd_stage.sh";
+    EtcdPlace "etcd-place": "host/remove.sh", "action/execute/copy_tree.sh", "action/restore/etcd_place.sh";
+    EtcdSnapshot "etcd-snapshot": "host/remove.sh", "action/execute/etcd_util.sh", "action/backup/snapshot.sh";
+    EtcdStage "etcd-stage": "host/remove.sh", "action/execute/etcd_util.sh", "action/restore/etcd_stage.sh";
     FirewallConfirm "firewall-confirm": "action/firewall/firewall_previous.sh", "action/firewall/firewall_confirm.sh";
     FirewallRemove "firewall-remove": "action/firewall/firewall_previous.sh", "action/firewall/firewall_remove.sh";
     FirewallTry "firewall-try": "action/firewall/firewall_previous.sh", "action/firewall/firewall_try.sh";
     FirewallUndo "firewall-undo": "action/firewall/firewall_previous.sh", "action/firewall/firewall_undo.sh";
     Gate "gate": "action/gate/command.sh";
-    Import "import": "host/sha256.sh", "action/images/unpacked.sh", "action/images/tar.sh", "action/images/import.sh";
+    Import "import":
+        "host/remove.sh",
+        "host/sha256.sh",
+        "action/images/unpacked.sh",
+        "action/images/tar.sh",
+        "action/images/import.sh";
     Install "install": "host/sha256.sh", "action/files/check_blob.sh", "action/files/trust.sh", "action/files/install.sh";
     Keep "keep": "host/sha256.sh", "action/upgrade/keep.sh";
     Kubeadm "kubeadm": "action/execute/kubeadm_flushed.sh", "action/execute/kubeadm.sh";
-    KubeadmUpgrade "kubeadm-upgrade": "action/execute/kubeadm_flushed.sh", "action/upgrade/kubeadm_upgrade.sh";
+    KubeadmUpgrade "kubeadm-upgrade":
+        "host/remove.sh",
+        "action/execute/kubeadm_flushed.sh",
+        "action/upgrade/kubeadm_upgrade.sh";
     KubeletRestart "kubelet-restart": "action/settings/kubelet_up.sh", "action/settings/kubelet_restart.sh";
     KubeletSettings "kubelet-settings":
+        "host/remove.sh",
         "action/settings/kubelet_up.sh",
         "action/settings/keep_serving.sh",
         "action/execute/kubeadm_flushed.sh",
         "action/settings/settings_kubelet.sh";
-    Lease "lease": "host/lease.sh";
+    Lease "lease": "host/remove.sh", "host/lease.sh";
     LeaveCordon "leave-cordon": "action/drain/leave_cordon.sh";
     LeaveUncordon "leave-uncordon": "action/drain/leave_uncordon.sh";
     LeftOver "left-over": "action/execute/left_over.sh";
     MakeKeys "make-keys": "action/execute/program.sh";
     Manifest "manifest": "host/sha256.sh", "action/files/check_blob.sh", "action/addons/manifest.sh";
     PackagesDeb "packages-deb":
+        "host/remove.sh",
         "host/sha256.sh",
         "action/files/check_blob.sh",
         "action/packages/older_deb.sh",
         "action/packages/packages_pool.sh",
         "action/packages/packages_apt.sh";
     PackagesRpm "packages-rpm":
+        "host/remove.sh",
         "host/sha256.sh",
         "action/files/check_blob.sh",
         "action/packages/older_rpm.sh",
@@ -88,17 +104,18 @@ scripts! {
         "action/packages/packages_dnf.sh";
     PlaceCertificates "place-certificates": "cluster/state/place_certificates.sh";
     ProxySettings "proxy-settings": "action/settings/settings_proxy.sh";
-    Release "release": "host/sha256.sh", "action/files/check_blob.sh", "action/addons/release.sh";
+    Release "release": "host/remove.sh", "host/sha256.sh", "action/files/check_blob.sh", "action/addons/release.sh";
+    RemoveTree "remove-tree": "host/remove.sh", "action/execute/remove_tree.sh";
     ReplaceTokens "replace-tokens": "action/token_key/replace_tokens.sh";
-    RestoreRuntime "restore-runtime": "action/other_runtime/restore.sh";
+    RestoreRuntime "restore-runtime": "host/remove.sh", "action/other_runtime/restore.sh";
     Rollback "rollback": "host/sha256.sh", "action/files/trust.sh", "action/upgrade/rollback.sh";
     RotationKeep "rotation-keep": "action/rotation/execute/keep.sh";
     RotationKubeconfig "rotation-kubeconfig": "action/renewal/kubeconfig.sh";
     RotationKubeletPem "rotation-kubelet-pem": "action/renewal/kubelet_pem.sh";
     RotationPlaceKey "rotation-place-key": "action/rotation/execute/place_key.sh";
     RotationPublish "rotation-publish": "action/rotation/execute/publish.sh";
-    RuntimeSettings "runtime-settings": "action/settings/settings_runtime.sh";
-    SaveRuntime "save-runtime": "cluster/state/other_runtimes.sh", "action/other_runtime/save.sh";
+    RuntimeSettings "runtime-settings": "host/remove.sh", "action/settings/settings_runtime.sh";
+    SaveRuntime "save-runtime": "host/remove.sh", "cluster/state/other_runtimes.sh", "action/other_runtime/save.sh";
     ServedCertificates "served-certificates": "action/renewal/served.sh";
     SetSelinux "set-selinux":
         "cluster/state/selinux_common.sh",
@@ -106,8 +123,8 @@ scripts! {
         "action/selinux/set_selinux.sh";
     SettingsBack "settings-back": "action/settings/static_pod_tasks.sh", "action/settings/settings_back.sh";
     SignCertificates "sign-certificates": "action/execute/program.sh";
-    Snapshot "snapshot": "cluster/state/etcd_access.sh", "action/upgrade/snapshot.sh";
-    StaticPodRecreate "static-pod-recreate": "action/renewal/recreate_static_pod.sh";
+    Snapshot "snapshot": "host/remove.sh", "cluster/state/etcd_access.sh", "action/upgrade/snapshot.sh";
+    StaticPodRecreate "static-pod-recreate": "host/remove.sh", "action/renewal/recreate_static_pod.sh";
     StaticPodRestart "static-pod-restart": "action/execute/restart.sh";
     Swapoff "swapoff": "action/system/swapoff.sh";
     Sysctl "sysctl": "action/system/sysctl.sh";
@@ -118,7 +135,14 @@ scripts! {
     TestPolicies "test-policies": "action/network/test_policies.sh";
     TrustPrograms "trust-programs": "host/sha256.sh", "action/files/trust.sh", "action/files/trust_programs.sh";
     Uncordon "uncordon": "action/drain/uncordon.sh";
-    Uninstall "uninstall": "action/reset/iptables.sh", "action/selinux/selinux_config.sh", "action/reset/uninstall.sh";
+    Uninstall "uninstall":
+        "host/remove.sh",
+        "action/reset/data_dirs.sh",
+        "action/reset/shared_files.sh",
+        "cluster/state/selinux_common.sh",
+        "action/reset/iptables.sh",
+        "action/selinux/selinux_config.sh",
+        "action/reset/uninstall.sh";
     UninstallRelease "uninstall-release": "action/addons/uninstall_release.sh";
     Unpack "unpack": "host/sha256.sh", "action/files/check_blob.sh", "action/files/trust.sh", "action/files/unpack.sh";
     UpgradeAddons "upgrade-addons": "action/upgrade/upgrade_addons.sh";

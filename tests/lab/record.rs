@@ -21,6 +21,7 @@ const COMMANDS: [(&str, &str); 4] = [
         "snapshot",
         concat!(
             "set -- /run/recorded\n",
+            include_str!("../../src/host/remove.sh"),
             include_str!("../../src/action/execute/etcd_util.sh"),
             include_str!("../../src/action/backup/snapshot.sh"),
             "rm -rf /run/recorded\n"

@@ -6,8 +6,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-const DRILL: &str =
-    concat!(include_str!("../../src/action/execute/etcd_util.sh"), include_str!("../../src/action/backup/drill.sh"));
+const DRILL: &str = concat!(
+    include_str!("../../src/host/remove.sh"),
+    include_str!("../../src/action/execute/etcd_util.sh"),
+    include_str!("../../src/action/backup/drill.sh")
+);
 
 /// Restores a snapshot only when it contains `whole`.
 const ETCDUTL: &str = r#"case "$1 $2" in

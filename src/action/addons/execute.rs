@@ -124,8 +124,9 @@ mod tests {
             std::fs::write(at(name), body)?;
             std::fs::set_permissions(at(name), std::fs::Permissions::from_mode(0o755))?;
         }
-        let script =
-            include_str!("release.sh").replace("/run/provision", &at("run")).replace("/var/lib/provision", &at("lib"));
+        let script = concat!(include_str!("../../host/remove.sh"), include_str!("release.sh"))
+            .replace("/run/provision", &at("run"))
+            .replace("/var/lib/provision", &at("lib"));
         let path = format!("{}:{}", dir.path().display(), std::env::var("PATH").unwrap_or_default());
         let args = ["chart", "00", "web", "shop", "mark", "a=b", "60", "true", "true", skip_schema, standard];
         let out = std::process::Command::new("sh")

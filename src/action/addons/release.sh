@@ -12,8 +12,8 @@ chart=$1 sum=$2 release=$3 ns=$4 mark=$5 label=$6 seconds=$7 atomic=$8 server=$9
 check "$chart" "$sum"
 umask 077
 t=/run/provision/helm-$ns.$release
-mkdir -p /run/provision && rm -rf "$t" && mkdir "$t" || exit 1
-trap 'rm -rf "$t"' EXIT
+mkdir -p /run/provision && remove_tree "$t" && mkdir "$t" || exit 1
+trap 'remove_tree "$t"' EXIT
 trap 'exit 143' TERM INT HUP
 # No plugin or setting of the administrator's.
 export HOME="$t"

@@ -16,7 +16,7 @@ end() {
         [ $n -lt 100 ] || return 1
         sleep 0.1
     done
-    rm -rf -- "$d"
+    remove_tree "$d"
 }
 number() { printf '%s\n' "$2" | sed -n "s/.*\"$1\":\([0-9][0-9]*\).*/\1/p" | tail -n 1; }
 

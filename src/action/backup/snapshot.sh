@@ -5,7 +5,7 @@ d=$1 p=/etc/kubernetes/pki/etcd
 umask 077
 # This is checked first, because no snapshot can be verified without the tool.
 util version >/dev/null || exit
-rm -rf -- "$d" && mkdir -p -- "$d" || exit 1
+remove_tree "$d" && mkdir -p -- "$d" || exit 1
 needed=$(stat -c %s /var/lib/etcd/member/snap/db 2>/dev/null || echo 0)
 free=$(($(df -Pk -- "$d" | tail -n 1 | tr -s ' ' | cut -d' ' -f4) * 1024))
 if [ "$free" -lt $((needed * 2)) ]; then

@@ -4,8 +4,8 @@ name=$1 manifest=$2 size=$3 type=$4; shift 4
 t=/var/lib/provision/import/$manifest
 # The import of a killed run may still be running.
 mkdir -p "${t%/*}" && exec 7<"${t%/*}" && flock 7 || exit 1
-rm -rf "$t" && mkdir -p "$t/blobs/sha256" || exit 1
-trap 'rm -rf "$t"' EXIT
+remove_tree "$t" && mkdir -p "$t/blobs/sha256" || exit 1
+trap 'remove_tree "$t"' EXIT
 for b in "$@"; do
     h=${b##*/}
     [ "$(sha256 "$b")" = "$h" ] || { rm -f -- "$b"; echo "blob $h in the node's store is damaged or missing; it was removed" >&2; exit 65; }

@@ -13,4 +13,4 @@ done
 systemctl daemon-reload
 [ ! -e $d/enabled ] || systemctl enable containerd || exit 1
 [ ! -e $d/active ] || systemctl start containerd || exit 1
-rm -rf $d
+remove_tree $d

@@ -3,7 +3,7 @@
 d=/var/lib/provision-runtime
 [ ! -d $d ] || exit 0
 umask 077
-rm -rf $d.new && mkdir -p $d.new/files || exit 1
+remove_tree $d.new && mkdir -p $d.new/files || exit 1
 for f; do
     [ -e "$f" ] || [ -L "$f" ] || continue
     mkdir -p "$d.new/files${f%/*}" && cp -pP -- "$f" "$d.new/files$f" || exit 1

@@ -2,7 +2,7 @@
 # starting their services; an existing policy file of another origin is not changed. An interrupted installation is
 # completed first. No package is removed to install another one.
 p=/usr/sbin/policy-rc.d made=
-if [ ! -e $p ] || grep -q '^# provision' $p; then printf '#!/bin/sh\n# provision\nexit 101\n' >$p && chmod 755 $p && made=1 || exit 1; fi
+if [ ! -e $p ] || grep -qx '# provision' $p; then printf '#!/bin/sh\n# provision\nexit 101\n' >$p && chmod 755 $p && made=1 || exit 1; fi
 trap '[ -z "$made" ] || rm -f $p' EXIT
 trap 'exit 1' HUP INT TERM
 export DEBIAN_FRONTEND=noninteractive

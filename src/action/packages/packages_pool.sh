@@ -4,7 +4,7 @@
 store=$1 repo=$2 install=$3; shift 3
 export LC_ALL=C PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 umask 022
-rm -rf -- "$repo/pool" && mkdir -p -- "$repo/pool" || exit 1
+remove_tree "$repo/pool" && mkdir -p -- "$repo/pool" || exit 1
 # apt reads as a user of its own.
 chmod 755 -- "${repo%/*/*}" "${repo%/*}" "$repo" "$repo/pool" || exit 1
 while [ $# -gt 0 ]; do

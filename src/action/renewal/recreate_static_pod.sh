@@ -18,7 +18,7 @@ sed -e "$signer" -e "\\|^    $key: |d" -e "\\|$at|a\\$put" "$m" >"$new" || exit 
 [ "$(grep -c "^    $key: " "$new")" = 1 ] || { echo "$m is not as kubeadm writes it; it was not changed" >&2; rm -f "$new"; exit 1; }
 sync "$new" && mv -T -- "$new" "$m" || exit 1
 # The rollback files of an interrupted change of settings contain the previous certificates.
-rm -rf /var/lib/provision/settings/before
+remove_tree /var/lib/provision/settings/before
 n=0
 while :; do
     for i in $(ids); do

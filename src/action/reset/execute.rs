@@ -56,8 +56,8 @@ async fn forget_older_joins(ctx: &Context, host: &str) -> Result<()> {
     if names.is_empty() {
         return Ok(());
     }
-    let older = names.iter().map(|name| format!("{STATE_DIR}/{name}"));
-    let remove = Command::new(["rm", "-rf", "--"].map(str::to_owned).into_iter().chain(older));
+    let older: Vec<String> = names.iter().map(|name| format!("{STATE_DIR}/{name}")).collect();
+    let remove = Command::script(Script::RemoveTree, &older.iter().map(String::as_str).collect::<Vec<_>>());
     ctx.must(host, remove, "remove the files kept of earlier joins").await.map(drop)
 }
 
@@ -86,7 +86,8 @@ pub(crate) async fn host(ctx: &Context, host: &str, action: &ResetHost) -> Resul
     leave(ctx, node, member, false).await?;
     clear(ctx, host, "", "clear the node", &|_| {}).await?;
     let (units, files, dirs) = (units.join(" "), files.join(" "), dirs.join(" "));
-    ctx.script(host, Script::Uninstall, &[&units, &files, &dirs], TIMEOUT, "reset the host").await?;
+    let selinux = ctx.inventory.security.selinux.as_ref().map_or("", |selinux| selinux.mode.as_str());
+    ctx.script(host, Script::Uninstall, &[&units, &files, &dirs, selinux], TIMEOUT, "reset the host").await?;
     if *shared { other_runtime::restore(ctx, host).await } else { Ok(()) }
 }
 
@@ -228,7 +229,7 @@ mod tests {
         let lock = std::fs::File::create(dir.path().join("clear.lock")).unwrap();
         flock(&lock, FlockOperation::LockExclusive).unwrap();
         // The part of the script before the first change of the host.
-        let (begins, _) = Script::Clear.text().split_once("systemctl stop").unwrap();
+        let (begins, _) = Script::Clear.text().split_once("with_content no_mounts /var/lib/etcd").unwrap();
         let text = begins.replace("/run/provision", &dir.path().display().to_string()).replace("-w 200", "-n");
         let out = std::process::Command::new("sh").args(["-c", &text]).output().unwrap();
         let said = String::from_utf8_lossy(&out.stderr);

@@ -5,6 +5,8 @@ export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 # The command of an interrupted operation may still run, and must end first.
 mkdir -p /run/provision && exec 9>/run/provision/clear.lock || exit 1
 flock -w 200 9 || { echo 'another run is still clearing this host: wait until it has ended' >&2; exit 1; }
+# Nothing below unmounts these, so such a mount is reported while the node still runs.
+with_content no_mounts /var/lib/etcd /etc/kubernetes/pki || exit 1
 systemctl stop provision-kubeadm-init.service provision-kubeadm-join.service 2>/dev/null
 systemctl stop kubelet.service 2>/dev/null
 rm -f /run/provision/provision-kubeadm-*
@@ -25,21 +27,28 @@ if command -v ctr >/dev/null 2>&1 && timeout 10 ctr -n k8s.io namespaces ls >/de
     systemctl -q is-active containerd && systemctl restart containerd
     for i in $(seq 20); do timeout 10 ctr -n k8s.io namespaces ls >/dev/null 2>&1 && break; sleep 0.5; done
 fi
-grep -oE ' /var/lib/kubelet(/[^ ]*)? ' /proc/mounts | sort -r | while read -r m; do umount -l "$m" 2>/dev/null; done
+aside=$1
+set -- /var/lib/kubelet /etc/kubernetes/pki /etc/kubernetes/tmp /var/lib/etcd /var/lib/cni/networks /var/lib/cni/results \
+    /var/lib/cni/cache /var/log/pods /var/log/containers
+with_content unmount_below /var/lib/kubelet && with_content no_mounts "$@" || exit 1
 grep -o ' /run/netns/cni-[^ ]*' /proc/mounts | sort -r | while read -r m; do umount -l "$m" 2>/dev/null; rm -f "$m"; done
 for m in etcd kube-apiserver kube-controller-manager kube-scheduler; do rm -f "/etc/kubernetes/manifests/$m.yaml"; done
-if [ -n "$1" ]; then
+# keep FROM TO: what an earlier run has kept is not overwritten.
+keep() {
+    to=$2
+    while [ -e "$to" ]; do to=$to.next; done
+    copy_tree "$1" "$to"
+}
+if [ -n "$aside" ]; then
     umask 077
-    # The data directory may be a mount point, so its content is moved.
     if [ -e /var/lib/etcd/member ]; then
-        mkdir -p -- "$1/etcd" && mv -- /var/lib/etcd/member "$1/etcd/member" || exit 1
+        keep /var/lib/etcd/member "$aside/etcd/member" || exit 1
         echo kept
     fi
-    if [ -e /etc/kubernetes/pki ]; then mkdir -p -- "$1" && mv -- /etc/kubernetes/pki "$1/pki" || exit 1; fi
+    if [ -e /etc/kubernetes/pki ]; then keep /etc/kubernetes/pki "$aside/pki" || exit 1; fi
 fi
 rm -f /etc/kubernetes/*.conf
-rm -rf /etc/kubernetes/pki /etc/kubernetes/tmp /var/lib/etcd /var/lib/cni/networks /var/lib/cni/results /var/lib/cni/cache
-rm -rf /var/lib/kubelet /var/log/pods /var/log/containers
+clear_dirs "$@" || exit 1
 rm -f /etc/provision/joined
 ip link del cni0 2>/dev/null
 exit 0

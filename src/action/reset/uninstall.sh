@@ -1,5 +1,6 @@
 # Uninstalls everything that provision installed on this host. Runs after reset.sh.
 # $1 units, $2 files, $3 directories. White space separates the names; no name contains any.
+# $4 the mode of SELinux in the inventory, or nothing.
 export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 for u in $1; do systemctl disable --now "$u" >/dev/null 2>&1; done
 # Firewall rules that were not confirmed have a timer in place of the unit.
@@ -10,20 +11,17 @@ case " $3 " in *' /var/lib/containerd '*) shared= ;; *) shared=yes ;; esac
 # containerd's shims outlive it by design.
 [ -n "$shared" ] || for p in $(ps -eo pid=,comm= | grep ' containerd-shim' | sed 's/^ *//' | cut -d' ' -f1); do kill -9 "$p" 2>/dev/null; done
 sleep 0.3
-[ -n "$shared" ] || grep -oE ' (/run/containerd|/var/lib/containerd|/var/lib/kubelet)/[^ ]*' /proc/mounts | sort -r | while read -r m; do umount -l "$m" 2>/dev/null; done
+[ -n "$shared" ] || with_content unmount_below /run/containerd /var/lib/containerd /var/lib/kubelet || exit 1
+with_content no_mounts $3 || exit 1
 for i in cni0 kube-ipvs0 nodelocaldns; do ip link del "$i" 2>/dev/null; done
 [ -n "$shared" ] || for i in $(ip -o link show type veth 2>/dev/null | grep -o 'veth[0-9a-f]*@' | tr -d @); do ip link del "$i" 2>/dev/null; done
 if [ -s /var/lib/provision/sysctl.before ]; then
     while IFS='=' read -r k v; do printf %s "$v" >"/proc/sys/$(printf %s "$k" | tr . /)" 2>/dev/null; done </var/lib/provision/sysctl.before
 fi
-[ -e /etc/fstab.provision-before ] && mv -f /etc/fstab.provision-before /etc/fstab && swapon -a 2>/dev/null
-restore_selinux
-if grep -q '^# BEGIN provision' /etc/hosts; then
-    new=$(beside /etc/hosts) && sed '/^# BEGIN provision/,/^# END provision/d' /etc/hosts >"$new" &&
-        chmod --reference=/etc/hosts "$new" && mv -fT "$new" /etc/hosts
-fi
+restore_fstab && remove_blocks /etc/hosts || exit 1
+restore_selinux "$4"
 # Temporary files of an interrupted installation.
-grep -qs '^# provision' /usr/sbin/policy-rc.d && rm -f /usr/sbin/policy-rc.d
+grep -qsx '# provision' /usr/sbin/policy-rc.d && rm -f /usr/sbin/policy-rc.d
 rm -f /etc/provision/restoring
 # The socket on which containerd 2 waits for plugins (NRI).
 rm -f /run/nri/nri.sock
@@ -34,7 +32,7 @@ find /etc /usr/local /opt/cni /opt/containerd -xdev -type f -name '.*.provision-
 for f in /etc/containerd/certs.d/*/hosts.toml; do
     head -n 1 "$f" 2>/dev/null | grep -q '^# Written by provision' && rm -f -- "$f" && rmdir "${f%/*}" 2>/dev/null
 done
-for d in $3; do rm -rf -- "$d"; done
+clear_dirs $3 || exit 1
 # Directories that other software may use are removed only when they are empty.
 for d in /etc/systemd/system/kubelet.service.d /etc/kubernetes/manifests /etc/kubernetes /etc/cni/net.d /etc/cni /opt/cni/bin /opt/cni \
     /etc/containerd/certs.d /etc/containerd /etc/modules-load.d /etc/provision /opt/containerd/bin /opt/containerd/lib \

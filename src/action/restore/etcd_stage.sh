@@ -8,7 +8,7 @@ util version >/dev/null || exit
 # Where etcd supports it, the revision is increased, so that watchers discard their caches.
 bump=
 util snapshot restore --help 2>&1 | grep -q -- --bump-revision && bump="--bump-revision 1000000000 --mark-compacted"
-rm -rf -- "$d/data"
+remove_tree "$d/data"
 util snapshot restore "$d/snapshot.db" --name "$2" --initial-cluster "$2=$3" --initial-advertise-peer-urls "$3" \
     --initial-cluster-token "provision-$(date +%s)" --data-dir "$d/data" $bump >&2 || exit 1
 [ -d "$d/data/member" ]

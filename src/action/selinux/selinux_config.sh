@@ -8,8 +8,13 @@ set_selinux_at_boot() {
     rm -f -- "$config"
     return $written
 }
-# Restores the mode after the next boot. The current mode stays, because pods may run.
+# restore_selinux [MODE]: restores the mode after the next boot, unless the file no longer has the mode that provision set.
+# That is MODE on a host without a record of it. The current mode stays, because pods may run.
 restore_selinux() {
     [ -s /etc/provision/selinux-before ] || return 0
-    set_selinux_at_boot "$(cat /etc/provision/selinux-before)" && rm -f /etc/provision/selinux-before
+    ours=$(cat /etc/provision/selinux-set 2>/dev/null) || ours=$1
+    if selinux_at_boot | grep -qxE "${ours:-enforcing|permissive}"; then
+        set_selinux_at_boot "$(cat /etc/provision/selinux-before)" || return 1
+    fi
+    rm -f /etc/provision/selinux-before /etc/provision/selinux-set
 }

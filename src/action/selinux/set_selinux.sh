@@ -9,5 +9,5 @@ if [ ! -s /etc/provision/selinux-before ]; then
     before=$(selinux_at_boot | grep -xE 'enforcing|disabled') || before=permissive
     mkdir -p /etc/provision && echo "$before" >/etc/provision/selinux-before && sync /etc/provision/selinux-before || exit 1
 fi
-set_selinux_at_boot "$1" || exit 1
+echo "$1" >/etc/provision/selinux-set && set_selinux_at_boot "$1" || exit 1
 if [ "$1" = enforcing ]; then echo 1; else echo 0; fi >/sys/fs/selinux/enforce

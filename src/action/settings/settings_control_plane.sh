@@ -11,14 +11,14 @@ echo unfinished | put /dev/stdin "$kept/control-plane.yaml" 600 || exit 1
 if [ "$certificate" = yes ]; then
     # The current certificate stays in place until the new one is complete.
     new=${config%/*}/pki
-    rm -rf "$new" && mkdir -p "$new" && ln -s "$pki/ca.crt" "$pki/ca.key" "$new/" || exit 1
+    remove_tree "$new" && mkdir -p "$new" && ln -s "$pki/ca.crt" "$pki/ca.key" "$new/" || exit 1
     { cat "$config" && echo "certificatesDir: $new"; } >"$config.pki" || exit 1
     kubeadm init phase certs apiserver --config "$config.pki" || exit 1
     for f in apiserver.crt apiserver.key; do
         [ -e "$kept/before/$f" ] || put "$pki/$f" "$kept/before/$f" || exit 1
     done
     put "$new/apiserver.key" "$pki/apiserver.key" && put "$new/apiserver.crt" "$pki/apiserver.crt" && chmod 644 "$pki/apiserver.crt" || exit 1
-    rm -rf "$new" "$config.pki"
+    remove_tree "$new" "$config.pki"
 fi
 # The kubelet is stopped meanwhile. It would wait 34 s for its unavailable API server, and 10 to 15 s more before it
 # starts a changed pod. Pods keep running without it. It is started at the end, also after a failure.

@@ -47,4 +47,4 @@ back)
 esac
 # The directory is renamed first, so that a rollback never uses a partly deleted one.
 [ ! -e "$kept" ] || mv -T "$kept" "$(mktemp -d "$kept.provision-XXXXXX")" || exit 1
-rm -rf "$kept".provision-*
+remove_tree "$kept".provision-*

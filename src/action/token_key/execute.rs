@@ -142,6 +142,6 @@ pub(crate) async fn replace_tokens(ctx: &Context, host: &str, workloads: Workloa
 
 /// Removes the files of the rotation from a control plane.
 pub(crate) async fn remove(ctx: &Context, host: &str) -> Result<()> {
-    let command = Command::new(["rm", "-rf", "--", TOKEN_KEY_ROTATION]);
+    let command = Command::script(Script::RemoveTree, &[TOKEN_KEY_ROTATION]);
     ctx.must(host, command, "remove the files of the rotation").await.map(drop)
 }

@@ -27,6 +27,6 @@ apply) kubeadm upgrade apply "$version" --yes "$@" ;;
 node) kubeadm upgrade node "$@" ;;
 esac || exit
 # The rollback files of an interrupted change of settings belong to the previous version.
-rm -rf /var/lib/provision/settings/before
+remove_tree /var/lib/provision/settings/before
 m=/var/lib/provision/upgrade/kubeadm
 mkdir -p "${m%/*}" && echo "$version" | put /dev/stdin "$m" 644

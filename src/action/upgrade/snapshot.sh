@@ -1,9 +1,9 @@
 # Saves a snapshot of etcd as $1, through a member that this host reaches. The file is renamed when it is complete.
 umask 077
 # The files of interrupted snapshots may fill the disk.
-rm -rf "$1".provision-*
+remove_tree "$1".provision-*
 mkdir -p "${1%/*}" && new=$(mktemp -d "$1.provision-XXXXXX") || exit 1
-trap 'rm -rf "$new"' EXIT
+trap 'remove_tree "$new"' EXIT
 # A snapshot comes from one member: the first that answers.
 set -- "$1" $a
 to=$1 all=$3

@@ -67,7 +67,7 @@ for k in max_user_instances max_user_watches; do
     [ -w "$f" ] || echo "inotify_read_only=yes"
 done
 other_runtimes
-echo "etcd_dir=$(ls -A /var/lib/etcd 2>/dev/null | head -n 1)"
+echo "etcd_dir=$(find /var/lib/etcd/ -mindepth 1 -maxdepth 1 ! -name lost+found 2>/dev/null | sed 's|.*/||; q')"
 echo "ports=$(ss -Hltn 2>/dev/null | while read -r _ _ _ l _; do printf '%s,' "${l##*:}"; done)"
 echo "filesystems=$(tr -d '\t' </proc/filesystems | sed 's/^nodev//' | tr '\n' ',')"
 bridge=no; [ -d /proc/sys/net/bridge ] && bridge=yes

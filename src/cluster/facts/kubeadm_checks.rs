@@ -133,8 +133,8 @@ fn system_verification(host: &HostFacts, find: &mut impl FnMut(&str, Severity, S
     }
 }
 
-/// Reports a data directory of etcd that is not empty, because kubeadm refuses it. A file system that is mounted there
-/// contains lost+found.
+/// Reports a data directory of etcd that is not empty, because kubeadm refuses it. lost+found of a file system that
+/// is mounted there does not count.
 pub(super) fn etcd_data(
     inv: &Inventory,
     node: &Node,
@@ -150,8 +150,7 @@ pub(super) fn etcd_data(
                 "/var/lib/etcd is not empty (it has {}), kubeadm refuses it (DirAvailable--var-lib-etcd)",
                 host.etcd_dir
             ),
-            "empty /var/lib/etcd; for lost+found of a file system of its own, add \"DirAvailable--var-lib-etcd\" to \
-             kubeadm.ignore_preflight_errors",
+            "empty /var/lib/etcd, or add \"DirAvailable--var-lib-etcd\" to kubeadm.ignore_preflight_errors",
         );
     }
 }

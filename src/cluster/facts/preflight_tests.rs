@@ -97,7 +97,7 @@ fn preflight_reports_errors_of_kubeadm_unless_they_are_ignored() {
         ("NumCPU", "cpus", |h| h.cpus = 1, "1 CPU, kubeadm requires 2"),
         ("Mem", "memory", |h| h.memory_mib = 1500, "1500 MiB of memory, kubeadm requires 1700 MiB"),
         ("FileExisting-losetup", "commands", |h| h.missing_for_kubeadm = vec!["losetup".into()], "the program losetup"),
-        ("DirAvailable--var-lib-etcd", "etcd-data", |h| h.etcd_dir = "lost+found".into(), "it has lost+found"),
+        ("DirAvailable--var-lib-etcd", "etcd-data", |h| h.etcd_dir = "member".into(), "it has member"),
         ("SystemVerification", "kernel", |h| h.kernel_config = "none".into(), "cannot read the kernel's configuration"),
         (
             "SystemVerification",

@@ -28,7 +28,7 @@ pub fn block_of(text: &str, marker: &str) -> Option<Vec<String>> {
     let mut inside: Option<Vec<String>> = None;
     for line in text.lines() {
         match &mut inside {
-            None if line == begin => inside = Some(Vec::new()),
+            _ if line == begin => inside = Some(Vec::new()),
             None => {}
             Some(lines) if line == end => return Some(std::mem::take(lines)),
             Some(lines) => lines.push(line.to_owned()),
@@ -42,7 +42,10 @@ pub fn block_of(text: &str, marker: &str) -> Option<Vec<String>> {
 #[must_use]
 pub fn with_block(text: &str, marker: &str, lines: &[String]) -> String {
     let (begin, end) = marks(marker);
-    let closed = block_of(text, marker).is_some();
+    // The lines after a first marker that has lost its end may belong to others.
+    let all: Vec<&str> = text.lines().collect();
+    let last = all.iter().position(|l| *l == begin).and_then(|from| (from..all.len()).find(|at| all[*at] == end));
+    let first = last.and_then(|last| all[..last].iter().rposition(|l| *l == begin));
     let mut out = String::with_capacity(text.len() + 128);
     let write = |out: &mut String| {
         if !lines.is_empty() {
@@ -52,21 +55,15 @@ pub fn with_block(text: &str, marker: &str, lines: &[String]) -> String {
             }
         }
     };
-    let (mut inside, mut done) = (false, false);
-    for line in text.lines() {
-        if !done && closed && !inside && line == begin {
-            inside = true;
+    for (at, line) in all.iter().enumerate() {
+        if first == Some(at) {
             write(&mut out);
-        } else if inside {
-            if line == end {
-                (inside, done) = (false, true);
-            }
-        } else {
+        } else if !first.zip(last).is_some_and(|(first, last)| (first..=last).contains(&at)) {
             out.push_str(line);
             out.push('\n');
         }
     }
-    if !closed {
+    if first.is_none() {
         write(&mut out);
     }
     out
@@ -77,6 +74,14 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn lines_after_a_block_without_its_end_survive_every_change() {
+        let damaged = "# BEGIN m\nours\ntheirs\n";
+        let repaired = with_block(damaged, "m", &["new".into()]);
+        assert_eq!(block_of(&repaired, "m"), Some(vec!["new".into()]));
+        assert_eq!(with_block(&repaired, "m", &[]), damaged);
+    }
 
     #[test]
     fn managed_block_is_appended_replaced_and_removed() {

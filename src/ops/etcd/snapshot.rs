@@ -17,7 +17,7 @@ use crate::core::Digest;
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::{ETCD_SNAPSHOT_DIR, ROTATIONS};
 use crate::engine::{Cancel, Options, execute};
-use crate::host::{Answer, Command, Probe};
+use crate::host::{Answer, Command, Probe, Script};
 use crate::inventory::Node;
 use crate::plan::{Plan, backup_plan};
 
@@ -80,7 +80,7 @@ pub async fn snapshot_and_keep<W: Write>(
 
 /// Removes the files of a snapshot from the node.
 pub async fn remove_snapshot(ctx: &Context, node: &str) -> Result<()> {
-    let clean = Command::new(["rm", "-rf", "--", ETCD_SNAPSHOT_DIR]);
+    let clean = Command::script(Script::RemoveTree, &[ETCD_SNAPSHOT_DIR]);
     ctx.must(node, clean, "remove the snapshot from the node").await.map(drop)
 }
 

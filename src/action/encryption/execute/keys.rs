@@ -15,7 +15,7 @@ use crate::core::error::{Error, Result};
 use crate::core::node_paths::{COMPONENT_FILES, KEY_ROTATION};
 use crate::core::secret::SecretText;
 use crate::core::write_private;
-use crate::host::Command;
+use crate::host::{Command, Script};
 use crate::inventory::ComponentFile;
 
 const AGAIN: &str = "run the same command again: it continues";
@@ -141,7 +141,9 @@ pub(crate) async fn remove(ctx: &Context, host: &str) -> Result<()> {
     let configs = Keys::ALL.map(|keys| format!("{KEY_ROTATION}/{}", keys.word()));
     let words = ["rm", "-f", "--"].map(str::to_owned).into_iter().chain(configs);
     ctx.must(host, Command::new(words), "remove the old key").await?;
-    ctx.must(host, Command::new(["rm", "-rf", "--", KEY_ROTATION]), "remove the files of the rotation").await.map(drop)
+    ctx.must(host, Command::script(Script::RemoveTree, &[KEY_ROTATION]), "remove the files of the rotation")
+        .await
+        .map(drop)
 }
 
 /// Refuses new settings with which an API server could not read the Secrets that it has written. The key was rotated with

@@ -45,6 +45,6 @@ pub(crate) async fn store(ctx: &Context, host: &str, cluster_ca: ClusterCa) -> R
 
 /// Removes the files of the rotation from a node, including the key of the old CA.
 pub(crate) async fn remove(ctx: &Context, host: &str, cluster_ca: ClusterCa) -> Result<()> {
-    let argv = ["rm", "-rf", "--", &cluster_ca.dir()].map(str::to_owned);
-    ctx.must(host, Command::new(argv), "remove the files of the rotation").await.map(drop)
+    let command = Command::script(Script::RemoveTree, &[&cluster_ca.dir()]);
+    ctx.must(host, command, "remove the files of the rotation").await.map(drop)
 }

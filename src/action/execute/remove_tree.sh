@@ -1,0 +1,2 @@
+# Removes the directories in the arguments with their content.
+remove_tree "$@"

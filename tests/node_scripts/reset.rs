@@ -1,0 +1,183 @@
+//! The scripts that remove data, on a node in memory with real mounts.
+
+use provision::action::Action;
+use provision::host::{Command, Script};
+
+/// Runs shell lines, each of which must succeed, with every kind of shell and tools. `reset.sh` has their functions.
+fn on_node(lines: &str) {
+    let text = "[cluster]\nname = \"t\"\nversion = \"1.36.2\"\n[endpoint]\nmode = \"first-node\"\n\
+                [[hosts]]\nname = \"cp1\"\naddress = \"192.0.2.1\"\nrole = \"control-plane\"\n";
+    let plan = provision::plan::reset_plan(&provision::inventory::parse(text).unwrap().inventory, &["cp1".into()]);
+    let Action::ResetHost(reset) = &plan.steps[0].action else { panic!("{plan:?}") };
+    for tools in ["dash", "bash", "busybox"] {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::create_dir(dir.path().join("scripts")).unwrap();
+        for script in Script::ALL {
+            let path = dir.path().join("scripts").join(script.name());
+            std::fs::write(path, &Command::script(*script, &[]).argv[2]).unwrap();
+        }
+        let mut sh = std::process::Command::new("unshare");
+        sh.args([
+            "--mount",
+            "--net",
+            "--pid",
+            "--kill-child",
+            "sh",
+            "-c",
+            include_str!("reset.sh"),
+            "sh",
+            tools,
+            lines,
+        ]);
+        let out = sh.env("DIRS", reset.dirs.join(" ")).current_dir(&dir).output().unwrap();
+        assert!(out.status.success(), "{tools} (this test needs root): {}", String::from_utf8_lossy(&out.stderr));
+    }
+}
+
+#[test]
+fn volumes_with_any_name_are_unmounted_and_keep_their_data() {
+    on_node(
+        r#"for name in plain 'a b' 'a\040b' "$(printf 'a\tb\nc\377')" plain plain/inner; do
+            volume "/var/lib/kubelet/pods/1/$name"
+        done
+        volume '/var/lib/containerd/tmpmounts/a b'; volume '/run/containerd/task/a b'; volume /var/lib/kubelet-other
+        uninstall
+        is "$(cat /data/volume/file /var/lib/kubelet-other/file | xargs)" 'data data'
+        is "$(ls /var/lib)" kubelet-other"#,
+    );
+}
+
+#[test]
+fn volume_that_cannot_be_unmounted_is_named_and_nothing_is_removed() {
+    on_node(
+        r#"volume '/var/lib/kubelet/pods/1/a b'; touch /etc/kubernetes/pki/ca.key
+        echo 'exit 32' >/usr/local/sbin/umount; chmod +x /usr/local/sbin/umount
+        fails '/var/lib/kubelet/pods/1/a b is still mounted' clear ''
+        fails '/var/lib/kubelet/pods/1/a b is still mounted' uninstall '' '' "$DIRS"
+        ls /data/volume/file /etc/kubernetes/pki/ca.key
+        /usr/bin/umount '/var/lib/kubelet/pods/1/a b'
+        uninstall; ls /data/volume/file; is "$(ls /var/lib)" ''"#,
+    );
+}
+
+#[test]
+fn volumes_behind_links_keep_their_data() {
+    on_node(
+        r#"mv /var/lib '/data/my lib'; ln -s '/data/my lib' /var/lib
+        volume /var/lib/kubelet/pods/1/v; ln -s /data/volume /var/lib/kubelet/link
+        uninstall; ls /data/volume/file; is "$(ls /var/lib/)" ''"#,
+    );
+}
+
+#[test]
+fn linked_directories_lose_only_our_files_and_stay_linked() {
+    on_node(
+        r#"mv /var/lib/kubelet /data; ln -s /data/kubelet /var/lib; touch /data/kubelet/pki/key /data/kubelet/.any
+        volume /var/lib/kubelet/pods/1/v
+        rmdir /var/lib/containerd; ln -s /data /var/lib/containerd; mkdir /data/io.containerd.content.v1.content
+        mkdir /opt/cni; ln -s /data/volume /opt/cni/bin
+        uninstall
+        is "$(find /data | sort | xargs)" '/data /data/kubelet /data/volume /data/volume/file'
+        ls /var/lib/kubelet/ /var/lib/containerd/"#,
+    );
+}
+
+#[test]
+fn disks_of_the_kubelet_etcd_and_containerd_are_emptied_and_stay_mounted() {
+    on_node(
+        r#"disks='/var/lib/kubelet /var/lib/etcd /var/lib/containerd /var/lib/provision /var/log/pods'
+        for d in $disks; do disk $d; mkdir $d/pki; touch $d/pki/key $d/.hidden; done
+        volume /var/lib/kubelet/pods/1/v
+        uninstall
+        for d in $disks; do mountpoint $d; is "$(ls -A $d)" lost+found; done
+        ls /data/volume/file"#,
+    );
+}
+
+#[test]
+fn mounts_of_the_site_in_our_directories_are_named_and_keep_their_data() {
+    on_node(
+        r#"volume /var/lib/etcd/member/wal
+        fails '/var/lib/etcd/member/wal is still mounted' clear /var/lib/provision/aside
+        [ ! -e /calls ]; umount /var/lib/etcd/member/wal
+        for path in /var/lib/kubelet/pods /var/log/pods/a; do
+            volume $path; fails "$path is still mounted" clear ''; umount $path
+        done
+        echo t >/etc/provision/cluster; volume /etc/kubernetes/audit
+        fails '/etc/kubernetes/audit is still mounted' uninstall '' '' "$DIRS"
+        ls /etc/provision/cluster
+        volume /var/lib/provision/old/nfs
+        fails 'old/nfs is still mounted' remove-tree /var/lib/provision/old
+        fails 'old/nfs is still mounted' remove-tree /var/lib/provision/old/nfs
+        ls /data/volume/file
+        umount /var/lib/provision/old/nfs; run remove-tree /var/lib/provision/old /absent/path
+        [ ! -e /var/lib/provision/old ]"#,
+    );
+}
+
+#[test]
+fn nothing_is_removed_when_the_mounts_cannot_be_listed() {
+    on_node("umount -l /proc; fails 'failed to list the mounts' remove-tree /var/lib/kubelet; ls /var/lib/kubelet/pki");
+}
+
+#[test]
+fn etcd_is_restored_on_a_disk_of_its_own() {
+    on_node(
+        r#"disk /var/lib/etcd; mkdir /var/lib/etcd/member; echo old >/var/lib/etcd/member/db
+        echo key >/etc/kubernetes/pki/ca.key
+        aside=/var/lib/provision/aside stage=/var/lib/provision/stage
+        is "$(run clear $aside)" kept
+        is "$(cat $aside/etcd/member/db $aside/pki/ca.key | xargs)" 'old key'
+        # The other control planes join with such a disk.
+        run kubeadm join --ignore-preflight-errors=Mem
+        grep -x 'kubeadm join --ignore-preflight-errors=Mem --ignore-preflight-errors=DirAvailable--var-lib-etcd' /calls
+        run kubeadm init --ignore-preflight-errors=all; grep -x 'kubeadm init --ignore-preflight-errors=all' /calls
+        # Data that does not fit leaves no part from which etcd would start.
+        mkdir -p $stage/data/member; yes | head -c 2000000 >$stage/data/member/db
+        fails 'No space' etcd-place $stage; is "$(ls -A /var/lib/etcd)" lost+found
+        echo new >$stage/data/member/db; run etcd-place $stage
+        is "$(cat /var/lib/etcd/member/db)" new; [ ! -e $stage ]
+        run kubeadm join; grep -x 'kubeadm join' /calls
+        run clear $aside; is "$(cat $aside/etcd/member/db $aside/etcd/member.next/db | xargs)" 'old new'"#,
+    );
+}
+
+#[test]
+fn only_our_lines_of_fstab_are_undone() {
+    on_node(
+        r#"echo '/dev/gone /old ext4 defaults' >/etc/fstab.provision-before
+        lines() { printf '%s\n' '/dev/new /data xfs defaults' '# provision: ask the team' '#/dev/c none swap sw' "$@"; }
+        lines '# provision: /dev/a none swap sw' '# provision: /dev/b none swap sw' '/dev/b none swap pri=1' >/etc/fstab
+        uninstall
+        is "$(cat /etc/fstab)" "$(lines '/dev/a none swap sw' '/dev/b none swap pri=1')"
+        grep -x 'swapon -a' /calls; is "$(ls -A /etc | grep fstab)" fstab"#,
+    );
+}
+
+#[test]
+fn only_our_blocks_of_the_hosts_file_are_removed() {
+    on_node(
+        r#"begin='# BEGIN provision api endpoint' end='# END provision api endpoint'
+        write() { printf '%s\n' one '# BEGIN provisioning' two "$begin" three "$begin" ours "$end" four >/etc/hosts; }
+        check() { uninstall; is "$(xargs </etc/hosts)" 'one # BEGIN provisioning two three four'; }
+        write; chown 1:2 /etc/hosts; chmod 640 /etc/hosts; check; is "$(stat -c %u:%g:%a /etc/hosts)" 1:2:640
+        mv /etc/hosts /data; ln -s /data/hosts /etc; write; check; [ -L /etc/hosts ]
+        rm /etc/hosts; touch /etc/hosts; mount --bind /data/hosts /etc/hosts; write; check"#,
+    );
+}
+
+#[test]
+fn mode_of_selinux_that_the_site_changed_later_stays() {
+    on_node(
+        r#"# after NOW INVENTORY [RECORD]
+        after() {
+            mkdir -p /etc/provision; echo disabled >/etc/provision/selinux-before; echo "SELINUX=$1" >/etc/selinux/config
+            [ -z "$3" ] || echo "$3" >/etc/provision/selinux-set
+            uninstall "$2" && cut -d= -f2 /etc/selinux/config
+        }
+        is "$(after enforcing permissive)" enforcing
+        is "$(after enforcing '' permissive)" enforcing
+        is "$(after permissive permissive)" disabled
+        is "$(after permissive enforcing permissive)" disabled"#,
+    );
+}
