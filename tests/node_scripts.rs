@@ -1,5 +1,6 @@
 //! Scripts for nodes that need a kernel, run with the real programs in a network namespace.
 
+mod encryption;
 mod etcd_drill;
 mod other_runtime;
 mod portable;
@@ -183,87 +184,6 @@ fn etcd_member_change_without_an_answer_succeeds_when_the_member_list_shows_it()
     let left = std::fs::read_to_string(&members).unwrap();
     assert_eq!(left, "aa, started, w1, https://a:2380, x, false\ncc, unstarted, , https://c:2380, , false\n");
     assert_eq!(std::fs::read_to_string(dir.path().join("calls")).unwrap(), "remove\nlist\nadd\nlist\n");
-}
-
-/// A fake `etcdctl` with pages of three keys. A line of the file `store` is a Secret and the start of its value.
-const LISTS_SECRETS: &str = r#"#!/bin/sh
-cd "$(dirname "$0")"
-[ ! -e broken ] || { echo 'Error: context deadline exceeded' >&2; exit 1; }
-while [ "$1" != get ]; do shift; done
-n=0 more=false
-echo '"Revision" : 9'
-LC_ALL=C sort store >sorted
-while read -r name value; do
-    key=/registry/secrets/$name
-    [ "$(printf '%s\n' "$2" "$key" | LC_ALL=C sort | head -n 1)" = "$2" ] || continue
-    [ $n -lt 3 ] || { more=true; break; }
-    n=$((n + 1))
-    printf '"Key" : "%s"\n"Version" : 1\n"Value" : "%s\\x01\\"Key\\" : \\"no\\""\n"Lease" : 0\n' "$key" "$value"
-done <sorted
-echo "\"More\" : $more"
-echo '"Count" : 9'
-"#;
-
-/// A fake `kubectl`: the first update of `b/changes` conflicts, and `b/refused` is never updated.
-const WRITES_SECRETS: &str = r#"#!/bin/sh
-cd "$(dirname "$0")"
-case "$1 $3" in
-"-n get")
-    space=$2; shift 4
-    for name; do [ "$name" != --ignore-not-found ] || break; echo "$space/$name"; done ;;
-replace*)
-    echo "a page" >>pages
-    while read -r name; do
-        case $name in
-        b/changes) [ -e conflict ] || { : >conflict; continue; } ;;
-        b/refused) continue ;;
-        esac
-        sed "s,^$name .*,$name k8s:enc:secretbox:v1:new:," store >rest && mv rest store
-    done
-    echo 'the content of a Secret' ;;
-esac
-"#;
-
-#[test]
-fn secrets_with_another_key_are_encrypted_again_and_only_names_are_printed() {
-    use std::os::unix::fs::PermissionsExt;
-    let dir = tempfile::tempdir().unwrap();
-    let at = |name: &str| dir.path().join(name);
-    for (name, text) in [("etcdctl", LISTS_SECRETS), ("kubectl", WRITES_SECRETS)] {
-        std::fs::write(at(name), text).unwrap();
-        std::fs::set_permissions(at(name), std::fs::Permissions::from_mode(0o755)).unwrap();
-    }
-    let (old, new) = ("k8s:enc:secretbox:v1:first:", "k8s:enc:secretbox:v1:new:");
-    let store = format!(
-        "a/one {old}\na/one-more {old}\na/one.two {new}\na/plain k8s\\\\x00\nb/changes {old}\nb/last {old}\nc/new {new}\nd/other k8s:enc:secretbox:v1:newer:\n"
-    );
-    std::fs::write(at("store"), &store).unwrap();
-    let text = concat!(
-        include_str!("../src/cluster/state/etcd_access.sh"),
-        include_str!("../src/action/encryption/execute/objects.sh")
-    );
-    let run = |mode: &str| {
-        let out = Command::new("sh")
-            .args(["-c", text, "sh", "secrets", new, mode])
-            .env("PATH", format!("{}:/usr/bin:/bin", dir.path().display()))
-            .output()
-            .unwrap();
-        (
-            out.status.success(),
-            String::from_utf8_lossy(&out.stdout).into_owned() + &String::from_utf8_lossy(&out.stderr),
-        )
-    };
-    assert_eq!(run("check"), (true, "6\na/one\na/one-more\na/plain\nb/changes\nb/last\nd/other\n".into()));
-    assert_eq!(std::fs::read_to_string(at("store")).unwrap(), store);
-    assert_eq!(run("encrypt"), (true, "0\n".into()));
-    // One page for each namespace, and another one for the Secret that changed meanwhile.
-    assert_eq!(std::fs::read_to_string(at("pages")).unwrap().lines().count(), 4);
-    std::fs::write(at("store"), format!("b/refused {old}\n")).unwrap();
-    assert_eq!(run("encrypt"), (true, "1\nb/refused\n".into()));
-    // An answer that is cut off proves nothing.
-    std::fs::write(at("broken"), "").unwrap();
-    let (succeeded, said) = run("check");
-    assert!(!succeeded && said.contains("did not list all secrets"), "{said}");
 }
 
 /// A fake `kubectl` that answers from the files beside it, and keeps what it gets.

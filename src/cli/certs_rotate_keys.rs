@@ -33,7 +33,8 @@ pub(super) async fn encryption(args: &RotateEncryptionKey, global: &Global) -> R
         let file = inv.encryption_file().map(|file| inv.source_of(file).display().to_string()).unwrap_or_default();
         println!("the new key encrypts all Secrets in etcd, and the old key is removed");
         eprintln!("{file} has the new key: replace all other copies of this file.");
-        eprintln!("Keep the old file as long as you keep backups from before: run `provision etcd snapshot` now.");
+        eprintln!("{file}.until-DAY has the old key: keep it secret, and as long as you keep backups from before.");
+        eprintln!("Run `provision etcd snapshot` now.");
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -147,6 +147,7 @@ impl World {
             }
             (Script::ReplaceTokens, [_, scope, _]) => self.replace_tokens(name, scope),
             (Script::ClusterInfo, [_]) => done(""),
+            (Script::StoredResources, []) => done("configmaps\nsecrets\n"),
             (Script::EncryptedObjects, [_, prefix, mode]) => self.encrypted_objects(name, prefix, mode),
             (Script::PlaceCertificates, ["place", dir, words @ ..]) => self.place_certificates(name, dir, words, now),
             (Script::EtcdStage, [dir, member, _, hex]) => self.stage(name, dir, member, hex, now),

@@ -65,7 +65,11 @@ impl World {
             let up = self.etcd.keys().filter(|name| self.api_up(name));
             self.values.keys = up.filter_map(|name| self.keys_of(name).into_iter().next()).collect();
         }
-        let others = self.values.keys.iter().filter(|(key, _)| format!("k8s:enc:secretbox:v1:{key}:") != prefix);
+        let others = self
+            .values
+            .keys
+            .iter()
+            .filter(|(key, _)| format!("k8s:enc:secretbox:v1:{key}:").starts_with(prefix) == (mode == "find"));
         let names: String = others.clone().map(|(key, _)| format!("shop/{key}\n")).collect();
         done(format!("{}\n{names}", others.count()))
     }

@@ -50,8 +50,15 @@ scripts! {
         "action/execute/kubeadm_flushed.sh",
         "action/settings/settings_control_plane.sh";
     Cordon "cordon": "action/drain/cordon.sh";
-    EncryptedObjects "encrypted-objects": "cluster/state/etcd_access.sh", "action/encryption/execute/objects.sh";
-    EtcdDrill "etcd-drill": "host/remove.sh", "action/execute/etcd_util.sh", "action/backup/drill.sh";
+    EncryptedObjects "encrypted-objects":
+        "cluster/state/etcd_access.sh",
+        "cluster/state/api_flags.sh",
+        "action/encryption/execute/objects.sh";
+    EtcdDrill "etcd-drill":
+        "host/remove.sh",
+        "cluster/state/api_flags.sh",
+        "action/execute/etcd_util.sh",
+        "action/backup/drill.sh";
     EtcdDrillSpace "etcd-drill-space": "action/backup/drill_space.sh";
     EtcdMember "etcd-member": "cluster/state/etcd_access.sh", "action/etcd/etcd_member.sh";
     EtcdPlace "etcd-place": "host/remove.sh", "action/execute/copy_tree.sh", "action/restore/etcd_place.sh";
@@ -126,6 +133,7 @@ scripts! {
     Snapshot "snapshot": "host/remove.sh", "cluster/state/etcd_access.sh", "action/upgrade/snapshot.sh";
     StaticPodRecreate "static-pod-recreate": "host/remove.sh", "action/renewal/recreate_static_pod.sh";
     StaticPodRestart "static-pod-restart": "action/execute/restart.sh";
+    StoredResources "stored-resources": "action/encryption/execute/resources.sh";
     Swapoff "swapoff": "action/system/swapoff.sh";
     Sysctl "sysctl": "action/system/sysctl.sh";
     SystemPods "system-pods": "action/gate/system_pods.sh";

@@ -1,10 +1,12 @@
 //! Plans the replacement of the key with which the API servers encrypt Secrets in etcd.
 
+use std::collections::BTreeSet;
+
 use super::key_checks::{refuse_others, refuse_unhealthy};
 use crate::action::encryption::execute::read_keys;
 use crate::action::execute::Context;
 use crate::backup::Backup;
-use crate::cluster::encryption::{EncryptionConfig, missing_keys};
+use crate::cluster::encryption::{EncryptionConfig, Readers};
 use crate::cluster::facts::Facts;
 use crate::cluster::rotation::ENCRYPTION_KEY;
 use crate::cluster::state::etcd_probe;
@@ -69,7 +71,11 @@ pub fn refuse_other_keys(inv: &Inventory, backup: &Backup) -> Result<()> {
     let Some((_, before)) = backup.files.iter().find(|(path, _)| *path == file.path) else { return Ok(()) };
     let before = SecretText::from(String::from_utf8_lossy(before).into_owned());
     let now = file.content.as_ref().map_or("", SecretText::expose);
-    let missing = missing_keys(before.expose(), now);
+    // A copy that was already damaged on the host names no keys, and must not prevent the restore.
+    let Some(before) = Readers::read(before.expose()) else { return Ok(()) };
+    let lost = before.lost_in(&Readers::read(now).unwrap_or_default(), &[]);
+    let missing: BTreeSet<&str> =
+        lost.iter().filter(|l| l.reader.prefix.is_some() || l.writes).map(|l| &*l.reader.name).collect();
     if missing.is_empty() {
         return Ok(());
     }
@@ -77,7 +83,7 @@ pub fn refuse_other_keys(inv: &Inventory, backup: &Backup) -> Result<()> {
     let place = place.display();
     Err(Error::refused(format!(
         "{place} does not have the key that encrypts the Secrets of the backup ({}); no host was changed",
-        missing.join(", ")
+        Vec::from_iter(missing).join(", ")
     ))
     .hint(format!(
         "keep a copy of {place}, and replace it by the file of the backup: `age -d -i KEYFILE BACKUP | tar -xO root{} >{place}`; after the restore, rotate the key again",

@@ -114,12 +114,17 @@ async fn encryption_key_is_rotated_and_the_next_plan_is_empty() {
     let dir = directory();
     let fake = running(dir.path()).await;
     let old = fake.world().keys_of("cp1");
+    let file = std::fs::read_to_string(dir.path().join(FILE)).unwrap();
     rotate(&fake, dir.path()).await.unwrap_or_else(|e| panic!("{}", e.report()));
     assert_ended(&fake, dir.path(), "undisturbed").await;
+    let others = std::fs::read_dir(dir.path()).unwrap().map(|file| file.unwrap().path());
+    let copies: Vec<_> = others.filter(|path| !path.ends_with(FILE)).collect();
+    assert!(copies.len() == 1 && copies[0].to_string_lossy().contains("/encryption.yaml.until-2"), "{copies:?}");
+    assert_eq!(std::fs::read_to_string(&copies[0]).unwrap(), file);
     let world = fake.world();
     let new = world.keys_of("cp1");
     assert!(new != old && PLANES.iter().all(|name| world.keys_of(name) == new));
-    // The old key is nowhere.
+    // No host has the old key.
     for (host, machine) in &world.machines {
         for (path, file) in &machine.files {
             assert!(!String::from_utf8_lossy(&file.content).contains(&old[0].1), "{host}: {path}");
@@ -287,4 +292,69 @@ async fn control_plane_that_joins_after_the_rotation_has_the_new_key() {
     need(&fake, &all, &bundle);
     apply_once(&fake, &all, &bundle).await.unwrap_or_else(|e| panic!("{}", e.report()));
     assert_ended(&fake, dir.path(), "joined").await;
+}
+
+/// Applies the inventory with a configuration that has these keys for these resources.
+async fn apply_keys(fake: &FakeCluster, dir: &Path, resources: &str, keys: &[&str]) -> Result<()> {
+    write_keys(dir, resources, keys);
+    let inv = inventory(dir);
+    apply_once(fake, &inv, &bundle(&inv)).await.map(drop)
+}
+
+fn write_keys(dir: &Path, resources: &str, keys: &[&str]) {
+    let keys: Vec<String> = keys.iter().map(|key| format!("{{name: {key}, secret: {key}}}")).collect();
+    let text = format!(
+        "resources:\n- resources: [{resources}]\n  providers: [{{secretbox: {{keys: [{}]}}}}]\n",
+        keys.join(", ")
+    );
+    std::fs::write(dir.join(FILE), text).unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn key_in_the_second_place_is_removed_only_when_no_object_needs_it() {
+    for resources in ["secrets", "'*.*'"] {
+        let dir = directory();
+        write_keys(dir.path(), resources, &["a", "b"]);
+        let fake = running(dir.path()).await;
+        apply_keys(&fake, dir.path(), resources, &["b", "a"]).await.unwrap();
+        let error = apply_keys(&fake, dir.path(), resources, &["b"]).await.unwrap_err().report();
+        assert!(error.contains("can be read only with `a`") && error.contains("shop/a"), "{error}");
+        assert_sound(&fake, "refused");
+        // The command of the hint writes all objects again.
+        fake.world().values.keys.retain(|(name, _)| name == "b");
+        apply_keys(&fake, dir.path(), resources, &["b"]).await.unwrap();
+        assert_eq!(fake.world().keys_of("cp3").len(), 1);
+        assert_sound(&fake, "removed");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn key_is_not_removed_from_one_of_its_resources_or_while_the_current_file_is_unreadable() {
+    let dir = directory();
+    write_keys(dir.path(), "secrets, configmaps", &["a"]);
+    let fake = running(dir.path()).await;
+    let path = inventory(dir.path()).encryption_file().unwrap().host_path();
+    let error = apply_keys(&fake, dir.path(), "secrets", &["a"]).await.unwrap_err().report();
+    assert!(error.contains("the key `a` encrypts configmaps"), "{error}");
+    fake.world().values.checked = false;
+    fake.world().machines.get_mut("cp1").unwrap().write(&path, b"", 0o600, 1);
+    let error = apply_keys(&fake, dir.path(), "secrets, configmaps", &["b"]).await.unwrap_err().report();
+    assert!(error.contains(&format!("copy {path} from another control plane")), "{error}");
+    let whole = fake.world().machines["cp2"].text(&path);
+    fake.world().machines.get_mut("cp1").unwrap().write(&path, whole.as_bytes(), 0o600, 1);
+    apply_keys(&fake, dir.path(), "secrets, configmaps", &["a", "b"]).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn recorded_proof_does_not_remove_a_key_that_an_object_needs() {
+    let dir = directory();
+    let fake = running(dir.path()).await;
+    fake.world().values.refused = true;
+    rotate(&fake, dir.path()).await.unwrap_err();
+    fake.world().values.refused = false;
+    fake.world().machines.get_mut("cp1").unwrap().write(&format!("{DIR}/cluster"), b"encrypted\n", 0o600, 1);
+    let error = rotate(&fake, dir.path()).await.unwrap_err().report();
+    assert!(error.contains("the old key was not removed"), "{error}");
+    rotate(&fake, dir.path()).await.unwrap();
+    assert_ended(&fake, dir.path(), "continued").await;
 }

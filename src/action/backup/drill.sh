@@ -67,14 +67,14 @@ ask() {
         2>>errors
 }
 until=$(($(date +%s) + 300))
-until [ -S client:1 ] && all=$(ask /registry/); do
+until [ -S client:1 ] && all=$(ask "$(etcd_prefix)/"); do
     # Not the command line: it is empty while the process starts another program.
     grep -qs '^State:[[:space:]]*[RSDT]' "/proc/$etcd/status" && [ "$(date +%s)" -lt $until ] ||
         { tail -qn 9 log errors >&2 2>/dev/null; fail "etcd did not start from the snapshot: $(tail -n 1 log)"; }
     sleep 0.5
 done
 found=$(number revision "$all") keys=$(number count "$all")
-namespaces=$(number count "$(ask /registry/namespaces/)")
+namespaces=$(number count "$(ask "$(etcd_prefix)/namespaces/")")
 # A compaction removes the last revision from the snapshot when it deleted a key. etcd remembers its number.
 [ "${found:-0}" -ge "$revision" ] || fail "etcd has revision ${found:-0} after the restore, the snapshot has $revision"
 # The snapshot counts earlier revisions of a key too.

@@ -8,9 +8,7 @@ use ring::rand::{SecureRandom as _, SystemRandom};
 use secrecy::zeroize::Zeroizing;
 use secrecy::{ExposeSecret as _, SecretString};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use serde_json::Value;
 
-use crate::core::Digest;
 use crate::core::error::{Error, Result};
 use crate::core::secret::SecretText;
 
@@ -220,55 +218,11 @@ impl Provider {
     }
 }
 
-/// A key in any `EncryptionConfiguration`.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Known {
-    provider: String,
-    name: String,
-    digest: Digest,
-}
-
-/// All keys, and those with which an API server writes.
-fn known(text: &str) -> (BTreeSet<Known>, BTreeSet<Known>) {
-    let config: Value = serde_yaml_ng::from_str(text).unwrap_or_default();
-    let (mut all, mut first) = (BTreeSet::new(), BTreeSet::new());
-    for group in config["resources"].as_array().into_iter().flatten() {
-        for (at, provider) in group["providers"].as_array().into_iter().flatten().enumerate() {
-            for (kind, list) in provider.as_object().into_iter().flatten() {
-                for (number, key) in list["keys"].as_array().into_iter().flatten().enumerate() {
-                    let (name, secret) = (key["name"].as_str(), key["secret"].as_str().unwrap_or_default());
-                    let known = || Known {
-                        provider: kind.clone(),
-                        name: name.unwrap_or_default().to_owned(),
-                        digest: Digest::of(secret.trim().as_bytes()),
-                    };
-                    all.insert(known());
-                    if at == 0 && number == 0 {
-                        first.insert(known());
-                    }
-                }
-            }
-        }
-    }
-    (all, first)
-}
-
-/// The names of the keys in the configuration `before` that `after` lacks.
-#[must_use]
-pub fn missing_keys(before: &str, after: &str) -> Vec<String> {
-    known(before).0.difference(&known(after).0).map(|key| key.name.clone()).collect()
-}
-
-/// The name of a key with which API servers write according to `before`, and which `after` lacks. With `after`, an API
-/// server cannot read what they have written.
-#[must_use]
-pub fn written_key_missing(before: &str, after: &str) -> Option<String> {
-    known(before).1.difference(&known(after).0).map(|key| key.name.clone()).next()
-}
-
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "a test")]
 mod tests {
+    use serde_json::Value;
+
     use super::*;
 
     fn read(text: &str) -> Result<EncryptionConfig> {
@@ -329,20 +283,5 @@ mod tests {
             let error = read(&text(resource, providers)).err().unwrap().report();
             assert!(error.contains(why) && !error.contains("cHJv"), "{providers}: {error}");
         }
-    }
-
-    #[test]
-    fn missing_key_that_encrypts_stored_data_is_reported() {
-        let text = |config: &EncryptionConfig| config.text().unwrap().expose().to_owned();
-        let old = EncryptionConfig::for_secrets().unwrap();
-        let new = old.with_new_keys("2027-01-31").unwrap();
-        let both = new.followed_by(&old);
-        assert_eq!(written_key_missing(&text(&old), &text(&new)).as_deref(), Some("first"));
-        assert_eq!(written_key_missing(&text(&old), "").as_deref(), Some("first"));
-        assert_eq!(written_key_missing(&text(&both), &text(&new)), None);
-        assert_eq!(missing_keys(&text(&both), &text(&new)), ["first"]);
-        // Another key with the same name.
-        let other = EncryptionConfig::for_secrets().unwrap();
-        assert_eq!(missing_keys(&text(&old), &text(&other)), ["first"]);
     }
 }

@@ -3,9 +3,11 @@
 mod changes;
 mod config;
 mod mark;
+mod readers;
 mod state;
 
 pub use changes::{Change, KeyState, Keys, Record, changes};
-pub use config::{Encrypted, EncryptionConfig, missing_keys, written_key_missing};
+pub use config::{Encrypted, EncryptionConfig};
 pub use mark::Mark;
+pub use readers::{Lost, Reader, Readers};
 pub use state::{Configs, HostAnswers, classify, encryption_probes, host_answers, with_host_path};

@@ -4,19 +4,20 @@ use std::collections::BTreeSet;
 
 use time::OffsetDateTime;
 
-use super::read::{ClusterKeys, file_of, manifest, mounted, read_keys};
+use super::read::{ClusterKeys, file_of, mounted, read_keys};
+use super::scan::all_have_new_key;
 use crate::action::execute::{Context, content};
 use crate::action::upgrade::execute::{store_configuration, stored_configuration};
 use crate::action::{ControlPlaneSettings, Notes, RemoveOtherFiles, files, settings};
-use crate::cluster::encryption::{Configs, EncryptionConfig, Keys, Mark, with_host_path, written_key_missing};
+use crate::cluster::encryption::{Configs, EncryptionConfig, Keys, Mark, with_host_path};
 use crate::cluster::kubeadm;
 use crate::cluster::kubeadm::{images_in, settings_documents};
-use crate::core::error::{Error, Result};
+use crate::core::error::{Context as _, Error, Kind, Result};
 use crate::core::node_paths::{COMPONENT_FILES, KEY_ROTATION};
 use crate::core::secret::SecretText;
 use crate::core::write_private;
 use crate::host::{Command, Script};
-use crate::inventory::ComponentFile;
+use crate::inventory::{ComponentFile, Inventory};
 
 const AGAIN: &str = "run the same command again: it continues";
 
@@ -64,11 +65,14 @@ fn new_configs(configs: &Configs) -> Result<Configs> {
 pub(crate) async fn use_keys(ctx: &Context, host: &str, keys: Keys, notes: Notes<'_>) -> Result<()> {
     let found = read_keys(ctx).await?;
     ready_for(&found, keys).map_err(|e| e.hint(AGAIN))?;
+    // The record of the proof may be old, so the old key is removed only right after a scan.
+    let scan = if keys == Keys::New { all_have_new_key(ctx, host, config_of(&found, keys)?).await } else { Ok(()) };
     // Until this change, the API server may have written with the old key, so the earlier proof does not count any more.
-    let proved = found.seen.iter().filter(|(_, seen)| keys != Keys::New && seen.cluster.is_some());
-    for (plane, _) in proved {
+    let void = keys != Keys::New || scan.as_ref().is_err_and(|e| e.kind() == Kind::Failed);
+    for (plane, _) in found.seen.iter().filter(|(_, seen)| void && seen.cluster.is_some()) {
         files::execute::remove(ctx, plane, &format!("{KEY_ROTATION}/cluster")).await?;
     }
+    scan?;
     let inv = ctx.inventory.with_encryption(config_of(&found, keys)?);
     let file = file_of(&inv)?;
     if let Some(text) = &file.content {
@@ -118,6 +122,7 @@ pub(crate) async fn save(ctx: &Context, host: &str) -> Result<()> {
     if let Some(text) = with_host_path(&stored, &file.path, &file.host_path())? {
         store_configuration(ctx, host, &text, "write the cluster's kubeadm configuration").await?;
     }
+    keep_copy(&inv, config_of(&found, Keys::Old)?)?;
     let path = inv.source_of(file);
     // A symbolic link stays one.
     let path = std::fs::canonicalize(&path).unwrap_or(path);
@@ -127,10 +132,38 @@ pub(crate) async fn save(ctx: &Context, host: &str) -> Result<()> {
     record(ctx, host, Mark::Saved).await
 }
 
+/// Keeps the old configuration beside the file with the key, as `FILE.until-DAY`, unless such a copy exists.
+fn keep_copy(inv: &Inventory, old: &SecretText) -> Result<()> {
+    let path = inv.source_of(file_of(inv)?);
+    let path = std::fs::canonicalize(&path).unwrap_or(path);
+    let start = format!("{}.until-", path.file_name().unwrap_or_default().display());
+    let dir = path.parent().unwrap_or(&inv.dir);
+    let mut files = std::fs::read_dir(dir).context(|| format!("failed to list {}", dir.display()))?.flatten();
+    let is_copy = |file: std::fs::DirEntry| {
+        file.file_name().to_string_lossy().starts_with(&start)
+            && std::fs::read_to_string(file.path()).is_ok_and(|text| SecretText::from(text).expose() == old.expose())
+    };
+    if files.any(is_copy) {
+        return Ok(());
+    }
+    let name = format!("{start}{}", OffsetDateTime::now_utc().date());
+    let (mut copy, mut number) = (dir.join(&name), 1);
+    while copy.exists() {
+        number += 1;
+        copy = dir.join(format!("{name}-{number}"));
+    }
+    write_private(&copy, old.expose().as_bytes()).map_err(|e| {
+        e.hint("the old key was not deleted: make the directory writable, then run the same command again")
+    })
+}
+
 /// Removes the old key from a control plane: the files that no component reads, and the state of the rotation.
 pub(crate) async fn remove(ctx: &Context, host: &str) -> Result<()> {
     let inv = &ctx.inventory;
     let file = file_of(inv)?;
+    if let Some(old) = content(ctx, host, &format!("{KEY_ROTATION}/{}", Keys::Old.word())).await? {
+        keep_copy(inv, &old.into())?;
+    }
     let read = mounted(ctx, host, &file.path).await?;
     let others = inv.components().into_iter().flat_map(|(_, _, component)| &component.files);
     let mut keep: BTreeSet<String> = others.filter(|other| other.path != file.path).map(ComponentFile::id).collect();
@@ -144,34 +177,4 @@ pub(crate) async fn remove(ctx: &Context, host: &str) -> Result<()> {
     ctx.must(host, Command::script(Script::RemoveTree, &[KEY_ROTATION]), "remove the files of the rotation")
         .await
         .map(drop)
-}
-
-/// Refuses new settings with which an API server could not read the Secrets that it has written. The key was rotated with
-/// another copy of the inventory, or somebody removed it.
-pub(crate) async fn refuse_lost_key(ctx: &Context, host: &str) -> Result<()> {
-    const ARGUMENT: &str = "--encryption-provider-config=";
-    let manifest = manifest(ctx, host).await?;
-    let Some(path) = manifest.lines().find_map(|line| line.trim().trim_start_matches("- ").strip_prefix(ARGUMENT))
-    else {
-        return Ok(());
-    };
-    let inv = &ctx.inventory;
-    let file = inv.encryption_file();
-    if file.is_none() && inv.apiserver.extra_args.contains_key(ARGUMENT.trim_matches(['-', '='])) {
-        // The site itself copies the file to the control planes.
-        return Ok(());
-    }
-    let on_host = mounted(ctx, host, path).await?;
-    let before = SecretText::from(content(ctx, host, &on_host).await?.unwrap_or_default());
-    let after = file.and_then(|file| file.content.as_ref()).map_or("", SecretText::expose);
-    let Some(name) = written_key_missing(before.expose(), after) else { return Ok(()) };
-    let place = file.map_or("the inventory".into(), |file| inv.source_of(file).display().to_string());
-    Err(Error::refused(format!(
-        "the key `{name}` encrypts Secrets in etcd, and {place} does not have it; the control plane was not changed"
-    ))
-    .on(host)
-    .hint(format!(
-        "if the key was rotated with another copy of the inventory, copy its file to {place}, or {on_host} of {host}"
-    ))
-    .hint("to stop the encryption, first put `identity` into the first place, apply, and write all Secrets again"))
 }

@@ -1,36 +1,85 @@
-# Encrypts the objects of $1 (secrets or configmaps) again whose value in etcd does not begin with $2. With $3 = check it only
-# looks for them. Prints their number and the first names, NAMESPACE/NAME. What the objects contain is never printed, and never
-# leaves this host. $a (etcd_access.sh) has the arguments for etcd.
-export KUBECONFIG=/etc/kubernetes/admin.conf
-resource=$1 prefix=$2
+# Searches etcd for objects of the resource $1, like secrets or widgets.example.com. $3 is one of:
+#   check      objects whose value does not begin with $2
+#   encrypt    the same, after they were written again
+#   find       objects whose value begins with $2
+# Prints their number and the first names, NAMESPACE/NAME. What the objects contain is never printed, and never leaves this
+# host. $a (etcd_access.sh) has the arguments for etcd.
+export KUBECONFIG=/etc/kubernetes/admin.conf LC_ALL=C
+resource=$1 mode=$3
+export START="\"Value\" : \"$2"
 set -f
 umask 077
-mkdir -p /run/provision && left=$(mktemp /run/provision/objects.XXXXXX) || exit 1
-trap 'rm -f "$left"' EXIT
+mkdir -p /run/provision && t=$(mktemp -d /run/provision/objects.XXXXXX) || exit 1
+trap 'rm -rf "$t"' EXIT
 trap 'exit 1' HUP INT TERM
-# The objects of one page, from the key $1 on: "other KEY" for a value with another beginning; at last "more KEY" or "end".
+plural=${resource%%.*}
+group=${resource#"$plural"}
+group=${group#.}
+# The etcd of the API server, which may be another one for this resource: GROUP/RESOURCE#URL;URL.
+servers=$(api_flag etcd-servers-overrides | tr , '\n' | sed -n "s|^$group/$plural#||p" | tail -n 1 | tr ';' ,)
+ca=$(api_flag etcd-cafile | tail -n 1) cert=$(api_flag etcd-certfile | tail -n 1) key=$(api_flag etcd-keyfile | tail -n 1)
+if [ -s "$ca" ] && [ -s "$cert" ] && [ -s "$key" ]; then
+    a="--endpoints ${servers:-$(api_flag etcd-servers | paste -sd, -)} --cacert $ca --cert $cert --key $key"
+elif [ -n "$servers" ]; then
+    a="--endpoints $servers ${a#--endpoints * }"
+fi
+# The resources that etcd has under another name (SpecialDefaultResourcePrefixes of kube-apiserver).
+case $resource in
+services) stored=services/specs ;;
+endpoints) stored=services/endpoints ;;
+nodes) stored=minions ;;
+replicationcontrollers) stored=controllers ;;
+ingresses.networking.k8s.io) stored=ingress ;;
+*) stored=$plural ;;
+esac
+# The objects below $PLACE of one page, from the key $1 on: "with NAME" or "without NAME", by the beginning of the value; at
+# last "more NAME" or "end".
 page() {
-    etcdctl $a get "$1" "/registry/${resource}0" --limit=100 -w fields | sed -n \
-        -e '/^"Key" : "/{s/^"Key" : "\(.*\)"$/\1/;h;d;}' \
-        -e "/^\"Value\" : \"$prefix/d" \
-        -e '/^"Value" : /{g;s/^/other /;p;d;}' \
-        -e '/^"More" : true/{g;s/^/more /;p;d;}' \
-        -e '/^"More" : false/{s/.*/end/;p;}'
+    etcdctl $a get "$1" "${PLACE}0" --limit=100 -w fields | awk '
+        /^"Key" : "/ { name = substr($0, length(ENVIRON["PLACE"]) + 11); sub(/"$/, "", name) }
+        /^"Value" : / { print (index($0, ENVIRON["START"]) == 1 ? "with " : "without ") name }
+        /^"More" : true/ { print "more " name }
+        /^"More" : false/ { print "end" }'
 }
-scan() {
-    from=/registry/$resource/
-    : >"$left"
+# Writes the objects below $1 to $t/stored.
+read_place() {
+    export PLACE="$1"
+    from=$1/
+    : >"$t/stored"
     while :; do
-        found=$(page "$from")
-        printf '%s\n' "$found" | sed -n "s,^other /registry/$resource/,,p" >>"$left"
-        last=$(printf '%s\n' "$found" | tail -n 1)
+        page "$from" >"$t/page" && cat "$t/page" >>"$t/stored" || return 1
+        last=$(tail -n 1 "$t/page")
         case $last in
         end) return 0 ;;
         # No name has a character before "-", so this is the place right after the last key.
-        "more "*) from="${last#more }!" ;;
+        "more "*) from="$1/${last#more }!" ;;
         *) echo "etcd did not list all $resource" >&2; return 1 ;;
         esac
     done
+}
+# Writes the names that the API lists to the file $1. A table has no content of objects.
+listed() {
+    kubectl get "$resource" --all-namespaces -o wide --request-timeout=300s >"$t/table" 2>"$t/said" ||
+        { cat "$t/said" >&2; echo "the API did not list all $resource" >&2; return 1; }
+    # The table of events has their names only in its wide form, as the last column.
+    awk 'NR == 1 { spaces = $1 == "NAMESPACE"; last = $NF == "NAME"; next }
+        { print (spaces ? $1 "/" : "") $(last ? NF : 1 + spaces) }' "$t/table" >"$1"
+}
+# A scan counts only when it saw every object that the API listed both before and after it.
+scan() {
+    for attempt in 1 2; do
+        for place in "$stored" ${group:+"$group/$plural"}; do
+            listed "$t/before" && read_place "$(etcd_prefix)/$place" && listed "$t/after" || return 1
+            sed -n 's/^with\(out\)\{0,1\} //p' "$t/stored" >"$t/seen"
+            awk 'FILENAME == ARGV[1] { seen[$0]; next } FILENAME == ARGV[2] { before[$0]; next } $0 in before && !($0 in seen)' \
+                "$t/seen" "$t/before" "$t/after" >"$t/missed" || return 1
+            [ ! -s "$t/missed" ] || continue
+            if [ "$mode" = find ]; then sed -n 's/^with //p' "$t/stored"; else sed -n 's/^without //p' "$t/stored"; fi >"$t/left"
+            return
+        done
+    done
+    echo "the API lists $(wc -l <"$t/after") $resource, but etcd lacks $(wc -l <"$t/missed") of them below $PLACE/, so their keys are unknown" >&2
+    return 1
 }
 # Writes $names of the namespace $space as they are. One that changed or ended meanwhile fails, which is no error: the next
 # scan shows whether it is still there with another key.
@@ -44,8 +93,8 @@ again() {
 round=0
 while :; do
     scan || exit 1
-    count=$(wc -l <"$left")
-    if [ "$count" = 0 ] || [ "$3" = check ] || [ $round = 6 ]; then break; fi
+    count=$(wc -l <"$t/left")
+    if [ "$count" = 0 ] || [ "$mode" != encrypt ] || [ $round = 6 ]; then break; fi
     [ $round = 0 ] || sleep 2
     round=$((round + 1))
     space='' names='' n=0
@@ -53,8 +102,8 @@ while :; do
         case $in$name in *[!a-z0-9.-]* | -*) continue ;; esac
         if [ "$in" != "$space" ] || [ $n = 20 ]; then again; fi
         space=$in names="$names $name" n=$((n + 1))
-    done <"$left"
+    done <"$t/left"
     again
 done
 echo "$count"
-head -n 10 "$left" | cut -c1-300
+head -n 10 "$t/left" | cut -c1-300
