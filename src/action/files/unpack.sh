@@ -8,7 +8,8 @@ gzip -dc <"$b" >"$t/all" || exit 1
 at=0 programs=''
 while size=$(dd if="$t/all" bs=1 skip=$((at + 124)) count=12 2>/dev/null | tr -cd 0-7) && [ -n "$size" ]; do
     size=$((0$size))
-    tail -c +$((at + 513)) "$t/all" 2>/dev/null | head -c "$size" >"$t/entry" && h=$(sha256 "$t/entry") || exit 1
+    # dd only moves the position in the file. With a pipe, the tail of uutils aborts when head ends.
+    { dd bs=512 skip=$((at / 512 + 1)) count=0 2>/dev/null && head -c "$size"; } <"$t/all" >"$t/entry" && h=$(sha256 "$t/entry") || exit 1
     case " $* " in *" $h "*) mv -f "$t/entry" "$t/$h" || exit 1 ;; esac
     at=$((at + 512 + (size + 511) / 512 * 512))
 done
