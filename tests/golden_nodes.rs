@@ -7,6 +7,7 @@ use std::process::{Command, Stdio};
 use provision::cluster::kubeadm::{
     ClusterImages, Discovery, init_documents, join_document, upload_certs_document, with_discovery,
 };
+use provision::cluster::state::network::{before_kubelet, routes_unit};
 use provision::cluster::state::node_metrics;
 use provision::cluster::state::template::{self, Mirror};
 use provision::inventory::{Inventory, Node, parse};
@@ -155,11 +156,8 @@ fn systemd_units_and_small_files_match_their_snapshots() {
     insta::assert_snapshot!("kubelet-dropin-private", template::kubelet_dropin(true).unwrap());
     insta::assert_snapshot!("sysctl", template::sysctl_conf(&SYSCTLS).unwrap());
     insta::assert_snapshot!("modules", template::modules_conf(&["br_netfilter", "overlay"]).unwrap());
-    let routes = [
-        ("10.244.1.0/24".parse().unwrap(), "10.0.0.12".parse().unwrap()),
-        ("fd00:1::/64".parse().unwrap(), "fd00::2".parse().unwrap()),
-    ];
-    insta::assert_snapshot!("pod-routes", template::routes_unit(&routes).unwrap());
+    insta::assert_snapshot!("pod-routes", routes_unit().unwrap());
+    insta::assert_snapshot!("before-kubelet", before_kubelet(true).unwrap());
     let inv = sample("dual-stack.toml", "1.36.2");
     let shares = ["10.244.3.0/24".parse().unwrap(), "fd00:244:0:3::/64".parse().unwrap()];
     insta::assert_snapshot!("conflist-dual-stack", template::cni_conflist(&inv, &shares).unwrap());

@@ -169,6 +169,7 @@ fn node_metrics_report_certificates_versions_etcd_and_backups() {
 
 fn status() -> Status {
     let host = |name: &str, role, certificates| HostRow {
+        faults: Vec::new(),
         name: name.into(),
         address: "192.0.2.1".into(),
         role,

@@ -9,6 +9,7 @@ mod certificates;
 mod control_plane;
 mod dns;
 mod drain;
+mod effects;
 pub mod encryption;
 mod etcd;
 pub mod execute;
@@ -45,6 +46,7 @@ pub use certificates::{CreateKeys, PlaceCertificates, ShareServiceAccounts};
 pub use control_plane::{RestartPods, WaitControlPlane, WaitStaticPods};
 pub use dns::SpreadDns;
 pub use drain::{Cordon, Drain, Evacuate, Uncordon};
+pub use effects::CheckNode;
 pub use encryption::{
     CheckEncryption, EncryptObjects, RemoveEncryptionKey, SaveEncryptionKey, StoreEncryptionKeys, UseEncryptionKeys,
 };
@@ -54,7 +56,7 @@ pub use files::{
     InstallBlob, PutBlob, RemoveFile, RemoveOtherFiles, UnpackBlob, UnpackMember, WriteBlock, WriteFile,
     WriteSecretFile,
 };
-pub use firewall::{FIREWALL_UNIT, LoadFirewall, RemoveFirewall};
+pub use firewall::{FIREWALL_UNIT, LoadFirewall, OpenFirewall, RemoveFirewall};
 pub use gate::Gate;
 pub use images::ImportImage;
 pub use join::{KubeadmInit, KubeadmJoin};
@@ -143,6 +145,7 @@ actions! {
     Unit: RestartsService, Repeat;
     LoadFirewall: Quiet, Repeat;
     RemoveFirewall: Quiet, Repeat;
+    OpenFirewall: Quiet, Repeat;
     ImportImage: Quiet, Repeat;
     RegistryIdentity: Quiet, Repeat;
     RegistryTrust: Quiet, Repeat;
@@ -162,6 +165,7 @@ actions! {
     WaitEtcdMembers: None, Repeat;
     SpreadDns: MovesPods, Repeat;
     TestPodNetwork: None, Repeat;
+    CheckNode: None, Repeat;
     ApplyManifest: Quiet, Repeat;
     HelmRelease: Quiet, Repeat;
     UninstallRelease: RemovesRelease, Repeat;

@@ -22,6 +22,12 @@ pub struct TestPodNetwork {
     /// Whether to test also that a network policy blocks the requests.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub policies: bool,
+    /// Whether the test pods also connect to their Service by its name.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dns: bool,
+    /// Servers outside the cluster to which the test pods connect, as `HOST:PORT`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub outside: Vec<String>,
     /// The timeout in seconds.
     pub timeout_s: u64,
 }

@@ -18,10 +18,10 @@ use crate::inventory::Inventory;
 use crate::ops::{Hosts, inventory_digest};
 use crate::plan::Observations;
 use crate::report::Format;
-use crate::status::{LastOperation, Status, StatusInput, backup_probes, html, metrics, text};
+use crate::status::{LastOperation, Status, StatusInput, backup_probes, html, member_probes, metrics, text};
 
-/// Prints the status of the cluster. Returns exit code 1 when a host cannot be reached, is not a member, or is not
-/// Ready. `files` are those of the HTML page and of the metrics.
+/// Prints the status of the cluster. Returns exit code 1 when a host cannot be reached, is not a member, is not Ready,
+/// or has a fault. `files` are those of the HTML page and of the metrics.
 pub(super) async fn status(path: &Path, files: &[Option<PathBuf>; 2], global: &Global) -> Result<ExitCode> {
     let inv = load(path)?;
     let (hosts, mut errors) = connect_some(&inv.machines(), global).await;
@@ -65,9 +65,9 @@ pub(super) async fn status(path: &Path, files: &[Option<PathBuf>; 2], global: &G
     Ok(if status.healthy { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// Probes the health of each control plane, and through one of them also the endpoint and etcd.
+/// Probes the members and the health of each control plane, and through one of them also the endpoint and etcd.
 async fn health(inv: &Inventory, hosts: &Hosts, facts: &Facts, concurrency: usize) -> Result<Observations> {
-    let mut asked: std::collections::BTreeMap<String, Vec<_>> = std::collections::BTreeMap::new();
+    let mut asked = member_probes(inv, facts);
     for node in inv.control_planes() {
         let probes = asked.entry(node.name).or_default();
         probes.push(control_plane_probe(&node.address.to_string()));

@@ -14,6 +14,18 @@ pub const POD_NETWORK_FILE: &str = "/etc/provision/pod-network";
 pub const BEFORE_RESTORE: &str = "/var/lib/provision/before-restore-";
 /// The CNI configuration that provision writes on a node for the plugin `bridge`.
 pub const CNI_CONF: &str = "/etc/cni/net.d/10-provision.conflist";
+/// The routes and the other network settings that a node keeps.
+pub const NETWORK_CONF: &str = "/etc/provision/network.conf";
+/// The program that keeps what [`NETWORK_CONF`] lists.
+pub const NETWORK_PROGRAM: &str = "/usr/local/bin/provision-network";
+/// The settings of provision for NetworkManager.
+pub const NETWORK_MANAGER_DROP_IN: &str = "/etc/NetworkManager/conf.d/90-provision.conf";
+/// The settings of provision for systemd-networkd.
+pub const NETWORKD_DROP_IN: &str = "/etc/systemd/networkd.conf.d/90-provision.conf";
+/// The drop-in that restores the settings of the host before each start of the kubelet.
+pub const BEFORE_KUBELET: &str = "/etc/systemd/system/kubelet.service.d/20-provision.conf";
+/// The kernel settings of provision.
+pub const SYSCTL_FILE: &str = "/etc/sysctl.d/90-provision.conf";
 /// The path of containerd's configuration.
 pub const CONTAINERD_CONFIG: &str = "/etc/containerd/config.toml";
 /// The directory of kubeadm's files.

@@ -191,7 +191,7 @@ impl World {
                 | Script::Rollback,
                 _,
             ) => self.upgrade_script(name, script, args, now, half),
-            (Script::TestPodNetwork, [_, _, count]) => {
+            (Script::TestPodNetwork, [_, _, count, ..]) => {
                 // `count` has only the nodes that the inventory lists. Others may be down.
                 let ready = self.nodes.keys().filter(|n| self.ready(n)).count();
                 let all_run = self.test_namespace && count.parse().is_ok_and(|count: usize| ready >= count);

@@ -121,6 +121,8 @@ impl World {
                 let (dir, words) = (words.next().unwrap_or_default(), words.collect::<Vec<_>>());
                 Ok(self.not_placed(name, dir, &words))
             }
+            Query::NetworkPrograms => Ok("passes-pods\n".into()),
+            Query::Effects => Ok(self.effects(name, args)),
             Query::FirewallTable => Ok(self.firewall_table(name, arg)),
             Query::TokenPods => self.through_admin(name).map(|()| self.token_pods.clone()),
             Query::Release => self.release_json(name, arg, words.next().unwrap_or_default()),
@@ -148,6 +150,17 @@ impl World {
         if self.api_answers(name) { Ok(()) } else { Err("connection refused".into()) }
     }
 
+    /// The effects that hold. Packets are not simulated.
+    fn effects(&self, name: &str, effects: &[String]) -> String {
+        let Some(m) = self.machines.get(name) else { return String::new() };
+        let holds = |effect: &&String| match effect.split_once(' ') {
+            Some(("sysctl", key)) => m.sysctls.get(&key.replace('/', ".")).is_some_and(|value| value == "1"),
+            Some(("writable", _)) => !m.read_only,
+            _ => *effect != "containerd" || m.runs("containerd.service"),
+        };
+        effects.iter().filter(holds).map(|effect| format!("{effect}\n")).collect()
+    }
+
     fn module(&self, name: &str, module: &str) -> String {
         let loaded = self.machines.get(name).is_some_and(|m| m.modules.contains(module));
         if loaded { "present\n" } else { "loadable\n" }.into()
@@ -156,8 +169,10 @@ impl World {
     fn facts(&self, name: &str) -> String {
         let Some(m) = self.machines.get(name) else { return String::new() };
         let bridge = if m.modules.contains("br_netfilter") { "yes" } else { "no" };
-        let modules: String =
-            ["overlay", "br_netfilter"].iter().map(|k| format!("module.{k}={}", self.module(name, k))).collect();
+        let modules: String = ["overlay", "br_netfilter", "nf_conntrack"]
+            .iter()
+            .map(|k| format!("module.{k}={}", self.module(name, k)))
+            .collect();
         let inotify: String = m
             .sysctls
             .iter()

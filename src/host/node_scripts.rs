@@ -130,6 +130,7 @@ scripts! {
         "action/selinux/set_selinux.sh";
     SettingsBack "settings-back": "action/settings/static_pod_tasks.sh", "action/settings/settings_back.sh";
     SignCertificates "sign-certificates": "action/execute/program.sh";
+    SiteFirewall "site-firewall": "cluster/state/site_firewall_common.sh", "action/firewall/site_firewall.sh";
     Snapshot "snapshot": "host/remove.sh", "cluster/state/etcd_access.sh", "action/upgrade/snapshot.sh";
     StaticPodRecreate "static-pod-recreate": "host/remove.sh", "action/renewal/recreate_static_pod.sh";
     StaticPodRestart "static-pod-restart": "action/execute/restart.sh";
@@ -148,6 +149,7 @@ scripts! {
         "action/reset/data_dirs.sh",
         "action/reset/shared_files.sh",
         "cluster/state/selinux_common.sh",
+        "cluster/state/site_firewall_common.sh",
         "action/reset/iptables.sh",
         "action/selinux/selinux_config.sh",
         "action/reset/uninstall.sh";
@@ -170,6 +172,7 @@ scripts! {
     Configz "configz": "cluster/state/configz.sh";
     ControlPlane "control-plane": "cluster/state/control_plane.sh";
     Dns "dns": "cluster/state/dns.sh";
+    Effects "effects": "cluster/state/effects.sh";
     Etcd "etcd": "cluster/state/etcd_access.sh", "cluster/state/etcd.sh";
     EtcdHost "etcd-host": "cluster/state/etcd_host.sh";
     EtcdQuorum "etcd-quorum": "cluster/state/etcd_access.sh", "cluster/state/etcd_quorum.sh";
@@ -184,6 +187,7 @@ scripts! {
     Manifest "manifest": "cluster/state/manifest.sh";
     Module "module": "cluster/state/module_state.sh", "cluster/state/module.sh";
     Namespace "namespace": "cluster/state/namespace.sh";
+    NetworkPrograms "network-programs": "cluster/state/network_programs.sh";
     NodeKeys "node-keys": "cluster/state/node_keys.sh";
     NodeState "node-state": "cluster/state/node_state.sh";
     Nodes "nodes": "cluster/state/nodes.sh";
@@ -200,6 +204,7 @@ scripts! {
     Runtimes "runtimes": "cluster/state/other_runtimes.sh", "cluster/state/runtimes.sh";
     Selinux "selinux": "cluster/state/selinux_common.sh", "cluster/state/selinux.sh";
     Serving "serving": "cluster/state/serving.sh";
+    SiteFirewall "site-firewall": "cluster/state/site_firewall_common.sh", "cluster/state/site_firewall.sh";
     Snapshot "snapshot": "cluster/state/snapshot.sh";
     Starts "starts": "cluster/state/starts.sh";
     StaticPods "static-pods": "cluster/state/static_pods.sh";

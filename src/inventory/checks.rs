@@ -18,6 +18,7 @@ pub const CHECKS: &[&str] = &[
     "cloud-init",
     "swap",
     "ports",
+    "firewall",
     "reach",
     "disk",
     "memory",

@@ -57,6 +57,12 @@ impl Inventory {
         self.security.firewall.as_ref().filter(|firewall| firewall.mode == FirewallMode::Nftables)
     }
 
+    /// Whether provision adds rules to firewalld and ufw.
+    #[must_use]
+    pub fn opens_host_firewall(&self) -> bool {
+        self.security.firewall.as_ref().is_some_and(|firewall| firewall.mode == FirewallMode::Host)
+    }
+
     /// The first and the last port for NodePorts. `None` when `service-node-port-range` has another form than
     /// `FIRST-LAST`.
     #[must_use]

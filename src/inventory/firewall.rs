@@ -35,6 +35,8 @@ pub enum FirewallMode {
     Off,
     /// provision, in a table of nftables.
     Nftables,
+    /// The site, in firewalld or ufw. provision adds what the hosts and pods of the cluster need.
+    Host,
 }
 
 /// `[[security.firewall.allow]]`: connections that all hosts accept.

@@ -45,6 +45,7 @@ mod tuning;
 mod upgrade;
 mod upstream;
 mod validate;
+mod verify;
 
 pub use access::{Access, AccessRole};
 pub use backup::{Backup, UnencryptedBackup, recipient};
@@ -87,3 +88,4 @@ pub use upgrade::{Drain, Gate, GateCheck, LostPods, Share, Unfinished, Upgrade};
 pub use upstream::{SignatureScheme, UpstreamSigner};
 pub use validate::read_component;
 pub(crate) use validate::syntax::{is_dns_label, is_dns_name};
+pub use verify::{NodeCheck, Verify, host_and_port};

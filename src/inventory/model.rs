@@ -28,6 +28,7 @@ use super::sources::Sources;
 use super::ssh_config::SshFound;
 use super::trust::Trust;
 use super::upgrade::Upgrade;
+use super::verify::Verify;
 
 /// An inventory file.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -316,11 +317,15 @@ pub struct Cni {
     pub plugin: CniPlugin,
     /// The MTU of pod interfaces. Default: the plugin's own default.
     pub mtu: Option<u32>,
+    /// With "bridge": whether packets of pods leave the cluster with the address of their node. Default: true. Set it to
+    /// false where the routers of the site have routes to the pods.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub masquerade: Option<bool>,
 }
 
 impl Default for Cni {
     fn default() -> Self {
-        Self { plugin: CniPlugin::Bridge, mtu: None }
+        Self { plugin: CniPlugin::Bridge, mtu: None, masquerade: None }
     }
 }
 
@@ -413,21 +418,5 @@ impl Default for Preflight {
             free_disk_mib: 5120,
             clock_skew_ms: 2000,
         }
-    }
-}
-
-/// `[verify]`
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields, default)]
-pub struct Verify {
-    /// The image of the test pods: it must have /bin/busybox or `busybox` on PATH.
-    pub image: String,
-    /// How long nodes and pods may take to become ready, in seconds.
-    pub timeout_s: u64,
-}
-
-impl Default for Verify {
-    fn default() -> Self {
-        Self { image: "docker.io/library/busybox:1.36".into(), timeout_s: 180 }
     }
 }

@@ -7,12 +7,13 @@ use super::addon_steps::component_steps;
 use super::desired::{Desired, HostSteps, When};
 use super::input::{Input, Joined};
 use super::model::StepId;
+use super::network_steps::checks;
 use crate::action;
 use crate::action::Action;
 use crate::cluster::state::{Kubelet, Membership};
 use crate::core::PhaseId;
 use crate::core::version::KubeVersion;
-use crate::inventory::{CniPlugin, EtcdMode, Inventory, Node, Role};
+use crate::inventory::{CniPlugin, EtcdMode, Inventory, Node, NodeCheck, Role};
 
 /// The taints with which kubeadm keeps workloads off a control plane, the current name first.
 pub(super) const CONTROL_PLANE_TAINTS: [&str; 2] =
@@ -84,12 +85,7 @@ pub(super) fn cluster_steps(
             .collect();
         add(
             "pod-network".into(),
-            Action::TestPodNetwork(action::TestPodNetwork {
-                image: inv.verify.image.clone(),
-                nodes: inv.nodes().into_iter().map(|n| n.name).collect(),
-                policies: component.is_some_and(|entry| entry.network_policies),
-                timeout_s,
-            }),
+            test_pods(inv),
             "pods on all nodes must reach each other, directly and through a Service".into(),
             When::DriftOrWith(network),
         );
@@ -98,7 +94,20 @@ pub(super) fn cluster_steps(
     let mut all = renewed;
     all.extend(steps.into_steps());
     all.extend(inv.control_planes().iter().flat_map(|node| health(node, timeout_s, joined, lasts)));
+    let repairs: Vec<StepId> = all.iter().filter(|d| d.action.is_change()).map(|d| d.id.clone()).collect();
+    all.extend(checks(input, joined, &[lasts, &releases, &repairs].concat()));
     all
+}
+
+fn test_pods(inv: &Inventory) -> Action {
+    Action::TestPodNetwork(action::TestPodNetwork {
+        image: inv.verify.image.clone(),
+        nodes: inv.nodes().into_iter().map(|n| n.name).collect(),
+        policies: inv.platform.pod_network().is_some_and(|entry| entry.network_policies),
+        dns: !inv.kubeadm.skips_coredns() && !inv.verify.skip.contains(&NodeCheck::Dns),
+        outside: inv.verify.outside.clone(),
+        timeout_s: inv.verify.timeout_s,
+    })
 }
 
 /// The state differs, or the host joins in the same run.

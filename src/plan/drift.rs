@@ -9,13 +9,13 @@ use crate::cluster::facts::{Facts, HostFacts};
 use crate::cluster::kubeadm::{NodeObject, Validity, days_left, validity};
 use crate::cluster::state::{Membership, is_marked};
 use crate::core::drift::{Drift, DriftKind};
-use crate::core::node_paths::MANIFEST_DIR;
+use crate::core::node_paths::{BEFORE_KUBELET, MANIFEST_DIR};
 use crate::inventory::{EndpointMode, EtcdMode, Inventory, Node, Role};
 
 /// A certificate with fewer days left is reported, because the next change window may be further away than that.
 const CERTIFICATE_DAYS: u32 = 30;
-/// The drop-in that provision writes together with `kubelet.service`.
-const OWN_DROP_INS: [&str; 1] = ["/etc/systemd/system/kubelet.service.d/10-kubeadm.conf"];
+/// The drop-ins that provision writes together with `kubelet.service`.
+const OWN_DROP_INS: [&str; 2] = ["/etc/systemd/system/kubelet.service.d/10-kubeadm.conf", BEFORE_KUBELET];
 /// Prefixes of the taints that Kubernetes and its cloud controllers set and remove.
 const SYSTEM_TAINTS: [&str; 2] = ["node.kubernetes.io/", "node.cloudprovider.kubernetes.io/"];
 

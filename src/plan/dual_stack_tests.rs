@@ -41,11 +41,11 @@ fn content(all: &[Desired], host: &str, ending: &str) -> String {
     found.unwrap_or_else(|| panic!("no {ending} is planned for {host}"))
 }
 
-/// The routes in the unit of a host, as network and next hop.
-fn routes(unit: &str) -> BTreeSet<(IpNet, IpAddr)> {
-    let words: Vec<&str> = unit.split_whitespace().collect();
-    let vias = words.windows(3).filter(|w| w[1] == "via");
-    vias.filter_map(|w| Some((w[0].parse().ok()?, w[2].trim_end_matches('\'').parse().ok()?))).collect()
+/// The routes that a host keeps, as network and next hop or source.
+fn routes(conf: &str) -> BTreeSet<(IpNet, IpAddr)> {
+    let words: Vec<&str> = conf.split_whitespace().collect();
+    let routes = words.windows(4).filter(|w| w[0] == "route");
+    routes.filter_map(|w| Some((w[1].parse().ok()?, w[3].parse().ok()?))).collect()
 }
 
 /// The pod subnets of a host.
@@ -79,13 +79,13 @@ proptest! {
                 }
             }
             prop_assert_eq!(wanted.len(), 2 * (planes + workers - 1));
-            let planned = routes(&content(&all, &node.name, "provision-pod-routes.service"));
+            let planned = routes(&content(&all, &node.name, "network.conf"));
             let (services, pods): (BTreeSet<_>, BTreeSet<_>) =
                 planned.into_iter().partition(|(net, _)| inv.network.services.contains(net));
             prop_assert_eq!(pods, wanted);
-            prop_assert_eq!(services.len(), if planes + workers > 1 { 2 } else { 0 });
+            prop_assert_eq!(services.len(), 2);
             let is_own = |via: &IpAddr| node.addresses().any(|own| own == *via);
-            prop_assert!(services.iter().all(|(net, via)| net.addr().is_ipv4() == via.is_ipv4() && !is_own(via)));
+            prop_assert!(services.iter().all(|(net, via)| net.addr().is_ipv4() == via.is_ipv4() && is_own(via)));
             let joins = join_document(&inv, &node, node.role.is_control_plane()).unwrap_or_else(|e| panic!("{e}"));
             let both: Vec<String> = node.addresses().map(|a| a.to_string()).collect();
             prop_assert!(joins.contains(&both.join(",")), "{}", joins);

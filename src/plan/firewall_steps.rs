@@ -33,6 +33,7 @@ fn rules_id(host: &str) -> StepId {
 /// Adds the steps of one host.
 pub(super) fn firewall(input: &Input<'_>, node: &Node, steps: &mut HostSteps<'_>) -> Result<()> {
     let inv = input.inv;
+    site_firewall(input, node, steps);
     let Some(firewall) = inv.own_firewall() else {
         if input.facts.hosts.get(&node.name).is_some_and(|h| h.own_firewall) {
             let remove = Action::RemoveFirewall(action::RemoveFirewall {});
@@ -58,6 +59,17 @@ pub(super) fn firewall(input: &Input<'_>, node: &Node, steps: &mut HostSteps<'_>
     };
     steps.after(before.map(|name| rules_id(name)));
     Ok(())
+}
+
+/// Adds the step for firewalld or ufw. It closes nothing that the inventory needs, so the hosts do not take turns.
+fn site_firewall(input: &Input<'_>, node: &Node, steps: &mut HostSteps<'_>) {
+    let Some(programs) = input.facts.hosts.get(&node.name).map(|host| &host.network) else { return };
+    let firewall = programs.firewall.filter(|_| input.inv.opens_host_firewall());
+    if firewall.is_some() || programs.own_rules {
+        let rules = firewall.map(|firewall| firewall.rules(input.inv, node)).unwrap_or_default();
+        let why = if firewall.is_some() { "hosts and pods must reach the host" } else { "the site writes the rules" };
+        steps.add(PhaseId::Firewall, "site", Action::OpenFirewall(action::OpenFirewall { firewall, rules }), why);
+    }
 }
 
 /// The hosts that test connections to this one, and the ports. Control planes come first.

@@ -10,7 +10,6 @@ use super::kernel_steps::kernel;
 use super::mirrors::HostsFile;
 use super::model::StepId;
 use super::package_steps::packages;
-use super::pod_network::record_network;
 use super::registry_steps;
 use super::selinux::selinux;
 use super::serial::record;
@@ -19,16 +18,15 @@ use crate::action;
 use crate::action::{Action, UnpackMember};
 use crate::bundle::{Artifact, ArtifactKind};
 use crate::cluster::facts::{HostFacts, RUNTIME_FILES};
+use crate::cluster::state::network::before_kubelet;
 use crate::cluster::state::{Membership, template};
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::{
-    CLAIM_FILE, CNI_CONF, CONTAINERD_CONFIG, CONTAINERD_PROGRAM, CONTAINERD_UNIT, MANIFEST_DIR, REGISTRY_CA, UNIT_DIR,
+    BEFORE_KUBELET, CLAIM_FILE, CONTAINERD_CONFIG, CONTAINERD_PROGRAM, CONTAINERD_UNIT, MANIFEST_DIR, REGISTRY_CA,
+    UNIT_DIR,
 };
 use crate::core::{Digest, PhaseId};
-use crate::inventory::{Arch, CniPlugin, EndpointMode, Inventory, Node, Profile};
-
-/// The unit that sets the routes to the pods of the other nodes.
-pub const ROUTES_UNIT: &str = "provision-pod-routes.service";
+use crate::inventory::{Arch, EndpointMode, Inventory, Node, Profile};
 
 fn file(path: impl Into<String>, content: String) -> Action {
     Action::WriteFile(action::WriteFile { path: path.into(), content, mode: 0o644 })
@@ -38,6 +36,10 @@ fn file(path: impl Into<String>, content: String) -> Action {
 fn own_file(inv: &Inventory, path: impl Into<String>, content: String) -> Action {
     let mode = if inv.security.profile == Profile::Hardened { 0o600 } else { 0o644 };
     Action::WriteFile(action::WriteFile { path: path.into(), content, mode })
+}
+
+fn refuses_swap(inv: &Inventory) -> bool {
+    inv.kubelet.config.get("failSwapOn") != Some(&serde_json::Value::Bool(false))
 }
 
 /// The kubelet's unit. With `active`, provision also keeps it running, which is right only on a member.
@@ -90,7 +92,7 @@ pub(super) fn before_join(input: &Input<'_>, node: &Node, steps: &mut HostSteps<
         prepare("bundle", record, "from now on the cluster refuses older bundles");
     }
     kernel(inv, node, facts, PhaseId::Prepare, steps)?;
-    if inv.kubelet.config.get("failSwapOn") != Some(&serde_json::Value::Bool(false)) {
+    if refuses_swap(inv) {
         steps.add(
             PhaseId::Prepare,
             "swap",
@@ -327,6 +329,11 @@ fn runtime(input: &Input<'_>, node: &Node, steps: &mut HostSteps<'_>) -> Result<
         own_file(input.inv, dropin, template::kubelet_dropin(private)?),
         "the kubelet reads its flags from the files of kubeadm",
     );
+    add(
+        "kubelet-before",
+        own_file(inv, BEFORE_KUBELET, before_kubelet(refuses_swap(inv))?),
+        "the kernel settings, swap and /etc/hosts must be right at each start of the kubelet",
+    );
     balancer(input, node, &mut add)?;
     // On a host that joins, kubeadm starts the kubelet. On a member, provision keeps it running.
     let member = input.facts.membership(inv, node) == Membership::Member;
@@ -398,53 +405,6 @@ fn balancer(input: &Input<'_>, node: &Node, add: &mut impl FnMut(&str, Action, &
         }
         _ => {}
     }
-    Ok(())
-}
-
-/// The configuration of the CNI plugin `bridge`, and the routes to the pods of the other nodes and to Services.
-pub(super) fn cni(input: &Input<'_>, node: &Node, steps: &mut HostSteps<'_>) -> Result<()> {
-    record_network(input.inv, node, steps);
-    if input.inv.cni.plugin != CniPlugin::Bridge {
-        return Ok(());
-    }
-    let own = input.pod_cidrs.get(&node.name).cloned().unwrap_or_default();
-    let conflist = template::cni_conflist(input.inv, &own)?;
-    steps.add(PhaseId::Cni, "conflist", own_file(input.inv, CNI_CONF, conflist), "pod subnet of this node");
-    let mut routes: Vec<(ipnet::IpNet, std::net::IpAddr)> = Vec::new();
-    let others: Vec<Node> = input.inv.nodes().into_iter().filter(|n| n.name != node.name).collect();
-    for other in &others {
-        for share in input.pod_cidrs.get(&other.name).into_iter().flatten() {
-            // A route and its next hop must have the same IP family.
-            let via = other.addresses().find(|a| a.is_ipv4() == share.addr().is_ipv4());
-            routes.extend(via.map(|via| (*share, via)));
-        }
-    }
-    // Without a default route, a host reaches no Service, and the API server no webhook: the kernel needs a route before
-    // kube-proxy replaces the address. So no packet reaches the next hop.
-    if let Some(next) = others.iter().find(|n| n.role.is_control_plane()).or(others.first()) {
-        for services in &input.inv.network.services {
-            let via = next.addresses().find(|a| a.is_ipv4() == services.addr().is_ipv4());
-            routes.extend(via.map(|via| (*services, via)));
-        }
-    }
-    let path = format!("{UNIT_DIR}/{ROUTES_UNIT}");
-    steps.add(
-        PhaseId::Cni,
-        "routes-unit",
-        file(&path, template::routes_unit(&routes)?),
-        "routes to the pods of the other nodes and to Services",
-    );
-    steps.add(
-        PhaseId::Cni,
-        "routes",
-        Action::Unit(action::Unit {
-            name: ROUTES_UNIT.into(),
-            enabled: true,
-            active: Some(true),
-            started_after: vec![path],
-        }),
-        "the routes must be set now and at every boot",
-    );
     Ok(())
 }
 

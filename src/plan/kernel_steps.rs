@@ -7,6 +7,7 @@ use crate::cluster::facts::{HostFacts, installs_modules};
 use crate::cluster::state::{ModuleState, template};
 use crate::core::PhaseId;
 use crate::core::error::Result;
+use crate::core::node_paths::SYSCTL_FILE;
 use crate::inventory::{Inventory, Node};
 
 /// The modules that the host has, or gets from `[packages]`.
@@ -48,7 +49,7 @@ pub(super) fn kernel(
     let settings: Vec<(&str, &str)> = sysctls.iter().map(|s| (s.key.as_str(), s.value.as_str())).collect();
     add(
         "sysctl-file",
-        file("/etc/sysctl.d/90-provision.conf", template::sysctl_conf(&settings)?),
+        file(SYSCTL_FILE, template::sysctl_conf(&settings)?),
         "the kernel settings must survive a reboot",
     );
     for Sysctl { key, value, reason } in sysctls {

@@ -1,9 +1,9 @@
 //! The plan that uninstalls Kubernetes from hosts. Pure.
 
 use super::backup_steps::SNAPSHOT_TIMER;
-use super::host_steps::ROUTES_UNIT;
 use super::metrics_steps::METRICS_TIMER;
 use super::model::{Plan, Step};
+use super::network_steps::ROUTES_UNIT;
 use super::registry_steps::REGISTRY_UNIT;
 use crate::action::{self, Action};
 use crate::cluster::state::ETCD_UNIT;
@@ -25,6 +25,10 @@ const FILES: &[&str] = &[
     crate::core::node_paths::FIREWALL_UNIT_FILE,
     crate::core::node_paths::PROVISION_PROGRAM,
     crate::core::node_paths::TRUST_FILE,
+    crate::core::node_paths::BEFORE_KUBELET,
+    crate::core::node_paths::NETWORK_PROGRAM,
+    crate::core::node_paths::NETWORK_MANAGER_DROP_IN,
+    crate::core::node_paths::NETWORKD_DROP_IN,
     "/etc/sysctl.d/90-provision.conf",
     "/etc/modules-load.d/provision.conf",
     "/etc/apt/sources.list.d/provision.sources",

@@ -11,13 +11,15 @@ pub(super) struct Sysctl {
     pub(super) reason: &'static str,
 }
 
+/// The settings that let a node forward the packets of pods.
+pub(super) fn forwarding(inv: &Inventory) -> Vec<&'static str> {
+    let v6 = inv.network.pods.iter().any(|n| matches!(n, ipnet::IpNet::V6(_)));
+    std::iter::once(FORWARD_IPV4).chain(v6.then_some(FORWARD_IPV6)).collect()
+}
+
 /// The kernel settings of a node. An inotify limit that is already higher on the host keeps its value.
 pub(super) fn sysctls(inv: &Inventory, node: &Node, facts: &HostFacts, bridge_nf: bool) -> Vec<Sysctl> {
-    let forwarding = "pods need IP forwarding";
-    let mut all = vec![(FORWARD_IPV4, forwarding)];
-    if inv.network.pods.iter().any(|n| matches!(n, ipnet::IpNet::V6(_))) {
-        all.push((FORWARD_IPV6, forwarding));
-    }
+    let mut all: Vec<_> = forwarding(inv).into_iter().map(|key| (key, "pods need IP forwarding")).collect();
     if bridge_nf {
         let filtered = "kube-proxy needs bridged traffic to pass iptables";
         all.extend(FILTER_BRIDGES.map(|key| (key, filtered)));

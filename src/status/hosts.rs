@@ -6,13 +6,16 @@ use serde::Serialize;
 
 use super::backups::{Backups, backups};
 use super::input::StatusInput;
-use crate::cluster::facts::HostFacts;
+use crate::cluster::facts::{Facts, HostFacts};
 use crate::cluster::kubeadm::{NodeObject, UPGRADING_TO, days_left};
+use crate::cluster::state::effects::{effects_probe, faults};
 use crate::cluster::state::{
     ETCD_UNIT, Kubelet, Membership, Serving, control_plane_health, control_plane_probe, plain_version, serving_probe,
 };
 use crate::core::Drift;
-use crate::inventory::{Node, Role};
+use crate::host::Probe;
+use crate::inventory::{Inventory, Node, Role};
+use crate::plan::effects_of_members;
 
 /// The health of a host or of a cluster, from best to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -69,6 +72,8 @@ pub struct HostRow {
     pub upgrading_to: Option<String>,
     /// The components that are not healthy, each with its state.
     pub unhealthy: Vec<String>,
+    /// What does not work in the network and the runtime of a member.
+    pub faults: Vec<String>,
     /// Whole days until the first of its certificates expires.
     pub certificate_days: Option<i64>,
     /// The files with certificates, and when the first certificate in each expires, in seconds since the epoch.
@@ -92,7 +97,7 @@ impl HostRow {
         if self.state == "member" && self.ready == Some(false) {
             notes.push("not Ready".to_owned());
         }
-        notes.extend(self.unhealthy.iter().cloned());
+        notes.extend(self.unhealthy.iter().chain(&self.faults).cloned());
         if let Some(version) = &self.upgrading_to {
             notes.push(format!("upgrading to {version}"));
         } else if self.skew {
@@ -161,6 +166,7 @@ pub(super) fn row(seen: &StatusInput<'_>, node: &Node, drift: &[Drift], leader: 
         cordoned: object.map(|n| n.unschedulable),
         upgrading_to: object.and_then(upgrading),
         unhealthy: if of_etcd || membership == Some(Membership::Member) { unhealthy(seen, node) } else { Vec::new() },
+        faults: Vec::new(),
         certificate_days: host
             .filter(|h| h.now_s != 0)
             .and_then(|h| h.certificates.all.iter().map(|c| days_left(c.not_after, h.now_s)).min()),
@@ -200,6 +206,24 @@ fn first_ends(host: &HostFacts) -> BTreeMap<String, i64> {
         *end = certificate.not_after.min(*end);
     }
     ends
+}
+
+/// By member, the probe for what must hold on it.
+#[must_use]
+pub fn member_probes(inv: &Inventory, facts: &Facts) -> BTreeMap<String, Vec<Probe>> {
+    effects_of_members(inv, facts).into_iter().map(|(name, effects)| (name, vec![effects_probe(&effects)])).collect()
+}
+
+/// Adds what does not work on the members.
+pub(super) fn with_faults(seen: &StatusInput<'_>, hosts: &mut [HostRow]) {
+    let all = effects_of_members(seen.inv, seen.facts);
+    for row in hosts {
+        let Some(effects) = all.get(&row.name) else { continue };
+        row.faults = faults(effects, seen.answers.get(&row.name).and_then(|of| of.get(&effects_probe(effects))));
+        if !row.faults.is_empty() {
+            row.health = Health::Bad;
+        }
+    }
 }
 
 /// Adds what is wrong with the serving certificates of kubelets.

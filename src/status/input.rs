@@ -12,7 +12,7 @@ pub struct StatusInput<'a> {
     /// The facts of the hosts that were reached.
     pub facts: &'a Facts,
     /// The answers to the probe `cluster-status` of the control plane that reports the state of the cluster, and to the
-    /// probe `control-plane` and to [`super::backup_probes`] of every control plane.
+    /// probe `control-plane` and to [`super::backup_probes`] of every control plane, and to [`super::member_probes`].
     pub answers: &'a Observations,
     /// The hosts that could not be reached or probed, and why.
     pub errors: Vec<String>,

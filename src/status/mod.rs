@@ -12,7 +12,7 @@ mod tests;
 mod text;
 
 pub use backups::{Backups, LastDrill, age, backup_probes};
-pub use hosts::{Health, HostRow};
+pub use hosts::{Health, HostRow, member_probes};
 pub use html::html;
 pub use input::{LastOperation, StatusInput};
 pub use metrics::metrics;

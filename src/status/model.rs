@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::hosts::{Health, HostRow, row, with_serving};
+use super::hosts::{Health, HostRow, row, with_faults, with_serving};
 use super::input::{LastOperation, StatusInput};
 use crate::cluster::kubeadm::days_left;
 use crate::cluster::state::{cluster_status, cluster_status_probe};
@@ -15,8 +15,8 @@ use crate::plan::drift;
 pub struct Status {
     /// The cluster's name.
     pub cluster: String,
-    /// Whether every host was reached and is a Ready member, or runs its member of etcd if it has nothing else.
-    /// `status` exits with 1 when this is false.
+    /// Whether every host was reached and is a Ready member without faults, or runs its member of etcd if it has
+    /// nothing else. `status` exits with 1 when this is false.
     #[serde(rename = "well")]
     pub healthy: bool,
     /// When the hosts were probed, RFC 3339 in UTC.
@@ -88,6 +88,7 @@ impl Status {
         let leader = members.iter().map(|m| m.leader).find(|id| *id != 0);
         let mut hosts: Vec<HostRow> = inv.machines().iter().map(|node| row(&seen, node, &drift, leader)).collect();
         with_serving(&seen, &mut hosts);
+        with_faults(&seen, &mut hosts);
         let etcd = facts.etcd.as_ref().map(|all| {
             let voters: Vec<_> = all.iter().filter(|m| !m.learner).collect();
             Etcd {
@@ -111,7 +112,7 @@ impl Status {
         let not_in_inventory = facts.nodes.iter().flatten().map(|n| n.name.clone()).filter(|n| !known(n)).collect();
         let as_wanted = |h: &HostRow| match h.role {
             Role::Etcd => h.state == "etcd" && h.unhealthy.is_empty(),
-            _ => h.state == "member" && h.ready == Some(true),
+            _ => h.state == "member" && h.ready == Some(true) && h.faults.is_empty(),
         };
         Self {
             cluster: inv.cluster.name.clone(),

@@ -153,10 +153,18 @@ fn with_problems(mut cluster: Cluster) -> Cluster {
 }
 
 fn status(cluster: &Cluster) -> Status {
+    let mut answers = cluster.answers.clone();
+    for (name, probes) in member_probes(&cluster.inv, &cluster.facts) {
+        for probe in probes {
+            let crate::host::Probe::Shell(_, effects) = &probe else { continue };
+            let holds = shell(effects.join("\n"));
+            answers.entry(name.clone()).or_default().insert(probe, holds);
+        }
+    }
     Status::new(StatusInput {
         inv: &cluster.inv,
         facts: &cluster.facts,
-        answers: &cluster.answers,
+        answers: &answers,
         errors: cluster.errors.clone(),
         inventory: format!("sha256:{}", "0123456789abcdef".repeat(4)),
         last: cluster.last.clone(),

@@ -250,8 +250,10 @@ async fn expired_certificate_and_certificate_of_another_ca_are_reported() {
 async fn status(fake: &FakeCluster, inv: &Inventory) -> Status {
     let hosts = connect(fake, inv).await.unwrap();
     let facts = gather(inv, &hosts, 5).await.unwrap();
-    let own = inv.control_planes().into_iter().map(|n| (n.name, vec![control_plane_probe(&n.address.to_string())]));
-    let mut asked: std::collections::BTreeMap<_, _> = own.collect();
+    let mut asked = provision::status::member_probes(inv, &facts);
+    for node in inv.control_planes() {
+        asked.entry(node.name).or_default().push(control_plane_probe(&node.address.to_string()));
+    }
     if let Some(api_host) = &facts.api_host {
         asked.entry(api_host.clone()).or_default().push(cluster_status_probe());
     }
@@ -276,6 +278,13 @@ async fn status_reports_a_stopped_kubelet_and_control_planes_without_containerd(
     let etcd = seen.etcd.unwrap();
     assert_eq!((etcd.voters, etcd.answering, etcd.quorum, etcd.leader.as_deref()), (3, 3, 2, Some("cp1")));
     assert_eq!(seen.endpoint_health.as_deref(), Some("ok"));
+    let forward = |value: &str| {
+        fake.world().machines.get_mut("cp2").unwrap().sysctls.insert("net.ipv4.ip_forward".into(), value.into());
+    };
+    forward("0");
+    let seen = status(&fake, &inv).await;
+    assert_eq!((seen.healthy, seen.hosts[1].notes()), (false, vec!["net.ipv4.ip_forward is not 1".to_owned()]));
+    forward("1");
     // A control plane whose kubelet is down, and with it its containers.
     fake.world().machines.get_mut("cp3").unwrap().units.get_mut("kubelet.service").unwrap().active = false;
     let seen = status(&fake, &inv).await;

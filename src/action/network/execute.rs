@@ -18,7 +18,7 @@ pub(crate) async fn test(
     action: &TestPodNetwork,
     notes: &(dyn Fn(StepNote) + Send + Sync),
 ) -> Result<()> {
-    let TestPodNetwork { image, nodes, policies, timeout_s } = action;
+    let TestPodNetwork { image, nodes, policies, dns, outside, timeout_s } = action;
     remove(ctx, host).await?;
     let limit = timeout_s.to_string();
     let time_limit = Duration::from_secs(timeout_s + 60);
@@ -31,13 +31,15 @@ pub(crate) async fn test(
     ctx.must(host, kubectl(["apply", "-f", "-"]).stdin(manifest), "create the test pods").await?;
     notes(StepNote::Text(format!("{} test pods connect to each other", nodes.len())));
     let count = nodes.len().to_string();
+    let name = dns.then(|| format!("provision-verify.{VERIFY_NAMESPACE}.svc:8080"));
+    let servers = name.iter().chain(outside).map(String::as_str);
     // After a failure the namespace remains for inspection. The next plan detects it and repeats the test.
     ctx.script(
         host,
         Script::TestPodNetwork,
-        &[VERIFY_NAMESPACE, &limit, &count],
+        &[VERIFY_NAMESPACE, &limit, &count].into_iter().chain(servers).collect::<Vec<_>>(),
         time_limit,
-        "reach every test pod, and their Service, from every other",
+        "reach the test pods, their Service and the other servers from every test pod",
     )
     .await
     .map_err(|e: Error| e.hint(format!("the pods are kept: run `kubectl -n {VERIFY_NAMESPACE} get pods -o wide`")))?;

@@ -6,6 +6,8 @@ for u in $1; do systemctl disable --now "$u" >/dev/null 2>&1; done
 # Firewall rules that were not confirmed have a timer in place of the unit.
 systemctl stop 'provision-firewall-undo-*' >/dev/null 2>&1
 nft delete table inet provision >/dev/null 2>&1
+[ ! -e /usr/local/bin/provision-network ] || sh /usr/local/bin/provision-network remove 2>/dev/null
+remove_added '' '' || exit 1
 # When the data of containerd stays, another runtime uses it, and its containers keep their shims, mounts and interfaces.
 case " $3 " in *' /var/lib/containerd '*) shared= ;; *) shared=yes ;; esac
 # containerd's shims outlive it by design.
@@ -34,7 +36,7 @@ for f in /etc/containerd/certs.d/*/hosts.toml; do
 done
 clear_dirs $3 || exit 1
 # Directories that other software may use are removed only when they are empty.
-for d in /etc/systemd/system/kubelet.service.d /etc/kubernetes/manifests /etc/kubernetes /etc/cni/net.d /etc/cni /opt/cni/bin /opt/cni \
+for d in /etc/systemd/system/kubelet.service.d /etc/systemd/networkd.conf.d /etc/kubernetes/manifests /etc/kubernetes /etc/cni/net.d /etc/cni /opt/cni/bin /opt/cni \
     /etc/containerd/certs.d /etc/containerd /etc/modules-load.d /etc/provision /opt/containerd/bin /opt/containerd/lib \
     /opt/containerd /usr/libexec/kubernetes/kubelet-plugins/volume/exec /usr/libexec/kubernetes/kubelet-plugins/volume \
     /usr/libexec/kubernetes/kubelet-plugins /usr/libexec/kubernetes /lib/modules /run/netns /run/nri; do rmdir "$d" 2>/dev/null; done

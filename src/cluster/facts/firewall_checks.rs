@@ -1,8 +1,8 @@
-//! The check that the firewall rules of provision do not close ports that are in use. Pure.
+//! Checks that the firewall rules of provision close no port that is in use, and that those of the site pass pods. Pure.
 
 use super::finding::Severity;
 use super::model::HostFacts;
-use crate::inventory::{Inventory, Node};
+use crate::inventory::{Inventory, Node, Role};
 
 /// Ports of Kubernetes and etcd that only the host itself, other hosts of the cluster, or users of the API need.
 const KUBERNETES: [u16; 10] = [2379, 2380, 2381, 6443, 10248, 10249, 10250, 10256, 10257, 10259];
@@ -32,6 +32,21 @@ pub(super) fn closed_ports(
             format!("[security.firewall] closes TCP port {} to machines outside the cluster", closed.join(", ")),
             "add those that are used from outside to [[security.firewall.allow]]; `ss -tlnp` names their programs",
         );
+    }
+}
+
+/// Reports a firewall of the site that drops the packets of pods. A test of ports does not show this.
+pub(super) fn dropped_pods(
+    inv: &Inventory,
+    node: &Node,
+    host: &HostFacts,
+    find: &mut impl FnMut(&str, Severity, String, &str),
+) {
+    let drops = !host.network.passes_pods && !inv.opens_host_firewall() && node.role != Role::Etcd;
+    if let Some(firewall) = host.network.firewall.filter(|_| drops) {
+        let severity = if host.state.joined { Severity::Warning } else { Severity::Error };
+        let message = format!("{} is active and has no rule that passes the packets of pods", firewall.name());
+        find("firewall", severity, message, &firewall.remedy(inv, node));
     }
 }
 

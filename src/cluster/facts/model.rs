@@ -8,6 +8,7 @@ use super::finding::Severity;
 use super::site::{Site, directories};
 use crate::cluster::Budget;
 use crate::cluster::kubeadm::{Certificate, EtcdMember, Members, NodeObject, Stranger, certificates, strangers};
+use crate::cluster::state::network::NetworkPrograms;
 use crate::cluster::state::{
     EtcdHost, Membership, ModuleState, NodeKeys, NodeState, Unmanaged, UpgradeState, certs_probe, etcd_host,
     etcd_host_probe, etcd_identity_probe, external_etcd, external_etcd_probe, membership, node_keys, node_keys_probe,
@@ -29,7 +30,7 @@ const KUBEADM_COMMANDS: &str = "conntrack crictl losetup cp";
 /// the same values.
 pub const INOTIFY: [(&str, u64); 2] = [("max_user_instances", 8192), ("max_user_watches", 524_288)];
 /// Kernel modules that containerd and kube-proxy need, built in or loadable.
-pub const NEEDED_MODULES: &str = "overlay br_netfilter";
+pub const NEEDED_MODULES: &str = "overlay br_netfilter nf_conntrack";
 /// The programs with which a node runs containers.
 pub const RUNTIME_FILES: [&str; 2] = ["/usr/local/bin/containerd", "/usr/local/sbin/runc"];
 const RUNTIME_UNIT: &str = "containerd.service";
@@ -150,6 +151,9 @@ pub struct HostFacts {
     /// Whether the host has firewall rules of provision.
     #[serde(default)]
     pub own_firewall: bool,
+    /// The programs of the site that manage the network.
+    #[serde(default)]
+    pub network: NetworkPrograms,
     /// The pod subnets in the CNI configuration that provision wrote on the host.
     pub pod_cidrs: Vec<String>,
     /// The versions that upgrades have installed.
@@ -297,6 +301,7 @@ pub fn fact_probes(inv: &Inventory, node: &Node) -> Vec<Probe> {
     if inv.certificates.is_external() {
         probes.push(node_keys_probe());
     }
+    probes.push(NetworkPrograms::probe(&inv.network.pods));
     probes.push(upgrade_probe());
     probes.push(unmanaged_probe());
     probes.push(certs_probe(&[]));
@@ -394,6 +399,7 @@ pub fn host_facts(probes: &[Probe], answers: &[Answer], sent_ms: i64, received_m
         snapshot_timer: exists(SNAPSHOT_TIMER_FILE),
         metrics_timer: exists(METRICS_TIMER_FILE),
         own_firewall: exists(FIREWALL_UNIT_FILE),
+        network: answers_of(Query::NetworkPrograms, probes, answers).map(NetworkPrograms::read).unwrap_or_default(),
         pod_cidrs: to(Probe::Content(CNI_CONF.into())).map(conflist_cidrs).unwrap_or_default(),
         upgrade: to(upgrade_probe()).map(upgrade_state).unwrap_or_default(),
         now_s: now_ms / 1000,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::certificate_checks::{expired_certificates, remedy_of_silence};
 use super::disk_checks::{free_space, mount_options};
 use super::finding::{Finding, Severity};
-use super::firewall_checks::closed_ports;
+use super::firewall_checks::{closed_ports, dropped_pods};
 use super::kubeadm_checks::{etcd_data, external_etcd, kubeadm_checks, refused_by_kubeadm};
 use super::members::{members, shares};
 use super::model::{CgroupVersion, Facts, HostFacts, INOTIFY};
@@ -222,6 +222,7 @@ fn of_cluster(
     find: &mut impl FnMut(&str, Severity, String, &str),
 ) {
     closed_ports(inv, node, host, find);
+    dropped_pods(inv, node, host, find);
     if let Some((message, remedy)) = expired_certificates(inv, facts, node, host) {
         find("certificates", Severity::Error, message, remedy);
     }

@@ -7,6 +7,7 @@ use super::model::Facts;
 use crate::cluster::kubeadm::API_PORT;
 use crate::cluster::ports::ports;
 use crate::cluster::state::Membership;
+use crate::cluster::state::site_firewall::SiteFirewall;
 use crate::core::refusal::listed_up_to;
 use crate::host::{Answer, Probe, Query};
 use crate::inventory::{EndpointMode, Inventory, Node, RegistryMode, Role};
@@ -30,8 +31,8 @@ pub enum Between {
 /// The firewall that decides about connections to a host, as the host reports it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Firewall {
-    Firewalld,
-    Ufw,
+    /// firewalld or ufw.
+    Site(SiteFirewall),
     /// Rules of nftables: family, table and chain.
     Nftables(String, String, String),
     /// Rules of iptables.
@@ -47,8 +48,8 @@ impl Firewall {
         };
         let words: Vec<&str> = stdout.lines().next()?.split(' ').collect();
         match words.as_slice() {
-            ["firewalld"] => Some(Self::Firewalld),
-            ["ufw"] => Some(Self::Ufw),
+            ["firewalld"] => Some(Self::Site(SiteFirewall::Firewalld)),
+            ["ufw"] => Some(Self::Site(SiteFirewall::Ufw)),
             ["iptables"] => Some(Self::Iptables),
             ["nftables", rest @ ..] if rest.len() == 3 && rest.iter().all(plain) => {
                 Some(Self::Nftables(rest[0].to_owned(), rest[1].to_owned(), rest[2].to_owned()))
@@ -59,29 +60,19 @@ impl Firewall {
 
     fn name(&self) -> &'static str {
         match self {
-            Self::Firewalld => "firewalld",
-            Self::Ufw => "ufw",
+            Self::Site(firewall) => firewall.name(),
             Self::Nftables(..) => "nftables",
             Self::Iptables => "iptables",
         }
     }
 
-    /// Returns the commands that open these TCP ports, and VRRP if `vrrp` is set.
+    /// Returns the commands that open these TCP ports of a host, and VRRP where the host needs it.
     #[must_use]
-    pub fn opens(&self, ports: &BTreeSet<u16>, vrrp: bool) -> String {
+    pub fn opens(&self, inv: &Inventory, host: &Node, ports: &BTreeSet<u16>) -> String {
         let list = |separator: &str| ports.iter().map(u16::to_string).collect::<Vec<_>>().join(separator);
-        let vrrp = |command: &str| if vrrp { format!(" && {command}") } else { String::new() };
+        let vrrp = |command: &str| if needs_vrrp(inv, host) { format!(" && {command}") } else { String::new() };
         match self {
-            Self::Firewalld => {
-                let add: String = ports.iter().map(|p| format!(" --add-port={p}/tcp")).collect();
-                let vrrp = vrrp("firewall-cmd --permanent --add-protocol=vrrp");
-                format!("firewall-cmd --permanent{add}{vrrp} && firewall-cmd --reload")
-            }
-            Self::Ufw => {
-                let vrrp =
-                    vrrp("iptables -I ufw-before-input -p vrrp -j ACCEPT (and the same in /etc/ufw/before.rules)");
-                format!("ufw allow proto tcp to any port {}{vrrp}", list(","))
-            }
+            Self::Site(firewall) => firewall.remedy(inv, host),
             Self::Nftables(family, table, chain) => {
                 let rule = format!("nft insert rule {family} {table} {chain}");
                 let vrrp = vrrp(&format!("{rule} ip protocol vrrp accept"));
@@ -166,7 +157,11 @@ pub fn reach_questions(inv: &Inventory, facts: &Facts, between: Between) -> BTre
     let joins = |n: &Node| matches!(facts.membership(inv, n), Membership::Absent | Membership::Partial(_));
     let counts = |n: &&Node| between == Between::All || joins(n);
     // Rules of provision accept a new host only when `apply` has changed them, which it does before the host joins.
-    let later = |from: &Node, to: &Node| facts.hosts.get(&to.name).is_some_and(|h| h.own_firewall) && joins(from);
+    let later = |from: &Node, to: &Node| {
+        let Some(host) = facts.hosts.get(&to.name) else { return false };
+        let opened = inv.opens_host_firewall() && host.network.firewall.is_some();
+        (host.own_firewall || opened) && joins(from) || opened && joins(to)
+    };
     let counted: BTreeSet<&str> = nodes.iter().filter(counts).map(|n| n.name.as_str()).collect();
     if counted.is_empty() {
         return BTreeMap::new();
@@ -313,7 +308,7 @@ fn blocked(inv: &Inventory, nodes: &[Node], to: &Node, failed: &Blocked<'_>, fir
         Some(firewall) => format!(
             "{} is active on the host; open the ports that its role needs: {}",
             firewall.name(),
-            firewall.opens(&all, needs_vrrp(inv, to))
+            firewall.opens(inv, to, &all)
         ),
         None => format!(
             "no firewall was found on the host: open TCP {} to it in the firewall or security group between the hosts",
@@ -342,12 +337,14 @@ fn needs_vrrp(inv: &Inventory, node: &Node) -> bool {
 
 /// Returns a warning with the rule for VRRP when a firewall is active, because a shell cannot test VRRP.
 fn vrrp(inv: &Inventory, node: &Node, firewall: &Firewall) -> Option<Finding> {
-    let virtual_address = needs_vrrp(inv, node);
+    let opened = inv.opens_host_firewall() && matches!(firewall, Firewall::Site(_));
+    let virtual_address = needs_vrrp(inv, node) && !opened;
     virtual_address.then(|| {
         let message =
             format!("{} is active, and whether it passes VRRP (IP protocol 112) cannot be tested", firewall.name());
         let ports = BTreeSet::from([API_PORT, inv.api_endpoint().port]);
-        let remedy = format!("the control planes need VRRP for the virtual address: {}", firewall.opens(&ports, true));
+        let remedy =
+            format!("the control planes need VRRP for the virtual address: {}", firewall.opens(inv, node, &ports));
         finding(inv, &node.name, Severity::Warning, message, remedy)
     })
 }

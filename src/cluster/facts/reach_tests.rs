@@ -90,15 +90,20 @@ fn filtered_port_is_reported_with_firewall_and_closed_port_is_accepted() {
 #[test]
 fn remedy_has_the_command_of_the_firewall_on_the_host() {
     let ports = BTreeSet::from([6443, 10250]);
+    let opens = |said: &str, endpoint: &str| {
+        let inv = inventory(endpoint, "");
+        Firewall::read(said).unwrap_or_else(|| panic!("{said}")).opens(&inv, &inv.nodes()[0], &ports)
+    };
     for (said, command) in [
-        ("firewalld", "firewall-cmd --permanent --add-port=6443/tcp --add-port=10250/tcp && firewall-cmd --reload"),
-        ("ufw", "ufw allow proto tcp to any port 6443,10250"),
+        ("firewalld", "firewall-cmd --zone=trusted --add-source=10.244.0.0/16 --add-source=10.0.0.2"),
+        ("ufw", "ufw allow from 10.0.0.3 && ufw route allow from 10.244.0.0/16"),
         ("iptables", "iptables -I INPUT -p tcp -m multiport --dports 6443,10250 -j ACCEPT"),
     ] {
-        let firewall = Firewall::read(said).unwrap_or_else(|| panic!("{said}"));
-        assert!(firewall.opens(&ports, false).starts_with(command), "{}", firewall.opens(&ports, false));
-        assert!(firewall.opens(&ports, true).contains("vrrp"), "{said}");
+        let remedy = opens(said, "mode = \"haproxy\"");
+        assert!(remedy.contains(command) && !remedy.contains("vrrp"), "{remedy}");
     }
+    let keepalived = "mode = \"keepalived-haproxy\"\nhost = \"10.0.0.9\"\ninterface = \"eth0\"";
+    assert!(opens("iptables", keepalived).contains("vrrp"));
     // The output of a host becomes part of a command only if it is a plain name.
     for said in
         ["", "none", "nftables inet filter", "nftables inet $(id) input", "nftables inet filter a\u{1b}", "firewalld x"]

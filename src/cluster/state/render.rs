@@ -42,6 +42,7 @@ const TEMPLATES: &[(&str, Kind, &str)] = &[
     template!("containerd.service", Unit),
     template!("kubelet.service", Unit),
     template!("10-kubeadm.conf", Unit),
+    template!("20-provision.conf", Unit),
     template!("haproxy.cfg", Haproxy),
     template!("haproxy.yaml", Yaml),
     template!("keepalived.conf", Words),

@@ -160,8 +160,8 @@ pub fn kube_vip_pod(inv: &Inventory, _node: &Node, image: &str, first: bool) -> 
 
 /// The configuration of the CNI plugin `bridge` with the node's subnet of each pod network.
 ///
-/// `ipMasq` is off because pods use their own addresses to reach other pods and nodes over static routes, and an
-/// air-gapped cluster has no other destinations. kube-proxy masquerades where it is necessary.
+/// `ipMasq` is off because it would also masquerade packets to the pods of other nodes. The node masquerades only what
+/// leaves the cluster: see [`super::network::Network`].
 pub fn cni_conflist(inv: &Inventory, shares: &[IpNet]) -> Result<String> {
     let ranges: Vec<_> = shares.iter().map(|s| json!([{ "subnet": s.to_string() }])).collect();
     let routes: Vec<_> =
@@ -180,18 +180,6 @@ pub fn cni_conflist(inv: &Inventory, shares: &[IpNet]) -> Result<String> {
     let mut text = serde_json::to_string_pretty(&list).context(|| "failed to write the CNI configuration".into())?;
     text.push('\n');
     Ok(text)
-}
-
-/// The unit that sets the routes to the pods of the other nodes.
-pub fn routes_unit(routes: &[(IpNet, IpAddr)]) -> Result<String> {
-    let routes: Vec<_> = routes
-        .iter()
-        .map(|(to, via)| {
-            let family = if via.is_ipv4() { "-4" } else { "-6" };
-            json!({ "to": to.to_string(), "via": via.to_string(), "family": family })
-        })
-        .collect();
-    render("pod-routes.service", json!({ "routes": routes }))
 }
 
 /// The unit of the built-in registry.

@@ -15,6 +15,12 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
         ("node_port_sources", &firewall.node_port_sources),
     ] {
         whole(&under(&table, key), networks, found);
+        if !networks.is_empty() {
+            needs_own_rules(inventory, under(&table, key), found);
+        }
+    }
+    if !firewall.allow.is_empty() {
+        needs_own_rules(inventory, under(&table, "allow"), found);
     }
     for (index, allow) in firewall.allow.iter().enumerate() {
         let place = under(&under(&table, "allow"), index);
@@ -34,6 +40,17 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
         }
     }
     services(inventory, found);
+}
+
+/// Reports a key that would seem to limit or allow connections, and has no effect in the firewall of the site.
+fn needs_own_rules(inventory: &Inventory, place: Path, found: &mut Vec<Finding>) {
+    if inventory.opens_host_firewall() {
+        found.push(Finding::error(
+            place,
+            "this key has no effect with `mode = \"host\"`",
+            "remove it and write the rule in firewalld or ufw, or set `mode = \"nftables\"`",
+        ));
+    }
 }
 
 /// Reports networks with bits after their prefix.
@@ -115,6 +132,7 @@ mod tests {
         refused(first, &format!("{ports}[kubeadm]\nskip_phases = [\"addon/kube-proxy\"]"), "replaces kube-proxy");
         let range = "[apiserver.extra_args]\nservice-node-port-range = \"30000+100\"";
         refused(first, &format!("{own}{range}"), "the first and the last port");
+        refused(first, "[security.firewall]\nmode = \"host\"\nssh_sources = [\"10.0.0.0/8\"]", "no effect");
         // Without rules of provision, these settings have no effect on Services.
         let off = "[security.firewall]\nmode = \"off\"\n[kube_proxy.config]\nmode = \"ipvs\"";
         assert_eq!(problems(first, off), Vec::<String>::new());

@@ -4,9 +4,11 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 
+use super::syntax::is_host_name;
 use crate::inventory::model::Inventory;
 use crate::inventory::redact::shown;
 use crate::inventory::tree::{Finding, Path, at, under};
+use crate::inventory::verify::host_and_port;
 
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
     let network = &inventory.network;
@@ -64,6 +66,21 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
             format!("{mtu} is not a usable MTU"),
             "use 576 to 65535, at least 1280 for IPv6; remove it to use the plugin's own default",
         ));
+    }
+    outside(inventory, found);
+}
+
+/// Reports servers of `verify.outside` to which no pod could connect.
+fn outside(inventory: &Inventory, found: &mut Vec<Finding>) {
+    let usable = |(host, _): (&str, u16)| is_host_name(host) || host.parse::<IpAddr>().is_ok();
+    for (index, server) in inventory.verify.outside.iter().enumerate() {
+        if !host_and_port(server).is_some_and(usable) {
+            found.push(Finding::error(
+                under(&at(["verify", "outside"]), index),
+                format!("{} is not a host with a port", shown(server)),
+                "write it like \"ldap.example:636\", \"192.0.2.5:443\" or \"[2001:db8::5]:443\"",
+            ));
+        }
     }
 }
 

@@ -1,0 +1,59 @@
+//! `[verify]`: the checks that show that nodes and pods work.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// `[verify]`
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct Verify {
+    /// The image of the test pods: it must have /bin/busybox or `busybox` on PATH.
+    pub image: String,
+    /// How long nodes and pods may take to become ready, in seconds.
+    pub timeout_s: u64,
+    /// Servers outside the cluster to which a test pod on every node must connect over TCP, like "ldap.example:636".
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub outside: Vec<String>,
+    /// The checks that `status`, `plan` and `apply` omit, because the network of the site forbids them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub skip: Vec<NodeCheck>,
+}
+
+impl Default for Verify {
+    fn default() -> Self {
+        Self { image: "docker.io/library/busybox:1.36".into(), timeout_s: 180, outside: Vec::new(), skip: Vec::new() }
+    }
+}
+
+/// A check of every node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum NodeCheck {
+    /// The node has routes to the pods of the other nodes and to Services.
+    Routes,
+    /// The kernel forwards and filters the packets of pods.
+    Forwarding,
+    /// Packets of pods leave the cluster with the address of the node.
+    Masquerade,
+    /// The name of the API endpoint resolves to the load balancer on the node.
+    Endpoint,
+    /// The node connects to the Service of the API.
+    Services,
+    /// With "bridge": the plugin is complete, and a pod connects to the Service of the API.
+    Pods,
+    /// containerd answers, and its disk and that of the kubelet accept writes.
+    Runtime,
+    /// A test pod resolves the name of a Service.
+    Dns,
+}
+
+/// The name or address and the port of an entry of `verify.outside`. `None` for text of another form.
+#[must_use]
+pub fn host_and_port(text: &str) -> Option<(&str, u16)> {
+    let (host, port) = text.rsplit_once(':')?;
+    let host = match host.strip_prefix('[') {
+        Some(inside) => inside.strip_suffix(']').filter(|address| address.parse::<std::net::Ipv6Addr>().is_ok())?,
+        None => Some(host).filter(|name| !name.contains(':'))?,
+    };
+    Some((host, port.parse().ok().filter(|port| *port != 0)?))
+}
