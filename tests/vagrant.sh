@@ -23,7 +23,9 @@ export VAGRANT_CWD="$root/vagrant" VAGRANT_HOME="$work/home" VAGRANT_DOTFILE_PAT
 
 checked=0
 for inventory in "$root"/inventories/*.toml; do
-    for box in debian rhel; do
+    boxes='debian rhel'
+    [ "${inventory##*/}" != ha-haproxy.toml ] || boxes="$boxes rocky ubuntu"
+    for box in $boxes; do
         PROVISION_INVENTORY=$inventory PROVISION_BOX=$box vagrant validate --ignore-provider >"$work/out" 2>&1 || {
             cat "$work/out" >&2
             fail "$inventory ($box) does not validate"
