@@ -29,26 +29,30 @@ mod rotation;
 mod secrets;
 mod serving;
 mod settings;
+mod site;
 mod tokens;
 mod upgrade;
 mod watch;
 
 use harness::{Lab, same, stderr, stdout, wait_for};
 
-/// A highly available cluster is installed, although the first attempts fail or are killed.
+/// A highly available cluster is installed on hosts as sites have them, although the first attempts fail or are killed.
 #[test]
 #[ignore = "needs root and podman; run by tests/run"]
-fn a_cluster_is_installed() {
-    let lab = Lab::prepare("install", 3, 2);
+fn cluster_installs_on_site_hosts_and_survives_reboots() {
+    let lab = Lab::prepare_from("install", 3, 2, &site::HOSTS);
+    lab.is_cut_off();
     install::survives_faults(&lab);
     endpoint::silent_client_is_disconnected(&lab);
+    site::survives_reboots_and_lost_links(&lab);
+    site::faults_are_named(&lab);
     journal(&lab);
 }
 
 /// A running cluster is audited, corrected after manual changes, loses hosts, and gets other settings under load.
 #[test]
 #[ignore = "needs root and podman; run by tests/run"]
-fn a_cluster_lives() {
+fn settings_and_certificates_change_without_outage() {
     let lab = Lab::prepare("e2e", 3, 2);
     // The first login of a user leaves files that are not from provision (sudo's lecture, a session).
     lab.done(&["preflight", "-i", &lab.inventory()]);
@@ -69,7 +73,7 @@ fn a_cluster_lives() {
 /// CAs sign its certificates, and their keys stay with the owner.
 #[test]
 #[ignore = "needs root and podman; run by tests/run"]
-fn a_first_node_endpoint() {
+fn first_node_endpoint_serves_the_api() {
     let lab = Lab::prepare("plain", 1, 1);
     let bank = pki::Bank::open(&lab);
     let plain =
@@ -105,19 +109,27 @@ fn a_first_node_endpoint() {
     assert_eq!(out.status.code(), Some(0), "{}{}", stdout(&out), stderr(&out));
 }
 
+/// The API is behind a load balancer of the site, and stays reachable while a control plane is down.
+#[test]
+#[ignore = "needs root and podman; run by tests/run"]
+fn external_load_balancer_serves_the_api() {
+    endpoint::external_load_balancer(&Lab::prepare("balancer", 3, 1));
+}
+
 /// An upgrade of Kubernetes, while clients request a workload and write to the API.
 #[test]
 #[ignore = "needs root and podman; run by tests/run"]
-fn an_upgrade_lives() {
+fn upgrade_under_load_fails_no_request() {
     let more = release::upgrade_args();
-    let lab = Lab::prepare_from("upgrade", 3, 2, &more.iter().map(String::as_str).collect::<Vec<_>>());
+    let more: Vec<&str> = more.iter().map(String::as_str).chain(site::HOSTS).collect();
+    let lab = Lab::prepare_from("upgrade", 3, 2, &more);
     upgrade::lives(&lab);
 }
 
 /// A worker joins and leaves, the first control plane is destroyed and replaced, and then another one.
 #[test]
 #[ignore = "needs root and podman; run by tests/run"]
-fn nodes_come_and_go() {
+fn nodes_are_added_removed_and_replaced() {
     let lab = Lab::prepare("nodes", 5, 2);
     nodes::come_and_go(&lab);
 }
@@ -125,7 +137,7 @@ fn nodes_come_and_go() {
 /// Certificates are checked, a backup is created, and etcd loses its majority and is restored.
 #[test]
 #[ignore = "needs root and podman; run by tests/run"]
-fn etcd_is_lost_and_comes_back() {
+fn lost_etcd_is_restored_from_a_backup() {
     let keys = etcd::Keys::make();
     let lab = Lab::prepare_with("lost", 3, 1, Some(&keys.inventory()));
     lab.is_cut_off();
@@ -145,7 +157,7 @@ fn etcd_is_lost_and_comes_back() {
 /// and watches. The API has a virtual address, which moves at the end.
 #[test]
 #[ignore = "needs root and podman; run by tests/run"]
-fn a_ca_is_rotated() {
+fn ca_rotation_keeps_the_cluster_serving() {
     let keys = etcd::Keys::make();
     let more = ["--with", &keys.inventory(), "--endpoint", "keepalived-haproxy"];
     let lab = Lab::prepare_from("ca", 3, 1, &more);
@@ -162,7 +174,7 @@ fn a_ca_is_rotated() {
 /// An external etcd on three hosts: it is built and changed, and a host that lost its disk joins again.
 #[test]
 #[ignore = "needs root and podman; run by tests/run"]
-fn etcd_of_its_own() {
+fn etcd_runs_on_dedicated_hosts() {
     let lab = Lab::prepare("apart", 1, 3);
     external::lives(&lab);
 }

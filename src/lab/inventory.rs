@@ -71,6 +71,9 @@ pub(super) fn inventory(
     if !options.vm {
         out.push_str("[kube_proxy.config]\nconntrack = { maxPerCore = 0, min = 0 }\n\n");
     }
+    if options.os == super::node::Os::Site {
+        out.push_str("[security.firewall]\nmode = \"host\"\n\n");
+    }
     out.push_str("[preflight]\nfree_disk_mib = 2048\n");
     if options.vm {
         out.push_str("\n[verify]\n# In software a node takes minutes to become ready.\ntimeout_s = 900\n");

@@ -13,6 +13,8 @@ use crate::core::error::{Context as _, Error, Result};
 pub const NODE_LABEL: &str = "provision.lab";
 /// The packages of a typical server, without any part of Kubernetes.
 const PACKAGES: &str = "systemd,systemd-sysv,dbus,openssh-server,sudo,iproute2,iptables,nftables,conntrack,ethtool,socat,kmod,procps,util-linux,mount,ca-certificates,libseccomp2";
+/// What the hosts of [`SiteHost`] need in addition. Only Debian 13 has them all.
+const SITE_PACKAGES: &str = "firewalld,network-manager,ufw,systemd-resolved,tcsh,sudo-rs,rust-coreutils";
 /// Each node needs its own SSH host keys and machine ID, and no node may use the terminal of this machine.
 const CUSTOMIZE: &str = "--customize-hook=rm -f \"$1\"/etc/ssh/ssh_host_* \"$1\"/etc/machine-id; : >\"$1\"/etc/machine-id; ln -s /dev/null \"$1\"/etc/systemd/system/getty@.service";
 
@@ -26,24 +28,59 @@ pub enum Os {
     /// Debian 13 (trixie)
     #[value(name = "debian-13")]
     Debian13,
+    /// Debian 13, set up in turn like a hardened RHEL, like Ubuntu, and with tcsh
+    Site,
+}
+
+/// The kind of host that a node of [`Os::Site`] imitates. `site.sh` sets it up.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum SiteHost {
+    Rhel,
+    Ubuntu,
+    Tcsh,
+}
+
+impl SiteHost {
+    /// The workers start with another kind than the control planes, so that a lab of two nodes has two kinds.
+    fn of(node: &str) -> Self {
+        let number: usize = node.trim_start_matches(char::is_alphabetic).parse().unwrap_or(1);
+        match (node.starts_with("cp"), number % 3) {
+            (true, 1) | (false, 2) => Self::Rhel,
+            (true, 2) | (false, 1) => Self::Ubuntu,
+            _ => Self::Tcsh,
+        }
+    }
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::Rhel => "rhel",
+            Self::Ubuntu => "ubuntu",
+            Self::Tcsh => "tcsh",
+        }
+    }
 }
 
 impl Os {
     fn suite(self) -> &'static str {
         match self {
             Self::Debian12 => "bookworm",
-            Self::Debian13 => "trixie",
+            Self::Debian13 | Self::Site => "trixie",
         }
+    }
+
+    fn packages(self, more: &str) -> String {
+        let site = if self == Self::Site { SITE_PACKAGES } else { "" };
+        [PACKAGES, site, more].into_iter().filter(|names| !names.is_empty()).collect::<Vec<_>>().join(",")
     }
 
     /// Arguments for the init of the node on a machine with cgroup v1. systemd 256 and later start there only with
     /// these.
     fn init_arguments(self, cgroup_v1: bool) -> &'static [&'static str] {
         match self {
-            Self::Debian13 if cgroup_v1 => {
+            Self::Debian13 | Self::Site if cgroup_v1 => {
                 &["systemd.unified_cgroup_hierarchy=0", "SYSTEMD_CGROUP_ENABLE_LEGACY_FORCE=1"]
             }
-            Self::Debian12 | Self::Debian13 => &[],
+            Self::Debian12 | Self::Debian13 | Self::Site => &[],
         }
     }
 }
@@ -55,7 +92,7 @@ fn recipe(os: Os, packages: &str) -> String {
 }
 
 fn image_name(os: Os) -> String {
-    format!("localhost/provision-lab-node:{}", recipe(os, PACKAGES))
+    format!("localhost/provision-lab-node:{}", recipe(os, &os.packages("")))
 }
 
 /// Runs podman with runc, because crun does not support hybrid cgroup hierarchies.
@@ -78,7 +115,7 @@ pub(super) async fn image(os: Os, sink: &dyn Sink) -> Result<()> {
 
 /// Creates a tar with the root file system of a server and the packages `more`, if it does not exist. Returns its path.
 pub(super) async fn tree(os: Os, more: &str, sink: &dyn Sink) -> Result<PathBuf> {
-    let packages = if more.is_empty() { PACKAGES.to_owned() } else { format!("{PACKAGES},{more}") };
+    let packages = os.packages(more);
     let dir = cache_dir().join("lab");
     std::fs::create_dir_all(&dir).context(|| format!("failed to create {}", dir.display()))?;
     let tar = dir.join(format!("node-{}.tar", recipe(os, &packages)));
@@ -184,22 +221,41 @@ pub async fn start(node: &NewNode<'_>) -> Result<String> {
         // A node runs as many processes as a server, which is more than podman allows for a container.
         "--pids-limit=-1",
         "--no-hosts",
-        // The kubelet needs a resolver for its pods. This address is from a range for documentation and has no route.
-        "--dns",
-        "198.51.100.53",
-        "--dns-search",
-        ".",
         "--network",
         &network,
         "--ip",
         node.address,
         "-v",
         &mount,
-        &image,
-        "/sbin/init",
     ];
+    let site = (node.os == Os::Site).then(|| SiteHost::of(node.name));
+    args.extend(match site {
+        // podman starts the container again after `systemctl reboot`.
+        Some(host) => {
+            vec![
+                "--dns=none",
+                "--restart=always",
+                &image,
+                "sh",
+                "-c",
+                include_str!("site.sh"),
+                "sh",
+                host.name(),
+                node.address,
+            ]
+        }
+        // This address is from a range for documentation and has no route.
+        None => vec!["--dns=198.51.100.53", "--dns-search=.", &image],
+    });
+    args.push("/sbin/init");
     args.extend(node.os.init_arguments(!std::path::Path::new("/sys/fs/cgroup/cgroup.controllers").exists()));
     podman(&args, "", &format!("start node {}", node.name)).await?;
+    set_up(node, site).await
+}
+
+/// Waits for systemd, and creates the account and the host keys. Returns the host key that the node offers.
+async fn set_up(node: &NewNode<'_>, site: Option<SiteHost>) -> Result<String> {
+    let container = container(node.lab, node.name);
     let setup = "set -e\n\
         i=0; until s=$(systemctl is-system-running 2>/dev/null); [ \"$s\" = running ] || [ \"$s\" = degraded ]; do i=$((i+1)); [ $i -lt 300 ] || { systemctl --failed >&2; exit 1; }; sleep 0.2; done\n\
         ssh-keygen -q -A >/dev/null\n\
@@ -209,10 +265,14 @@ pub async fn start(node: &NewNode<'_>) -> Result<String> {
         echo 'admin ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/admin\n\
         echo '127.0.1.1 '$(uname -n) >>/etc/hosts\n\
         systemctl reset-failed ssh 2>/dev/null || true; systemctl restart ssh\n\
-        cut -d' ' -f1,2 /etc/ssh/ssh_host_ed25519_key.pub\n";
-    let key =
-        podman(&["exec", "-i", &container, "sh", "-c", setup], node.public_key, &format!("set node {} up", node.name))
-            .await?;
+        cut -d' ' -f1,2 /etc/ssh/ssh_host_$1_key.pub\n";
+    let kind = if site == Some(SiteHost::Rhel) { "ecdsa" } else { "ed25519" };
+    let key = podman(
+        &["exec", "-i", &container, "sh", "-c", setup, "sh", kind],
+        node.public_key,
+        &format!("set node {} up", node.name),
+    )
+    .await?;
     Ok(key.trim().to_owned())
 }
 

@@ -8,7 +8,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use super::inventory::inventory;
 use super::model::{LabOptions, Made, MadeNode};
 use super::needs::ensure;
-use super::node::{NewNode, image, list, network, reach, remove, start};
+use super::node::{NewNode, Os, image, list, network, reach, remove, start};
 use super::part::part;
 use super::process::run;
 use super::resources::{Wanted, check};
@@ -60,6 +60,10 @@ pub async fn prepare(options: &LabOptions, sink: &dyn Sink) -> Result<LabFiles> 
     if options.control_planes == 0 {
         return Err(Error::new(crate::core::error::Kind::Usage, "a lab needs a control plane"));
     }
+    if options.vm && options.os == Os::Site {
+        let error = Error::new(crate::core::error::Kind::Usage, "the hosts of `--os site` are containers");
+        return Err(error.hint("remove `--vm`, or choose another `--os`"));
+    }
     let source = Source::choose(options.source.as_deref()).await?;
     let version = source.version().await?;
     let &LabOptions { control_planes, workers, vm, .. } = options;
@@ -84,8 +88,10 @@ pub async fn prepare(options: &LabOptions, sink: &dyn Sink) -> Result<LabFiles> 
     let state = LabState::create(&options.name)?;
     let key = state.key().to_string_lossy().into_owned();
     if !state.key().exists() {
+        // FIPS does not allow Ed25519.
+        let kind = if options.os == Os::Site { "ecdsa" } else { "ed25519" };
         run(
-            &["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "provision-lab", "-f", &key],
+            &["ssh-keygen", "-q", "-t", kind, "-N", "", "-C", "provision-lab", "-f", &key],
             "",
             "create the lab's SSH key",
         )

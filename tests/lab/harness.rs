@@ -51,6 +51,15 @@ pub fn patience(seconds: u64) -> Duration {
     Duration::from_secs(seconds).mul_f64(slowness.max(1.0))
 }
 
+/// A process that ends when this is dropped.
+pub struct Ends(pub Child);
+
+impl Drop for Ends {
+    fn drop(&mut self) {
+        let _ = self.0.kill().and_then(|()| self.0.wait());
+    }
+}
+
 /// A blob with one byte flipped.
 pub struct Flipped {
     pub digest: String,
@@ -269,18 +278,31 @@ impl Lab {
     /// Replaces a destroyed host with one without Kubernetes that has the same name and address. It has another SSH
     /// host key, which is pinned in the inventory as an operator would do it.
     pub fn rebuild(&self, node: &str) {
-        let public_key = std::fs::read_to_string(self.file("id_ed25519.pub")).unwrap();
-        let address = self.address(node);
-        let os = provision::lab::Os::default();
-        let new =
-            provision::lab::NewNode { lab: self.name, name: node, address: &address, public_key: &public_key, os };
-        let key = block_on(provision::lab::start(&new)).unwrap();
+        let key = self.start(node, &self.address(node), provision::lab::Os::default());
         let text = std::fs::read_to_string(self.inventory()).unwrap();
         let mut hosts: Vec<String> = text.split("[[hosts]]").map(str::to_owned).collect();
         let host = hosts.iter_mut().skip(1).find(|h| field(h, "name") == node).unwrap();
         *host = host.replace(&field(host, "host_key"), &key);
         std::fs::write(self.inventory(), hosts.join("[[hosts]]")).unwrap();
         self.answers(node);
+    }
+
+    /// Starts a host that the inventory does not list, with this last byte of its address. Returns the address.
+    pub fn add_host(&self, name: &str, last: u8) -> String {
+        let address = format!("{}.{last}", self.address("cp1").rsplit_once('.').unwrap().0);
+        self.start(name, &address, provision::lab::Os::Site);
+        address
+    }
+
+    /// Starts a host, and returns its host key.
+    fn start(&self, name: &str, address: &str, os: provision::lab::Os) -> String {
+        let public_key = &std::fs::read_to_string(self.file("id_ed25519.pub")).unwrap();
+        block_on(provision::lab::start(&provision::lab::NewNode { lab: self.name, name, address, public_key, os }))
+            .unwrap()
+    }
+
+    pub fn name(&self) -> &str {
+        self.name
     }
 
     /// Copies a file from a node without the use of `provision`, and returns its new path.

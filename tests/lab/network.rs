@@ -1,14 +1,15 @@
 //! The core of a platform: a component of the user's own catalogue is the pod network and enforces policies. The cluster
 //! has the standard "restricted" and a KMS, and its pool grows by a spare host, whose tuning then changes.
 
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use serde_json::json;
 use toml::Table;
 
 use super::chart::Upstream;
-use super::harness::{Lab, stderr, stdout, wait_for};
+use super::harness::{Ends, Lab, stderr, stdout, wait_for};
 use super::platform::kubectl;
+use super::site;
 
 /// The first minor version with a stable KMS v2. It has Pod Security Admission too.
 const KMS_FROM: u32 = 29;
@@ -17,16 +18,17 @@ const ENCRYPTION: &str = "apiVersion: apiserver.config.k8s.io/v1\nkind: Encrypti
 
 #[test]
 #[ignore = "needs root and podman; run by tests/run"]
-fn a_pod_network_is_a_chart() {
+fn pod_network_from_a_chart_enforces_policies() {
     let upstream = Upstream::start();
     let more = format!(
         "[security]\npod_security = \"restricted\"\n[platform]\ncatalog = \"{}/tests/lab/platform/catalog\"\n\
          cni = \"network\"\nisolated_namespaces = [\"shop\"]\n",
         env!("CARGO_MANIFEST_DIR")
     );
-    let lab = Lab::prepare_with("network", 1, 1, Some(&upstream.helm_and(&more)));
+    let lab = Lab::prepare_from("network", 1, 1, &[&["--with", &upstream.helm_and(&more)], &site::HOSTS[..]].concat());
     drop(upstream);
     lab.is_cut_off();
+    site::printed_firewall_commands_are_run(&lab);
     let kms = start_kms(&lab);
     change(&lab, |all| {
         all["hosts"][1].as_table_mut().unwrap().extend(table("pool = \"db\"\nspare = true\nzone = \"b\""));
@@ -74,17 +76,8 @@ fn must(lab: &Lab, line: &str) -> String {
     text
 }
 
-/// The plugin of a KMS, which ends when this is dropped.
-struct Kms(Child);
-
-impl Drop for Kms {
-    fn drop(&mut self) {
-        let _ = self.0.kill().and_then(|()| self.0.wait());
-    }
-}
-
 /// Starts the plugin with its socket on cp1, and adds it to the inventory. `None` for a version without KMS v2.
-fn start_kms(lab: &Lab) -> Option<Kms> {
+fn start_kms(lab: &Lab) -> Option<Ends> {
     let minor = super::release::minor(lab);
     if minor < KMS_FROM {
         println!("   1.{minor} has neither KMS v2 nor Pod Security Admission");
@@ -93,7 +86,7 @@ fn start_kms(lab: &Lab) -> Option<Kms> {
     lab.must("cp1", "mkdir /run/kms");
     let (program, socket) = (concat!(env!("CARGO_MANIFEST_DIR"), "/tests/lab/kms.mjs"), "run/kms/socket");
     let socket = format!("/proc/{}/root/{socket}", lab.pid("cp1"));
-    let plugin = Kms(Command::new("node").args([program, &socket]).stdin(Stdio::piped()).spawn().unwrap());
+    let plugin = Ends(Command::new("node").args([program, &socket]).stdin(Stdio::piped()).spawn().unwrap());
     lab.until("cp1", "the socket of the KMS", 30, "test -S /run/kms/socket");
     std::fs::write(lab.file("kms.yaml"), ENCRYPTION).unwrap();
     change(lab, |all| {
@@ -195,7 +188,7 @@ fn network_without_policies_fails_the_test(lab: &Lab) {
     let both = ["-i", &changed(lab, "wrong.toml", edit), "-b", &lab.bundle(), &lab.file("plan.json")];
     let plan = lab.done(&[&["plan"], &both[..4], &["--out", both[4]]].concat());
     let changes: Vec<&str> = plan.lines().map(str::trim).filter(|line| line.starts_with("changes ")).collect();
-    assert_eq!(changes, ["changes DaemonSet agent: spec.template.spec.containers[0].env[3].value"], "{plan}");
+    assert_eq!(changes, ["changes DaemonSet agent: spec.template.spec.containers[0].env[2].value"], "{plan}");
     let out = lab.provision(&[&["apply", "-y"], &both[..4], &["--plan", both[4]]].concat());
     let said = stderr(&out);
     assert_eq!(out.status.code(), Some(1), "{}{said}", stdout(&out));

@@ -149,7 +149,7 @@ fn a_worker_goes(lab: &Lab, inventory: &str) {
     println!("{}   after {} s", stdout(&out), begun.elapsed().as_secs());
     assert!(stdout(&out).contains("its host is reset") && stdout(&out).contains("grown.toml:"), "{}", stdout(&out));
     lab.must("w2", "! ls /etc/kubernetes /var/lib/kubelet /etc/provision /usr/local/bin/kubelet 2>/dev/null");
-    lab.must("w1", &format!("! grep -r '{}' /etc/systemd/system/provision-pod-routes.service", lab.address("w2")));
+    lab.must("w1", &format!("routes=$(ip route) && ! echo \"$routes\" | grep 'via {} '", lab.address("w2")));
     kubectl(lab, "cp1", "rollout status deploy/web --timeout=300s");
     let (asked, failed) = (reader.succeeded.load(Ordering::Relaxed), reader.failed.load(Ordering::Relaxed));
     println!("   asked {asked} times, {failed} failed");

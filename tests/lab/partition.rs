@@ -15,7 +15,7 @@ const STOPS_S: u64 = 660;
 
 #[test]
 #[ignore = "needs root and podman; run by tests/run"]
-fn partitions_are_survived() {
+fn apply_continues_after_a_partition() {
     let more = release::upgrade_args();
     let lab = Lab::prepare_from("partition", 3, 1, &more.iter().map(String::as_str).collect::<Vec<_>>());
     during_a_join(&lab);

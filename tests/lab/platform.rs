@@ -30,7 +30,7 @@ const POD: &str = "run pod --image=docker.io/library/busybox:1.36 --dry-run=serv
 
 #[test]
 #[ignore = "needs root and podman; run by tests/run"]
-fn a_platform_lives() {
+fn charts_install_upgrade_and_roll_back() {
     let charts = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/lab/platform");
     let upstream = Upstream::with(images(&charts));
     let (more, _rules) = platform_inventory();

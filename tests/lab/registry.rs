@@ -10,7 +10,7 @@ use super::login;
 /// One host of the registry refuses all clients from before the first pull, and later loses its power.
 #[test]
 #[ignore = "needs root and podman; run by tests/run"]
-fn a_builtin_registry() {
+fn nodes_pull_from_the_builtin_registry() {
     let last_month = tempfile::tempdir().unwrap();
     let base = last_month.path().join("bundle").to_string_lossy().into_owned();
     let lab = Lab::prepare("base", 1, 0);

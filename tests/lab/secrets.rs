@@ -22,7 +22,7 @@ const SECRETS: [(&str, &str); 4] = [
 
 #[test]
 #[ignore = "needs root and podman; run by tests/run"]
-fn secrets_stay_secret() {
+fn no_secret_appears_in_output_or_logs() {
     let mut lab = Lab::prepare("secrets", 3, 1);
     let (url, sent) = webhook();
     plant(&mut lab, &url);

@@ -45,7 +45,6 @@ spec:
           env:
             - { name: NODE, valueFrom: { fieldRef: { fieldPath: spec.nodeName } } }
             - { name: SERVER, value: {{ .Values.server | quote }} }
-            - { name: SERVICES, value: {{ .Values.services | quote }} }
             - { name: ENFORCE, value: {{ .Values.enforce | quote }} }
           readinessProbe:
             exec: { command: [/bin/sh, -c, test -e /tmp/ready] }
