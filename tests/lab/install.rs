@@ -93,6 +93,10 @@ fn full_disk(lab: &Lab) {
     println!("-- full disk");
     lab.must("w2", "mkdir -p /var/lib/provision && mount -t tmpfs -o size=24m tmpfs /var/lib/provision");
     let out = lab.apply();
+    assert!(out.status.code() == Some(5) && stderr(&out).contains("w2: disk: 24 MiB free"), "{}", stderr(&out));
+    // A disk can also fill up after that check.
+    let unchecked = lab.edited("unchecked.toml", |t| t.replace("[preflight]\n", "[preflight]\nignore = [\"disk\"]\n"));
+    let out = lab.provision(&["apply", "-y", "-i", &unchecked, "-b", &lab.bundle()]);
     assert_eq!(out.status.code(), Some(1), "{}", stderr(&out));
     let said = stderr(&out);
     assert!(said.contains("w2: no space left for a blob") && said.contains("Hint: free some space"), "{said}");
