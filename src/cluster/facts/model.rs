@@ -48,6 +48,16 @@ pub enum CgroupVersion {
     Hybrid,
 }
 
+impl CgroupVersion {
+    fn read(word: &str) -> Self {
+        match word {
+            "v1" => Self::V1,
+            "hybrid" => Self::Hybrid,
+            _ => Self::V2,
+        }
+    }
+}
+
 /// The facts of one host.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct HostFacts {
@@ -371,11 +381,7 @@ pub fn host_facts(probes: &[Probe], answers: &[Answer], sent_ms: i64, received_m
         read_only: list("read_only"),
         name_server_silent: text("name_server") == "silent",
         cpus: number("cpus"),
-        cgroup: match text("cgroup").as_str() {
-            "v1" => CgroupVersion::V1,
-            "hybrid" => CgroupVersion::Hybrid,
-            _ => CgroupVersion::V2,
-        },
+        cgroup: CgroupVersion::read(&text("cgroup")),
         selinux: [SelinuxMode::Enforcing, SelinuxMode::Permissive].into_iter().find(|m| m.as_str() == text("selinux")),
         own_selinux: exists(SELINUX_BEFORE),
         swap: number("swap"),

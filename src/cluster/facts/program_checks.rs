@@ -88,6 +88,8 @@ pub(super) fn modules(
         (Severity::Error, remedy.to_owned())
     };
     for module in host.modules.keys().filter(|module| host.module(module) == ModuleState::Missing) {
+        // The pods of a member may have worked without it.
+        let severity = if host.state.joined && module == "nf_conntrack" { Severity::Warning } else { severity };
         find("modules", severity, format!("kernel module {module} is neither built in nor loadable"), &remedy);
     }
 }
