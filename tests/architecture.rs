@@ -128,6 +128,7 @@ fn pure_modules_use_no_io_and_no_clock() {
         "core/private.rs",
         "core/state.rs",
         "core/reported.rs",
+        "core/text.rs",
         "engine/",
         "fake/",
         "host/",

@@ -2,6 +2,7 @@
 
 mod agent;
 mod algorithms;
+mod certificates;
 mod config;
 mod disks;
 mod given_up;
@@ -11,6 +12,7 @@ mod lines;
 mod login_limits;
 mod passwords;
 mod proxy;
+mod proxy_command;
 mod shells;
 mod silent;
 mod sudo;
@@ -46,6 +48,7 @@ fn node(sshd: &Sshd) -> Node {
             sudo: Sudo { method: SudoMethod::None, env: None, file: None },
             jumps: Vec::new(),
             unusable: None,
+            client: Default::default(),
         },
         labels: Default::default(),
         taints: Vec::new(),
@@ -157,10 +160,10 @@ async fn login_fails_with_an_unknown_missing_or_locked_key() {
 async fn host_with_an_unsupported_ssh_config_is_refused() {
     let sshd = Sshd::start();
     let mut unusable = node(&sshd);
-    unusable.ssh.unusable = Some("config:2: ProxyCommand is not supported".into());
+    unusable.ssh.unusable = Some("config:2: ProxyUseFdpass is not supported".into());
     let error = refused(&unusable, "/nonexistent".into()).await;
     assert_eq!(error.kind(), Kind::Unreachable);
-    assert!(error.report().contains("ProxyCommand") && error.report().contains("Hint: "), "{}", error.report());
+    assert!(error.report().contains("ProxyUseFdpass") && error.report().contains("Hint: "), "{}", error.report());
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -20,6 +20,7 @@ pub mod refusal;
 pub mod reported;
 pub mod secret;
 pub mod state;
+pub mod text;
 pub mod version;
 
 pub use blob::{Blob, Piece, Stamp};

@@ -136,8 +136,8 @@ pub struct HostSettings {
     /// The jump host, or a list of several in the order of the connection. `[]` sets none.
     pub jump: Option<Jumps>,
     /// OpenSSH's client configuration, like "~/.ssh/config", that supplies what the inventory does not set: HostName,
-    /// User, Port, IdentityFile and ProxyJump of the `Host` and `Match` blocks for `ssh_address`, or for the name of
-    /// the host when it has no `ssh_address`.
+    /// User, Port, IdentityFile, CertificateFile, ProxyJump, ProxyCommand, HostKeyAlias and UserKnownHostsFile of the
+    /// `Host` and `Match` blocks for `ssh_address`, or for the name of the host when it has no `ssh_address`.
     pub ssh_config: Option<PathBuf>,
     /// Node labels.
     pub labels: BTreeMap<String, String>,
@@ -196,14 +196,14 @@ pub struct Jumps(pub Vec<Jump>);
 #[derive(Deserialize)]
 #[serde(untagged)]
 enum OneOrMore {
-    One(Jump),
+    One(Box<Jump>),
     More(Vec<Jump>),
 }
 
 impl From<OneOrMore> for Jumps {
     fn from(read: OneOrMore) -> Self {
         match read {
-            OneOrMore::One(jump) => Self(vec![jump]),
+            OneOrMore::One(jump) => Self(vec![*jump]),
             OneOrMore::More(jumps) => Self(jumps),
         }
     }
@@ -267,6 +267,24 @@ pub struct Jump {
     /// The pinned SSH host key of the jump host.
     #[serde(default)]
     pub host_key: Option<String>,
+    #[serde(skip)]
+    #[schemars(skip)]
+    pub client: SshClient,
+}
+
+/// The settings of a host or a jump host that only `ssh_config` supplies.
+#[derive(Debug, Clone, PartialEq, Eq, Default, PartialOrd, Ord)]
+pub struct SshClient {
+    /// The name that was looked up in the configuration.
+    pub name: String,
+    /// The user's certificates (CertificateFile).
+    pub certificates: Vec<PathBuf>,
+    /// More files with host keys and their authorities (UserKnownHostsFile).
+    pub known_hosts: Vec<PathBuf>,
+    /// The name of the host in known_hosts and in its certificate (HostKeyAlias).
+    pub host_key_alias: Option<String>,
+    /// The command whose input and output are the connection (ProxyCommand), with its tokens like `%h`.
+    pub proxy_command: Option<String>,
 }
 
 impl Jump {
@@ -290,4 +308,5 @@ pub(crate) struct Written {
     pub(super) config: Option<PathBuf>,
     /// Why `config` cannot be used on this machine.
     pub(super) unusable: Option<String>,
+    pub(super) client: SshClient,
 }

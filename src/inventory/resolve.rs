@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
-use super::host::{Host, HostSettings, Jump, LoginPassword, RACK_LABEL, Role, Sudo, SudoMethod, Written, ZONE_LABEL};
+use super::host::{
+    Host, HostSettings, Jump, LoginPassword, RACK_LABEL, Role, SshClient, Sudo, SudoMethod, Written, ZONE_LABEL,
+};
 use super::model::{EndpointMode, Inventory, Network};
 use super::tuning::Tuning;
 use crate::core::node_paths::ETCD_CLIENT_DIR;
@@ -55,6 +57,8 @@ pub struct SshTarget {
     /// Why the host's `ssh_config` cannot be used on this machine. The other fields may then differ from the values
     /// that the host needs, and a connection must not use them.
     pub unusable: Option<String>,
+    /// The settings that only `ssh_config` supplies.
+    pub client: SshClient,
 }
 
 /// How the control planes reach an external etcd.
@@ -239,6 +243,7 @@ impl Inventory {
                 sudo,
                 jumps: ssh.jumps.unwrap_or_default(),
                 unusable: ssh.unusable,
+                client: ssh.client,
             },
             labels,
             taints,
@@ -269,6 +274,7 @@ impl Inventory {
             jumps: host.jump.clone().or(pool.jump.clone()).or(defaults.jump.clone()).map(|j| j.0),
             config: host.ssh_config.clone().or(pool.ssh_config.clone()).or(defaults.ssh_config.clone()),
             unusable: None,
+            client: SshClient::default(),
         }
     }
 }

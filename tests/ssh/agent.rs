@@ -4,14 +4,14 @@ use std::process::{Child, Command as Process, Stdio};
 
 use super::*;
 
-struct Agent {
+pub struct Agent {
     child: Child,
-    socket: PathBuf,
+    pub socket: PathBuf,
 }
 
 impl Agent {
     /// An agent with this number of keys, none of which a host accepts.
-    fn with_strangers(sshd: &Sshd, keys: usize) -> Self {
+    pub fn with_strangers(sshd: &Sshd, keys: usize) -> Self {
         let socket = sshd.file("agent");
         let mut agent = Process::new("ssh-agent");
         agent.arg("-D").arg("-a").arg(&socket).stdout(Stdio::null());
@@ -31,7 +31,7 @@ impl Agent {
         agent
     }
 
-    fn add(&self, key: &std::path::Path) {
+    pub fn add(&self, key: &std::path::Path) {
         let added = Process::new("ssh-add").arg("-q").arg(key).env("SSH_AUTH_SOCK", &self.socket).status();
         assert!(added.unwrap().success());
     }

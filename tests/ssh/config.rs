@@ -64,7 +64,7 @@ fn said(file: &std::path::Path, name: &str) -> Vec<(String, String)> {
 }
 
 /// The result of `provision` in the form of `ssh -G`.
-fn ours(found: &HostSettings, name: &str) -> (String, String, String, Vec<String>, Option<String>, bool) {
+fn ours(found: &HostSettings, name: &str) -> (String, String, String, Vec<String>, Option<String>, Option<String>) {
     let jump = found.proxy_jump.clone().filter(|hops| !hops.is_empty()).map(|hops| {
         // ssh prints the last jump host in its parts, and the others as written.
         hops.join(",").replace("ssh://", "")
@@ -75,7 +75,7 @@ fn ours(found: &HostSettings, name: &str) -> (String, String, String, Vec<String
         found.port.unwrap_or(22).to_string(),
         found.identity_files.clone(),
         jump,
-        !found.unsupported.is_empty(),
+        found.proxy_command.clone(),
     )
 }
 
@@ -106,7 +106,7 @@ proptest! {
             let jump = Some(one("proxyjump")).filter(|j| !j.is_empty() && j != "none");
             let command = one("proxycommand");
             let theirs =
-                (one("hostname"), one("user"), one("port"), keys, jump, !command.is_empty() && command != "none");
+                (one("hostname"), one("user"), one("port"), keys, jump, Some(command).filter(|c| !c.is_empty() && c != "none"));
             prop_assert_eq!(found, theirs, "{}: {}\nincluded:\n{}", name, text, included);
         }
     }

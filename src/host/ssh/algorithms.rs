@@ -15,6 +15,9 @@ pub(super) fn preferred(trust: &Trust) -> Preferred {
     let curves = [kex::ECDH_SHA2_NISTP256, kex::ECDH_SHA2_NISTP384, kex::ECDH_SHA2_NISTP521];
     all.kex.to_mut().splice(groups..groups, curves);
     all.cipher.to_mut().push(cipher::AES_128_GCM);
+    if trust.accepts_certificates() {
+        all.host_key_certificates = Cow::Owned(trust.algorithms());
+    }
     all.key = Cow::Owned(trust.algorithms());
     all
 }

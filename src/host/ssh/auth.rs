@@ -1,23 +1,27 @@
-//! SSH login with a key file, a password, or the SSH agent.
+//! SSH login with a key file, a password, or the SSH agent, and with the certificates of their keys.
 
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use russh::Signer;
 use russh::client::{AuthResult, Handle};
 use russh::keys::agent::AgentIdentity;
 use russh::keys::agent::client::AgentClient;
-use russh::keys::{HashAlg, PrivateKey, PrivateKeyWithHashAlg, PublicKey, load_secret_key};
+use russh::keys::signature::Signer as _;
+use russh::keys::ssh_encoding::Encode as _;
+use russh::keys::{Certificate, HashAlg, PrivateKey, PublicKey, decode_secret_key};
+use russh::{AgentAuthError, Signer};
 use secrecy::ExposeSecret;
+use secrecy::zeroize::Zeroizing;
 use tokio::net::UnixStream;
 
+use super::certificate;
 use super::deadline::{Deadline, silent};
 use super::login::{Login, lost};
 use super::login_password::with_password;
 use super::trust::Verifier;
 use crate::core::error::{Error, Result};
+use crate::core::text;
 use crate::inventory::expand_home;
 
 const UNLOCK: &str = "load the key into an SSH agent with `ssh-add`, or, when it has a passphrase, name the environment variable \
@@ -37,13 +41,13 @@ pub(super) async fn login(session: &mut Handle<Verifier>, login: &Login<'_>, dea
         (None, None) => return deadline.wait(with_agent(session, login, &at_agent), silent).await?,
         (None, Some(password)) => (password, None),
         (Some(path), password) => {
-            let answer = deadline.wait(with_file(session, login, path, &at_agent), silent).await??;
-            match (answer, password) {
-                (AuthResult::Success, _) => return Ok(()),
-                (AuthResult::Failure { remaining_methods, .. }, Some(password)) => (password, Some(remaining_methods)),
-                (AuthResult::Failure { .. }, None) => {
-                    return Err(denied(login, &format!("the key {}", expand_home(path).display())));
+            let mut tried = deadline.wait(with_file(session, login, path, &at_agent), silent).await??;
+            match (tried.answer.take(), password) {
+                (Some(AuthResult::Success), _) => return Ok(()),
+                (Some(AuthResult::Failure { remaining_methods, .. }), Some(password)) => {
+                    (password, Some(remaining_methods))
                 }
+                _ => return Err(tried.explain(denied(login, &format!("the key {}", expand_home(path).display())))),
             }
         }
     };
@@ -76,24 +80,117 @@ async fn rsa_hash(session: &Handle<Verifier>) -> Option<HashAlg> {
     session.best_supported_rsa_hash().await.ok().flatten().flatten()
 }
 
+/// Offers the key of a file and its certificates. The agent signs when the file cannot, as in ssh.
 async fn with_file(
     session: &mut Handle<Verifier>,
     login: &Login<'_>,
     path: &Path,
     at_agent: &AtomicBool,
-) -> Result<AuthResult> {
+) -> Result<Tried> {
     let path = expand_home(path);
-    let key = match load_secret_key(&path, login.passphrase.as_ref().map(ExposeSecret::expose_secret)) {
-        Ok(key) => key,
+    // The name of a certificate means the key next to it.
+    let of_certificate = path.to_str().and_then(|path| path.strip_suffix(certificate::SUFFIX)).map(Path::new);
+    let path = of_certificate.filter(|key| key.exists()).unwrap_or(&path);
+    let passphrase = login.passphrase.as_ref().map(ExposeSecret::expose_secret);
+    let text = text::read(path).map(Zeroizing::new).map_err(russh::keys::Error::from);
+    let (key, mut signing) = match text.and_then(|text| decode_secret_key(&text, passphrase)) {
+        Ok(key) => (key.public_key().clone(), Signing::File(Box::new(key))),
         Err(e) => {
-            let locked = login.passphrase.is_none() && matches!(e, russh::keys::Error::KeyIsEncrypted);
-            let Some(key) = public_half(&path, locked) else { return Err(not_loaded(login, &path, e)) };
-            return with_identity(session, login, &path, key, at_agent).await;
+            let locked = passphrase.is_none() && matches!(e, russh::keys::Error::KeyIsEncrypted);
+            let Some(key) = public_half(path, locked) else { return Err(not_loaded(login, path, e)) };
+            (key, open_agent(login, at_agent).await?)
         }
     };
-    let (hash, public) = (rsa_hash(session).await, key.public_key().clone());
-    let answer = session.authenticate_publickey(login.user, PrivateKeyWithHashAlg::new(Arc::new(key), hash)).await;
-    Ok(login.answered(&public, answer.map_err(|e| lost(login, e))?))
+    let mut offers = Offers::of_files(login);
+    offers.add(key.clone().into());
+    let next_to = certificate::next_to(path);
+    if next_to.exists() {
+        offers.read(&next_to);
+    }
+    signing.identities().iter().for_each(|identity| offers.add(identity.clone()));
+    offers.all.retain(|offer| is_same_key(offer, &key) && signing.has(&key));
+    if offers.all.is_empty() {
+        let error = Error::unreachable(format!("the SSH agent does not have the key {}", path.display()));
+        return Err(error.on(login.node).hint(UNLOCK));
+    }
+    offers.send(session, login, &mut signing).await
+}
+
+fn is_same_key(identity: &AgentIdentity, key: &PublicKey) -> bool {
+    identity.public_key().key_data() == key.key_data()
+}
+
+/// The keys and certificates to offer to a server, in order.
+#[derive(Default)]
+struct Offers {
+    all: Vec<AgentIdentity>,
+    /// The problems of files that are skipped, as ssh does.
+    hints: Vec<String>,
+}
+
+/// The result of [`Offers`].
+struct Tried {
+    /// The last answer of the server.
+    answer: Option<AuthResult>,
+    offered: usize,
+    hints: Vec<String>,
+}
+
+impl Tried {
+    /// Adds what is known about the certificates to an error.
+    fn explain(self, error: Error) -> Error {
+        self.hints.into_iter().fold(error, Error::hint)
+    }
+}
+
+impl Offers {
+    fn of_files(login: &Login<'_>) -> Self {
+        let mut offers = Self::default();
+        login.certificates.iter().for_each(|path| offers.read(path));
+        offers
+    }
+
+    fn read(&mut self, path: &Path) {
+        match certificate::read(path) {
+            Ok(cert) => self.add(cert.into()),
+            Err(error) => self.hints.push(error.in_short()),
+        }
+    }
+
+    /// Adds an offer once, because each counts against MaxAuthTries.
+    fn add(&mut self, new: AgentIdentity) {
+        let signature = |identity: &AgentIdentity| match identity {
+            AgentIdentity::Certificate { certificate, .. } => Some(certificate.signature().clone()),
+            AgentIdentity::PublicKey { .. } => None,
+        };
+        if !self.all.iter().any(|old| is_same_key(old, &new.public_key()) && signature(old) == signature(&new)) {
+            self.all.push(new);
+        }
+    }
+
+    /// Sends the offers until the server accepts one, or closes the connection. sshd does so after MaxAuthTries offers.
+    async fn send(self, session: &mut Handle<Verifier>, login: &Login<'_>, signing: &mut Signing<'_>) -> Result<Tried> {
+        let mut tried = Tried { answer: None, offered: 0, hints: self.hints };
+        let hash = rsa_hash(session).await;
+        for offer in self.all {
+            let key = offer.public_key().into_owned();
+            tried.offered += 1;
+            let answer = match offer {
+                AgentIdentity::PublicKey { key, .. } => {
+                    session.authenticate_publickey_with(login.user, key, hash, signing).await
+                }
+                AgentIdentity::Certificate { certificate, .. } => {
+                    tried.hints.push(certificate::refused(&certificate));
+                    session.authenticate_certificate_with(login.user, certificate, hash, signing).await
+                }
+            };
+            let answer = login.answered(&key, answer.map_err(|e| lost(login, e))?);
+            if tried.answer.insert(answer).success() || session.is_closed() {
+                break;
+            }
+        }
+        Ok(tried)
+    }
 }
 
 fn not_loaded(login: &Login<'_>, path: &Path, e: russh::keys::Error) -> Error {
@@ -104,11 +201,12 @@ fn not_loaded(login: &Login<'_>, path: &Path, e: russh::keys::Error) -> Error {
     Error::unreachable(format!("failed to load the SSH key {}", path.display())).on(login.node).source(e).hint(hint)
 }
 
-/// Returns the public key of a `.pub` file or, when `locked`, that of a private key with a passphrase.
+/// Returns the public key of a `.pub` file or a certificate or, when `locked`, that of a private key with a passphrase.
 fn public_half(path: &Path, locked: bool) -> Option<PublicKey> {
-    let text = std::fs::read_to_string(path).ok()?;
+    let text = text::read(path).ok()?;
     if !locked {
-        return PublicKey::from_openssh(&text).ok();
+        let certified = Certificate::from_openssh(text.trim()).map(|cert| cert.public_key().clone().into());
+        return certified.or_else(|_| PublicKey::from_openssh(text.trim())).ok();
     }
     let inside = PrivateKey::from_openssh(&text).ok().map(|key| key.public_key().clone());
     // A key in PEM format is encrypted as a whole. ssh then reads the public key from the `.pub` file next to it.
@@ -117,45 +215,62 @@ fn public_half(path: &Path, locked: bool) -> Option<PublicKey> {
     inside.or_else(|| public_half(Path::new(&beside), false))
 }
 
-/// Logs in with this key of the agent, as ssh does for a key file that cannot sign by itself.
-async fn with_identity(
-    session: &mut Handle<Verifier>,
-    login: &Login<'_>,
-    path: &Path,
-    key: PublicKey,
-    at_agent: &AtomicBool,
-) -> Result<AuthResult> {
-    let (mut signing, keys) = open_agent(login, at_agent).await?;
-    if !keys.iter().any(|k| k.key_data() == key.key_data()) {
-        return Err(Error::unreachable(format!("the SSH agent does not have the key {}", path.display()))
-            .on(login.node)
-            .hint(UNLOCK));
-    }
-    let hash = rsa_hash(session).await;
-    let answer = session.authenticate_publickey_with(login.user, key.clone(), hash, &mut signing).await;
-    Ok(login.answered(&key, answer.map_err(|e| lost(login, std::io::Error::other(format!("{e:?}"))))?))
+/// What signs a login.
+enum Signing<'a> {
+    File(Box<PrivateKey>),
+    /// `at_agent` is true while the login waits for the agent, so that a timeout names the cause.
+    Agent {
+        agent: AgentClient<UnixStream>,
+        identities: Vec<AgentIdentity>,
+        at_agent: &'a AtomicBool,
+    },
 }
 
-/// Signs with the agent. `at_agent` is true while the login waits for the agent, so that a timeout names the cause.
-struct Signing<'a> {
-    agent: AgentClient<UnixStream>,
-    at_agent: &'a AtomicBool,
+impl Signing<'_> {
+    /// The keys and certificates of the agent.
+    fn identities(&self) -> &[AgentIdentity] {
+        match self {
+            Self::File(_) => &[],
+            Self::Agent { identities, .. } => identities,
+        }
+    }
+
+    fn has(&self, key: &PublicKey) -> bool {
+        matches!(self, Self::File(_)) || self.identities().iter().any(|identity| is_same_key(identity, key))
+    }
 }
 
 impl Signer for Signing<'_> {
-    type Error = <AgentClient<UnixStream> as Signer>::Error;
+    type Error = AgentAuthError;
 
     async fn auth_sign(
         &mut self,
-        key: &AgentIdentity,
-        hash_alg: Option<HashAlg>,
+        offer: &AgentIdentity,
+        hash: Option<HashAlg>,
         to_sign: Vec<u8>,
     ) -> Result<Vec<u8>, Self::Error> {
-        self.at_agent.store(true, Ordering::Relaxed);
-        let signed = self.agent.auth_sign(key, hash_alg, to_sign).await;
-        self.at_agent.store(false, Ordering::Relaxed);
-        signed
+        match self {
+            Self::File(key) => Ok(signed(key, hash, to_sign)?),
+            Self::Agent { agent, identities, at_agent } => {
+                // The agent may have the key without the certificate that is offered.
+                let known = identities.iter().find(|identity| is_same_key(identity, &offer.public_key()));
+                at_agent.store(true, Ordering::Relaxed);
+                let signed = agent.auth_sign(known.unwrap_or(offer), hash, to_sign).await;
+                at_agent.store(false, Ordering::Relaxed);
+                signed
+            }
+        }
     }
+}
+
+/// Returns `data` followed by its signature. For a certificate of an RSA key, russh itself would name SHA-1.
+fn signed(key: &PrivateKey, hash: Option<HashAlg>, mut data: Vec<u8>) -> Result<Vec<u8>, russh::keys::Error> {
+    let signature = match key.key_data().rsa() {
+        Some(rsa) => (rsa, hash).try_sign(&data)?,
+        None => key.try_sign(&data)?,
+    };
+    signature.encode_prefixed(&mut data)?;
+    Ok(data)
 }
 
 fn no_agent(login: &Login<'_>, e: &dyn std::fmt::Display) -> Error {
@@ -170,40 +285,27 @@ fn no_agent(login: &Login<'_>, e: &dyn std::fmt::Display) -> Error {
 }
 
 /// Connects to the agent and lists its keys.
-async fn open_agent<'a>(login: &Login<'_>, at_agent: &'a AtomicBool) -> Result<(Signing<'a>, Vec<PublicKey>)> {
+async fn open_agent<'a>(login: &Login<'_>, at_agent: &'a AtomicBool) -> Result<Signing<'a>> {
     at_agent.store(true, Ordering::Relaxed);
     let socket = login.agent.ok_or_else(|| no_agent(login, &"SSH_AUTH_SOCK is not set"))?;
     let mut agent = AgentClient::connect_uds(socket).await.map_err(|e| no_agent(login, &e))?;
     let identities = agent.request_identities().await.map_err(|e| no_agent(login, &e))?;
     at_agent.store(false, Ordering::Relaxed);
-    let mut keys = Vec::new();
-    for identity in identities {
-        if let AgentIdentity::PublicKey { key, .. } = identity {
-            keys.push(key);
-        }
-    }
-    Ok((Signing { agent, at_agent }, keys))
+    Ok(Signing::Agent { agent, identities, at_agent })
 }
 
 async fn with_agent(session: &mut Handle<Verifier>, login: &Login<'_>, at_agent: &AtomicBool) -> Result<()> {
-    let (mut signing, keys) = open_agent(login, at_agent).await?;
-    let (all, mut offered, mut closed) = (keys.len(), 0, false);
-    for key in keys {
-        let hash = rsa_hash(session).await;
-        offered += 1;
-        let result = session.authenticate_publickey_with(login.user, key.clone(), hash, &mut signing).await;
-        match result.map(|answer| login.answered(&key, answer)) {
-            Ok(result) if result.success() => return Ok(()),
-            // The server has closed the connection. sshd does so after MaxAuthTries keys.
-            Ok(_) if session.is_closed() => {
-                closed = true;
-                break;
-            }
-            Ok(_) => {}
-            Err(e) => return Err(lost(login, std::io::Error::other(format!("{e:?}")))),
-        }
+    let mut signing = open_agent(login, at_agent).await?;
+    let mut offers = Offers::of_files(login);
+    offers.all.retain(|offer| signing.has(&offer.public_key()));
+    signing.identities().iter().for_each(|identity| offers.add(identity.clone()));
+    let all = offers.all.len();
+    let tried = offers.send(session, login, &mut signing).await?;
+    if tried.answer.as_ref().is_some_and(AuthResult::success) {
+        return Ok(());
     }
-    Err(agent_denied(login, offered, all, closed))
+    let error = agent_denied(login, tried.offered, all, session.is_closed());
+    Err(tried.explain(error))
 }
 
 /// The error when the server accepts none of the agent's keys. `offered` is the number of keys that were tried.

@@ -1,4 +1,5 @@
-//! SSH connections, directly or through jump hosts. The host key of every end is verified, and every wait has a limit.
+//! SSH connections, directly, through jump hosts or through a command. The host key of every end is verified, and every
+//! wait has a limit.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -19,9 +20,12 @@ use super::auth::login;
 use super::deadline::{Cuttable, Deadline, silent};
 use super::login::Login;
 use super::password::sources::Passwords;
-use super::trust::{GLOBAL_KNOWN_HOSTS, Trust, Verifier};
+use super::proxy::Proxy;
+use super::trust::{GLOBAL_KNOWN_HOSTS, Refusal, Trust, Verifier};
 use crate::core::error::{Error, Result};
-use crate::inventory::{Jump, LoginPassword, SshTarget, expand_home};
+use crate::core::escape::shell_quote;
+use crate::inventory::ssh_config::with_tokens;
+use crate::inventory::{Jump, LoginPassword, SshClient, SshTarget, expand_home};
 
 /// The time limit for the TCP connection, and for the exchange of keys.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -43,6 +47,8 @@ const UNANSWERED_AND_ONE: u32 = 5;
 const DROPPED_MS: [u64; 6] = [250, 500, 1000, 2000, 4000, 6000];
 
 const REACH_HINT: &str = "check that the host is up, its address is right, and its sshd is reachable from here";
+const PROXY_HINT: &str =
+    "run the ProxyCommand in a terminal, and log in there if it requests that: it must print `SSH-2.0-`";
 const NAME_HINT: &str =
     "check the name and the name servers of this machine (/etc/resolv.conf), or set ssh_address to an IP address";
 
@@ -97,7 +103,8 @@ pub(super) struct Session {
     pub(super) key: Option<String>,
     /// Whether a login on this connection has started `/bin/sh`.
     pub(super) reaches_sh: AtomicBool,
-    _jumps: Vec<Handle<Verifier>>,
+    _jumps: Vec<Session>,
+    _proxy: Option<Proxy>,
 }
 
 /// A host or a jump host: its address, and the credentials for it.
@@ -112,6 +119,18 @@ struct End<'a> {
     key_file: Option<&'a Path>,
     passphrase: Option<SecretString>,
     password: Option<LoginPassword>,
+    client: &'a SshClient,
+}
+
+impl End<'_> {
+    /// Returns the ProxyCommand with the values of its tokens.
+    fn proxy_command(&self) -> Option<String> {
+        let (client, port) = (self.client, self.port.to_string());
+        let alias = client.host_key_alias.as_deref().unwrap_or(&client.name);
+        let values = [('h', self.address), ('k', alias), ('n', &client.name), ('p', &port), ('r', self.user)];
+        let value = |token| values.iter().find(|(known, _)| *known == token).map(|(_, value)| shell_quote(value));
+        client.proxy_command.as_ref().map(|text| with_tokens(text, value).unwrap_or_else(|| text.clone()))
+    }
 }
 
 /// A connection to a jump host, and the address of that host.
@@ -136,13 +155,12 @@ impl SshConnector {
             })?)),
             None => None,
         };
-        let mut hops: Vec<Handle<Verifier>> = Vec::new();
+        let mut hops: Vec<Session> = Vec::new();
         for (index, jump) in target.jumps.iter().enumerate() {
             let name = format!("{node} (jump host {})", jump.address);
             let end = jump_end(&name, target, jump, passphrase.clone());
             let before = target.jumps.get(index.wrapping_sub(1)).map(|j| j.address.as_str());
-            let (handle, _) = self.open_end(hops.last().zip(before), &end).await?;
-            hops.push(handle);
+            hops.push(self.open_end(hops.last().map(|hop| &hop.handle).zip(before), &end).await?);
         }
         let end = End {
             node,
@@ -154,15 +172,15 @@ impl SshConnector {
             key_file: target.key_file.as_deref(),
             passphrase,
             password: target.password.clone(),
+            client: &target.client,
         };
         let last = target.jumps.last().map(|j| j.address.as_str());
-        let (handle, key) = self.open_end(hops.last().zip(last), &end).await?;
-        Ok(Session { handle, key, reaches_sh: AtomicBool::new(false), _jumps: hops })
+        let session = self.open_end(hops.last().map(|hop| &hop.handle).zip(last), &end).await?;
+        Ok(Session { _jumps: hops, ..session })
     }
 
-    /// Opens the connection to a host or a jump host, through `hop` if there is one. Also returns the fingerprint of
-    /// the key of the login.
-    async fn open_end(&self, hop: Option<Hop<'_>>, end: &End<'_>) -> Result<(Handle<Verifier>, Option<String>)> {
+    /// Opens the connection to a host or a jump host, through `hop` if there is one.
+    async fn open_end(&self, hop: Option<Hop<'_>>, end: &End<'_>) -> Result<Session> {
         let password = match &end.password {
             Some(named) => {
                 let password = self.passwords.login(end.node, end.user, named).await?;
@@ -180,17 +198,19 @@ impl SshConnector {
             machine: end.machine,
             user: end.user,
             key_file: end.key_file,
+            certificates: &end.client.certificates,
             passphrase: end.passphrase.clone(),
             password: password.as_deref(),
             agent: self.options.agent_socket.as_deref(),
             accepted: OnceLock::new(),
         };
         let deadline = Deadline::after(self.options.login_timeout);
-        let (mut handle, guard) = self.exchange_keys(hop, end, deadline).await?;
+        let (mut handle, guard, proxy) = self.exchange_keys(hop, end, deadline).await?;
         login(&mut handle, &credentials, deadline).await?;
         // From here on the connection ends when its handle is dropped, or when keepalives remain unanswered.
         guard.disarm();
-        Ok((handle, credentials.accepted.into_inner()))
+        let key = credentials.accepted.into_inner();
+        Ok(Session { handle, key, reaches_sh: AtomicBool::new(false), _jumps: Vec::new(), _proxy: proxy })
     }
 
     /// Connects to a host, exchanges keys and verifies the host. When the server closes the connection before that, this
@@ -200,23 +220,44 @@ impl SshConnector {
         hop: Option<Hop<'_>>,
         end: &End<'_>,
         deadline: Deadline,
-    ) -> Result<(Handle<Verifier>, DropGuard)> {
-        let known_hosts = expand_home(&self.options.known_hosts);
-        let files = [known_hosts.as_path(), Path::new(GLOBAL_KNOWN_HOSTS)];
-        let trust = Trust::new(end.node, end.address, end.port, end.host_key, files)?;
+    ) -> Result<(Handle<Verifier>, DropGuard, Option<Proxy>)> {
+        let own = [&self.options.known_hosts].into_iter().chain(&end.client.known_hosts).map(|file| expand_home(file));
+        let files: Vec<PathBuf> = own.chain([GLOBAL_KNOWN_HOSTS.into()]).collect();
+        let alias = end.client.host_key_alias.as_deref();
+        let mut trust = Trust::new(end.node, end.address, end.port, alias, end.host_key, &files)?;
         let shown = format!("{}:{}", end.address, end.port);
         let (mut pauses, mut tried) = (DROPPED_MS.into_iter().map(Duration::from_millis), 0);
         loop {
-            let (stream, shown) = match hop {
-                None => (self.reach(end.address, end.port, end.node, deadline).await?, shown.clone()),
-                Some(hop @ (_, through)) => {
-                    let stream = self.forward(hop, end, deadline).await?;
-                    (stream, format!("{shown} behind the jump host {through}"))
+            let mut proxy = None;
+            let (stream, shown): (Box<dyn Duplex>, _) = match (hop, end.proxy_command()) {
+                (Some(hop @ (_, through)), _) => {
+                    (self.forward(hop, end, deadline).await?, format!("{shown} behind the jump host {through}"))
                 }
+                (None, Some(line)) => {
+                    let (started, stream) = Proxy::start(line).map_err(|e| e.on(end.node))?;
+                    proxy = Some(started);
+                    (Box::new(stream), format!("{shown} through the ProxyCommand"))
+                }
+                (None, None) => (self.reach(end.address, end.port, end.node, deadline).await?, shown.clone()),
             };
-            let closed = match self.start(trust.clone(), stream, &shown, end.node, deadline).await? {
-                Started::Verified(handle, guard) => return Ok((handle, guard)),
-                Started::Closed(error) => error,
+            // A command may have to log in somewhere first.
+            let limit = if proxy.is_some() { deadline } else { deadline.or_after(self.options.connect_timeout) };
+            let closed = match (self.start(trust.clone(), stream, &shown, end.node, limit).await, proxy) {
+                (Ok(Started::Verified(handle, guard)), proxy) => return Ok((handle, guard, proxy)),
+                (Ok(Started::Refused(Refusal::Final(error))), _) | (Err(error), None) => return Err(error),
+                (Ok(Started::Refused(Refusal::OfCertificate)), _) => {
+                    trust = trust.without_certificates();
+                    continue;
+                }
+                (Err(error), Some(proxy)) => return Err(error.command(proxy.ended().await.0).hint(PROXY_HINT)),
+                (Ok(Started::Closed(error)), Some(proxy)) => {
+                    if let (command, true) = proxy.ended().await {
+                        let failed = Error::unreachable(format!("failed to connect to {shown}"));
+                        return Err(failed.on(end.node).command(command).hint(PROXY_HINT));
+                    }
+                    error
+                }
+                (Ok(Started::Closed(error)), None) => error,
             };
             tried += 1;
             let Some(pause) = pauses.next().filter(|pause| deadline.outlasts(*pause)) else {
@@ -297,7 +338,6 @@ impl SshConnector {
         stream.set_timeout(Some(keepalive.saturating_mul(UNANSWERED_AND_ONE)));
         let (stream, guard, heard) = Cuttable::new(Box::pin(stream));
         let started = deadline
-            .or_after(self.options.connect_timeout)
             .wait(client::connect_stream(Arc::new(config), stream, verifier), |limit| {
                 if heard.load(Ordering::Relaxed) {
                     silent(node, &format!("exchange keys with {shown}"), "answer from the SSH server", limit)
@@ -311,7 +351,7 @@ impl SshConnector {
         let refusal = refused.lock().ok().and_then(|mut slot| slot.take());
         match (started, refusal) {
             (Ok(handle), _) => Ok(Started::Verified(handle, guard)),
-            (Err(_), Some(refusal)) => Err(refusal),
+            (Err(_), Some(refusal)) => Ok(Started::Refused(refusal)),
             (Err(closed @ (russh::Error::Disconnect | russh::Error::HUP | russh::Error::IO(_))), None) => {
                 Ok(Started::Closed(closed))
             }
@@ -329,6 +369,8 @@ impl SshConnector {
 enum Started {
     /// The host has the expected key. The connection ends when the guard is dropped.
     Verified(Handle<Verifier>, DropGuard),
+    /// The host has another key.
+    Refused(Refusal),
     /// The server closed the connection before its key was known.
     Closed(russh::Error),
 }
@@ -349,9 +391,10 @@ fn jump_end<'a>(node: &'a str, target: &'a SshTarget, jump: &'a Jump, passphrase
         key_file: if own { jump.key_file.as_deref() } else { target.key_file.as_deref() },
         passphrase,
         password: jump.password().or(shared),
+        client: &jump.client,
     }
 }
 
-/// A connection over TCP or through a jump host.
+/// A connection over TCP, through a jump host or through a command.
 trait Duplex: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin + Send {}
 impl<T: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin + Send> Duplex for T {}

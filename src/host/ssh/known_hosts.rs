@@ -42,8 +42,8 @@ pub(super) struct Known {
     pub(super) keys: Vec<PublicKey>,
     /// The revoked keys, which the host must not present.
     pub(super) revoked: Vec<PublicKey>,
-    /// Whether a certificate authority for the host is listed. Its key does not count as a key of the host.
-    pub(super) has_authority: bool,
+    /// The authorities of the host's certificate. Their keys do not count as keys of the host.
+    pub(super) authorities: Vec<PublicKey>,
 }
 
 /// Returns the keys that `file` lists for a host. When no plain key is listed for the address with a port other than
@@ -56,7 +56,7 @@ pub(super) fn known(file: &[u8], address: &str, port: u16) -> Known {
     let marked = |marker| found.iter().filter(move |e| e.marker == marker).map(|e| e.key.clone());
     let revoked: Vec<PublicKey> = marked(Some(Marker::Revoked)).collect();
     let keys = marked(None).filter(|key| !contains(&revoked, key)).collect();
-    Known { keys, has_authority: marked(Some(Marker::CertAuthority)).next().is_some(), revoked }
+    Known { keys, authorities: marked(Some(Marker::CertAuthority)).collect(), revoked }
 }
 
 /// Whether `keys` contains a key. Comments are not compared.

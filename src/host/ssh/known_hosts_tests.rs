@@ -235,7 +235,7 @@ fn revoked_keys_and_certificate_authorities_are_not_accepted_as_host_keys() {
     let dir = tempfile::tempdir().unwrap();
     let (k, other) = (key(dir.path(), "a", &["ed25519"]), key(dir.path(), "b", &["ed25519"]));
     let known = |text: String, port| known(text.as_bytes(), "Host", port);
-    let count = |k: &Known| (k.keys.len(), k.revoked.len(), k.has_authority);
+    let count = |k: &Known| (k.keys.len(), k.revoked.len(), !k.authorities.is_empty());
     assert_eq!(count(&known(format!("host {k}\nhost {other}\n"), 22)), (2, 0, false));
     assert_eq!(count(&known(format!("host {k} one\n \t@revoked *  {k} two\nhost {other}\n"), 22)), (1, 1, false));
     assert_eq!(count(&known(format!("@revoked elsewhere {k}\nhost {k}\n"), 22)), (1, 0, false));

@@ -1,6 +1,6 @@
 //! What all methods of authentication share.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use russh::client::AuthResult;
@@ -17,6 +17,8 @@ pub(super) struct Login<'a> {
     pub(super) machine: &'a str,
     pub(super) user: &'a str,
     pub(super) key_file: Option<&'a Path>,
+    /// The certificates of the user, in addition to the one next to the key file and those of the agent.
+    pub(super) certificates: &'a [PathBuf],
     pub(super) passphrase: Option<SecretString>,
     pub(super) password: Option<&'a Password>,
     /// The socket of the SSH agent. The agent is used when there is neither a key file nor a password, and when the key

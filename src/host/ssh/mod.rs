@@ -2,6 +2,7 @@
 
 mod algorithms;
 mod auth;
+mod certificate;
 mod connect;
 mod deadline;
 mod exec;
@@ -10,6 +11,7 @@ mod limit;
 mod login;
 mod login_password;
 mod password;
+mod proxy;
 mod session;
 mod shell;
 mod sudo;

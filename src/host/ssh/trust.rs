@@ -1,15 +1,17 @@
-//! Strict host key checking: the key of a host must be pinned in the inventory or listed in known_hosts. A key that
-//! known_hosts revokes is always refused.
+//! Strict host key checking: the key of a host must be pinned in the inventory or listed in known_hosts, or have the
+//! certificate of an authority in known_hosts. A key that known_hosts revokes is always refused.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
 use russh::client::Handler;
 use russh::keys::PublicKeyOrCertificate;
-use russh::keys::ssh_key::{Algorithm, HashAlg, PublicKey};
+use russh::keys::ssh_key::{Algorithm, Certificate, HashAlg, PublicKey};
 
+use super::certificate;
 use super::known_hosts::{Known, contains, known};
 use crate::core::error::{Error, Result};
+use crate::core::text;
 
 /// The known_hosts file of the machine, which ssh reads in addition to the user's (ssh_config(5),
 /// GlobalKnownHostsFile).
@@ -21,6 +23,8 @@ pub(super) struct Trust {
     node: String,
     address: String,
     port: u16,
+    /// The name that a certificate of the host must have.
+    principal: String,
     known: Known,
     origin: Origin,
     /// The known_hosts files, as errors show them.
@@ -35,16 +39,24 @@ enum Origin {
 
 impl Trust {
     /// Returns the pinned key if there is one, else the keys that the known_hosts files of the user and of the machine
-    /// list for the address.
+    /// list for the alias, or else for the address. The first file is that of the user.
     pub(super) fn new(
         node: &str,
         address: &str,
         port: u16,
+        alias: Option<&str>,
         pinned: Option<&str>,
-        known_hosts: [&Path; 2],
+        known_hosts: &[PathBuf],
     ) -> Result<Self> {
-        let [own, _] = known_hosts;
-        let recorded = read_known(node, address, port, known_hosts, pinned.is_some())?;
+        let file = read_known(node, known_hosts, pinned.is_some())?;
+        let mut recorded = known(&file, address, port);
+        // ssh looks up an alias without the port.
+        if let Some(of_alias) = alias.map(|alias| known(&file, alias, 22)) {
+            recorded.revoked.extend(of_alias.revoked.iter().cloned());
+            if !of_alias.keys.is_empty() || !of_alias.authorities.is_empty() {
+                recorded = Known { revoked: recorded.revoked, ..of_alias };
+            }
+        }
         let (known, origin) = match pinned {
             Some(text) => {
                 let key = PublicKey::from_openssh(text).map_err(|e| {
@@ -53,12 +65,47 @@ impl Trust {
                         .source(e)
                         .hint("write it as in a .pub file: `ssh-ed25519 AAAA...`")
                 })?;
-                (Known { keys: vec![key], ..recorded }, Origin::Inventory)
+                (Known { keys: vec![key], authorities: Vec::new(), ..recorded }, Origin::Inventory)
             }
-            None => (recorded, Origin::KnownHosts(own.to_owned())),
+            None => (recorded, Origin::KnownHosts(known_hosts.first().cloned().unwrap_or_default())),
         };
-        let files = known_hosts.map(|file| file.display().to_string()).join(" or ");
-        Ok(Self { node: node.into(), address: address.into(), port, known, origin, files })
+        let files = known_hosts.iter().map(|file| file.display().to_string()).collect::<Vec<_>>().join(" or ");
+        let principal = alias.unwrap_or(address).to_owned();
+        Ok(Self { node: node.into(), address: address.into(), port, principal, known, origin, files })
+    }
+
+    pub(super) fn accepts_certificates(&self) -> bool {
+        !self.known.authorities.is_empty()
+    }
+
+    /// Returns the trust in the recorded keys alone.
+    pub(super) fn without_certificates(mut self) -> Self {
+        self.known.authorities.clear();
+        self
+    }
+
+    /// Checks the certificate of a host. As in ssh, a recorded key needs no valid certificate.
+    fn check_certificate(&self, cert: &Certificate) -> Result<(), Refusal> {
+        let (address, port, key) = (&self.address, self.port, PublicKey::from(cert.public_key().clone()));
+        let authority = PublicKey::from(cert.signature_key().clone());
+        if contains(&self.known.revoked, &key) {
+            return Err(Refusal::Final(self.refusal(&key)));
+        }
+        let refused = |why: &str| {
+            Error::unreachable(format!("the host certificate of {address}:{port} is not accepted: {why}"))
+                .on(&self.node)
+        };
+        if contains(&self.known.revoked, &authority) {
+            let error = refused(&format!("its authority is revoked in {}", self.files));
+            return Err(Refusal::Final(error.hint("sign the host's key with another authority")));
+        }
+        let problem = certificate::host_problem(cert, &self.principal, &self.known.authorities, certificate::now());
+        let Some(problem) = problem.filter(|_| !self.accepts(&key)) else { return Ok(()) };
+        let error = refused(&problem).hint(format!(
+            "issue a certificate for {}, or use a name of the certificate as ssh_address or HostKeyAlias",
+            self.principal
+        ));
+        Err(if self.known.keys.is_empty() { Refusal::Final(error) } else { Refusal::OfCertificate })
     }
 
     /// Returns the host key algorithms to request. Those of the recorded keys come first, so that a host with several
@@ -96,9 +143,8 @@ impl Trust {
         let error = if self.known.keys.is_empty() {
             let error =
                 Error::unreachable(format!("the host key of {}:{} is not known: {shown}", self.address, self.port));
-            if self.known.has_authority {
-                error
-                    .hint("known_hosts has a certificate authority for the host: provision checks plain host keys only")
+            if self.accepts_certificates() {
+                error.hint("known_hosts has a certificate authority for the host, but its sshd has no HostCertificate")
             } else {
                 error
             }
@@ -136,14 +182,14 @@ impl Trust {
     }
 }
 
-/// Reads what all known_hosts files together list for a host. A file that does not exist counts as empty. With a pinned
+/// Reads all known_hosts files as one. A file that does not exist counts as empty. With a pinned
 /// key only the revoked keys matter, and a file that cannot be read is ignored, as ssh does.
-fn read_known(node: &str, address: &str, port: u16, files: [&Path; 2], is_pinned: bool) -> Result<Known> {
+fn read_known(node: &str, files: &[PathBuf], is_pinned: bool) -> Result<Vec<u8>> {
     let mut all = Vec::new();
     for path in files {
         match std::fs::read(path) {
             Ok(file) => {
-                all.extend(file);
+                all.extend(text::as_utf8(file));
                 all.push(b'\n');
             }
             Err(e) if is_pinned || e.kind() == std::io::ErrorKind::NotFound => {}
@@ -157,28 +203,34 @@ fn read_known(node: &str, address: &str, port: u16, files: [&Path; 2], is_pinned
             }
         }
     }
-    Ok(known(&all, address, port))
+    Ok(all)
+}
+
+/// Why a host is not accepted.
+pub(super) enum Refusal {
+    Final(Error),
+    /// Its certificate is not valid, but it may have a recorded key of another type.
+    OfCertificate,
 }
 
 /// The callback of russh. It keeps the refusal for the caller, because russh reports only that the key was refused.
 pub(super) struct Verifier {
     pub(super) trust: Trust,
-    pub(super) refused: Arc<Mutex<Option<Error>>>,
+    pub(super) refused: Arc<Mutex<Option<Refusal>>>,
 }
 
 impl Handler for Verifier {
     type Error = russh::Error;
 
     async fn check_server_key(&mut self, shown: &PublicKeyOrCertificate) -> Result<bool, Self::Error> {
-        let PublicKeyOrCertificate::PublicKey { key, .. } = shown else {
-            // provision requests plain keys only and cannot check a certificate.
-            return Ok(false);
+        let checked = match shown {
+            PublicKeyOrCertificate::PublicKey { key, .. } if self.trust.accepts(key) => Ok(()),
+            PublicKeyOrCertificate::PublicKey { key, .. } => Err(Refusal::Final(self.trust.refusal(key))),
+            PublicKeyOrCertificate::Certificate(cert) => self.trust.check_certificate(cert),
         };
-        if self.trust.accepts(key) {
-            return Ok(true);
-        }
+        let Err(refusal) = checked else { return Ok(true) };
         if let Ok(mut slot) = self.refused.lock() {
-            *slot = Some(self.trust.refusal(key));
+            *slot = Some(refusal);
         }
         Ok(false)
     }
@@ -198,7 +250,7 @@ mod tests {
         for (path, text) in files.iter().zip([own, global]) {
             std::fs::write(path, text).context(|| "write".into())?;
         }
-        let trust = Trust::new("w1", "10.0.0.1", 2222, pinned, files.each_ref().map(|f| f.as_path()))?;
+        let trust = Trust::new("w1", "10.0.0.1", 2222, None, pinned, &files)?;
         let key = PublicKey::from_openssh(KEY).context(|| "key".into())?;
         assert_eq!(trust.refusal(&key).to_string().contains("is revoked in"), (own.to_owned() + global).contains('@'));
         Ok(trust.accepts(&key))

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::inventory::host::{Jump, Written};
+use crate::inventory::host::{Jump, SshClient, Written};
 
 /// The settings of a host that its configuration supplies.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -12,6 +12,7 @@ pub struct SshFound {
     pub(super) user: Option<String>,
     pub(super) key_file: Option<PathBuf>,
     pub(super) jumps: Vec<Jump>,
+    pub(super) client: SshClient,
     /// Why this machine cannot connect to the host.
     pub(super) unusable: Option<String>,
 }
@@ -30,6 +31,7 @@ impl SshFound {
         if written.key_file.is_none() && written.password.is_none() {
             written.key_file.clone_from(&self.key_file);
         }
+        written.client.clone_from(&self.client);
         written.jumps = Some(self.jumps.clone());
     }
 }

@@ -1,6 +1,6 @@
 //! Looks up a name in a configuration. As in ssh, the first value of a setting is used.
 
-use super::pattern::{in_list, matches};
+use super::pattern::{in_list, matches, with_tokens};
 use super::text::{Config, Item, Place};
 
 /// The lookup of one name.
@@ -43,6 +43,14 @@ pub struct HostSettings {
     pub identity_files: Vec<String>,
     /// Jump hosts as written, in the order of the connection. Empty for `ProxyJump none`.
     pub proxy_jump: Option<Vec<String>>,
+    /// The command for the connection, as written.
+    pub proxy_command: Option<String>,
+    /// The user's certificates as written.
+    pub certificate_files: Vec<String>,
+    /// The user's files with host keys, as written.
+    pub known_hosts_files: Option<Vec<String>>,
+    /// The name of the host in those files.
+    pub host_key_alias: Option<String>,
     /// Unsupported settings that the connection depends on, with the reason.
     pub unsupported: Vec<(Place, String)>,
     /// Other settings of the connection that have no effect on `provision`.
@@ -50,19 +58,15 @@ pub struct HostSettings {
 }
 
 /// Keywords for connections that have no effect on `provision`: in lower case, and as ssh_config(5) writes them.
-const WITHOUT_EFFECT: [(&str, &str); 12] = [
+const WITHOUT_EFFECT: [(&str, &str); 8] = [
     ("addressfamily", "AddressFamily"),
     ("bindaddress", "BindAddress"),
     ("bindinterface", "BindInterface"),
     ("canonicalizehostname", "CanonicalizeHostname"),
-    ("certificatefile", "CertificateFile"),
     ("globalknownhostsfile", "GlobalKnownHostsFile"),
-    ("hostkeyalias", "HostKeyAlias"),
     ("identityagent", "IdentityAgent"),
     ("knownhostscommand", "KnownHostsCommand"),
     ("pkcs11provider", "PKCS11Provider"),
-    ("proxyusefdpass", "ProxyUseFdpass"),
-    ("userknownhostsfile", "UserKnownHostsFile"),
 ];
 
 /// Whether the lines of the current block apply.
@@ -81,8 +85,12 @@ pub fn find(config: &Config, query: &Query) -> HostSettings {
         query,
         found: HostSettings { user: query.user.clone(), ..HostSettings::default() },
         has_command: false,
+        passes_descriptor: None,
     };
     search.items(&config.items, Active::Yes);
+    if let (Some((place, true)), Some(_)) = (search.passes_descriptor, &search.found.proxy_command) {
+        search.found.unsupported.push((place, "ProxyUseFdpass is not supported".into()));
+    }
     search.found
 }
 
@@ -91,6 +99,8 @@ struct Search<'q> {
     found: HostSettings,
     /// Whether a ProxyCommand applies, including `ProxyCommand none`.
     has_command: bool,
+    /// The line and the value of ProxyUseFdpass.
+    passes_descriptor: Option<(Place, bool)>,
 }
 
 impl Search<'_> {
@@ -163,9 +173,10 @@ impl Search<'_> {
         self.found.host_name.clone().unwrap_or_else(|| self.query.name.clone())
     }
 
-    fn set(&mut self, place: &Place, key: &str, words: &[String], rest: &str, active: Active<'_>) {
+    /// Whether a line with this keyword can still decide something.
+    fn is_open(&self, key: &str) -> bool {
         let decided = self.query.decided;
-        let open = match key {
+        match key {
             "hostname" => !decided.address && self.found.host_name.is_none(),
             "user" => self.found.user.is_none(),
             "port" => !decided.port && self.found.port.is_none(),
@@ -174,11 +185,18 @@ impl Search<'_> {
             "proxyjump" => !self.has_command && self.found.proxy_jump.is_none(),
             // A later ProxyCommand applies in spite of `ProxyJump none`, as `ssh -G` shows.
             "proxycommand" => !self.has_command && self.found.proxy_jump.as_ref().is_none_or(Vec::is_empty),
+            "proxyusefdpass" => !decided.jumps && self.passes_descriptor.is_none(),
+            "certificatefile" => true,
+            "hostkeyalias" => self.found.host_key_alias.is_none(),
+            "userknownhostsfile" => self.found.known_hosts_files.is_none(),
             _ => WITHOUT_EFFECT.iter().any(|(known, _)| *known == key),
-        };
+        }
+    }
+
+    fn set(&mut self, place: &Place, key: &str, words: &[String], rest: &str, active: Active<'_>) {
         match active {
             Active::No => return,
-            _ if !open => return,
+            _ if !self.is_open(key) => return,
             Active::Unknown(criterion) => {
                 let why = format!("`Match {criterion}` is not supported, and {key} below it depends on it");
                 self.found.unsupported.push((place.clone(), why));
@@ -197,6 +215,15 @@ impl Search<'_> {
             "identityfile" if first.eq_ignore_ascii_case("none") => {}
             "identityfile" if self.found.identity_files.contains(&first) => {}
             "identityfile" => self.found.identity_files.push(first),
+            "certificatefile" if self.found.certificate_files.contains(&first) => {}
+            "certificatefile" => self.found.certificate_files.push(first),
+            "hostkeyalias" => self.found.host_key_alias = Some(first),
+            "userknownhostsfile" => {
+                self.found.known_hosts_files = Some(words.iter().filter(|word| *word != "none").cloned().collect());
+            }
+            "proxyusefdpass" => {
+                self.passes_descriptor = Some((place.clone(), matches!(first.to_lowercase().as_str(), "yes" | "true")));
+            }
             "proxyjump" => {
                 let list = rest.split('#').next().unwrap_or_default().trim();
                 let none = list.eq_ignore_ascii_case("none");
@@ -205,8 +232,10 @@ impl Search<'_> {
             }
             "proxycommand" => {
                 self.has_command = true;
-                if !first.eq_ignore_ascii_case("none") {
-                    self.found.unsupported.push((place.clone(), "ProxyCommand is not supported".into()));
+                self.found.proxy_command = Some(rest.to_owned()).filter(|_| !first.eq_ignore_ascii_case("none"));
+                if with_tokens(rest, |token| "hknpr".contains(token).then(String::new)).is_none() {
+                    let why = "ProxyCommand has another token than %h, %k, %n, %p, %r and %%";
+                    self.found.unsupported.push((place.clone(), why.into()));
                 }
             }
             _ => {
@@ -237,17 +266,17 @@ mod tests {
 
     #[test]
     fn unsupported_ssh_option_is_reported_only_when_it_affects_the_host() {
-        let text = "Host a\n ProxyJump b\nHost b\n ProxyCommand nc %h %p\nHost c\n ProxyCommand none\n\
+        let text = "Host a\n ProxyJump b\nHost b\n ProxyCommand nc %h %x\nHost c\n ProxyCommand none\n\
                     Match originalhost d exec \"true\"\n ForwardAgent yes\nMatch exec x\n User u\n";
         assert_eq!(found(text, "a").proxy_jump, Some(vec!["b".to_owned()]));
         let said = |name: &str| -> Vec<String> {
             found(text, name).unsupported.iter().map(|(place, why)| format!("{place}: {why}")).collect()
         };
         let exec = "config:10: `Match exec` is not supported, and user below it depends on it";
-        assert_eq!(said("b"), ["config:4: ProxyCommand is not supported", exec]);
+        assert_eq!(said("b"), ["config:4: ProxyCommand has another token than %h, %k, %n, %p, %r and %%", exec]);
         assert_eq!(said("c"), [exec]);
         assert_eq!(found("User u\nMatch exec x\nUser v\n", "a").unsupported, []);
-        assert_eq!(found("HostKeyAlias x\nIdentityAgent none\n", "a").without_effect.len(), 1);
+        assert_eq!(found("BindAddress x\nIdentityAgent none\n", "a").without_effect.len(), 1);
     }
 
     #[test]

@@ -48,6 +48,18 @@ pub(super) fn in_list(list: &str, name: &str) -> bool {
     found
 }
 
+/// Replaces `%%` with a percent sign, and each other token with its value. `None` when a token has no value.
+pub fn with_tokens(text: &str, value: impl Fn(char) -> Option<String>) -> Option<String> {
+    let (mut all, mut chars) = (String::new(), text.chars());
+    while let Some(c) = chars.next() {
+        match c {
+            '%' => all += &chars.next().and_then(|token| if token == '%' { Some("%".into()) } else { value(token) })?,
+            _ => all.push(c),
+        }
+    }
+    Some(all)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -7,8 +7,9 @@ use std::path::{Path, PathBuf};
 
 use super::additions::SshFound;
 use super::answer::{Decided, HostSettings, Query, find};
+use super::pattern::with_tokens;
 use super::text::{Config, parse};
-use crate::inventory::host::{Host, Jump, Written};
+use crate::inventory::host::{Host, Jump, SshClient, Written};
 use crate::inventory::model::Inventory;
 use crate::inventory::redact::shown;
 use crate::inventory::tree::{Finding, Path as Place};
@@ -16,6 +17,9 @@ use crate::inventory::validate::{is_login, is_ssh_host};
 
 /// How many jump hosts a host may have.
 const MAX_JUMPS: usize = 8;
+
+/// The end of the name of a certificate. IdentityFile may name one too.
+const CERTIFICATE: &str = "-cert.pub";
 
 const CORRECT: &str = "hosts that use it cannot be reached from this machine: correct that file, name another one, or remove \
                        `ssh_config`";
@@ -149,6 +153,7 @@ impl Lookup<'_> {
             port: found.port,
             user: found.user.clone(),
             key_file: self.key_file(&found, &name),
+            client: self.client(&found, &name),
             jumps,
             unusable: self.unusable.take(),
         }
@@ -170,8 +175,8 @@ impl Lookup<'_> {
             self.findings.push(Finding::warning(
                 self.place.clone(),
                 format!("{at}: {keyword} has no effect on provision"),
-                "HostName, User, Port, IdentityFile and ProxyJump are read; host keys are checked against host_key and \
-                 known_hosts",
+                "HostName, User, Port, IdentityFile, CertificateFile, ProxyJump, ProxyCommand, HostKeyAlias and \
+                 UserKnownHostsFile are read",
             ));
         }
         let wrong = |text: &Option<String>, fits: fn(&str) -> bool| text.clone().filter(|t| !fits(t));
@@ -181,22 +186,37 @@ impl Lookup<'_> {
         found
     }
 
+    /// The paths with the values of their tokens. A path with an unknown token stays as it is.
+    fn paths<'t>(&self, texts: impl IntoIterator<Item = &'t String>, found: &HostSettings, name: &str) -> Vec<PathBuf> {
+        let value = |token| match token {
+            'd' => Some(self.files.home().display().to_string()),
+            'h' => Some(found.host_name.as_deref().unwrap_or(name).to_owned()),
+            'k' => Some(found.host_key_alias.as_deref().unwrap_or(name).to_owned()),
+            'n' => Some(name.to_owned()),
+            'p' => Some(found.port.unwrap_or(22).to_string()),
+            'r' => Some(found.user.clone().unwrap_or_else(|| self.files.local_user())),
+            'u' => Some(self.files.local_user()),
+            _ => None,
+        };
+        texts.into_iter().map(|text| with_tokens(text, value).unwrap_or_else(|| text.clone()).into()).collect()
+    }
+
+    fn client(&self, found: &HostSettings, name: &str) -> SshClient {
+        let identities = found.identity_files.iter().filter(|file| file.ends_with(CERTIFICATE));
+        SshClient {
+            name: name.to_owned(),
+            certificates: self.paths(found.certificate_files.iter().chain(identities), found, name),
+            known_hosts: self.paths(found.known_hosts_files.iter().flatten(), found, name),
+            host_key_alias: found.host_key_alias.clone(),
+            proxy_command: found.proxy_command.clone(),
+        }
+    }
+
     /// The first private key that exists, because ssh skips missing ones. When none exists, the first one of the list.
     fn key_file(&self, found: &HostSettings, name: &str) -> Option<PathBuf> {
-        let host = found.host_name.as_deref().unwrap_or(name);
-        let user = found.user.clone().unwrap_or_else(|| self.files.local_user());
-        let home = self.files.home();
-        let expand = |text: &String| {
-            let parts = text.split("%%").map(|part| {
-                part.replace("%d", &home.display().to_string())
-                    .replace("%h", host)
-                    .replace("%n", name)
-                    .replace("%r", &user)
-                    .replace("%u", &self.files.local_user())
-            });
-            PathBuf::from(parts.collect::<Vec<_>>().join("%"))
-        };
-        let all: Vec<PathBuf> = found.identity_files.iter().map(expand).collect();
+        let mut keys: Vec<&String> = found.identity_files.iter().collect();
+        keys.sort_by_key(|file| file.ends_with(CERTIFICATE));
+        let all = self.paths(keys, found, name);
         let there = all.iter().find(|path| self.files.exists(path));
         there.or(all.first()).cloned()
     }
@@ -254,6 +274,7 @@ impl Lookup<'_> {
             if jump.key_file.is_none() && jump.password().is_none() {
                 jump.key_file = self.key_file(&found, &name);
             }
+            jump.client = self.client(&found, &name);
             all.push(jump);
         }
         all

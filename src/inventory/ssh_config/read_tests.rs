@@ -117,8 +117,8 @@ fn ssh_settings_of_the_inventory_override_ssh_config() {
 fn host_with_unsupported_ssh_config_is_unusable_and_the_inventory_still_loads() {
     for (config, expected) in [
         (
-            "Host w1\n ProxyCommand nc %h %p\n",
-            "/c:2: ProxyCommand is not supported; the connection to host \"w1\" depends on it",
+            "Host w1\n ProxyUseFdpass yes\n ProxyCommand nc -F %h %p\n",
+            "/c:2: ProxyUseFdpass is not supported; the connection to host \"w1\" depends on it",
         ),
         ("Match exec \"true\"\n User x\n", "/c:2: `Match exec` is not supported"),
         ("Host w1\n ProxyJump w2\nHost w2\n ProxyJump w1\n", "the jump hosts of \"w1\" lead back to w1"),
