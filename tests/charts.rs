@@ -2,6 +2,7 @@
 //! registry and the project's own sample, rendered by the real helm (tests/charts/helm.sh fetches it; Debian packages
 //! python3-pip and unzip).
 
+mod files;
 mod lenient;
 mod possible;
 mod rendering;

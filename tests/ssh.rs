@@ -5,6 +5,7 @@ mod algorithms;
 mod certificates;
 mod config;
 mod disks;
+mod files;
 mod given_up;
 mod known_hosts;
 mod lease;

@@ -14,7 +14,8 @@ pub(super) const MAX_TEXT: u64 = 64 << 20;
 /// Errors (`Invalid`): the file does not exist, is larger, or is not UTF-8.
 pub(super) fn read_text(path: &Path) -> Result<String> {
     let shown = path.display();
-    String::from_utf8(read_bytes(path)?).map_err(|e| Error::invalid(format!("{shown} is not UTF-8 text")).source(e))
+    crate::core::text::decode(read_bytes(path)?)
+        .map_err(|e| Error::invalid(format!("{shown} is not UTF-8 text")).source(e))
 }
 
 /// Reads a file of at most [`MAX_TEXT`] bytes.

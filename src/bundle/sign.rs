@@ -164,7 +164,7 @@ pub fn keygen(name: &Path, password: &SecretString) -> Result<(PublicKey, PathBu
 
 /// Reads the file of a secret key. Returns its text and the decoded key.
 fn read(path: &Path) -> Result<(Zeroizing<String>, Zeroizing<Vec<u8>>)> {
-    let text = std::fs::read_to_string(path)
+    let text = crate::core::text::read(path)
         .map(Zeroizing::new)
         .map_err(|e| no_key(path).source(e).hint("create one with `provision bundle keygen` or `minisign -G`"))?;
     let encoded = text.lines().nth(1).unwrap_or_default();

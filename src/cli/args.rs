@@ -33,6 +33,26 @@ pub struct Cli {
     pub command: Command,
 }
 
+impl Cli {
+    /// Parses the arguments of the process. A leading `~` of every path is the home directory, because a shell does not
+    /// expand it in `--flag=~/file`.
+    ///
+    /// # Errors
+    /// The arguments are wrong, or request the help or the version.
+    pub fn from_arguments() -> Result<Self, clap::Error> {
+        use clap::builder::{PathBufValueParser, TypedValueParser as _, ValueParser};
+        fn expanding(command: clap::Command) -> clap::Command {
+            let parser = PathBufValueParser::new().map(|path| crate::inventory::expand_home(&path));
+            let is_path = |arg: &clap::Arg| arg.get_value_parser().type_id() == ValueParser::path_buf().type_id();
+            command
+                .mut_args(|arg| if is_path(&arg) { arg.value_parser(parser.clone()) } else { arg })
+                .mut_subcommands(expanding)
+        }
+        let matches = expanding(<Self as clap::CommandFactory>::command()).try_get_matches()?;
+        clap::FromArgMatches::from_arg_matches(&matches)
+    }
+}
+
 /// Settings of every command.
 #[derive(Debug, Clone, Args)]
 pub struct Global {

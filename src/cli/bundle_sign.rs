@@ -84,7 +84,7 @@ fn given(from: &PasswordArg) -> Result<Option<SecretString>> {
             Ok(Some(value.into()))
         }
         (None, Some(path)) => {
-            let text = std::fs::read_to_string(path)
+            let text = crate::core::text::read(path)
                 .context(|| format!("failed to read the password in {}", path.display()))?;
             Ok(Some(text.trim_end_matches(['\r', '\n']).into()))
         }

@@ -103,8 +103,8 @@ fn read_key(given: &str) -> Result<PublicKey> {
     if let Ok(key) = given.parse() {
         return Ok(key);
     }
-    let path = PathBuf::from(given);
-    let text = std::fs::read_to_string(&path).map_err(|e| {
+    let path = crate::inventory::expand_home(&PathBuf::from(given));
+    let text = crate::core::text::read(&path).map_err(|e| {
         Error::invalid(format!("{} is neither a public key nor a file with one", path.display()))
             .source(e)
             .hint("name the .pub file, or pass the 56 characters of its second line")

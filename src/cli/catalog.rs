@@ -24,7 +24,7 @@ fn read_all(dir: &Path) -> Result<Vec<CatalogEntry>> {
     files.sort();
     let (mut entries, mut reports) = (Vec::new(), Vec::new());
     for file in &files {
-        let text = std::fs::read_to_string(file).map_err(|e| unreadable(file, e))?;
+        let text = crate::core::text::read(file).map_err(|e| unreadable(file, e))?;
         match read_component(&file.file_stem().unwrap_or_default().to_string_lossy(), &text) {
             Ok(entry) => entries.push(entry),
             Err(problems) => reports.push(render_for_stderr(&file.display().to_string(), &text, &problems)),

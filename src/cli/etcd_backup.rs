@@ -43,7 +43,7 @@ pub(super) fn open(path: &Path, opening: &Opening<'_>) -> Result<(Backup, File, 
     let keys = match identity {
         Some(file) => {
             let file = expand_home(file);
-            let text = std::fs::read_to_string(&file).map_err(|e| Error::invalid(reading(&file)).source(e))?;
+            let text = crate::core::text::read(&file).map_err(|e| Error::invalid(reading(&file)).source(e))?;
             identities(&text)?
         }
         None => Vec::new(),

@@ -165,6 +165,14 @@ impl Chart {
         };
         text(&self.defaults).into_iter().chain(self.file_texts.0.clone()).chain(text(&self.values)).collect()
     }
+
+    /// The name in messages of each of [`values_texts`](Self::values_texts).
+    #[must_use]
+    pub fn values_origins(&self) -> Vec<String> {
+        let catalogue = (!self.defaults.is_empty()).then(|| "the values of the catalogue".to_owned());
+        let files = self.values_files.iter().map(|file| file.display().to_string());
+        catalogue.into_iter().chain(files).chain(["the values in the inventory".to_owned()]).collect()
+    }
 }
 
 /// Whether `text` is an API version as in helm's `--api-versions`: `v1`, `group/version` or `group/version/Kind`.

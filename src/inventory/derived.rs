@@ -4,7 +4,6 @@ use std::path::PathBuf;
 
 use super::component::{Component, ComponentFile};
 use super::firewall::{Firewall, FirewallMode};
-use super::home::expand_home;
 use super::model::Inventory;
 use super::security::ENCRYPTION;
 use crate::core::secret::SecretText;
@@ -44,7 +43,7 @@ impl Inventory {
     /// The path on the operator's machine of a file of a component.
     #[must_use]
     pub fn source_of(&self, file: &ComponentFile) -> PathBuf {
-        self.dir.join(expand_home(&file.source))
+        self.locate(&file.source)
     }
 
     pub(super) fn components_mut(&mut self) -> [&mut Component; 3] {

@@ -101,10 +101,14 @@ pub struct Inventory {
     /// git repositories that the bundle contains.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub git: Vec<GitRepository>,
-    /// The directory of the inventory file. The paths of charts, manifests and values are relative to it.
+    /// The directory of the inventory file. Paths are relative to it: see [`Self::locate`].
     #[serde(skip)]
     #[schemars(skip)]
     pub dir: PathBuf,
+    /// The relative paths of logins and keyrings that start at the working directory instead.
+    #[serde(skip)]
+    #[schemars(skip)]
+    pub(super) in_working_dir: Vec<PathBuf>,
     /// Packages of the operating system.
     #[serde(default)]
     pub packages: Packages,

@@ -24,6 +24,7 @@ use super::tree::{Finding, Tree};
 use super::{ssh_config, structure, validate};
 use crate::core::error::{Error, Result};
 use crate::core::secret::SecretText;
+use crate::core::text;
 
 /// An inventory without errors.
 #[derive(Debug, Clone)]
@@ -44,10 +45,10 @@ pub fn load(path: &Path) -> Result<Loaded> {
     let text = read(path)?;
     let file = path.display().to_string();
     let dir = path.parent().unwrap_or(Path::new("")).to_owned();
-    let there = |path: &Path| expand_home(path).exists();
-    let content = |beside: &Path| Some(std::fs::read_to_string(dir.join(beside)));
-    let beside = |beside: &Path| dir.join(beside).exists();
-    let mut loaded = diagnose(&text, &there, &beside, &content, &OnDisk).map_err(|diagnostics| {
+    let content = |beside: &Path| Some(text::read(dir.join(expand_home(beside))));
+    // A pipe, like /dev/fd/3, has no canonical path.
+    let real = |path: &Path| path.canonicalize().ok().or_else(|| path.exists().then(|| path.to_owned()));
+    let mut loaded = diagnose(&text, &dir, &real, &content, &OnDisk).map_err(|diagnostics| {
         let errors = diagnostics.iter().filter(|d| d.severity == Severity::Error).count();
         let problems = if errors == 1 { "1 problem".into() } else { format!("{errors} problems") };
         Error::invalid(format!("the inventory {file} has {problems}")).diagnostics(render_for_stderr(
@@ -58,8 +59,8 @@ pub fn load(path: &Path) -> Result<Loaded> {
     })?;
     for chart in &mut loaded.inventory.charts {
         for values in &chart.values_files {
-            let values = dir.join(values);
-            let text = std::fs::read_to_string(&values)
+            let values = dir.join(expand_home(values));
+            let text = text::read_with_mark(&values)
                 .map_err(|e| Error::invalid(format!("failed to read the values {}", values.display())).source(e))?;
             chart.file_texts.0.push(text);
         }
@@ -68,7 +69,11 @@ pub fn load(path: &Path) -> Result<Loaded> {
     if let Some(file) = &mut loaded.inventory.sources.ca_file {
         *file = dir.join(expand_home(file));
     }
-    loaded.inventory.dir = dir;
+    let mut logins = loaded.inventory.sources.auth.clone();
+    for file in logins.values_mut().filter_map(|login| login.password_file.as_mut()) {
+        *file = loaded.inventory.locate(file);
+    }
+    loaded.inventory.sources.auth = logins;
     with_registry_ca(loaded, path)
 }
 
@@ -81,7 +86,7 @@ fn read_component_files(inventory: &mut Inventory, dir: &Path) -> Result<()> {
     // Those of a profile have their content already.
     for file in component_files(inventory).filter(|file| file.content.is_none()) {
         let source = dir.join(expand_home(&file.source));
-        file.content = match std::fs::read_to_string(&source) {
+        file.content = match text::read(&source) {
             Ok(text) => Some(text.into()),
             Err(e) if e.kind() == ErrorKind::NotFound => None,
             Err(e) => return Err(Error::invalid(format!("failed to read {}", source.display())).source(e)),
@@ -98,25 +103,26 @@ fn with_registry_ca(mut loaded: Loaded, inventory: &Path) -> Result<Loaded> {
         let path = inventory.parent().unwrap_or(Path::new("")).join(expand_home(file));
         let hint = "registry.ca_file must be a PEM file that contains only certificates";
         let reading = || format!("failed to read the registry's CA {}", path.display());
-        let text = std::fs::read_to_string(&path).map_err(|e| Error::invalid(reading()).source(e).hint(hint))?;
+        let text = text::read(&path).map_err(|e| Error::invalid(reading()).source(e).hint(hint))?;
         // The file is copied to every node and into plans, so it must not contain a private key.
         if !text.contains("-----BEGIN CERTIFICATE-----") || text.contains("PRIVATE KEY") {
             return Err(Error::invalid(reading()).hint(hint));
         }
         registry.ca = Some(text);
     }
-    registry.login = registry.auth.as_ref().map(header);
+    loaded.inventory.registry.login =
+        loaded.inventory.registry.auth.as_ref().map(|auth| header(&loaded.inventory, auth));
     Ok(loaded)
 }
 
 /// The value of the HTTP header `Authorization` for a registry, or the reason why there is none. A missing password is
 /// not an error here, because building a bundle does not need it.
-fn header(auth: &RegistryAuth) -> std::result::Result<SecretText, String> {
+fn header(inventory: &Inventory, auth: &RegistryAuth) -> std::result::Result<SecretText, String> {
     let password = match (&auth.password_env, &auth.password_file) {
         (Some(name), _) => std::env::var(name).map_err(|_| format!("the environment variable {name} is not set"))?,
         (None, Some(file)) => {
-            let path = expand_home(file);
-            let text = std::fs::read_to_string(&path);
+            let path = inventory.locate(file);
+            let text = text::read(&path);
             text.map_err(|e| format!("failed to read {}: {e}", path.display()))?
         }
         (None, None) => return Err("the inventory names none".into()),
@@ -133,7 +139,7 @@ fn header(auth: &RegistryAuth) -> std::result::Result<SecretText, String> {
 /// The text of the inventory file at `path`.
 ///
 /// # Errors
-/// [`crate::core::error::Kind::Invalid`] when there is no such file, it cannot be read, or it is not UTF-8.
+/// [`crate::core::error::Kind::Invalid`] when there is no such file, it cannot be read, or it is not text.
 pub fn read(path: &Path) -> Result<String> {
     let bytes = std::fs::read(path).map_err(|e| {
         let hint = match e.kind() {
@@ -143,11 +149,9 @@ pub fn read(path: &Path) -> Result<String> {
         };
         Error::invalid(format!("failed to read the inventory {}", path.display())).source(e).hint(hint)
     })?;
-    String::from_utf8(bytes).map_err(|e| {
-        let at = e.utf8_error().valid_up_to();
-        let line = e.as_bytes().iter().take(at).filter(|b| **b == b'\n').count() + 1;
-        Error::invalid(format!("the inventory {} is not UTF-8 text (line {line})", path.display()))
-            .hint("save the file as UTF-8")
+    text::decode(bytes).map_err(|e| {
+        Error::invalid(format!("failed to read the inventory {}: {e}", path.display()))
+            .hint("the inventory is a TOML file, like the ones `provision init` writes")
     })
 }
 
@@ -164,7 +168,7 @@ pub fn parse(text: &str) -> Result<Loaded, Vec<Diagnostic>> {
 
 /// As [`parse`], with these files of OpenSSH's client configuration.
 pub(super) fn diagnose_with(text: &str, ssh: &dyn Files) -> Result<Loaded, Vec<Diagnostic>> {
-    diagnose(text, &|_| true, &|_| true, &|_| None, ssh)
+    diagnose(text, Path::new(""), &|path| Some(path.to_owned()), &|_| None, ssh)
 }
 
 /// The files of this machine.
@@ -172,7 +176,7 @@ struct OnDisk;
 
 impl Files for OnDisk {
     fn read(&self, path: &Path) -> Option<std::io::Result<String>> {
-        Some(std::fs::read_to_string(expand_home(path)))
+        Some(text::read(expand_home(path)))
     }
 
     fn glob(&self, pattern: &str) -> Vec<PathBuf> {
@@ -212,13 +216,13 @@ fn below(dir: &Path, part: &str) -> Vec<PathBuf> {
     names.into_iter().map(|name| dir.join(name)).collect()
 }
 
-// `there` returns whether a key file exists, and `beside` whether a file relative to the inventory exists. `content`
-// returns the text of such a file, or `None` when files are not read. `ssh` provides the files of OpenSSH's client
-// configuration.
+// `dir` is the directory of the inventory, and `real` returns the canonical path of a file that exists. `content` returns
+// the text of a file relative to the inventory, or `None` when files are not read. `ssh` provides the files of OpenSSH's
+// client configuration.
 fn diagnose(
     text: &str,
-    there: &dyn Fn(&Path) -> bool,
-    beside: &dyn Fn(&Path) -> bool,
+    dir: &Path,
+    real: &dyn Fn(&Path) -> Option<PathBuf>,
     content: &dyn Fn(&Path) -> Option<std::io::Result<String>>,
     ssh: &dyn Files,
 ) -> Result<Loaded, Vec<Diagnostic>> {
@@ -241,6 +245,9 @@ fn diagnose(
         }
     };
     if let Some(inventory) = &mut inventory {
+        inventory.dir = dir.to_owned();
+        findings.extend(inventory.find_in_working_dir(&shape.json, real));
+        let beside = &|file: &Path| real(&dir.join(expand_home(file))).is_some();
         let mut authorities = validate::read_authorities(inventory, content);
         authorities.extend(validate::read_oidc_ca(inventory, content));
         let unread = validate::read_own_components(&mut inventory.platform, beside, content);
@@ -251,11 +258,11 @@ fn diagnose(
         let inventory = &*inventory;
         let spoken_of = |f: &Finding| shape.poisoned.iter().any(|p| p.starts_with(&f.path) || f.path.starts_with(p));
         let all = validate::validate(inventory, &shape.json).into_iter();
-        let all = all.chain(validate::missing_key_files(inventory, there));
+        let all = all.chain(validate::missing_key_files(inventory, &|file| real(&inventory.locate(file)).is_some()));
         let all = all.chain(validate::missing_files(inventory, beside));
-        let all = all.chain(validate::missing_component_files(inventory, &|file| beside(&expand_home(file))));
+        let all = all.chain(validate::missing_component_files(inventory, beside));
         let all = all.chain(validate::missing_upstream_keys(inventory, beside)).chain(authorities).chain(wrong);
-        let all = all.chain(validate::missing_ca(inventory, &|file| beside(&expand_home(file))));
+        let all = all.chain(validate::missing_ca(inventory, beside));
         findings.extend(all.filter(|f| !spoken_of(f)));
     }
     let mut diagnostics: Vec<Diagnostic> = findings.into_iter().map(|f| tree.place(f)).collect();

@@ -221,11 +221,12 @@ impl Inventory {
             found.fill(&mut ssh);
         }
         let user = ssh.user.unwrap_or_else(|| "root".into());
-        let sudo = host.sudo.clone().or(pool.sudo.clone()).or(defaults.sudo.clone()).unwrap_or_else(|| Sudo {
+        let mut sudo = host.sudo.clone().or(pool.sudo.clone()).or(defaults.sudo.clone()).unwrap_or_else(|| Sudo {
             method: if user == "root" { SudoMethod::None } else { SudoMethod::Passwordless },
             env: None,
             file: None,
         });
+        sudo.file = sudo.file.map(|file| self.anchored(&file));
         Node {
             name: host.name.clone(),
             address: host.address,
@@ -265,14 +266,23 @@ impl Inventory {
         let levels = [(host.key_file.clone(), of_host), own(pool), own(defaults)];
         let (key_file, password) =
             levels.into_iter().find(|(key, password)| key.is_some() || password.is_some()).unwrap_or_default();
+        let anchored = |path: Option<PathBuf>| path.map(|path| self.anchored(&path));
+        let password = match password {
+            Some(LoginPassword::File(path)) => Some(LoginPassword::File(self.anchored(&path))),
+            other => other,
+        };
+        let mut jumps = host.jump.clone().or(pool.jump.clone()).or(defaults.jump.clone()).map(|j| j.0);
+        for jump in jumps.iter_mut().flatten() {
+            (jump.key_file, jump.password_file) = (anchored(jump.key_file.take()), anchored(jump.password_file.take()));
+        }
         Written {
             address: host.ssh_address.clone(),
             port: host.port.or(pool.port).or(defaults.port),
             user: host.user.clone().or(pool.user.clone()).or(defaults.user.clone()),
-            key_file,
+            key_file: anchored(key_file),
             password,
-            jumps: host.jump.clone().or(pool.jump.clone()).or(defaults.jump.clone()).map(|j| j.0),
-            config: host.ssh_config.clone().or(pool.ssh_config.clone()).or(defaults.ssh_config.clone()),
+            jumps,
+            config: anchored(host.ssh_config.clone().or(pool.ssh_config.clone()).or(defaults.ssh_config.clone())),
             unusable: None,
             client: SshClient::default(),
         }

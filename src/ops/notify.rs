@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::secret::SecretText;
-use crate::inventory::{Inventory, expand_home};
+use crate::inventory::Inventory;
 use crate::oci::http::{builder, certificates};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -35,7 +35,7 @@ impl Webhook {
             })
         };
         let secret = inv.notify.secret_env.as_ref().map(secret).transpose()?;
-        let ca = inv.notify.ca_file.as_ref().map(|file| certificates(&inv.dir.join(expand_home(file)))).transpose()?;
+        let ca = inv.notify.ca_file.as_ref().map(|file| certificates(&inv.locate(file))).transpose()?;
         let client = builder(ca.unwrap_or_default())?.timeout(TIMEOUT).build();
         let client = client.context(|| "failed to set up HTTP".into())?;
         Ok(Some(Self { url: url.clone(), secret, client }))

@@ -1,5 +1,6 @@
 //! Servers, clusters and helpers that the tests of several topics use.
 
+pub mod encodings;
 pub mod leaving;
 pub mod manual;
 pub mod memory;

@@ -29,6 +29,8 @@ pub(super) struct HelmRelease<'a> {
     pub(super) namespace: &'a str,
     pub(super) chart: &'a Path,
     pub(super) values: &'a [String],
+    /// Where the user wrote each of `values`.
+    pub(super) origins: Vec<String>,
     /// Images that the inventory dismisses.
     pub(super) ignored: &'a [IgnoredImage],
     /// The version without a leading `v`.
@@ -54,6 +56,7 @@ impl<'a> HelmRelease<'a> {
             namespace: &chart.namespace,
             chart: packed,
             values,
+            origins: chart.values_origins(),
             ignored: &chart.ignore_images,
             kubernetes: kubernetes.trim_start_matches('v'),
             apis,
@@ -117,11 +120,19 @@ impl Helm {
         let status = status.map_err(|why| Error::invalid(format!("{}: {why}", attempted())))?;
         if !status.success() {
             let stderr = std::fs::read(&err).unwrap_or_default();
-            return Err(refusal(release, &status.to_string(), &String::from_utf8_lossy(&stderr), attempted()));
+            let mut stderr = String::from_utf8_lossy(&stderr).into_owned();
+            for (number, origin) in release.origins.iter().enumerate() {
+                stderr = stderr.replace(&self.values_file(number).display().to_string(), origin);
+            }
+            return Err(refusal(release, &status.to_string(), &stderr, attempted()));
         }
         // helm may have written more after the last check of the size. `read_text` refuses an output beyond the limit,
         // because a truncated one would lack images.
         read_text(&out).context(attempted)
+    }
+
+    fn values_file(&self, number: usize) -> PathBuf {
+        self.dir.path().join(format!("values-{number}.yaml"))
     }
 
     fn arguments(
@@ -148,7 +159,7 @@ impl Helm {
             args.extend(["--api-versions".into(), api.clone()]);
         }
         for (number, text) in release.values.iter().enumerate() {
-            let path = self.dir.path().join(format!("values-{number}.yaml"));
+            let path = self.values_file(number);
             write_private(&path, text).writing(&path, Some(text.len() as u64))?;
             args.extend(["-f".into(), path.display().to_string()]);
         }
@@ -258,6 +269,7 @@ mod tests {
     /// The error for a chart that cannot be rendered.
     fn refused(helm: &Helm) -> String {
         let release = HelmRelease {
+            origins: Vec::new(),
             name: "web",
             namespace: "shop",
             chart: Path::new("web.tgz"),

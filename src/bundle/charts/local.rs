@@ -41,7 +41,7 @@ pub(super) async fn read_chart(inv: &Inventory, path: &Path) -> Result<Vec<u8>> 
     if path == Path::new(OBJECTS_CHART) {
         return objects_chart();
     }
-    let at = inv.dir.join(path);
+    let at = inv.locate(path);
     if !at.is_dir() {
         return read_file(inv, path).await;
     }
@@ -64,7 +64,7 @@ fn objects_chart() -> Result<Vec<u8>> {
 
 /// Reads a local file. `path` is relative to the inventory.
 pub(super) async fn read_file(inv: &Inventory, path: &Path) -> Result<Vec<u8>> {
-    let at = inv.dir.join(path);
+    let at = inv.locate(path);
     let reading = || format!("failed to read {}", at.display());
     let size = tokio::fs::metadata(&at).await.context(reading)?.len();
     if size > MAX_CHART {

@@ -335,7 +335,7 @@ async fn lock_manifest(inv: &Inventory, manifest: &RawManifest, registries: &Reg
 
 async fn scan(sha256: &Digest, manifest: &RawManifest) -> Result<Scan> {
     let bytes = read_cached(&cached(sha256), sha256).await?;
-    let text = String::from_utf8(bytes).map_err(|e| Error::invalid("it is not UTF-8 text").source(e))?;
+    let text = crate::core::text::decode(bytes).map_err(|e| Error::invalid(e.to_string()))?;
     let mut scan = images_in(&text, &manifest.ignore_images)?;
     scan.add_others(&manifest.images, NamedBy::Inventory, "the inventory's `images`", &[]);
     Ok(scan)

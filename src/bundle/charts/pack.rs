@@ -34,6 +34,7 @@ impl Meta {
             version: String,
         }
         let broken = |e| Error::invalid(format!("{shown} has no Chart.yaml that names a chart")).source(e);
+        let yaml = yaml.trim_start_matches('\u{feff}');
         check_yaml(yaml).map_err(broken)?;
         let named: Named = serde_yaml_ng::from_str(yaml).map_err(broken)?;
         let all: serde_json::Value = serde_yaml_ng::from_str(yaml).map_err(broken)?;

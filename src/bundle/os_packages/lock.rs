@@ -9,7 +9,7 @@ use super::{Keyring, PackageIndex, deb, resolve, rpm, signed};
 use crate::bundle::progress::reported;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::{Outcome, Sink};
-use crate::inventory::{Arch, Inventory, PackageKind, PackageRepository, Signed, expand_home};
+use crate::inventory::{Arch, Inventory, PackageKind, PackageRepository, Signed};
 use crate::oci::http::Web;
 
 /// Resolves `[packages]` to packages with all their dependencies. For each repository the signature of its metadata is
@@ -48,7 +48,7 @@ async fn lock_one(
     let mut catalog = PackageIndex::new(kind, arch.as_str());
     let mut origins: BTreeMap<usize, (Origin, Arc<Keyring>)> = BTreeMap::new();
     for (index, repository) in inv.packages.repository.iter().enumerate().filter(|(_, r)| r.kind == kind) {
-        let keyring = Arc::new(read_keyring(repository)?);
+        let keyring = Arc::new(read_keyring(inv, repository)?);
         let reading = || format!("failed to use the repository {}", repository.name);
         let (filled, origin) = match kind {
             PackageKind::Deb => {
@@ -99,11 +99,11 @@ fn named(attempted: String, cause: Error) -> Error {
     Error::new(cause.kind(), attempted).source(cause)
 }
 
-fn read_keyring(repository: &PackageRepository) -> Result<Keyring> {
-    let path = expand_home(&repository.keyring);
+fn read_keyring(inv: &Inventory, repository: &PackageRepository) -> Result<Keyring> {
+    let path = inv.locate(&repository.keyring);
     let shown = path.display().to_string();
     let bytes = std::fs::read(&path)
-        .context(|| format!("failed to read the keyring of the repository {}: {shown}", repository.name))
+.map(crate::core::text::as_utf8)        .context(|| format!("failed to read the keyring of the repository {}: {shown}", repository.name))
         .map_err(|e| {
             e.with_kind(crate::core::error::Kind::Invalid)
                 .hint("set keyring to a file with the repository's public keys, as `gpg --export` writes it; the distribution's package with its archive keys has one")

@@ -37,9 +37,9 @@ impl Rules {
             let Some((scheme, setting, file)) = keys.first() else {
                 return Err(Error::invalid(format!("[[trust.upstream]] for {} names no key", signer.pattern)));
             };
-            let path = inv.dir.join(file);
+            let path = inv.locate(file);
             let shown = format!("{setting} {}", path.display());
-            let bytes = read_bytes(&path)?;
+            let bytes = crate::core::text::as_utf8(read_bytes(&path)?);
             let key = match scheme {
                 SignatureScheme::Cosign => Key::Cosign(cosign_keys(&bytes, &shown)?),
                 SignatureScheme::Minisign => Key::Minisign(minisign_key(&bytes, &shown)?),

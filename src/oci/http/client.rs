@@ -50,7 +50,7 @@ pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>> 
         Error::invalid(format!("failed to read the CA {}", path.display()))
             .hint("name a PEM file of the certificates to trust, as `openssl req -x509` writes them")
     };
-    let pem = std::fs::read(path).map_err(|e| broken().source(e))?;
+    let pem = std::fs::read(path).map(crate::core::text::as_utf8).map_err(|e| broken().source(e))?;
     let all = CertificateDer::pem_slice_iter(&pem).collect::<Result<Vec<_>, _>>().map_err(|e| broken().source(e))?;
     if all.is_empty() { Err(broken().source("it contains no certificate")) } else { Ok(all) }
 }

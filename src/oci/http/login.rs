@@ -120,7 +120,7 @@ pub(crate) fn read_password(host: &str, env: Option<&str>, file: Option<&Path>) 
         (Some(name), _) => {
             std::env::var(name).map_err(|_| missing(format!("the environment variable {name} is not set")))?
         }
-        (None, Some(path)) => std::fs::read_to_string(path)
+        (None, Some(path)) => crate::core::text::read(path)
             .map_err(|e| missing(path.display().to_string()).source(e))?
             .trim_end_matches(['\r', '\n'])
             .to_owned(),

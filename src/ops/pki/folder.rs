@@ -53,7 +53,7 @@ pub fn read_certificate(dir: &Path, host: &str, request: &Request) -> Result<Opt
     if size > LARGEST {
         return Err(Error::invalid(format!("{}: {size} bytes are too many for a certificate", reading())));
     }
-    let text = std::fs::read_to_string(&path).map_err(|e| {
+    let text = crate::core::text::read(&path).map_err(|e| {
         Error::invalid(reading()).source(e).hint("certificates come in PEM: `openssl x509 -inform der -in FILE`")
     })?;
     Ok(Some((path, text)))

@@ -104,7 +104,7 @@ impl Passwords {
         if let Some(password) = files.get(&key) {
             return Ok(Arc::clone(password));
         }
-        let text = tokio::fs::read_to_string(&key.1).await.map(Zeroizing::new).map_err(|e| {
+        let text = crate::core::text::read(&key.1).map(Zeroizing::new).map_err(|e| {
             let message = format!("failed to read {} from {}", purpose.named(), key.1.display());
             purpose.error(node, message).source(e)
         })?;
