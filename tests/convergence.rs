@@ -3,6 +3,7 @@ mod backups;
 mod dns;
 mod drift;
 mod encryption;
+mod endpoint;
 mod expired;
 mod external;
 mod faults;

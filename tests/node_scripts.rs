@@ -1,6 +1,7 @@
 //! Scripts for nodes that need a kernel, run with the real programs in a network namespace.
 
 mod encryption;
+mod endpoint;
 mod etcd_drill;
 mod other_runtime;
 mod portable;

@@ -11,6 +11,7 @@ mod dns;
 mod drain;
 mod effects;
 pub mod encryption;
+mod endpoint;
 mod etcd;
 pub mod execute;
 mod files;
@@ -50,6 +51,7 @@ pub use effects::CheckNode;
 pub use encryption::{
     CheckEncryption, EncryptObjects, RemoveEncryptionKey, SaveEncryptionKey, StoreEncryptionKeys, UseEncryptionKeys,
 };
+pub use endpoint::{ReplaceEndpointPod, StandbyPod};
 pub use etcd::{EtcdClient, EtcdEnter, EtcdIdentity, EtcdSnapshot, WaitEtcdMembers};
 pub(crate) use files::blob_path;
 pub use files::{
@@ -147,6 +149,7 @@ actions! {
     RemoveFirewall: Quiet, Repeat;
     OpenFirewall: Quiet, Repeat;
     ImportImage: Quiet, Repeat;
+    ReplaceEndpointPod: RestartsService, Repeat;
     RegistryIdentity: Quiet, Repeat;
     RegistryTrust: Quiet, Repeat;
     EtcdIdentity: Quiet, Repeat;

@@ -148,7 +148,10 @@ pub fn closure(inv: &Inventory, manifest: &BundleManifest) -> Vec<String> {
         }
     }
     for arch in &inv.cluster.arch {
-        missing.extend(wanted.images.iter().filter_map(|image| lacks_image(inv, manifest, image, *arch)));
+        let lacks = |image: &str| lacks_image(inv, manifest, image, *arch);
+        let has_former =
+            |image: &str| super::wanted::former_default(inv, image).is_some_and(|old| lacks(old).is_none());
+        missing.extend(wanted.images.iter().filter(|image| !has_former(image)).filter_map(|image| lacks(image)));
         let images: Vec<&str> = manifest
             .artifacts
             .iter()

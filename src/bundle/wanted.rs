@@ -101,6 +101,13 @@ pub fn wanted(inv: &Inventory) -> Result<Wanted> {
     Ok(Wanted { files, images: images(inv) })
 }
 
+const KEEPALIVED: &str = "docker.io/osixia/keepalived:2.3.4";
+
+/// The image that existing locks and bundles may have in place of the default `image`.
+pub(super) fn former_default(inv: &Inventory, image: &str) -> Option<&'static str> {
+    (image == KEEPALIVED && inv.endpoint.keepalived_image.is_none()).then_some("docker.io/osixia/keepalived:2.0.20")
+}
+
 /// The images that the inventory names or implies.
 fn images(inv: &Inventory) -> Vec<String> {
     let mut images = vec![inv.verify.image.clone()];
@@ -109,9 +116,7 @@ fn images(inv: &Inventory) -> Vec<String> {
         EndpointMode::Haproxy => images.push(endpoint("docker.io/library/haproxy:3.2")),
         EndpointMode::KeepalivedHaproxy => {
             images.push(endpoint("docker.io/library/haproxy:3.2"));
-            images.push(
-                inv.endpoint.keepalived_image.clone().unwrap_or_else(|| "docker.io/osixia/keepalived:2.0.20".into()),
-            );
+            images.push(inv.endpoint.keepalived_image.clone().unwrap_or_else(|| KEEPALIVED.into()));
         }
         EndpointMode::KubeVip => images.push(endpoint("ghcr.io/kube-vip/kube-vip:v1.0.3")),
         EndpointMode::FirstNode | EndpointMode::External => {}

@@ -24,6 +24,8 @@ pub enum PhaseId {
     Registry,
     /// Imports the images into containerd.
     Images,
+    /// Changes the static pods of the API endpoint: control planes one at a time, then workers in waves.
+    Endpoint,
     /// An external etcd that provision builds, one member at a time.
     Etcd,
     /// Saves the data of etcd before the running cluster changes.
@@ -85,6 +87,7 @@ impl PhaseId {
             Self::Runtime => "runtime",
             Self::Registry => "registry",
             Self::Images => "images",
+            Self::Endpoint => "endpoint",
             Self::Etcd => "etcd",
             Self::Snapshot => "snapshot",
             Self::UpgradeControlPlane => "upgrade-control-plane",
@@ -161,7 +164,7 @@ pub struct PhaseSpec {
 }
 
 /// All phases, in their order.
-pub const PHASES: [PhaseId; 32] = [
+pub const PHASES: [PhaseId; 33] = [
     PhaseId::Preflight,
     PhaseId::Prepare,
     PhaseId::Distribute,
@@ -171,6 +174,7 @@ pub const PHASES: [PhaseId; 32] = [
     PhaseId::Cni,
     PhaseId::Registry,
     PhaseId::Images,
+    PhaseId::Endpoint,
     PhaseId::Etcd,
     PhaseId::Snapshot,
     PhaseId::UpgradeControlPlane,
@@ -211,6 +215,8 @@ pub const fn spec(id: PhaseId) -> PhaseSpec {
         PhaseId::Runtime => ("Install the runtime", AllHosts, Concurrent, false),
         PhaseId::Registry => ("Set up the registry", AllHosts, Concurrent, false),
         PhaseId::Images => ("Import the images", AllHosts, Concurrent, false),
+        // The steps name their order themselves.
+        PhaseId::Endpoint => ("Change the API endpoint", AllHosts, Concurrent, true),
         // Two members that restart at the same time could cost etcd its quorum.
         PhaseId::Etcd => ("Set up etcd", EtcdHosts, InOrder, true),
         PhaseId::Snapshot => ("Save etcd's data", Cluster, InOrder, true),

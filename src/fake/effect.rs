@@ -53,6 +53,7 @@ impl World {
                 | Script::RotationPlaceKey
                 | Script::RotationPublish => self.rotation_script(name, script, &args, &command.stdin, now),
                 Script::Lease => self.lease(name, &args),
+                Script::ReplaceEndpointPod => self.replace_endpoint_pod(name, &args, &command.stdin, now, half),
                 Script::Kubeadm => self.kubeadm(name, &args, &command.stdin, now, half),
                 Script::ApproveCertificates => self.approve_certificates(name, &command.stdin, now),
                 Script::SignCertificates => self.sign_certificates(name, &command.stdin),

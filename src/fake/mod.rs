@@ -6,6 +6,7 @@ mod certificates;
 mod dns;
 mod effect;
 mod encryption;
+mod endpoint;
 mod etcd;
 mod etcd_units;
 mod faults;

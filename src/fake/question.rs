@@ -185,7 +185,8 @@ impl World {
              filesystems=overlay,\nbridge_nf={bridge}\n{modules}{inotify}",
             m.address,
             u8::from(m.swap),
-        ) + if m.read_only { "read_only=/etc,/usr/local/bin,/var/lib,\n" } else { "" }
+        ) + &format!("interfaces=lo,eth0,\ninterface_of.{}=eth0\n", m.address)
+            + if m.read_only { "read_only=/etc,/usr/local/bin,/var/lib,\n" } else { "" }
             + &m.other_runtimes()
             + &m.site
             + &m.selinux.as_ref().map(|mode| format!("selinux={mode}\n")).unwrap_or_default()

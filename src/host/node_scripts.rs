@@ -113,6 +113,7 @@ scripts! {
     ProxySettings "proxy-settings": "action/settings/settings_proxy.sh";
     Release "release": "host/remove.sh", "host/sha256.sh", "action/files/check_blob.sh", "action/addons/release.sh";
     RemoveTree "remove-tree": "host/remove.sh", "action/execute/remove_tree.sh";
+    ReplaceEndpointPod "replace-endpoint-pod": "action/endpoint/replace_pod.sh";
     ReplaceTokens "replace-tokens": "action/token_key/replace_tokens.sh";
     RestoreRuntime "restore-runtime": "host/remove.sh", "action/other_runtime/restore.sh";
     Rollback "rollback": "host/sha256.sh", "action/files/trust.sh", "action/upgrade/rollback.sh";

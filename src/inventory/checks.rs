@@ -30,6 +30,7 @@ pub const CHECKS: &[&str] = &[
     "mac",
     "hostname",
     "address",
+    "interface",
     "network",
     "etcd-data",
     "etcd",

@@ -29,6 +29,13 @@ impl Inventory {
         self.apiserver.files.iter().find(|file| file.path == *path)
     }
 
+    /// The interface for the virtual address that the inventory names for this host.
+    #[must_use]
+    pub fn endpoint_interface(&self, name: &str) -> Option<&String> {
+        let host = self.hosts.iter().find(|host| host.name == name);
+        host.and_then(|host| host.endpoint_interface.as_ref()).or(self.endpoint.interface.as_ref())
+    }
+
     /// The same inventory with other content of [`encryption_file`](Self::encryption_file).
     #[must_use]
     pub fn with_encryption(&self, content: &SecretText) -> Self {

@@ -72,6 +72,9 @@ pub struct Host {
     /// The rack within the zone. It becomes the label `topology.kubernetes.io/rack`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rack: Option<String>,
+    /// The interface of this control plane that carries the virtual address. Default: `endpoint.interface`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub endpoint_interface: Option<String>,
     /// Where SSH listens, when it is not `address` (a NAT or a management network).
     #[serde(default)]
     pub ssh_address: Option<String>,

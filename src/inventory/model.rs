@@ -237,7 +237,8 @@ pub struct Endpoint {
     /// The endpoint's port. Default: 6443, or 8443 with the haproxy modes (the API servers use 6443).
     #[serde(default)]
     pub port: Option<u16>,
-    /// The network interface that carries a virtual address (keepalived-haproxy, kube-vip).
+    /// The network interface that carries a virtual address (keepalived-haproxy, kube-vip). Default: on each control
+    /// plane, the interface that has its `address`.
     #[serde(default)]
     pub interface: Option<String>,
     /// The virtual router id of keepalived, 1 to 255.

@@ -215,12 +215,19 @@ C
         gcc -Os -static -s -DPAUSE="\"$pause_image\"" -o root/pause pause.c && rm pause.c
     fi
     image "$pause_image" '["/pause"]'
-    with_libs /usr/sbin/haproxy && mkdir -p root/usr/local/sbin && mv root/usr/sbin/haproxy root/usr/local/sbin/ &&
-        image library/haproxy:2.6 '["/usr/local/sbin/haproxy","-f","/usr/local/etc/haproxy/haproxy.cfg"]'
+    with_libs /usr/sbin/haproxy /bin/dash && ln -s dash root/bin/sh
+    mkdir -p root/usr/local/sbin root/usr/local/bin root/etc root/var/lib/haproxy && mv root/usr/sbin/haproxy root/usr/local/sbin/
+    printf 'root:x:0:0::/root:/bin/sh\nhaproxy:x:99:99::/var/lib/haproxy:/bin/sh\n' >root/etc/passwd
+    printf 'root:x:0:\nhaproxy:x:99:\n' >root/etc/group
+    printf '#!/bin/sh\ncase $1 in haproxy) shift ;; -*) ;; *) exec "$@" ;; esac\nexec haproxy -W -db "$@"\n' >root/usr/local/bin/docker-entrypoint.sh
+    chmod 755 root/usr/local/bin/docker-entrypoint.sh
+    # The other fields of the official image follow the entry point.
+    image library/haproxy:2.6 \
+        '["docker-entrypoint.sh"],"User":"haproxy","StopSignal":"SIGUSR1","WorkingDir":"/var/lib/haproxy","Cmd":["haproxy","-f","/usr/local/etc/haproxy/haproxy.cfg"]'
     # The name is the inventory's default. keepalived's configuration checks haproxy with bash; its PID file needs /run.
     with_libs /usr/sbin/keepalived /bin/bash
     mkdir -p root/run
-    image osixia/keepalived:2.0.20 '["/usr/sbin/keepalived","--dont-fork","--log-console"]'
+    image osixia/keepalived:2.3.4 '["/usr/sbin/keepalived","--dont-fork","--log-console"]'
     with_libs /bin/busybox && for a in sh ls cat wget httpd sleep; do ln -s busybox "root/bin/$a"; done
     image library/busybox:1.36 '["/bin/sh"]'
     printf '{"schemaVersion":2,"manifests":[%s]}' "$(paste -sd, entries)" >index.json

@@ -137,7 +137,7 @@ fn endpoint(mode: &str, made: &Made, local: bool) -> String {
     }
     // This machine has the address .1, and the first node .11.
     if keepalived && let Some((network, _)) = made.nodes.first().and_then(|n| n.address.rsplit_once('.')) {
-        let _ = write!(out, "host = {}\ninterface = \"eth0\"\n", toml_string(&format!("{network}.10")));
+        let _ = writeln!(out, "host = {}", toml_string(&format!("{network}.10")));
     }
     out
 }

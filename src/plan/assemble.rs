@@ -157,6 +157,10 @@ fn diff_of(action: &Action, answers: &[Answer]) -> Option<String> {
             }
             Some(diff)
         }
+        Action::ReplaceEndpointPod(pod) => {
+            let changed = pod.files().zip(answers.chunks(1)).map(|(file, old)| (Action::WriteFile(file.clone()), old));
+            changed.filter(|(file, old)| !file.spec().satisfied(old)).map(|(file, old)| diff_of(&file, old)).collect()
+        }
         Action::LoadFirewall(action::LoadFirewall { rules, .. }) => {
             Some(file_diff(FIREWALL_RULES, answers.first().and_then(content).as_deref(), rules))
         }

@@ -88,8 +88,8 @@ fn own_static_pods(inv: &Inventory, node: &Node) -> Vec<&'static str> {
         }
     }
     match inv.endpoint.mode {
-        EndpointMode::Haproxy => own.push("haproxy"),
-        EndpointMode::KeepalivedHaproxy if control_plane => own.extend(["haproxy", "keepalived"]),
+        EndpointMode::Haproxy => own.extend(["haproxy", "haproxy-next"]),
+        EndpointMode::KeepalivedHaproxy if control_plane => own.extend(["haproxy", "haproxy-next", "keepalived"]),
         EndpointMode::KubeVip if control_plane => own.push("kube-vip"),
         _ => {}
     }

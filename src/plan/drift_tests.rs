@@ -69,7 +69,11 @@ fn static_pods_written_by_provision_are_not_drift() -> Result<()> {
         (inv.endpoint.image, inv.endpoint.keepalived_image) =
             (Some("docker.io/library/haproxy:3.2".into()), Some("k:1".into()));
         for wanted in desired(&inv, &bundle(), &facts)? {
-            if let Action::WriteFile(action::WriteFile { path, .. }) = &wanted.action
+            if let Action::WriteFile(action::WriteFile { path, .. })
+            | Action::ReplaceEndpointPod(action::ReplaceEndpointPod {
+                manifest: action::WriteFile { path, .. },
+                ..
+            }) = &wanted.action
                 && path.starts_with(MANIFEST_DIR)
                 && let Some(host) = facts.hosts.get_mut(&wanted.host)
             {

@@ -22,11 +22,10 @@ use crate::cluster::state::network::before_kubelet;
 use crate::cluster::state::{Membership, template};
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::{
-    BEFORE_KUBELET, CLAIM_FILE, CONTAINERD_CONFIG, CONTAINERD_PROGRAM, CONTAINERD_UNIT, MANIFEST_DIR, REGISTRY_CA,
-    UNIT_DIR,
+    BEFORE_KUBELET, CLAIM_FILE, CONTAINERD_CONFIG, CONTAINERD_PROGRAM, CONTAINERD_UNIT, REGISTRY_CA, UNIT_DIR,
 };
 use crate::core::{Digest, PhaseId};
-use crate::inventory::{Arch, EndpointMode, Inventory, Node, Profile};
+use crate::inventory::{Arch, Inventory, Node, Profile};
 
 fn file(path: impl Into<String>, content: String) -> Action {
     Action::WriteFile(action::WriteFile { path: path.into(), content, mode: 0o644 })
@@ -334,7 +333,7 @@ fn runtime(input: &Input<'_>, node: &Node, steps: &mut HostSteps<'_>) -> Result<
         own_file(inv, BEFORE_KUBELET, before_kubelet(refuses_swap(inv))?),
         "the kernel settings, swap and /etc/hosts must be right at each start of the kubelet",
     );
-    balancer(input, node, &mut add)?;
+    super::endpoint_steps::before_start(input, node, &mut add)?;
     // On a host that joins, kubeadm starts the kubelet. On a member, provision keeps it running.
     let member = input.facts.membership(inv, node) == Membership::Member;
     if input.upgrading.contains(&node.name) || in_turn {
@@ -345,66 +344,6 @@ fn runtime(input: &Input<'_>, node: &Node, steps: &mut HostSteps<'_>) -> Result<
         kubelet_unit(member),
         if member { "the kubelet must run with the installed files" } else { "the kubelet must start at every boot" },
     );
-    Ok(())
-}
-
-fn balancer(input: &Input<'_>, node: &Node, add: &mut impl FnMut(&str, Action, &str) -> StepId) -> Result<()> {
-    let inv = input.inv;
-    let secret = |path: String, content: String| Action::WriteFile(action::WriteFile { path, content, mode: 0o600 });
-    let control_plane = node.role.is_control_plane();
-    let image = |name: &str| -> Result<String> {
-        inv.endpoint.image.clone().map_or_else(|| input.parts.image_named(name).map(str::to_owned), Ok)
-    };
-    match inv.endpoint.mode {
-        EndpointMode::Haproxy => {
-            let cfg = template::haproxy_cfg(inv, &input.planes, node)?;
-            let pod = template::haproxy_pod(inv, &cfg, &image("haproxy")?)?;
-            add("haproxy-config", file("/etc/provision/haproxy.cfg", cfg), "backends of the load balancer for the API");
-            add(
-                "haproxy-pod",
-                secret(format!("{MANIFEST_DIR}/haproxy.yaml"), pod),
-                "load balancer for the API on this host",
-            );
-        }
-        EndpointMode::KeepalivedHaproxy if control_plane => {
-            let cfg = template::haproxy_cfg(inv, &input.planes, node)?;
-            let pod = template::haproxy_pod(inv, &cfg, &image("haproxy")?)?;
-            add("haproxy-config", file("/etc/provision/haproxy.cfg", cfg), "backends of the load balancer for the API");
-            add(
-                "haproxy-pod",
-                secret(format!("{MANIFEST_DIR}/haproxy.yaml"), pod),
-                "load balancer behind the virtual address",
-            );
-            add(
-                "keepalived-config",
-                secret("/etc/provision/keepalived.conf".into(), template::keepalived_conf(inv, node)?),
-                "keepalived assigns the virtual address to one control plane",
-            );
-            let keepalived = inv
-                .endpoint
-                .keepalived_image
-                .clone()
-                .map_or_else(|| input.parts.image_named("keepalived").map(str::to_owned), Ok)?;
-            let pod = template::keepalived_pod(inv, node, &keepalived)?;
-            add(
-                "keepalived-pod",
-                secret(format!("{MANIFEST_DIR}/keepalived.yaml"), pod),
-                "static pod of keepalived for the virtual address",
-            );
-        }
-        EndpointMode::KubeVip if control_plane => {
-            // During init of the first control plane, admin.conf does not have the rights that kube-vip needs.
-            let init = input.facts.api_host.is_none()
-                && inv.control_planes().first().is_some_and(|first| first.name == node.name);
-            let pod = template::kube_vip_pod(inv, node, &image("kube-vip")?, init)?;
-            add(
-                "kube-vip-pod",
-                secret(format!("{MANIFEST_DIR}/kube-vip.yaml"), pod),
-                "static pod of kube-vip for the virtual address",
-            );
-        }
-        _ => {}
-    }
     Ok(())
 }
 

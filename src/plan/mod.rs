@@ -15,6 +15,7 @@ mod drift_tests;
 #[cfg(test)]
 mod dual_stack_tests;
 mod encryption;
+mod endpoint_steps;
 mod etcd_steps;
 mod firewall_steps;
 mod host_steps;

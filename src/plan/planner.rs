@@ -7,6 +7,7 @@ use super::backup_steps::snapshots;
 use super::certificates::{place, refuse_certificates};
 use super::cluster_steps::cluster_steps;
 use super::desired::{Desired, HostSteps, When};
+use super::endpoint_steps::{after_init, in_waves};
 use super::etcd_steps::etcd_steps;
 use super::firewall_steps::in_turn;
 use super::host_steps::{before_join, etcd_alone, new_runtime};
@@ -22,7 +23,7 @@ use super::serial::refuse_older;
 use super::settings_steps::{component_files, keep_settings, settings_steps};
 use super::spares::refuse_running_spares;
 use super::upgrade::refusals::refuse_upgrade;
-use super::upgrade::steps::{upgrade_steps, upgrading};
+use super::upgrade::steps::{upgrade_steps, upgrading, worker_waves};
 use crate::action;
 use crate::action::Action;
 use crate::bundle::BundleManifest;
@@ -79,6 +80,9 @@ pub fn desired(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Resul
     let alone: Vec<HostSteps<'_>> = dedicated.iter().map(|node| etcd_alone(&input, node)).collect::<Result<_>>()?;
     // No host runs kubeadm before all hosts have their images and the external etcd of the inventory is ready.
     let mut barrier: Vec<StepId> = hosts.iter().chain(&alone).filter_map(HostSteps::last_id).collect();
+    let waves: Vec<Vec<String>> = worker_waves(inv, facts).into_iter().map(|wave| wave.nodes).collect();
+    let endpoint = in_waves(&input, &waves, &barrier)?;
+    barrier.extend(endpoint.iter().map(|d| d.id.clone()));
     let etcd = etcd_steps(&input, &barrier)?;
     barrier.extend(etcd.last().map(|d| d.id.clone()));
     let member = |n: &Node| facts.membership(inv, n) == Membership::Member;
@@ -107,6 +111,7 @@ pub fn desired(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Resul
         .into_iter()
         .chain(alone)
         .flat_map(HostSteps::into_steps)
+        .chain(endpoint)
         .chain(etcd)
         .chain(upgrades)
         .chain(cluster)
@@ -260,6 +265,9 @@ fn join(
     };
     let step = steps.add(phase, "kubeadm", action, reason);
     steps.after(previous.iter().cloned());
+    if init {
+        after_init(input, node, &step, steps)?;
+    }
     if let Some(bootstrap) = bootstrap {
         steps.add(phase, "endpoint", own_endpoint.0(), own_endpoint.1);
         steps.when(When::DriftOrWith(vec![bootstrap]));

@@ -36,6 +36,7 @@ const FILES: &[&str] = &[
     "/etc/containerd/config.toml",
     "/etc/cni/net.d/10-provision.conflist",
     "/etc/kubernetes/manifests/haproxy.yaml",
+    "/etc/kubernetes/manifests/haproxy-next.yaml",
     "/etc/kubernetes/manifests/keepalived.yaml",
     "/etc/kubernetes/manifests/kube-vip.yaml",
     "/usr/local/bin/kubeadm",

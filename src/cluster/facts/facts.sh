@@ -21,6 +21,8 @@ echo "macs=$(for i in /sys/class/net/*; do
     case $(readlink "$i") in */virtual/*) ;; *) cat "$i/address" 2>/dev/null ;; esac
 done | grep -vx '[0:]*' | sort -u | tr '\n' ',')"
 echo "addresses=$(ip -o addr show scope global 2>/dev/null | while read -r _ _ _ a _; do printf '%s,' "${a%/*}"; done)"
+echo "interfaces=$(for i in /sys/class/net/*; do [ ! -d "$i" ] || printf '%s,' "${i##*/}"; done)"
+ip -o addr show scope global 2>/dev/null | while read -r _ i _ a _; do echo "interface_of.${a%/*}=$i"; done
 echo "memory_mib=$(($(sed -n 's/^MemTotal: *\([0-9]*\).*/\1/p' /proc/meminfo) / 1024))"
 echo "disk_free_mib=$(($(stat -fc '%a * %S' /var/lib 2>/dev/null || echo 0) / 1048576))"
 echo "read_only=$(for d in /etc /usr/local/bin /var/lib; do [ ! -d "$d" ] || [ -w "$d" ] || printf '%s,' "$d"; done)"

@@ -85,6 +85,10 @@ pub struct HostFacts {
     pub macs: Vec<String>,
     /// IP addresses with global scope.
     pub addresses: Vec<String>,
+    /// The names of the network interfaces.
+    pub interfaces: Vec<String>,
+    /// The interface of each address.
+    pub interface_of: BTreeMap<String, String>,
     /// RAM in MiB.
     pub memory_mib: u64,
     /// Free space under /var/lib in MiB.
@@ -376,6 +380,8 @@ pub fn host_facts(probes: &[Probe], answers: &[Answer], sent_ms: i64, received_m
         product_uuid: text("product_uuid"),
         macs: list("macs"),
         addresses: list("addresses"),
+        interfaces: list("interfaces"),
+        interface_of: prefixed("interface_of."),
         memory_mib: number("memory_mib"),
         disk_free_mib: number("disk_free_mib"),
         read_only: list("read_only"),

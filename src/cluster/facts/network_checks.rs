@@ -26,7 +26,7 @@ const OF_PODS: [&str; 13] = [
     "nodelocaldns",
 ];
 
-fn is_of_pods(interface: &str) -> bool {
+pub(super) fn is_of_pods(interface: &str) -> bool {
     OF_PODS.iter().any(|start| interface.starts_with(start))
 }
 

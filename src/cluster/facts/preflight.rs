@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::certificate_checks::{expired_certificates, remedy_of_silence};
 use super::disk_checks::{free_space, mount_options};
+use super::endpoint_checks::interface;
 use super::finding::{Finding, Severity};
 use super::firewall_checks::{closed_ports, dropped_pods};
 use super::kubeadm_checks::{etcd_data, external_etcd, kubeadm_checks, refused_by_kubeadm};
@@ -104,6 +105,7 @@ fn one_host(inv: &Inventory, facts: &Facts, node: &Node, host: &HostFacts, all: 
         for_kubernetes(inv, host, joins, &mut find);
         modules(inv, node, host, &mut find);
         other_runtimes(inv, host, &mut find);
+        interface(inv, node, host, new, &mut find);
         if joins {
             kubeadm_checks(inv, node, host, &mut find);
         }

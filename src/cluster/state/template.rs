@@ -112,9 +112,21 @@ pub fn haproxy_cfg(inv: &Inventory, planes: &[Node], node: &Node) -> Result<Stri
 
 /// The static pod of the load balancer. An annotation has the digest of its configuration `cfg`, so that the kubelet
 /// restarts the pod when the configuration changes.
-pub fn haproxy_pod(inv: &Inventory, cfg: &str, image: &str) -> Result<String> {
-    let digest = Digest::of(cfg.as_bytes());
-    render("haproxy.yaml", json!({ "image": image, "digest": digest.hex(), "port": inv.api_endpoint().port }))
+pub fn haproxy_pod(_: &Inventory, cfg: &str, image: &str) -> Result<String> {
+    haproxy_manifest("haproxy", cfg, image)
+}
+
+/// The static pod that accepts connections while that of [`haproxy_pod`] is replaced. It requests no resources, so that
+/// the kubelet evicts no pod for it.
+pub fn haproxy_standby(cfg: &str, image: &str) -> Result<String> {
+    haproxy_manifest("haproxy-next", cfg, image)
+}
+
+/// Both pods run as root, not as the user of the image: Linux shares a port only between processes of one user, and the
+/// port may be below 1024.
+fn haproxy_manifest(name: &str, cfg: &str, image: &str) -> Result<String> {
+    let (digest, config) = (Digest::of(cfg.as_bytes()), format!("/etc/provision/{name}.cfg"));
+    render("haproxy.yaml", json!({ "name": name, "config": config, "image": image, "digest": digest.hex() }))
 }
 
 /// The configuration of keepalived on a control plane.

@@ -6,7 +6,7 @@ use super::syntax::{is_host_name, is_interface};
 use crate::inventory::host::Host;
 use crate::inventory::model::{EndpointMode, Inventory};
 use crate::inventory::redact::shown;
-use crate::inventory::tree::{Finding, at};
+use crate::inventory::tree::{Finding, Path, at, under};
 
 /// The port of the API servers themselves.
 const API_PORT: u16 = 6443;
@@ -147,21 +147,20 @@ fn virtual_address(inventory: &Inventory, address: Option<IpAddr>, found: &mut V
             }
         }
     }
-    match endpoint.interface.as_deref() {
-        None => found.push(missing(
-            "interface",
-            &format!("mode \"{mode}\" needs the `interface` that carries the virtual address"),
-            "add interface = \"eth0\": its name on the control planes",
-        )),
-        Some(name) if !is_interface(name) => {
+    let own = inventory.hosts.iter().enumerate().map(|(n, h)| (host_interface(n), &h.endpoint_interface));
+    for (place, name) in std::iter::once((at(["endpoint", "interface"]), &endpoint.interface)).chain(own) {
+        if let Some(name) = name.as_deref().filter(|name| !is_interface(name)) {
             found.push(Finding::error(
-                at(["endpoint", "interface"]),
+                place,
                 format!("\"{}\" is not a name of a network interface", shown(name)),
                 "`ip -br link` on a control plane lists them",
             ));
         }
-        Some(_) => {}
     }
+}
+
+fn host_interface(index: usize) -> Path {
+    under(&under(&at(["hosts"]), index), "endpoint_interface")
 }
 
 fn missing(key: &str, message: &str, help: &str) -> Finding {
@@ -173,6 +172,15 @@ fn useless(inventory: &Inventory, found: &mut Vec<Finding>) {
     let endpoint = &inventory.endpoint;
     let virtual_address = matches!(endpoint.mode, EndpointMode::KeepalivedHaproxy | EndpointMode::KubeVip);
     let keepalived = endpoint.mode == EndpointMode::KeepalivedHaproxy;
+    for (n, host) in inventory.hosts.iter().enumerate() {
+        if host.endpoint_interface.is_some() && !(virtual_address && host.role.is_control_plane()) {
+            found.push(Finding::warning(
+                host_interface(n),
+                "`endpoint_interface` has no effect, because this host carries no virtual address",
+                "remove it",
+            ));
+        }
+    }
     let pods = !matches!(endpoint.mode, EndpointMode::FirstNode | EndpointMode::External);
     for (key, set, read) in [
         ("interface", endpoint.interface.is_some(), virtual_address),

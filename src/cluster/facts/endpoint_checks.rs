@@ -1,0 +1,44 @@
+//! The check of the interface that carries the virtual address of the API. Pure.
+
+use super::finding::Severity;
+use super::model::HostFacts;
+use super::network_checks::is_of_pods;
+use crate::inventory::{EndpointMode, Inventory, Node};
+
+/// Reports an interface that a control plane lacks.
+pub(super) fn interface(
+    inv: &Inventory,
+    node: &Node,
+    host: &HostFacts,
+    severity: Severity,
+    find: &mut impl FnMut(&str, Severity, String, &str),
+) {
+    let has_address = matches!(inv.endpoint.mode, EndpointMode::KeepalivedHaproxy | EndpointMode::KubeVip);
+    if !has_address || !node.role.is_control_plane() {
+        return;
+    }
+    let all: Vec<&str> = host.interfaces.iter().map(String::as_str).filter(|name| !is_of_pods(name)).collect();
+    let (address, all) = (node.address, all.join(", "));
+    let named = inv.endpoint_interface(&node.name);
+    let set = "set endpoint_interface of this host to its interface in the network of the virtual address";
+    match (named, host.interface_of.get(&address.to_string())) {
+        (Some(name), own) if !host.interfaces.contains(name) && own != Some(name) => find(
+            "interface",
+            severity,
+            format!("it has no interface {name} for the virtual address (it has {all})"),
+            "set endpoint_interface of this host, or remove it and endpoint.interface to use the interface of its address",
+        ),
+        (None, None) => {
+            find("interface", severity, format!("no interface has its address {address} (it has {all})"), set)
+        }
+        (None, Some(own)) if own == "lo" => {
+            find(
+                "interface",
+                Severity::Warning,
+                format!("{address} is on lo, where no host reaches the virtual address"),
+                set,
+            );
+        }
+        _ => {}
+    }
+}
