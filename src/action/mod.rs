@@ -45,7 +45,7 @@ pub use addons::{ApplyManifest, HelmRelease, UninstallRelease};
 pub use backup::{DrillSnapshot, FetchSnapshot, ReadBackupFiles, SaveSnapshot, SendSnapshot};
 pub use certificates::{CreateKeys, PlaceCertificates, ShareServiceAccounts};
 pub use control_plane::{RestartPods, WaitControlPlane, WaitStaticPods};
-pub use dns::SpreadDns;
+pub use dns::{Replaces, SpreadDns, WriteCorefile};
 pub use drain::{Cordon, Drain, Evacuate, Uncordon};
 pub use effects::CheckNode;
 pub use encryption::{
@@ -166,6 +166,7 @@ actions! {
     WaitControlPlane: None, Repeat;
     WaitStaticPods: None, Repeat;
     WaitEtcdMembers: None, Repeat;
+    WriteCorefile: RestartsService, Repeat;
     SpreadDns: MovesPods, Repeat;
     TestPodNetwork: None, Repeat;
     CheckNode: None, Repeat;

@@ -10,6 +10,8 @@ pub const BUNDLE_FILE: &str = "/etc/provision/bundle";
 /// The name of the component that is the pod network, then its releases like `NAMESPACE/NAME`, one on each line. On a
 /// control plane.
 pub const POD_NETWORK_FILE: &str = "/etc/provision/pod-network";
+/// The resolv.conf of a kubelet that cannot use the one of its host.
+pub const RESOLV_CONF: &str = "/etc/provision/resolv.conf";
 /// The start of the directory for the data of a control plane from before a restore. The time follows.
 pub const BEFORE_RESTORE: &str = "/var/lib/provision/before-restore-";
 /// The CNI configuration that provision writes on a node for the plugin `bridge`.

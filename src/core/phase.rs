@@ -28,6 +28,8 @@ pub enum PhaseId {
     Endpoint,
     /// An external etcd that provision builds, one member at a time.
     Etcd,
+    /// Changes the configuration of CoreDNS in a running cluster.
+    Dns,
     /// Saves the data of etcd before the running cluster changes.
     Snapshot,
     /// Upgrades the control planes, one at a time.
@@ -89,6 +91,7 @@ impl PhaseId {
             Self::Images => "images",
             Self::Endpoint => "endpoint",
             Self::Etcd => "etcd",
+            Self::Dns => "dns",
             Self::Snapshot => "snapshot",
             Self::UpgradeControlPlane => "upgrade-control-plane",
             Self::UpgradeWorker => "upgrade-worker",
@@ -164,7 +167,7 @@ pub struct PhaseSpec {
 }
 
 /// All phases, in their order.
-pub const PHASES: [PhaseId; 33] = [
+pub const PHASES: [PhaseId; 34] = [
     PhaseId::Preflight,
     PhaseId::Prepare,
     PhaseId::Distribute,
@@ -176,6 +179,7 @@ pub const PHASES: [PhaseId; 33] = [
     PhaseId::Images,
     PhaseId::Endpoint,
     PhaseId::Etcd,
+    PhaseId::Dns,
     PhaseId::Snapshot,
     PhaseId::UpgradeControlPlane,
     PhaseId::UpgradeWorker,
@@ -219,6 +223,7 @@ pub const fn spec(id: PhaseId) -> PhaseSpec {
         PhaseId::Endpoint => ("Change the API endpoint", AllHosts, Concurrent, true),
         // Two members that restart at the same time could cost etcd its quorum.
         PhaseId::Etcd => ("Set up etcd", EtcdHosts, InOrder, true),
+        PhaseId::Dns => ("Configure the cluster's DNS", Cluster, InOrder, true),
         PhaseId::Snapshot => ("Save etcd's data", Cluster, InOrder, true),
         // Only one control plane may be unavailable at a time, because etcd needs its quorum.
         PhaseId::UpgradeControlPlane => ("Upgrade the control planes", ControlPlanes, InOrder, true),

@@ -2,7 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use super::effect::{broken, done};
 use super::world::World;
+use crate::core::node_paths::RESOLV_CONF;
+use crate::host::Output;
+
+/// The Corefile of kubeadm 1.34.
+const DEFAULT: &str = ".:53 { errors health { lameduck 5s } ready kubernetes cluster.local in-addr.arpa ip6.arpa { \
+    pods insecure fallthrough in-addr.arpa ip6.arpa ttl 30 } prometheus :9153\nforward . /etc/resolv.conf { \
+    max_concurrent 1000 } cache 30 { disable success cluster.local disable denial cluster.local } loop reload loadbalance }\n";
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Dns {
@@ -14,12 +22,24 @@ pub struct Dns {
     pub sticks_to: Option<String>,
     /// The annotation that provision sets on the Deployment.
     pub mark: String,
+    /// The data of the ConfigMap.
+    pub data: BTreeMap<String, String>,
+    /// The annotations of the ConfigMap.
+    pub annotations: BTreeMap<String, String>,
+    /// The Corefile with which the pods were started.
+    pub running: String,
+    /// A name server that forwards queries back to the cluster, so that new pods exit.
+    pub looping: Option<String>,
+    /// Whether the newest pods exit.
+    stuck: bool,
     made: u64,
 }
 
 impl Dns {
     /// Imitates kubeadm's addon phase for CoreDNS.
     pub(super) fn install(&mut self) {
+        self.data = BTreeMap::from([("Corefile".into(), DEFAULT.into())]);
+        self.running = DEFAULT.into();
         while self.pods.len() < 2 {
             self.another();
         }
@@ -76,6 +96,68 @@ impl World {
             let Some(node) = free.iter().min_by_key(count).cloned() else { return };
             self.dns.pods.insert(pod, node);
         }
+    }
+
+    /// Returns the output of the probe `resolver`.
+    pub(super) fn resolver(&self, name: &str, named: &str) -> String {
+        let Some(m) = self.machines.get(name) else { return String::new() };
+        let own = ["config.yaml", "kubeadm-flags.env"].map(|f| m.text(&format!("/var/lib/kubelet/{f}")));
+        let own = named.is_empty() && own.iter().any(|text| text.contains(RESOLV_CONF));
+        let file = if matches!(named, "" | "host") { "/etc/resolv.conf" } else { named };
+        let mut lines = vec![format!("file={file}")];
+        lines.extend(own.then(|| "own=yes".into()));
+        lines.extend(m.has(file).then(|| "exists=yes".into()));
+        lines.extend(m.text(file).lines().map(|line| format!("line={line}")));
+        lines.join("\n")
+    }
+
+    /// The number of pods of CoreDNS that run. One exits when it forwards to a file without a name server.
+    #[must_use]
+    pub fn ready_dns_pods(&self) -> usize {
+        let has_server = |node: &String| {
+            let text = self.machines.get(node).map(|m| m.text("/etc/resolv.conf")).unwrap_or_default();
+            text.contains("nameserver ") && !text.contains("nameserver 127.")
+        };
+        let runs = |node: &&String| !node.is_empty() && (!self.dns.running.contains("resolv.conf") || has_server(node));
+        self.dns.pods.values().filter(runs).count()
+    }
+
+    /// Returns the output of the probe `corefile`.
+    pub(super) fn corefile_json(&self) -> String {
+        let items = serde_json::json!([
+            {"kind": "ConfigMap", "metadata": {"annotations": self.dns.annotations}, "data": self.dns.data},
+            {"kind": "Deployment", "spec": {"replicas": 2}, "status": {"readyReplicas": self.ready_dns_pods()}},
+        ]);
+        let items = if self.dns.pods.is_empty() { serde_json::json!([]) } else { items };
+        serde_json::json!({ "items": items }).to_string()
+    }
+
+    /// Imitates `kubectl replace` of the ConfigMap.
+    pub(super) fn replace_corefile(&mut self, name: &str, object: &[u8]) -> Output {
+        if let Err(e) = self.through_admin(name) {
+            return broken(1, e);
+        }
+        let object: serde_json::Value = serde_json::from_slice(object).unwrap_or_default();
+        self.dns.data = serde_json::from_value(object["data"].clone()).unwrap_or_default();
+        self.dns.annotations = serde_json::from_value(object["metadata"]["annotations"].clone()).unwrap_or_default();
+        done("")
+    }
+
+    /// Imitates a rollout. The old pods continue to run when the new ones exit.
+    pub(super) fn restart_dns(&mut self) -> Output {
+        let dns = &mut self.dns;
+        let corefile = dns.data.get("Corefile").cloned().unwrap_or_default();
+        dns.stuck = dns.looping.as_ref().is_some_and(|server| corefile.contains(server));
+        if !dns.stuck {
+            dns.running = corefile;
+        }
+        done("")
+    }
+
+    /// Imitates `kubectl rollout status`.
+    pub(super) fn dns_status(&self) -> Output {
+        let exits = self.ready_dns_pods() < self.dns.pods.values().filter(|node| !node.is_empty()).count();
+        if self.dns.stuck || exits { broken(1, "timed out waiting for the condition") } else { done("") }
     }
 
     /// Returns the Deployment and its pods as `kubectl get -o json` lists them.

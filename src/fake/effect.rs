@@ -88,6 +88,7 @@ impl World {
                 self.kubeadm(name, args, &command.stdin, now, half)
             }
             ["kubectl", "--kubeconfig", _, "replace", "--raw", ..] => self.write_lease_object(name, &command.stdin),
+            ["kubectl", "--kubeconfig", _, "replace", "-f", ..] => self.replace_corefile(name, &command.stdin),
             ["kubectl", "--kubeconfig", _, args @ ..] => {
                 self.log.push(format!("{name}: kubectl {}", args.join(" ")));
                 self.kubectl(name, args)

@@ -31,6 +31,9 @@ impl World {
                 self.dns.mark = mark.split_once('=').map(|(_, value)| value.to_owned()).unwrap_or_default();
                 done("")
             }
+            ["-n", "kube-system", "patch", "deployment", "coredns", ..] => self.restart_dns(),
+            ["-n", "kube-system", "rollout", "status", "deployment/coredns", ..] => self.dns_status(),
+            ["-n", "kube-system", "logs", "-l", "k8s-app=kube-dns", ..] => done("[FATAL] plugin/loop: Loop detected\n"),
             ["get", "nodes", "-o", "json", ..] => done(self.nodes_json()),
             ["delete", "pods", "--all-namespaces", "--field-selector", field, ..] => {
                 let node = field.trim_start_matches("spec.nodeName=");

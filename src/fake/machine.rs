@@ -76,6 +76,7 @@ impl Machine {
     pub fn bare(name: &str, address: &str) -> Self {
         let mut machine = Self { name: name.into(), address: address.into(), swap: true, ..Self::default() };
         machine.write("/etc/hosts", b"127.0.0.1 localhost\n", 0o644, 1);
+        machine.write("/etc/resolv.conf", b"nameserver 192.0.2.53\n", 0o644, 1);
         machine.fresh_kernel();
         machine
     }

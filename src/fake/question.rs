@@ -104,6 +104,8 @@ impl World {
                 false => Err("dial tcp: no route to host".into()),
             },
             Query::KubeadmStatus => self.through_admin(name).map(|()| self.cluster_status.clone()),
+            Query::Corefile => self.through_admin(name).map(|()| self.corefile_json()),
+            Query::Resolver => Ok(self.resolver(name, arg)),
             Query::Dns => self.through_admin(name).map(|()| self.dns_json()),
             Query::Serving => self.serving(name, &std::iter::once(arg).chain(words).collect::<Vec<_>>()),
             Query::Nodes => self.through_admin(name).map(|()| self.nodes_json()),

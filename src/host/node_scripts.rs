@@ -172,6 +172,7 @@ scripts! {
     ClusterStatus "cluster-status": "cluster/state/etcd_access.sh", "cluster/state/status.sh";
     Configz "configz": "cluster/state/configz.sh";
     ControlPlane "control-plane": "cluster/state/control_plane.sh";
+    Corefile "corefile": "cluster/state/dns/corefile.sh";
     Dns "dns": "cluster/state/dns.sh";
     Effects "effects": "cluster/state/effects.sh";
     Etcd "etcd": "cluster/state/etcd_access.sh", "cluster/state/etcd.sh";
@@ -201,6 +202,7 @@ scripts! {
     Release "release": "cluster/state/release.sh";
     ReleaseObjects "release-objects": "cluster/state/release_objects.sh";
     Releases "releases": "cluster/state/releases.sh";
+    Resolver "resolver": "cluster/state/dns/resolver.sh";
     Rotation "rotation": "cluster/state/kubeconfigs.sh", "cluster/state/rotation.sh";
     Runtimes "runtimes": "cluster/state/other_runtimes.sh", "cluster/state/runtimes.sh";
     Selinux "selinux": "cluster/state/selinux_common.sh", "cluster/state/selinux.sh";

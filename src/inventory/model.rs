@@ -14,6 +14,7 @@ use super::backup::Backup;
 use super::certificates::Certificates;
 use super::charts::{Chart, RawManifest, Tools};
 use super::component::Component;
+use super::dns::Dns;
 use super::etcd::Etcd;
 use super::git::GitRepository;
 use super::host::{Host, HostSettings};
@@ -39,6 +40,9 @@ pub struct Inventory {
     /// Pod and service networks.
     #[serde(default)]
     pub network: Network,
+    /// How pods resolve names outside the cluster.
+    #[serde(default, skip_serializing_if = "Dns::is_default")]
+    pub dns: Dns,
     /// How clients and nodes reach the API.
     pub endpoint: Endpoint,
     /// Where etcd runs.

@@ -172,6 +172,10 @@ fn diff_of(action: &Action, answers: &[Answer]) -> Option<String> {
             let shown = |old: Option<String>| old.map(|text| without_logins(&text));
             Some(changed.map(|((path, new), old)| file_diff(path, shown(old).as_deref(), new)).collect())
         }
+        Action::WriteCorefile(action) => {
+            let (old, new) = action.texts(answers);
+            Some(file_diff("kube-system/coredns/Corefile", old.as_deref(), &new))
+        }
         Action::WriteBlock(action::WriteBlock { path, marker, lines }) => {
             let old = answers.first().and_then(content).unwrap_or_default();
             Some(file_diff(path, Some(&old), &crate::cluster::state::with_block(&old, marker, lines)))

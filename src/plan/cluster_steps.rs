@@ -65,7 +65,7 @@ pub(super) fn cluster_steps(
     }
     let skipped = inv.kubeadm.skips_coredns();
     if !skipped && inv.nodes().len() > 1 {
-        let moves = |id: &&StepId| id.ends_with("/kubeadm") || id.ends_with("/uncordon");
+        let moves = |id: &&StepId| id.ends_with("/kubeadm") || id.ends_with("/uncordon") || id.ends_with("/corefile");
         let moved: Vec<StepId> = host_ids.values().flatten().filter(moves).cloned().collect();
         add(
             "coredns".into(),
@@ -79,7 +79,7 @@ pub(super) fn cluster_steps(
         let network: Vec<StepId> = host_ids
             .values()
             .flatten()
-            .filter(|id| id.starts_with("cni/") || id.ends_with("/kubeadm"))
+            .filter(|id| id.starts_with("cni/") || id.ends_with("/kubeadm") || id.ends_with("/corefile"))
             .chain(&releases)
             .cloned()
             .collect();

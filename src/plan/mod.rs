@@ -9,6 +9,7 @@ mod cluster_steps;
 mod desired;
 #[cfg(test)]
 mod details_tests;
+mod dns_steps;
 mod drift;
 #[cfg(test)]
 mod drift_tests;

@@ -7,6 +7,7 @@ use super::backup_steps::snapshots;
 use super::certificates::{place, refuse_certificates};
 use super::cluster_steps::cluster_steps;
 use super::desired::{Desired, HostSteps, When};
+use super::dns_steps::{corefile_step, first_corefile, refuse_dns, resolv_conf, with_resolv_conf};
 use super::endpoint_steps::{after_init, in_waves};
 use super::etcd_steps::etcd_steps;
 use super::firewall_steps::in_turn;
@@ -52,6 +53,7 @@ pub fn desired(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Resul
     refuse_older(inv, bundle, facts)?;
     refuse_upgrade(inv, bundle, facts)?;
     refuse_certificates(inv, facts)?;
+    refuse_dns(inv, facts)?;
     let parts = Parts::new(inv, bundle);
     let mut input = Input {
         inv,
@@ -71,6 +73,7 @@ pub fn desired(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Resul
         let mut steps = HostSteps::new(&node.name);
         before_join(&input, node, &mut steps)?;
         component_files(inv, node, &mut steps)?;
+        resolv_conf(&input, node, &mut steps);
         keep_settings(&input, node, &mut steps)?;
         cni(&input, &nodes, node, &mut steps)?;
         registry(&input, node, &mut steps)?;
@@ -85,6 +88,8 @@ pub fn desired(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Resul
     barrier.extend(endpoint.iter().map(|d| d.id.clone()));
     let etcd = etcd_steps(&input, &barrier)?;
     barrier.extend(etcd.last().map(|d| d.id.clone()));
+    let dns = corefile_step(&input, &barrier);
+    barrier.extend(dns.iter().map(|d| d.id.clone()));
     let member = |n: &Node| facts.membership(inv, n) == Membership::Member;
     let control_planes = &input.planes;
     let Some(first) = control_planes.iter().find(|n| member(n)).or(control_planes.first()) else {
@@ -100,7 +105,7 @@ pub fn desired(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Resul
     let lasts: Vec<StepId> = hosts.iter().filter_map(HostSteps::last_id).chain(upgraded).collect();
     let mut host_ids: BTreeMap<&str, Vec<StepId>> =
         nodes.iter().zip(&hosts).map(|(n, h)| (n.name.as_str(), h.ids())).collect();
-    for step in &upgrades {
+    for step in dns.iter().chain(&upgrades) {
         host_ids.entry(&step.host).or_default().push(step.id.clone());
     }
     let cluster = cluster_steps(&input, &api_host, &first.name, &joined, &lasts, &host_ids);
@@ -113,6 +118,7 @@ pub fn desired(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Resul
         .flat_map(HostSteps::into_steps)
         .chain(endpoint)
         .chain(etcd)
+        .chain(dns)
         .chain(upgrades)
         .chain(cluster)
         .chain(addons)
@@ -167,6 +173,7 @@ fn join_all<'a>(
             if init {
                 // The others depend on the images of all hosts through the init.
                 previous.clear();
+                previous.extend(first_corefile(input, steps));
             }
             previous.push(made.marker.clone());
         }
@@ -310,7 +317,7 @@ fn kubeadm_action(input: &Input<'_>, node: &Node, init: bool, join_hosts: Vec<St
             node: common.0,
             cluster: common.1,
             stacked,
-            config: init_documents(inv, node, &input.images)?,
+            config: init_documents(&with_resolv_conf(input, node), node, &input.images)?,
             skip_phases: inv.kubeadm.skip_phases.clone(),
             ignore_preflight_errors,
         })
@@ -320,7 +327,7 @@ fn kubeadm_action(input: &Input<'_>, node: &Node, init: bool, join_hosts: Vec<St
             cluster: common.1,
             stacked,
             control_plane,
-            config: join_document(inv, node, control_plane)?,
+            config: join_document(&with_resolv_conf(input, node), node, control_plane)?,
             ignore_preflight_errors,
             // `preflight` is the only one of these phases that join has. The addon phases belong to init.
             skip_phases: inv.kubeadm.skip_phases.iter().filter(|p| *p == "preflight").cloned().collect(),

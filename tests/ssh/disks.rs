@@ -76,7 +76,9 @@ async fn preflight_reports_a_host_whose_name_server_does_not_answer() {
     let sshd = Sshd::start_on(&format!("mount --bind {}/resolv.conf /etc/resolv.conf", names.path().display()));
     let work = async { findings(connect(&node(&sshd)).await.unwrap(), "dns").await };
     let found = within(30, "preflight", "the host's name server does not answer", work).await;
-    assert!(matches!(&found[..], [f] if f.message.contains("does not answer within 5 s")), "{found:?}");
+    // The address of the server is on loopback, which is another finding.
+    let said = |words: &str| found.iter().filter(|f| f.message.contains(words)).count();
+    assert_eq!((said("does not answer within 5 s"), said("pods cannot use (127.0.0.")), (1, 1), "{found:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -10,7 +10,7 @@ use crate::cluster::state::{Crowded, DNS, DNS_MARK, crowded};
 use crate::core::StepNote;
 use crate::core::error::{Error, Result};
 
-const NAMESPACE: &str = "kube-system";
+pub(super) const NAMESPACE: &str = "kube-system";
 /// The time for a pod to end: its grace period of 30 s, and 5 s during which CoreDNS still answers requests.
 const END: Duration = Duration::from_secs(90);
 
@@ -46,7 +46,7 @@ async fn read_placement(ctx: &Context, host: &str, action: &SpreadDns) -> Result
 }
 
 /// Waits until all pods of the Deployment are available.
-async fn available(ctx: &Context, host: &str, timeout_s: u64) -> Result<()> {
+pub(super) async fn available(ctx: &Context, host: &str, timeout_s: u64) -> Result<()> {
     let limit = format!("--timeout={}s", timeout_s.max(1));
     let status = kubectl(["-n", NAMESPACE, "rollout", "status", "deployment/coredns", &limit]);
     let time_limit = Duration::from_secs(timeout_s + 30);

@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use super::finding::Finding;
 use super::model::{Facts, HostFacts, answer_to, budgets_probe, fact_probes, host_facts};
 use super::reach::{Between, reach_findings, reach_questions};
+use crate::cluster::state::dns::{CoreDns, corefile_probe};
 use crate::cluster::state::{etcd_probe, is_unanswered, nodes_probe};
 use crate::cluster::{Budget, budgets, kubeadm};
 use crate::core::error::Result;
@@ -46,7 +47,8 @@ pub async fn gather(inv: &Inventory, hosts: &BTreeMap<String, Arc<dyn Host>>, co
             let members = etcd.as_ref().and_then(|out| kubeadm::Members::read(out).ok());
             let etcd = etcd.and_then(|out| out.lines().next().and_then(|l| kubeadm::etcd_members(l).ok()));
             let budgets = said(budgets_probe(inv)).and_then(|out| read_budgets(&out));
-            api_hosts.insert(node.name.clone(), ApiView { objects, etcd, members, budgets });
+            let coredns = answer_to(&probes, &answers, &corefile_probe()).map(CoreDns::read).unwrap_or_default();
+            api_hosts.insert(node.name.clone(), ApiView { objects, etcd, members, budgets, coredns });
         }
         facts.hosts.insert(node.name, host);
     }
@@ -59,6 +61,7 @@ pub async fn gather(inv: &Inventory, hosts: &BTreeMap<String, Arc<dyn Host>>, co
             facts.etcd = api_host.etcd;
             facts.members = api_host.members;
             facts.budgets = api_host.budgets;
+            facts.coredns = api_host.coredns;
             facts.api_host = Some(node.name);
             break;
         }
@@ -121,6 +124,7 @@ struct ApiView {
     etcd: Option<Vec<kubeadm::EtcdMember>>,
     members: Option<kubeadm::Members>,
     budgets: Option<Vec<Budget>>,
+    coredns: CoreDns,
 }
 
 fn read_budgets(text: &str) -> Option<Vec<Budget>> {

@@ -5,6 +5,7 @@ mod certificate_checks;
 mod certificates;
 mod cluster_state;
 mod disk_checks;
+mod dns_checks;
 mod endpoint_checks;
 mod finding;
 mod firewall_checks;

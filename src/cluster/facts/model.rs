@@ -8,6 +8,7 @@ use super::finding::Severity;
 use super::site::{Site, directories};
 use crate::cluster::Budget;
 use crate::cluster::kubeadm::{Certificate, EtcdMember, Members, NodeObject, Stranger, certificates, strangers};
+use crate::cluster::state::dns::{CoreDns, Resolver, corefile_probe, resolver_probe};
 use crate::cluster::state::network::NetworkPrograms;
 use crate::cluster::state::{
     EtcdHost, Membership, ModuleState, NodeKeys, NodeState, Unmanaged, UpgradeState, certs_probe, etcd_host,
@@ -99,6 +100,9 @@ pub struct HostFacts {
     /// Whether a name server of the host does not answer within 5 s.
     #[serde(default)]
     pub name_server_silent: bool,
+    /// The name servers that the kubelet gives to pods. `None` on a host without a kubelet.
+    #[serde(skip)]
+    pub resolver: Option<Resolver>,
     /// The number of processors.
     pub cpus: u64,
     pub cgroup: CgroupVersion,
@@ -254,6 +258,9 @@ pub struct Facts {
     /// The disruption budgets. They are read only when a node has another version than the inventory.
     #[serde(skip)]
     pub budgets: Option<Vec<Budget>>,
+    /// The configuration of CoreDNS.
+    #[serde(skip)]
+    pub coredns: CoreDns,
     /// The control plane from which the facts of the cluster are.
     pub api_host: Option<String>,
 }
@@ -302,7 +309,9 @@ pub fn fact_probes(inv: &Inventory, node: &Node) -> Vec<Probe> {
         probes.push(crate::cluster::state::nodes_probe());
         probes.push(crate::cluster::state::etcd_probe());
         probes.push(budgets_probe(inv));
+        probes.extend((!inv.kubeadm.skips_coredns()).then(corefile_probe));
     }
+    probes.extend((node.role != crate::inventory::Role::Etcd).then(|| resolver_probe(inv)));
     if asks_external_etcd(inv, node) {
         probes.push(external_etcd_probe(&inv.etcd));
     }
@@ -346,10 +355,7 @@ pub(super) fn budgets_probe(inv: &Inventory) -> Probe {
 /// operator's clock before and after the round trip, in milliseconds since the epoch.
 #[must_use]
 pub fn host_facts(probes: &[Probe], answers: &[Answer], sent_ms: i64, received_ms: i64) -> HostFacts {
-    let stdout = match answers.first() {
-        Some(Answer::Shell { stdout, .. }) => stdout.as_str(),
-        _ => "",
-    };
+    let stdout = if let Some(Answer::Shell { stdout, .. }) = answers.first() { stdout.as_str() } else { "" };
     let to = |probe: Probe| answer_to(probes, answers, &probe);
     let exists = |path: &str| to(Probe::File(path.into())).is_some_and(|a| *a != Answer::Absent);
     let map: BTreeMap<&str, &str> = stdout.lines().filter_map(|l| l.split_once('=')).collect();
@@ -405,6 +411,7 @@ pub fn host_facts(probes: &[Probe], answers: &[Answer], sent_ms: i64, received_m
         inotify_read_only: text("inotify_read_only") == "yes",
         etcd_dir: text("etcd_dir"),
         external_etcd: answers_of(Query::ExternalEtcd, probes, answers).map(external_etcd).unwrap_or_default(),
+        resolver: answers_of(Query::Resolver, probes, answers).map(Resolver::read),
         state: answers.get(1).map(node_state).unwrap_or_default(),
         registry_ca: to(registry_probe()).and_then(registry_ca),
         etcd: to(etcd_host_probe()).zip(to(etcd_identity_probe())).map(|(host, identity)| etcd_host(host, identity)),

@@ -106,6 +106,7 @@ fn one_host(inv: &Inventory, facts: &Facts, node: &Node, host: &HostFacts, all: 
         modules(inv, node, host, &mut find);
         other_runtimes(inv, host, &mut find);
         interface(inv, node, host, new, &mut find);
+        super::dns_checks::name_servers(inv, facts, host, joins, &mut find);
         if joins {
             kubeadm_checks(inv, node, host, &mut find);
         }

@@ -280,6 +280,9 @@ pub(super) fn kubelet_configuration(inv: &Inventory) -> Value {
         "kind": "KubeletConfiguration",
         "cgroupDriver": driver,
     });
+    if inv.dns.search.is_some() {
+        base["resolvConf"] = crate::core::node_paths::RESOLV_CONF.into();
+    }
     merge(&mut base, inv.kubelet.config.clone().into_iter().collect());
     base
 }

@@ -1,10 +1,18 @@
 //! Where the pods of CoreDNS run. kubeadm installs CoreDNS while the first control plane is the only node, and the
 //! scheduler never moves a running pod. Without a change, both replicas would stay on that node and fail with it.
 
+mod corefile;
+mod resolver;
+
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
+pub(crate) use self::corefile::{
+    Author, CoreDns, Installed, ROLLOUT_MARK, Upstream, corefile, corefile_probe, without_credentials,
+};
+pub use self::resolver::Resolver;
+pub(crate) use self::resolver::resolver_probe;
 use crate::cluster::kubeadm::{self, MARK_PREFIX, NodeObject};
 use crate::core::Digest;
 use crate::host::{Answer, Probe, Query};

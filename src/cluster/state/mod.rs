@@ -33,6 +33,7 @@ pub use cluster::{
     ControlPlaneHealth, certs_probe, cluster_status, cluster_status_probe, control_plane_health, control_plane_probe,
     etcd_probe, etcd_quorum_probe, is_unanswered, nodes_probe,
 };
+pub use dns::Resolver;
 pub(crate) use dns::{Crowded, DNS, DNS_MARK, crowded};
 pub use etcd::{
     ETCD_CLIENT, ETCD_UNIT, EtcdHost, etcd_client_probe, etcd_host, etcd_host_probe, etcd_identity_probe,

@@ -1,9 +1,9 @@
 //! Runs all rules.
 
 use super::{
-    arguments, backup, certificates, charts, cluster, component_files, dual_stack, endpoint, firewall, git, hidden,
-    hosts, images, kubernetes, network, packages, platform, pools, registry, secrets, security, sources, spans, spread,
-    trust, tuning, upgrade, upstream, weak,
+    arguments, backup, certificates, charts, cluster, component_files, dns, dual_stack, endpoint, firewall, git,
+    hidden, hosts, images, kubernetes, network, packages, platform, pools, registry, secrets, security, sources, spans,
+    spread, trust, tuning, upgrade, upstream, weak,
 };
 use crate::inventory::model::Inventory;
 use crate::inventory::tree::Finding;
@@ -23,6 +23,7 @@ pub(crate) fn validate(inventory: &Inventory, json: &serde_json::Value) -> Vec<F
     kubernetes::check(inventory, &mut found);
     endpoint::check(inventory, &mut found);
     network::check(inventory, &mut found);
+    dns::check(inventory, &mut found);
     dual_stack::check(inventory, &mut found);
     hosts::check(inventory, &mut found);
     pools::check(inventory, &mut found);

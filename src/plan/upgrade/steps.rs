@@ -416,8 +416,13 @@ impl Maker<'_> {
         let skipped = kubeadm.skips_coredns();
         // Without CoreDNS there is no configuration to migrate and no image. The check `ImagePull` covers all images,
         // but the phase `images` has imported the others.
-        let missing: &[&str] =
-            if skipped { &["CoreDNSUnsupportedPlugins", "CoreDNSMigration", "ImagePull"] } else { &[] };
+        let missing: &[&str] = if skipped {
+            &["CoreDNSUnsupportedPlugins", "CoreDNSMigration", "ImagePull"]
+        } else if crate::plan::dns_steps::has_own_corefile(self.input) {
+            &["CoreDNSUnsupportedPlugins"]
+        } else {
+            &[]
+        };
         ignored_checks(&kubeadm.ignore_preflight_errors, missing)
     }
 
