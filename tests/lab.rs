@@ -5,6 +5,7 @@
 
 mod audit;
 mod chart;
+mod dns;
 mod drift;
 mod endpoint;
 mod etcd;
@@ -46,6 +47,7 @@ fn cluster_installs_on_site_hosts_and_survives_reboots() {
     endpoint::silent_client_is_disconnected(&lab);
     site::survives_reboots_and_lost_links(&lab);
     site::faults_are_named(&lab);
+    dns::settings_take_effect(&lab);
     journal(&lab);
 }
 

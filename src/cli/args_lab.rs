@@ -31,7 +31,8 @@ pub struct LabUp {
     /// Workers [default: 2, with --vm 0]
     #[arg(long, value_name = "N")]
     pub workers: Option<u8>,
-    /// Where Kubernetes comes from: upstream, debian, or dir:PATH; by default the first that answers
+    /// Where Kubernetes comes from: upstream, conda-forge[:VERSION] (needs micromamba), debian (1.20 of 2021, without
+    /// DNS), or dir:PATH; by default the first that answers
     #[arg(long, value_name = "SOURCE")]
     pub source: Option<String>,
     /// How the API is reached: haproxy, first-node or keepalived-haproxy
@@ -50,6 +51,7 @@ pub struct LabUp {
     #[arg(long)]
     pub no_apply: bool,
     /// Also write an inventory and a bundle of this Kubernetes version, to upgrade to, in a directory of its name. With
+    /// conda-forge the lab starts with the minor version before it; with
     /// Debian's source this is the same program under another version; with dir:PATH, PATH needs one directory a
     /// version
     #[arg(long, value_name = "VERSION")]

@@ -60,7 +60,10 @@ async fn lab_up(up: &LabUp, global: &Global) -> Result<ExitCode> {
         name: up.name.clone(),
         control_planes: up.control_planes.unwrap_or(if up.vm { 1 } else { 3 }),
         workers: up.workers.unwrap_or(if up.vm { 0 } else { 2 }),
-        source: up.source.clone(),
+        source: match &up.also {
+            Some(also) => lab::Source::before(up.source.as_deref(), also).await?,
+            None => up.source.clone(),
+        },
         endpoint: up.endpoint.clone(),
         with: up.with.clone(),
         os: up.os,

@@ -3,14 +3,17 @@
 # from binary packages, laid out as the upstream sites lay them out, and images as one OCI layout.
 # Usage: debian.sh CACHE RECIPE VERSION [DIST]   (CACHE is ours alone; RECIPE names this script's own version; VERSION is
 # the stamp, like 1.20.2; DIST is a directory with the seven Kubernetes binaries, and perhaps etcd, etcdctl, etcdutl,
-# containerd, ctr, containerd-shim-runc-v2, coredns, crictl and pause, that are taken in place of Debian's or beside them)
+# containerd, ctr, containerd-shim-runc-v2, coredns, crictl and pause, that are taken in place of Debian's or beside them. The
+# directories of several versions, like v1.34.3, may share one coredns in the directory above them)
 # Each part is renamed when it is complete, so an interrupted run can continue.
 set -eu
 cache=$1 recipe=$2 version=$3 dist=${4:-}
 # The packages of Debian are the same for all versions and sources.
 base=$cache/debian-$recipe lock=$cache/.lock
+shared=
+case ${dist##*/} in v[0-9]*) [ -e "$dist/coredns" ] || [ ! -f "${dist%/*}/coredns" ] || shared=${dist%/*}/coredns ;; esac
 # What is in DIST names its cache: other binaries at the same path are other parts.
-[ -z "$dist" ] || cache=$cache/dist-$(stat -Lc '%n %s %Y' "$dist"/* | sha256sum | cut -c1-12)
+[ -z "$dist" ] || cache=$cache/dist-$(stat -Lc '%n %s %Y' "$dist"/* ${shared:+"$shared"} | sha256sum | cut -c1-12)
 mkdir -p "$cache"
 export LC_ALL=C DEBIAN_FRONTEND=noninteractive
 suite=bookworm
@@ -82,6 +85,7 @@ if [ ! -e "$parts/.ready" ]; then
     for b in etcd etcdctl etcdutl containerd ctr containerd-shim-runc-v2 coredns crictl pause; do
         if [ -n "$dist" ] && [ -e "$dist/$b" ]; then install -m 755 "$dist/$b" "$parts/usr/bin/$b"; fi
     done
+    [ -z "$shared" ] || install -m 755 "$shared" "$parts/usr/bin/coredns"
     touch "$parts/.ready"
 fi
 upstream_version() { chroot "$parts" dpkg-query -W -f '${Version}' "$1" | sed 's/^[0-9]*://; s/[~+-].*//'; }
@@ -112,6 +116,12 @@ done
 # An etcd that is not the release that kubeadm asks for goes by a tag of its own.
 etcd_image_tag=
 case $etcd_image in "etcd:$etcd_v-"*) ;; *) etcd_image_tag=$etcd_v-0 etcd_image=etcd:$etcd_image_tag ;; esac
+# So does such a CoreDNS.
+coredns_tag=
+if [ -e "$parts/usr/bin/coredns" ]; then
+    coredns_v=$(chroot "$parts" coredns -version | sed -n 's/^CoreDNS-//p')
+    case $coredns_image in *:"v$coredns_v" | *:"$coredns_v") ;; *) coredns_tag=v$coredns_v coredns_image=${coredns_image%:*}:v$coredns_v ;; esac
+fi
 
 # 3. The upstream sites' trees, with their checksum files in the form each publishes.
 www=$cache/www-$version-$recipe
@@ -151,14 +161,16 @@ if [ ! -e "$images/.ready" ]; then
     blob() { # FILE: moves it among the blobs, prints its digest
         d=$(sha256sum "$1" | cut -d' ' -f1) && mv "$1" "blobs/sha256/$d" && echo "$d"
     }
-    # image NAME ENTRYPOINT: packs ./root
+    # image NAME ENTRYPOINT [MORE]: packs ./root. MORE is other fields of the configuration, each with a comma after it.
+    # User, stop signal and entry point are those of the official image, so that no manifest depends on the lab.
     image() {
         mkdir -p root/tmp root/etc && chmod 1777 root/tmp
         [ -e root/etc/passwd ] || printf 'root:x:0:0:root:/root:/sbin/nologin\nnobody:x:65534:65534:nobody:/:/sbin/nologin\n' >root/etc/passwd
-        tar --sort=name --mtime=@0 --owner=0 --group=0 --numeric-owner -C root -cf layer.tar . && rm -rf root
+        tar --sort=name --mtime=@0 --owner=0 --group=0 --numeric-owner --xattrs --xattrs-include=security.capability \
+            --pax-option=exthdr.name=%d/PaxHeaders/%f,delete=atime,delete=ctime -C root -cf layer.tar . && rm -rf root
         diff=$(sha256sum layer.tar | cut -d' ' -f1)
         gzip -n -1 layer.tar && size=$(stat -c %s layer.tar.gz) && layer=$(blob layer.tar.gz)
-        printf '{"architecture":"amd64","os":"linux","config":{"Entrypoint":%s,"Env":["PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"]},"rootfs":{"type":"layers","diff_ids":["sha256:%s"]}}' "$2" "$diff" >config
+        printf '{"architecture":"amd64","os":"linux","config":{%s"Entrypoint":%s,"Env":["PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"]},"rootfs":{"type":"layers","diff_ids":["sha256:%s"]}}' "${3:-}" "$2" "$diff" >config
         csize=$(stat -c %s config) && config=$(blob config)
         printf '{"schemaVersion":2,"mediaType":"application/vnd.oci.image.manifest.v1+json","config":{"mediaType":"application/vnd.oci.image.config.v1+json","digest":"sha256:%s","size":%s},"layers":[{"mediaType":"application/vnd.oci.image.layer.v1.tar+gzip","digest":"sha256:%s","size":%s}]}' "$config" "$csize" "$layer" "$size" >manifest
         msize=$(stat -c %s manifest) && manifest=$(blob manifest)
@@ -178,9 +190,11 @@ if [ ! -e "$images/.ready" ]; then
     kubernetes() {
         cp "$bins/$1" "$parts/usr/local/bin/$1" && with_libs "/usr/local/bin/$1" /lib64/ld-linux-x86-64.so.2 &&
             rm "$parts/usr/local/bin/$1"
+        # The entry point of these images runs its arguments as a command.
+        with_libs /usr/bin/env && mv root/usr/bin/env root/go-runner
     }
     for b in kube-apiserver kube-controller-manager kube-scheduler; do
-        kubernetes "$b" && image "$b:v$version" "[\"/usr/local/bin/$b\"]"
+        kubernetes "$b" && image "$b:v$version" '["/go-runner"]' '"User":"0",'
     done
     kubernetes kube-proxy
     with_libs /usr/sbin/xtables-nft-multi /usr/sbin/conntrack /usr/sbin/ipset /bin/kmod
@@ -189,12 +203,14 @@ if [ ! -e "$images/.ready" ]; then
         ln -s xtables-nft-multi "root/usr/sbin/$t"
     done
     cp -L "$parts/etc/protocols" "$parts/etc/services" root/etc/ 2>/dev/null || mkdir -p root/etc
-    image "kube-proxy:v$version" '["/usr/local/bin/kube-proxy"]'
+    image "kube-proxy:v$version" '["/go-runner"]' '"User":"0",'
     mkdir -p root/usr/local/bin
     for b in $etcd_programs; do with_libs "/usr/bin/$b" && mv "root/usr/bin/$b" root/usr/local/bin/; done
-    image "$etcd_image" '["/usr/local/bin/etcd"]'
+    image "$etcd_image" null '"Cmd":["/usr/local/bin/etcd"],'
     if [ -e "$parts/usr/bin/coredns" ]; then
-        with_libs /usr/bin/coredns && mv root/usr/bin/coredns root/coredns && image "$coredns_image" '["/coredns"]'
+        with_libs /usr/bin/coredns && mv root/usr/bin/coredns root/coredns
+        PATH=$PATH:/usr/sbin:/sbin setcap cap_net_bind_service=+ep root/coredns
+        image "$coredns_image" '["/coredns"]' '"User":"65532:65532",'
     fi
     # kubeadm's health check of an upgrade runs it with -v, as the real one may be run, and waits for its end.
     mkdir -p root
@@ -214,7 +230,7 @@ int main(int n, char **a) {
 C
         gcc -Os -static -s -DPAUSE="\"$pause_image\"" -o root/pause pause.c && rm pause.c
     fi
-    image "$pause_image" '["/pause"]'
+    image "$pause_image" '["/pause"]' '"User":"65535:65535",'
     with_libs /usr/sbin/haproxy /bin/dash && ln -s dash root/bin/sh
     mkdir -p root/usr/local/sbin root/usr/local/bin root/etc root/var/lib/haproxy && mv root/usr/sbin/haproxy root/usr/local/sbin/
     printf 'root:x:0:0::/root:/bin/sh\nhaproxy:x:99:99::/var/lib/haproxy:/bin/sh\n' >root/etc/passwd
@@ -229,7 +245,7 @@ C
     mkdir -p root/run
     image osixia/keepalived:2.3.4 '["/usr/sbin/keepalived","--dont-fork","--log-console"]'
     with_libs /bin/busybox && for a in sh ls cat wget httpd sleep; do ln -s busybox "root/bin/$a"; done
-    image library/busybox:1.36 '["/bin/sh"]'
+    image library/busybox:1.36 null '"Cmd":["sh"],'
     printf '{"schemaVersion":2,"manifests":[%s]}' "$(paste -sd, entries)" >index.json
     touch .ready && cd / && rm -rf "$images" && mv "$images.partial" "$images"
 fi
@@ -242,6 +258,7 @@ runc=$runc_v
 cni_plugins=$cni_v
 crictl=$crictl_v
 coredns=$([ ! -e "$parts/usr/bin/coredns" ] || echo "$coredns_image")
+coredns_tag=$coredns_tag
 etcd=$etcd_v
 etcd_image_tag=$etcd_image_tag
 www=$www

@@ -185,6 +185,9 @@ fn kubeadm(minor: u32, vm: bool, parts: Option<&Parts>) -> String {
         out.push_str("# The source has no CoreDNS.\n");
         skipped.push("\"addon/coredns\"");
     }
+    if let Some(tag) = parts.map(|parts| parts.get("coredns_tag")).filter(|tag| !tag.is_empty()) {
+        let _ = writeln!(out, "# Another release than the one that kubeadm lists\ncoredns_tag = {}", toml_string(tag));
+    }
     if !skipped.is_empty() {
         let _ = writeln!(out, "skip_phases = [{}]", skipped.join(", "));
     }
@@ -268,6 +271,13 @@ mod tests {
         // setting.
         let (text, inv) = made("1.34.2", Some(&DIST.replace("crictl=1.36.0", "crictl=")));
         assert!(inv.kubeadm.skip_phases.is_empty() && !inv.kubelet.config.contains_key("failCgroupV1"), "{text}");
+    }
+
+    #[test]
+    fn lab_with_an_older_coredns_names_its_release_and_has_the_default_dns_settings() {
+        let (text, inv) = made("1.34.3", Some(&format!("{DIST}coredns_tag=v1.8.4\n")));
+        assert_eq!(inv.kubeadm.coredns_tag.as_deref(), Some("v1.8.4"), "{text}");
+        assert!(!inv.kubeadm.skips_coredns() && !text.contains("[dns]"), "{text}");
     }
 
     #[test]

@@ -2,6 +2,7 @@
 //! Kubernetes, and a local upstream provides the files for the bundle. Everything else uses the same code as for real
 //! hosts.
 
+mod conda;
 mod inventory;
 mod model;
 mod needs;

@@ -12,7 +12,7 @@ const NODES: &[&str] =
 /// For nodes that are virtual machines.
 const MACHINES: &[&str] = &["qemu-system-x86", "e2fsprogs"];
 /// For a local upstream and its images.
-const UPSTREAM: &[&str] = &["skopeo", "docker-registry", "nginx-light", "gcc", "libc6-dev"];
+const UPSTREAM: &[&str] = &["skopeo", "docker-registry", "nginx-light", "gcc", "libc6-dev", "libcap2-bin"];
 /// To build Kubernetes from Debian's source package.
 const BUILD: &[&str] =
     &["golang-go", "golang-github-modern-go-reflect2-dev", "rsync", "jq", "make", "binutils", "dpkg-dev"];
@@ -21,7 +21,7 @@ const BUILD: &[&str] =
 pub(super) async fn ensure(source: &Source, vm: bool, sink: &dyn Sink) -> Result<()> {
     let groups: &[&[&str]] = match source {
         Source::Upstream => &[NODES],
-        Source::Dir(_) => &[NODES, UPSTREAM],
+        Source::Conda(_) | Source::Dir(_) => &[NODES, UPSTREAM],
         Source::Debian => &[NODES, UPSTREAM, BUILD],
     };
     let mut wanted = groups.concat();

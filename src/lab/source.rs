@@ -5,6 +5,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use super::conda;
 use super::part::run_local;
 use super::process::run;
 use crate::bundle::cache_dir;
@@ -23,6 +24,8 @@ const UPSTREAM_VERSION: &str = "1.36.3";
 pub enum Source {
     /// The download sites on the internet, as for every bundle.
     Upstream,
+    /// The packages of conda-forge, with the version that the lab starts with.
+    Conda(KubeVersion),
     /// Debian's source package, which is built on this machine.
     Debian,
     /// A directory with the release binaries under their upstream names, or with one such directory for each version,
@@ -34,7 +37,11 @@ impl fmt::Display for Source {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Upstream => f.write_str("the upstream sites"),
-            Self::Debian => f.write_str("Debian's source package"),
+            Self::Conda(_) => f.write_str("conda-forge"),
+            Self::Debian => f.write_str(
+                "Debian's source package: a release of 2021, without DNS, that takes 6 to 15 minutes to compile once. \
+                 `--source conda-forge` has a current release with DNS, and needs micromamba",
+            ),
             Self::Dir(dir) => write!(f, "{}", dir.display()),
         }
     }
@@ -66,21 +73,40 @@ impl Parts {
 }
 
 impl Source {
-    /// The source that the user selected, or else `PROVISION_LAB_DIST`, the download sites if they answer, or Debian.
+    /// The source that the user selected, or else `PROVISION_LAB_DIST`, or the first that answers of the download sites,
+    /// conda-forge and Debian.
     pub async fn choose(asked: Option<&str>) -> Result<Self> {
-        match asked {
-            Some("upstream") => Ok(Self::Upstream),
-            Some("debian") => Ok(Self::Debian),
-            Some(other) => match other.strip_prefix("dir:") {
-                Some(path) => Ok(Self::Dir(PathBuf::from(path))),
-                None => Err(Error::new(Kind::Usage, format!("`{other}` is not a source"))
-                    .hint("use upstream, debian, or dir:PATH")),
-            },
+        Self::select(asked, None).await
+    }
+
+    /// The value of `--source` for a lab that is upgraded to `also`. With conda-forge it names the version before.
+    pub async fn before(asked: Option<&str>, also: &str) -> Result<Option<String>> {
+        Ok(match Self::select(asked, Some(also.parse()?)).await? {
+            Self::Conda(version) => Some(format!("conda-forge:{version}")),
+            _ => asked.map(str::to_owned),
+        })
+    }
+
+    async fn select(asked: Option<&str>, also: Option<KubeVersion>) -> Result<Self> {
+        match asked.map(|text| text.split_once(':').map_or((text, None), |(kind, rest)| (kind, Some(rest)))) {
+            Some(("upstream", None)) => Ok(Self::Upstream),
+            Some(("debian", None)) => Ok(Self::Debian),
+            Some(("conda-forge", None)) => conda::first(&conda_versions().await?, also).map(Self::Conda),
+            Some(("conda-forge", Some(version))) => version.parse().map(Self::Conda),
+            Some(("dir", Some(path))) => Ok(Self::Dir(PathBuf::from(path))),
+            Some(_) => Err(Error::new(Kind::Usage, format!("`{}` is not a source", asked.unwrap_or_default()))
+                .hint("use upstream, conda-forge, conda-forge:VERSION, debian, or dir:PATH")),
             None => {
                 if let Some(dir) = std::env::var_os("PROVISION_LAB_DIST") {
                     return Ok(Self::Dir(PathBuf::from(dir)));
                 }
-                Ok(if upstream_answers().await { Self::Upstream } else { Self::Debian })
+                if upstream_answers().await {
+                    return Ok(Self::Upstream);
+                }
+                match conda_versions().await {
+                    Ok(versions) => conda::first(&versions, also).map(Self::Conda),
+                    Err(_) => Ok(Self::Debian),
+                }
             }
         }
     }
@@ -90,6 +116,7 @@ impl Source {
     pub(super) async fn version(&self) -> Result<String> {
         match self {
             Self::Upstream => Ok(UPSTREAM_VERSION.into()),
+            Self::Conda(version) => Ok(version.to_string()),
             Self::Debian => Ok(DEBIAN_VERSION.into()),
             Self::Dir(dir) if !dir.join("kubeadm").exists() => {
                 let oldest = versions_in(dir)?.into_iter().min();
@@ -117,7 +144,7 @@ impl Source {
             Self::Debian => cache.join(ready).exists(),
             // The script puts the parts into a directory whose name depends on the content of the source, so all are
             // searched.
-            Self::Dir(_) => {
+            Self::Conda(_) | Self::Dir(_) => {
                 std::fs::read_dir(cache).is_ok_and(|all| all.flatten().any(|e| e.path().join(&ready).exists()))
             }
         }
@@ -128,6 +155,7 @@ impl Source {
         let cache = cache_dir().join("lab/debian");
         let dist = match self {
             Self::Upstream => return Ok(None),
+            Self::Conda(_) => conda::install(version, sink).await?.to_string_lossy().into_owned(),
             Self::Debian => String::new(),
             Self::Dir(dir) => {
                 let dir = dir_of(dir, version);
@@ -166,6 +194,17 @@ pub(super) fn versions_in(dir: &Path) -> Result<Vec<KubeVersion>> {
         found.extend(version.filter(|_| path.join("kubeadm").exists()));
     }
     Ok(found)
+}
+
+/// The versions in conda-forge. When it does not answer, they are those that an earlier lab has installed.
+async fn conda_versions() -> Result<Vec<KubeVersion>> {
+    let error = match conda::offered().await {
+        Ok(versions) if !versions.is_empty() => return Ok(versions),
+        Ok(_) => Error::failed("conda-forge lists no version of Kubernetes"),
+        Err(error) => error,
+    };
+    let kept = versions_in(&conda::dir()).ok().filter(|kept| !kept.is_empty());
+    kept.ok_or_else(|| error.hint("install micromamba and check that it reaches conda-forge, or use `--source debian`"))
 }
 
 async fn upstream_answers() -> bool {

@@ -31,7 +31,8 @@ pub fn upgrade_args() -> Vec<String> {
 
 /// The arguments of `lab up` for a test without an upgrade. `tests/run --newest` selects the newest version for it.
 pub fn source_args() -> Vec<String> {
-    let source = std::env::var("PROVISION_TEST_SOURCE").into_iter();
+    let debian = std::env::var_os("PROVISION_LAB_DIST").is_none().then(|| "debian".to_owned());
+    let source = std::env::var("PROVISION_TEST_SOURCE").ok().or(debian).into_iter();
     source.flat_map(|source| ["--source".into(), source]).collect()
 }
 

@@ -2,7 +2,7 @@
 
 use super::harness::{Lab, patience, stderr, stdout};
 use super::load::{Load, deploy, kubectl};
-use super::{record, release, site};
+use super::{dns, record, release, site};
 
 /// The name and the kubelet version of every node, and whether it is schedulable.
 fn versions(lab: &Lab) -> Vec<(String, String, bool)> {
@@ -38,12 +38,13 @@ pub fn add_gates(inventory: &str) {
 
 pub fn lives(lab: &Lab) {
     let [from, to] = release::upgrade();
+    let inventory = lab.file(&format!("{to}/inventory.toml"));
+    dns::add_entry(lab, &[&lab.inventory(), &inventory]);
     site::survives_reboots_and_lost_links(lab);
     record::cluster(lab);
     for (name, version, takes_pods) in versions(lab) {
         assert!(version == format!("v{from}") && takes_pods, "{name} is at {version}, takes pods: {takes_pods}");
     }
-    let inventory = lab.file(&format!("{to}/inventory.toml"));
     let bundle = lab.file(&format!("{to}/bundle"));
     add_gates(&inventory);
     let both = ["-i", &inventory, "-b", &bundle];
@@ -88,5 +89,6 @@ pub fn lives(lab: &Lab) {
     assert!(out.status.success() && stdout(&out).ends_with("no changes\n"), "{}{}", stdout(&out), stderr(&out));
     record::cluster(lab);
     load.end();
+    dns::has_entry(lab);
     site::worker_with_disks_is_removed(lab, &inventory, &bundle);
 }

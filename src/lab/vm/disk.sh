@@ -13,9 +13,8 @@ mv "$root"/boot/initrd.img-* "$dir/initrd"
 umask 022
 echo "$name" >"$root/etc/hostname"
 printf '127.0.0.1 localhost\n127.0.1.1 %s\n' "$name" >"$root/etc/hosts"
-# The kubelet needs a resolver for its pods. This address is reserved for documentation, and no route leads to it.
+# The site has no name server.
 rm -f "$root/etc/resolv.conf"
-printf 'nameserver 198.51.100.53\nsearch .\n' >"$root/etc/resolv.conf"
 # A server as it is delivered: with swap.
 printf '/dev/vda / ext4 defaults 0 1\n/dev/vdb none swap sw 0 0\n' >"$root/etc/fstab"
 printf '[Match]\nName=eth0\n[Network]\nAddress=%s\n' "$address" >"$root/etc/systemd/network/10-lab.network"
