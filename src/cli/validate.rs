@@ -85,12 +85,14 @@ impl From<Node> for NodeView {
 pub fn validate(path: &Path, json: bool) -> Result<()> {
     if !json {
         let loaded = inventory::load(path)?;
+        let text = loaded.text.clone();
+        let loaded = loaded.strict().map_err(|found| inventory::invalid(path, &text, &found))?;
         let shown = inventory::render_for_stderr(&path.display().to_string(), &loaded.text, &loaded.warnings);
         std::io::stderr().write_all(shown.as_bytes()).context(|| "failed to write to stderr".into())?;
         return print(&summary(path, &loaded.inventory));
     }
     let text = inventory::read(path)?;
-    let (diagnostics, inventory) = match inventory::parse(&text) {
+    let (diagnostics, inventory) = match inventory::parse(&text).and_then(inventory::Loaded::strict) {
         Ok(loaded) => (loaded.warnings, Some(loaded.inventory)),
         Err(diagnostics) => (diagnostics, None),
     };

@@ -73,7 +73,7 @@ pub use notify::Notify;
 pub use objects_chart::OBJECTS_CHART;
 pub use oidc::Oidc;
 pub use packages::{PackageKind, PackageRepository, Packages, Signed};
-pub use parse::{Loaded, load, parse, read};
+pub use parse::{Loaded, invalid, load, parse, read};
 pub use platform::Platform;
 pub use pod_security::PodSecurity;
 pub use registry::{Registry, RegistryMode};

@@ -14,6 +14,7 @@ use super::backup::Backup;
 use super::certificates::Certificates;
 use super::charts::{Chart, RawManifest, Tools};
 use super::component::Component;
+use super::diagnostic::Diagnostic;
 use super::dns::Dns;
 use super::etcd::Etcd;
 use super::git::GitRepository;
@@ -148,6 +149,11 @@ pub struct Inventory {
     #[serde(skip)]
     #[schemars(skip)]
     pub ssh: BTreeMap<String, SshFound>,
+    /// The warnings about settings that disable a protection of the profile "hardened", and that the inventory does not
+    /// accept. Only a running cluster may have them.
+    #[serde(skip)]
+    #[schemars(skip)]
+    pub weakened: Vec<Diagnostic>,
 }
 
 /// `[cluster]`

@@ -37,26 +37,42 @@ pub struct Loaded {
     pub text: String,
 }
 
+impl Loaded {
+    /// Applies the rules for a new cluster: the warnings in [`Inventory::weakened`] are errors.
+    ///
+    /// # Errors
+    /// All problems of the text, including warnings, when it has such a setting.
+    pub fn strict(mut self) -> Result<Self, Vec<Diagnostic>> {
+        let weakened = &self.inventory.weakened;
+        self.warnings.iter_mut().filter(|w| weakened.contains(w)).for_each(|w| w.severity = Severity::Error);
+        if weakened.is_empty() { Ok(self) } else { Err(self.warnings) }
+    }
+}
+
+/// The error for an inventory file with these problems.
+#[must_use]
+pub fn invalid(path: &Path, text: &str, diagnostics: &[Diagnostic]) -> Error {
+    let file = path.display().to_string();
+    let errors = diagnostics.iter().filter(|d| d.severity == Severity::Error).count();
+    let problems = if errors == 1 { "1 problem".into() } else { format!("{errors} problems") };
+    Error::invalid(format!("the inventory {file} has {problems}")).diagnostics(render_for_stderr(
+        &file,
+        text,
+        diagnostics,
+    ))
+}
+
 /// Reads the inventory file at `path`.
 ///
 /// # Errors
 /// [`crate::core::error::Kind::Invalid`] when the file cannot be read or has errors. The report contains every problem.
 pub fn load(path: &Path) -> Result<Loaded> {
     let text = read(path)?;
-    let file = path.display().to_string();
     let dir = path.parent().unwrap_or(Path::new("")).to_owned();
     let content = |beside: &Path| Some(text::read(dir.join(expand_home(beside))));
     // A pipe, like /dev/fd/3, has no canonical path.
     let real = |path: &Path| path.canonicalize().ok().or_else(|| path.exists().then(|| path.to_owned()));
-    let mut loaded = diagnose(&text, &dir, &real, &content, &OnDisk).map_err(|diagnostics| {
-        let errors = diagnostics.iter().filter(|d| d.severity == Severity::Error).count();
-        let problems = if errors == 1 { "1 problem".into() } else { format!("{errors} problems") };
-        Error::invalid(format!("the inventory {file} has {problems}")).diagnostics(render_for_stderr(
-            &file,
-            &text,
-            &diagnostics,
-        ))
-    })?;
+    let mut loaded = diagnose(&text, &dir, &real, &content, &OnDisk).map_err(|found| invalid(path, &text, &found))?;
     for chart in &mut loaded.inventory.charts {
         for values in &chart.values_files {
             let values = dir.join(expand_home(values));
@@ -255,6 +271,10 @@ fn diagnose(
         findings.extend(unread);
         let (ways, wrong) = ssh_config::read(inventory, ssh);
         inventory.ssh = ways;
+        for (finding, refused) in validate::weak_settings(inventory, content) {
+            inventory.weakened.extend(refused.then(|| tree.place(finding.clone())));
+            findings.push(finding);
+        }
         let inventory = &*inventory;
         let spoken_of = |f: &Finding| shape.poisoned.iter().any(|p| p.starts_with(&f.path) || f.path.starts_with(p));
         let all = validate::validate(inventory, &shape.json).into_iter();

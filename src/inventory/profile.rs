@@ -75,10 +75,11 @@ pub(super) fn apply_profile(inv: &mut Inventory) {
     if minor >= POD_SECURITY {
         let text = admission(&inv.security);
         file_argument(&mut inv.apiserver, "admission-control-config-file", ADMISSION, text);
-        defaults(
-            &mut inv.apiserver.extra_args,
-            &[("enable-admission-plugins", "NodeRestriction,EventRateLimit,DenyServiceExternalIPs")],
-        );
+        // The API server does not start with a plugin in both lists.
+        let disabled = inv.apiserver.extra_args.get("disable-admission-plugins").cloned().unwrap_or_default();
+        let mut plugins = vec!["NodeRestriction", "EventRateLimit", "DenyServiceExternalIPs"];
+        plugins.retain(|plugin| disabled.split(',').all(|name| name.trim() != *plugin));
+        defaults(&mut inv.apiserver.extra_args, &[("enable-admission-plugins", &plugins.join(","))]);
     }
     if inv.security.always_pull_images {
         let plugins = inv.apiserver.extra_args.entry("enable-admission-plugins".into());

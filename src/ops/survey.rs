@@ -9,7 +9,7 @@ use crate::cluster::facts::{
     Between, Facts, Finding, Patience, Severity, gather_settled, observe, observe_answered, preflight, reach,
 };
 use crate::cluster::release::ReleaseName;
-use crate::cluster::state::{left_over_releases, releases_probe};
+use crate::cluster::state::{Membership, left_over_releases, releases_probe};
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
 use crate::host::Host;
@@ -32,6 +32,14 @@ pub struct Probing {
     pub patience: Patience,
 }
 
+/// Refuses to install a cluster with settings that disable a protection of its profile.
+fn refuse_weakened(inv: &Inventory, facts: &Facts) -> Result<()> {
+    let runs = inv.nodes().iter().any(|node| facts.membership(inv, node) == Membership::Member);
+    let Some(first) = inv.weakened.first().filter(|_| !runs) else { return Ok(()) };
+    let message = format!("the profile \"hardened\" refuses line {} of the inventory: {first}", first.line);
+    Err(Error::refused(format!("{message}; no host was changed")).hint(first.help.clone()))
+}
+
 /// Probes all hosts and creates a plan. Each host needs two round trips: one for the facts, and one for the answers
 /// that the plan depends on. `waits` is called with the reason when an API server has to be waited for.
 ///
@@ -45,6 +53,7 @@ pub async fn survey(
     waits: impl FnOnce(&str),
 ) -> Result<Plan> {
     let facts = gather_settled(inv, hosts, probing.concurrency, probing.patience, waits).await?;
+    refuse_weakened(inv, &facts)?;
     let mut findings = preflight(inv, &facts);
     refuse(&findings)?;
     findings.extend(reach(inv, &facts, Between::Joining, hosts, probing.concurrency).await?);

@@ -46,10 +46,17 @@ pub(super) fn hosts_files(
         }
     }
     for (registry, mirrors) in &inv.runtime.mirrors {
-        let mirrors: Vec<Mirror> = mirrors.iter().map(|url| Mirror::plain(url)).collect();
+        let mirrors: Vec<Mirror> = mirrors.iter().map(|url| of_the_site(url)).collect();
         files.insert(registry.clone(), HostsFile::Plain(hosts_toml(registry, &mirrors, true)?));
     }
     Ok(files)
+}
+
+/// A mirror of `runtime.mirrors`. containerd appends `/v2` to a path that does not end with it, which is wrong for a
+/// path that continues after `/v2`, like that of a project in Harbor.
+fn of_the_site(url: &str) -> Mirror {
+    let parts = url.trim_end_matches('/').split('/').skip(3);
+    Mirror { whole_path: parts.skip_while(|part| *part != "v2").nth(1).is_some(), ..Mirror::plain(url) }
 }
 
 /// The value of the header with which the nodes log in to the registry.
@@ -140,6 +147,22 @@ mod tests {
              override_path = true\nca = \"/etc/provision/registry-ca.crt\"\n"
         );
         assert!(files["docker.io"].contains("[host.\"https://own.example\"]"));
+    }
+
+    #[test]
+    fn path_of_a_mirror_is_complete_when_it_continues_after_v2() {
+        let mut inv = parse(SAMPLE).unwrap_or_else(|d| panic!("{d:?}")).inventory;
+        for (url, whole) in [
+            ("https://r.example/v2/hub", true),
+            ("https://r.example/artifactory/api/docker/hub/v2/remote/", true),
+            ("https://r.example/repository/hub", false),
+            ("https://r.example/v2/", false),
+            ("https://v2/hub", false),
+        ] {
+            inv.runtime.mirrors.insert("docker.io".into(), vec![url.into()]);
+            let file = texts(&inv, &BTreeSet::new(), "").remove("docker.io").unwrap_or_default();
+            assert_eq!((file.contains(url), file.contains("override_path = true")), (true, whole), "{file}");
+        }
     }
 
     #[test]

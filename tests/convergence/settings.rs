@@ -6,8 +6,8 @@ use provision::fake::{FakeCluster, Fault};
 use provision::inventory::Inventory;
 
 use crate::support::world::{
-    INVENTORY, apply_once, assert_sound, bundle, converge, copy, every_call_faulted, plan_ids, read, sampled, snapshot,
-    undisturbed,
+    INVENTORY, apply_once, assert_sound, bundle, converge, copy, every_call_faulted, fresh, plan_ids, read, sampled,
+    snapshot, undisturbed,
 };
 
 const BEFORE: &str = r#"
@@ -278,4 +278,20 @@ async fn changed_networks_domain_endpoint_or_etcd_mode_is_refused_before_any_cha
         assert!(snapshot(&fake) == calm, "{reason}");
     }
     assert_eq!(plan_ids(&fake, &before(), &bundle).await.unwrap(), Vec::<String>::new());
+}
+
+#[tokio::test(start_paused = true)]
+async fn open_kubelet_refuses_a_new_hardened_cluster_and_not_a_running_one() {
+    let text = |accept: &str| {
+        format!(
+            "{INVENTORY}[kubelet.config]\nauthorization.mode = \"AlwaysAllow\"\n[security]\nprofile = \"hardened\"\n{accept}"
+        )
+    };
+    let open = read(&text(""));
+    let bundle = bundle(&open);
+    let error = apply_once(&fresh(&open, &bundle), &open, &bundle).await.unwrap_err();
+    let accept = "allow_weak_arguments = \"I accept arguments that disable a protection\"";
+    assert!(error.kind() == Kind::Refused && error.report().contains(accept), "{}", error.report());
+    let fake = undisturbed(&read(&text(accept)), &bundle).await;
+    assert_eq!(plan_ids(&fake, &open, &bundle).await.unwrap(), [""; 0]);
 }

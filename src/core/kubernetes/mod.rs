@@ -21,6 +21,9 @@ pub use sysctls::{FILTER_BRIDGES, FORWARD_IPV4, FORWARD_IPV6, KERNEL_DEFAULTS, i
 /// ends with 1.37.
 pub const CONTAINERD_2_FROM: u32 = 37;
 
+/// The first minor version whose default in `bundles/versions.toml` is containerd 2.
+pub const CONTAINERD_2_DEFAULT_FROM: u32 = 34;
+
 /// The first minor version whose kubelet does not start on cgroup v1 unless `failCgroupV1` is false. Its kubeadm always
 /// refuses cgroup v1 (`CgroupsValidator` in k8s.io/system-validators):
 /// <https://git.k8s.io/enhancements/keps/sig-node/5573-remove-cgroup-v1>.

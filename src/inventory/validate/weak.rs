@@ -8,23 +8,30 @@ use crate::inventory::model::Inventory;
 use crate::inventory::tree::{Finding, at};
 
 /// The component, the argument, whether a value is weak, and its effect.
-type Rule = (&'static str, &'static str, fn(&str) -> bool, &'static str);
+pub(super) type Rule = (&'static str, &'static str, fn(&str) -> bool, &'static str);
 
-fn on(value: &str) -> bool {
+pub(super) fn on(value: &str) -> bool {
     go_bool(value) == Some(true)
 }
-fn off(value: &str) -> bool {
+pub(super) fn off(value: &str) -> bool {
     go_bool(value) == Some(false)
 }
 fn any(_: &str) -> bool {
     true
 }
-fn names(value: &str, what: &str) -> bool {
+pub(super) fn names(value: &str, what: &str) -> bool {
     value.split(',').any(|v| v.trim() == what)
 }
+pub(super) fn old_tls(value: &str) -> bool {
+    matches!(value, "VersionTLS10" | "VersionTLS11")
+}
+
+/// The remedy with which a site accepts weak settings.
+pub(super) const ACCEPT: &str =
+    "set allow_weak_arguments = \"I accept arguments that disable a protection\" in [security]";
 
 /// Recommendations of the CIS Kubernetes Benchmark 1.10 (sections 1.2, 1.3, 1.4, 2 and 4.2) that the defaults follow.
-const RULES: &[Rule] = &[
+pub(super) const RULES: &[Rule] = &[
     ("apiserver", "authorization-mode", |v| names(v, "AlwaysAllow"), "gives every user all permissions"),
     ("apiserver", "authorization-mode", |v| !names(v, "RBAC"), "disables the cluster's roles"),
     ("apiserver", "authorization-mode", |v| !names(v, "Node"), "lets every kubelet read the objects of other nodes"),
@@ -38,7 +45,7 @@ const RULES: &[Rule] = &[
     ("apiserver", "insecure-bind-address", any, "serves the API without a login"),
     ("apiserver", "kubelet-https", off, "connects to kubelets without encryption"),
     ("apiserver", "service-account-lookup", off, "accepts tokens of deleted accounts"),
-    ("apiserver", "tls-min-version", |v| matches!(v, "VersionTLS10" | "VersionTLS11"), "accepts broken TLS"),
+    ("apiserver", "tls-min-version", old_tls, "accepts broken TLS"),
     ("controller_manager", "use-service-account-credentials", off, "gives all controllers all rights"),
     ("etcd", "client-cert-auth", off, "lets any client read all Secrets"),
     ("etcd", "peer-client-cert-auth", off, "lets any client join etcd"),
@@ -48,7 +55,7 @@ const RULES: &[Rule] = &[
     ("kubelet", "authorization-mode", |v| v == "AlwaysAllow", "lets any client run commands in pods"),
     ("kubelet", "read-only-port", |v| v != "0", "shows all pods of the node to any client"),
     ("kubelet", "protect-kernel-defaults", off, "lets the kubelet change the kernel's settings"),
-    ("kubelet", "tls-min-version", |v| matches!(v, "VersionTLS10" | "VersionTLS11"), "accepts broken TLS"),
+    ("kubelet", "tls-min-version", old_tls, "accepts broken TLS"),
 ];
 
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
@@ -65,11 +72,7 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
             if args.get(*argument).is_some_and(|value| is_weak(value)) {
                 let (place, message) = (at([component, "extra_args", argument]), format!("this value {does}"));
                 found.push(if forbidden {
-                    Finding::error(
-                        place,
-                        message,
-                        "remove it, or set allow_weak_arguments = \"I accept arguments that disable a protection\" in [security]",
-                    )
+                    Finding::error(place, message, format!("remove it, or {ACCEPT}"))
                 } else {
                     Finding::warning(place, message, "remove it, unless you know who has to reach it")
                 });
