@@ -60,14 +60,14 @@ fn lock_update_changes_only_the_named_artifacts() {
     let remote = format!("\n[[manifests]]\nname = \"remote\"\nurl = \"{base}/remote.yaml\"\n");
     let inventory = std::fs::read_to_string(site.path("inventory.toml")).unwrap() + &remote;
     std::fs::write(site.path("inventory.toml"), &inventory).unwrap();
-    site.upstream.put("/remote.yaml", "text/yaml", "kind: ConfigMap\n");
+    site.upstream.put("/remote.yaml", "text/yaml", "apiVersion: v1\nmetadata: {name: a}\nkind: ConfigMap\n");
     site.ok("c", &["lock"]);
     let read = || std::fs::read_to_string(site.path("bundle.lock.toml")).unwrap();
     let before = read();
     // Upstream publishes other content under four existing names.
     site.archive("/containerd/v2.0.0/containerd-2.0.0-linux-amd64.tar.gz", ".sha256sum", &[("bin/containerd", b"new")]);
     site.archive("/cni/v1.0.0/cni-plugins-linux-amd64-v1.0.0.tgz", ".sha256", &[("./bridge", b"new")]);
-    site.upstream.put("/remote.yaml", "text/yaml", "kind: Secret\n");
+    site.upstream.put("/remote.yaml", "text/yaml", "apiVersion: v1\nmetadata: {name: a}\nkind: Secret\n");
     let pause = |lock: &str| pins(lock).into_iter().find(|b| b.contains("/pause:3.10.2")).unwrap().to_owned();
     site.image_with("pause:3.10.2", b"published again");
 
@@ -122,7 +122,8 @@ fn lock_update_adds_new_entries_and_keeps_all_other_pins() {
     let base = &site.upstream.base;
     let inventory = std::fs::read_to_string(site.path("inventory.toml")).unwrap();
     let remote = format!("\n[[manifests]]\nname = \"remote\"\nurl = \"{base}/remote.yaml\"\n");
-    let pod = "kind: Pod\nspec: {containers: [{image: 'registry.k8s.io/more:v1'}]}\n";
+    let pod =
+        "apiVersion: v1\nmetadata: {name: a}\nkind: Pod\nspec: {containers: [{image: 'registry.k8s.io/more:v1'}]}\n";
     site.upstream.put("/remote.yaml", "text/yaml", pod);
     site.image("more:v1");
     site.archive("/containerd/v2.0.0/containerd-2.0.0-linux-amd64.tar.gz", ".sha256sum", &[("bin/containerd", b"new")]);
@@ -155,7 +156,7 @@ fn failed_lock_update_leaves_the_lock_unchanged() {
     let remote = format!("\n[[manifests]]\nname = \"remote\"\nurl = \"{}/remote.yaml\"\n", site.upstream.base);
     let inventory = std::fs::read_to_string(site.path("inventory.toml")).unwrap() + &remote;
     std::fs::write(site.path("inventory.toml"), &inventory).unwrap();
-    site.upstream.put("/remote.yaml", "text/yaml", "kind: ConfigMap\n");
+    site.upstream.put("/remote.yaml", "text/yaml", "apiVersion: v1\nmetadata: {name: a}\nkind: ConfigMap\n");
     site.ok("c", &["lock"]);
     let before = std::fs::read(site.path("bundle.lock.toml")).unwrap();
     let same = || assert_eq!(std::fs::read(site.path("bundle.lock.toml")).unwrap(), before);

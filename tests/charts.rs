@@ -6,6 +6,7 @@ mod files;
 mod lenient;
 mod possible;
 mod rendering;
+mod unusable;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
@@ -159,11 +160,11 @@ fn whole(major: &str) -> Site {
     push(&site, "team/other", "0.2.0_build.5", &packed("other", "0.2.0+build.5", "registry.k8s.io/other:v1"));
     let digest = pinned_image(&site, "library/pinned");
     let job = format!(
-        "kind: Job\nspec: {{template: {{spec: {{containers: [{{image: job:1}}, {{image: 'pinned:1@{digest}'}}]}}}}}}\n---\n{{}}\n"
+        "apiVersion: batch/v1\nmetadata: {{name: a}}\nkind: Job\nspec: {{template: {{spec: {{containers: [{{image: job:1}}, {{image: 'pinned:1@{digest}'}}]}}}}}}\n---\n"
     );
     std::fs::write(site.path("job.yaml"), job).unwrap();
     std::fs::write(site.path("secret.yaml"), "message: hunter2\n").unwrap();
-    site.upstream.put("/files/remote.yaml", "text/yaml", "kind: ConfigMap\n");
+    site.upstream.put("/files/remote.yaml", "text/yaml", "apiVersion: v1\nmetadata: {name: a}\nkind: ConfigMap\n");
     for image in ["web:v1", "other:v1", "library/job:1", "org/operand:v1"] {
         site.image(image);
     }
@@ -446,7 +447,11 @@ fn local_charts_and_manifests_are_pinned_by_the_lock() {
     let addons = "[[charts]]\nname = \"hello\"\nsource = { path = \"charts/hello\" }\n\
                   [[manifests]]\nname = \"m\"\npath = \"m.yaml\"\n";
     let site = site_with("4", addons);
-    std::fs::write(site.path("m.yaml"), "kind: Pod\nspec: {containers: [{image: 'busybox:1.36'}]}\n").unwrap();
+    std::fs::write(
+        site.path("m.yaml"),
+        "apiVersion: v1\nmetadata: {name: a}\nkind: Pod\nspec: {containers: [{image: 'busybox:1.36'}]}\n",
+    )
+    .unwrap();
     site.ok("c", &["lock"]);
     std::fs::write(site.path("charts/hello/values.yaml"), "message: changed\n").unwrap();
     let said = site.fails(3, "fresh", &["build"]);

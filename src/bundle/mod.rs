@@ -51,7 +51,7 @@ pub use cache::cache_dir;
 pub(crate) use charts::check_yaml;
 pub use charts::{
     ByRelease, Copies, Naming, Outside, Pods, Resources, Toleration, Why, addon_gaps, addon_inputs, chart_warnings,
-    egress, keep_local, known_addons, naming, release_changes, requests, why,
+    egress, failing_pulls, keep_local, known_addons, naming, release_changes, requests, why,
 };
 pub use checksum::find_checksum;
 pub use delta::{delta, merge};

@@ -63,6 +63,14 @@ pub(super) async fn verify(dir: &Path, asked: &Requirements<'_>, global: &Global
         strict(dir, bundle.manifest())?;
     }
     bundle.verify(sink(global).as_ref()).await?;
+    if let Some(inv) = &inv {
+        match crate::bundle::failing_pulls(inv, &bundle) {
+            Ok(found) => {
+                found.iter().for_each(|pulls| eprintln!("warning: {pulls}\nHint: {}", pulls.hints().join("; ")))
+            }
+            Err(error) => eprintln!("warning: failed to check the pull policies of pods: {}", error.in_short()),
+        }
+    }
     let upstream = match &inv {
         Some(inv) => check_upstream(inv, &bundle)?,
         None => UpstreamChecks::none(bundle.manifest()),

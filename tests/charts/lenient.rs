@@ -149,7 +149,7 @@ fn chart_that_is_not_in_the_pinned_manifest_is_refused_by_build() {
 #[test]
 fn policy_patterns_and_gateway_placeholders_are_not_treated_as_images() {
     let site = site_with(CHART);
-    let policy = "kind: ClusterPolicy\n\
+    let policy = "apiVersion: kyverno.io/v1\nmetadata: {name: a}\nkind: ClusterPolicy\n\
                   spec: {rules: [{validate: {pattern: {spec: {containers: [{image: 'eu.foo.io/* | bar.io/*'}]}}}}]}\n";
     let gateway = "kind: Deployment\nspec: {template: {spec: {containers: [{name: istio-proxy, image: auto}]}}}\n";
     site.publish("web", "1.2.3", &format!("{POD}---\n{policy}---\n{gateway}"));

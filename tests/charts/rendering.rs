@@ -76,7 +76,7 @@ fn chart_can_use_api_versions_of_earlier_charts_and_manifests() {
     site.ok("c", &["verify", "bundle", "-i", "inventory.toml"]);
     // A chart detects only API versions of the objects that are installed before it.
     site.edit("name = \"m\"\npath = \"m.yaml\"", "name = \"n\"\npath = \"n.yaml\"");
-    std::fs::write(site.path("n.yaml"), "kind: ConfigMap\n").unwrap();
+    std::fs::write(site.path("n.yaml"), "apiVersion: v1\nmetadata: {name: a}\nkind: ConfigMap\n").unwrap();
     let said = site.fails(3, "c", &["lock"]);
     assert!(said.contains("no x.example/v1/Gadget here") && said.contains("api_versions = ["), "{said}");
 }

@@ -22,7 +22,9 @@ fn pinned() -> (Site, Digest, Digest) {
     let by_tag = lock.images.iter().find(|i| i.name == format!("{NAME}:1.36")).unwrap();
     let (index, manifest) = (by_tag.digest.clone(), by_tag.manifests["amd64"].clone());
     assert!(!std::fs::read_to_string(site.path("bundle.lock.toml")).unwrap().contains("index_size"));
-    let pod = format!("kind: Pod\nmetadata: {{name: p}}\nspec: {{containers: [{{image: 'busybox:1.36@{index}'}}]}}\n");
+    let pod = format!(
+        "apiVersion: v1\nkind: Pod\nmetadata: {{name: p}}\nspec: {{containers: [{{image: 'busybox:1.36@{index}'}}]}}\n"
+    );
     std::fs::write(site.path("pod.yaml"), pod).unwrap();
     let more = "\n[[manifests]]\nname = \"pod\"\npath = \"pod.yaml\"\n\
                 [registry]\nmode = \"external\"\nurls = [\"https://r.example\"]\n";

@@ -116,12 +116,12 @@ impl TlsServer {
         let url = format!("https://{}/remote.yaml", self.address);
         let args = ["--silent", "--noproxy", "*", "--cacert", ca, &url];
         let out = Command::new("curl").args(args).output().unwrap();
-        out.status.success() && out.stdout == b"kind: ConfigMap\n"
+        out.status.success() && out.stdout.ends_with(b"kind: ConfigMap\n")
     }
 }
 
 /// With `-HTTP`, s_server sends a file as the complete answer, including the headers.
-const ANSWER: &str = "HTTP/1.1 200 OK\r\nContent-Length: 16\r\nConnection: close\r\n\r\nkind: ConfigMap\n";
+const ANSWER: &str = "HTTP/1.1 200 OK\r\nContent-Length: 51\r\nConnection: close\r\n\r\napiVersion: v1\nmetadata: {name: a}\nkind: ConfigMap\n";
 
 impl Drop for TlsServer {
     fn drop(&mut self) {

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::apis::apis_of;
 use super::possible::{hub, in_words, is_candidate, is_prose, pair, with_hub};
+use super::pulls::{Pull, pulls_of};
 use super::table::{Known, known};
 use super::yaml::{Node, budget, documents};
 use crate::bundle::manifest::{NamedBy, NamedImage};
@@ -15,7 +16,7 @@ use crate::inventory::IgnoredImage;
 /// The maximum depth of an object. No real object is nested as deeply, and deeper ones could overflow the stack.
 pub(super) const MAX_DEPTH: usize = 100;
 /// The fields with the containers of a pod.
-const LISTS: [&str; 3] = ["containers", "initContainers", "ephemeralContainers"];
+pub(super) const LISTS: [&str; 3] = ["containers", "initContainers", "ephemeralContainers"];
 /// The kinds whose containers run unchanged: an invalid image there is an error. In objects of other kinds, like a
 /// policy, it may be a pattern.
 const WORKLOADS: [&str; 9] = [
@@ -34,7 +35,7 @@ const CONTAINER_KEYS: [&str; 8] =
     ["command", "args", "script", "env", "volumeMounts", "workingDir", "imagePullPolicy", "securityContext"];
 /// The placeholder for an image in a pod that a webhook completes. Istio's injected gateways use it:
 /// <https://istio.io/latest/docs/setup/additional-setup/gateway/>.
-const PLACEHOLDER: &str = "auto";
+pub(super) const PLACEHOLDER: &str = "auto";
 /// A string is parsed as YAML only when it contains one of these words.
 const STRUCTURED: [&str; 3] = ["image", "repository", "hub"];
 
@@ -45,6 +46,8 @@ pub(super) struct Scan {
     named: BTreeMap<(String, String), NamedImage>,
     /// The API versions, in the format of helm's `--api-versions`.
     pub(super) apis: BTreeSet<String>,
+    /// The images that are pulled at every start.
+    pub(super) pulls: BTreeSet<Pull>,
 }
 
 impl Scan {
@@ -61,6 +64,7 @@ impl Scan {
     pub(super) fn extend(&mut self, other: Self) {
         other.named.into_values().for_each(|named| self.add(named));
         self.apis.extend(other.apis);
+        self.pulls.extend(other.pulls);
     }
 
     /// Adds images that are not from an object. `object` describes their origin.
@@ -116,7 +120,9 @@ pub(super) fn images_in(yaml: &str, ignored: &[IgnoredImage]) -> Result<Scan> {
     let left = budget(yaml, 2);
     let mut search = Search { ignored, left: &left, found: Scan::default() };
     for document in documents(yaml, &left) {
-        search.object(&document.map_err(unreadable)?, 0)?;
+        let document = document.map_err(unreadable)?;
+        search.object(&document, 0)?;
+        pulls_of(&document, ignored, &mut search.found.pulls);
     }
     Ok(search.found)
 }

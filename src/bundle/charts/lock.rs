@@ -7,7 +7,9 @@ use super::gaps::{addon_inputs, apis_for, manifest_inputs};
 use super::helm::{Helm, HelmRelease};
 use super::images::{Scan, images_in};
 use super::local::{form, keep, path_source, read_chart, read_file};
+use super::objects::check_objects;
 use super::pack::{MAX_CHART, Meta, meta_of};
+use super::pulls::refuse_pulls;
 use super::repo::{Listed, find};
 use crate::bundle::fetch::{cached, fetch};
 use crate::bundle::limit::MAX_TEXT;
@@ -223,6 +225,7 @@ async fn lock_chart(
             found.source, meta.name, meta.version, chart.name
         )));
     }
+    refuse_pulls(inv, &format!("release {}", chart.name), &scan.pulls)?;
     Ok(LockedChart {
         name: chart.name.clone(),
         namespace: chart.namespace.clone(),
@@ -322,6 +325,7 @@ async fn lock_manifest(inv: &Inventory, manifest: &RawManifest, registries: &Reg
         )));
     }
     let scan = scan(&sha256, manifest).await.context(|| format!("failed to use manifest {}", manifest.name))?;
+    refuse_pulls(inv, &format!("manifest {}", manifest.name), &scan.pulls)?;
     Ok(LockedManifest {
         name: manifest.name.clone(),
         sha256,
@@ -336,6 +340,7 @@ async fn lock_manifest(inv: &Inventory, manifest: &RawManifest, registries: &Reg
 async fn scan(sha256: &Digest, manifest: &RawManifest) -> Result<Scan> {
     let bytes = read_cached(&cached(sha256), sha256).await?;
     let text = crate::core::text::decode(bytes).map_err(|e| Error::invalid(e.to_string()))?;
+    check_objects(&text)?;
     let mut scan = images_in(&text, &manifest.ignore_images)?;
     scan.add_others(&manifest.images, NamedBy::Inventory, "the inventory's `images`", &[]);
     Ok(scan)

@@ -140,28 +140,46 @@ pub(super) fn in_words(text: &str) -> Vec<&str> {
     found
 }
 
-/// The reference that a map defines with separate keys (`registry`, `repository`, `tag`, `digest`), and the key of the
-/// repository. `key` is the key of the map itself.
+/// The reference that a map defines with separate keys (`registry`, `repository`, `image`, `tag`, `digest`), and the key
+/// of the last part of its name. `key` is the key of the map itself.
 pub(super) fn pair<'n>(map: &'n Node, key: &str) -> Option<(String, &'n str)> {
     let text = |keys: &[&'static str]| {
         let values = keys.iter().filter_map(|k| Some((*k, map.get(k)?.scalar()?.trim())));
         values.into_iter().find(|(_, value)| !value.is_empty())
     };
-    let (from, repository) = text(&["repository", "image", "baseImage", "repo"])?;
-    if repository.contains('@') || tag(repository).is_some() {
-        return None;
-    }
+    let place = text(&["repository", "repo", "imageRepository"]);
+    // `name` is a part of the image only in the map of an image, after a registry or an organisation.
+    let is_prefix = |place: &str| place.split('/').count() <= 1 + usize::from(has_registry(place));
     let registry = text(&["registry", "imageRegistry", "hub"]).map(|(_, r)| r.trim_end_matches('/'));
-    let name = match registry {
-        Some(registry) if !has_registry(repository) => format!("{registry}/{repository}"),
-        _ => repository.to_owned(),
+    let prefixed =
+        place.map_or(registry.is_some(), |(_, place)| is_prefix(place) && (place.contains('.') || registry.is_some()));
+    let last = text(&["image", "imageName", "baseImage"]).or(text(&["name"]).filter(|_| is_image_key(key) && prefixed));
+    let (from, repository, joined) = match (place, last) {
+        // NVIDIA's operators have `repository: nvcr.io/nvidia`, `image: driver` and `version`.
+        (Some((_, place)), Some((from, last))) if !has_registry(last) && !place.contains("://") => {
+            (from, format!("{}/{last}", place.trim_end_matches('/')), true)
+        }
+        (_, Some((from, one))) | (Some((from, one)), None) => (from, one.to_owned(), false),
+        (None, None) => return None,
     };
+    let name = match registry {
+        Some(registry) if !has_registry(&repository) => format!("{registry}/{repository}"),
+        _ => repository,
+    };
+    if name.contains('@') || tag(&name).is_some() {
+        return (joined && full_name(&name).is_some()).then_some((name, from));
+    }
     let named = is_image_key(key) || is_image_key(from);
     if !named && !name.contains('/') {
         return None;
     }
-    let digest = text(&["digest", "sha"]).map(|(_, d)| d).filter(|d| d.starts_with("sha256:"));
-    let version = || text(&["version"]).filter(|(_, v)| is_version(v) && (named || has_registry(&name)));
+    let digest = ["digest", "sha", "version", "tag"]
+        .into_iter()
+        .filter_map(|k| Some(text(&[k])?.1))
+        .find(|d| d.starts_with("sha256:"));
+    let version = || {
+        text(&["version", "imageVersion"]).filter(|(_, v)| joined || is_version(v) && (named || has_registry(&name)))
+    };
     let tag = text(&["tag", "imageTag"]).or_else(version).map(|(_, tag)| tag);
     let reference = match (tag, digest) {
         (_, Some(digest)) => format!("{name}@{digest}"),
@@ -283,6 +301,16 @@ mod tests {
             ("{image: quay.io/a/b, tag: v1}", "x", Some("quay.io/a/b:v1")),
             ("{baseImage: quay.io/a/b, version: v1}", "spec", Some("quay.io/a/b:v1")),
             ("{repository: quay.io/a/b, version: v1}", "x", Some("quay.io/a/b:v1")),
+            (
+                "{repository: nvcr.io/nvidia, image: k8s-device-plugin, version: v0.17.0}",
+                "x",
+                Some("nvcr.io/nvidia/k8s-device-plugin:v0.17.0"),
+            ),
+            ("{repository: r.example/, image: a/b, version: 7}", "x", Some("r.example/a/b:7")),
+            ("{repository: r.example/a, image: 'b:v1'}", "x", Some("r.example/a/b:v1")),
+            ("{repository: r.example/a, image: quay.io/c/d, tag: v1}", "x", Some("quay.io/c/d:v1")),
+            ("{registry: quay.io, repository: a, name: b, tag: v1}", "image", Some("quay.io/a/b:v1")),
+            ("{repository: quay.io/a/b, name: web, tag: v1}", "image", Some("quay.io/a/b:v1")),
             ("{repository: org/charts, version: v1}", "x", None),
             ("{repository: nginx, tag: '1.27'}", "x", None),
             ("{repository: 'https://x.example/git', tag: v1}", "x", None),
@@ -294,6 +322,8 @@ mod tests {
         }
         let digest = format!("sha256:{}", "c".repeat(64));
         let with = format!("{{repository: quay.io/a/b, tag: v1, digest: '{digest}'}}");
+        assert_eq!(of(&with, "x"), Some(format!("quay.io/a/b@{digest}")));
+        let with = format!("{{repository: quay.io/a, image: b, version: '{digest}'}}");
         assert_eq!(of(&with, "x"), Some(format!("quay.io/a/b@{digest}")));
         let values = yaml("{hub: docker.io/istio, tag: 1.27.0, proxy: {image: proxyv2}}");
         let hub = hub(&values).unwrap_or_default();

@@ -4,11 +4,13 @@ use std::io::Read as _;
 
 use super::gaps::{apis_for, apis_of_manifests, helm_of, is_of, known_addons, proven};
 use super::helm::HelmRelease;
+use super::images::images_in;
+use super::pulls::refuse_pulls;
 use crate::bundle::limit::MAX_TEXT;
 use crate::bundle::manifest::{Addon, ArtifactKind};
 use crate::bundle::store::Bundle;
-use crate::core::error::{Context as _, Result};
-use crate::inventory::{Chart, Inventory};
+use crate::core::error::{Context as _, Error, Result};
+use crate::inventory::{Chart, Inventory, RegistryMode};
 
 /// Calls `each` with the name and the YAML documents of every manifest and every release of the inventory, in the order
 /// in which they are installed. Charts and manifests that the bundle does not contain are skipped. Blocks while helm
@@ -36,7 +38,27 @@ pub(super) fn for_each_rendered(
     for_each_release(inv, bundle, &known, None, &mut |chart, yaml| each(&format!("release {}", chart.name), yaml))
 }
 
-/// The same for the releases. With `upgraded`, only those that it selects are rendered, as upgrades.
+/// One error for each manifest and release with pods that cannot pull their images. The values and `[registry]` may have
+/// changed since the lock. Blocks while helm runs.
+///
+/// Errors: as [`for_each_rendered`].
+pub fn failing_pulls(inv: &Inventory, bundle: &Bundle) -> Result<Vec<Error>> {
+    let mut found = Vec::new();
+    if inv.registry.mode != RegistryMode::Preload {
+        return Ok(found);
+    }
+    let manifests = inv.manifests.iter().map(|m| (format!("manifest {}", m.name), &m.ignore_images));
+    let all: Vec<_> =
+        manifests.chain(inv.charts.iter().map(|c| (format!("release {}", c.name), &c.ignore_images))).collect();
+    for_each_rendered(inv, bundle, &mut |what, yaml| {
+        let ignored: Vec<_> = all.iter().filter(|one| one.0 == what).flat_map(|one| one.1.clone()).collect();
+        found.extend(refuse_pulls(inv, what, &images_in(yaml, &ignored)?.pulls).err());
+        Ok(())
+    })?;
+    Ok(found)
+}
+
+/// Like [`for_each_rendered`], for the releases. With `upgraded`, only those that it selects are rendered, as upgrades.
 pub(super) fn for_each_release(
     inv: &Inventory,
     bundle: &Bundle,
