@@ -7,7 +7,9 @@ mod git;
 mod once;
 mod sbom;
 mod sign;
+mod sources;
 mod upstream;
+mod versions;
 mod web;
 
 use std::process::Stdio;

@@ -10,6 +10,7 @@ use super::charts::{Selection, lock_addons};
 use super::checksum::find_checksum;
 use super::fetch::fetch;
 use super::git::lock_git;
+use super::kept::{Previous, is_etcd_image};
 use super::limit::MAX_TEXT;
 use super::lockfile::{LOCK_FORMAT, Lock, LockedFile, LockedImage};
 use super::manifest::ArtifactKind;
@@ -17,8 +18,10 @@ use super::program::{PROGRAM, lock_program};
 use super::progress::reported;
 use super::proven::{Proven, not_started, read_cached};
 use super::remote_digest::hash_remote;
+use super::versions::{ETCD_IMAGE, versions};
 use super::wanted::{FileWant, control_plane_images, wanted};
 use crate::core::error::{Context as _, Error, FailedCommand, Result};
+use crate::core::version::KubeVersion;
 use crate::core::{Digest, Outcome, Sink};
 use crate::inventory::{Arch, Inventory};
 use crate::oci::http::Web;
@@ -31,11 +34,20 @@ const MAX_SUMS: usize = 4 << 20;
 /// Resolves everything that the inventory needs to digests: files from the checksum files published with them, image
 /// tags in their registries. The locked kubeadm lists the images of the control plane.
 pub async fn lock(inv: &Inventory, sink: Arc<dyn Sink>) -> Result<Lock> {
-    let wanted = wanted(inv)?;
+    lock_after(inv, None, sink).await
+}
+
+/// Like [`lock`], for the cluster that runs the lock `old`: where the inventory names no version, that of `old` stays
+/// or gets an upgrade that is supported.
+pub async fn lock_after(inv: &Inventory, old: Option<&Lock>, sink: Arc<dyn Sink>) -> Result<Lock> {
+    let previous = Previous { lock: old, updated: &[] };
+    let inv = &previous.settle(inv)?;
+    let mut wanted = wanted(inv)?;
+    previous.settle_files(inv, &mut wanted.files);
     let registries = Registries::new(&inv.sources)?;
     let files = lock_files(&registries.web, &wanted.files, sink.as_ref()).await?;
     let mut names: BTreeSet<String> = wanted.images.into_iter().collect();
-    names.extend(kubeadm_images(inv, &registries.web, &files, sink.as_ref()).await?);
+    names.extend(kubeadm_images(inv, &registries, &files, sink.as_ref()).await?);
     let asked = Selection { all: inv, pinned: inv, old: None };
     let addons = lock_addons(&asked, &files, &registries, sink.as_ref()).await?;
     let (certain, mut possible) = (addons.certain(), addons.possible());
@@ -122,19 +134,10 @@ pub(super) async fn lock_possible(
 async fn lock_file(web: &Web<'_>, want: &FileWant, sink: &dyn Sink) -> Result<LockedFile> {
     let step = format!("lock/-/{}-{}", want.name, want.arch.as_str());
     reported(sink, &step, format!("{} {}", want.name, want.version), async {
-        let file = want.url.rsplit('/').next().unwrap_or(&want.url);
-        let (sha256, checksum_url) = if want.url.starts_with(PROGRAM) {
-            (lock_program(want.arch).await?, None)
+        let (url, (sha256, checksum_url)) = if want.url.starts_with(PROGRAM) {
+            (&want.url, (lock_program(want.arch).await?, None))
         } else {
-            match web.file(&want.checksum_url).text(MAX_SUMS).await? {
-                Some(text) => {
-                    let sum = find_checksum(&text, file).context(|| format!("failed to use {}", want.checksum_url))?;
-                    (sum, Some(want.checksum_url.clone()))
-                }
-                // Upstream publishes no checksum. The lock pins the current file, and the bundle records that nothing
-                // else verified it.
-                None => (hash_remote(&web.file(&want.url)).await?, None),
-            }
+            pin_one_of(web, want).await?
         };
         let locked = LockedFile {
             kind: want.kind,
@@ -142,7 +145,7 @@ async fn lock_file(web: &Web<'_>, want: &FileWant, sink: &dyn Sink) -> Result<Lo
             version: want.version.clone(),
             arch: want.arch,
             sha256,
-            url: want.url.clone(),
+            url: url.clone(),
             checksum_url,
         };
         Ok((locked, Outcome::Changed))
@@ -150,10 +153,63 @@ async fn lock_file(web: &Web<'_>, want: &FileWant, sink: &dyn Sink) -> Result<Lo
     .await
 }
 
+/// The digest of a file, and the URL of the checksum file that has it.
+type Pin = (Digest, Option<String>);
+
+/// Pins the preferred file when the source has it, and otherwise the usual one. A mirror may answer a request for a
+/// missing file with any error.
+async fn pin_one_of<'w>(web: &Web<'_>, want: &'w FileWant) -> Result<(&'w String, Pin)> {
+    if let Some(url) = &want.preferred
+        && let Ok(Some(pin)) = published(web, url, &format!("{url}.sha256sum")).await
+    {
+        return Ok((url, pin));
+    }
+    if let Some(pin) = published(web, &want.url, &want.checksum_url).await? {
+        return Ok((&want.url, pin));
+    }
+    // Upstream publishes no checksum. The lock pins the current file, and the bundle records that nothing else verified
+    // it.
+    if let Some(url) = &want.preferred
+        && let Ok(digest) = hash_remote(&web.file(url)).await
+    {
+        return Ok((url, (digest, None)));
+    }
+    Ok((&want.url, (hash_remote(&web.file(&want.url)).await?, None)))
+}
+
+/// The digest of the file at `url` in the checksum file `sums`; `None` when there is no checksum file.
+async fn published(web: &Web<'_>, url: &str, sums: &str) -> Result<Option<Pin>> {
+    let Some(text) = web.file(sums).text(MAX_SUMS).await? else { return Ok(None) };
+    let sum =
+        find_checksum(&text, url.rsplit('/').next().unwrap_or(url)).context(|| format!("failed to use {sums}"))?;
+    Ok(Some((sum, Some(sums.to_owned()))))
+}
+
+/// Replaces the default image of etcd by the one that kubeadm lists, when that one was the default before and the
+/// registry does not have the new one. A mirror may have only the images of kubeadm's list.
+async fn available_etcd(
+    inv: &Inventory,
+    registries: &Registries<'_>,
+    listed: &[String],
+    images: &mut [String],
+) -> Result<()> {
+    let earlier = versions(inv.cluster.version.parse::<KubeVersion>()?.minor)?.earlier(ETCD_IMAGE);
+    let was_default =
+        |image: &&String| is_etcd_image(inv, image) && earlier.iter().any(|tag| image.ends_with(&format!(":{tag}")));
+    let Some(own) = listed.iter().find(was_default).filter(|_| inv.etcd.image_tag.is_none()) else { return Ok(()) };
+    for image in images.iter_mut().filter(|image| is_etcd_image(inv, image) && *image != own) {
+        let name = ImageName::parse(image)?;
+        if registries.manifest(&name, &name.tag).await.is_err() {
+            image.clone_from(own);
+        }
+    }
+    Ok(())
+}
+
 /// The images of the control plane, as the kubeadm in `files` lists them.
 pub(super) async fn kubeadm_images(
     inv: &Inventory,
-    web: &Web<'_>,
+    registries: &Registries<'_>,
     files: &[LockedFile],
     sink: &dyn Sink,
 ) -> Result<Vec<String>> {
@@ -166,7 +222,7 @@ pub(super) async fn kubeadm_images(
         .hint("run `provision bundle lock` on a machine of one of the cluster's architectures")
     })?;
     reported(sink, "lock/-/kubeadm-images", "kubeadm config images list".into(), async {
-        let path = fetch(&web.file(&kubeadm.url), &kubeadm.sha256, &|_, _| {}).await?;
+        let path = fetch(&registries.web.file(&kubeadm.url), &kubeadm.sha256, &|_, _| {}).await?;
         let (_dir, runnable) = runnable(path, &kubeadm.sha256).await?;
         let repository = inv.kubeadm.image_repository.as_deref().unwrap_or("registry.k8s.io");
         let version = inv.version_name();
@@ -188,7 +244,9 @@ pub(super) async fn kubeadm_images(
         if listed.is_empty() {
             return Err(Error::failed("the locked kubeadm listed no images"));
         }
-        Ok((control_plane_images(inv, &listed)?, Outcome::Changed))
+        let mut images = control_plane_images(inv, &listed)?;
+        available_etcd(inv, registries, &listed, &mut images).await?;
+        Ok((images, Outcome::Changed))
     })
     .await
 }

@@ -15,6 +15,7 @@ mod form;
 mod full;
 mod git;
 mod inspect;
+mod kept;
 mod known;
 mod layout;
 mod licences;
@@ -63,11 +64,12 @@ pub(crate) use full::Writing;
 pub use git::push_git;
 pub(crate) use inspect::human;
 pub use inspect::{Contents, Entry, Group, INSPECT_FORMAT, Totals, contents, html, text};
+pub use kept::{containerd_glibc, version_warnings};
 pub use known::Known;
 pub use layout::index_digests;
 pub(crate) use layout::{OCI_MANIFEST, is_of_image, listed};
 pub use licences::{Labels, Licence, LicenceBasis, NO_ASSERTION, licence};
-pub use lock::lock;
+pub use lock::{lock, lock_after};
 pub use lockfile::{LOCK_FORMAT, Lock, LockedChart, LockedFile, LockedImage, LockedManifest, LockedSignature};
 pub use manifest::{
     Addon, Artifact, ArtifactKind, BUNDLE_FORMAT, BlobRef, BundleManifest, LockedGit, Member, NamedBy, NamedImage,
@@ -93,4 +95,4 @@ pub use upstream::{
     cosign_signatures, cosign_worth, lock_signatures,
 };
 pub use verify::closure;
-pub use wanted::{FileWant, Wanted, wanted};
+pub use wanted::{FileWant, Wanted, own_images, wanted};

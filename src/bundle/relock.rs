@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use super::charts::{Selection, lock_addons};
 use super::chosen::{Parts, choose, may_be_of_kubeadm};
+use super::kept::{Previous, etcd_image, is_etcd_image};
 use super::lock::{kubeadm_images, lock_files, lock_images, lock_possible};
 use super::lockfile::{Lock, LockedChart, LockedSignature};
 use super::os_packages::lock_packages;
 use super::upstream::lock_signatures;
-use super::wanted::wanted;
+use super::wanted::{Wanted, wanted};
 use crate::core::Sink;
 use crate::core::error::{Error, Result};
 use crate::inventory::Inventory;
@@ -49,27 +50,27 @@ pub async fn relock(
         .hint(LOCK_AGAIN));
     }
     let registries = Registries::new(&inv.sources)?;
-    let wanted = wanted(inv)?;
-    let mut known = Parts::of_lock(old).with(Parts::of_inventory(inv, &wanted.files, &wanted.images));
+    let Wanted { files, images } = wanted(inv)?;
+    let mut known = Parts::of_lock(old).with(Parts::of_inventory(inv, &files, &images));
     if may_be_of_kubeadm(&known, names) && old.files.iter().any(|f| f.name == "kubeadm") {
-        known.images.extend(kubeadm_images(inv, &registries.web, &old.files, sink.as_ref()).await?);
+        let kept = Previous { lock: Some(old), updated: &[] }.settle(inv)?;
+        known.images.extend(kubeadm_images(&kept, &registries, &old.files, sink.as_ref()).await?);
     }
     let mut chosen = choose(&known, old, inv, names)?;
     if !chosen.charts.is_empty() && !old.files.iter().any(|f| f.name == "helm") {
         chosen.files.insert("helm".into());
     }
+    let updated: Vec<String> = chosen.files.iter().cloned().collect();
+    let inv = &Previous { lock: Some(old), updated: &updated }.settle(inv)?;
     let asked = narrowed(inv, &chosen);
     let mut lock = old.clone();
 
-    let wants: Vec<_> = wanted.files.into_iter().filter(|want| chosen.files.contains(want.name)).collect();
+    let wants: Vec<_> = wanted(inv)?.files.into_iter().filter(|want| chosen.files.contains(want.name)).collect();
     all_requested(&chosen.files, wants.iter().map(|w| w.name.to_owned()))?;
     lock.files.retain(|f| !chosen.files.contains(&f.name));
     lock.files.extend(lock_files(&registries.web, &wants, sink.as_ref()).await?);
 
-    let mut needed = BTreeSet::new();
-    if chosen.files.contains("kubeadm") {
-        needed.extend(kubeadm_images(inv, &registries.web, &lock.files, sink.as_ref()).await?);
-    }
+    let mut needed = control_plane(inv, &registries, &mut lock, &mut chosen, sink.as_ref()).await?;
     let full = |(namespace, name): &(String, String)| format!("{namespace}/{name}");
     let releases: BTreeSet<String> = chosen.charts.iter().map(full).collect();
     all_requested(&releases, asked.charts.iter().map(|c| full(&(c.namespace.clone(), c.name.clone()))))?;
@@ -109,6 +110,27 @@ pub async fn relock(
     lock.signatures = lock.signatures.iter().map(|s| kept(s).unwrap_or(s).clone()).collect();
     lock.sort();
     Ok(lock)
+}
+
+/// The images of the control plane that the chosen files need: all for kubeadm, and its own for etcd. An image of etcd
+/// that another one replaces is removed from `lock` and `chosen`, because a bundle has only one for the cluster.
+async fn control_plane(
+    inv: &Inventory,
+    registries: &Registries<'_>,
+    lock: &mut Lock,
+    chosen: &mut Parts,
+    sink: &dyn Sink,
+) -> Result<BTreeSet<String>> {
+    let (all, before) = (chosen.files.contains("kubeadm"), etcd_image(inv, lock).map(str::to_owned));
+    if !(all || chosen.files.contains("etcd") && before.is_some()) {
+        return Ok(BTreeSet::new());
+    }
+    let listed = kubeadm_images(inv, registries, &lock.files, sink).await?;
+    if let Some(before) = before.filter(|before| listed.iter().any(|i| is_etcd_image(inv, i) && i != before)) {
+        lock.images.retain(|image| image.name != before);
+        chosen.images.remove(&before);
+    }
+    Ok(listed.into_iter().filter(|image| all || is_etcd_image(inv, image)).collect())
 }
 
 /// The inventory with only the chosen charts, manifests, git repositories and package repositories.

@@ -127,7 +127,9 @@ pub fn closure(inv: &Inventory, manifest: &BundleManifest) -> Vec<String> {
     };
     for file in wanted.files {
         match manifest.find(file.kind, file.name, file.arch) {
-            Some(found) if found.version == file.version => missing.extend(lacks_etcdutl(found)),
+            Some(found) if found.version == file.version || file.earlier.contains(&found.version) => {
+                missing.extend(lacks_etcdutl(found))
+            }
             Some(found) => missing.push(format!(
                 "{} {} for {} (it has {})",
                 file.name,

@@ -1,5 +1,6 @@
 //! The default versions for each Kubernetes minor version, from the embedded `bundles/versions.toml`. Pure.
 
+use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use serde::Deserialize;
@@ -19,6 +20,18 @@ pub(super) struct Versions {
     pub(super) etcd: String,
     /// The oldest tag to use for the image of a stacked etcd. A newer one that kubeadm lists takes precedence.
     pub(super) etcd_image: Option<String>,
+    #[serde(default)]
+    earlier: BTreeMap<String, Vec<String>>,
+}
+
+/// The name of etcd's image for [`Versions::earlier`].
+pub(super) const ETCD_IMAGE: &str = "etcd-image";
+
+impl Versions {
+    /// The other versions of a file that a lock may have although the inventory names none.
+    pub(super) fn earlier(&self, name: &str) -> &[String] {
+        self.earlier.get(name).map_or(&[], Vec::as_slice)
+    }
 }
 
 #[derive(Deserialize)]
@@ -45,18 +58,20 @@ pub(super) fn versions(minor: u32) -> Result<&'static Versions> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::kubernetes::{external_etcd_floor, floor_before, stacked_etcd_floor};
+    use crate::core::kubernetes::{CONTAINERD_2_DEFAULT_FROM, external_etcd_floor, floor_before, stacked_etcd_floor};
     use crate::core::version::{KubeVersion, NEWEST_MINOR, OLDEST_MINOR, Release};
 
     #[test]
     fn version_table_is_valid_and_sorted_by_minor_version() {
         let table = TABLE.as_ref().unwrap_or_else(|e| panic!("{e}"));
-        assert!(!table.is_empty());
+        assert_eq!(table.first().map(|v| v.minor), Some(NEWEST_MINOR));
         assert!(table.windows(2).all(|w| w[0].minor > w[1].minor), "the newest stands first, none twice");
         for v in table {
             for version in [&v.containerd, &v.runc, &v.cni_plugins, &v.crictl, &v.etcd] {
                 assert!(version.parse::<KubeVersion>().is_ok() && !version.starts_with('v'), "{version}");
             }
+            let names = ["containerd", "runc", "cni-plugins", "crictl", "etcd", ETCD_IMAGE];
+            assert!(v.earlier.keys().all(|name| names.contains(&name.as_str())), "{}", v.minor);
             assert!(v.etcd_image.as_ref().is_none_or(|tag| *tag == format!("{}-0", v.etcd)), "one etcd for a minor");
         }
     }
@@ -64,14 +79,14 @@ mod tests {
     #[test]
     fn default_component_versions_match_each_kubernetes_minor_version() {
         let containerd = |minor| versions(minor).map(|v| v.containerd.clone()).unwrap_or_else(|e| panic!("{e}"));
-        assert_eq!(containerd(99), "2.2.5");
-        assert_eq!(containerd(35), "2.1.9");
-        assert_eq!(containerd(34), "2.1.9");
-        assert_eq!(containerd(33), "1.7.34");
+        assert_eq!(containerd(99), "2.3.4");
+        assert_eq!(containerd(CONTAINERD_2_DEFAULT_FROM), "2.3.4");
+        assert_eq!(containerd(CONTAINERD_2_DEFAULT_FROM - 1), "1.7.34");
         assert_eq!(containerd(1), "1.6.38");
         // The etcd versions of kubeadm, by minor version.
         let etcd = |minor| versions(minor).map(|v| v.etcd.clone()).unwrap_or_else(|e| panic!("{e}"));
-        for (minor, line) in [(21, "3.4."), (22, "3.5.26"), (33, "3.5.26"), (34, "3.6."), (35, "3.6.6"), (36, "3.6.8")]
+        for (minor, line) in
+            [(21, "3.4."), (22, "3.5.26"), (33, "3.5.26"), (34, "3.6."), (35, "3.6.6"), (36, "3.6.11"), (37, "3.7.")]
         {
             assert!(etcd(minor).starts_with(line), "{minor}: {}", etcd(minor));
         }

@@ -1,7 +1,9 @@
 //! Determines the files and images that an inventory needs. Pure.
 
+use std::collections::BTreeSet;
+
 use super::program::PROGRAM;
-use super::versions::versions;
+use super::versions::{Versions, versions};
 use crate::bundle::ArtifactKind;
 use crate::core::error::Result;
 use crate::core::image::full_name;
@@ -23,6 +25,10 @@ pub struct FileWant {
     pub url: String,
     /// The URL of its checksum file.
     pub checksum_url: String,
+    /// The URL of a better file, which is locked when the source has it: the static archive of containerd.
+    pub preferred: Option<String>,
+    /// The other versions that a bundle may have. Empty when the inventory names the version.
+    pub earlier: &'static [String],
 }
 
 /// All files and images that an inventory needs, except the images that the locked kubeadm lists.
@@ -37,6 +43,9 @@ pub struct Wanted {
 /// The default helm version for installing charts. It supports every Kubernetes version that `provision` supports.
 const HELM: &str = "4.2.3";
 
+/// The start of the name of containerd's static archive. It needs no glibc, and upstream publishes it from 1.7 on.
+pub(super) const STATIC_CONTAINERD: &str = "containerd-static-";
+
 /// Determines what the inventory needs.
 pub fn wanted(inv: &Inventory) -> Result<Wanted> {
     let version: KubeVersion = inv.cluster.version.parse()?;
@@ -50,7 +59,10 @@ pub fn wanted(inv: &Inventory) -> Result<Wanted> {
             // An empty version in the inventory disables a component.
             if !version.is_empty() {
                 let checksum_url = checksum_url.unwrap_or_else(|| format!("{url}.sha256"));
-                files.push(FileWant { kind, name, version, arch: *arch, url, checksum_url });
+                let preferred = (name == "containerd")
+                    .then(|| format!("{}/v{version}/{STATIC_CONTAINERD}{version}-linux-{a}.tar.gz", s.containerd));
+                let earlier = if names_version(inv, name) { &[] } else { defaults.earlier(name) };
+                files.push(FileWant { kind, name, version, arch: *arch, url, checksum_url, preferred, earlier });
             }
         };
         for name in ["kubeadm", "kubelet", "kubectl"] {
@@ -74,7 +86,7 @@ pub fn wanted(inv: &Inventory) -> Result<Wanted> {
             format!("{}/v{v}/crictl-v{v}-linux-{a}.tar.gz", s.crictl),
             None,
         );
-        let v = pick(&inv.etcd.version, &defaults.etcd);
+        let v = pick(&inv.etcd.version, etcd_tools(inv, defaults));
         let sums = format!("{}/v{v}/SHA256SUMS", s.etcd);
         add(
             ArtifactKind::Archive,
@@ -98,7 +110,8 @@ pub fn wanted(inv: &Inventory) -> Result<Wanted> {
             add(ArtifactKind::Archive, "helm", v, url.clone(), Some(format!("{url}.sha256sum")));
         }
     }
-    Ok(Wanted { files, images: images(inv) })
+    let images: BTreeSet<String> = own_images(inv).into_iter().chain(inv.images.all()).collect();
+    Ok(Wanted { files, images: images.into_iter().collect() })
 }
 
 const KEEPALIVED: &str = "docker.io/osixia/keepalived:2.3.4";
@@ -108,8 +121,28 @@ pub(super) fn former_default(inv: &Inventory, image: &str) -> Option<&'static st
     (image == KEEPALIVED && inv.endpoint.keepalived_image.is_none()).then_some("docker.io/osixia/keepalived:2.0.20")
 }
 
-/// The images that the inventory names or implies.
-fn images(inv: &Inventory) -> Vec<String> {
+/// Whether the inventory names the version of a file that has a default in `bundles/versions.toml`.
+fn names_version(inv: &Inventory, name: &str) -> bool {
+    match name {
+        "containerd" => inv.runtime.containerd_version.is_some(),
+        "runc" => inv.runtime.runc_version.is_some(),
+        "cni-plugins" => inv.runtime.cni_plugins_version.is_some(),
+        "crictl" => inv.runtime.crictl_version.is_some(),
+        _ => inv.etcd.version.is_some(),
+    }
+}
+
+/// The default release of etcd's archive. Its tools follow an image of the previous minor version.
+fn etcd_tools<'v>(inv: &Inventory, defaults: &'v Versions) -> &'v str {
+    let minor = |text: &str| text.parse::<Release>().ok().map(Release::minor);
+    let image = inv.etcd.image_tag.as_deref().filter(|_| inv.etcd.mode == EtcdMode::Stacked).and_then(minor);
+    let mut known = std::iter::once(&defaults.etcd).chain(defaults.earlier("etcd"));
+    known.find(|tools| minor(tools) == image).unwrap_or(&defaults.etcd)
+}
+
+/// The images of the API endpoint and of the tests of the cluster.
+#[must_use]
+pub fn own_images(inv: &Inventory) -> Vec<String> {
     let mut images = vec![inv.verify.image.clone()];
     let endpoint = |default: &str| inv.endpoint.image.clone().unwrap_or_else(|| default.to_owned());
     match inv.endpoint.mode {
@@ -198,9 +231,17 @@ mod tests {
     #[test]
     fn default_etcd_can_be_upgraded_directly_to_that_of_next_minor_version() {
         // The etcd images that kubeadm lists for the first releases of each minor version, from its constants.go.
-        let listed = [(21, "3.4.13-0"), (22, "3.5.0-0"), (28, "3.5.9-0"), (33, "3.5.21-0"), (34, "3.6.4-0")];
+        let listed = [
+            (21, "3.4.13-0"),
+            (22, "3.5.0-0"),
+            (28, "3.5.9-0"),
+            (33, "3.5.21-0"),
+            (34, "3.6.4-0"),
+            (36, "3.6.8-0"),
+            (37, "3.7.0-0"),
+        ];
         let listed = |minor| listed.iter().rev().find(|(from, _)| *from <= minor).map_or("3.4.13-0", |(_, tag)| tag);
-        for minor in 20..34 {
+        for minor in 20..37 {
             let (now, next) = (etcd(minor, listed(minor), None), etcd(minor + 1, listed(minor + 1), None));
             let same = (now.major(), now.minor()) == (next.major(), next.minor());
             assert!(

@@ -25,11 +25,12 @@ pub(super) async fn lock(
     if !update.is_empty() {
         return relock(inv, path, update, allow_expired, global).await;
     }
-    let mut made = bundle::lock(inv, sink(global)).await?;
+    // A lock that cannot be read counts as lost.
+    let old = Lock::load(path).ok();
+    let mut made = bundle::lock_after(inv, old.as_ref(), sink(global)).await?;
     made.packages = crate::bundle::os_packages::lock_packages(inv, allow_expired, sink(global)).await?;
     bundle::lock_signatures(inv, &mut made, sink(global)).await?;
-    // A lock that cannot be read counts as lost.
-    made.number(Lock::load(path).ok().as_ref(), Utc::now().date_naive());
+    made.number(old.as_ref(), Utc::now().date_naive());
     write_whole(path, &made.to_toml()?)?;
     warn(inv, &made)?;
     let known = Known::Lock(made.clone());
@@ -63,7 +64,7 @@ fn list(all: &[Naming]) {
 }
 
 fn warn(inv: &Inventory, lock: &Lock) -> Result<()> {
-    for warning in bundle::chart_warnings(inv, lock)? {
+    for warning in [bundle::chart_warnings(inv, lock)?, bundle::version_warnings(inv, lock)?].concat() {
         eprintln!("warning: {warning}");
     }
     Ok(())

@@ -6,7 +6,9 @@ use super::args::Global;
 use super::args_common::Inputs;
 use super::survey::{bundle_of, connect, load, open_bundle, probing};
 use crate::bundle::{Bundle, requests};
-use crate::cluster::facts::{Between, Facts, Finding, Severity, capacity, gather, observe, preflight as check, reach};
+use crate::cluster::facts::{
+    Between, Facts, Finding, Severity, capacity, gather, glibc_findings, observe, preflight as check, reach,
+};
 use crate::core::error::{Error, Result};
 use crate::inventory::{CHECKS, Inventory};
 use crate::ops::{Hosts, planned, refuse};
@@ -23,6 +25,7 @@ pub(super) async fn preflight(inputs: &Inputs, global: &Global) -> Result<ExitCo
     let hosts = connect(&inv.machines(), global).await?;
     let facts = gather(&inv, &hosts, global.concurrency).await?;
     let mut findings = check(&inv, &facts);
+    findings.extend(bundle.iter().flat_map(|bundle| glibc_findings(&inv, bundle.manifest(), &facts)));
     findings.extend(reach(&inv, &facts, Between::All, &hosts, global.concurrency).await?);
     findings.extend(sysctl_findings(&inv, &facts));
     let mut fit = None;

@@ -40,4 +40,5 @@ pub const CHECKS: &[&str] = &[
     "rotation",
     "restore",
     "capacity",
+    "glibc",
 ];

@@ -4,17 +4,37 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::core::Digest;
 use crate::core::node_paths::COMPONENT_FILES;
 use crate::core::secret::SecretText;
 
+/// Separates the values of a repeated argument in [`Component::extra_args`]. No value of an inventory contains it.
+pub const REPEATED: &str = "\n(repeated)\n";
+
+fn joined<'de, D: Deserializer<'de>>(from: D) -> Result<BTreeMap<String, String>, D::Error> {
+    #[derive(Deserialize)]
+    #[serde(untagged)]
+    enum Values {
+        One(String),
+        Several(Vec<String>),
+    }
+    let text = |values| match values {
+        Values::One(one) => one,
+        Values::Several(all) => all.join(REPEATED),
+    };
+    Ok(BTreeMap::<String, Values>::deserialize(from)?.into_iter().map(|(name, values)| (name, text(values))).collect())
+}
+
 /// Extra settings of a control-plane component.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Component {
-    /// Extra command line arguments, without the leading dashes.
+    /// Extra command line arguments, without the leading dashes. A list repeats an argument, like
+    /// `service-account-issuer`.
+    #[serde(deserialize_with = "joined")]
+    #[schemars(schema_with = "super::formats::arguments")]
     pub extra_args: BTreeMap<String, String>,
     /// Extra subject alternative names (API server only).
     pub cert_sans: Vec<String>,

@@ -16,6 +16,16 @@ pub(super) const FORMAT_SHARE: &str = "share";
 /// The `format` of a list that may be written as a single item in the schema.
 pub(super) const FORMAT_ONE_OR_MORE: &str = "one-or-more";
 
+/// The `format` of the value of an argument in the schema: a string, or a list when the argument is repeated.
+pub(super) const FORMAT_REPEATED: &str = "repeated";
+
+/// The schema of arguments that may be repeated.
+pub(super) fn arguments(_: &mut SchemaGenerator) -> Schema {
+    let list = json_schema!({ "type": "array", "items": { "type": "string" }, "minItems": 1 });
+    let value = json_schema!({ "format": FORMAT_REPEATED, "anyOf": [{ "type": "string" }, list] });
+    json_schema!({ "type": "object", "additionalProperties": value })
+}
+
 /// The schema of a list that may be written as a single item.
 pub(super) fn one_or_more(item: Schema) -> Schema {
     json_schema!({ "format": FORMAT_ONE_OR_MORE, "anyOf": [item, { "type": "array", "items": item }] })

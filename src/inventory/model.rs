@@ -19,6 +19,7 @@ use super::dns::Dns;
 use super::etcd::Etcd;
 use super::git::GitRepository;
 use super::host::{Host, HostSettings};
+use super::images::Images;
 use super::kubelet::Kubelet;
 use super::monitoring::Monitoring;
 use super::notify::Notify;
@@ -103,6 +104,9 @@ pub struct Inventory {
     /// Files of Kubernetes objects, applied before the charts.
     #[serde(default)]
     pub manifests: Vec<RawManifest>,
+    /// More images for the bundle.
+    #[serde(default, skip_serializing_if = "Images::is_empty")]
+    pub images: Images,
     /// git repositories that the bundle contains.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub git: Vec<GitRepository>,
@@ -164,6 +168,10 @@ pub struct Cluster {
     pub name: String,
     /// The Kubernetes version, like "1.36.2".
     pub version: String,
+    /// Allows a minor version that is newer than those that this provision supports, like "1.38". It gets the defaults
+    /// and the checks of the newest supported one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub allow_untested_version: Option<String>,
     /// The architectures of the nodes, as Go and OCI name them.
     #[serde(default = "default_arch")]
     pub arch: Vec<Arch>,

@@ -82,7 +82,7 @@ pub fn load(path: &Path) -> Result<Loaded> {
         }
     }
     read_component_files(&mut loaded.inventory, &dir)?;
-    if let Some(file) = &mut loaded.inventory.sources.ca_file {
+    for file in loaded.inventory.sources.files_mut() {
         *file = dir.join(expand_home(file));
     }
     let mut logins = loaded.inventory.sources.auth.clone();
@@ -266,6 +266,7 @@ fn diagnose(
         let beside = &|file: &Path| real(&dir.join(expand_home(file))).is_some();
         let mut authorities = validate::read_authorities(inventory, content);
         authorities.extend(validate::read_oidc_ca(inventory, content));
+        authorities.extend(validate::read_image_lists(inventory, content));
         let unread = validate::read_own_components(&mut inventory.platform, beside, content);
         shape.poisoned.extend(unread.iter().map(|finding| finding.path.clone()));
         findings.extend(unread);

@@ -12,7 +12,8 @@ use serde::{Deserialize, Serialize};
 pub struct Sources {
     /// kubeadm, kubelet, kubectl: `{base}/v{V}/bin/linux/{arch}/{name}`.
     pub kubernetes: String,
-    /// `{base}/v{V}/containerd-{V}-linux-{arch}.tar.gz`
+    /// `{base}/v{V}/containerd-static-{V}-linux-{arch}.tar.gz`, or the name without `-static` when the source has only
+    /// that one.
     pub containerd: String,
     /// `{base}/v{V}/runc.{arch}`
     pub runc: String,
@@ -38,6 +39,32 @@ pub struct Sources {
     /// A PEM file, relative to the inventory, with certificates to trust in addition to the system's CAs: those of a
     /// CA, or of a server itself.
     pub ca_file: Option<PathBuf>,
+    /// Docker's `config.json` or Podman's `auth.json`, like "~/.docker/config.json". Registries and mirrors without an
+    /// entry in `auth` use its logins and credential helpers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub docker_config: Option<PathBuf>,
+    /// The client certificates, by host (with the port when the URL has one), like that of an entitlement for
+    /// "cdn.redhat.com".
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub client_certificates: BTreeMap<String, ClientCertificate>,
+}
+
+impl Sources {
+    /// The paths that are relative to the inventory.
+    pub(super) fn files_mut(&mut self) -> impl Iterator<Item = &mut PathBuf> {
+        let pairs = self.client_certificates.values_mut().flat_map(|c| [&mut c.cert_file, &mut c.key_file]);
+        self.ca_file.iter_mut().chain(&mut self.docker_config).chain(pairs)
+    }
+}
+
+/// A certificate with which `bundle lock` and `bundle build` log in to a host.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ClientCertificate {
+    /// A PEM file, relative to the inventory, with the certificate and then its intermediate CAs.
+    pub cert_file: PathBuf,
+    /// A PEM file, relative to the inventory, with its private key, without a passphrase.
+    pub key_file: PathBuf,
 }
 
 impl Default for Sources {
@@ -54,6 +81,8 @@ impl Default for Sources {
             registries: BTreeMap::new(),
             auth: BTreeMap::new(),
             ca_file: None,
+            docker_config: None,
+            client_certificates: BTreeMap::new(),
         }
     }
 }

@@ -11,7 +11,7 @@ use serde_json::{Map, Value as Json, json};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::formats::{FORMAT_CIDR, FORMAT_IP, FORMAT_ONE_OR_MORE, FORMAT_SHARE};
+use super::formats::{FORMAT_CIDR, FORMAT_IP, FORMAT_ONE_OR_MORE, FORMAT_REPEATED, FORMAT_SHARE};
 use super::redact::shown;
 use super::tree::{Finding, Path};
 use super::upgrade::Share;
@@ -83,6 +83,15 @@ impl<'s> Walk<'s> {
     // Returns `None` when the value is wrong. The problem is then in `findings`.
     fn value(&mut self, schema: &'s Json, value: &Spanned<DeValue<'_>>) -> Option<Json> {
         let value = value.get_ref();
+        if let DeValue::Array(items) = value
+            && has_format(schema, FORMAT_REPEATED)
+        {
+            if items.is_empty() {
+                self.say("the list has no value", "write a value, or remove the argument");
+                return None;
+            }
+            return Some(self.list(schema.pointer("/anyOf/1").unwrap_or(&Json::Null), items));
+        }
         let schema = self.fitting(schema, value);
         if let Some(choices) = choices(schema) {
             return self.choice(&choices, value);

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use crate::bundle::BundleManifest;
 use crate::cluster::facts::{
-    Between, Facts, Finding, Patience, Severity, gather_settled, observe, observe_answered, preflight, reach,
+    Between, Facts, Finding, Patience, Severity, gather_settled, glibc_findings, observe, observe_answered, preflight,
+    reach,
 };
 use crate::cluster::release::ReleaseName;
 use crate::cluster::state::{Membership, left_over_releases, releases_probe};
@@ -55,6 +56,7 @@ pub async fn survey(
     let facts = gather_settled(inv, hosts, probing.concurrency, probing.patience, waits).await?;
     refuse_weakened(inv, &facts)?;
     let mut findings = preflight(inv, &facts);
+    findings.extend(glibc_findings(inv, bundle, &facts));
     refuse(&findings)?;
     findings.extend(reach(inv, &facts, Between::Joining, hosts, probing.concurrency).await?);
     refuse(&findings)?;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::bundle::os_packages::package_name;
-use crate::bundle::{Addon, Artifact, ArtifactKind, BundleManifest, wanted};
+use crate::bundle::{Addon, Artifact, ArtifactKind, BundleManifest, own_images};
 use crate::cluster::kubeadm::ClusterImages;
 use crate::core::Digest;
 use crate::core::error::{Error, Result};
@@ -74,25 +74,34 @@ impl<'a> Parts<'a> {
     pub(super) fn preloaded(&self, arch: Arch, control_plane: bool) -> Result<Vec<&'a Artifact>> {
         const CONTROL_PLANE_ONLY: [&str; 6] =
             ["kube-apiserver", "kube-controller-manager", "kube-scheduler", "etcd", "kube-vip", "keepalived"];
-        let pulled = self.pulled()?;
+        let (pulled, listed) = (self.pulled(), self.inv.images.all().collect::<BTreeSet<_>>());
         Ok(self
             .images()
             .into_iter()
             .filter(|a| a.arch == Some(arch) && !pulled.contains(a.name.as_str()))
-            .filter(|a| control_plane || !CONTROL_PLANE_ONLY.contains(&base_name(&a.name)))
+            .filter(|a| control_plane || listed.contains(&a.name) || !CONTROL_PLANE_ONLY.contains(&base_name(&a.name)))
             .collect())
     }
 
     /// The images that nodes pull from a registry when they need them.
-    fn pulled(&self) -> Result<BTreeSet<&'a str>> {
+    fn pulled(&self) -> BTreeSet<&'a str> {
         const OWN: [&str; 7] =
             ["kube-apiserver", "kube-controller-manager", "kube-scheduler", "kube-proxy", "etcd", "pause", "coredns"];
         if self.inv.registry.mode == RegistryMode::Preload {
-            return Ok(BTreeSet::new());
+            return BTreeSet::new();
         }
-        let own = wanted(self.inv)?.images;
-        let of_addons = self.bundle.addons.iter().flat_map(|a| &a.images).map(String::as_str);
-        Ok(of_addons.filter(|i| !OWN.contains(&base_name(i)) && !own.iter().any(|o| o == i)).collect())
+        let own = own_images(self.inv);
+        self.of_workloads()
+            .into_iter()
+            .filter(|i| !OWN.contains(&base_name(i)) && !own.iter().any(|o| o == i))
+            .collect()
+    }
+
+    /// The images of charts, manifests and `[images]`.
+    fn of_workloads(&self) -> BTreeSet<&'a str> {
+        let listed: BTreeSet<String> = self.inv.images.all().collect();
+        let listed = self.images().into_iter().map(|a| &a.name).filter(|name| listed.contains(*name));
+        self.bundle.addons.iter().flat_map(|a| &a.images).chain(listed).map(String::as_str).collect()
     }
 
     /// The registries in the names of the images.
@@ -101,15 +110,20 @@ impl<'a> Parts<'a> {
         images.map(|a| ImageName::parse(&a.name).map(|i| i.registry)).collect()
     }
 
-    /// The full name of the image whose repository ends in `/name`.
+    /// The full name of the image whose repository ends in `/name`. A workload may have another image of that name,
+    /// like an etcd of its own, which does not replace that of the cluster.
     ///
     /// Errors (`Invalid`): the bundle has no such image.
     pub(super) fn image_named(&self, name: &str) -> Result<&'a str> {
-        self.bundle
-            .artifacts
-            .iter()
-            .find(|a| a.kind == ArtifactKind::Image && base_name(&a.name) == name)
+        let (others, own) = (self.of_workloads(), own_images(self.inv));
+        let repository = self.inv.kubeadm.image_repository.as_deref().unwrap_or("registry.k8s.io");
+        self.images()
+            .into_iter()
             .map(|a| a.name.as_str())
+            .filter(|image| base_name(image) == name)
+            .min_by_key(|image| {
+                (!own.iter().any(|o| o == image), others.contains(image), !image.starts_with(repository))
+            })
             .ok_or_else(|| Error::invalid(format!("the bundle has no image named {name}")))
     }
 

@@ -166,7 +166,7 @@ fn policy_patterns_and_gateway_placeholders_are_not_treated_as_images() {
 #[test]
 fn invalid_image_is_reported_with_its_position_and_can_be_ignored() {
     let site = site_with(CHART);
-    let objects = "kind: Deployment\nmetadata: {name: front}\n\
+    let objects = "apiVersion: apps/v1\nkind: Deployment\nmetadata: {name: front}\n\
                    spec: {template: {spec: {initContainers: [{image: 'busybox:1.36'}, {image: 'IMAGE'}]}}}\n";
     let place = "Deployment/front at spec.template.spec.initContainers[1].image";
     // A text that is not a reference, and an image that no registry has.

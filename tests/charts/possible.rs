@@ -12,7 +12,8 @@ const CHART: &str = "\n[[charts]]\nname = \"shop\"\nnamespace = \"prod\"\nversio
                      source = { repo = \"BASE/stable\", chart = \"web\" }\n";
 
 /// Objects like those in the charts of cert-manager, Prometheus, Rook and Istio.
-const OBJECTS: &str = r#"kind: Deployment
+const OBJECTS: &str = r#"apiVersion: apps/v1
+kind: Deployment
 metadata: {name: controller}
 spec:
   template:
@@ -22,10 +23,12 @@ spec:
           args: ["--v=2", "--acme-http01-solver-image=registry.k8s.io/team/acmesolver:v1", "--metrics=controller.svc:9402"]
           env: [{name: CSI_IMAGE, value: "team/attacher:v4"}, {name: URL, value: "https://registry.k8s.io/team/page:v1"}]
 ---
+apiVersion: monitoring.coreos.com/v1
 kind: Prometheus
 metadata: {name: main}
 spec: {image: {repository: registry.k8s.io/team/prometheus, tag: v3}, path: /var/lib/x, pattern: "registry.k8s.io/* | x"}
 ---
+apiVersion: v1
 kind: ConfigMap
 metadata: {name: injector}
 data:

@@ -295,3 +295,22 @@ async fn open_kubelet_refuses_a_new_hardened_cluster_and_not_a_running_one() {
     let fake = undisturbed(&read(&text(accept)), &bundle).await;
     assert_eq!(plan_ids(&fake, &open, &bundle).await.unwrap(), [""; 0]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn repeated_argument_reaches_every_api_server_in_its_order() {
+    let with =
+        |issuers: &str| read(&format!("{INVENTORY}[apiserver.extra_args]\nservice-account-issuer = {issuers}\n"));
+    let bundle = bundle(&with("\"a\""));
+    let fake = undisturbed(&with("\"a\""), &bundle).await;
+    for issuers in [&["a", "b"][..], &["b", "a"], &["b"]] {
+        let inv = with(&format!("{issuers:?}"));
+        apply_once(&fake, &inv, &bundle).await.unwrap();
+        assert_eq!(plan_ids(&fake, &inv, &bundle).await.unwrap(), [""; 0]);
+        for name in ["cp1", "cp2", "cp3"] {
+            let pod = fake.world().machines[name].text("/etc/kubernetes/manifests/kube-apiserver.yaml");
+            let found: Vec<&str> =
+                pod.lines().filter_map(|l| Some(l.split_once("--service-account-issuer=")?.1)).collect();
+            assert_eq!(found, issuers, "{name}");
+        }
+    }
+}

@@ -89,7 +89,7 @@ put() { # PART VERSION FILE SUMS FORM REPOSITORY: copies a part to its upstream 
     } >"$dir/$4" ;;
     esac
 }
-v=$(default containerd); put containerd "$v" "containerd-$v-linux-amd64.tar.gz" "containerd-$v-linux-amd64.tar.gz.sha256sum" line containerd/containerd
+v=$(default containerd); put containerd "$v" "containerd-static-$v-linux-amd64.tar.gz" "containerd-static-$v-linux-amd64.tar.gz.sha256sum" line containerd/containerd
 v=$(default runc); put runc "$v" runc.amd64 runc.sha256sum signed opencontainers/runc
 v=$(default cni-plugins); put cni "$v" "cni-plugins-linux-amd64-v$v.tgz" "cni-plugins-linux-amd64-v$v.tgz.sha256" line containernetworking/plugins
 v=$(default crictl); put crictl "$v" "crictl-v$v-linux-amd64.tar.gz" "crictl-v$v-linux-amd64.tar.gz.sha256" bare kubernetes-sigs/cri-tools
@@ -214,6 +214,7 @@ for name in $(python3 -c 'import json, sys; [print(m["annotations"]["org.opencon
     case $name in
     library/haproxy:*) to=docker/$haproxy ;;
     library/*) to=docker/$name ;;
+    etcd:*) to=k8s/etcd:$(printf '%s\n' "${name#etcd:}" "$(awk -v m="$minor" '$1 == "minor" {on = ($3 == m)} on && $1 == "etcd-image" {gsub(/"/, "", $3); print $3}' bundles/versions.toml)" | sort -V | tail -n 1) ;;
     *) to=k8s/$name ;;
     esac
     skopeo copy --quiet --dest-tls-verify=false "oci:$images:$name" "docker://127.0.0.1:$registry/$to"

@@ -90,6 +90,11 @@ pub struct TlsServer {
 
 impl TlsServer {
     pub fn start(dir: &Path, signed: &Signed) -> Self {
+        Self::start_with(dir, signed, &[])
+    }
+
+    /// A server with more arguments.
+    pub fn start_with(dir: &Path, signed: &Signed, more: &[&str]) -> Self {
         let dir = tempfile::tempdir_in(dir).unwrap().keep();
         signed.write(&dir);
         std::fs::write(dir.join("remote.yaml"), ANSWER).unwrap();
@@ -97,6 +102,7 @@ impl TlsServer {
         let address = format!("127.0.0.1:{port}");
         let child = Command::new("openssl")
             .args(["s_server", "-quiet", "-HTTP", "-accept", &address, "-cert", "server.crt", "-key", "server.key"])
+            .args(more)
             .current_dir(&dir)
             .stdin(Stdio::null())
             .stdout(Stdio::null())

@@ -33,6 +33,17 @@ try)
         mv -T "$new" "$kept" || exit 1
     fi
     put "$3" "$config" 644 && put "$4" "$unit" 644 || exit 1
+    # In containerd 1, a table of a plugin in an imported file replaces the whole table, and new pods would not start.
+    if grep -q /usr/local/sbin/runc "$config" && all=$(containerd --config "$config" config dump 2>/dev/null); then
+        case $all in
+        */usr/local/sbin/runc*) ;;
+        *)
+            echo "a file that $config imports, as from /etc/containerd/conf.d, replaces the settings of CRI:" \
+                "move its settings to runtime.containerd_config and remove it" >&2
+            exit 1
+            ;;
+        esac
+    fi
     up && exit 0
     journalctl --no-pager -q -n 8 -o cat -u containerd 2>/dev/null | cut -c1-300 >&2
     echo "containerd does not answer with the new settings" >&2

@@ -4,10 +4,9 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use super::images::MAX_DEPTH;
 use super::possible::is_prose;
 use super::rendered::for_each_rendered;
-use super::yaml::{Node, budget, documents};
+use super::yaml::{MAX_DEPTH, Node, budget, documents};
 use crate::bundle::store::Bundle;
 use crate::core::error::{Context as _, Error, Result};
 use crate::inventory::Inventory;

@@ -4,19 +4,15 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::apis::apis_of;
-use super::possible::{hub, in_words, is_candidate, is_prose, pair, with_hub};
+use super::possible::{LISTS, PLACEHOLDER, hub, in_words, is_candidate, is_prose, pair, with_hub};
 use super::pulls::{Pull, pulls_of};
 use super::table::{Known, known};
-use super::yaml::{Node, budget, documents};
+use super::yaml::{MAX_DEPTH, Node, budget, documents};
 use crate::bundle::manifest::{NamedBy, NamedImage};
 use crate::core::error::{Error, Result};
 use crate::core::image::full_name;
 use crate::inventory::IgnoredImage;
 
-/// The maximum depth of an object. No real object is nested as deeply, and deeper ones could overflow the stack.
-pub(super) const MAX_DEPTH: usize = 100;
-/// The fields with the containers of a pod.
-pub(super) const LISTS: [&str; 3] = ["containers", "initContainers", "ephemeralContainers"];
 /// The kinds whose containers run unchanged: an invalid image there is an error. In objects of other kinds, like a
 /// policy, it may be a pattern.
 const WORKLOADS: [&str; 9] = [
@@ -33,9 +29,6 @@ const WORKLOADS: [&str; 9] = [
 /// Keys that identify an item of a list as a container when they occur together with `image`, like in a step of Tekton.
 const CONTAINER_KEYS: [&str; 8] =
     ["command", "args", "script", "env", "volumeMounts", "workingDir", "imagePullPolicy", "securityContext"];
-/// The placeholder for an image in a pod that a webhook completes. Istio's injected gateways use it:
-/// <https://istio.io/latest/docs/setup/additional-setup/gateway/>.
-pub(super) const PLACEHOLDER: &str = "auto";
 /// A string is parsed as YAML only when it contains one of these words.
 const STRUCTURED: [&str; 3] = ["image", "repository", "hub"];
 

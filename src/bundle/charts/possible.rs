@@ -8,6 +8,11 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 use super::yaml::Node;
 use crate::core::image::full_name;
 
+/// The fields with the containers of a pod.
+pub(super) const LISTS: [&str; 3] = ["containers", "initContainers", "ephemeralContainers"];
+/// The placeholder for an image in a pod that a webhook completes. Istio's injected gateways use it:
+/// <https://istio.io/latest/docs/setup/additional-setup/gateway/>.
+pub(super) const PLACEHOLDER: &str = "auto";
 /// The maximum length of a reference, in bytes. The name has at most 255, the tag 128, and a digest follows.
 const MAX_REFERENCE: usize = 512;
 /// Common tags without a digit.

@@ -2,9 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use super::images::{LISTS, MAX_DEPTH, PLACEHOLDER};
-use super::possible::pair;
-use super::yaml::Node;
+use super::possible::{LISTS, PLACEHOLDER, pair};
+use super::yaml::{MAX_DEPTH, Node};
 use crate::core::error::{Error, Result};
 use crate::core::image::full_name;
 use crate::core::refusal::lines_up_to;

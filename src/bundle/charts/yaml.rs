@@ -7,6 +7,8 @@ use serde::de::{
     Deserialize, DeserializeSeed, Deserializer, EnumAccess, Error, MapAccess, SeqAccess, VariantAccess as _, Visitor,
 };
 
+/// The maximum depth of an object. No real object is nested as deeply, and deeper ones could overflow the stack.
+pub(super) const MAX_DEPTH: usize = 100;
 /// The memory for one document, in bytes. Without a limit, 100,000 aliases of one long text would need gigabytes.
 const MAX_DOCUMENT: usize = 64 << 20;
 

@@ -4,6 +4,7 @@
 echo "hostname=$(uname -n)"
 echo "machine=$(uname -m)"
 echo "kernel=$(uname -r)"
+echo "glibc=$(getconf GNU_LIBC_VERSION 2>/dev/null)"
 . /etc/os-release 2>/dev/null
 echo "os_id=${ID:-unknown}"
 echo "os_version=${VERSION_ID:-}"

@@ -68,6 +68,9 @@ pub struct HostFacts {
     pub machine: String,
     /// `uname -r`
     pub kernel: String,
+    /// The C library, like `glibc 2.36`; empty for another one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub glibc: Option<String>,
     /// ID of os-release.
     pub os_id: String,
     /// VERSION_ID of os-release.
@@ -376,6 +379,7 @@ pub fn host_facts(probes: &[Probe], answers: &[Answer], sent_ms: i64, received_m
         hostname: text("hostname"),
         machine: text("machine"),
         kernel: text("kernel"),
+        glibc: map.contains_key("glibc").then(|| text("glibc")),
         os_id: text("os_id"),
         os_version: text("os_version"),
         clock_offset_ms: if now_ms == 0 { 0 } else { now_ms.saturating_sub(i64::midpoint(sent_ms, received_ms)) },

@@ -23,7 +23,7 @@ use super::wire::HostPathMount;
 use crate::core::error::{Context as _, Result};
 use crate::core::escape::{environment_quoted, environment_value, environment_word, environment_words};
 use crate::core::pem::address;
-use crate::inventory::{EtcdMode, Inventory, Node};
+use crate::inventory::{EtcdMode, Inventory, Node, REPEATED};
 
 const API_SERVER: &str = "kube-apiserver";
 const CONTROLLER_MANAGER: &str = "kube-controller-manager";
@@ -120,7 +120,8 @@ impl ControlPlaneSettings {
             let args = self.extra_args.get(name).into_iter().flatten();
             let mut mounts = self.mounts.get(name).into_iter().flatten();
             pod.is_some_and(|pod| {
-                args.into_iter().all(|(k, v)| pod.command.contains(&format!("--{k}={v}")))
+                args.into_iter()
+                    .all(|(k, all)| all.split(REPEATED).all(|v| pod.command.contains(&format!("--{k}={v}"))))
                     && mounts.all(|m| pod.mounts.contains(&(m.host_path.clone(), m.mount_path.clone())))
                     && (name != ETCD
                         || self.etcd_tag.as_ref().is_none_or(|tag| pod.image.ends_with(&format!(":{tag}"))))
@@ -170,7 +171,11 @@ fn arguments(value: &Value) -> BTreeMap<String, String> {
     match value {
         Value::Object(map) => map.iter().map(|(k, v)| (k.clone(), text(v))).collect(),
         Value::Array(list) => {
-            list.iter().filter_map(|a| Some((a["name"].as_str()?.to_owned(), text(&a["value"])))).collect()
+            let mut all: BTreeMap<String, Vec<String>> = BTreeMap::new();
+            for (name, value) in list.iter().filter_map(|a| Some((a["name"].as_str()?, text(&a["value"])))) {
+                all.entry(name.to_owned()).or_default().push(value);
+            }
+            all.into_iter().map(|(name, values)| (name, values.join(REPEATED))).collect()
         }
         _ => BTreeMap::new(),
     }

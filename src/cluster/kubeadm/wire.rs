@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::core::version::KubeadmApi;
+use crate::inventory::REPEATED;
 
 /// Extra arguments in the format of the API version.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -29,7 +30,11 @@ impl Args {
         }
         Some(match api {
             KubeadmApi::V1Beta2 | KubeadmApi::V1Beta3 => Self::Map(args),
-            KubeadmApi::V1Beta4 => Self::List(args.into_iter().map(|(name, value)| Arg { name, value }).collect()),
+            KubeadmApi::V1Beta4 => {
+                let each =
+                    args.iter().flat_map(|(name, values)| values.split(REPEATED).map(move |value| (name, value)));
+                Self::List(each.map(|(name, value)| Arg { name: name.clone(), value: value.to_owned() }).collect())
+            }
         })
     }
 }

@@ -78,11 +78,7 @@ fn versions(inventory: &Inventory, found: &mut Vec<Finding>) {
         }
     };
     if let Some(v) = version.filter(|v| v.major != 1 || !(OLDEST_MINOR..=NEWEST_MINOR).contains(&v.minor)) {
-        found.push(Finding::error(
-            path(),
-            format!("Kubernetes {v} is not supported"),
-            format!("supported are 1.{OLDEST_MINOR} to 1.{NEWEST_MINOR}"),
-        ));
+        found.push(unsupported(inventory, v));
     }
     let runtime = &inventory.runtime;
     for (name, release) in [
@@ -117,6 +113,21 @@ fn versions(inventory: &Inventory, found: &mut Vec<Finding>) {
             format!("use containerd {fitting}, or remove the key: the default fits the Kubernetes version"),
         ));
     }
+}
+
+/// The finding for a version outside of the supported ones. The inventory may allow a newer one by its name.
+fn unsupported(inventory: &Inventory, version: KubeVersion) -> Finding {
+    let (path, minor) = (at(["cluster", "version"]), format!("1.{}", version.minor));
+    let mut help = format!("supported are 1.{OLDEST_MINOR} to 1.{NEWEST_MINOR}");
+    if version.major == 1 && version.minor > NEWEST_MINOR {
+        if inventory.cluster.allow_untested_version.as_ref() == Some(&minor) {
+            let message =
+                format!("Kubernetes {version} is newer than this provision, and gets the defaults of 1.{NEWEST_MINOR}");
+            return Finding::warning(path, message, "try it on a test cluster first, and read its notes for upgrades");
+        }
+        help += &format!("; use a newer provision, or set allow_untested_version = \"{minor}\" in [cluster]");
+    }
+    Finding::error(path, format!("Kubernetes {version} is not supported"), help)
 }
 
 /// Returns the containerd versions that work with a minor version of Kubernetes when `containerd` does not.

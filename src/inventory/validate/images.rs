@@ -1,5 +1,7 @@
 //! Validates the names of images.
 
+use std::io;
+
 use crate::core::image::full_name;
 use crate::inventory::model::Inventory;
 use crate::inventory::redact::shown;
@@ -16,12 +18,37 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
             one(path, image, found);
         }
     }
+    all(&at(["images", "names"]), &inventory.images.names, found);
     for (index, chart) in inventory.charts.iter().enumerate() {
         all(&under(&under(&at(["charts"]), index), "images"), &chart.images, found);
     }
     for (index, manifest) in inventory.manifests.iter().enumerate() {
         all(&under(&under(&at(["manifests"]), index), "images"), &manifest.images, found);
     }
+}
+
+/// Reads the files of `[images]`. `content` returns the text of a file, or `None` when files are not read.
+pub(in crate::inventory) fn read_image_lists(
+    inventory: &mut Inventory,
+    content: &dyn Fn(&std::path::Path) -> Option<io::Result<String>>,
+) -> Vec<Finding> {
+    let (images, mut found) = (&mut inventory.images, Vec::new());
+    for (index, file) in images.files.iter().enumerate() {
+        let (path, name) = (under(&at(["images", "files"]), index), shown(&file.display().to_string()));
+        let text = content(file).transpose().unwrap_or_else(|e| {
+            let help = "put the list there: `plan` and `apply` compare the bundle with it";
+            found.push(Finding::error(path.clone(), format!("failed to read {name}: {e}"), help));
+            None
+        });
+        let text = text.unwrap_or_default();
+        let lines = text.lines().map(|line| line.split('#').next().unwrap_or_default().trim());
+        if let Some(wrong) = lines.clone().position(|line| !line.is_empty() && full_name(line).is_none()) {
+            let message = format!("line {} of {name} is not the name of an image", wrong + 1);
+            found.push(Finding::error(path, message, "write one image on each line, like quay.io/org/name:v1.2.3"));
+        }
+        images.listed.extend(lines.filter(|line| !line.is_empty()).map(str::to_owned));
+    }
+    found
 }
 
 pub(super) fn all(path: &Path, images: &[String], found: &mut Vec<Finding>) {

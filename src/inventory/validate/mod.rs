@@ -49,6 +49,7 @@ pub(super) use component::read_own_components;
 pub(super) use component_files::missing_component_files;
 pub(super) use effective::weak_settings;
 pub(super) use files::missing_key_files;
+pub(super) use images::read_image_lists;
 pub(super) use run::validate;
 pub(super) use secrets::secret;
 pub(super) use security::read_oidc_ca;

@@ -14,6 +14,7 @@ pub(crate) fn validate(inventory: &Inventory, json: &serde_json::Value) -> Vec<F
     let mut found = Vec::new();
     cluster::check(inventory, &mut found);
     arguments::check(inventory, &mut found);
+    arguments::check_repeated(inventory, json, &mut found);
     component_files::check(inventory, &mut found);
     security::check(inventory, &mut found);
     security::check_notify(inventory, &mut found);

@@ -58,7 +58,11 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
                 for (keys, to) in moved(table) {
                     let message =
                         format!("`{}` is a key of containerd 1: containerd 2 may ignore it here", keys.join("."));
-                    warn(keys.iter().fold(path.clone(), under), message, format!("move it to plugins.{to}"));
+                    warn(
+                        keys.iter().fold(path.clone(), |path, key| under(&path, key)),
+                        message,
+                        format!("move it to plugins.{to}"),
+                    );
                 }
             }
             name if name.split('.').count() < 4 => warn(

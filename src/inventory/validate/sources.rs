@@ -34,6 +34,9 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
         registry(&path, name, found);
         auth(&path, login, found);
     }
+    for name in sources.client_certificates.keys() {
+        registry(&at(["sources", "client_certificates", name]), name, found);
+    }
     for (name, mirrors) in &inventory.runtime.mirrors {
         let path = at(["runtime", "mirrors", name]);
         registry(&path, name, found);

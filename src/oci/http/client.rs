@@ -5,11 +5,12 @@ use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use reqwest::ClientBuilder;
-use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use super::trust::Trust;
 use crate::core::error::{Context as _, Error, Result};
+use crate::inventory::ClientCertificate;
 
 /// Installs the crypto provider of rustls for the process. It can be called more than once.
 pub fn tls_init() {
@@ -20,15 +21,34 @@ pub fn tls_init() {
 
 /// The TLS settings of a client that trusts the CAs of the system and the certificates in `named`.
 pub(crate) fn tls_config(named: Vec<CertificateDer<'static>>) -> Result<rustls::ClientConfig> {
+    tls_config_as(named, None)
+}
+
+/// Like [`tls_config`], for a client that presents `own` to a server that requests a certificate.
+fn tls_config_as(named: Vec<CertificateDer<'static>>, own: Option<&ClientCertificate>) -> Result<rustls::ClientConfig> {
     tls_init();
     let setting_up = || "failed to set up HTTPS".to_owned();
     let hint = "the CAs come from the system: install ca-certificates, or name a file in SSL_CERT_FILE";
     let trust = Trust::new(named).context(setting_up).map_err(|e| e.hint(hint))?;
-    let mut config = rustls::ClientConfig::builder()
+    let trusting = rustls::ClientConfig::builder()
         .dangerous()
         // `Trust` performs all standard checks.
-        .with_custom_certificate_verifier(Arc::new(trust))
-        .with_no_client_auth();
+        .with_custom_certificate_verifier(Arc::new(trust));
+    let mut config = match own {
+        None => trusting.with_no_client_auth(),
+        Some(ClientCertificate { cert_file, key_file }) => {
+            let failed = |why: String| {
+                Error::invalid(format!("failed to use the client certificate {}: {why}", cert_file.display()))
+                    .hint("name a PEM file with the certificate, and one with its private key without a passphrase")
+            };
+            let chain = CertificateDer::pem_file_iter(cert_file).and_then(Iterator::collect::<Result<Vec<_>, _>>);
+            // The message of the parser may repeat a line of the key.
+            let key = PrivateKeyDer::from_pem_file(key_file)
+                .map_err(|_| failed(format!("{} is missing, unreadable, or has no private key", key_file.display())))?;
+            let chain = chain.map_err(|_| failed("the file is missing, unreadable, or not PEM".into()))?;
+            trusting.with_client_auth_cert(chain, key).map_err(|e| failed(e.to_string()))?
+        }
+    };
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     Ok(config)
 }
@@ -36,8 +56,16 @@ pub(crate) fn tls_config(named: Vec<CertificateDer<'static>>) -> Result<rustls::
 /// A client that trusts the CAs of the system and the certificates in `named`. It follows redirects; reqwest removes
 /// credentials when a redirect leads to another host.
 pub(crate) fn builder(named: Vec<CertificateDer<'static>>) -> Result<ClientBuilder> {
+    builder_as(named, None)
+}
+
+/// Like [`builder`], for a client with the certificate `own`.
+pub(super) fn builder_as(
+    named: Vec<CertificateDer<'static>>,
+    own: Option<&ClientCertificate>,
+) -> Result<ClientBuilder> {
     Ok(ClientBuilder::new()
-        .tls_backend_preconfigured(tls_config(named)?)
+        .tls_backend_preconfigured(tls_config_as(named, own)?)
         .user_agent(concat!("provision/", env!("CARGO_PKG_VERSION")))
         .connect_timeout(Duration::from_secs(15)))
 }

@@ -39,7 +39,9 @@ impl Settings {
     /// How to set a login for a host.
     pub(super) fn login(self, host: &str) -> String {
         match self {
-            Self::Sources => format!("set [sources.auth.\"{host}\"] with user and password_env or password_file"),
+            Self::Sources => format!(
+                "set [sources.auth.\"{host}\"] with user and password_env or password_file; for a registry, docker_config in [sources] works too"
+            ),
             Self::Push => {
                 "name the user with --user, and where the password is with --password-env or --password-file".into()
             }
@@ -89,6 +91,11 @@ fn hint(settings: Settings, url: &str, cause: Cause, proxy: Option<&str>) -> Str
         (Cause::ProxyLogin, Some(proxy)) => {
             format!("the proxy {proxy} requires a login: write it into HTTPS_PROXY, http://USER:PASSWORD@HOST:PORT")
         }
+        (Cause::Tls, _) if matches!(settings, Settings::Sources) => format!(
+            "{host} accepts no TLS 1.2 or 1.3 connection with a matching certificate: contact its owner; if it requires a \
+             client certificate, set [sources.client_certificates.\"{}\"]",
+            if port == 443 { host.to_owned() } else { format!("{host}:{port}") }
+        ),
         (Cause::Tls, _) => {
             format!("{host} accepts no TLS 1.2 or 1.3 connection with a matching certificate: contact its owner")
         }

@@ -4,6 +4,7 @@ mod answer;
 mod body;
 mod cause;
 mod client;
+mod docker;
 mod fault;
 mod login;
 mod proxy;

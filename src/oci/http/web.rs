@@ -10,7 +10,8 @@ use tokio::sync::Mutex;
 
 use super::answer::{LoggedIn, Refused, same_server};
 use super::body::body;
-use super::client::{builder, certificates};
+use super::client::{builder_as, certificates};
+use super::docker::DockerConfig;
 use super::fault::{Settings, unreachable};
 use super::login::{Login, authorized, base64_basic, read_password};
 use super::retry::{Attempts, Failure};
@@ -21,6 +22,9 @@ use crate::inventory::{RegistryAuth, Sources};
 pub(crate) struct Web<'a> {
     sources: &'a Sources,
     client: Client,
+    /// The clients with a certificate, by the name of its host in the inventory.
+    certified: HashMap<&'a str, Client>,
+    docker: Option<DockerConfig>,
     /// The last Authorization header for each registry and repository.
     tokens: Mutex<HashMap<String, SecretString>>,
 }
@@ -48,15 +52,25 @@ enum Of {
 }
 
 impl<'a> Web<'a> {
-    /// Reads the CA that `sources` names.
+    /// Reads the CA, the client certificates and the logins of Docker that `sources` names.
     ///
-    /// Errors (`Invalid`): the file cannot be read, or contains no certificate.
+    /// Errors (`Invalid`): a file cannot be read, or has another content.
     pub(crate) fn new(sources: &'a Sources) -> Result<Self> {
         let named = sources.ca_file.as_deref().map(certificates).transpose()?.unwrap_or_default();
         // The timeout applies to the pause between two parts of a body, and not to the complete download.
-        let built = builder(named)?.read_timeout(Duration::from_secs(60)).build();
-        let client = built.context(|| "failed to set up HTTPS".into())?;
-        Ok(Self { sources, client, tokens: Mutex::new(HashMap::new()) })
+        let client = |own| {
+            let built = builder_as(named.clone(), own)?.read_timeout(Duration::from_secs(60)).build();
+            built.context(|| "failed to set up HTTPS".into())
+        };
+        let certified = sources.client_certificates.iter().map(|(host, own)| Ok((host.as_str(), client(Some(own))?)));
+        let certified = certified.collect::<Result<_>>()?;
+        let docker = sources.docker_config.as_deref().map(DockerConfig::read).transpose()?;
+        Ok(Self { sources, client: client(None)?, certified, docker, tokens: Mutex::new(HashMap::new()) })
+    }
+
+    /// The client with the certificate for the host of a URL.
+    fn client_for(&self, url: &str) -> &Client {
+        host_names(url).iter().find_map(|name| self.certified.get(name.as_str())).unwrap_or(&self.client)
     }
 
     /// The sources of all downloads.
@@ -89,14 +103,7 @@ impl<'a> Web<'a> {
 
     /// The login for the host of a URL, and the name of the host in the inventory.
     fn auth_of(&self, url: &str) -> (String, Option<&'a RegistryAuth>) {
-        let Some(names) = Url::parse(url).ok().and_then(|url| {
-            let host = url.host_str()?;
-            let with_port = url.port_or_known_default().map(|port| format!("{host}:{port}"));
-            // An entry without a port is for the default port of the scheme.
-            Some(url.port().is_none().then(|| host.to_owned()).into_iter().chain(with_port).collect::<Vec<_>>())
-        }) else {
-            return (url.to_owned(), None);
-        };
+        let names = host_names(url);
         let found = names.iter().find_map(|name| Some((name.clone(), Some(self.sources.auth.get(name)?))));
         found.unwrap_or_else(|| (names.into_iter().next().unwrap_or_default(), None))
     }
@@ -189,7 +196,7 @@ impl WebRequest<'_> {
     }
 
     fn request(&self, login: Option<&SecretString>, from: u64) -> RequestBuilder {
-        let mut request = self.web.client.get(&self.url);
+        let mut request = self.web.client_for(&self.url).get(&self.url);
         if let Some(accept) = &self.accept {
             request = request.header(ACCEPT, accept);
         }
@@ -246,13 +253,19 @@ impl WebRequest<'_> {
             return Ok(known.clone());
         }
         let (host, auth) = self.auth();
+        let mut own = self.basic()?;
+        if let Some(docker) = self.web.docker.as_ref().filter(|_| own.is_none()) {
+            // A mirror does not get the login of the registry that it replaces.
+            let found = docker.login(&self.web.auth_of(&self.url).0, repository).await?;
+            own = found.map(|(user, password)| base64_basic(&user, &password));
+        }
         let login = Login {
-            client: self.web.client.clone(),
+            client: self.web.client_for(&self.url).clone(),
             settings: Settings::Sources,
             registry: &host,
             secure: self.url.starts_with("https://"),
             user: auth.map(|a| a.user.as_str()),
-            own: self.basic()?,
+            own,
             scopes: &[format!("repository:{repository}:pull")],
             scope_of_challenge: true,
         };
@@ -260,6 +273,17 @@ impl WebRequest<'_> {
         self.web.tokens.lock().await.insert(key, header.clone());
         Ok(header)
     }
+}
+
+/// The names by which the inventory may refer to the host of a URL; the URL itself when it has no host.
+fn host_names(url: &str) -> Vec<String> {
+    let names = Url::parse(url).ok().and_then(|url| {
+        let host = url.host_str()?;
+        let with_port = url.port_or_known_default().map(|port| format!("{host}:{port}"));
+        // An entry without a port is for the default port of the scheme.
+        Some(url.port().is_none().then(|| host.to_owned()).into_iter().chain(with_port).collect())
+    });
+    names.unwrap_or_else(|| vec![url.to_owned()])
 }
 
 fn key(registry: &str, repository: &str) -> String {

@@ -1,0 +1,150 @@
+//! Keeps the versions of the previous lock when the defaults of provision change, so that locking an unchanged
+//! inventory again restarts nothing in a running cluster. Pure.
+
+use super::diff::tagged;
+use super::lockfile::{Lock, LockedFile};
+use super::versions::{ETCD_IMAGE, versions};
+use super::wanted::{FileWant, STATIC_CONTAINERD, wanted};
+use crate::core::error::Result;
+use crate::core::kubernetes::floor_before;
+use crate::core::version::{KubeVersion, Release};
+use crate::inventory::{EtcdMode, Inventory};
+
+/// The previous lock.
+#[derive(Clone, Copy)]
+pub(super) struct Previous<'a> {
+    pub(super) lock: Option<&'a Lock>,
+    /// The names of the files that get their current default.
+    pub(super) updated: &'a [String],
+}
+
+impl<'a> Previous<'a> {
+    /// The locked file, when it is to be kept: the version of Kubernetes is the same, and it is not updated.
+    fn kept(self, inv: &Inventory, name: &str) -> Option<&'a LockedFile> {
+        let same = self.lock.filter(|lock| lock.kubernetes == inv.cluster.version.trim_start_matches('v'))?;
+        file(same, name).filter(|_| !self.updated.iter().any(|updated| updated == name))
+    }
+
+    /// The inventory with the versions to lock, where it names none and they are not the defaults.
+    pub(super) fn settle(self, inv: &Inventory) -> Result<Inventory> {
+        let defaults = versions(inv.cluster.version.parse::<KubeVersion>()?.minor)?;
+        let earlier =
+            |name: &str| self.kept(inv, name).map(|f| f.version.clone()).filter(|v| defaults.earlier(name).contains(v));
+        let mut settled = inv.clone();
+        let runtime = &mut settled.runtime;
+        for (name, version) in [
+            ("containerd", &mut runtime.containerd_version),
+            ("runc", &mut runtime.runc_version),
+            ("cni-plugins", &mut runtime.cni_plugins_version),
+            ("crictl", &mut runtime.crictl_version),
+        ] {
+            *version = version.take().or_else(|| earlier(name));
+        }
+        let Some(old) = self.lock else { return Ok(settled) };
+        let running = etcd_server(inv, old);
+        // The release from which etcd supports the upgrade to the default, when the running one is older.
+        let floor = floor_before(defaults.etcd.parse()?)
+            .filter(|floor| running.is_some_and(|r| r < *floor && line(r) == line(*floor)));
+        let floor = floor.map(|floor| floor.to_string()).filter(|floor| defaults.earlier("etcd").contains(floor));
+        let etcd = &mut settled.etcd;
+        if etcd.mode == EtcdMode::Stacked {
+            let tag = etcd_image(inv, old).and_then(tagged).map(|(_, tag)| tag.to_owned());
+            let tag = tag.filter(|tag| self.kept(inv, "etcd").is_some() && defaults.earlier(ETCD_IMAGE).contains(tag));
+            etcd.image_tag = etcd.image_tag.take().or(tag).or(floor.map(|floor| format!("{floor}-0")));
+            // Tools of another minor version than the server do not read its snapshots.
+            let server = etcd.image_tag.as_deref().and_then(|tag| tag.parse().ok()).or(running);
+            let fits = |tools: &String| tools.parse().ok().map(line) == server.map(line);
+            etcd.version = etcd.version.take().or(earlier("etcd").filter(fits));
+        } else {
+            etcd.version = etcd.version.take().or(earlier("etcd")).or(floor);
+        }
+        Ok(settled)
+    }
+
+    /// Keeps the kind of containerd's archive, static or dynamic, while its version stays.
+    pub(super) fn settle_files(self, inv: &Inventory, files: &mut [FileWant]) {
+        for want in files {
+            let Some(old) = self.kept(inv, want.name).filter(|old| old.version == want.version) else { continue };
+            if let Some(url) = want.preferred.take().filter(|_| old.url.contains(STATIC_CONTAINERD)) {
+                (want.checksum_url, want.url) = (format!("{url}.sha256sum"), url);
+            }
+        }
+    }
+}
+
+fn file<'l>(lock: &'l Lock, name: &str) -> Option<&'l LockedFile> {
+    lock.files.iter().find(|file| file.name == name)
+}
+
+/// The major and minor version.
+fn line(release: Release) -> (u32, u32) {
+    (release.major(), release.minor())
+}
+
+/// The name of the image of the cluster's etcd in a lock.
+pub(super) fn etcd_image<'l>(inv: &Inventory, lock: &'l Lock) -> Option<&'l str> {
+    let of_addons = lock.charts.iter().flat_map(|c| &c.images).chain(lock.manifests.iter().flat_map(|m| &m.images));
+    let others: Vec<String> = of_addons.cloned().chain(inv.images.all()).collect();
+    let own = lock.images.iter().map(|image| &image.name).filter(|name| is_etcd_image(inv, name));
+    own.min_by_key(|name| others.contains(name)).map(String::as_str)
+}
+
+/// Whether this is a tag of etcd in kubeadm's repository.
+pub(super) fn is_etcd_image(inv: &Inventory, name: &str) -> bool {
+    let repository = inv.kubeadm.image_repository.as_deref().unwrap_or("registry.k8s.io");
+    name.strip_prefix(repository).is_some_and(|rest| rest.starts_with("/etcd:"))
+}
+
+/// The release of etcd that a cluster runs with this lock; `None` for an etcd of the site.
+fn etcd_server(inv: &Inventory, lock: &Lock) -> Option<Release> {
+    match inv.etcd.mode {
+        EtcdMode::Stacked => tagged(etcd_image(inv, lock)?)?.1.parse().ok(),
+        EtcdMode::External => file(lock, "etcd").filter(|_| !inv.etcd.hosts.is_empty())?.version.parse().ok(),
+    }
+}
+
+/// The glibc that this archive of containerd needs, when current distributions may have an older one. Upstream builds
+/// the dynamic archive on Ubuntu 22.04 from 2.1 on, and before on 20.04 (.github/workflows/release.yml there).
+#[must_use]
+pub fn containerd_glibc(version: &str, url: &str) -> Option<(u32, u32)> {
+    let new = version.parse().is_ok_and(|release| line(release) >= (2, 1));
+    (new && !url.contains(STATIC_CONTAINERD)).then_some((2, 34))
+}
+
+/// Warnings about the versions in a new lock, each with its remedy.
+pub fn version_warnings(inv: &Inventory, lock: &Lock) -> Result<Vec<String>> {
+    let mut all = Vec::new();
+    for want in wanted(inv)?.files.iter().filter(|want| inv.cluster.arch.first() == Some(&want.arch)) {
+        let (name, default) = (want.name, &want.version);
+        let Some(locked) = file(lock, name) else { continue };
+        if locked.version != *default && want.earlier.contains(&locked.version) {
+            all.push(format!(
+                "{name} is {}, for the cluster of the previous lock, and the default is {default}: once that cluster runs this \
+                 bundle, `provision bundle lock --update {name}` changes it",
+                locked.version
+            ));
+        }
+        if let Some((major, minor)) = containerd_glibc(&locked.version, &locked.url).filter(|_| name == "containerd") {
+            all.push(format!(
+                "the archive of containerd needs glibc {major}.{minor}, which RHEL 8, Ubuntu 20.04 and Debian 11 lack: for such \
+                 hosts, run `provision bundle lock --update containerd` with a source that has {STATIC_CONTAINERD}*"
+            ));
+        }
+    }
+    let Some(server) = etcd_server(inv, lock) else { return Ok(all) };
+    let next = inv.cluster.version.parse::<KubeVersion>()?.minor.saturating_add(1);
+    let floor = floor_before(versions(next)?.etcd.parse()?);
+    if let Some(floor) = floor.filter(|floor| line(server) == line(*floor) && server < *floor) {
+        all.push(format!(
+            "etcd {server} cannot be upgraded directly to the etcd of Kubernetes 1.{next}, which needs {floor}: `provision bundle \
+             lock --update etcd` locks that release, when [etcd] names no other and the source has it"
+        ));
+    }
+    let tools = file(lock, "etcd").and_then(|tools| tools.version.parse().ok());
+    if let Some(tools) = tools.filter(|tools| line(*tools) < line(server)) {
+        all.push(format!(
+            "etcdctl and etcdutl {tools} are older than the etcd {server} whose snapshots they read: set version = \"{server}\" in [etcd]"
+        ));
+    }
+    Ok(all)
+}
