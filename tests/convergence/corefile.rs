@@ -13,7 +13,9 @@ use crate::support::world::{
 const OWN_FILE: &str = "/etc/provision/resolv.conf";
 
 fn with_dns(table: &str) -> Inventory {
-    Inventory { dns: toml::from_str(table).unwrap(), ..inventory() }
+    let mut inv = inventory();
+    inv.dns = toml::from_str(table).unwrap();
+    inv
 }
 
 /// Replaces /etc/resolv.conf of a host, or removes it.
