@@ -157,10 +157,10 @@ impl Inside {
         self.0.path().join(inside.trim_start_matches('/'))
     }
 
-    /// Runs a command in the root, in an empty network namespace.
+    /// Runs a command in the root, in an empty network namespace, with /proc as on a host.
     fn enter(&self, argv: &[String], stdin: &[u8]) -> std::io::Result<Output> {
         let mut child = Process::new("unshare")
-            .args(["-n", "chroot"])
+            .args(["-n", "-m", "sh", "-c", r#"mount -t proc proc "$0/proc" && exec chroot "$0" "$@""#])
             .arg(self.0.path())
             .args(argv)
             .env_clear()
