@@ -57,3 +57,27 @@ pub fn host_and_port(text: &str) -> Option<(&str, u16)> {
     };
     Some((host, port.parse().ok().filter(|port| *port != 0)?))
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::inventory::parse;
+
+    #[test]
+    fn server_outside_the_cluster_needs_a_host_and_a_port() {
+        let is_valid = |server: &str| {
+            parse(&format!(
+                "[cluster]\nname = \"t\"\nversion = \"1.36.3\"\n[endpoint]\nmode = \"haproxy\"\n[verify]\noutside = [\"{server}\"]\n\
+                 [[hosts]]\nname = \"cp1\"\naddress = \"192.0.2.1\"\nrole = \"control-plane\"\n"
+            ))
+            .is_ok()
+        };
+        for server in ["ldap.example:636", "192.0.2.5:443", "[2001:db8::5]:443"] {
+            assert!(is_valid(server), "{server}");
+        }
+        for server in
+            ["ldap.example", "a:0", "a:65536", ":443", "2001:db8::5:443", "[a]:1", "-e:1", "a b:1", "https://a:1"]
+        {
+            assert!(!is_valid(server), "{server}");
+        }
+    }
+}

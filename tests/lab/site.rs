@@ -10,7 +10,10 @@ pub const HOSTS: [&str; 2] = ["--os", "site"];
 pub fn survives_reboots_and_lost_links(lab: &Lab) {
     println!("-- reboots and lost links");
     lab.must("cp1", "! command -v tar && ! ip route | grep default && systemctl is-active firewalld NetworkManager");
-    lab.must("w1", "sudo -V 2>&1 | grep sudo-rs && ufw status | grep -w active && systemctl is-active systemd-networkd");
+    lab.must(
+        "w1",
+        "sudo -V 2>&1 | grep sudo-rs && ufw status | grep -w active && systemctl is-active systemd-networkd",
+    );
     let outside = format!("{}:22", lab.add_host("outside3", 200));
     let known_hosts = format!("UserKnownHostsFile={}", lab.file("known_hosts"));
     let provision = lab.command(&[]);
