@@ -263,7 +263,7 @@ fn status_and_node_metrics_use_the_names_and_texts_of_the_metrics_table() {
 }
 
 fn yaml(text: &str) -> Value {
-    serde_yaml_ng::from_str(text).unwrap()
+    yaml_serde::from_str(text).unwrap()
 }
 
 fn rules() -> Vec<Value> {

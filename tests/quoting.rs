@@ -68,8 +68,8 @@ fn hostile() -> impl Strategy<Value = String> {
     prop_oneof![known, "([ -~]|\\PC|[\\x01-\\x1f\\x7f-\\u{9f}]){0,12}", "[\"'\\\\\n:#%$ {}\\[\\];,=ab]{0,8}"]
 }
 
-fn yaml(text: &str) -> serde_yaml_ng::Value {
-    serde_yaml_ng::from_str(text).unwrap_or_else(|e| panic!("{text}: {e}"))
+fn yaml(text: &str) -> yaml_serde::Value {
+    yaml_serde::from_str(text).unwrap_or_else(|e| panic!("{text}: {e}"))
 }
 
 fn images() -> ClusterImages {
@@ -235,12 +235,12 @@ proptest! {
             let all = init_documents(&inv, &first(&inv), &images()).unwrap();
             let join = join_document(&inv, &inv.workers()[0], false).unwrap();
             let all = format!("{all}---\n{join}");
-            serde_yaml_ng::Deserializer::from_str(&all)
+            yaml_serde::Deserializer::from_str(&all)
                 .map(|d| serde::Deserialize::deserialize(d).unwrap())
-                .collect::<Vec<serde_yaml_ng::Value>>()
+                .collect::<Vec<yaml_serde::Value>>()
         };
         let found = documents(&value);
-        let of = |args: &serde_yaml_ng::Value| -> String {
+        let of = |args: &yaml_serde::Value| -> String {
             let all = args.as_sequence().unwrap();
             all.iter().find(|a| a["name"] == "z").unwrap()["value"].as_str().unwrap().to_owned()
         };
@@ -250,7 +250,7 @@ proptest! {
             let argument = format!("--z={}", of(&registration["kubeletExtraArgs"]));
             prop_assert_eq!(escape::environment_words(&format!("{argument} --y")), [format!("--z={value}"), "--y".into()]);
         }
-        let keys = |all: &[serde_yaml_ng::Value]| all.iter().map(shape).collect::<Vec<_>>();
+        let keys = |all: &[yaml_serde::Value]| all.iter().map(shape).collect::<Vec<_>>();
         prop_assert_eq!(keys(&found), keys(&documents(HARMLESS)));
     }
 }

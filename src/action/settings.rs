@@ -256,7 +256,7 @@ fn cluster(answer: &Answer) -> Option<ClusterSettings> {
 
 /// Whether the configuration of kube-proxy has all settings of `wanted`.
 fn proxy_has(wanted: &str, answer: &Answer) -> bool {
-    let wanted = serde_yaml_ng::from_str(wanted).ok();
+    let wanted = yaml_serde::from_str(wanted).ok();
     let have = cluster(answer).and_then(|c| c.proxy);
     wanted.zip(have).is_some_and(|(wanted, have)| has_all(&wanted, &have))
 }

@@ -208,7 +208,7 @@ fn file_passes(item: &Item, file: &FileState) -> bool {
 
 /// The value of an argument in the manifest of a static pod. `None` when it is not set.
 fn argument(manifest: &str, name: &str) -> Option<String> {
-    let pod: Value = serde_yaml_ng::from_str(manifest).ok()?;
+    let pod: Value = yaml_serde::from_str(manifest).ok()?;
     let prefix = format!("--{name}=");
     let command = pod.pointer("/spec/containers/0/command")?.as_array()?;
     command.iter().filter_map(|word| word.as_str()?.strip_prefix(&prefix)).next_back().map(str::to_owned)

@@ -5,7 +5,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
-use serde_yaml_ng::Value;
+use yaml_serde::Value;
 
 use super::state::RELEASE_LABEL;
 use crate::core::error::{Error, Result};
@@ -56,7 +56,7 @@ impl ReleaseName {
 /// Errors: the manifest is not YAML. The error does not quote it.
 pub fn data_of(manifest: &str, release: &ReleaseName) -> Result<BTreeSet<String>> {
     let mut lines = BTreeSet::new();
-    for document in serde_yaml_ng::Deserializer::from_str(manifest) {
+    for document in yaml_serde::Deserializer::from_str(manifest) {
         let object = Value::deserialize(document).map_err(|_| {
             Error::failed(format!("failed to read the objects of release {release}: they are not YAML"))
         })?;

@@ -35,7 +35,7 @@ impl World {
         let path = manifest.lines().find_map(|l| l.trim().strip_prefix("- ")?.strip_prefix(ARGUMENT));
         let pods = StaticPods::read([("kube-apiserver", manifest.as_str())], b"");
         let file = path.and_then(|path| pods.on_host("kube-apiserver", path)).map(|file| m.text(file));
-        let config: Value = serde_yaml_ng::from_str(&file.unwrap_or_default()).unwrap_or_default();
+        let config: Value = yaml_serde::from_str(&file.unwrap_or_default()).unwrap_or_default();
         let keys = config["resources"][0]["providers"][0]["secretbox"]["keys"].as_array().cloned().unwrap_or_default();
         let text = |key: &Value, field: &str| key[field].as_str().unwrap_or_default().to_owned();
         keys.iter().map(|key| (text(key, "name"), text(key, "secret"))).collect()

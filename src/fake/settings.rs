@@ -16,7 +16,7 @@ const KEY: &str = include_str!("key.pem");
 const CA: &str = include_str!("ca.pem");
 
 fn documents(text: &str) -> Vec<Value> {
-    text.split("---\n").filter_map(|d| serde_yaml_ng::from_str(d).ok()).collect()
+    text.split("---\n").filter_map(|d| yaml_serde::from_str(d).ok()).collect()
 }
 
 fn document(text: &str, kind: &str) -> Value {
@@ -74,7 +74,7 @@ impl World {
     pub(super) fn first_settings(&mut self, name: &str, config: &str, now: u64) {
         for kind in ["ClusterConfiguration", "KubeletConfiguration", "KubeProxyConfiguration"] {
             let found = document(config, kind);
-            if let (true, Ok(text)) = (found.is_object(), serde_yaml_ng::to_string(&found)) {
+            if let (true, Ok(text)) = (found.is_object(), yaml_serde::to_string(&found)) {
                 self.settings.insert(kind.to_owned(), text);
             }
         }
@@ -161,7 +161,7 @@ impl World {
                 }
                 for kind in ["ClusterConfiguration", "KubeletConfiguration"] {
                     self.settings
-                        .insert(kind.into(), serde_yaml_ng::to_string(&document(&text, kind)).unwrap_or_default());
+                        .insert(kind.into(), yaml_serde::to_string(&document(&text, kind)).unwrap_or_default());
                 }
                 self.upgrade_addons(|addon| addon == "coredns" && *dns == "yes");
                 done("")
@@ -193,8 +193,7 @@ impl World {
                 if let Err(e) = self.through_admin(name) {
                     return broken(1, e);
                 }
-                let text =
-                    serde_yaml_ng::to_string(&document(&read(path), "KubeProxyConfiguration")).unwrap_or_default();
+                let text = yaml_serde::to_string(&document(&read(path), "KubeProxyConfiguration")).unwrap_or_default();
                 self.settings.insert("KubeProxyConfiguration".into(), text.clone());
                 self.upgrade_addons(|addon| addon == "kube-proxy");
                 self.proxy = text;

@@ -33,7 +33,7 @@ pub const DASHBOARDS: [(&str, &str); 2] = [
 
 // The files are constants, and a test parses them.
 static GROUPS: LazyLock<Vec<(&str, Value)>> = LazyLock::new(|| {
-    let read = |(name, text): (&'static str, &str)| Some((name, serde_yaml_ng::from_str(text).ok()?));
+    let read = |(name, text): (&'static str, &str)| Some((name, yaml_serde::from_str(text).ok()?));
     RULES.into_iter().filter_map(read).collect()
 });
 
@@ -95,7 +95,7 @@ mod tests {
         let of =
             |kind: &str| objects.as_array().into_iter().flatten().filter(|o| o["kind"] == kind).collect::<Vec<_>>();
         for (object, (_, text)) in of("PrometheusRule").into_iter().zip(RULES) {
-            let groups: Value = serde_yaml_ng::from_str(text).unwrap_or_default();
+            let groups: Value = yaml_serde::from_str(text).unwrap_or_default();
             assert!(groups["groups"][0]["rules"][0]["expr"].is_string() && object["spec"] == groups);
             assert_eq!(object["metadata"]["labels"]["release"], "kube-prometheus-stack");
         }

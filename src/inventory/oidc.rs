@@ -129,7 +129,7 @@ mod tests {
         let api = read("1.36.2", "hardened", LOGIN).apiserver;
         assert!(!api.extra_args.keys().any(|name| name.starts_with("oidc-")));
         let file = api.files.iter().find(|f| f.path.ends_with("authentication.yaml")).unwrap();
-        let value: serde_json::Value = serde_yaml_ng::from_str(file.content.as_ref().unwrap().expose()).unwrap();
+        let value: serde_json::Value = yaml_serde::from_str(file.content.as_ref().unwrap().expose()).unwrap();
         assert_eq!(value["jwt"][0]["issuer"]["audiences"][0], "kubernetes");
         assert_eq!(
             value["jwt"][0]["claimMappings"]["username"],

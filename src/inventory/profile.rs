@@ -284,7 +284,7 @@ mod tests {
         let inv = hardened("1.36.2", "pod_security = \"baseline\"\nexempt_namespaces = [\"longhorn-system\"]");
         for file in &inv.apiserver.files {
             let text = file.content.as_ref().unwrap().expose();
-            let value: serde_json::Value = serde_yaml_ng::from_str(text).unwrap();
+            let value: serde_json::Value = yaml_serde::from_str(text).unwrap();
             assert!(value["kind"].is_string(), "{text}");
             if file.path.ends_with("admission.yaml") {
                 let pods = &value["plugins"][0]["configuration"];

@@ -74,11 +74,11 @@ mod tests {
         assert_eq!(run("check")?.lines().count(), 7);
         assert_eq!((run("place")?.as_str(), run("check")?.as_str()), ("", ""));
         let text = std::fs::read_to_string(at("out/a.conf"))?;
-        let yaml: serde_json::Value = serde_yaml_ng::from_str(&text)?;
+        let yaml: serde_json::Value = yaml_serde::from_str(&text)?;
         assert_eq!(yaml["clusters"][0]["cluster"]["server"], "https://[::1]:6443");
         assert_eq!(yaml["users"][0]["user"]["client-key-data"], "dGhpcyBpcyBhLmtleQo=");
         assert_eq!(yaml["current-context"], "system:node:a@t");
-        let link: serde_json::Value = serde_yaml_ng::from_str(&std::fs::read_to_string(at("out/k.conf"))?)?;
+        let link: serde_json::Value = yaml_serde::from_str(&std::fs::read_to_string(at("out/k.conf"))?)?;
         assert_eq!(link["users"][0]["user"]["client-key"], at("out/etcd/a.key"));
         std::fs::write(at("a.key"), "another\n")?;
         let said = run("check")?;

@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     fn apis(kind: &str, text: &str) -> Vec<String> {
-        let node = Node::deserialize(serde_yaml_ng::Deserializer::from_str(text)).unwrap_or_else(|e| panic!("{e}"));
+        let node = Node::deserialize(yaml_serde::Deserializer::from_str(text)).unwrap_or_else(|e| panic!("{e}"));
         apis_of(kind, &node)
     }
 

@@ -120,7 +120,7 @@ pub(super) fn images_in(yaml: &str, ignored: &[IgnoredImage]) -> Result<Scan> {
     Ok(search.found)
 }
 
-fn unreadable(error: serde_yaml_ng::Error) -> Error {
+fn unreadable(error: yaml_serde::Error) -> Error {
     Error::invalid("failed to read the objects").source(error)
 }
 

@@ -36,8 +36,8 @@ impl Meta {
         let broken = |e| Error::invalid(format!("{shown} has no Chart.yaml that names a chart")).source(e);
         let yaml = yaml.trim_start_matches('\u{feff}');
         check_yaml(yaml).map_err(broken)?;
-        let named: Named = serde_yaml_ng::from_str(yaml).map_err(broken)?;
-        let all: serde_json::Value = serde_yaml_ng::from_str(yaml).map_err(broken)?;
+        let named: Named = yaml_serde::from_str(yaml).map_err(broken)?;
+        let all: serde_json::Value = yaml_serde::from_str(yaml).map_err(broken)?;
         let plain = |t: &str| {
             t.starts_with(|c: char| c.is_ascii_alphanumeric())
                 && t.bytes().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'.' | b'-' | b'_' | b'+'))

@@ -217,7 +217,7 @@ mod tests {
     use super::*;
 
     fn yaml(text: &str) -> Node {
-        Node::deserialize(serde_yaml_ng::Deserializer::from_str(text)).unwrap_or_else(|e| panic!("{e}"))
+        Node::deserialize(yaml_serde::Deserializer::from_str(text)).unwrap_or_else(|e| panic!("{e}"))
     }
 
     #[test]

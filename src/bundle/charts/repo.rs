@@ -46,7 +46,7 @@ impl<'a> Entry<'a> {
 /// Finds this exact version of a chart in the text of `base`'s index.yaml.
 pub(super) fn find(index: &str, base: &str, chart: &str, version: &str) -> Result<Listed> {
     let index = Under(&["entries", chart])
-        .deserialize(serde_yaml_ng::Deserializer::from_str(index))
+        .deserialize(yaml_serde::Deserializer::from_str(index))
         .map_err(|e| Error::invalid(format!("{base}/index.yaml is not the index of a chart repository")).source(e))?;
     let all = match index {
         Some(Node::List(entries)) => entries,

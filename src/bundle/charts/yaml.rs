@@ -20,16 +20,16 @@ pub(super) fn budget(text: &str, times: usize) -> Cell<usize> {
 }
 
 /// Parses the documents of a text. Returns an error when they need more than `left` bytes; `left` is 0 then.
-pub(super) fn documents(text: &str, left: &Cell<usize>) -> impl Iterator<Item = Result<Node, serde_yaml_ng::Error>> {
-    serde_yaml_ng::Deserializer::from_str(text).map(move |document| NodeVisitor { left }.deserialize(document))
+pub(super) fn documents(text: &str, left: &Cell<usize>) -> impl Iterator<Item = Result<Node, yaml_serde::Error>> {
+    yaml_serde::Deserializer::from_str(text).map(move |document| NodeVisitor { left }.deserialize(document))
 }
 
 /// Refuses invalid YAML, and YAML whose expanded aliases would fill the memory.
-pub(crate) fn check_yaml(text: &str) -> Result<(), serde_yaml_ng::Error> {
+pub(crate) fn check_yaml(text: &str) -> Result<(), yaml_serde::Error> {
     documents(text, &budget(text, 1)).try_for_each(|document| document.map(drop))
 }
 
-/// A YAML value. `serde_yaml_ng::Value` refuses duplicate keys, but kubectl and helm accept them.
+/// A YAML value. `yaml_serde::Value` refuses duplicate keys, but kubectl and helm accept them.
 pub(super) enum Node {
     Map(Vec<(Node, Node)>),
     List(Vec<Node>),

@@ -23,7 +23,7 @@ struct Document {
     #[serde(default)]
     document: String,
     #[serde(default)]
-    data: Option<serde_yaml_ng::Value>,
+    data: Option<yaml_serde::Value>,
 }
 
 #[derive(Deserialize)]
@@ -58,16 +58,16 @@ impl Modules {
     /// Errors (`Invalid`): invalid YAML, more than 64 MiB (also after its aliases are expanded), a module without a
     /// name or stream.
     pub fn parse(what: &str, text: &str) -> Result<Self> {
-        let broken = |e: serde_yaml_ng::Error| Error::invalid(format!("{what} is not a list of modules")).source(e);
+        let broken = |e: yaml_serde::Error| Error::invalid(format!("{what} is not a list of modules")).source(e);
         if text.len() as u64 > Self::MOST {
             return Err(Error::invalid(format!("{what} is larger than {} MiB", Self::MOST >> 20)));
         }
         check_yaml(text).map_err(broken)?;
         let mut streams = BTreeMap::new();
-        for document in serde_yaml_ng::Deserializer::from_str(text) {
+        for document in yaml_serde::Deserializer::from_str(text) {
             let Some(document) = Option::<Document>::deserialize(document).map_err(broken)? else { continue };
             let Some(data) = document.data.filter(|_| document.document == "modulemd") else { continue };
-            let module: Module = serde_yaml_ng::from_value(data).map_err(broken)?;
+            let module: Module = yaml_serde::from_value(data).map_err(broken)?;
             let stream = match module.stream {
                 Stream::Text(text) => text,
                 Stream::Whole(number) => number.to_string(),

@@ -127,7 +127,7 @@ impl EncryptionConfig {
     pub fn read(text: &SecretText) -> Result<Self> {
         let refused = |why: String| Error::refused(format!("the encryption configuration {why}")).hint(HOW_ELSE);
         // The error of the parser may quote a key.
-        let config: Self = serde_yaml_ng::from_str(text.expose()).map_err(|e| {
+        let config: Self = yaml_serde::from_str(text.expose()).map_err(|e| {
             let line = e.location().map(|at| format!(" (line {})", at.line())).unwrap_or_default();
             refused(format!("has fields or providers whose key cannot be replaced{line}"))
         })?;
@@ -188,8 +188,8 @@ impl EncryptionConfig {
     /// # Errors
     /// The configuration cannot be written as YAML.
     pub fn text(&self) -> Result<SecretText> {
-        let yaml = serde_yaml_ng::to_string(self)
-            .map_err(|_| Error::failed("failed to write the encryption configuration"))?;
+        let yaml =
+            yaml_serde::to_string(self).map_err(|_| Error::failed("failed to write the encryption configuration"))?;
         let yaml = Zeroizing::new(yaml);
         Ok(format!("{HEADER}{}", *yaml).into())
     }
@@ -231,7 +231,7 @@ mod tests {
 
     /// The names of the keys for Secrets, in their order.
     fn names(config: &EncryptionConfig) -> Vec<String> {
-        let value: Value = serde_yaml_ng::from_str(config.text().unwrap().expose()).unwrap();
+        let value: Value = yaml_serde::from_str(config.text().unwrap().expose()).unwrap();
         let keys = value["resources"][0]["providers"][0]["secretbox"]["keys"].as_array().unwrap().clone();
         keys.iter().map(|key| key["name"].as_str().unwrap().to_owned()).collect()
     }
@@ -240,7 +240,7 @@ mod tests {
     fn each_encryption_configuration_has_a_new_random_key() {
         let key = || {
             let text = EncryptionConfig::for_secrets().unwrap().text().unwrap();
-            let value: Value = serde_yaml_ng::from_str(text.expose()).unwrap();
+            let value: Value = yaml_serde::from_str(text.expose()).unwrap();
             let secret = &value["resources"][0]["providers"][0]["secretbox"]["keys"][0]["secret"];
             STANDARD.decode(secret.as_str().unwrap()).unwrap()
         };

@@ -56,7 +56,7 @@ impl Readers {
     /// `None` when the text is no complete `EncryptionConfiguration`.
     #[must_use]
     pub fn read(text: &str) -> Option<Self> {
-        let config: Value = serde_yaml_ng::from_str(text).ok()?;
+        let config: Value = yaml_serde::from_str(text).ok()?;
         let group = |group: &Value| {
             // The API server ignores the case, and `secrets.` is `secrets`.
             let name = |name: &Value| {

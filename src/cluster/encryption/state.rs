@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use serde_yaml_ng::Value;
+use yaml_serde::Value;
 
 use super::changes::{KeyState, Keys, Record};
 use super::mark::Mark;
@@ -110,7 +110,7 @@ pub fn classify(inv: &Inventory, configs: &Configs, host: &HostAnswers) -> KeySt
 /// The text is not YAML.
 pub fn with_host_path(configuration: &str, path: &str, host_path: &str) -> Result<Option<String>> {
     let reading = || "failed to read the cluster's ClusterConfiguration".to_owned();
-    let mut document: Value = serde_yaml_ng::from_str(configuration).context(reading)?;
+    let mut document: Value = yaml_serde::from_str(configuration).context(reading)?;
     let volumes = document.get_mut("apiServer").and_then(|api| api.get_mut("extraVolumes"));
     let mut volumes = volumes.and_then(Value::as_sequence_mut).into_iter().flatten();
     let volume = volumes.find(|v| v.get("mountPath").and_then(Value::as_str) == Some(path));
@@ -118,7 +118,7 @@ pub fn with_host_path(configuration: &str, path: &str, host_path: &str) -> Resul
         Some(place) if place.as_str() != Some(host_path) => *place = host_path.into(),
         _ => return Ok(None),
     }
-    serde_yaml_ng::to_string(&document).map(Some).context(|| "failed to write the ClusterConfiguration".into())
+    yaml_serde::to_string(&document).map(Some).context(|| "failed to write the ClusterConfiguration".into())
 }
 
 #[cfg(test)]

@@ -109,7 +109,7 @@ fn api(inv: &Inventory) -> Result<KubeadmApi> {
 }
 
 fn yaml(value: &impl Serialize) -> Result<String> {
-    serde_yaml_ng::to_string(value).context(|| "failed to write kubeadm's configuration as YAML".into())
+    yaml_serde::to_string(value).context(|| "failed to write kubeadm's configuration as YAML".into())
 }
 
 fn local_endpoint(node: &Node) -> LocalApiEndpoint {

@@ -1,7 +1,7 @@
 //! Adds the secret part of a JoinConfiguration, right before the configuration is written to the node.
 
 use secrecy::{ExposeSecret as _, SecretString};
-use serde_yaml_ng::Value;
+use yaml_serde::Value;
 
 use crate::core::error::{Context as _, Error, Result};
 
@@ -22,10 +22,10 @@ pub struct Discovery<'a> {
 /// passed to the node on standard input, into a 0600 file on tmpfs, and nowhere else.
 pub fn with_discovery(join_document: &str, discovery: &Discovery<'_>) -> Result<String> {
     let mut document: Value =
-        serde_yaml_ng::from_str(join_document).context(|| "failed to read the planned JoinConfiguration".into())?;
+        yaml_serde::from_str(join_document).context(|| "failed to read the planned JoinConfiguration".into())?;
     let map =
         document.as_mapping_mut().ok_or_else(|| Error::invalid("the planned JoinConfiguration is not a mapping"))?;
-    let token = serde_yaml_ng::to_value(serde_json::json!({
+    let token = yaml_serde::to_value(serde_json::json!({
         "bootstrapToken": {
             "apiServerEndpoint": discovery.api_endpoint,
             "token": discovery.token.expose_secret(),
@@ -41,5 +41,5 @@ pub fn with_discovery(join_document: &str, discovery: &Discovery<'_>) -> Result<
             .ok_or_else(|| Error::invalid("a certificate key is given for a host that joins as a worker"))?;
         control_plane.insert("certificateKey".into(), key.expose_secret().into());
     }
-    serde_yaml_ng::to_string(&document).context(|| "failed to write the JoinConfiguration".into())
+    yaml_serde::to_string(&document).context(|| "failed to write the JoinConfiguration".into())
 }

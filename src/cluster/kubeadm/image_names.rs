@@ -1,7 +1,7 @@
 //! Changes the images in the cluster's own configuration, which `kubeadm upgrade` uses.
 
 use serde::{Deserialize, Serialize};
-use serde_yaml_ng::Value;
+use yaml_serde::Value;
 
 use super::config::ClusterImages;
 use crate::core::error::{Context as _, Error, Result};
@@ -26,7 +26,7 @@ pub struct ImageNames {
 /// The text is not a YAML mapping.
 pub fn with_image_names(text: &str, images: &ImageNames) -> Result<Option<String>> {
     let mut document: Value =
-        serde_yaml_ng::from_str(text).context(|| "failed to read the cluster's ClusterConfiguration".into())?;
+        yaml_serde::from_str(text).context(|| "failed to read the cluster's ClusterConfiguration".into())?;
     let before = document.clone();
     let map = document
         .as_mapping_mut()
@@ -37,7 +37,7 @@ pub fn with_image_names(text: &str, images: &ImageNames) -> Result<Option<String
         local.insert("imageTag".into(), tag.as_str().into());
     }
     if let Some(tag) = &images.coredns_tag {
-        let dns = map.entry("dns".into()).or_insert_with(|| Value::Mapping(serde_yaml_ng::Mapping::new()));
+        let dns = map.entry("dns".into()).or_insert_with(|| Value::Mapping(yaml_serde::Mapping::new()));
         if let Some(dns) = dns.as_mapping_mut() {
             dns.insert("imageTag".into(), tag.as_str().into());
         }
@@ -45,7 +45,7 @@ pub fn with_image_names(text: &str, images: &ImageNames) -> Result<Option<String
     if document == before {
         return Ok(None);
     }
-    serde_yaml_ng::to_string(&document).map(Some).context(|| "failed to write the ClusterConfiguration".into())
+    yaml_serde::to_string(&document).map(Some).context(|| "failed to write the ClusterConfiguration".into())
 }
 
 /// The images in the ClusterConfiguration `text` of a running cluster. The pause image is not part of it.
@@ -54,7 +54,7 @@ pub fn with_image_names(text: &str, images: &ImageNames) -> Result<Option<String
 /// The text is not YAML.
 pub fn images_in(text: &str) -> Result<ClusterImages> {
     let document: Value =
-        serde_yaml_ng::from_str(text).context(|| "failed to read the cluster's ClusterConfiguration".into())?;
+        yaml_serde::from_str(text).context(|| "failed to read the cluster's ClusterConfiguration".into())?;
     let tag = |part: Option<&Value>| Some(part?.get("imageTag")?.as_str()?.to_owned());
     let repository = document.get("imageRepository").and_then(Value::as_str).unwrap_or("registry.k8s.io");
     Ok(ClusterImages {

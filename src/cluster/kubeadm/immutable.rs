@@ -41,7 +41,7 @@ impl ImmutableSettings {
     /// Reads a ClusterConfiguration. `None` when the text is not one.
     #[must_use]
     pub fn read(configuration: &str) -> Option<Self> {
-        let all: Value = serde_yaml_ng::from_str(configuration).ok()?;
+        let all: Value = yaml_serde::from_str(configuration).ok()?;
         let text = |value: &Value| value.as_str().filter(|t| !t.is_empty()).map(str::to_owned);
         // When one network cannot be read, the whole list is unknown. It must not count as empty.
         let networks = |value: &Value| -> Option<Vec<IpNet>> {

@@ -2,8 +2,8 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use serde_yaml_ng::Value;
 use x509_parser::pem::parse_x509_pem;
+use yaml_serde::Value;
 
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
@@ -33,7 +33,7 @@ pub struct ApiServer {
 /// Errors: `admin_conf` is not a kubeconfig with a cluster, a user and a context.
 pub fn admin_kubeconfig(admin_conf: &str, cluster: &str, authority: &str, others: &[ApiServer]) -> Result<String> {
     let bad = || Error::failed("the control plane's admin.conf is not a kubeconfig");
-    let mut config: Value = serde_yaml_ng::from_str(admin_conf).context(|| "failed to read admin.conf".into())?;
+    let mut config: Value = yaml_serde::from_str(admin_conf).context(|| "failed to read admin.conf".into())?;
     let user = format!("{cluster}-admin");
     let mut take = |list: &str| -> Result<Value> {
         let entry = config.get_mut(list).and_then(|l| l.get_mut(0)).map(std::mem::take).ok_or_else(bad)?;
@@ -68,7 +68,7 @@ pub fn admin_kubeconfig(admin_conf: &str, cluster: &str, authority: &str, others
         map.insert(list.into(), Value::Sequence(entries));
     }
     map.insert("current-context".into(), format!("{user}@{cluster}").into());
-    serde_yaml_ng::to_string(&config).context(|| "failed to write the kubeconfig".into())
+    yaml_serde::to_string(&config).context(|| "failed to write the kubeconfig".into())
 }
 
 /// The credentials of a user with this certificate and key in PEM, for [`with_user`].
@@ -103,7 +103,7 @@ pub fn login_credentials(oidc: &Oidc) -> serde_json::Value {
 /// Errors: `kubeconfig` is not one.
 pub fn with_user(kubeconfig: &str, user: &str, credentials: serde_json::Value) -> Result<String> {
     let bad = || Error::failed("the administrator's kubeconfig has an unknown form");
-    let mut config: Value = serde_yaml_ng::from_str(kubeconfig).context(|| "failed to read the kubeconfig".into())?;
+    let mut config: Value = yaml_serde::from_str(kubeconfig).context(|| "failed to read the kubeconfig".into())?;
     let users = serde_json::json!([{ "name": user, "user": credentials }]);
     let rename = |name: &mut Value| {
         let cluster =
@@ -116,6 +116,6 @@ pub fn with_user(kubeconfig: &str, user: &str, credentials: serde_json::Value) -
     }
     rename(config.get_mut("current-context").ok_or_else(bad)?)?;
     *config.get_mut("users").ok_or_else(bad)? =
-        serde_yaml_ng::to_value(users).context(|| "failed to write the user".into())?;
-    serde_yaml_ng::to_string(&config).context(|| "failed to write the kubeconfig".into())
+        yaml_serde::to_value(users).context(|| "failed to write the user".into())?;
+    yaml_serde::to_string(&config).context(|| "failed to write the kubeconfig".into())
 }

@@ -484,7 +484,7 @@ mod tests {
             let init = crate::cluster::kubeadm::init_documents(&inv, &inv.nodes()[0], &images).unwrap_or_else(|e| panic!("{e}"));
             let join = crate::cluster::kubeadm::join_document(&inv, &inv.nodes()[0], true).unwrap_or_else(|e| panic!("{e}"));
             for text in [init.split("---\n").next().unwrap_or_default(), &join] {
-                let document: serde_json::Value = serde_yaml_ng::from_str(text).unwrap_or_else(|e| panic!("{e}: {text}"));
+                let document: serde_json::Value = yaml_serde::from_str(text).unwrap_or_else(|e| panic!("{e}: {text}"));
                 proptest::prop_assert_eq!(document.pointer("/nodeRegistration/name").and_then(|n| n.as_str()), Some(&*name));
             }
         }

@@ -78,7 +78,7 @@ impl ControlPlaneSettings {
     /// Reads [`text`](Self::text); `None` for anything else.
     #[must_use]
     pub fn read(text: &str) -> Option<Self> {
-        serde_yaml_ng::from_str(text).ok()
+        yaml_serde::from_str(text).ok()
     }
 
     /// Returns the settings without etcd's tag, for changes in which `kubeadm upgrade` sets the image of etcd.
@@ -206,7 +206,7 @@ impl StaticPods {
     #[must_use]
     pub fn read<'a>(manifests: impl IntoIterator<Item = (&'a str, &'a str)>, certificate: &[u8]) -> Self {
         let pod = |text: &str| {
-            let all: Value = serde_yaml_ng::from_str(text).ok()?;
+            let all: Value = yaml_serde::from_str(text).ok()?;
             let container = &all["spec"]["containers"][0];
             let words = container["command"].as_array()?.iter().filter_map(Value::as_str);
             let image = container["image"].as_str()?.to_owned();
@@ -287,13 +287,13 @@ impl KubeletSettings {
     /// Reads [`text`](Self::text); `None` for anything else.
     #[must_use]
     pub fn read(text: &str) -> Option<Self> {
-        serde_yaml_ng::from_str(text).ok()
+        yaml_serde::from_str(text).ok()
     }
 
     /// Whether a node has all settings in its config.yaml and its kubeadm-flags.env.
     #[must_use]
     pub fn is_on(&self, config: &str, flags: &str) -> bool {
-        let have: Value = serde_yaml_ng::from_str(config).unwrap_or_default();
+        let have: Value = yaml_serde::from_str(config).unwrap_or_default();
         let words = words(flags);
         has_all(&self.config, &have) && self.args.iter().all(|(k, v)| words.contains(&format!("--{k}={v}")))
     }
@@ -336,7 +336,7 @@ impl ClusterSettings {
         let map: BTreeMap<&str, &str> = text.lines().filter_map(|l| l.split_once('=')).collect();
         let document = |key: &str| -> Option<Value> {
             let bytes = STANDARD.decode(map.get(key)?.trim()).ok()?;
-            serde_yaml_ng::from_slice::<Value>(&bytes).ok().filter(Value::is_object)
+            yaml_serde::from_slice::<Value>(&bytes).ok().filter(Value::is_object)
         };
         Self { cluster: document("cluster"), kubelet: document("kubelet"), proxy: document("proxy") }
     }
@@ -348,7 +348,7 @@ impl ClusterSettings {
 }
 
 fn written(value: &impl Serialize) -> Result<String> {
-    serde_yaml_ng::to_string(value).context(|| "failed to write settings as YAML".into())
+    yaml_serde::to_string(value).context(|| "failed to write settings as YAML".into())
 }
 
 /// Whether `have` contains all of `wanted`. Objects are compared key by key, lists as a whole. Empty values may be

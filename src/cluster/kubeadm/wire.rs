@@ -177,7 +177,7 @@ pub(super) struct ClusterConfiguration {
     pub api_server: Component,
     pub controller_manager: Component,
     pub scheduler: Component,
-    #[serde(with = "serde_yaml_ng::with::singleton_map")]
+    #[serde(with = "yaml_serde::with::singleton_map")]
     pub etcd: Etcd,
     pub dns: Dns,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]

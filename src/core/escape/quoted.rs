@@ -83,8 +83,8 @@ mod tests {
         ) {
             for written in [yaml_scalar(&text), yaml_quoted(&text)] {
                 for document in [written.clone(), format!("a: {written}\n"), format!("{{ a: {written}, b: 1 }}\n")] {
-                    let read: serde_yaml_ng::Value =
-                        serde_yaml_ng::from_str(&document).map_err(|e| TestCaseError::fail(format!("{document}: {e}")))?;
+                    let read: yaml_serde::Value =
+                        yaml_serde::from_str(&document).map_err(|e| TestCaseError::fail(format!("{document}: {e}")))?;
                     let value = read.get("a").unwrap_or(&read);
                     prop_assert_eq!(value.as_str(), Some(text.as_str()), "{}", document);
                 }
