@@ -3,6 +3,7 @@
 # runc and their configuration.
 umask 077
 mkdir -p "$1" "$(dirname "$2")" || exit 1
+remove_partial "$2"
 list=$(beside "$2") || exit 1
 runtime=
 [ "$3" != runtime ] || runtime="/usr/local/bin/containerd /usr/local/bin/containerd-shim-runc-v2 /usr/local/bin/ctr /usr/local/sbin/runc /etc/containerd/config.toml /etc/systemd/system/containerd.service"

@@ -41,6 +41,7 @@ put() {
     if [ "$mode" = check ]; then
         [ "$(sha256sum)" = "$(sha256sum 2>/dev/null <"$1")" ] && [ "$(stat -c '%a %u' "$1")" = "$2 0" ] || echo "$1"
     else
+        remove_partial "$1"
         (umask 022 && mkdir -p "${1%/*}") && new=$(beside "$1") && cat >"$new" && chown 0:0 "$new" &&
             chmod "$2" "$new" && sync "$new" && mv -fT "$new" "$1" || exit 1
     fi
