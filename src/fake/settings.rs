@@ -176,6 +176,7 @@ impl World {
                     .files
                     .iter()
                     .filter_map(|(p, f)| Some((p.strip_prefix(&format!("{before}/"))?.to_owned(), f.content.clone())))
+                    .filter(|(file, _)| ["apiserver.", "etcd.", "kube-"].iter().any(|ours| file.starts_with(ours)))
                     .collect();
                 for (file, content) in old {
                     let dir = if file.starts_with("apiserver.") { PKI } else { "/etc/kubernetes/manifests" };

@@ -84,7 +84,6 @@ scripts! {
         "action/upgrade/kubeadm_upgrade.sh";
     KubeletRestart "kubelet-restart": "action/settings/kubelet_up.sh", "action/settings/kubelet_restart.sh";
     KubeletSettings "kubelet-settings":
-        "host/remove.sh",
         "action/settings/kubelet_up.sh",
         "action/settings/keep_serving.sh",
         "action/execute/kubeadm_flushed.sh",

@@ -9,7 +9,8 @@ use crate::action::{RuntimeSettings, files};
 use crate::core::StepNote;
 use crate::core::error::{Error, Kind, Result};
 use crate::core::node_paths::{RUNTIME_BEFORE, SETTINGS_STAGE};
-use crate::host::Script;
+use crate::host::{Answer, Probe, Script};
+use crate::inventory::CniPlugin;
 
 /// The time to restart containerd once on a slow disk.
 const TIMEOUT: Duration = Duration::from_secs(400);
@@ -24,7 +25,14 @@ pub(crate) async fn settings(
 ) -> Result<()> {
     let RuntimeSettings { node, through, config, unit, timeout_s } = action;
     availability::others_are_healthy(ctx, host).await?;
-    let served = ready(ctx, through, node).await?;
+    let mut served = ready(ctx, through, node).await?;
+    // After an interrupted change, the new settings may be the reason why the node is not Ready. Without a CNI plugin of
+    // `provision` nodes may not be Ready yet.
+    if ctx.inventory.cni.plugin != CniPlugin::None
+        && ctx.probe(host, Probe::File(RUNTIME_BEFORE.into())).await? != Answer::Absent
+    {
+        served.insert("node".into(), true);
+    }
     let [new_config, new_unit] = ["containerd.toml", "containerd.service"].map(|f| format!("{SETTINGS_STAGE}/{f}"));
     files::execute::write(ctx, host, &new_config, config, 0o600).await?;
     files::execute::write(ctx, host, &new_unit, unit, 0o600).await?;

@@ -10,7 +10,8 @@ systemctl stop kubelet || exit 1
 for f in apiserver.key apiserver.crt; do
     if [ -e "$1/$f" ]; then put "$1/$f" "$pki/$f" || exit 1; fi
 done
-for f in "$1"/*.yaml; do
+# The directory may have the config.yaml of the kubelet too.
+for f in "$1/etcd.yaml" "$1"/kube-*.yaml; do
     [ -e "$f" ] || continue
     name=${f##*/}
     put "$f" "$manifests/$name" && end "${name%.yaml}" 30 || exit 1

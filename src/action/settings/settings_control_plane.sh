@@ -33,8 +33,10 @@ for c in $components; do
     etcd) kubeadm init phase etcd local --config "$config" ;;
     *) kubeadm init phase control-plane "${c#kube-}" --config "$config" ;;
     esac || exit 1
-    # The same manifest, but another certificate.
-    [ "$sum" != "$(sha256sum <"$manifests/$c.yaml")" ] || [ "$c$certificate" = kube-apiserveryes ] || continue
+    # An interrupted run may have written the manifest, while the previous container still runs and is healthy. The API
+    # server may have the same manifest, but another certificate.
+    now=$(sha256sum <"$manifests/$c.yaml")
+    [ "$now" != "$sum" ] || [ "$now" != "$(sha256sum <"$kept/before/$c.yaml")" ] || [ "$c$certificate" = kube-apiserveryes ] || continue
     changed="$changed $c"
 done
 own=$(sed -n 's/^ *- --advertise-address=//p' "$manifests/kube-apiserver.yaml")

@@ -18,7 +18,7 @@ static=$(grep -ilE '(cpu|memory)-?manager-?policy(=|: )static' \
     "$k/config.yaml" "$k/kubeadm-flags.env" "$kept/before/config.yaml" "$kept/before/kubeadm-flags.env")
 forget() { [ -z "$static" ] || { systemctl stop kubelet && rm -f "$k/cpu_manager_state" "$k/memory_manager_state"; }; }
 if forget && up; then
-    remove_tree "$kept/before/config.yaml" "$kept/before/kubeadm-flags.env"
+    rm -f "$kept/before/config.yaml" "$kept/before/kubeadm-flags.env"
     [ -n "$4" ] || grep -q '^serverTLSBootstrap: true' "$k/config.yaml" || rm -f "$k"/pki/kubelet-server-current.pem
     exit 0
 fi
