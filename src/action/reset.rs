@@ -79,11 +79,13 @@ impl Spec for ResetHost {
         let state = node_state(first);
         let Some(other) = answers.get(1).and_then(other_runtimes) else { return false };
         // Some of the paths belong to the other runtime. If provision never changed the host, all of them do.
+        let Some((files, dirs)) = answers[2..].split_at_checked(self.files.len()) else { return false };
         let removed = if other.names.is_empty() {
-            let Some((files, dirs)) = answers[2..].split_at_checked(self.files.len()) else { return false };
             files.iter().all(|a| *a == Answer::Absent) && dirs.chunks(2).all(is_cleared)
         } else {
+            // The directory of the claim is emptied last, and the claim is not its last entry.
             state.claim.is_none()
+                && self.dirs.iter().zip(dirs.chunks(2)).all(|(dir, found)| dir != "/etc/provision" || is_cleared(found))
                 && !(state.bootstrap_conf || state.admin_conf || state.etcd_data)
                 && state.ca.is_empty()
         };

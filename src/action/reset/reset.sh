@@ -48,7 +48,9 @@ if [ -n "$aside" ]; then
     if [ -e /etc/kubernetes/pki ]; then keep /etc/kubernetes/pki "$aside/pki" || exit 1; fi
 fi
 rm -f /etc/kubernetes/*.conf
-clear_dirs "$@" || exit 1
+# The certificate of the CA is removed last: after an interruption, it shows the next run that something is left.
+all_but_ca() { for entry; do [ "$entry" = /etc/kubernetes/pki/ca.crt ] || remove_tree "$entry" || return 1; done; }
+with_content all_but_ca "$@" || exit 1
 rm -f /etc/provision/joined
 ip link del cni0 2>/dev/null
-exit 0
+clear_dirs "$@"

@@ -11,12 +11,15 @@ edit_shared() (
 )
 # Enables the lines of /etc/fstab that provision disabled, unless another line has the same device by now.
 restore_fstab() {
+    # After an interruption, this file shows that swap may still be off.
+    swap_due=/run/provision/swapon
     if grep -qs '^# provision: ' /etc/fstab; then
+        mkdir -p "${swap_due%/*}" && touch "$swap_due" || return 1
         edit_shared /etc/fstab 'NR == FNR { listed[$1]; next }
             /^# provision: .*[ \t]swap[ \t]/ { if ($3 in listed) next; $0 = substr($0, 14) } { print }' || return 1
-        swapon -a 2>/dev/null
     fi
-    rm -f /etc/fstab.provision-before
+    [ ! -e "$swap_due" ] || swapon -a 2>/dev/null
+    rm -f "$swap_due" /etc/fstab.provision-before
 }
 # remove_blocks FILE: removes the blocks of provision. A block without its end loses only its first marker, because the
 # lines after it may belong to others.

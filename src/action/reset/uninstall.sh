@@ -34,13 +34,14 @@ find /etc /usr/local /opt/cni /opt/containerd -xdev -type f -name '.*.provision-
 for f in /etc/containerd/certs.d/*/hosts.toml; do
     head -n 1 "$f" 2>/dev/null | grep -q '^# Written by provision' && rm -f -- "$f" && rmdir "${f%/*}" 2>/dev/null
 done
+if systemctl -q is-active fapolicyd; then timeout 30 fapolicyd-cli --update >/dev/null 2>&1; fi
+systemctl daemon-reload
+systemctl reset-failed >/dev/null 2>&1
+# This is the last change that matters: with empty directories, the next run takes the host as reset.
 clear_dirs $3 || exit 1
 # Directories that other software may use are removed only when they are empty.
 for d in /etc/systemd/system/kubelet.service.d /etc/systemd/networkd.conf.d /etc/kubernetes/manifests /etc/kubernetes /etc/cni/net.d /etc/cni /opt/cni/bin /opt/cni \
     /etc/containerd/certs.d /etc/containerd /etc/modules-load.d /etc/provision /opt/containerd/bin /opt/containerd/lib \
     /opt/containerd /usr/libexec/kubernetes/kubelet-plugins/volume/exec /usr/libexec/kubernetes/kubelet-plugins/volume \
     /usr/libexec/kubernetes/kubelet-plugins /usr/libexec/kubernetes /lib/modules /run/netns /run/nri; do rmdir "$d" 2>/dev/null; done
-if systemctl -q is-active fapolicyd; then timeout 30 fapolicyd-cli --update >/dev/null 2>&1; fi
-systemctl daemon-reload
-systemctl reset-failed >/dev/null 2>&1
 exit 0
