@@ -16,7 +16,7 @@ release:
 vm *ARGS:
     tests/lab/vm.sh {{ARGS}}
 
-# What needs no root
+# Lints, and the tests outside the lab
 quick:
     cargo fmt --check
     cargo clippy --all-targets -- -D warnings
@@ -27,7 +27,7 @@ quick:
 faults:
     rm -rf target/faults
     cargo test --lib lease
-    CARGO_PROFILE_DEV_OPT_LEVEL=2 cargo test --test suite -- convergence:: backup::restore:: ssh::
+    CARGO_PROFILE_DEV_OPT_LEVEL=2 cargo test --test suite -- convergence:: backup::restore:: ssh:: node_scripts::kills::
     tests/faults/table.sh
 
 # The lab against a baseline script with kubeadm, the bundle against other tools, planning of 5,000 nodes

@@ -4,6 +4,7 @@ mod containerd;
 mod encryption;
 mod endpoint;
 mod etcd_drill;
+mod kills;
 mod other_runtime;
 mod portable;
 mod power_loss;

@@ -1,0 +1,20 @@
+#!/bin/sh
+# A control plane is healthy while its pods run without the word "broken". A node is Ready while its kubelet and its
+# containerd run without the word "unready".
+ready() {
+    set -- /run/node/active/kubelet /run/node/active/containerd
+    if [ -e "$1" ] && [ -e "$2" ] && ! grep -q unready "$@"; then echo True; else echo False; fi
+}
+case $* in
+*/readyz)
+    for pod in /run/node/pods/*; do [ -s "$pod" ] || exit 1; done
+    ! grep -q broken /run/node/pods/*
+    ;;
+*' get lease '*) echo 2999-01-01T00:00:00Z ;;
+*' get node '*Ready*) echo "node $(ready)" ;;
+*' get nodes -o json')
+    version=$(/usr/local/bin/kubelet)
+    printf '{"items":[{"metadata":{"name":"cp1"},"spec":{},"status":{"conditions":[{"type":"Ready","status":"%s"}],' "$(ready)"
+    printf '"nodeInfo":{"kubeletVersion":"%s"}}}]}\n' "${version#* }"
+    ;;
+esac
