@@ -5,7 +5,7 @@
 # link of each down for three seconds. After each, and without an apply, `status` must be healthy, and a pod on every
 # node must reach the other pods, a Service, DNS and the server --outside. At the end, `plan` must have no changes.
 #
-# Use it on test hosts only. It needs python3, a login with `ssh` that asks nothing, and sudo without a password.
+# Use it on test hosts only. It needs Python 3.11, a login with `ssh` that asks nothing, and sudo without a password.
 # PROVISION_BIN is the binary, and PROVISION_WAIT_S the limit of each wait (600).
 set -euo pipefail
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -35,6 +35,11 @@ print(inventory["cluster"]["name"])
 for node in inventory["nodes"]:
     print(node["name"], node["role"], node["address"], node["user"], node["ssh_address"], node["port"])
 ') || fail "failed to read $inventory: run \`provision validate\`"
+skips_dns=$(python3 -c '
+import sys, tomllib
+skipped = tomllib.load(sys.stdin.buffer).get("kubeadm", {}).get("skip_phases", [])
+print("addon" in skipped or "addon/coredns" in skipped)
+' <"$inventory") || fail "failed to read kubeadm.skip_phases of $inventory: this needs Python 3.11 or later"
 cluster=${listed%%$'\n'*}
 [ "$confirm" = "$cluster" ] || { echo "this reboots every host of $cluster: add --confirm $cluster" >&2; exit 5; }
 declare -A addresses logins ports
@@ -98,7 +103,7 @@ END
 pods_connect() {
     local servers=("${outside[@]}")
     # A cluster may be installed without CoreDNS.
-    if grep -q '"addon/coredns"' <(sed 's/#.*//' "$inventory"); then
+    if [ "$skips_dns" = True ]; then
         echo "   the inventory skips CoreDNS, so no name is resolved"
     else
         servers+=("provision-verify.$namespace.svc:8080")
