@@ -282,7 +282,7 @@ fn hostile_shell_words_are_passed_as_single_arguments_and_not_executed() {
     assert_eq!(script, format!("set -- 'x\ntouch /tmp/owned\n'\n{}", Query::Namespace.text()));
 }
 
-/// Checks the unit with systemd's own parser, where it is installed.
+/// Checks the unit with systemd's own parser.
 #[test]
 fn systemd_accepts_units_with_hostile_words() {
     let dir = std::env::temp_dir().join(format!("provision-quoting-{}", std::process::id()));
@@ -292,13 +292,13 @@ fn systemd_accepts_units_with_hostile_words() {
     {
         inv.etcd.extra_args.insert(format!("z{n}"), (*value).to_owned());
     }
-    // etcd is not installed on this machine.
+    // The program of a unit must exist.
     let text = template::etcd_unit(&inv, &inv.etcd_nodes()[0]).unwrap().replace("/usr/local/bin/etcd", "/bin/true");
     let path = dir.join("provision-etcd.service");
     std::fs::write(&path, text).unwrap();
     let output = Command::new("systemd-analyze").args(["verify", "--man=no"]).arg(&path).output();
     std::fs::remove_dir_all(&dir).unwrap();
-    let Ok(output) = output else { return eprintln!("skipped: there is no systemd-analyze") };
+    let output = output.expect("this test needs Debian's package systemd");
     let said = String::from_utf8_lossy(&output.stderr);
     let ours: Vec<&str> = said.lines().filter(|l| l.contains("provision-etcd.service:")).collect();
     assert_eq!(ours, Vec::<&str>::new());

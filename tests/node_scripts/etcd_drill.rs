@@ -1,4 +1,4 @@
-//! The drill of a backup: with fake programs, and with the real etcd where it is installed.
+//! The drill of a backup: with fake programs, and with the real etcd.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::os::unix::process::CommandExt as _;
@@ -202,10 +202,7 @@ fn real_snapshot(programs: &Path, host: &Host) {
 
 #[test]
 fn drill_with_real_etcd_accepts_a_complete_snapshot_and_refuses_a_damaged_one() {
-    let Some(programs) = real_programs() else {
-        eprintln!("not run: this test needs Debian's packages etcd-server and etcd-client");
-        return;
-    };
+    let programs = real_programs().expect("this test needs Debian's packages etcd-server and etcd-client");
     let host = Host::with(Some(programs.clone()));
     real_snapshot(&programs, &host);
     assert_eq!(host.drill("snapshot.db"), (true, "revision=22\nkeys=21\n".to_owned()));

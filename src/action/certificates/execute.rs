@@ -66,11 +66,9 @@ mod tests {
             let out = Command::new(&command.argv[0]).args(&command.argv[1..]).args(place_words(&all)).output()?;
             Ok(String::from_utf8_lossy(&out.stdout).into_owned() + &String::from_utf8_lossy(&out.stderr))
         };
-        // The script also compares the owner of the files, so this test needs root.
+        // The script also compares the owner of the files.
         let whoami = String::from_utf8_lossy(&Command::new("id").arg("-u").output()?.stdout).trim().to_owned();
-        if whoami != "0" {
-            return Ok(());
-        }
+        assert_eq!(whoami, "0", "this test needs root");
         assert_eq!(run("check")?.lines().count(), 7);
         assert_eq!((run("place")?.as_str(), run("check")?.as_str()), ("", ""));
         let text = std::fs::read_to_string(at("out/a.conf"))?;

@@ -44,8 +44,13 @@ mod tests {
             std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755)).unwrap_or_else(|e| panic!("{e}"));
         }
         let script = concat!(include_str!("etcd_util.sh"), "util snapshot status f\n");
-        let path = format!("{}:/usr/bin:/bin", dir.path().display());
-        let out = Command::new("sh").args(["-c", script]).env("PATH", path).output().unwrap_or_else(|e| panic!("{e}"));
+        // The script must not find the etcdctl of this machine.
+        std::os::unix::fs::symlink("/bin/sed", dir.path().join("sed")).unwrap_or_else(|e| panic!("{e}"));
+        let out = Command::new("/bin/sh")
+            .args(["-c", script])
+            .env("PATH", dir.path())
+            .output()
+            .unwrap_or_else(|e| panic!("{e}"));
         let said = String::from_utf8_lossy(&out.stdout) + String::from_utf8_lossy(&out.stderr);
         (out.status.code(), said.into_owned())
     }
