@@ -85,6 +85,11 @@ fn control_characters_in_answers_of_a_worker_are_escaped_in_all_output() {
     put("shell", SHELL);
     let facts = ["hostname", "machine", "os_id", "systemd", "missing_commands", "addresses", "running"];
     let facts: String = facts.iter().map(|key| format!("{key}=x{STEERS}\n")).collect();
+    let empty = "kernel os_version boot_id machine_id product_uuid macs interfaces memory_mib disk_free_mib read_only cpus \
+                 cgroup swap ports missing_for_kubeadm missing_files kernel_config kernel_options controllers etcd_dir \
+                 manifests mark";
+    let facts = facts + &empty.split(' ').map(|key| format!("{key}=\n")).collect::<String>();
+    let facts = facts + "bridge_nf=no\nbootstrap_conf=no\nadmin_conf=no\netcd_data=no\njoined=no\n";
     put("other", &format!("{facts}claim=lab\nkubelet_conf=yes\nnow_ms={}\n", i64::MIN));
     put("certs", &format!("pem /x{STEERS}\nno certificate\n"));
     // The control plane returns the node object that the worker's kubelet wrote. JSON escapes the characters.
@@ -353,7 +358,8 @@ async fn node_objects_reported_by_a_worker_are_ignored() {
     let node = |name: &str| json!({ "metadata": { "name": name, "labels": labels }, "spec": { "taints": taints } });
     let items = ["cp1", "w1", "w2"].map(node);
     lies(&mut hosts, 0, json!({ "items": items }).to_string(), "");
-    let found = gather(&inv, &hosts, 5).await.unwrap();
+    let (found, errors) = provision::cluster::facts::gather_some(&inv, &hosts, 5).await;
+    assert!(errors.len() == 1 && !found.hosts.contains_key("w1"), "{errors:?}");
     assert_eq!((found.api_host.as_deref(), &found.nodes, &found.etcd), (Some("cp1"), &honest.nodes, &honest.etcd));
     // Nothing is planned while the answer of a host is invalid, and the error names no other host.
     let error = plan(&inv, &bundle, &hosts).await.unwrap_err().to_string();

@@ -35,7 +35,7 @@ impl Spec for ApplyManifest {
         vec![manifest_probe(&self.digest, self.server_side)]
     }
     fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
-        matches!(first, Answer::Shell { code: 0, .. })
+        first.output().is_ok()
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
         execute::manifest(ctx, host, self).await
@@ -104,7 +104,7 @@ impl Spec for UninstallRelease {
         vec![self.release.probe(false)]
     }
     fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
-        matches!(first, Answer::Shell { code: 0, stdout, .. } if stdout.trim() == "absent")
+        first.output().is_ok_and(|said| said.trim() == "absent")
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
         execute::uninstall(ctx, host, self).await

@@ -42,7 +42,7 @@ impl Spec for CreateKeys {
         vec![node_keys_probe()]
     }
     fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
-        let found = node_keys(first);
+        let Ok(found) = node_keys(first) else { return false };
         let is_current = |r: &Request| found.requests.get(&r.name).is_some_and(|csr| checked_csr(r, csr).is_ok());
         self.missing(&found) == 0 && self.requests.iter().all(is_current)
     }
@@ -99,7 +99,7 @@ impl Spec for ShareServiceAccounts {
         vec![node_keys_probe()]
     }
     fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
-        node_keys(first).has_service_accounts()
+        node_keys(first).is_ok_and(|found| found.has_service_accounts())
     }
     fn reads_one_host(&self) -> bool {
         true
@@ -133,11 +133,11 @@ mod tests {
         assert!(action.satisfied(std::slice::from_ref(&answer)));
         assert!(!action.satisfied(&[Answer::Absent]));
         action.service_accounts = true;
-        assert_eq!(action.missing(&node_keys(&answer)), 1);
+        assert_eq!(action.missing(&node_keys(&answer)?), 1);
         assert!(!action.satisfied(std::slice::from_ref(&answer)));
         action.service_accounts = false;
         action.requests[0].sans.push("another.example.internal".into());
-        assert_eq!(action.missing(&node_keys(&answer)), 0);
+        assert_eq!(action.missing(&node_keys(&answer)?), 0);
         assert!(!action.satisfied(&[answer]));
         Ok(())
     }

@@ -40,7 +40,7 @@ impl Spec for WaitControlPlane {
         vec![control_plane_probe(&self.address)]
     }
     fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
-        control_plane_health(first).is_some_and(|h| h.len() == 3 && h.iter().all(|(_, v)| v == "ok"))
+        control_plane_health(first).is_ok_and(|h| h.iter().all(|(_, v)| v == "ok"))
     }
     async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
         let what = format!("the control plane on {} is not healthy", self.node);

@@ -72,7 +72,7 @@ impl Spec for Drain {
         vec![pods_probe(&self.node)]
     }
     fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
-        movable_pods(first).is_some_and(|pods| pods.is_empty())
+        movable_pods(first).is_ok_and(|pods| pods.is_empty())
     }
     fn through(&self) -> Option<&str> {
         Some(&self.through)

@@ -7,11 +7,12 @@ use serde::{Deserialize, Serialize};
 
 use super::execute::{Context, cluster};
 use super::{Notes, Spec, upgrade};
-use crate::cluster::kubeadm::{Member, Members, etcd_health, etcd_members};
+use crate::cluster::kubeadm::{Member, Members, etcd_members};
 use crate::cluster::state::cluster::etcd_probe;
 use crate::cluster::state::etcd::{
     etcd_client_probe, etcd_host_probe, etcd_identity_probe, is_client_whole, is_entered, is_member_whole,
 };
+use crate::cluster::state::health_of_etcd;
 use crate::cluster::state::upgrade::snapshot_probe;
 use crate::core::Digest;
 use crate::core::error::Result;
@@ -133,7 +134,7 @@ impl Spec for WaitEtcdMembers {
         etcd_is_whole(first, &self.members)
     }
     fn last_seen(&self, answers: &[Answer]) -> Option<String> {
-        let Some(Answer::Shell { stdout, .. }) = answers.first() else { return None };
+        let stdout = answers.first()?.transcript().0;
         let line = |member: &Member| {
             let state = match (member.name.is_empty(), member.voter, member.healthy) {
                 (true, ..) => "has not started",
@@ -152,14 +153,10 @@ impl Spec for WaitEtcdMembers {
 }
 
 fn etcd_is_whole(answer: &Answer, wanted: &[String]) -> bool {
-    let Answer::Shell { code: 0, stdout, .. } = answer else {
+    let Some(members) = answer.output().ok().and_then(|out| etcd_members(out.trim_start().lines().next()?).ok()) else {
         return false;
     };
-    let mut lines = stdout.lines().filter(|l| !l.trim().is_empty());
-    let Some(members) = lines.next().and_then(|l| etcd_members(l).ok()) else {
-        return false;
-    };
-    let healthy = lines.next().is_some_and(|l| etcd_health(l).is_ok_and(|h| h.iter().all(|e| e.healthy)));
+    let healthy = health_of_etcd(answer).is_ok_and(|all| all.iter().all(|e| e.healthy));
     let mut names: Vec<&str> = members.iter().map(|m| m.name.as_str()).collect();
     let mut wanted: Vec<&str> = wanted.iter().map(String::as_str).collect();
     names.sort_unstable();
@@ -184,7 +181,7 @@ impl Spec for EtcdSnapshot {
         vec![snapshot_probe(&self.path)]
     }
     fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
-        matches!(first, Answer::Shell { code: 0, .. })
+        first.output().is_ok()
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
         upgrade::execute::snapshot(ctx, host, &self.path).await

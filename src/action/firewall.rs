@@ -58,12 +58,13 @@ impl Spec for LoadFirewall {
         let [_, unit, table] = answers else { return false };
         text(first).as_ref() == Some(&self.rules)
             && is_as_wanted(unit, true, Some(true), &[])
-            && loaded(table) == Some(true)
+            && matches!(loaded(table), Ok(Some(true)))
     }
     fn difference(&self, answers: &[Answer]) -> Option<String> {
         let [first, _, table] = answers else { return None };
         let kept = text(first).as_ref() == Some(&self.rules);
-        (kept && loaded(table) != Some(true)).then(|| "the rules of the host's file are not loaded".to_owned())
+        (kept && !matches!(loaded(table), Ok(Some(true))))
+            .then(|| "the rules of the host's file are not loaded".to_owned())
     }
     fn reads_one_host(&self) -> bool {
         true
@@ -87,7 +88,7 @@ impl Spec for RemoveFirewall {
         vec![Probe::File(FIREWALL_UNIT_FILE.into()), Probe::File(FIREWALL_RULES.into()), loaded_probe("")]
     }
     fn is_done(&self, _: &Answer, answers: &[Answer]) -> bool {
-        matches!(answers, [Answer::Absent, Answer::Absent, table @ Answer::Shell { code: 0, .. }] if loaded(table).is_none())
+        matches!(answers, [Answer::Absent, Answer::Absent, table] if matches!(loaded(table), Ok(None)))
     }
     fn reads_one_host(&self) -> bool {
         true
@@ -127,10 +128,10 @@ impl Spec for OpenFirewall {
         vec![Query::SiteFirewall.probe(&self.arguments())]
     }
     fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
-        matches!(first, Answer::Shell { code: 0, stdout, .. } if stdout == "end\n")
+        first.output().is_ok_and(|differences| differences == "end\n")
     }
     fn difference(&self, answers: &[Answer]) -> Option<String> {
-        let Some(Answer::Shell { code: 0, stdout, .. }) = answers.first() else { return None };
+        let stdout = answers.first()?.output().ok()?;
         let lines: BTreeSet<&str> = stdout.lines().collect();
         let missing: Vec<&String> =
             self.rules.iter().filter(|r| lines.contains(format!("missing {r}").as_str())).collect();

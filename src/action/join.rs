@@ -38,7 +38,7 @@ impl Spec for KubeadmInit {
         vec![node_state_probe(&self.node)]
     }
     fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
-        membership(&node_state(first), &self.cluster, true, self.stacked) == Membership::Member
+        node_state(first).is_ok_and(|state| membership(&state, &self.cluster, true, self.stacked) == Membership::Member)
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
         execute::init(ctx, host, self).await
@@ -76,7 +76,9 @@ impl Spec for KubeadmJoin {
         vec![node_state_probe(&self.node)]
     }
     fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
-        membership(&node_state(first), &self.cluster, self.control_plane, self.stacked) == Membership::Member
+        node_state(first).is_ok_and(|state| {
+            membership(&state, &self.cluster, self.control_plane, self.stacked) == Membership::Member
+        })
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
         execute::join(ctx, host, self).await

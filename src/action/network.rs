@@ -42,7 +42,7 @@ impl Spec for TestPodNetwork {
         vec![Query::Namespace.probe(&[VERIFY_NAMESPACE])]
     }
     fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
-        matches!(first, Answer::Shell { code: 0, stdout, .. } if stdout.trim().is_empty())
+        first.output().is_ok_and(|namespace| namespace.trim().is_empty())
     }
     // Nothing on the hosts shows that a test succeeded.
     fn is_confirmed(&self) -> bool {

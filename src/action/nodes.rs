@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 
 use super::execute::{Context, cluster};
 use super::{Notes, Spec};
-use crate::cluster::kubeadm;
 use crate::cluster::kubeadm::NodeObject;
 use crate::cluster::state::cluster::nodes_probe;
+use crate::cluster::state::node_object;
 use crate::core::error::Result;
 use crate::host::{Answer, Probe};
 
@@ -94,14 +94,6 @@ impl Spec for WaitNodeReady {
         let what = format!("node {} is not Ready", self.node);
         let through = self.through.as_deref().unwrap_or(host);
         cluster::wait(ctx, through, self, &what, self.timeout_s, notes).await
-    }
-}
-
-/// The node object of this name in the answer to a probe for nodes.
-pub(crate) fn node_object(answer: &Answer, node: &str) -> Option<NodeObject> {
-    match answer {
-        Answer::Shell { code: 0, stdout, .. } => kubeadm::nodes(stdout).ok()?.into_iter().find(|n| n.name == node),
-        _ => None,
     }
 }
 

@@ -67,7 +67,7 @@ impl Spec for InstallPackages {
 
 /// Whether all of `names` are installed, and no installed package is older than in `set`.
 pub(crate) fn packages_are_there(answer: &Answer, manager: PackageKind, names: &[String], set: &[LocalFile]) -> bool {
-    let Answer::Shell { code: 0, stdout, .. } = answer else {
+    let Ok(stdout) = answer.output() else {
         return false;
     };
     let mut installed: BTreeMap<&str, &str> = BTreeMap::new();

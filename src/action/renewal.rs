@@ -49,7 +49,7 @@ impl Spec for RenewCertificates {
         vec![certs_probe(&[])]
     }
     fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
-        let Answer::Shell { code: 0, stdout, .. } = first else { return false };
+        let Ok(stdout) = first.output() else { return false };
         !self.expire.is_empty() && certificates(stdout).is_ok_and(|now| self.not_renewed(&now).is_empty())
     }
     // The change itself checks every certificate, and names those that are not new.
@@ -124,7 +124,7 @@ impl Spec for WaitEtcdLeader {
         vec![etcd_quorum_probe()]
     }
     fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
-        matches!(first, Answer::Shell { code: 0, stdout, .. } if member_state(stdout) == MemberState::Led)
+        first.output().is_ok_and(|said| member_state(said) == MemberState::Led)
     }
     async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
         execute::leader(ctx, host, self, notes).await

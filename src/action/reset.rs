@@ -9,7 +9,7 @@ use super::execute::Context;
 use super::{Notes, Spec};
 use crate::cluster::state::node_state::{is_complete, node_state, node_state_probe};
 use crate::cluster::state::runtimes::{other_runtimes, runtimes_probe};
-use crate::core::error::Result;
+use crate::core::error::{Error, Result};
 use crate::host::{Answer, FileKind, Probe};
 
 /// Clear the state that a failed init or join left, so that kubeadm can run again. Never planned for a complete
@@ -32,7 +32,7 @@ impl Spec for ResetPartial {
         vec![node_state_probe(&self.node)]
     }
     fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
-        let state = node_state(first);
+        let Ok(state) = node_state(first) else { return false };
         // A join of a killed run may have ended, or the API may answer again, since the facts were gathered.
         if is_complete(&state, self.control_plane) {
             return true;
@@ -46,6 +46,16 @@ impl Spec for ResetPartial {
             && state.manifests.is_empty()
     }
     async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
+        // The step also runs when its probe failed. The host may have completed its join since the plan.
+        let state = node_state(&ctx.probe(host, node_state_probe(&self.node)).await?).map_err(|e| {
+            Error::failed("failed to read the state of the join; nothing was removed")
+                .on(host)
+                .source(e)
+                .hint("run apply again when `systemctl status` answers on the host")
+        })?;
+        if is_complete(&state, self.control_plane) {
+            return Ok(());
+        }
         execute::partial(ctx, host, &self.node, self.control_plane, notes).await
     }
 }
@@ -76,7 +86,7 @@ impl Spec for ResetHost {
         [node_state_probe(&self.node), runtimes_probe()].into_iter().chain(files).chain(dirs).collect()
     }
     fn is_done(&self, first: &Answer, answers: &[Answer]) -> bool {
-        let state = node_state(first);
+        let Ok(state) = node_state(first) else { return false };
         let Some(other) = answers.get(1).and_then(other_runtimes) else { return false };
         // Some of the paths belong to the other runtime. If provision never changed the host, all of them do.
         let Some((files, dirs)) = answers[2..].split_at_checked(self.files.len()) else { return false };

@@ -31,11 +31,10 @@ impl Spec for SetSelinux {
         vec![Query::Selinux.probe(&[self.mode.as_str()])]
     }
     fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
-        matches!(first, Answer::Shell { code: 0, stdout, .. } if stdout.is_empty())
+        first.output().is_ok_and(str::is_empty)
     }
     fn difference(&self, answers: &[Answer]) -> Option<String> {
-        let Some(Answer::Shell { stdout, .. }) = answers.first() else { return None };
-        stdout.lines().next().map(|line| line.chars().take(80).collect())
+        answers.first()?.transcript().0.lines().next().map(|line| line.chars().take(80).collect())
     }
     fn reads_one_host(&self) -> bool {
         true

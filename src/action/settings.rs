@@ -15,7 +15,7 @@ use crate::cluster::kubeadm::{ClusterSettings, StaticPods, has_all};
 use crate::cluster::state::file::{is_file, text};
 use crate::cluster::state::unit::is_as_wanted;
 use crate::core::Digest;
-use crate::core::error::Result;
+use crate::core::error::{Error, Result};
 use crate::core::node_paths::{
     CONTAINERD_CONFIG, CONTAINERD_PROGRAM, CONTAINERD_UNIT, CONTROL_PLANE_KEPT, KUBELET_KEPT, PROXY_KEPT,
     RUNTIME_BEFORE,
@@ -248,10 +248,7 @@ impl Spec for ProxySettings {
 }
 
 fn cluster(answer: &Answer) -> Option<ClusterSettings> {
-    match answer {
-        Answer::Shell { code: 0, stdout, .. } => Some(ClusterSettings::read(stdout)),
-        _ => None,
-    }
+    answer.output().ok().map(ClusterSettings::read)
 }
 
 /// Whether the configuration of kube-proxy has all settings of `wanted`.
@@ -280,13 +277,16 @@ pub(crate) fn ready_pods_probe(node: &str) -> Probe {
 
 /// Reads the answer to [`ready_pods_probe`]. Static pods are not included: the API reports their readiness up to a
 /// minute late, and no Service depends on it.
-pub(crate) fn ready_pods(answer: &Answer) -> BTreeMap<String, bool> {
-    let Answer::Shell { stdout, .. } = answer else { return BTreeMap::new() };
+pub(crate) fn ready_pods(answer: &Answer) -> Result<BTreeMap<String, bool>> {
+    let stdout = answer.output()?;
+    if !stdout.starts_with("node ") {
+        return Err(Error::failed("the answer lacks the state of the node"));
+    }
     let line = |line: &str| match *line.split_whitespace().collect::<Vec<_>>() {
         [name, ready] => Some((name.to_owned(), ready == "True")),
         _ => None,
     };
-    stdout.lines().filter_map(line).collect()
+    Ok(stdout.lines().filter_map(line).collect())
 }
 
 #[cfg(test)]
@@ -297,7 +297,8 @@ mod tests {
     fn static_pods_are_not_waited_for() {
         let stdout =
             "node True\nkube-system/etcd-cp1 False aac2676f\nkube-system/kube-proxy-kd8qn True \ndefault/web False \n";
-        let found = ready_pods(&Answer::Shell { code: 0, stdout: stdout.into(), stderr: String::new() });
+        let found =
+            ready_pods(&Answer::Shell { code: 0, stdout: stdout.into(), stderr: String::new() }).unwrap_or_default();
         let found: Vec<_> = found.iter().map(|(name, ready)| (name.as_str(), *ready)).collect();
         assert_eq!(found, [("default/web", false), ("kube-system/kube-proxy-kd8qn", true), ("node", true)]);
     }

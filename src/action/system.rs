@@ -28,7 +28,7 @@ impl Spec for LoadModule {
         vec![module_probe(&self.module)]
     }
     fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
-        module_state(first) == ModuleState::Present
+        matches!(module_state(first), Ok(ModuleState::Present))
     }
     fn reads_one_host(&self) -> bool {
         true

@@ -113,7 +113,7 @@ impl Spec for UpgradeAddons {
         vec![upgrade_probe()]
     }
     fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
-        upgrade_state(first).addons_are(self.proxy_tag.as_deref(), self.coredns_tag.as_deref())
+        upgrade_state(first).is_ok_and(|state| state.addons_are(self.proxy_tag.as_deref(), self.coredns_tag.as_deref()))
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
         execute::addons(ctx, host, self).await

@@ -121,8 +121,7 @@ fn print_result(inv: &Inventory, done: &[Installed], living: bool, global: &Glob
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::state::node_state;
-    use crate::host::Answer;
+    use crate::cluster::state::NodeState;
     use crate::inventory::parse;
 
     #[test]
@@ -130,14 +129,19 @@ mod tests {
         let text = "[cluster]\nname = \"t\"\nversion = \"1.34.2\"\n[endpoint]\nmode = \"first-node\"\n\
                     [[hosts]]\nname = \"cp1\"\naddress = \"10.0.0.1\"\nrole = \"control-plane\"\n";
         let inv = parse(text).unwrap_or_else(|d| panic!("{d:?}")).inventory;
-        let facts = |more: &str| {
-            let stdout = format!("kubelet_conf=yes\nclaim=t\njoined=yes\nnode=unknown\n{more}");
-            let state = node_state(&Answer::Shell { code: 0, stdout, stderr: String::new() });
+        let facts = |renewing: bool| {
+            let state = NodeState {
+                kubelet_conf: true,
+                claim: Some("t".into()),
+                joined: true,
+                renewing,
+                ..NodeState::default()
+            };
             let host = HostFacts { state, ..HostFacts::default() };
             Facts { hosts: [("cp1".to_owned(), host)].into(), ..Facts::default() }
         };
-        assert!(living(&inv, &facts("renewing=yes\n"), &inv.nodes())?);
-        assert!(!living(&inv, &facts(""), &inv.nodes())?, "the API does not answer for another reason");
+        assert!(living(&inv, &facts(true), &inv.nodes())?);
+        assert!(!living(&inv, &facts(false), &inv.nodes())?, "the API does not answer for another reason");
         Ok(())
     }
 }

@@ -181,7 +181,7 @@ fn may_start_over(inv: &Inventory, facts: &Facts) -> Result<()> {
     }
     // These checks fail because the cluster is down. Expired certificates count too: control planes get new ones, and
     // `certs renew` needs a quorum.
-    let aside = ["membership", "ports", "ca", "rotation", "restore", "certificates"];
+    let aside = ["membership", "ports", "ca", "rotation", "restore", "certificates", "probe"];
     let findings: Vec<Finding> =
         preflight(inv, facts).into_iter().filter(|f| !aside.contains(&f.check.as_str())).collect();
     refuse(&findings)

@@ -8,7 +8,7 @@ use chrono::{SecondsFormat, Utc};
 use super::args::Global;
 use super::bundle_inspect::write_whole;
 use super::survey::{connect_some, load};
-use crate::cluster::facts::{Facts, gather, observe};
+use crate::cluster::facts::{Facts, gather_some, observe};
 use crate::cluster::state::{Kubelet, cluster_status_probe, control_plane_probe, serving_probe};
 use crate::core::Event;
 use crate::core::error::{Context as _, Error, Result};
@@ -25,7 +25,8 @@ use crate::status::{LastOperation, Status, StatusInput, backup_probes, html, mem
 pub(super) async fn status(path: &Path, files: &[Option<PathBuf>; 2], global: &Global) -> Result<ExitCode> {
     let inv = load(path)?;
     let (hosts, mut errors) = connect_some(&inv.machines(), global).await;
-    let facts = gather(&inv, &hosts, global.concurrency).await?;
+    let (facts, unread) = gather_some(&inv, &hosts, global.concurrency).await;
+    errors.extend(unread);
     let answers = health(&inv, &hosts, &facts, global.concurrency).await.unwrap_or_else(|e| {
         errors.push(e);
         Observations::new()

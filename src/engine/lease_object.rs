@@ -8,7 +8,7 @@ use chrono::{DateTime, SecondsFormat};
 use serde_json::{Value, json};
 
 use crate::action::execute::kubectl;
-use crate::host::{Answer, Host, Query};
+use crate::host::{Host, Query};
 
 const URL: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/provision";
 /// The annotation with the description of the operation.
@@ -35,14 +35,11 @@ impl LeaseObject {
     /// Reads the object through the first of these control planes that is installed. `None` when the API does not answer.
     pub async fn read(planes: &[Arc<dyn Host>]) -> Option<Self> {
         for host in planes {
-            match host.probe(&[Query::LeaseObject.probe(&[])]).await.ok()?.pop()? {
-                Answer::Shell { code: NO_KUBECONFIG, .. } => {}
-                Answer::Shell { code: 0, stdout, .. } => {
-                    let (now, list) = stdout.split_once('\n')?;
-                    let object = serde_json::from_str::<Value>(list).ok()?["items"][0].clone();
-                    return Some(Self { host: Arc::clone(host), now_s: now.parse().ok()?, object });
-                }
-                _ => return None,
+            let answer = host.probe(&[Query::LeaseObject.probe(&[])]).await.ok()?.pop()?;
+            if !answer.exited_with(NO_KUBECONFIG) {
+                let (now, list) = answer.output().ok()?.split_once('\n')?;
+                let object = serde_json::from_str::<Value>(list).ok()?["items"][0].clone();
+                return Some(Self { host: Arc::clone(host), now_s: now.parse().ok()?, object });
             }
         }
         None

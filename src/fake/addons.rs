@@ -12,6 +12,33 @@ impl World {
         Ok(serde_json::json!([{ "revision": 1, "status": "deployed", "description": mark }]).to_string())
     }
 
+    /// Returns the output of `helm list`, or nothing without helm.
+    pub(super) fn releases_json(&self, name: &str) -> Result<String, String> {
+        if !self.machines.get(name).is_some_and(|m| m.has("/usr/local/bin/helm")) {
+            return Ok(String::new());
+        }
+        let all = self.releases.keys().filter_map(|key| key.split_once('/'));
+        let all: Vec<_> =
+            all.map(|(namespace, name)| serde_json::json!({ "namespace": namespace, "name": name })).collect();
+        self.through_admin(name).map(|()| serde_json::json!(all).to_string())
+    }
+
+    /// Returns the output of the probe `release-objects`. The releases have no objects.
+    pub(super) fn release_objects(&self, name: &str, release: &str, namespace: &str) -> Result<String, String> {
+        self.through_admin(name)?;
+        Ok(if self.releases.contains_key(&format!("{namespace}/{release}")) { "ours\n" } else { "absent\n" }.into())
+    }
+
+    /// Imitates the script that uninstalls a Helm release.
+    pub(super) fn uninstall_release(&mut self, name: &str, args: &[&str]) -> Output {
+        let &[release, namespace, _] = args else { return broken(2, "bad arguments") };
+        match self.through_helm(name).map(|()| self.releases.remove(&format!("{namespace}/{release}"))) {
+            Ok(Some(_)) => done(""),
+            Ok(None) => broken(1, "Error: release: not found"),
+            Err(e) => broken(1, e),
+        }
+    }
+
     /// Succeeds when this manifest of the store is already applied.
     pub(super) fn applied(&self, name: &str, hex: &str) -> Result<String, String> {
         self.through_admin(name)?;

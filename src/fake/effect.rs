@@ -2,6 +2,7 @@
 
 use super::machine::{FakeFile, Machine};
 use super::world::World;
+use crate::cluster::state::ETCD_UNIT;
 use crate::core::Digest;
 use crate::core::node_paths::SELINUX_BEFORE;
 use crate::host::{Command, ExitState, Output, Script};
@@ -12,6 +13,10 @@ pub(super) fn done(text: impl Into<String>) -> Output {
 
 pub(super) fn broken(code: u32, text: impl Into<String>) -> Output {
     Output { exit: ExitState::Code(code), stdout: Vec::new(), stderr: text.into().into_bytes() }
+}
+
+pub(super) fn wrong_arguments(script: Script, args: &[&str]) -> Output {
+    broken(2, format!("the script {} does not take the arguments {args:?}", script.name()))
 }
 
 /// Scripts that write nothing to the disk of their machine.
@@ -41,24 +46,10 @@ impl World {
         }
         let now = self.tick();
         if let Some((script, args)) = command.as_script() {
-            if script == Script::Append {
-                return self.append(name, &args, &command.stdin, now);
+            if script != Script::Append {
+                self.log.push(format!("{name}: {} {}", script.name(), args.join(" ")));
             }
-            self.log.push(format!("{name}: {} {}", script.name(), args.join(" ")));
-            return match script {
-                Script::KubeletRestart
-                | Script::RotationKeep
-                | Script::RotationKubeconfig
-                | Script::RotationKubeletPem
-                | Script::RotationPlaceKey
-                | Script::RotationPublish => self.rotation_script(name, script, &args, &command.stdin, now),
-                Script::Lease => self.lease(name, &args),
-                Script::ReplaceEndpointPod => self.replace_endpoint_pod(name, &args, &command.stdin, now, half),
-                Script::Kubeadm => self.kubeadm(name, &args, &command.stdin, now, half),
-                Script::ApproveCertificates => self.approve_certificates(name, &command.stdin, now),
-                Script::SignCertificates => self.sign_certificates(name, &command.stdin),
-                _ => self.script(name, script, &args, now, half),
-            };
+            return self.script(name, script, &args, &command.stdin, now, half);
         }
         let argv: Vec<&str> = command.argv.iter().map(String::as_str).collect();
         match argv.as_slice() {
@@ -114,13 +105,68 @@ impl World {
         String::from_utf8_lossy(&file.content).trim().parse().ok()
     }
 
-    fn script(&mut self, name: &str, script: Script, args: &[&str], now: u64, half: bool) -> Output {
-        if self.machines.get(name).is_some_and(|m| m.read_only) && !WITHOUT_DISK.contains(&script) {
-            return broken(1, "Read-only file system");
-        }
-        let output = self
-            .cluster_script(name, script, args, now, half)
-            .unwrap_or_else(|| self.machine_script(name, script, args, now));
+    fn script(&mut self, name: &str, script: Script, args: &[&str], stdin: &[u8], now: u64, half: bool) -> Output {
+        use Script as S;
+        let read_only = self.machines.get(name).is_some_and(|m| m.read_only) && !WITHOUT_DISK.contains(&script);
+        let output = match script {
+            S::Append => self.append(name, args, stdin, now),
+            S::KubeletRestart
+            | S::RotationKeep
+            | S::RotationKubeconfig
+            | S::RotationKubeletPem
+            | S::RotationPlaceKey
+            | S::RotationPublish => self.rotation_script(name, script, args, stdin, now),
+            S::Lease => self.lease(name, args),
+            S::ReplaceEndpointPod => self.replace_endpoint_pod(name, args, stdin, now, half),
+            S::Kubeadm => self.kubeadm(name, args, stdin, now, half),
+            S::ApproveCertificates => self.approve_certificates(name, stdin, now),
+            S::SignCertificates => self.sign_certificates(name, stdin),
+            _ if read_only => return broken(1, "Read-only file system"),
+            S::UploadSettings
+            | S::ControlPlaneSettings
+            | S::SettingsBack
+            | S::KubeletSettings
+            | S::ProxySettings
+            | S::RuntimeSettings => self.settings_script(name, script, args, now),
+            S::FirewallTry | S::FirewallConfirm | S::FirewallUndo | S::FirewallRemove => {
+                self.firewall_script(name, script, args, now)
+            }
+            S::Cordon
+            | S::Uncordon
+            | S::KubeadmUpgrade
+            | S::UpgradeAddons
+            | S::SystemPods
+            | S::Gate
+            | S::Snapshot
+            | S::Keep
+            | S::Rollback => self.upgrade_script(name, script, args, now, half),
+            S::Release => self.release(name, args),
+            S::UninstallRelease => self.uninstall_release(name, args),
+            S::Manifest => self.manifest(name, args),
+            S::EtcdMember => self.change_members(args),
+            S::EtcdDrillSpace | S::TrustPrograms => done(""),
+            S::Systemctl if matches!(args, [ETCD_UNIT, _, "run"]) => self.cluster_script(name, script, args, now),
+            S::Clear | S::ApiAnswers | S::TestAccount | S::TestPolicies | S::TestPodNetwork => {
+                self.cluster_script(name, script, args, now)
+            }
+            S::StaticPodRestart | S::StaticPodRecreate | S::ServedCertificates | S::PlaceCertificates => {
+                self.cluster_script(name, script, args, now)
+            }
+            S::ReplaceTokens | S::ClusterInfo | S::StoredResources | S::EncryptedObjects | S::LeaveCordon => {
+                self.cluster_script(name, script, args, now)
+            }
+            S::LeaveUncordon | S::EtcdStage | S::EtcdPlace | S::EtcdSnapshot | S::EtcdDrill => {
+                self.cluster_script(name, script, args, now)
+            }
+            S::Install | S::Unpack | S::Import | S::RemoveTree | S::Uninstall | S::PackagesDeb | S::Sysctl => {
+                self.machine_script(name, script, args, now)
+            }
+            S::SaveRuntime | S::RestoreRuntime | S::SetSelinux | S::Swapoff | S::Systemctl | S::LeftOver => {
+                self.machine_script(name, script, args, now)
+            }
+            S::Why | S::WhyJob => done(self.evidence.get(script.name()).cloned().unwrap_or_default()),
+            S::PackagesRpm | S::SiteFirewall | S::MakeKeys => broken(127, "the machines in memory lack its program"),
+        };
         let trusts = matches!(script, Script::Install | Script::Unpack | Script::Rollback | Script::TrustPrograms);
         if let Some(m) = self.machines.get_mut(name).filter(|_| trusts) {
             m.trust_programs(script == Script::TrustPrograms, now);
@@ -128,9 +174,9 @@ impl World {
         output
     }
 
-    /// A script that concerns more than its own machine. `None` for any other script.
-    fn cluster_script(&mut self, name: &str, script: Script, args: &[&str], now: u64, half: bool) -> Option<Output> {
-        let output = match (script, args) {
+    /// A script that concerns more than its own machine.
+    fn cluster_script(&mut self, name: &str, script: Script, args: &[&str], now: u64) -> Output {
+        match (script, args) {
             (Script::Clear, [dir]) => self.clear(name, dir, now),
             (Script::ApiAnswers | Script::TestAccount | Script::TestPolicies, _) => {
                 if self.api_answers(name) {
@@ -155,53 +201,24 @@ impl World {
             (Script::EtcdStage, [dir, member, _, hex]) => self.stage(name, dir, member, hex, now),
             (Script::EtcdPlace, [dir]) => self.place_etcd(name, dir, now),
             (Script::EtcdSnapshot, [dir]) => self.snapshot(name, dir, now),
-            (Script::EtcdDrillSpace | Script::TrustPrograms, _) => done(""),
             (Script::EtcdDrill, [_, path, hex]) => self.drill(name, path, hex),
-            (Script::EtcdMember, _) => self.change_members(args),
-            (Script::Systemctl, [crate::cluster::state::ETCD_UNIT, _, "run"]) => {
-                let Some(m) = self.machines.get_mut(name) else { return Some(broken(255, "no machine")) };
+            (Script::Systemctl, [ETCD_UNIT, _, "run"]) => {
+                let Some(m) = self.machines.get_mut(name) else { return broken(255, "no machine") };
                 m.reloaded = now;
-                m.units.entry(crate::cluster::state::ETCD_UNIT.into()).or_default().enabled = true;
+                m.units.entry(ETCD_UNIT.into()).or_default().enabled = true;
                 self.start_etcd(name, now)
             }
             (Script::LeaveCordon | Script::LeaveUncordon, [node]) => {
                 self.leaving(name, node, script == Script::LeaveCordon)
             }
-            (
-                Script::UploadSettings
-                | Script::ControlPlaneSettings
-                | Script::SettingsBack
-                | Script::KubeletSettings
-                | Script::ProxySettings
-                | Script::RuntimeSettings,
-                _,
-            ) => self.settings_script(name, script, args, now),
-            (Script::FirewallTry | Script::FirewallConfirm | Script::FirewallUndo | Script::FirewallRemove, _) => {
-                self.firewall_script(name, script, args, now)
-            }
-            (Script::Release, _) => self.release(name, args),
-            (Script::Manifest, _) => self.manifest(name, args),
-            (
-                Script::Cordon
-                | Script::Uncordon
-                | Script::KubeadmUpgrade
-                | Script::UpgradeAddons
-                | Script::SystemPods
-                | Script::Gate
-                | Script::Snapshot
-                | Script::Keep
-                | Script::Rollback,
-                _,
-            ) => self.upgrade_script(name, script, args, now, half),
             (Script::TestPodNetwork, [_, _, count, ..]) => {
                 // `count` has only the nodes that the inventory lists. Others may be down.
                 let ready = self.nodes.keys().filter(|n| self.ready(n)).count();
                 let all_run = self.test_namespace && count.parse().is_ok_and(|count: usize| ready >= count);
                 if all_run { done("") } else { broken(1, "not all test pods run") }
             }
-            _ => return None,
-        };
-        Some(output)
+            (_, args) => wrong_arguments(script, args),
+        }
     }
 
     fn restart_static_pod(&mut self, name: &str, script: Script, args: &[&str], now: u64) -> Output {
@@ -295,8 +312,7 @@ impl World {
                 let status = m.files.remove(&status_file(unit));
                 done(String::from_utf8_lossy(&status.map(|f| f.content).unwrap_or_default()))
             }
-            (Script::Why | Script::WhyJob, _) => done(self.evidence.get(script.name()).cloned().unwrap_or_default()),
-            _ => broken(127, format!("the fake knows no script {script:?}")),
+            (_, args) => wrong_arguments(script, args),
         }
     }
 
@@ -314,6 +330,8 @@ impl World {
         for dir in ["/etc/kubernetes/pki", "/var/lib/etcd", "/var/lib/kubelet", "/etc/provision/joined"] {
             m.remove_below(dir);
         }
+        m.units
+            .retain(|unit, _| !["provision-kubeadm-init.service", "provision-kubeadm-join.service"].contains(&&**unit));
         m.units.entry("kubelet.service".into()).or_default().active = false;
         done(if kept { "kept\n" } else { "" })
     }

@@ -3,8 +3,9 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use super::effect::{broken, done};
+use super::print;
 use super::world::World;
-use crate::cluster::state::{ETCD_CLIENT, ETCD_UNIT};
+use crate::cluster::state::{ETCD_CLIENT, ETCD_UNIT, EtcdHost};
 use crate::core::node_paths::{ETCD_CLIENT_DIR, ETCD_DIR, ETCD_FORMED, ETCD_INITIAL};
 use crate::host::Output;
 
@@ -91,16 +92,15 @@ impl World {
     /// Returns the output of the probe `etcd-host`: which parts of a member are on the machine.
     pub(super) fn etcd_host(&self, name: &str) -> String {
         let Some(m) = self.machines.get(name) else { return String::new() };
-        let word = |yes: bool| if yes { "yes" } else { "no" };
-        let state = m.text(ETCD_INITIAL);
-        let state = state.lines().find_map(|l| l.strip_prefix("ETCD_INITIAL_CLUSTER_STATE=")).unwrap_or_default();
-        format!(
-            "data={}\nformed={}\nunit={}\nactive={}\ninitial={state}\n",
-            word(m.has(DATA)),
-            word(m.has(ETCD_FORMED)),
-            word(m.has_unit(ETCD_UNIT)),
-            word(m.runs(ETCD_UNIT)),
-        )
+        let host = EtcdHost {
+            ca: None,
+            data: m.has(DATA),
+            formed: m.has(ETCD_FORMED),
+            unit: m.has_unit(ETCD_UNIT),
+            active: m.runs(ETCD_UNIT),
+            version: None,
+        };
+        print::etcd_host(host, m.text(ETCD_INITIAL).lines().find_map(|l| l.strip_prefix("ETCD_INITIAL_CLUSTER_STATE=")))
     }
 
     /// Returns the output of the probe `identity`: the time of the machine, and the certificates in a directory.

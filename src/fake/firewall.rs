@@ -1,6 +1,6 @@
 //! The firewall rules of provision on a machine.
 
-use super::effect::{broken, done};
+use super::effect::{broken, done, wrong_arguments};
 use super::machine::Machine;
 use super::world::World;
 use crate::action::FIREWALL_UNIT;
@@ -79,7 +79,7 @@ impl World {
                 m.files.retain(|path, _| path != FIREWALL_RULES && path != FIREWALL_UNIT_FILE);
                 m.kept_rules();
             }
-            _ => return broken(127, format!("the fake knows no script {script:?}")),
+            (_, args) => return wrong_arguments(script, args),
         }
         done("")
     }

@@ -22,7 +22,7 @@ impl World {
         let is_installed = self.machines.get(name).is_some_and(|m| m.has("/etc/kubernetes/admin.conf"));
         let code = if is_installed { self.through_admin(name).map_or(1, |()| 0) } else { 3 };
         let list = json!({ "items": self.lease_object.as_slice() });
-        Answer::Shell { code, stdout: format!("{}\n{list}\n", self.seconds), stderr: String::new() }
+        if code == 0 { Answer::printed(format!("{}\n{list}\n", self.seconds)) } else { Answer::exited(code, "") }
     }
 
     /// Replaces the Lease object if the request has its current version.

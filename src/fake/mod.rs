@@ -16,6 +16,7 @@ mod kubeadm;
 mod kubectl;
 mod lease;
 mod machine;
+mod print;
 mod question;
 mod rotation;
 mod serving;

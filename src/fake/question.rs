@@ -1,11 +1,11 @@
 //! The answers of machines to probes.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-
 use super::machine::Machine;
+use super::print;
 use super::world::World;
-use crate::core::node_paths::SELINUX_BEFORE;
+use crate::cluster::state::NodeState;
+use crate::cluster::state::network::NetworkPrograms;
+use crate::core::node_paths::{BUNDLE_FILE, RENEWING, ROTATIONS, SELINUX_BEFORE};
 use crate::host::{Answer, FileKind, FileState, Probe, Query, UnitState};
 
 impl World {
@@ -65,10 +65,8 @@ impl World {
     fn shell(&self, name: &str, query: Query, args: &[String]) -> Answer {
         let mut words = args.iter().map(String::as_str);
         let arg = words.next().unwrap_or_default();
-        if query == Query::LeaseObject {
-            return self.read_lease_object(name);
-        }
         let result = match query {
+            Query::LeaseObject => return self.read_lease_object(name),
             Query::Facts => Ok(self.facts(name)),
             Query::Runtimes => Ok(self.machines.get(name).map_or_else(String::new, |m| {
                 m.other_runtimes() + if m.saved_runtime.is_some() { "saved\nend\n" } else { "end\n" }
@@ -79,11 +77,8 @@ impl World {
                 let is_set = |m: &&Machine| m.selinux.as_deref() == Some(arg) && m.has(SELINUX_BEFORE);
                 Ok(if self.machines.get(name).filter(is_set).is_some() { "" } else { "it differs\n" }.into())
             }
-            Query::Swap => Ok(if self.machines.get(name).is_some_and(|m| m.swap) {
-                "/dev/sda2 partition 1 0 -2\n".into()
-            } else {
-                String::new()
-            }),
+            Query::Swap if self.machines.get(name).is_some_and(|m| m.swap) => Ok("/dev/sda2 partition 1 0 -2\n".into()),
+            Query::Swap => Ok(String::new()),
             Query::PackagesDeb => {
                 let have = |n: &str| self.machines.get(name)?.packages.get(n).map(|v| format!("{n} {v}\n"));
                 Ok(std::iter::once(arg).chain(words).filter_map(have).collect())
@@ -123,7 +118,7 @@ impl World {
                 let (dir, words) = (words.next().unwrap_or_default(), words.collect::<Vec<_>>());
                 Ok(self.not_placed(name, dir, &words))
             }
-            Query::NetworkPrograms => Ok("passes-pods\n".into()),
+            Query::NetworkPrograms => Ok(self.network_programs(name)),
             Query::Effects => Ok(self.effects(name, args)),
             Query::FirewallTable => Ok(self.firewall_table(name, arg)),
             Query::TokenPods => self.through_admin(name).map(|()| self.token_pods.clone()),
@@ -132,12 +127,16 @@ impl World {
             Query::Namespace => self
                 .through_admin(name)
                 .map(|()| if self.test_namespace { format!("namespace/{arg}\n") } else { String::new() }),
-            _ => return Answer::Shell { code: 127, stdout: String::new(), stderr: format!("unknown probe {query:?}") },
+            Query::NodeKeys => Ok(self.node_keys(name, arg)),
+            Query::Releases => self.releases_json(name),
+            Query::ReleaseObjects => self.release_objects(name, arg, words.next().unwrap_or_default()),
+            Query::Reach => Ok(args.iter().map(|target| format!("open {target}\n")).collect()),
+            // The machines have no firewall of the site, no rpm, no client for an unmanaged etcd, and no logs of pods.
+            Query::SiteFirewall if arg.is_empty() => Ok("end\n".into()),
+            Query::Firewall | Query::PackagesRpm | Query::ExternalEtcd | Query::Starts => Ok(String::new()),
+            Query::SiteFirewall | Query::Audit | Query::Configz => Err("the machines in memory lack this".into()),
         };
-        match result {
-            Ok(stdout) => Answer::Shell { code: 0, stdout, stderr: String::new() },
-            Err(stderr) => Answer::Shell { code: 1, stdout: String::new(), stderr },
-        }
+        result.map_or_else(|stderr| Answer::exited(1, stderr), Answer::printed)
     }
 
     /// Returns an error unless kubectl works with admin.conf on this machine.
@@ -184,19 +183,16 @@ impl World {
             "hostname={name}\nmachine=x86_64\nkernel=6.1.0\nos_id=debian\nos_version=13\nboot_id=b-{name}\n\
              machine_id=m-{name}\nproduct_uuid=u-{name}\nmacs=mac-{name},\naddresses={},\nmemory_mib=8192\n\
              disk_free_mib=100000\ncpus=4\ncgroup=v2\nswap={}\nsystemd=running\nmissing_commands=\nports=22,\n\
-             filesystems=overlay,\nbridge_nf={bridge}\n{modules}{inotify}",
+             filesystems=overlay,\nbridge_nf={bridge}\nmissing_for_kubeadm=\nmissing_files=\nkernel_config=\n\
+             kernel_options=\ncontrollers=\netcd_dir=\n{modules}{inotify}",
             m.address,
             u8::from(m.swap),
         ) + &format!("interfaces=lo,eth0,\ninterface_of.{}=eth0\n", m.address)
-            + if m.read_only { "read_only=/etc,/usr/local/bin,/var/lib,\n" } else { "" }
+            + if m.read_only { "read_only=/etc,/usr/local/bin,/var/lib,\n" } else { "read_only=\n" }
             + &m.other_runtimes()
             + &m.site
             + &m.selinux.as_ref().map(|mode| format!("selinux={mode}\n")).unwrap_or_default()
-            + &if self.now_s == 0 {
-                String::new()
-            } else {
-                format!("now_ms={}\n", (self.now_s + m.clock_ahead_s) * 1000)
-            }
+            + &format!("now_ms={}\n", if self.now_s == 0 { 0 } else { (self.now_s + m.clock_ahead_s) * 1000 })
     }
 
     fn unmanaged(&self, name: &str) -> String {
@@ -215,51 +211,59 @@ impl World {
 
     fn node_state(&self, name: &str, node: &str) -> String {
         let Some(m) = self.machines.get(name) else { return String::new() };
-        let has = |path: &str| if m.has(path) { "yes" } else { "no" };
-        let manifests: String = ["etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler"]
-            .iter()
-            .filter(|c| m.has(&format!("/etc/kubernetes/manifests/{c}.yaml")))
-            .map(|c| format!("{c},"))
-            .collect();
-        let mut out = format!(
-            "kubelet_conf={}\nbootstrap_conf={}\nadmin_conf={}\netcd_data={}\nmanifests={manifests}\njoined={}\n",
-            has("/etc/kubernetes/kubelet.conf"),
-            has("/etc/kubernetes/bootstrap-kubelet.conf"),
-            has("/etc/kubernetes/admin.conf"),
-            has("/var/lib/etcd/member"),
-            has("/etc/provision/joined"),
-        );
-        if let Some(ca) = m.files.get("/etc/kubernetes/pki/ca.crt") {
-            out += &format!("ca={}\n", STANDARD.encode(&ca.content));
-        }
-        let rotation =
-            m.files.keys().find_map(|path| path.strip_prefix(crate::core::node_paths::ROTATIONS)?.split('/').next());
-        if let Some(name) = rotation {
-            out += &format!("rotation={name}\n");
-        }
-        if m.has("/etc/provision/restoring") {
-            out += "restoring=yes\n";
-        }
-        if m.runs("provision-kubeadm-upgrade.service") {
-            out += "upgrading=yes\n";
-        }
-        if m.has("/etc/provision/cluster") {
-            out += &format!("claim={}", m.text("/etc/provision/cluster"));
-        }
-        if m.has(crate::core::node_paths::BUNDLE_FILE) {
-            out += &format!("bundle={}", m.text(crate::core::node_paths::BUNDLE_FILE));
-        }
-        if m.has("/etc/kubernetes/kubelet.conf") && m.has("/usr/local/bin/kubectl") {
-            out += match (self.api_answers(name) && self.kubelet_works(name), self.nodes.get(node)) {
-                (false, _) => "node=unknown\n",
-                (true, None) => "node=no\n",
-                (true, Some(n)) if n.labels.contains_key("node-role.kubernetes.io/control-plane") => {
-                    "node=yes\nrole=control-plane\n"
-                }
-                (true, Some(_)) => "node=yes\n",
-            };
-        }
-        out
+        let manifests = ["etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler"];
+        let manifests = manifests.into_iter().filter(|c| m.has(&format!("/etc/kubernetes/manifests/{c}.yaml")));
+        let line = |path: &str| Some(m.text(path).trim().to_owned()).filter(|text| !text.is_empty());
+        let units = ["provision-kubeadm-join", "provision-kubeadm-init"];
+        let can_ask = m.has("/etc/kubernetes/kubelet.conf") && m.has("/usr/local/bin/kubectl");
+        let object = (can_ask && self.api_answers(name) && self.kubelet_works(name)).then(|| self.nodes.get(node));
+        let state = NodeState {
+            kubelet_conf: m.has("/etc/kubernetes/kubelet.conf"),
+            bootstrap_conf: m.has("/etc/kubernetes/bootstrap-kubelet.conf"),
+            admin_conf: m.has("/etc/kubernetes/admin.conf"),
+            etcd_data: m.has("/var/lib/etcd/member"),
+            manifests: manifests.map(str::to_owned).collect(),
+            ca: Vec::new(),
+            rotation: m
+                .files
+                .keys()
+                .find_map(|path| path.strip_prefix(ROTATIONS)?.split('/').next())
+                .map(str::to_owned),
+            restoring: m.has("/etc/provision/restoring"),
+            renewing: m.has(RENEWING),
+            claim: line("/etc/provision/cluster"),
+            bundle: line(BUNDLE_FILE).and_then(|serial| serial.parse().ok()).unwrap_or(0),
+            joined: m.has("/etc/provision/joined"),
+            running: units.into_iter().find(|unit| m.runs(&format!("{unit}.service"))).map(str::to_owned),
+            upgrading: m.runs("provision-kubeadm-upgrade.service"),
+            node: object.map(|object| object.is_some()),
+            control_plane_label: object
+                .flatten()
+                .is_some_and(|n| n.labels.contains_key("node-role.kubernetes.io/control-plane")),
+        };
+        print::node_state(state, m.files.get("/etc/kubernetes/pki/ca.crt").map(|ca| ca.content.as_slice()))
+    }
+
+    fn node_keys(&self, name: &str, dir: &str) -> String {
+        let files = self.machines.get(name).into_iter().flat_map(|m| &m.files);
+        let files = files.filter_map(|(path, file)| Some((path.strip_prefix(dir)?.strip_prefix('/')?, file)));
+        files
+            .filter_map(|(name, file)| match name.strip_suffix(".key") {
+                Some(key) => (file.mode == 0o600).then(|| format!("key {key}\n")),
+                None => Some(format!("file {name}\n{}\n", String::from_utf8_lossy(&file.content).trim_end())),
+            })
+            .collect()
+    }
+
+    fn network_programs(&self, name: &str) -> String {
+        let Some(m) = self.machines.get(name) else { return String::new() };
+        print::network_programs(NetworkPrograms {
+            network_manager: m.runs("NetworkManager.service"),
+            networkd: m.runs("systemd-networkd.service"),
+            firewall: None,
+            passes_pods: true,
+            own_rules: m.has("/etc/provision/firewall-added"),
+        })
     }
 
     pub(super) fn nodes_json(&self) -> String {

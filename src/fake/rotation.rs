@@ -1,6 +1,7 @@
 //! The rotation of a CA on a machine.
 
 use super::effect::{broken, done};
+use super::print::flag;
 use super::world::World;
 use crate::host::{Output, Script};
 
@@ -24,16 +25,9 @@ impl World {
     /// Returns the output of the probe `rotation`.
     pub(super) fn rotation(&self, name: &str, dir: &str, key: &str) -> String {
         let Some(m) = self.machines.get(name) else { return String::new() };
-        let mut out = String::new();
-        if m.files.keys().any(|path| path.starts_with(&format!("{dir}/"))) {
-            out += "begun=yes\n";
-        }
-        if m.has(key) {
-            out += "key=yes\n";
-        }
-        if ["old.crt", "old.key", "new.crt", "new.key"].iter().all(|f| m.has(&format!("{dir}/{f}"))) {
-            out += "staged=yes\n";
-        }
+        let staged = ["old.crt", "old.key", "new.crt", "new.key"].iter().all(|f| m.has(&format!("{dir}/{f}")));
+        let mut out = flag("begun", m.files.keys().any(|path| path.starts_with(&format!("{dir}/"))));
+        out += &(flag("key", m.has(key)) + &flag("staged", staged));
         for mark in ["reached", "cluster", "since"] {
             if m.has(&format!("{dir}/{mark}")) {
                 out += &format!("{mark}={}\n", m.text(&format!("{dir}/{mark}")).trim());

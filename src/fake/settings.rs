@@ -4,7 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 
-use super::effect::{broken, done};
+use super::effect::{broken, done, wrong_arguments};
 use super::world::World;
 use crate::core::node_paths::RUNTIME_BEFORE;
 use crate::host::{Output, Script};
@@ -200,7 +200,7 @@ impl World {
                 self.proxy = text;
                 done("")
             }
-            _ => broken(127, format!("the fake knows no script {script:?}")),
+            (_, args) => wrong_arguments(script, args),
         }
     }
 

@@ -2,12 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-
-use super::effect::{broken, done};
+use super::effect::{broken, done, wrong_arguments};
+use super::print;
 use super::settings::static_pod;
 use super::world::World;
+use crate::cluster::state::UpgradeState;
 use crate::core::Digest;
 use crate::core::version::KubeVersion;
 use crate::host::{Output, Script};
@@ -67,22 +66,21 @@ impl World {
     /// Returns the output of the probe `upgrade`.
     pub(super) fn upgrade_text(&self, name: &str) -> String {
         let Some(m) = self.machines.get(name) else { return String::new() };
-        let mut out = format!("mark={}\n", m.text(MARK).trim());
-        for c in ["etcd"].into_iter().chain(COMPONENTS) {
-            let version = self.component_version(name, c);
-            if !version.is_empty() {
-                out += &format!("{c}={version}\n");
-            }
-        }
-        if self.through_admin(name).is_ok() {
-            out += &format!("configured={}\naddons=read\n", self.configured);
-            for (addon, tag) in &self.addons {
-                out += &format!("{}={tag}\n", addon.trim_start_matches("kube-"));
-            }
-            let cluster = self.settings.get("ClusterConfiguration").map_or("", String::as_str);
-            out += &format!("cluster={}\n", STANDARD.encode(cluster));
-        }
-        out
+        let tag = |component: &str| Some(self.component_version(name, component)).filter(|tag| !tag.is_empty());
+        let answers = self.through_admin(name).is_ok();
+        let addon = |name: &str| self.addons.get(name).filter(|_| answers).cloned();
+        let state = UpgradeState {
+            mark: Some(m.text(MARK).trim().to_owned()),
+            running: m.runs("provision-kubeadm-upgrade.service"),
+            components: COMPONENTS.iter().filter_map(|c| Some(((*c).to_owned(), tag(c)?))).collect(),
+            etcd: tag("etcd"),
+            configured: answers.then(|| self.configured.clone()),
+            immutable: None,
+            addons_read: answers,
+            proxy: addon("kube-proxy"),
+            coredns: addon("coredns"),
+        };
+        print::upgrade_state(state, self.settings.get("ClusterConfiguration").map(String::as_str).filter(|_| answers))
     }
 
     /// Returns the output of the probe `pods`.
@@ -135,7 +133,7 @@ impl World {
                 done("")
             }
             (Script::Rollback, [_, list]) => self.rollback(name, list, now),
-            _ => broken(127, format!("the fake knows no script {script:?}")),
+            (_, args) => wrong_arguments(script, args),
         }
     }
 

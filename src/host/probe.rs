@@ -63,7 +63,7 @@ pub enum Answer {
     Blob(u64),
     /// Answers `Images`: name to `sha256:...`. When containerd does not answer, the answer is `Absent`.
     Images(BTreeMap<String, String>),
-    /// Answers `Shell`.
+    /// Answers `Shell`. [`Answer::output`] and [`Answer::fields`] read it.
     Shell {
         /// The exit status.
         code: u32,

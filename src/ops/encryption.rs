@@ -12,7 +12,6 @@ use crate::cluster::rotation::ENCRYPTION_KEY;
 use crate::cluster::state::etcd_probe;
 use crate::core::error::{Error, Result};
 use crate::core::secret::SecretText;
-use crate::host::Answer;
 use crate::inventory::Inventory;
 use crate::plan::{Plan, encryption_steps};
 
@@ -56,7 +55,7 @@ pub async fn encryption_rotation(ctx: &Context, facts: &Facts) -> Result<Planned
     refuse_unhealthy(ctx).await?;
     let steps = encryption_steps(inv, &found.seen)?;
     let first = inv.control_planes().into_iter().next().map(|plane| plane.name).unwrap_or_default();
-    if !matches!(ctx.probe(&first, etcd_probe()).await?, Answer::Shell { code: 0, .. }) {
+    if ctx.probe(&first, etcd_probe()).await?.output().is_err() {
         return Err(Error::refused("etcd does not answer this control plane, so its encryption cannot be checked")
             .on(first)
             .hint("provision must have built etcd; `provision status` shows its members"));

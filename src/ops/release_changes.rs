@@ -5,7 +5,6 @@ use crate::action::Action;
 use crate::bundle::{Bundle, ByRelease, release_changes};
 use crate::cluster::release::ReleaseName;
 use crate::core::error::{Context as _, Result};
-use crate::host::Answer;
 use crate::inventory::Inventory;
 use crate::plan::{Plan, Step};
 
@@ -44,8 +43,8 @@ async fn changes(inv: &Inventory, bundle: &Bundle, hosts: &Hosts, steps: &[Step]
     for (step, (namespace, name)) in steps.iter().filter_map(|step| Some((step, release_of(step)?))) {
         let Some(host) = hosts.get(&step.host) else { continue };
         let probe = ReleaseName { namespace: namespace.clone(), name: name.clone() }.probe(true);
-        if let Some(Answer::Shell { code: 0, stdout, .. }) = host.probe(&[probe]).await?.pop()
-            && let Some(objects) = stdout.strip_prefix("ours\n")
+        if let Some(answer) = host.probe(&[probe]).await?.pop()
+            && let Some(objects) = answer.output().ok().and_then(|said| said.strip_prefix("ours\n"))
         {
             installed.insert((namespace, name), objects.to_owned());
         }

@@ -14,7 +14,7 @@ use crate::cluster::state::{
 };
 use crate::core::Drift;
 use crate::host::Probe;
-use crate::inventory::{Inventory, Node, Role};
+use crate::inventory::{EtcdMode, Inventory, Node, Role};
 use crate::plan::effects_of_members;
 
 /// The health of a host or of a cluster, from best to worst.
@@ -218,8 +218,10 @@ pub fn member_probes(inv: &Inventory, facts: &Facts) -> BTreeMap<String, Vec<Pro
 pub(super) fn with_faults(seen: &StatusInput<'_>, hosts: &mut [HostRow]) {
     let all = effects_of_members(seen.inv, seen.facts);
     for row in hosts {
-        let Some(effects) = all.get(&row.name) else { continue };
-        row.faults = faults(effects, seen.answers.get(&row.name).and_then(|of| of.get(&effects_probe(effects))));
+        if let Some(effects) = all.get(&row.name) {
+            row.faults = faults(effects, seen.answers.get(&row.name).and_then(|of| of.get(&effects_probe(effects))));
+        }
+        row.faults.extend(seen.facts.hosts.get(&row.name).into_iter().flat_map(|host| host.unreadable.clone()));
         if !row.faults.is_empty() {
             row.health = Health::Bad;
         }
@@ -231,14 +233,21 @@ pub(super) fn with_serving(seen: &StatusInput<'_>, hosts: &mut [HostRow]) {
     let kubelets = Kubelet::all(seen.inv);
     let answers = seen.facts.api_host.as_ref().and_then(|host| seen.answers.get(host));
     let answer = answers.and_then(|all| all.get(&serving_probe(&kubelets)));
-    let Some(found) = answer.and_then(|answer| Serving::read(answer, &kubelets)) else { return };
-    let mut problems = found.problems();
+    let Some(answer) = answer else { return };
+    let unknown = |kubelet: &Kubelet| (kubelet.node.clone(), "the certificate of its kubelet is unknown".to_owned());
+    let mut problems =
+        Serving::read(answer, &kubelets).map_or_else(|| kubelets.iter().map(unknown).collect(), |s| s.problems());
     for row in hosts.iter_mut().filter(|row| row.state == "member") {
         row.serving = problems.remove(&row.name);
         if row.serving.is_some() {
             row.health = row.health.max(Health::Attention);
         }
     }
+}
+
+/// Whether provision has built the etcd of the cluster, and so can read its members.
+fn is_own_etcd(inv: &Inventory) -> bool {
+    inv.etcd.mode == EtcdMode::Stacked || !inv.etcd.hosts.is_empty()
 }
 
 fn upgrading(object: &NodeObject) -> Option<String> {
@@ -253,7 +262,10 @@ fn unhealthy(seen: &StatusInput<'_>, node: &Node) -> Vec<String> {
         return all;
     }
     let answer = seen.answers.get(&node.name).and_then(|a| a.get(&control_plane_probe(&node.address.to_string())));
-    match answer.and_then(control_plane_health) {
+    if seen.facts.api_host.as_ref() == Some(&node.name) && seen.facts.etcd.is_none() && is_own_etcd(seen.inv) {
+        all.push("the members of etcd are unknown".to_owned());
+    }
+    match answer.and_then(|answer| control_plane_health(answer).ok()) {
         Some(health) => {
             all.extend(health.into_iter().filter(|(_, v)| v != "ok").map(|(k, v)| format!("{k}: {v}")));
         }

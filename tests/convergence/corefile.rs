@@ -152,6 +152,7 @@ fn script_reads_the_named_resolv_conf_and_the_copy_has_only_its_settings() {
             std::process::Command::new("sh").args(["-c", Query::Resolver.text(), "sh"]).arg(&path).output().unwrap();
         let stdout = String::from_utf8(out.stdout).unwrap();
         Resolver::read(&Answer::Shell { code: u32::from(!out.status.success()), stdout, stderr: String::new() })
+            .unwrap()
     };
     std::os::unix::fs::symlink("target", &path).unwrap();
     assert!(!read().exists && read().file.ends_with("/resolv.conf"));

@@ -70,12 +70,12 @@ fn recorded_answers_of_real_clusters_are_parsed() {
         assert_eq!(healthy, ["cp1", "cp2", "cp3"], "{version}: {members:?}");
         let health = control_plane_health(&answer(&dir, "cp1", "control-plane")).unwrap();
         assert!(health.len() == 3 && health.iter().all(|(_, state)| state == "ok"), "{version}: {health:?}");
-        let state = upgrade_state(&answer(&dir, "cp1", "upgrade"));
+        let state = upgrade_state(&answer(&dir, "cp1", "upgrade")).unwrap();
         assert!(state.components_are(&version) && state.addons_read && !state.running, "{version}: {state:?}");
         assert_eq!((state.configured.as_ref(), state.proxy.as_ref()), (Some(&version), Some(&version)), "{version}");
         assert!(state.immutable.is_some() && state.etcd.is_some(), "{version}: {state:?}");
         for (host, plane) in [("cp1", true), ("w1", false)] {
-            let state = node_state(&answer(&dir, host, "node-state"));
+            let state = node_state(&answer(&dir, host, "node-state")).unwrap();
             let claim = state.claim.clone().unwrap_or_default();
             assert_eq!(membership(&state, &claim, plane, true), Membership::Member, "{version} {host}: {state:?}");
         }

@@ -1,32 +1,48 @@
 //! Checks whether one more node may be unavailable: a worker of its pool, or a control plane.
 
 use std::collections::HashSet;
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 use super::execute;
+use crate::action::execute::cluster::UPGRADE_PAUSE;
 use crate::action::execute::context::Context;
 use crate::action::{Spec as _, WaitControlPlane};
-use crate::cluster::kubeadm::{NodeObject, etcd_health, nodes};
-use crate::cluster::state::{etcd_probe, nodes_probe};
+use crate::cluster::kubeadm::NodeObject;
+use crate::cluster::state::{etcd_probe, health_of_etcd, node_objects, nodes_probe};
 use crate::core::error::{Error, Result};
-use crate::host::Answer;
 use crate::inventory::{CniPlugin, EtcdMode, Inventory, Node};
+
+/// How long a cordon waits for the list of nodes, in seconds.
+const ANSWER_S: u64 = 60;
 
 /// Cordons a node for its upgrade, unless its pool would have too few workers then. This is checked again here, because
 /// workers may have failed since the plan was created.
 pub(crate) async fn cordon(ctx: &Context, through: &str, node: &str, version: &str) -> Result<()> {
     let _turn = ctx.cordoning.lock().await;
-    let answer = ctx.probe(through, nodes_probe()).await?;
-    if let Answer::Shell { code: 0, stdout, .. } = &answer {
-        let objects = nodes(stdout)?;
-        if let Some(other) = other_plane_away(&ctx.inventory, &objects, node) {
-            return Err(Error::refused(format!("{node} is not drained: the control plane {other} is not Ready"))
-                .on(node)
-                .hint(format!("repair {other} first, then run apply again: it continues here")));
+    // The API may be away for a moment after the restart of a control plane.
+    let until = Instant::now() + Duration::from_secs(ctx.inventory.verify.timeout_s.min(ANSWER_S));
+    let objects = loop {
+        match node_objects(&ctx.probe(through, nodes_probe()).await?) {
+            Ok(objects) => break objects,
+            Err(_) if Instant::now() < until => tokio::time::sleep(UPGRADE_PAUSE).await,
+            Err(cause) => {
+                return Err(Error::failed(format!("{node} is not cordoned: failed to list the other nodes"))
+                    .on(through)
+                    .source(cause)
+                    .hint("run apply again when `provision status` shows that the API answers: it continues here"));
+            }
         }
-        if let Some(away) = missing(&ctx.inventory, &objects, node) {
-            return Err(Error::failed(format!("{node} is not cordoned: its pool lacks {away} already"))
-                .hint("repair or uncordon these nodes, then run apply again; upgrade.max_unavailable allows no more, so the upgrade pauses here"));
-        }
+    };
+    if let Some(other) = other_plane_away(&ctx.inventory, &objects, node) {
+        return Err(Error::refused(format!("{node} is not drained: the control plane {other} is not Ready"))
+            .on(node)
+            .hint(format!("repair {other} first, then run apply again: it continues here")));
+    }
+    if let Some(away) = missing(&ctx.inventory, &objects, node) {
+        return Err(Error::failed(format!("{node} is not cordoned: its pool lacks {away} already"))
+            .hint("repair or uncordon these nodes, then run apply again; upgrade.max_unavailable allows no more, so the upgrade pauses here"));
     }
     execute::cordon(ctx, through, node, version).await
 }
@@ -62,8 +78,8 @@ pub(crate) async fn others_are_healthy(ctx: &Context, host: &str) -> Result<()> 
     let Some(own) = planes.iter().find(|n| n.name == host).filter(|_| planes.len() > 1) else { return Ok(()) };
     let mut objects = None;
     for plane in &planes {
-        if let Answer::Shell { code: 0, stdout, .. } = ctx.probe(&plane.name, nodes_probe()).await? {
-            objects = Some(nodes(&stdout)?);
+        if let Ok(found) = node_objects(&ctx.probe(&plane.name, nodes_probe()).await?) {
+            objects = Some(found);
             break;
         }
     }
@@ -94,11 +110,10 @@ async fn why_unhealthy(ctx: &Context, plane: &Node, own: &Node) -> Result<Option
     if ctx.inventory.etcd.mode != EtcdMode::Stacked {
         return Ok(None);
     }
-    let Answer::Shell { code: 0, stdout, .. } = ctx.probe(&plane.name, etcd_probe()).await? else {
+    let Ok(all) = health_of_etcd(&ctx.probe(&plane.name, etcd_probe()).await?) else {
         return Ok(Some(format!("etcd does not answer on {}", plane.name)));
     };
     let mine = std::net::SocketAddr::new(own.address, 2379).to_string();
-    let all = stdout.lines().filter(|l| !l.trim().is_empty()).nth(1).map(etcd_health).transpose()?.unwrap_or_default();
     let bad = all.iter().find(|e| !e.healthy && !e.endpoint.ends_with(&mine));
     Ok(bad.map(|e| format!("etcd's member {} is not healthy", e.endpoint)))
 }

@@ -10,7 +10,7 @@ use crate::action::{Drain, Evacuate, network};
 use crate::cluster::state::{movable_pods, pods_probe};
 use crate::core::error::{Error, FailedCommand, Result};
 use crate::core::kubernetes::VERIFY_NAMESPACE;
-use crate::host::{Answer, Script};
+use crate::host::Script;
 use crate::inventory::{LostPods, Unfinished};
 
 const SHORT: Duration = Duration::from_secs(60);
@@ -123,14 +123,7 @@ async fn empty(
 /// The pods on the node that a drain still has to evict.
 async fn left(ctx: &Context, through: &str, node: &str) -> Result<Vec<String>> {
     let answer = ctx.probe(through, pods_probe(node)).await?;
-    movable_pods(&answer).ok_or_else(|| {
-        let stderr = if let Answer::Shell { stderr, .. } = &answer { stderr.as_str() } else { "" };
-        Error::failed(format!("failed to list the pods of {node}")).on(through).command(FailedCommand::new(
-            "kubectl get pods",
-            "failed",
-            stderr,
-        ))
-    })
+    movable_pods(&answer).map_err(|e| Error::failed(format!("failed to list the pods of {node}")).on(through).source(e))
 }
 
 /// The disruption budgets that currently allow no disruption, one per line.

@@ -12,7 +12,7 @@ use crate::cluster::state::{ETCD_CLIENT, etcd_probe, template};
 use crate::core::Digest;
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::{ETCD_CLIENT_DIR, ETCD_DIR, ETCD_INITIAL};
-use crate::host::{Answer, Script};
+use crate::host::Script;
 
 const TIMEOUT: Duration = Duration::from_secs(150);
 
@@ -54,8 +54,8 @@ pub(crate) async fn client(ctx: &Context, host: &str, peers: &[String], wanted: 
 pub(crate) async fn enter(ctx: &Context, host: &str, member: &str, peer_url: &str, peers: &[String]) -> Result<()> {
     let mut found = None;
     for peer in peers {
-        if let Answer::Shell { code: 0, stdout, .. } = ctx.probe(peer, etcd_probe()).await? {
-            found = Some((peer.as_str(), stdout));
+        if let Ok(stdout) = ctx.probe(peer, etcd_probe()).await?.output() {
+            found = Some((peer.as_str(), stdout.to_owned()));
             break;
         }
     }

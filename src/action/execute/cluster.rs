@@ -85,7 +85,8 @@ pub(crate) async fn wait(
 
 fn last_seen(answers: &[Answer]) -> String {
     match answers.first() {
-        Some(Answer::Shell { stdout, stderr, .. }) => {
+        Some(answer) if answer.transcript() != ("", "") => {
+            let (stdout, stderr) = answer.transcript();
             // The list of nodes is long JSON, so each node is reduced to one line.
             let nodes = crate::cluster::kubeadm::nodes(stdout).map(|nodes| {
                 nodes

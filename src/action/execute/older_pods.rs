@@ -10,8 +10,8 @@ use super::context::Context;
 use crate::action::Notes;
 use crate::cluster::rotation::{Behind, Workloads, behind};
 use crate::core::StepNote;
-use crate::core::error::{Error, FailedCommand, Result};
-use crate::host::{Answer, Query};
+use crate::core::error::{Error, Result};
+use crate::host::Query;
 
 /// The time limit of one rollout.
 const ROLLOUT: Duration = Duration::from_secs(1800);
@@ -25,13 +25,8 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// # Errors
 /// The pods cannot be listed.
 pub(crate) async fn older_pods(ctx: &Context, host: &str, since: &str) -> Result<Vec<Behind>> {
-    match ctx.probe(host, Query::TokenPods.probe(&[])).await? {
-        Answer::Shell { code: 0, stdout, .. } => Ok(behind(&stdout, since)),
-        Answer::Shell { stderr, .. } => Err(Error::failed("failed to list the pods")
-            .on(host)
-            .command(FailedCommand::new("kubectl get pods", "failed", &stderr))),
-        _ => Err(Error::failed("the host gave no answer").on(host)),
-    }
+    let answer = ctx.probe(host, Query::TokenPods.probe(&[])).await?;
+    Ok(behind(answer.output().map_err(|e| Error::failed("failed to list the pods").on(host).source(e))?, since))
 }
 
 /// Restarts the owners of pods that were created before `since`: in kube-system always, elsewhere with

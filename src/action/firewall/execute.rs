@@ -11,7 +11,7 @@ use crate::cluster::facts::{filtered_ports, reach_probe};
 use crate::cluster::state::firewall::{loaded, loaded_probe, version_of};
 use crate::core::StepNote;
 use crate::core::error::{Error, Kind, Result};
-use crate::host::{Answer, Query, Script};
+use crate::host::{Query, Script};
 
 /// The rules until they have passed the tests.
 const STAGED: &str = "/run/provision/firewall.nft";
@@ -87,7 +87,7 @@ async fn failing(ctx: &Context, host: &str, action: &LoadFirewall) -> BTreeSet<S
     let mut all: BTreeSet<String> = futures::future::join_all(tests).await.into_iter().flatten().collect();
     if let Some(through) = &action.through {
         let kubelet = ctx.probe(through, Query::Kubelet.probe(&[host])).await;
-        if matches!(kubelet, Ok(Answer::Shell { code, .. }) if code != 0) {
+        if kubelet.is_ok_and(|answer| answer.output().is_err()) {
             all.insert(format!("the API server on {through} does not reach the kubelet"));
         }
     }
@@ -109,7 +109,7 @@ async fn locked_out(ctx: &Context, host: &str, action: &LoadFirewall, error: Err
         };
         match answer {
             // The next attempt loads and tests the rules again.
-            Ok(answer) if loaded(&answer) == Some(true) => return error,
+            Ok(answer) if matches!(loaded(&answer), Ok(Some(true))) => return error,
             Ok(_) => {
                 let what = "failed to connect with the new firewall rules; the host has restored its previous rules";
                 return Error::failed(what).on(host).source(error).hint(HINT);

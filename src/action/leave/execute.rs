@@ -8,10 +8,11 @@ use tokio::time::Instant;
 use crate::action::execute::cluster::kubectl;
 use crate::action::execute::context::Context;
 use crate::action::{LeaveEtcd, Spec as _};
-use crate::cluster::kubeadm::{Members, without_endpoint};
+use crate::cluster::kubeadm::without_endpoint;
+use crate::cluster::state::members_of_etcd;
 use crate::cluster::state::{etcd_probe, kubeadm_status, kubeadm_status_probe};
 use crate::core::error::{Error, Kind, Result};
-use crate::host::{Answer, Command};
+use crate::host::Command;
 use crate::inventory::EtcdMode;
 
 /// The pause between two probes of etcd.
@@ -49,11 +50,8 @@ pub(crate) async fn etcd(ctx: &Context, through: &str, action: &LeaveEtcd) -> Re
 /// Errors: one of them is not healthy at `until`. The member was not removed.
 async fn others_are_healthy(ctx: &Context, through: &str, node: &str, wanted: &[String], until: Instant) -> Result<()> {
     loop {
-        let members = match ctx.probe(through, etcd_probe()).await? {
-            Answer::Shell { code: 0, stdout, .. } => Members::read(&stdout).map_err(|e| e.on(through))?,
-            _ => Members::default(),
-        };
-        let is_healthy = |name: &&String| members.names(true).any(|n| n == name.as_str());
+        let members = members_of_etcd(&ctx.probe(through, etcd_probe()).await?);
+        let is_healthy = |name: &&String| members.as_ref().is_ok_and(|all| all.names(true).any(|n| n == name.as_str()));
         let bad: Vec<&str> = wanted.iter().filter(|name| !is_healthy(name)).map(String::as_str).collect();
         if bad.is_empty() {
             return Ok(());
@@ -74,12 +72,11 @@ async fn others_are_healthy(ctx: &Context, through: &str, node: &str, wanted: &[
 ///
 /// Errors: `Refused` when etcd would lose its quorum, `Failed` when etcd does not answer.
 pub(crate) async fn remove_member(ctx: &Context, through: &str, node: &str, address: Option<IpAddr>) -> Result<()> {
-    let Answer::Shell { code: 0, stdout, .. } = ctx.probe(through, etcd_probe()).await? else {
+    let Ok(members) = members_of_etcd(&ctx.probe(through, etcd_probe()).await?) else {
         return Err(Error::new(Kind::Failed, format!("etcd does not answer, so {node} cannot be removed from it"))
             .on(through)
             .hint("`provision status` shows which members are healthy; if a majority is lost for good, run `provision etcd restore`"));
     };
-    let members = Members::read(&stdout).map_err(|e| e.on(through))?;
     let Some(member) = members.of(node, address) else { return Ok(()) };
     let left = members.without(member.id);
     if !left.has_quorum() {
@@ -112,8 +109,8 @@ pub(crate) async fn remove_member(ctx: &Context, through: &str, node: &str, addr
 /// member, and kubeadm joins no control plane while a member is dead.
 pub(crate) async fn remove_stale(ctx: &Context, through: &str, node: &str) -> Result<()> {
     let address = ctx.inventory.hosts.iter().find(|h| h.name == node).map(|h| h.address);
-    let Answer::Shell { code: 0, stdout, .. } = ctx.probe(through, etcd_probe()).await? else { return Ok(()) };
-    let members = Members::read(&stdout).map_err(|e| e.on(through))?;
+    // When etcd does not answer, nothing is removed, and kubeadm refuses the join.
+    let Ok(members) = members_of_etcd(&ctx.probe(through, etcd_probe()).await?) else { return Ok(()) };
     match members.of(node, address) {
         Some(member) if !member.healthy => remove_member(ctx, through, node, address).await,
         _ => Ok(()),

@@ -31,5 +31,5 @@ pub(crate) async fn node_meta(ctx: &Context, host: &str, action: &NodeMeta) -> R
 
 /// The node object with this name in the first answer, which is a list of nodes.
 pub(crate) fn node_object(answers: &[Answer], name: &str) -> Option<crate::cluster::kubeadm::NodeObject> {
-    crate::action::node_object(answers.first()?, name)
+    crate::cluster::state::node_object(answers.first()?, name)
 }

@@ -18,7 +18,7 @@ use crate::cluster::state::certs_probe;
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::CLUSTER_CA_KEY;
 use crate::core::pem::certificate_der;
-use crate::host::{Answer, Command, Script};
+use crate::host::{Command, Script};
 
 const TIMEOUT: Duration = Duration::from_secs(240);
 const SHORT: Duration = Duration::from_secs(60);
@@ -39,10 +39,9 @@ pub(crate) async fn renew(ctx: &Context, host: &str, action: &RenewCertificates)
     left_over(ctx, host, UNIT, TIMEOUT).await?;
     let command = Command::script(Script::Kubeadm, &["certs", "renew", "all"]).timeout(TIMEOUT).unit(UNIT);
     ctx.must(host, command, "renew the certificates").await?;
-    let Answer::Shell { code: 0, stdout, .. } = ctx.probe(host, certs_probe(&[])).await? else {
-        return Err(Error::failed("failed to read the certificates").on(host));
-    };
-    let now = certificates(&stdout).map_err(|e| e.on(host))?;
+    let answer = ctx.probe(host, certs_probe(&[])).await?;
+    let stdout = answer.output().map_err(|e| Error::failed("failed to read the certificates").on(host).source(e))?;
+    let now = certificates(stdout).map_err(|e| e.on(host))?;
     let old = action.not_renewed(&now);
     if old.is_empty() {
         return Ok(());

@@ -251,13 +251,8 @@ pub(crate) async fn ready_again(
 
 /// The pods of a node, and whether each of them is ready. The entry `node` is the node itself.
 pub(crate) async fn ready(ctx: &Context, through: &str, node: &str) -> Result<BTreeMap<String, bool>> {
-    match ctx.probe(through, ready_pods_probe(node)).await? {
-        answer @ Answer::Shell { code: 0, .. } => Ok(ready_pods(&answer)),
-        Answer::Shell { stderr, .. } => Err(Error::failed(format!("failed to list the pods of {node}"))
-            .on(through)
-            .command(FailedCommand::new("kubectl get pods", "failed", &stderr))),
-        _ => Err(Error::failed("the host gave no answer").on(through)),
-    }
+    ready_pods(&ctx.probe(through, ready_pods_probe(node)).await?)
+        .map_err(|e| Error::failed(format!("failed to list the pods of {node}")).on(through).source(e))
 }
 
 /// The pods that were ready before and are not ready now. A pod that no longer exists does not

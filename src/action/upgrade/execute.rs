@@ -107,7 +107,9 @@ pub(crate) async fn addons(ctx: &Context, host: &str, action: &UpgradeAddons) ->
     ctx.script(host, Script::UpgradeAddons, &args, limit, "upgrade kube-proxy and CoreDNS")
         .await
         .map_err(|e| e.hint(hint))?;
-    let state = upgrade_state(&ctx.probe(host, upgrade_probe()).await?);
+    let state = upgrade_state(&ctx.probe(host, upgrade_probe()).await?).map_err(|e| {
+        Error::failed("failed to read the version of CoreDNS").on(host).source(e).hint("run apply again")
+    })?;
     let (Some(have), Some(wanted)) = (&state.coredns, coredns_tag) else { return Ok(()) };
     if have == wanted {
         return Ok(());

@@ -37,14 +37,10 @@ pub async fn gather_certificates(
 }
 
 async fn read_certificates(host: &dyn Host, more: &[&str]) -> Result<Vec<Certificate>> {
-    let found = match host.probe(&[certs_probe(more)]).await?.pop() {
-        Some(Answer::Shell { code: 0, stdout, .. }) => certificates(&stdout)?,
-        Some(Answer::Shell { stderr, .. }) => {
-            let said = stderr.trim().replace('\n', "; ");
-            return Err(Error::failed(format!("failed to read the certificates: {said}")));
-        }
-        _ => return Err(Error::failed("the host gave no answer")),
-    };
+    let answer = host.probe(&[certs_probe(more)]).await?.pop().unwrap_or(Answer::Absent);
+    let found = certificates(answer.output().map_err(|_| {
+        Error::failed(format!("failed to read the certificates: {}", answer.transcript().1.trim().replace('\n', "; ")))
+    })?)?;
     if found.is_empty() {
         return Err(Error::failed("the host has no certificate of Kubernetes").hint(
             "`provision status` shows which hosts are members; remove a host that must not be one from the inventory",

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::gather::{gather, observe};
-use crate::cluster::kubeadm::{self, Members, NodeObject};
-use crate::cluster::state::{etcd_probe, nodes_probe};
+use crate::cluster::kubeadm::{Members, NodeObject};
+use crate::cluster::state::{etcd_probe, members_of_etcd, node_objects, nodes_probe};
 use crate::core::error::{Error, Result};
 use crate::host::{Answer, Host, Probe, Query};
 use crate::inventory::{EtcdMode, Inventory};
@@ -67,19 +67,16 @@ pub async fn cluster_state(
     let planes: Vec<String> = stay.control_planes().into_iter().map(|n| n.name).filter(ours).collect();
     let questions = planes.iter().map(|name| (name.clone(), asked.clone())).collect();
     let answers = observe(hosts, &questions, concurrency).await?;
-    let said = |host: &String, probe: &Probe| match answers.get(host).and_then(|a| a.get(probe)) {
-        Some(Answer::Shell { code: 0, stdout, .. }) => Some(stdout.as_str()),
-        _ => None,
-    };
+    let said = |host: &String, probe: &Probe| answers.get(host).and_then(|a| a.get(probe)).unwrap_or(&Answer::Absent);
     let mut without_etcd = None;
     for api_host in planes {
-        let Some(nodes) = said(&api_host, &nodes_probe()).and_then(|text| kubeadm::nodes(text).ok()) else { continue };
-        let members = said(&api_host, &etcd_probe()).and_then(|text| Members::read(text).ok()).filter(|_| stacked);
+        let Ok(nodes) = node_objects(said(&api_host, &nodes_probe())) else { continue };
+        let members = members_of_etcd(said(&api_host, &etcd_probe())).ok().filter(|_| stacked);
         if stacked && members.is_none() {
             without_etcd = Some(api_host);
             continue;
         }
-        let kubelets = leaving.iter().filter(|n| said(&api_host, &kubelet(n)).is_some()).cloned().collect();
+        let kubelets = leaving.iter().filter(|n| said(&api_host, &kubelet(n)).output().is_ok()).cloned().collect();
         let answering = leaving.iter().filter(|n| hosts.contains_key(*n)).cloned().collect();
         return Ok(Some(ClusterState { api_host, nodes, members, answering, kubelets }));
     }

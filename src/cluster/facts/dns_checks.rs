@@ -16,10 +16,6 @@ pub(super) fn name_servers(
 ) {
     let Some(resolver) = &host.resolver else { return };
     let file = &resolver.file;
-    if file.is_empty() {
-        let message = "failed to read the name servers of the host, so CoreDNS does not use them".into();
-        return find("dns", Severity::Warning, message, "set `forwarders` in [dns]");
-    }
     let gets_own_file = inv.kubelet_resolv_conf().is_none() && (joins || resolver.own || inv.dns.search.is_some());
     if !resolver.exists && !gets_own_file {
         let severity = if joins { Severity::Error } else { Severity::Warning };

@@ -5,7 +5,7 @@ echo "hostname=$(uname -n)"
 echo "machine=$(uname -m)"
 echo "kernel=$(uname -r)"
 echo "glibc=$(getconf GNU_LIBC_VERSION 2>/dev/null)"
-. /etc/os-release 2>/dev/null
+[ ! -r /etc/os-release ] || . /etc/os-release
 echo "os_id=${ID:-unknown}"
 echo "os_version=${VERSION_ID:-}"
 # Only GNU's date limits the digits of %N, and that of BusyBox may have no %N.

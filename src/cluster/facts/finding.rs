@@ -23,3 +23,7 @@ pub struct Finding {
     /// What the user can do about it.
     pub remedy: String,
 }
+
+/// The remedy for a probe that failed or timed out.
+pub(super) const SLOW_HOST: &str =
+    "check that `systemctl status` and `df` answer on the host and that /run is not full, then run the command again";

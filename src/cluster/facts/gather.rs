@@ -7,13 +7,14 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use futures::StreamExt as _;
 use tokio::time::Instant;
 
-use super::finding::Finding;
-use super::model::{Facts, HostFacts, answer_to, budgets_probe, fact_probes, host_facts};
+use super::finding::{Finding, SLOW_HOST};
+use super::model::{Facts, budgets_probe, fact_probes};
 use super::reach::{Between, reach_findings, reach_questions};
+use super::read::{Answers, host_facts};
 use crate::cluster::state::dns::{CoreDns, corefile_probe};
-use crate::cluster::state::{etcd_probe, is_unanswered, nodes_probe};
+use crate::cluster::state::{etcd_probe, is_unanswered, members_of_etcd, node_objects, nodes_probe};
 use crate::cluster::{Budget, budgets, kubeadm};
-use crate::core::error::Result;
+use crate::core::error::{Error, Result};
 use crate::host::{Answer, Host, Probe};
 use crate::inventory::{Inventory, Node};
 
@@ -25,48 +26,59 @@ fn now_ms() -> i64 {
 ///
 /// Errors: that of the first host that fails.
 pub async fn gather(inv: &Inventory, hosts: &BTreeMap<String, Arc<dyn Host>>, concurrency: usize) -> Result<Facts> {
+    let (facts, errors) = gather_some(inv, hosts, concurrency).await;
+    errors.into_iter().next().map_or(Ok(facts), Err)
+}
+
+/// As [`gather`], but returns the facts of the hosts that answered, and an error for each of the others.
+pub async fn gather_some(
+    inv: &Inventory,
+    hosts: &BTreeMap<String, Arc<dyn Host>>,
+    concurrency: usize,
+) -> (Facts, Vec<Error>) {
     let nodes: Vec<Node> = inv.machines().into_iter().filter(|n| hosts.contains_key(&n.name)).collect();
     let asked = nodes.into_iter().map(|node| {
         let host = Arc::clone(&hosts[&node.name]);
         let probes = fact_probes(inv, &node);
         async move {
             let sent = now_ms();
-            let answers = host.probe(&probes).await?;
-            let facts = host_facts(&probes, &answers, sent, now_ms());
-            Ok::<_, crate::core::error::Error>((node, facts, probes, answers))
+            let all = Answers { answers: host.probe(&probes).await?, probes };
+            let facts = host_facts(&all, sent, now_ms()).map_err(|e| e.on(&node.name).hint(SLOW_HOST))?;
+            Ok::<_, Error>((node.name, facts, all))
         }
     });
     let results: Vec<_> = futures::stream::iter(asked).buffer_unordered(concurrency.max(1)).collect().await;
-    let mut facts = Facts::default();
-    let mut api_hosts: BTreeMap<String, ApiView> = BTreeMap::new();
+    let (mut facts, mut errors, mut answers) = (Facts::default(), Vec::new(), BTreeMap::new());
     for result in results {
-        let (node, host, probes, answers): (Node, HostFacts, Vec<Probe>, Vec<Answer>) = result?;
-        let said = |probe: Probe| shell_ok(answer_to(&probes, &answers, &probe));
-        if let Some(objects) = said(nodes_probe()).and_then(|out| kubeadm::nodes(&out).ok()) {
-            let etcd = said(etcd_probe());
-            let members = etcd.as_ref().and_then(|out| kubeadm::Members::read(out).ok());
-            let etcd = etcd.and_then(|out| out.lines().next().and_then(|l| kubeadm::etcd_members(l).ok()));
-            let budgets = said(budgets_probe(inv)).and_then(|out| read_budgets(&out));
-            let coredns = answer_to(&probes, &answers, &corefile_probe()).map(CoreDns::read).unwrap_or_default();
-            api_hosts.insert(node.name.clone(), ApiView { objects, etcd, members, budgets, coredns });
+        match result {
+            Ok((name, host, all)) => {
+                answers.insert(name.clone(), all);
+                facts.hosts.insert(name, host);
+            }
+            Err(error) => errors.push(error),
         }
-        facts.hosts.insert(node.name, host);
     }
     // The state of the cluster is that of the first control plane in the inventory that answers and belongs to this
     // cluster.
     for node in inv.control_planes() {
-        let ours = facts.hosts.get(&node.name).and_then(|h| h.state.claim.as_ref()) == Some(&inv.cluster.name);
-        if let Some(api_host) = api_hosts.remove(&node.name).filter(|_| ours) {
-            facts.nodes = Some(api_host.objects);
-            facts.etcd = api_host.etcd;
-            facts.members = api_host.members;
-            facts.budgets = api_host.budgets;
-            facts.coredns = api_host.coredns;
-            facts.api_host = Some(node.name);
-            break;
+        let host = facts.hosts.get_mut(&node.name).filter(|h| h.state.claim.as_ref() == Some(&inv.cluster.name));
+        let Some((host, all)) = host.zip(answers.get(&node.name)) else { continue };
+        let Ok(objects) = node_objects(all.to(&nodes_probe())) else { continue };
+        let etcd = all.to(&etcd_probe());
+        facts.nodes = Some(objects);
+        facts.etcd = etcd.output().ok().and_then(|out| kubeadm::etcd_members(out.lines().next()?).ok());
+        facts.members = members_of_etcd(etcd).ok();
+        facts.budgets = all.to(&budgets_probe(inv)).output().ok().and_then(read_budgets);
+        facts.coredns = CoreDns::read(all.to(&corefile_probe()));
+        // Plans compare these with the inventory, to refuse changes that would break the cluster.
+        let lacks_corefile = facts.coredns == CoreDns::Unknown && inv.dns.sets_corefile();
+        if host.state.joined && (!host.upgrade.addons_read || lacks_corefile && !inv.kubeadm.skips_coredns()) {
+            host.unreadable.push("failed to read the configuration of the cluster from the API".into());
         }
+        facts.api_host = Some(node.name);
+        break;
     }
-    Ok(facts)
+    (facts, errors)
 }
 
 /// How long [`gather_settled`] waits for an API server.
@@ -92,7 +104,7 @@ pub async fn gather_settled(
     let mut waits = Some(waits);
     loop {
         let facts = gather(inv, hosts, concurrency).await?;
-        if facts.api_host.is_some() {
+        if facts.api_host.as_ref().and_then(|name| facts.hosts.get(name)).is_some_and(|h| h.unreadable.is_empty()) {
             return Ok(facts);
         }
         let upgrading = facts.hosts.iter().find(|(_, host)| host.state.upgrading).map(|(name, _)| name);
@@ -118,25 +130,9 @@ pub async fn gather_settled(
     }
 }
 
-/// The state of the cluster, as one control plane reports it.
-struct ApiView {
-    objects: Vec<kubeadm::NodeObject>,
-    etcd: Option<Vec<kubeadm::EtcdMember>>,
-    members: Option<kubeadm::Members>,
-    budgets: Option<Vec<Budget>>,
-    coredns: CoreDns,
-}
-
 fn read_budgets(text: &str) -> Option<Vec<Budget>> {
     let mut lines = text.lines();
     budgets(lines.next()?, lines.next()?).ok()
-}
-
-fn shell_ok(answer: Option<&Answer>) -> Option<String> {
-    match answer {
-        Some(Answer::Shell { code: 0, stdout, .. }) => Some(stdout.clone()),
-        _ => None,
-    }
 }
 
 /// Tests whether the hosts reach each other at the ports that the cluster needs, and changes nothing. All hosts test at
@@ -163,7 +159,7 @@ pub async fn observe(
         let host = Arc::clone(hosts.get(name)?);
         Some(async move {
             let answers = host.probe(probes).await?;
-            Ok::<_, crate::core::error::Error>((name.clone(), probes.iter().cloned().zip(answers).collect()))
+            Ok::<_, Error>((name.clone(), probes.iter().cloned().zip(answers).collect()))
         })
     });
     let results: Vec<Result<(String, BTreeMap<Probe, Answer>)>> =
@@ -207,7 +203,6 @@ mod tests {
     use async_trait::async_trait;
 
     use super::*;
-    use crate::core::error::Error;
     use crate::core::{Blob, Digest};
     use crate::host::{Command, FileSpec, Output};
 

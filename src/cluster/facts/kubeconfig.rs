@@ -28,7 +28,7 @@ pub async fn kubeconfig(inv: &Inventory, hosts: &BTreeMap<String, Arc<dyn Host>>
         let answers = host.probe(&asked).await?;
         let [Answer::File(file), health] = answers.as_slice() else { continue };
         let ready = control_plane_health(health)
-            .is_some_and(|all| all.iter().any(|(component, state)| component == "kube-apiserver" && state == "ok"));
+            .is_ok_and(|all| all.iter().any(|(component, state)| component == "kube-apiserver" && state == "ok"));
         let admin = String::from_utf8_lossy(file.content.as_deref().unwrap_or_default()).into_owned();
         if ready {
             found = Some((admin, node));

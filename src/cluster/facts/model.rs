@@ -7,18 +7,17 @@ use serde::{Deserialize, Serialize};
 use super::finding::Severity;
 use super::site::{Site, directories};
 use crate::cluster::Budget;
-use crate::cluster::kubeadm::{Certificate, EtcdMember, Members, NodeObject, Stranger, certificates, strangers};
+use crate::cluster::kubeadm::{Certificate, EtcdMember, Members, NodeObject, Stranger};
 use crate::cluster::state::dns::{CoreDns, Resolver, corefile_probe, resolver_probe};
 use crate::cluster::state::network::NetworkPrograms;
 use crate::cluster::state::{
-    EtcdHost, Membership, ModuleState, NodeKeys, NodeState, Unmanaged, UpgradeState, certs_probe, etcd_host,
-    etcd_host_probe, etcd_identity_probe, external_etcd, external_etcd_probe, membership, node_keys, node_keys_probe,
-    node_state, node_state_probe, registry_ca, registry_probe, unmanaged, unmanaged_probe, upgrade_probe,
-    upgrade_state,
+    EtcdHost, Membership, ModuleState, NodeKeys, NodeState, Unmanaged, UpgradeState, certs_probe, etcd_host_probe,
+    etcd_identity_probe, external_etcd_probe, membership, node_keys_probe, node_state_probe, registry_probe,
+    unmanaged_probe, upgrade_probe,
 };
 use crate::core::Digest;
 use crate::core::node_paths::{CNI_CONF, FIREWALL_UNIT_FILE, METRICS_TIMER_FILE, SELINUX_BEFORE, SNAPSHOT_TIMER_FILE};
-use crate::host::{Answer, Probe, Query};
+use crate::host::{Probe, Query};
 use crate::inventory::{Arch, EtcdMode, Inventory, Node, SelinuxMode};
 
 /// Commands that a host must have before provision changes it.
@@ -34,7 +33,7 @@ pub const INOTIFY: [(&str, u64); 2] = [("max_user_instances", 8192), ("max_user_
 pub const NEEDED_MODULES: &str = "overlay br_netfilter nf_conntrack";
 /// The programs with which a node runs containers.
 pub const RUNTIME_FILES: [&str; 2] = ["/usr/local/bin/containerd", "/usr/local/sbin/runc"];
-const RUNTIME_UNIT: &str = "containerd.service";
+pub(super) const RUNTIME_UNIT: &str = "containerd.service";
 
 /// The version of the cgroup hierarchy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -47,16 +46,6 @@ pub enum CgroupVersion {
     V1,
     /// cgroup v1 controllers, and a cgroup v2 hierarchy in addition.
     Hybrid,
-}
-
-impl CgroupVersion {
-    fn read(word: &str) -> Self {
-        match word {
-            "v1" => Self::V1,
-            "hybrid" => Self::Hybrid,
-            _ => Self::V2,
-        }
-    }
 }
 
 /// The facts of one host.
@@ -204,6 +193,9 @@ pub struct HostFacts {
     /// File systems, networks, and programs that change the host at boot.
     #[serde(default)]
     pub site: Site,
+    /// What could not be read, and why. The fields of these parts are empty, and preflight refuses to plan with them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unreadable: Vec<String>,
 }
 
 /// The certificates of a host.
@@ -215,18 +207,6 @@ pub struct HostCertificates {
     pub strangers: Vec<Stranger>,
     /// Why the certificates could not be read.
     pub unreadable: Option<String>,
-}
-
-impl HostCertificates {
-    fn read(answer: &Answer) -> Self {
-        let Answer::Shell { code: 0, stdout, .. } = answer else {
-            return Self::default();
-        };
-        match (certificates(stdout), strangers(stdout)) {
-            (Ok(all), Ok(strangers)) => Self { all, strangers, unreadable: None },
-            (Err(e), _) | (_, Err(e)) => Self { unreadable: Some(e.to_string()), ..Self::default() },
-        }
-    }
 }
 
 impl HostFacts {
@@ -292,7 +272,7 @@ impl Facts {
     }
 }
 
-/// Returns the probes for the facts of one host. [`host_facts`] reads the answers.
+/// Returns the probes for the facts of one host. [`super::read::host_facts`] reads the answers.
 #[must_use]
 pub fn fact_probes(inv: &Inventory, node: &Node) -> Vec<Probe> {
     let files: Vec<&str> = external_files(inv, node).into_iter().filter(|f| !f.contains(char::is_whitespace)).collect();
@@ -352,119 +332,6 @@ fn asks_external_etcd(inv: &Inventory, node: &Node) -> bool {
 /// The probe for the disruption budgets. It returns them only when a node has another version than the inventory.
 pub(super) fn budgets_probe(inv: &Inventory) -> Probe {
     Query::Budgets.probe(&[&inv.version_name()])
-}
-
-/// Reads the answers to `probes`, which are [`fact_probes`]. `sent_ms` and `received_ms` are the times of the
-/// operator's clock before and after the round trip, in milliseconds since the epoch.
-#[must_use]
-pub fn host_facts(probes: &[Probe], answers: &[Answer], sent_ms: i64, received_ms: i64) -> HostFacts {
-    let stdout = if let Some(Answer::Shell { stdout, .. }) = answers.first() { stdout.as_str() } else { "" };
-    let to = |probe: Probe| answer_to(probes, answers, &probe);
-    let exists = |path: &str| to(Probe::File(path.into())).is_some_and(|a| *a != Answer::Absent);
-    let map: BTreeMap<&str, &str> = stdout.lines().filter_map(|l| l.split_once('=')).collect();
-    let text = |key: &str| map.get(key).map(|v| v.trim().to_owned()).unwrap_or_default();
-    let number = |key: &str| text(key).parse::<u64>().unwrap_or(0);
-    let list = |key: &str| -> Vec<String> {
-        let mut all: Vec<String> =
-            text(key).split(',').map(str::trim).filter(|s| !s.is_empty()).map(str::to_owned).collect();
-        all.sort();
-        all.dedup();
-        all
-    };
-    let prefixed = |prefix: &str| -> BTreeMap<String, String> {
-        map.iter().filter_map(|(k, v)| Some((k.strip_prefix(prefix)?.to_owned(), (*v).to_owned()))).collect()
-    };
-    let now_ms: i64 = text("now_ms").parse().unwrap_or(0);
-    HostFacts {
-        hostname: text("hostname"),
-        machine: text("machine"),
-        kernel: text("kernel"),
-        glibc: map.contains_key("glibc").then(|| text("glibc")),
-        os_id: text("os_id"),
-        os_version: text("os_version"),
-        clock_offset_ms: if now_ms == 0 { 0 } else { now_ms.saturating_sub(i64::midpoint(sent_ms, received_ms)) },
-        clock_uncertainty_ms: u64::try_from(received_ms - sent_ms).unwrap_or(0) / 2
-            + number("clock_step_ms").min(1000) / 2,
-        boot_id: text("boot_id"),
-        machine_id: text("machine_id"),
-        product_uuid: text("product_uuid"),
-        macs: list("macs"),
-        addresses: list("addresses"),
-        interfaces: list("interfaces"),
-        interface_of: prefixed("interface_of."),
-        memory_mib: number("memory_mib"),
-        disk_free_mib: number("disk_free_mib"),
-        read_only: list("read_only"),
-        name_server_silent: text("name_server") == "silent",
-        cpus: number("cpus"),
-        cgroup: CgroupVersion::read(&text("cgroup")),
-        selinux: [SelinuxMode::Enforcing, SelinuxMode::Permissive].into_iter().find(|m| m.as_str() == text("selinux")),
-        own_selinux: exists(SELINUX_BEFORE),
-        swap: number("swap"),
-        systemd: text("systemd"),
-        missing_commands: list("missing_commands"),
-        ports: list("ports").iter().filter_map(|p| p.parse().ok()).collect(),
-        bridge_nf: text("bridge_nf") == "yes",
-        modules: prefixed("module."),
-        missing_for_kubeadm: list("missing_for_kubeadm"),
-        missing_files: list("missing_files"),
-        kernel_config: text("kernel_config"),
-        kernel_options: list("kernel_options"),
-        controllers: list("controllers"),
-        inotify: prefixed("inotify.").into_iter().filter_map(|(k, v)| Some((k, v.trim().parse().ok()?))).collect(),
-        inotify_read_only: text("inotify_read_only") == "yes",
-        etcd_dir: text("etcd_dir"),
-        external_etcd: answers_of(Query::ExternalEtcd, probes, answers).map(external_etcd).unwrap_or_default(),
-        resolver: answers_of(Query::Resolver, probes, answers).map(Resolver::read),
-        state: answers.get(1).map(node_state).unwrap_or_default(),
-        registry_ca: to(registry_probe()).and_then(registry_ca),
-        etcd: to(etcd_host_probe()).zip(to(etcd_identity_probe())).map(|(host, identity)| etcd_host(host, identity)),
-        snapshot_timer: exists(SNAPSHOT_TIMER_FILE),
-        metrics_timer: exists(METRICS_TIMER_FILE),
-        own_firewall: exists(FIREWALL_UNIT_FILE),
-        network: answers_of(Query::NetworkPrograms, probes, answers).map(NetworkPrograms::read).unwrap_or_default(),
-        pod_cidrs: to(Probe::Content(CNI_CONF.into())).map(conflist_cidrs).unwrap_or_default(),
-        upgrade: to(upgrade_probe()).map(upgrade_state).unwrap_or_default(),
-        now_s: now_ms / 1000,
-        unmanaged: to(unmanaged_probe()).map(unmanaged).unwrap_or_default(),
-        certificates: to(certs_probe(&[])).map(HostCertificates::read).unwrap_or_default(),
-        keys: to(node_keys_probe()).map(node_keys).unwrap_or_default(),
-        site: Site::read(stdout),
-        other_runtimes: prefixed("runtime."),
-        runs_containers: matches!(to(Probe::Unit(RUNTIME_UNIT.into())), Some(Answer::Unit(u)) if u.active == "active"),
-        runtime: RUNTIME_FILES.iter().filter_map(|path| digest_of(path, to(Probe::File((*path).into()))?)).collect(),
-    }
-}
-
-/// Returns the answer to one of the probes.
-pub(super) fn answer_to<'a>(probes: &[Probe], answers: &'a [Answer], probe: &Probe) -> Option<&'a Answer> {
-    probes.iter().position(|p| p == probe).and_then(|at| answers.get(at))
-}
-
-/// Returns the answer to the probe with this script, whatever its arguments are.
-fn answers_of<'a>(query: Query, probes: &[Probe], answers: &'a [Answer]) -> Option<&'a Answer> {
-    probes.iter().position(|p| matches!(p, Probe::Shell(other, _) if *other == query)).and_then(|at| answers.get(at))
-}
-
-fn digest_of(path: &str, answer: &Answer) -> Option<(String, Digest)> {
-    match answer {
-        Answer::File(file) => Some((path.to_owned(), file.digest.clone()?)),
-        _ => None,
-    }
-}
-
-/// Returns the subnets of the plugin host-local in a CNI configuration of provision. They are normalized, so that equal
-/// subnets compare as equal.
-fn conflist_cidrs(answer: &Answer) -> Vec<String> {
-    let Answer::File(file) = answer else {
-        return Vec::new();
-    };
-    let Some(json) = file.content.as_ref().and_then(|c| serde_json::from_slice::<serde_json::Value>(c).ok()) else {
-        return Vec::new();
-    };
-    let ranges = json.pointer("/plugins/0/ipam/ranges").and_then(|r| r.as_array()).cloned().unwrap_or_default();
-    let subnet = |set: &serde_json::Value| set.pointer("/0/subnet")?.as_str()?.parse::<ipnet::IpNet>().ok();
-    ranges.iter().filter_map(subnet).map(|net| net.trunc().to_string()).collect()
 }
 
 /// Kernel options that `SystemVerification` requires, built in or as modules.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::certificate_checks::{expired_certificates, remedy_of_silence};
 use super::disk_checks::{free_space, mount_options};
 use super::endpoint_checks::interface;
-use super::finding::{Finding, Severity};
+use super::finding::{Finding, SLOW_HOST, Severity};
 use super::firewall_checks::{closed_ports, dropped_pods};
 use super::kubeadm_checks::{etcd_data, external_etcd, kubeadm_checks, refused_by_kubeadm};
 use super::members::{members, shares};
@@ -50,7 +50,7 @@ fn needed_ports(inv: &Inventory, node: &Node, host: &HostFacts) -> Vec<u16> {
 /// Runs every check on every host, and the checks that compare hosts. Findings of the checks in `preflight.ignore`
 /// become warnings, except those of `membership`, `ca`, `rotation` and `restore`: the inventory cannot override a host
 /// of another cluster, a CA that only a part of the nodes trusts, or an interrupted restore. `runtime` has a
-/// key of its own.
+/// key of its own, and `probe` is not a name that `preflight.ignore` accepts.
 #[must_use]
 pub fn preflight(inv: &Inventory, facts: &Facts) -> Vec<Finding> {
     let mut all = Vec::new();
@@ -77,6 +77,9 @@ fn one_host(inv: &Inventory, facts: &Facts, node: &Node, host: &HostFacts, all: 
     let mut find = |check: &str, severity: Severity, message: String, remedy: &str| {
         all.push(Finding { check: check.into(), host: node.name.clone(), severity, message, remedy: remedy.into() });
     };
+    for what in &host.unreadable {
+        find("probe", Severity::Error, what.clone(), SLOW_HOST);
+    }
     if host.os_id.is_empty() || host.os_id == "unknown" {
         find("os", Severity::Warning, "no /etc/os-release".into(), "use a distribution with systemd and os-release");
     }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::finding::{Finding, Severity};
+use super::finding::{Finding, SLOW_HOST, Severity};
 use super::model::Facts;
 use crate::cluster::kubeadm::API_PORT;
 use crate::cluster::ports::ports;
@@ -218,7 +218,8 @@ type Blocked<'a> = BTreeMap<Failed, (BTreeSet<u16>, BTreeSet<&'a str>)>;
 
 /// Reads the targets that a host could not reach.
 fn failures(answer: &Answer) -> Vec<(Target, Failed)> {
-    let Answer::Shell { stdout, .. } = answer else { return Vec::new() };
+    // A connection that failed counts also when the probe did not end.
+    let stdout = answer.transcript().0;
     let read = |line: &str| {
         let mut words = line.split(' ');
         let failed = match words.next()? {
@@ -244,13 +245,16 @@ pub fn reach_findings(inv: &Inventory, answers: &BTreeMap<String, BTreeMap<Probe
     let (mut firewalls, mut without) = (BTreeMap::new(), Vec::new());
     for node in &nodes {
         for (probe, answer) in answers.get(&node.name).into_iter().flatten() {
-            let Answer::Shell { stdout, .. } = answer else { continue };
             if *probe == firewall_probe() {
-                firewalls.extend(Firewall::read(stdout).map(|f| (node.name.as_str(), f)));
+                firewalls.extend(answer.output().ok().and_then(Firewall::read).map(|f| (node.name.as_str(), f)));
                 continue;
             }
-            if stdout.starts_with("tools none") {
-                without.push(node.name.as_str());
+            match answer.output() {
+                Ok(said) if said.starts_with("tools none") => {
+                    without.push((node.name.as_str(), "there is no bash, perl or python3", "install bash"));
+                }
+                Ok(_) => {}
+                Err(_) => without.push((node.name.as_str(), "the probe failed", SLOW_HOST)),
             }
             let expected = outside(inv, node);
             for (target, failed) in failures(answer) {
@@ -275,9 +279,9 @@ pub fn reach_findings(inv: &Inventory, answers: &BTreeMap<String, BTreeMap<Probe
         .collect();
     findings.extend(beyond.into_iter().map(|((target, failed), from)| unreached(inv, &target, failed, &from)));
     findings.extend(nodes.iter().filter_map(|n| vrrp(inv, n, firewalls.get(n.name.as_str())?)));
-    findings.extend(without.into_iter().map(|host| {
-        let message = "connections to other hosts were not tested: there is no bash, perl or python3".to_owned();
-        finding(inv, host, Severity::Warning, message, "install bash".into())
+    findings.extend(without.into_iter().map(|(host, why, remedy)| {
+        let message = format!("connections to other hosts were not tested: {why}");
+        finding(inv, host, Severity::Warning, message, remedy.into())
     }));
     findings
 }

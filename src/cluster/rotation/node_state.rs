@@ -9,7 +9,7 @@ use super::phase::RotationPhase;
 use crate::cluster::kubeadm::{Request, pem_blocks, unreadable};
 use crate::cluster::state::certs_probe;
 use crate::core::Digest;
-use crate::core::error::{Error, Result};
+use crate::core::error::{Context as _, Error, Result};
 use crate::core::pem::certificate_pem;
 use crate::host::{Answer, Probe, Query};
 
@@ -63,11 +63,19 @@ pub fn rotation_probes(cluster_ca: ClusterCa) -> [Probe; 2] {
 ///
 /// Errors: a probe failed, or a certificate cannot be read.
 pub fn node_state(cluster_ca: ClusterCa, held: &BTreeMap<String, Request>, answers: &[Answer]) -> Result<NodeState> {
-    let [Answer::Shell { code: 0, stdout: certificates, .. }, Answer::Shell { code: 0, stdout: state, .. }] = answers
-    else {
-        return Err(Error::failed("failed to read the certificates"));
+    let failed = || "failed to read the certificates".to_owned();
+    let [certificates, state] = answers else { return Err(Error::failed(failed())) };
+    let (certificates, fields) = (certificates.output().context(failed)?, state.fields().context(failed)?);
+    let phase = |key: &str| fields.optional(key).and_then(|word| RotationPhase::read(&word));
+    let mut seen = NodeState {
+        begun: fields.flag("begun").context(failed)?,
+        key: fields.flag("key").context(failed)?,
+        signer: fields.optional("signer"),
+        reached: phase("reached"),
+        cluster: phase("cluster"),
+        since: fields.optional("since"),
+        ..NodeState::default()
     };
-    let mut seen = NodeState::default();
     let dir = cluster_ca.dir();
     let (mut old, mut new) = (None, None);
     for (path, block) in pem_blocks(certificates)? {
@@ -89,20 +97,10 @@ pub fn node_state(cluster_ca: ClusterCa, held: &BTreeMap<String, Request>, answe
         }
         seen.authorities.insert(digest, certificate_pem(&block.contents));
     }
-    let mut trusts = String::new();
-    for line in state.lines() {
-        match line.split_once('=') {
-            Some(("begun", _)) => seen.begun = true,
-            Some(("key", _)) => seen.key = true,
-            Some(("staged", "yes")) => seen.staged = old.clone().zip(new.clone()),
-            Some(("signer", file)) => seen.signer = Some(file.to_owned()),
-            Some(("reached", word)) => seen.reached = RotationPhase::read(word),
-            Some(("cluster", word)) => seen.cluster = RotationPhase::read(word),
-            Some(("since", time)) => seen.since = Some(time.to_owned()),
-            _ if line.starts_with("data ") => trusts += &format!("{line}\n"),
-            _ => {}
-        }
+    if fields.flag("staged").context(failed)? {
+        seen.staged = old.zip(new);
     }
+    let trusts: String = state.output()?.split_inclusive('\n').filter(|line| line.starts_with("data ")).collect();
     if cluster_ca == ClusterCa::Kubernetes {
         for (path, block) in pem_blocks(&trusts)? {
             seen.trusts.entry(path).or_default().push(Digest::of(&block.contents));

@@ -24,7 +24,7 @@ pub(crate) fn release_probe(release: &str, namespace: &str) -> Probe {
 
 /// Whether the newest revision is deployed and has this description.
 pub(crate) fn is_released(answer: &Answer, mark: &str) -> bool {
-    let Answer::Shell { code: 0, stdout, .. } = answer else { return false };
+    let Ok(stdout) = answer.output() else { return false };
     let revisions: Vec<serde_json::Value> = serde_json::from_str(stdout).unwrap_or_default();
     let text = |key: &str| revisions.last().and_then(|r| r.get(key)?.as_str());
     text("status") == Some("deployed") && text("description") == Some(mark)
@@ -44,7 +44,7 @@ pub fn releases_probe() -> Probe {
 /// The releases, as `namespace/name`, that provision installed and the inventory does not list any more.
 #[must_use]
 pub fn left_over_releases(answer: &Answer, inv: &Inventory) -> Vec<String> {
-    let Answer::Shell { code: 0, stdout, .. } = answer else { return Vec::new() };
+    let Ok(stdout) = answer.output() else { return Vec::new() };
     let releases: Vec<serde_json::Value> = serde_json::from_str(stdout).unwrap_or_default();
     let named = |namespace: &str, name: &str| inv.charts.iter().any(|c| c.namespace == namespace && c.name == name);
     releases

@@ -1,7 +1,11 @@
 //! Probes that only a control plane can answer.
 
-use crate::cluster::kubeadm::{EtcdStatus, etcd_status};
+use crate::cluster::kubeadm::{self, EtcdHealth, EtcdStatus, Members, NodeObject, etcd_status};
+use crate::core::error::{Error, Result};
 use crate::host::{Answer, Probe, Query};
+
+/// The static pods of a control plane that have the version of Kubernetes.
+pub(super) const COMPONENTS: [&str; 3] = ["kube-apiserver", "kube-controller-manager", "kube-scheduler"];
 
 /// The probe for all node objects (`kubectl get nodes -o json`), on a control plane.
 #[must_use]
@@ -9,10 +13,32 @@ pub fn nodes_probe() -> Probe {
     Query::Nodes.probe(&[])
 }
 
+/// Reads the answer to [`nodes_probe`].
+pub fn node_objects(answer: &Answer) -> Result<Vec<NodeObject>> {
+    kubeadm::nodes(answer.output()?)
+}
+
+/// The node object of this name in the answer to [`nodes_probe`]. `None` also when the answer cannot be read.
+pub(crate) fn node_object(answer: &Answer, name: &str) -> Option<NodeObject> {
+    node_objects(answer).ok()?.into_iter().find(|node| node.name == name)
+}
+
 /// The probe for the members of etcd and their health, on a control plane.
 #[must_use]
 pub fn etcd_probe() -> Probe {
     Query::Etcd.probe(&[])
+}
+
+/// Reads the answer to [`etcd_probe`]. A member whose health is unknown is not healthy.
+pub fn members_of_etcd(answer: &Answer) -> Result<Members> {
+    Members::read(answer.output()?)
+}
+
+/// Reads the health of the members that have started from the answer to [`etcd_probe`]. The list is never empty.
+pub fn health_of_etcd(answer: &Answer) -> Result<Vec<EtcdHealth>> {
+    let line = answer.output()?.lines().filter(|line| !line.trim().is_empty()).nth(1);
+    let all = line.map(kubeadm::etcd_health).transpose()?.filter(|all| !all.is_empty());
+    all.ok_or_else(|| Error::failed("the answer lacks the health of the members"))
 }
 
 /// The probe whether the host's member of etcd runs and has a leader.
@@ -33,14 +59,13 @@ pub fn cluster_status_probe() -> Probe {
     Query::ClusterStatus.probe(&[])
 }
 
-/// Reads the answer to [`cluster_status_probe`]: the answer of the endpoint (`ok` is healthy), and the members of etcd.
+/// Reads the answer to [`cluster_status_probe`]: the answer of the endpoint (`ok` is healthy), and the members of etcd
+/// that answered. `None` when the state of the endpoint is unknown.
 #[must_use]
 pub fn cluster_status(answer: &Answer) -> (Option<String>, Vec<EtcdStatus>) {
-    let Answer::Shell { stdout, .. } = answer else {
-        return (None, Vec::new());
-    };
-    let of = |key: &str| stdout.lines().find_map(|l| l.strip_prefix(key)?.strip_prefix('='));
-    (of("endpoint").map(str::to_owned), of("etcd").and_then(|json| etcd_status(json).ok()).unwrap_or_default())
+    let Ok(fields) = answer.fields() else { return (None, Vec::new()) };
+    let answering = fields.optional("etcd").and_then(|json| etcd_status(&json).ok()).unwrap_or_default();
+    (fields.text("endpoint").ok().map(str::to_owned), answering)
 }
 
 /// What kubectl and helm print when the API server or etcd does not answer: client-go's connection errors in
@@ -60,7 +85,7 @@ const NO_ANSWER: [&str; 8] = [
 /// Whether the probe failed because the API server did not answer.
 #[must_use]
 pub fn is_unanswered(answer: &Answer) -> bool {
-    matches!(answer, Answer::Shell { stderr, .. } if NO_ANSWER.iter().any(|words| stderr.contains(words)))
+    NO_ANSWER.iter().any(|words| answer.transcript().1.contains(words))
 }
 
 /// The probe for the health of the control plane at this address, on that host.
@@ -72,15 +97,10 @@ pub fn control_plane_probe(address: &str) -> Probe {
 /// The components of a control plane, each with its error (`ok` is healthy).
 pub type ControlPlaneHealth = Vec<(String, String)>;
 
-/// Reads the answer to [`control_plane_probe`]. `None` when it lists no component.
-#[must_use]
-pub fn control_plane_health(answer: &Answer) -> Option<ControlPlaneHealth> {
-    let Answer::Shell { stdout, .. } = answer else {
-        return None;
-    };
-    let parts: ControlPlaneHealth =
-        stdout.lines().filter_map(|l| l.split_once('=')).map(|(k, v)| (k.to_owned(), v.to_owned())).collect();
-    (!parts.is_empty()).then_some(parts)
+/// Reads the answer to [`control_plane_probe`].
+pub fn control_plane_health(answer: &Answer) -> Result<ControlPlaneHealth> {
+    let fields = answer.fields()?;
+    COMPONENTS.iter().map(|name| Ok(((*name).to_owned(), fields.text(name)?.to_owned()))).collect()
 }
 
 #[cfg(test)]

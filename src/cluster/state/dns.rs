@@ -13,7 +13,8 @@ pub(crate) use self::corefile::{
 };
 pub use self::resolver::Resolver;
 pub(crate) use self::resolver::resolver_probe;
-use crate::cluster::kubeadm::{self, MARK_PREFIX, NodeObject};
+use super::node_objects;
+use crate::cluster::kubeadm::{MARK_PREFIX, NodeObject};
 use crate::core::Digest;
 use crate::host::{Answer, Probe, Query};
 
@@ -51,11 +52,9 @@ pub(crate) fn is_spread(answers: &[Answer]) -> bool {
 /// Reads the answers to the probes for nodes and for CoreDNS. `Some(None)` means that no pod has to move. `None` means
 /// that the answers cannot be read.
 pub(crate) fn crowded(answers: &[Answer]) -> Option<Option<Crowded>> {
-    let [Answer::Shell { code: 0, stdout: nodes, .. }, Answer::Shell { code: 0, stdout: dns, .. }] = answers else {
-        return None;
-    };
-    let nodes = kubeadm::nodes(nodes).ok()?;
-    let list: List = serde_json::from_str(dns).ok()?;
+    let [nodes, dns] = answers else { return None };
+    let nodes = node_objects(nodes).ok()?;
+    let list: List = serde_json::from_str(dns.output().ok()?).ok()?;
     Some(list.crowded(&nodes))
 }
 

@@ -84,7 +84,7 @@ pub fn effects_probe(effects: &[Effect]) -> Probe {
 /// cannot be read confirms nothing.
 #[must_use]
 pub fn faults(effects: &[Effect], answer: Option<&Answer>) -> Vec<String> {
-    let Some(Answer::Shell { code: 0, stdout, .. }) = answer else {
+    let Some(Ok(stdout)) = answer.map(Answer::output) else {
         return vec!["the state of its network and runtime is unknown".into()];
     };
     let holds: std::collections::HashSet<&str> = stdout.lines().collect();

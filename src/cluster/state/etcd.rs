@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::identity::{Identity, identity_probe};
 use crate::core::Digest;
+use crate::core::error::Result;
 use crate::core::node_paths::{ETCD_CLIENT_DIR, ETCD_DIR};
 use crate::host::{Answer, Probe, Query};
 use crate::inventory::Etcd;
@@ -62,32 +63,28 @@ pub fn external_etcd_probe(etcd: &Etcd) -> Probe {
 }
 
 /// Reads the answer to [`external_etcd_probe`]: the version of each endpoint that answered.
-#[must_use]
-pub fn external_etcd(answer: &Answer) -> BTreeMap<String, String> {
-    let Answer::Shell { stdout, .. } = answer else { return BTreeMap::new() };
-    let pairs = stdout.lines().filter_map(|l| l.rsplit_once('='));
-    pairs.map(|(endpoint, version)| (endpoint.to_owned(), version.to_owned())).collect()
+pub fn external_etcd(answer: &Answer) -> Result<BTreeMap<String, String>> {
+    let pairs = answer.output()?.lines().filter_map(|l| l.rsplit_once('='));
+    Ok(pairs.map(|(endpoint, version)| (endpoint.to_owned(), version.to_owned())).collect())
 }
 
 /// Reads the answers to [`etcd_host_probe`] and [`etcd_identity_probe`].
-#[must_use]
-pub fn etcd_host(host: &Answer, identity: &Answer) -> EtcdHost {
-    let Answer::Shell { stdout, .. } = host else { return EtcdHost::default() };
-    let yes = |key: &str| stdout.lines().any(|l| l == format!("{key}=yes"));
-    EtcdHost {
-        ca: Identity::read(identity).and_then(|i| i.ca()),
-        data: yes("data"),
-        formed: yes("formed"),
-        unit: yes("unit"),
-        active: yes("active"),
-        version: stdout.lines().find_map(|l| l.strip_prefix("version=")).map(str::to_owned),
-    }
+pub fn etcd_host(host: &Answer, identity: &Answer) -> Result<EtcdHost> {
+    let fields = host.fields()?;
+    Ok(EtcdHost {
+        ca: Identity::read(identity)?.ca(),
+        data: fields.flag("data")?,
+        formed: fields.flag("formed")?,
+        unit: fields.flag("unit")?,
+        active: fields.flag("active")?,
+        version: fields.optional("version"),
+    })
 }
 
 /// Whether the host has the key of the CA, and certificates of this CA for all these names. With `ca` = `None`, any
 /// valid CA on the host counts.
 pub(crate) fn is_member_whole(answer: &Answer, names: &[String], ca: Option<&Digest>) -> bool {
-    Identity::read(answer).is_some_and(|found| {
+    Identity::read(answer).is_ok_and(|found| {
         found.can_sign() && found.trusts(ca) && ["server", "peer"].iter().all(|cert| found.has(cert, names))
     })
 }
@@ -96,10 +93,10 @@ pub(crate) fn is_member_whole(answer: &Answer, names: &[String], ca: Option<&Dig
 pub(crate) fn is_client_whole(answer: &Answer, ca: Option<&Digest>) -> bool {
     ca.is_some()
         && Identity::read(answer)
-            .is_some_and(|found| found.trusts(ca) && !found.can_sign() && found.has(ETCD_CLIENT, &[]))
+            .is_ok_and(|found| found.trusts(ca) && !found.can_sign() && found.has(ETCD_CLIENT, &[]))
 }
 
 /// Whether the host has data of a member, or the configuration with which it joins the running etcd.
 pub(crate) fn is_entered(answer: &Answer) -> bool {
-    matches!(answer, Answer::Shell { stdout, .. } if stdout.lines().any(|l| l == "data=yes" || l == "initial=existing"))
+    answer.fields().is_ok_and(|fields| fields.has("data", "yes") || fields.has("initial", "existing"))
 }

@@ -151,9 +151,7 @@ pub(crate) fn loaded_probe(version: &str) -> Probe {
 }
 
 /// The answer to [`loaded_probe`]: `None` without a table, else whether its rules have the version.
-pub(crate) fn loaded(answer: &Answer) -> Option<bool> {
-    match answer {
-        Answer::Shell { code: 0, stdout, .. } if stdout.starts_with("table") => Some(stdout.trim_end() == "table same"),
-        _ => None,
-    }
+pub(crate) fn loaded(answer: &Answer) -> Result<Option<bool>> {
+    let said = answer.output()?.trim_end();
+    Ok((!said.is_empty()).then_some(said == "table same"))
 }

@@ -7,6 +7,7 @@ use x509_parser::extensions::GeneralName;
 use x509_parser::pem::parse_x509_pem;
 
 use crate::core::Digest;
+use crate::core::error::Result;
 use crate::core::pem::address;
 use crate::host::{Answer, Probe, Query};
 
@@ -27,13 +28,12 @@ pub(super) struct Identity {
 }
 
 impl Identity {
-    pub(super) fn read(answer: &Answer) -> Option<Self> {
-        let Answer::Shell { code: 0, stdout, .. } = answer else { return None };
-        let mut found = Self { now: 0, certs: BTreeMap::new(), keys: BTreeSet::new() };
+    pub(super) fn read(answer: &Answer) -> Result<Self> {
+        let mut found = Self { now: answer.fields()?.parsed("now")?, certs: BTreeMap::new(), keys: BTreeSet::new() };
         let mut at = String::new();
-        for line in stdout.lines() {
+        for line in answer.output()?.lines() {
             match line.split_once('=') {
-                Some(("now", seconds)) => found.now = seconds.parse().ok()?,
+                Some(("now", _)) => {}
                 Some(("key", name)) => {
                     found.keys.insert(name.to_owned());
                 }
@@ -45,7 +45,7 @@ impl Identity {
                 }
             }
         }
-        Some(found)
+        Ok(found)
     }
 
     fn cert(&self, name: &str) -> &str {

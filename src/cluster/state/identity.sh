@@ -6,5 +6,5 @@ echo "now=$(date +%s)"
 for k in "$@"; do
     [ "$(stat -c '%a %u' "$d/$k.key" 2>/dev/null)" = "600 0" ] && echo "key=$k"
     echo "cert=$k"
-    cat "$d/$k.crt" 2>/dev/null
+    [ ! -e "$d/$k.crt" ] || cat "$d/$k.crt" || exit 1
 done

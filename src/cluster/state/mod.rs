@@ -2,6 +2,8 @@
 //! answers show that nothing is left to do (`satisfied`). Pure: the planner and the engine call the same functions.
 
 pub(crate) mod addons;
+#[cfg(test)]
+mod answers_tests;
 pub(crate) mod cluster;
 pub(crate) mod dns;
 pub mod effects;
@@ -29,9 +31,10 @@ pub(crate) mod upgrade;
 
 pub(crate) use addons::RELEASE_LABEL;
 pub use addons::{left_over_releases, release_mark, releases_probe};
+pub(crate) use cluster::node_object;
 pub use cluster::{
     ControlPlaneHealth, certs_probe, cluster_status, cluster_status_probe, control_plane_health, control_plane_probe,
-    etcd_probe, etcd_quorum_probe, is_unanswered, nodes_probe,
+    etcd_probe, etcd_quorum_probe, health_of_etcd, is_unanswered, members_of_etcd, node_objects, nodes_probe,
 };
 pub use dns::Resolver;
 pub(crate) use dns::{Crowded, DNS, DNS_MARK, crowded};

@@ -45,17 +45,16 @@ impl NetworkPrograms {
     }
 
     /// Reads the answer to [`probe`](Self::probe).
-    #[must_use]
-    pub fn read(answer: &Answer) -> Self {
-        let Answer::Shell { stdout, .. } = answer else { return Self::default() };
-        let has = |word: &str| stdout.lines().any(|line| line == word);
-        Self {
-            network_manager: has("NetworkManager"),
-            networkd: has("systemd-networkd"),
-            firewall: [SiteFirewall::Firewalld, SiteFirewall::Ufw].into_iter().find(|f| has(f.name())),
-            passes_pods: has("passes-pods"),
-            own_rules: has("own-rules"),
-        }
+    pub fn read(answer: &Answer) -> Result<Self> {
+        let fields = answer.fields()?;
+        let firewall = fields.text("firewall")?;
+        Ok(Self {
+            network_manager: fields.flag("NetworkManager")?,
+            networkd: fields.flag("systemd-networkd")?,
+            firewall: [SiteFirewall::Firewalld, SiteFirewall::Ufw].into_iter().find(|f| f.name() == firewall),
+            passes_pods: fields.flag("passes_pods")?,
+            own_rules: fields.flag("own_rules")?,
+        })
     }
 }
 

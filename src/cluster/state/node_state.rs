@@ -1,13 +1,12 @@
 //! Whether a host is a member of a cluster, of which one, and whether its join is complete.
 
-use std::collections::BTreeMap;
-
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use x509_parser::pem::Pem;
 
 use crate::core::Digest;
+use crate::core::error::Result;
 use crate::host::{Answer, Probe, Query};
 
 /// The answer of the node-state probe.
@@ -59,39 +58,26 @@ pub fn node_state_probe(node: &str) -> Probe {
 }
 
 /// Reads the answer to [`node_state_probe`].
-#[must_use]
-pub fn node_state(answer: &Answer) -> NodeState {
-    let Answer::Shell { stdout, .. } = answer else {
-        return NodeState::default();
-    };
-    let map: BTreeMap<&str, &str> = stdout.lines().filter_map(|l| l.split_once('=')).collect();
-    let yes = |key: &str| map.get(key) == Some(&"yes");
-    let text = |key: &str| map.get(key).map(|v| v.trim().to_owned()).filter(|v| !v.is_empty());
-    NodeState {
-        kubelet_conf: yes("kubelet_conf"),
-        bootstrap_conf: yes("bootstrap_conf"),
-        admin_conf: yes("admin_conf"),
-        etcd_data: yes("etcd_data"),
-        manifests: map
-            .get("manifests")
-            .map(|m| m.split(',').filter(|s| !s.is_empty()).map(str::to_owned).collect())
-            .unwrap_or_default(),
-        ca: text("ca").map(|text| authorities(&text)).unwrap_or_default(),
-        rotation: text("rotation"),
-        restoring: yes("restoring"),
-        renewing: yes("renewing"),
-        claim: text("claim"),
-        bundle: text("bundle").and_then(|serial| serial.parse().ok()).unwrap_or(0),
-        joined: yes("joined"),
-        running: text("running"),
-        upgrading: yes("upgrading"),
-        node: match map.get("node").copied() {
-            Some("yes") => Some(true),
-            Some("no") => Some(false),
-            _ => None,
-        },
-        control_plane_label: map.get("role") == Some(&"control-plane"),
-    }
+pub fn node_state(answer: &Answer) -> Result<NodeState> {
+    let fields = answer.fields()?;
+    Ok(NodeState {
+        kubelet_conf: fields.flag("kubelet_conf")?,
+        bootstrap_conf: fields.flag("bootstrap_conf")?,
+        admin_conf: fields.flag("admin_conf")?,
+        etcd_data: fields.flag("etcd_data")?,
+        manifests: fields.list("manifests")?,
+        ca: fields.optional("ca").map_or_else(Vec::new, |text| authorities(&text)),
+        rotation: fields.optional("rotation"),
+        restoring: fields.has("restoring", "yes"),
+        renewing: fields.has("renewing", "yes"),
+        claim: fields.optional("claim"),
+        bundle: fields.parsed("bundle").unwrap_or(0),
+        joined: fields.flag("joined")?,
+        running: fields.optional("running"),
+        upgrading: fields.has("upgrading", "yes"),
+        node: fields.flag("node").ok(),
+        control_plane_label: fields.has("role", "control-plane"),
+    })
 }
 
 /// The digest of each certificate in a file, which comes in base64. A file without a readable certificate counts with
@@ -223,18 +209,6 @@ mod tests {
         assert!(matches!(membership(&half, "lab", true, true), Membership::Partial(_)));
         let down = NodeState { node: None, joined: true, ..complete_member() };
         assert!(matches!(membership(&down, "lab", true, true), Membership::Down(_)));
-    }
-
-    #[test]
-    fn node_state_probe_output_is_parsed() {
-        let answer = Answer::Shell {
-            code: 0,
-            stdout: "kubelet_conf=yes\nmanifests=etcd,kube-apiserver,\nclaim=lab\nnode=no\njunk\n".into(),
-            stderr: String::new(),
-        };
-        let state = node_state(&answer);
-        assert!(state.kubelet_conf && state.manifests.len() == 2 && state.node == Some(false));
-        assert_eq!(state.claim.as_deref(), Some("lab"));
     }
 
     proptest! {

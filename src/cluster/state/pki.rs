@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cluster::kubeadm::Placed;
+use crate::core::error::Result;
 use crate::core::node_paths::NODE_KEYS;
 use crate::host::{Answer, Probe, Query};
 
@@ -37,13 +38,11 @@ pub fn node_keys_probe() -> Probe {
 }
 
 /// Reads the answer to [`node_keys_probe`].
-#[must_use]
-pub fn node_keys(answer: &Answer) -> NodeKeys {
+pub fn node_keys(answer: &Answer) -> Result<NodeKeys> {
     let mut found = NodeKeys::default();
-    let Answer::Shell { code: 0, stdout, .. } = answer else { return found };
     let mut files: BTreeMap<&str, String> = BTreeMap::new();
     let mut at = None;
-    for line in stdout.lines() {
+    for line in answer.output()?.lines() {
         if let Some(name) = line.strip_prefix("key ") {
             found.keys.insert(name.to_owned());
         } else if let Some(name) = line.strip_prefix("file ") {
@@ -62,7 +61,7 @@ pub fn node_keys(answer: &Answer) -> NodeKeys {
             _ => {}
         }
     }
-    found
+    Ok(found)
 }
 
 /// The arguments of the script that checks and installs these files.
@@ -89,7 +88,7 @@ pub(crate) fn placed_probe(placed: &[Placed]) -> Probe {
 
 /// Reads the answer to [`placed_probe`].
 pub(crate) fn is_placed(answer: &Answer) -> bool {
-    matches!(answer, Answer::Shell { code: 0, stdout, .. } if stdout.trim().is_empty())
+    answer.output().is_ok_and(|differences| differences.trim().is_empty())
 }
 
 #[cfg(test)]
@@ -97,14 +96,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_and_certificates_of_node_are_parsed_from_probe_output() {
+    fn keys_and_certificates_of_node_are_parsed_from_probe_output() -> Result<()> {
         let stdout =
             "key apiserver\nkey sa\nfile apiserver.csr\n-----A\nfile apiserver.crt\n-----B\nC\nfile sa.pub\nD\n";
-        let found = node_keys(&Answer::Shell { code: 0, stdout: stdout.into(), stderr: String::new() });
+        let found = node_keys(&Answer::Shell { code: 0, stdout: stdout.into(), stderr: String::new() })?;
         assert_eq!(found.keys, ["apiserver", "sa"].map(str::to_owned).into());
         assert_eq!(found.requests["apiserver"], "-----A\n");
         assert_eq!(found.certificates["apiserver"], "-----B\nC\n");
         assert_eq!(found.service_accounts.as_deref(), Some("D\n"));
-        assert_eq!(node_keys(&Answer::Absent), NodeKeys::default());
+        Ok(())
     }
 }

@@ -17,7 +17,7 @@ pub(crate) fn runtimes_probe() -> Probe {
 
 /// Reads the answer to [`runtimes_probe`]. `None` when it is incomplete.
 pub(crate) fn other_runtimes(answer: &Answer) -> Option<OtherRuntimes> {
-    let Answer::Shell { code: 0, stdout, .. } = answer else { return None };
+    let stdout = answer.output().ok()?;
     let name = |line: &str| Some(line.strip_prefix("runtime.")?.split_once('=')?.0.to_owned());
     (stdout.lines().last() == Some("end")).then(|| OtherRuntimes {
         names: stdout.lines().filter_map(name).collect(),

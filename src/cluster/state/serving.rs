@@ -76,7 +76,7 @@ impl Serving {
     /// Reads the answer to [`serving_probe`] for the same kubelets. `None` when the control plane did not answer.
     #[must_use]
     pub fn read(answer: &Answer, kubelets: &[Kubelet]) -> Option<Self> {
-        let Answer::Shell { code: 0, stdout, .. } = answer else { return None };
+        let stdout = answer.output().ok()?;
         let mut found = Self::default();
         let mut served = BTreeSet::new();
         for line in stdout.lines() {

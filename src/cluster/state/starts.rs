@@ -20,7 +20,7 @@ pub(crate) fn starts_probe(components: &[String]) -> Probe {
 
 /// Reads the answer to [`starts_probe`]. `None` when the host did not answer.
 pub(crate) fn starts(answer: &Answer) -> Option<Starts> {
-    let Answer::Shell { code: 0, stdout, .. } = answer else { return None };
+    let stdout = answer.output().ok()?;
     let line = |line: &str| match *line.split_whitespace().collect::<Vec<_>>() {
         [name, last, state] => Some((name.to_owned(), (last.parse().ok()?, state == "runs"))),
         _ => None,

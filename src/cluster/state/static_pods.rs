@@ -83,20 +83,18 @@ struct Running {
 /// Why the static pods of a control plane may still restart. `None` when the kubelet is healthy, and it and every
 /// static pod have run for `stable_s` seconds.
 pub(crate) fn unsettled(answers: &[Answer], stable_s: u64) -> Option<String> {
-    let [Answer::Shell { stdout, .. }, Answer::Unit(kubelet)] = answers else {
-        return Some("the host did not report the state of its kubelet".into());
-    };
-    let map: BTreeMap<&str, &str> = stdout.lines().filter_map(|l| l.split_once('=')).collect();
-    let number = |key: &str| map.get(key).and_then(|v| v.trim().parse::<u64>().ok());
+    let unknown = || Some("the host did not report the state of its kubelet".into());
+    let [pods, Answer::Unit(kubelet)] = answers else { return unknown() };
+    let Ok(fields) = pods.fields() else { return unknown() };
     if kubelet.active != "active" {
         return Some(format!("the kubelet is {}", kubelet.active));
     }
-    let healthz = map.get("healthz").copied().unwrap_or_default();
+    let Ok(healthz) = fields.text("healthz") else { return unknown() };
     if healthz != "ok" {
         return Some(format!("the kubelet is not healthy: {}", healthz.escape_debug()));
     }
-    let Some(now) = number("now") else { return Some("the host did not report its time".into()) };
-    let Some(list) = map.get("pods").and_then(|json| serde_json::from_str::<List>(json).ok()) else {
+    let Ok(now) = fields.parsed::<u64>("now") else { return Some("the host did not report its time".into()) };
+    let Some(list) = fields.text("pods").ok().and_then(|json| serde_json::from_str::<List>(json).ok()) else {
         return Some("the kubelet does not list its pods".into());
     };
     let young = |started: u64| now < started.saturating_add(stable_s);
@@ -106,11 +104,11 @@ pub(crate) fn unsettled(answers: &[Answer], stable_s: u64) -> Option<String> {
     let pods: Vec<&Pod> =
         list.items.iter().filter(|p| p.metadata.annotations.get(SOURCE).is_some_and(|s| s == "file")).collect();
     let has = |component: &str| pods.iter().any(|p| p.spec.containers.iter().any(|c| c.name == component));
-    let mut manifests = map.keys().filter_map(|key| key.strip_prefix("manifest.")).peekable();
-    if manifests.peek().is_none() {
+    let manifests = fields.prefixed("manifest.");
+    if manifests.is_empty() {
         return Some("the host has no static pods of a control plane".into());
     }
-    if let Some(component) = manifests.find(|component| !has(component)) {
+    if let Some(component) = manifests.keys().find(|component| !has(component)) {
         return Some(format!("the kubelet has no pod of {}", component.escape_debug()));
     }
     pods.into_iter().find_map(|pod| {

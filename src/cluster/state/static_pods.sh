@@ -7,4 +7,5 @@ for c in etcd kube-apiserver kube-controller-manager kube-scheduler; do
     [ ! -e "/etc/kubernetes/manifests/$c.yaml" ] || echo "manifest.$c=yes"
 done
 echo "healthz=$($k/healthz 2>&1 | head -n 1 | cut -c1-200)"
-p=$($k/pods 2>/dev/null) && printf 'pods=%s\n' "$(printf %s "$p" | tr -d '\n')"
+p=$($k/pods 2>/dev/null) || exit 0
+printf 'pods=%s\n' "$(printf %s "$p" | tr -d '\n')"

@@ -1,5 +1,6 @@
 //! Kernel modules and swap.
 
+use crate::core::error::{Error, Result};
 use crate::host::{Answer, Probe, Query};
 
 /// The state of a kernel module.
@@ -20,16 +21,16 @@ pub fn module_probe(module: &str) -> Probe {
 }
 
 /// Reads the answer to [`module_probe`].
-#[must_use]
-pub fn module_state(answer: &Answer) -> ModuleState {
-    match answer {
-        Answer::Shell { code: 0, stdout, .. } if stdout.trim() == "present" => ModuleState::Present,
-        Answer::Shell { code: 0, stdout, .. } if stdout.trim() == "loadable" => ModuleState::Loadable,
-        _ => ModuleState::Missing,
+pub fn module_state(answer: &Answer) -> Result<ModuleState> {
+    match answer.output()?.trim() {
+        "present" => Ok(ModuleState::Present),
+        "loadable" => Ok(ModuleState::Loadable),
+        "missing" => Ok(ModuleState::Missing),
+        _ => Err(Error::failed("the answer lacks the state of the module")),
     }
 }
 
 /// Whether swap is off now and stays off after a reboot.
 pub(crate) fn swap_is_off(answer: &Answer) -> bool {
-    matches!(answer, Answer::Shell { code: 0, stdout, .. } if stdout.trim().is_empty())
+    answer.output().is_ok_and(|devices| devices.trim().is_empty())
 }

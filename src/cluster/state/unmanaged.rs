@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::core::error::Result;
 use crate::host::{Answer, Probe, Query};
 
 /// The static pods and drop-ins on a host, including those of provision.
@@ -20,18 +21,14 @@ pub fn unmanaged_probe() -> Probe {
 }
 
 /// Reads the answer to [`unmanaged_probe`].
-#[must_use]
-pub fn unmanaged(answer: &Answer) -> Unmanaged {
+pub fn unmanaged(answer: &Answer) -> Result<Unmanaged> {
     let mut found = Unmanaged::default();
-    let Answer::Shell { stdout, .. } = answer else {
-        return found;
-    };
-    for line in stdout.lines() {
+    for line in answer.output()?.lines() {
         if let Some((path, image)) = line.strip_prefix("pod ").and_then(|rest| rest.rsplit_once(' ')) {
             found.pods.push((path.to_owned(), image.to_owned()));
         } else if let Some(path) = line.strip_prefix("dropin ") {
             found.drop_ins.push(path.to_owned());
         }
     }
-    found
+    Ok(found)
 }

@@ -6,13 +6,12 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::kubeadm::{self, CORDONED_BY, ImmutableSettings, NodeObject, UPGRADING_TO};
+use super::cluster::{COMPONENTS, node_object};
+use crate::cluster::kubeadm::{CORDONED_BY, ImmutableSettings, NodeObject, UPGRADING_TO};
+use crate::core::error::{Error, Result};
 use crate::core::kubernetes::VERIFY_NAMESPACE;
 use crate::core::version::KubeVersion;
 use crate::host::{Answer, Probe, Query};
-
-/// The static pods of a control plane that have the version of Kubernetes.
-const COMPONENTS: [&str; 3] = ["kube-apiserver", "kube-controller-manager", "kube-scheduler"];
 
 /// The answer of the upgrade probe.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -30,7 +29,7 @@ pub struct UpgradeState {
     /// The settings that a running cluster keeps. `None` when this host could not read them.
     #[serde(default)]
     pub immutable: Option<ImmutableSettings>,
-    /// Whether this host could read the versions of kube-proxy and CoreDNS.
+    /// Whether this host could read the configuration of the cluster, and the versions of kube-proxy and CoreDNS.
     #[serde(default)]
     pub addons_read: bool,
     /// The image tag of kube-proxy. `None` when the cluster has no kube-proxy.
@@ -65,26 +64,22 @@ pub fn upgrade_probe() -> Probe {
 }
 
 /// Reads the answer to [`upgrade_probe`].
-#[must_use]
-pub fn upgrade_state(answer: &Answer) -> UpgradeState {
-    let Answer::Shell { stdout, .. } = answer else {
-        return UpgradeState::default();
-    };
-    let map: BTreeMap<&str, &str> = stdout.lines().filter_map(|l| l.split_once('=')).collect();
-    let text = |key: &str| map.get(key).map(|v| v.trim().to_owned()).filter(|v| !v.is_empty());
-    UpgradeState {
-        mark: text("mark"),
-        running: map.get("running") == Some(&"yes"),
-        etcd: text("etcd"),
-        components: COMPONENTS.iter().filter_map(|c| Some(((*c).to_owned(), text(c)?))).collect(),
-        configured: text("configured"),
-        immutable: text("cluster")
+pub fn upgrade_state(answer: &Answer) -> Result<UpgradeState> {
+    let fields = answer.fields()?;
+    Ok(UpgradeState {
+        mark: Some(fields.text("mark")?.to_owned()).filter(|mark| !mark.is_empty()),
+        running: fields.has("running", "yes"),
+        etcd: fields.optional("etcd"),
+        components: COMPONENTS.iter().filter_map(|c| Some(((*c).to_owned(), fields.optional(c)?))).collect(),
+        configured: fields.optional("configured"),
+        immutable: fields
+            .optional("cluster")
             .and_then(|encoded| String::from_utf8(STANDARD.decode(encoded).ok()?).ok())
             .and_then(|configuration| ImmutableSettings::read(&configuration)),
-        addons_read: map.get("addons") == Some(&"read"),
-        proxy: text("proxy"),
-        coredns: text("coredns"),
-    }
+        addons_read: fields.has("addons", "read"),
+        proxy: fields.optional("proxy"),
+        coredns: fields.optional("coredns"),
+    })
 }
 
 /// Since this minor version, kubeadm upgrades kube-proxy and CoreDNS with the last control plane and not with the
@@ -100,7 +95,7 @@ fn addons_come_first(version: &str) -> bool {
 /// Whether `kubeadm upgrade` has nothing left to do on the host. The addons count only where kubeadm upgrades them with
 /// the first control plane. Otherwise [`UpgradeState::addons_are`] checks them after the last one.
 pub(crate) fn is_upgraded(answer: &Answer, version: &str, first: bool, control_plane: bool) -> bool {
-    let state = upgrade_state(answer);
+    let Ok(state) = upgrade_state(answer) else { return false };
     !state.running
         && state.mark.as_deref() == Some(version)
         && (!control_plane || state.components_are(version))
@@ -126,10 +121,9 @@ pub(crate) fn pods_probe(node: &str) -> Probe {
     Query::Pods.probe(&[node])
 }
 
-/// The pods that a drain evicts, as `namespace/name`. `None` when the probe failed.
-#[must_use]
-pub(crate) fn movable_pods(answer: &Answer) -> Option<Vec<String>> {
-    Some(movable(answer)?.into_iter().map(|pod| pod.name).collect())
+/// The pods that a drain evicts, as `namespace/name`.
+pub(crate) fn movable_pods(answer: &Answer) -> Result<Vec<String>> {
+    Ok(movable(answer)?.into_iter().map(|pod| pod.name).collect())
 }
 
 /// The pods for which a drain loses something, as `namespace/name`.
@@ -145,7 +139,7 @@ pub(crate) struct Losses {
 #[must_use]
 pub(crate) fn losses(answer: &Answer) -> Option<Losses> {
     let own = format!("{VERIFY_NAMESPACE}/");
-    let pods: Vec<Movable> = movable(answer)?.into_iter().filter(|p| !p.name.starts_with(&own)).collect();
+    let pods: Vec<Movable> = movable(answer).ok()?.into_iter().filter(|p| !p.name.starts_with(&own)).collect();
     let names = |which: fn(&Movable) -> bool| pods.iter().filter(|p| which(p)).map(|p| p.name.clone()).collect();
     Some(Losses { bare: names(|p| p.bare), local_data: names(|p| p.local_data) })
 }
@@ -156,20 +150,19 @@ struct Movable {
     local_data: bool,
 }
 
-fn movable(answer: &Answer) -> Option<Vec<Movable>> {
-    let Answer::Shell { code: 0, stdout, .. } = answer else {
-        return None;
-    };
-    let movable = |line: &str| {
-        let mut fields = line.split('|');
-        let (name, phase, owner, mirror) = (fields.next()?, fields.next()?, fields.next()?, fields.next()?);
+fn movable(answer: &Answer) -> Result<Vec<Movable>> {
+    let mut all = Vec::new();
+    for line in answer.output()?.lines().filter(|line| !line.is_empty()) {
+        let [name, phase, owner, mirror, controller, volumes] = line.splitn(6, '|').collect::<Vec<_>>()[..] else {
+            return Err(Error::failed("the answer has an incomplete pod"));
+        };
         // The controller of a daemon set would start its pod again at once, and a static pod belongs to the kubelet.
-        let stays = matches!(phase, "Succeeded" | "Failed") || owner == "DaemonSet" || !mirror.is_empty();
-        let bare = fields.next().is_some_and(str::is_empty);
-        let local_data = fields.next().is_some_and(|volumes| !volumes.trim().is_empty());
-        (!stays).then(|| Movable { name: name.escape_debug().to_string(), bare, local_data })
-    };
-    Some(stdout.lines().filter_map(movable).collect())
+        if !matches!(phase, "Succeeded" | "Failed") && owner != "DaemonSet" && mirror.is_empty() {
+            let name = name.escape_debug().to_string();
+            all.push(Movable { name, bare: controller.is_empty(), local_data: !volumes.trim().is_empty() });
+        }
+    }
+    Ok(all)
 }
 
 /// The probe whether a complete snapshot exists that was created within the last hour.
@@ -177,30 +170,24 @@ pub(crate) fn snapshot_probe(path: &str) -> Probe {
     Query::Snapshot.probe(&[path])
 }
 
-fn node(answer: &Answer, name: &str) -> Option<NodeObject> {
-    match answer {
-        Answer::Shell { code: 0, stdout, .. } => kubeadm::nodes(stdout).ok()?.into_iter().find(|n| n.name == name),
-        _ => None,
-    }
-}
-
 pub(crate) fn is_cordoned(answer: &Answer, name: &str, version: &str) -> bool {
-    node(answer, name).is_some_and(|n| n.unschedulable && n.marks.get(UPGRADING_TO).is_some_and(|v| v == version))
+    node_object(answer, name)
+        .is_some_and(|n| n.unschedulable && n.marks.get(UPGRADING_TO).is_some_and(|v| v == version))
 }
 
 pub(crate) fn is_at_version(answer: &Answer, name: &str, version: &str) -> bool {
-    node(answer, name).is_some_and(|n| n.ready && plain_version(&n.kubelet_version) == version)
+    node_object(answer, name).is_some_and(|n| n.ready && plain_version(&n.kubelet_version) == version)
 }
 
 /// Whether the node is not cordoned by provision. With `ends`, its upgrade must have ended too.
 pub(crate) fn is_released(answer: &Answer, name: &str, ends: bool) -> bool {
     let under_way = |n: &NodeObject| ends && n.marks.contains_key(UPGRADING_TO);
-    node(answer, name).is_some_and(|n| !n.marks.contains_key(CORDONED_BY) && !under_way(&n))
+    node_object(answer, name).is_some_and(|n| !n.marks.contains_key(CORDONED_BY) && !under_way(&n))
 }
 
 /// Whether the upgrade of each of these nodes has ended.
 pub(crate) fn are_through(answer: &Answer, names: &[String]) -> bool {
-    names.iter().all(|name| node(answer, name).is_some_and(|n| !n.marks.contains_key(UPGRADING_TO)))
+    names.iter().all(|name| node_object(answer, name).is_some_and(|n| !n.marks.contains_key(UPGRADING_TO)))
 }
 
 #[cfg(test)]
@@ -209,6 +196,10 @@ mod tests {
 
     fn shell_answer(stdout: &str) -> Answer {
         Answer::Shell { code: 0, stdout: stdout.into(), stderr: String::new() }
+    }
+
+    fn state(text: &str) -> UpgradeState {
+        upgrade_state(&shell_answer(&format!("mark=v2\n{text}"))).unwrap_or_else(|e| panic!("{e}"))
     }
 
     #[test]
@@ -239,7 +230,7 @@ mod tests {
 
     #[test]
     fn addons_match_wanted_versions_only_when_their_state_was_read() {
-        let are = |text: &str| upgrade_state(&shell_answer(text)).addons_are(Some("v1.36.3"), Some("v1.13.1"));
+        let are = |text: &str| state(text).addons_are(Some("v1.36.3"), Some("v1.13.1"));
         assert!(are("addons=read\nproxy=v1.36.3\ncoredns=v1.13.1\n"));
         assert!(are("addons=read\n"), "a cluster may have neither");
         for not in [
@@ -250,26 +241,25 @@ mod tests {
         ] {
             assert!(!are(not), "{not}");
         }
-        assert!(upgrade_state(&shell_answer("addons=read\nproxy=v1\ncoredns=v2\n")).addons_are(None, None));
+        assert!(state("addons=read\nproxy=v1\ncoredns=v2\n").addons_are(None, None));
     }
 
     #[test]
     fn cluster_configuration_is_read_from_upgrade_probe() {
         let kept = STANDARD.encode("networking:\n  dnsDomain: site.local\n");
-        let found = upgrade_state(&shell_answer(&format!("mark=v2\ncluster={kept}\n"))).immutable;
+        let found = state(&format!("cluster={kept}\n")).immutable;
         assert_eq!(found.and_then(|f| f.domain).as_deref(), Some("site.local"));
         for nothing in ["", "cluster=\n", "cluster=###\n"] {
-            assert_eq!(upgrade_state(&shell_answer(nothing)).immutable, None, "{nothing}");
+            assert_eq!(state(nothing).immutable, None, "{nothing}");
         }
     }
 
     #[test]
     fn only_pods_that_a_drain_evicts_are_listed() {
-        let text = "a/web-1|Running|ReplicaSet|\nkube-system/kube-proxy-x|Running|DaemonSet|\n\
-                    kube-system/etcd-cp1|Running|Node|abc\nb/job-1|Succeeded|Job|\nc/bare|Pending||\njunk\n";
-        assert_eq!(movable_pods(&shell_answer(text)), Some(vec!["a/web-1".into(), "c/bare".into()]));
+        let text = "a/web-1|Running|ReplicaSet|||\nkube-system/kube-proxy-x|Running|DaemonSet|||\n\
+                    kube-system/etcd-cp1|Running|Node|abc||\nb/job-1|Succeeded|Job|||\nc/bare|Pending||||\n";
+        assert_eq!(movable_pods(&shell_answer(text)).ok(), Some(vec!["a/web-1".into(), "c/bare".into()]));
         let failed = Answer::Shell { code: 1, stdout: String::new(), stderr: "refused".into() };
-        assert_eq!(movable_pods(&failed), None);
         assert_eq!(losses(&failed), None);
         let text = "a/web|Running|ReplicaSet||ReplicaSet|\na/cache|Running|ReplicaSet||ReplicaSet|{}\n\
                     a/bare|Running||||\na/owned|Running|Thing||| {}\na/ended|Succeeded||||{}\nprovision-verify/v|Running||||\n\

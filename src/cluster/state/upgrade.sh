@@ -7,13 +7,18 @@ for c in etcd kube-apiserver kube-controller-manager kube-scheduler; do
     [ -z "$i" ] || echo "$c=${i##*:}"
 done
 [ -s /etc/kubernetes/admin.conf ] && command -v kubectl >/dev/null || exit 0
-k="kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=8s -n kube-system get"
-c=$($k configmap kubeadm-config -o 'jsonpath={.data.ClusterConfiguration}')
+# kubectl repeats its discovery when the API hangs, which could exceed the time of the probe.
+deadline=$(($(date +%s) + 50))
+get() {
+    left=$((deadline - $(date +%s)))
+    [ $left -gt 0 ] && timeout $left kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=8s -n kube-system get "$@" --ignore-not-found
+}
+c=$(get configmap kubeadm-config -o 'jsonpath={.data.ClusterConfiguration}') || exit 0
 [ -z "$c" ] || echo "cluster=$(printf %s "$c" | base64 | tr -d '\n')"
 v=$(printf '%s\n' "$c" | sed -n 's/^kubernetesVersion: *//p')
 [ -z "$v" ] || echo "configured=$v"
-p=$($k daemonset kube-proxy --ignore-not-found -o 'jsonpath={.spec.template.spec.containers[0].image}') &&
-    d=$($k deployment coredns --ignore-not-found -o 'jsonpath={.spec.template.spec.containers[0].image}') || exit 0
+p=$(get daemonset kube-proxy -o 'jsonpath={.spec.template.spec.containers[0].image}') &&
+    d=$(get deployment coredns -o 'jsonpath={.spec.template.spec.containers[0].image}') || exit 0
 echo addons=read
 [ -z "$p" ] || echo "proxy=${p##*:}"
 [ -z "$d" ] || echo "coredns=${d##*:}"

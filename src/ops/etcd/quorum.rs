@@ -39,10 +39,7 @@ fn is_possible_voter(answer: &Answer) -> bool {
 
 /// The state of the host's member, and the number of voters in its own list of members.
 fn member(answer: &Answer) -> (MemberState, Option<usize>) {
-    match answer {
-        Answer::Shell { code: 0, stdout, .. } => (member_state(stdout), voters(stdout)),
-        _ => (MemberState::Unknown, None),
-    }
+    answer.output().map_or((MemberState::Unknown, None), |said| (member_state(said), voters(said)))
 }
 
 #[cfg(test)]

@@ -10,9 +10,9 @@ use crate::action::backup::execute::misplaced;
 use crate::action::execute::Context;
 use crate::action::execute::backup_data::{BackupData, Part};
 use crate::backup::{BACKUP_FORMAT, BackupManifest, KUBEADM_CONFIG, Kept, SNAPSHOT, Writer, entry_name};
-use crate::cluster::kubeadm::etcd_health;
 use crate::cluster::rotation::{ENCRYPTION_KEY, continue_with, unfinished};
 use crate::cluster::state::etcd_probe;
+use crate::cluster::state::health_of_etcd;
 use crate::core::Digest;
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::{ETCD_SNAPSHOT_DIR, ROTATIONS};
@@ -28,8 +28,7 @@ pub async fn healthy_member(ctx: &Context, control_planes: &[Node]) -> Result<Op
         if !ctx.hosts.contains_key(&node.name) {
             continue;
         }
-        let Answer::Shell { code: 0, stdout, .. } = ctx.probe(&node.name, etcd_probe()).await? else { continue };
-        let health = stdout.lines().nth(1).and_then(|l| etcd_health(l).ok()).unwrap_or_default();
+        let Ok(health) = health_of_etcd(&ctx.probe(&node.name, etcd_probe()).await?) else { continue };
         let own = std::net::SocketAddr::new(node.address, 2379).to_string();
         if health.iter().any(|h| h.healthy && h.endpoint.ends_with(&format!("//{own}"))) {
             let ill = health.into_iter().filter(|h| !h.healthy).map(|h| h.endpoint).collect();

@@ -22,7 +22,7 @@ pub struct Collected {
 pub async fn collect(ctx: &Context) -> Result<Vec<Collected>> {
     let mut all = Vec::new();
     for node in ctx.inventory.nodes() {
-        let found = node_keys(&ctx.probe(&node.name, node_keys_probe()).await?);
+        let found = node_keys(&ctx.probe(&node.name, node_keys_probe()).await?).map_err(|e| e.on(&node.name))?;
         for request in requests(&ctx.inventory, &node)? {
             let csr = expected_csr(&node.name, &request, found.requests.get(&request.name))?;
             all.push(Collected { host: node.name.clone(), request, csr });

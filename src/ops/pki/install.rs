@@ -44,7 +44,7 @@ pub async fn install(ctx: &Context, nodes: &[Node], from: &Path, now: i64) -> Re
     let planes = ctx.inventory.control_planes();
     for node in nodes.iter().chain(&planes) {
         if !found.contains_key(&node.name) {
-            let keys = node_keys(&ctx.probe(&node.name, node_keys_probe()).await?);
+            let keys = node_keys(&ctx.probe(&node.name, node_keys_probe()).await?).map_err(|e| e.on(&node.name))?;
             found.insert(node.name.clone(), keys);
         }
     }

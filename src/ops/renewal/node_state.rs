@@ -29,9 +29,9 @@ pub(super) async fn read_node(ctx: &Context, host: &str, now: i64) -> Result<Nod
 }
 
 fn read(answers: &[Answer], now: i64) -> Result<NodeState> {
-    let [Answer::Shell { code: 0, stdout, .. }, begun] = answers else {
-        return Err(Error::failed("failed to read the certificates"));
-    };
+    let failed = || Error::failed("failed to read the certificates");
+    let [found, begun] = answers else { return Err(failed()) };
+    let stdout = found.output().map_err(|e| failed().source(e))?;
     let all = certificates(stdout)?;
     let expired = expired(&all, now);
     let mut kubelet = BTreeMap::new();

@@ -128,10 +128,10 @@ fn reading(name: &str, text: &str) -> BTreeSet<String> {
             Members::read(text).unwrap_or_default().0.iter().map(member).collect()
         }
         "images-list" => json!(provision::core::image::images_list(text)),
-        "node-state" => json!(node_state(&answer)),
+        "node-state" => json!(node_state(&answer).ok()),
         "nodes" => json!(kubeadm::nodes(text).unwrap_or_default()),
         "token" => json!({ "token": kubeadm::token(text).is_ok() }),
-        "upgrade" => json!(upgrade_state(&answer)),
+        "upgrade" => json!(upgrade_state(&answer).ok()),
         _ => return shape_of(text).into_iter().filter(|field| NAMED.contains(&field.as_str())).collect(),
     };
     let mut found = BTreeSet::new();

@@ -63,7 +63,7 @@ pub enum CoreDns {
 impl CoreDns {
     #[must_use]
     pub(crate) fn read(answer: &Answer) -> Self {
-        let Answer::Shell { code: 0, stdout, .. } = answer else { return Self::Unknown };
+        let Ok(stdout) = answer.output() else { return Self::Unknown };
         let list: Value = serde_json::from_str(stdout).unwrap_or_default();
         let Some(items) = list["items"].as_array() else { return Self::Unknown };
         let of_kind = |kind: &str| items.iter().find(|item| item["kind"] == kind);

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use crate::core::error::Result;
 use crate::host::{Answer, Probe, Query};
 use crate::inventory::Inventory;
 
@@ -20,7 +21,7 @@ pub(crate) fn resolver_probe(inv: &Inventory) -> Probe {
 /// The resolv.conf that the kubelet of a host uses, or from which provision creates the one that it uses.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Resolver {
-    /// The path. Empty when the host did not report it.
+    /// The path.
     pub file: String,
     /// Whether the file exists. Without it the kubelet starts no pod.
     pub exists: bool,
@@ -36,16 +37,14 @@ pub struct Resolver {
 
 impl Resolver {
     /// Reads the answer to [`resolver_probe`]. Words with other characters than those of names and options are dropped.
-    #[must_use]
-    pub fn read(answer: &Answer) -> Self {
-        let Answer::Shell { code: 0, stdout, .. } = answer else { return Self::default() };
+    pub fn read(answer: &Answer) -> Result<Self> {
+        let file = answer.fields()?.text("file")?.escape_debug().take(256).collect();
         let plain =
             |word: &&str| word.len() <= 254 && word.bytes().all(|b| b.is_ascii_alphanumeric() || b".:%_-".contains(&b));
-        let mut found = Self::default();
-        for (key, value) in stdout.lines().filter_map(|line| line.split_once('=')) {
+        let mut found = Self { file, ..Self::default() };
+        for (key, value) in answer.output()?.lines().filter_map(|line| line.split_once('=')) {
             let mut words = value.split_whitespace().take_while(|word| !word.starts_with(['#', ';'])).filter(plain);
             match (key, words.next()) {
-                ("file", _) => found.file = value.escape_debug().take(256).collect(),
                 ("exists", _) => found.exists = true,
                 ("resolved", _) => found.resolved = true,
                 ("own", _) => found.own = true,
@@ -55,7 +54,7 @@ impl Resolver {
                 _ => {}
             }
         }
-        found
+        Ok(found)
     }
 
     /// The name servers to which CoreDNS can forward queries.

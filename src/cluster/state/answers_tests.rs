@@ -1,0 +1,103 @@
+//! What the reader of each query does with an answer that is not complete.
+
+use super::network::NetworkPrograms;
+use super::*;
+use crate::cluster::kubeadm::{MemberState, member_state};
+use crate::cluster::rotation::{self, ClusterCa};
+use crate::host::{Answer, Query};
+
+/// Whether a reader takes an answer for known.
+type Reader = fn(&Answer) -> bool;
+
+/// The reader of a query, and the shortest output that it accepts. That is empty for a list that may be empty.
+fn case(query: Query) -> (Reader, &'static str) {
+    match query {
+        Query::ClusterStatus => (|a| cluster_status(a).0.is_some(), "endpoint=ok"),
+        Query::ControlPlane => {
+            (|a| control_plane_health(a).is_ok(), "kube-apiserver=ok\nkube-controller-manager=ok\nkube-scheduler=ok")
+        }
+        Query::Corefile => (|a| dns::CoreDns::read(a) != dns::CoreDns::Unknown, r#"{"items":[]}"#),
+        Query::Dns => (|a| dns::is_spread(&[Answer::printed(r#"{"items":[]}"#), a.clone()]), r#"{"items":[]}"#),
+        Query::Effects => (|a| effects::faults(&[effects::Effect::Bridge], Some(a)).is_empty(), "bridge"),
+        Query::Etcd => (|a| health_of_etcd(a).is_ok(), "{\"members\":[]}\n[{\"health\":true}]"),
+        Query::EtcdHost => {
+            (|a| etcd_host(a, &Answer::printed("now=1")).is_ok(), "data=no\nformed=no\nunit=no\nactive=no")
+        }
+        Query::EtcdQuorum => (|a| a.output().is_ok_and(|o| member_state(o) != MemberState::Unknown), "running=no"),
+        Query::ExternalEtcd => (|a| external_etcd(a).is_ok(), ""),
+        Query::FirewallTable => (|a| firewall::loaded(a).is_ok(), ""),
+        Query::Identity => (|a| registry_ca(a).is_ok(), "now=1"),
+        Query::KubeadmStatus => (|a| kubeadm_status(a).is_some(), ""),
+        Query::Module => (|a| module_state(a).is_ok(), "missing"),
+        Query::NetworkPrograms => (
+            |a| NetworkPrograms::read(a).is_ok(),
+            "NetworkManager=no\nsystemd-networkd=no\nown_rules=no\nfirewall=none\npasses_pods=yes",
+        ),
+        Query::NodeKeys => (|a| node_keys(a).is_ok(), ""),
+        Query::NodeState => (
+            |a| node_state(a).is_ok(),
+            "kubelet_conf=no\nbootstrap_conf=no\nadmin_conf=no\netcd_data=no\nmanifests=\njoined=no",
+        ),
+        Query::Nodes => (|a| node_objects(a).is_ok(), r#"{"items":[]}"#),
+        Query::PlaceCertificates => (pki::is_placed, ""),
+        Query::Pods => (|a| movable_pods(a).is_ok(), ""),
+        Query::Release => (|a| addons::is_released(a, "a"), r#"[{"status":"deployed","description":"a"}]"#),
+        Query::Resolver => (|a| Resolver::read(a).is_ok(), "file=/etc/resolv.conf"),
+        Query::Rotation => (|a| is_rotation(&Answer::printed(""), a), NO_ROTATION),
+        Query::Certs => (|a| is_rotation(a, &Answer::printed(NO_ROTATION)), ""),
+        Query::Runtimes => (|a| runtimes::other_runtimes(a).is_some(), "end"),
+        Query::Serving => (|a| Serving::read(a, &[]).is_some(), ""),
+        Query::Starts => (|a| starts::starts(a).is_some(), ""),
+        Query::Swap => (system::swap_is_off, ""),
+        Query::Unmanaged => (|a| unmanaged(a).is_ok(), ""),
+        Query::Upgrade => (|a| upgrade_state(a).is_ok(), "mark="),
+        // The tests of the audit, of static pods and of the real scripts check these readers.
+        Query::Audit | Query::Configz | Query::StaticPods | Query::Facts => (|a| a.output().is_ok(), ""),
+        // One action or check reads each of these from `output`.
+        Query::Budgets
+        | Query::ClusterSettings
+        | Query::Firewall
+        | Query::Kubelet
+        | Query::LeaseObject
+        | Query::Manifest
+        | Query::Namespace
+        | Query::PackagesDeb
+        | Query::PackagesRpm
+        | Query::Reach
+        | Query::ReadyPods
+        | Query::ReleaseObjects
+        | Query::Releases
+        | Query::Selinux
+        | Query::SiteFirewall
+        | Query::Snapshot
+        | Query::TokenPods => (|a| a.output().is_ok(), ""),
+    }
+}
+
+const NO_ROTATION: &str = "begun=no\nkey=no\nstaged=no";
+
+fn is_rotation(certificates: &Answer, state: &Answer) -> bool {
+    rotation::node_state(ClusterCa::Kubernetes, &Default::default(), &[certificates.clone(), state.clone()]).is_ok()
+}
+
+#[test]
+fn failed_script_empty_output_and_missing_field_are_never_a_known_state() {
+    for &query in Query::ALL {
+        let (is_known, complete) = case(query);
+        assert!(is_known(&Answer::printed(complete)), "{query:?}");
+        let timed_out = Answer::Shell { code: 124, stdout: complete.into(), stderr: String::new() };
+        let mut wrong = vec![timed_out, Answer::exited(1, "x"), Answer::Absent];
+        for line in complete.lines() {
+            wrong.extend([Answer::printed(""), Answer::printed(complete.replace(line, ""))]);
+            wrong.extend(line.ends_with("=no").then(|| Answer::printed(complete.replace(line, &format!("{line}t")))));
+        }
+        for answer in wrong {
+            assert!(!is_known(&answer), "{query:?}: {answer:?}");
+        }
+    }
+}
+
+#[test]
+fn pod_with_a_missing_field_is_an_error_and_not_omitted_from_a_drain() {
+    assert!(movable_pods(&Answer::printed("a/web|Running|ReplicaSet||ReplicaSet\n")).is_err());
+}
