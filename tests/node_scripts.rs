@@ -1,5 +1,6 @@
 //! Scripts for nodes that need a kernel, run with the real programs in a network namespace.
 
+mod answers;
 mod containerd;
 mod encryption;
 mod endpoint;

@@ -4,16 +4,21 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
+use super::arguments::Arguments;
 use super::catalogue::{Argument, Catalogue, Item, On, Owner};
 use super::report::{Evidence, Finding, Report, Status};
 use super::value::passes;
-use crate::core::node_paths::MANIFEST_DIR;
+use crate::cluster::encryption::Readers;
+use crate::core::node_paths::{CNI_CONF, MANIFEST_DIR};
 use crate::core::version::KubeVersion;
 use crate::host::{Answer, FileState, Probe, Query};
-use crate::inventory::{AccessRole, Inventory, Node, Waiver};
+use crate::inventory::{AccessRole, CniPlugin, EtcdMode, Inventory, Node, Waiver};
 
 /// The groups that have the role cluster-admin in every cluster of kubeadm.
 const ADMINISTRATORS: [&str; 2] = ["system:masters", "kubeadm:cluster-admins"];
+
+/// What the script `encryption` prints in place of a configuration.
+const WITHOUT_ENCRYPTION: [&str; 2] = ["no configuration", "kube-apiserver does not run"];
 
 /// The answers to the probes, by host.
 type Answers = BTreeMap<String, BTreeMap<Probe, Answer>>;
@@ -80,7 +85,7 @@ pub fn questions(catalogue: &Catalogue, inv: &Inventory, api_host: &str) -> BTre
 #[must_use]
 pub fn assess(catalogue: &Catalogue, inv: &Inventory, api_host: &str, answers: &Answers, today: &str) -> Report {
     let findings = catalogue.items.iter().map(|item| {
-        let of = |(part, node): (&Item, Node)| evidence(part, inv, &node.name, api_host, answers);
+        let of = |(part, node): (&Item, Node)| evidence(part, inv, &node, api_host, answers);
         let evidence: Vec<Evidence> = checks(item, inv, api_host).into_iter().flat_map(of).collect();
         let waiver = inv.security.waivers.iter().find(|w| w.item == item.id);
         let (status, reason) =
@@ -129,60 +134,74 @@ fn status(item: &Item, evidence: &[Evidence], waiver: Option<&Waiver>, today: &s
     }
 }
 
-fn evidence(item: &Item, inv: &Inventory, host: &str, api_host: &str, answers: &Answers) -> Vec<Evidence> {
+/// The evidence of a host. It is empty only when the inventory says that the host has no such part.
+fn evidence(item: &Item, inv: &Inventory, node: &Node, api_host: &str, answers: &Answers) -> Vec<Evidence> {
+    let host = node.name.as_str();
     let answer = |host: &str, probe: &Probe| answers.get(host).and_then(|all| all.get(probe));
-    let one = |found: String, passes: bool, known: bool| vec![Evidence { host: host.to_owned(), found, passes, known }];
-    let unknown = |what: &str| one(format!("{what} could not be read"), false, false);
+    let output = |host: &str, probe: &Probe| Some(answer(host, probe)?.output().ok()?.trim()).filter(|o| !o.is_empty());
+    let of_host = |found: String, passes: bool, known: bool| Evidence { host: host.to_owned(), found, passes, known };
+    let one = |found: String, value: Option<&str>| vec![of_host(found, passes(item, value), true)];
+    let unknown = |what: &str| vec![of_host(format!("{what} could not be read"), false, false)];
+    let absent = |path: &str| {
+        Vec::from_iter(must_exist(path, inv, node).then(|| of_host(format!("{path} does not exist"), false, false)))
+    };
     if let Some(Argument { of, name }) = &item.argument {
-        return match answer(host, &manifest(of)) {
-            // An etcd outside the control planes has no manifest.
-            Some(Answer::Absent) => Vec::new(),
+        let arguments = match answer(host, &manifest(of)) {
+            Some(Answer::Absent) => return absent(&format!("{MANIFEST_DIR}/{of}.yaml")),
             Some(Answer::File(FileState { content: Some(text), .. })) => {
-                let value = argument(&String::from_utf8_lossy(text), name);
-                let found = value.as_ref().map_or_else(|| format!("--{name} is not set"), |v| format!("--{name}={v}"));
-                one(format!("{of}: {found}"), passes(item, value.as_deref()), true)
+                Arguments::read(&String::from_utf8_lossy(text), of)
             }
-            _ => unknown(&format!("the manifest of {of}")),
+            _ => None,
         };
+        let Some(arguments) = arguments else { return unknown(&format!("the manifest of {of}")) };
+        let value = arguments.value(name);
+        let found = value.as_ref().map_or_else(|| format!("--{name} is not set"), |v| format!("--{name}={v}"));
+        return one(format!("{of}: {found}"), value.as_deref());
     }
     if let Some(field) = &item.kubelet {
-        let Some(Answer::Shell { code: 0, stdout, .. }) = answer(api_host, &configz(host)) else {
+        let all = output(api_host, &configz(host)).and_then(|json| serde_json::from_str::<Value>(json).ok());
+        // Every kubelet reports this part, also when all its settings are defaults.
+        let Some(all) = all.filter(|all| all["kubeletconfig"]["authentication"].is_object()) else {
             return unknown("the kubelet's configuration");
         };
-        let Ok(all) = serde_json::from_str::<Value>(stdout) else { return unknown("the kubelet's configuration") };
         let pointer = format!("/kubeletconfig/{}", field.replace('.', "/"));
-        let value = all.pointer(&pointer).map(words);
+        let value = all.pointer(&pointer).filter(|value| !value.is_null()).map(words);
         let found = value.as_ref().map_or_else(|| format!("{field} is not set"), |v| format!("{field}: {v}"));
-        return one(format!("kubelet: {found}"), passes(item, value.as_deref()), true);
+        return one(format!("kubelet: {found}"), value.as_deref());
     }
     if let Some(name) = &item.script {
-        return match answer(host, &script(name)) {
-            Some(Answer::Shell { code: 0, stdout, .. }) if item.only_administrators => {
-                administrators(inv, host, stdout)
+        let said = match output(host, &script(name)) {
+            Some("absent") => return name.split(' ').nth(2).map_or_else(|| unknown(name), absent),
+            Some(subjects) if item.only_administrators => return administrators(inv, host, subjects),
+            Some("no kube-proxy") if !inv.kubeadm.skips_kube_proxy() => return unknown("the kubeconfig of kube-proxy"),
+            // The configuration is never shown, because its keys may have a form that the script does not mask.
+            Some(configuration) if name == "encryption" && !WITHOUT_ENCRYPTION.contains(&configuration) => {
+                Readers::read(configuration).map(|readers| readers.provider_of("secrets"))
             }
-            Some(Answer::Shell { code: 0, stdout, .. }) => {
-                let said = stdout.trim();
-                one(format!("{name}: {said}"), passes(item, Some(said)), true)
-            }
-            _ => unknown(name),
+            said => said.map(str::to_owned),
         };
+        return said.map_or_else(|| unknown(name), |said| one(format!("{name}: {said}"), Some(&said)));
     }
-    item.files
-        .iter()
-        .filter_map(|path| match answer(host, &Probe::File(path.clone())) {
-            Some(Answer::Absent) => None,
-            Some(Answer::File(file)) => {
-                let found = format!("{path}: mode {:o}, owner {}:{}", file.mode, file.uid, file.gid);
-                Some(Evidence { host: host.to_owned(), found, passes: file_passes(item, file), known: true })
-            }
-            _ => Some(Evidence {
-                host: host.to_owned(),
-                found: format!("{path} could not be read"),
-                passes: false,
-                known: false,
-            }),
-        })
-        .collect()
+    let file = |path: &String| match answer(host, &Probe::File(path.clone())) {
+        Some(Answer::Absent) => Vec::new(),
+        Some(Answer::File(file)) => {
+            let found = format!("{path}: mode {:o}, owner {}:{}", file.mode, file.uid, file.gid);
+            vec![of_host(found, file_passes(item, file), true)]
+        }
+        _ => unknown(path),
+    };
+    // A list has files that only some versions and clusters have, but a host has at least one of them.
+    let found: Vec<Evidence> = item.files.iter().flat_map(file).collect();
+    if found.is_empty() { item.files.iter().flat_map(|path| absent(path)).collect() } else { found }
+}
+
+/// Whether the node must have this file or directory according to the inventory.
+fn must_exist(path: &str, inv: &Inventory, node: &Node) -> bool {
+    match path {
+        CNI_CONF => inv.cni.plugin == CniPlugin::Bridge && inv.platform.pod_network().is_none(),
+        MANIFEST_DIR => node.role.is_control_plane(),
+        _ => !path.contains("etcd") || inv.etcd.mode == EtcdMode::Stacked,
+    }
 }
 
 /// Counts the subjects with the role cluster-admin, of which `output` has one on each line.
@@ -204,14 +223,6 @@ fn file_passes(item: &Item, file: &FileState) -> bool {
         Some(Owner::Other) => file.uid != 0,
     };
     owned && most.is_none_or(|most| file.mode & 0o7777 & !most == 0)
-}
-
-/// The value of an argument in the manifest of a static pod. `None` when it is not set.
-fn argument(manifest: &str, name: &str) -> Option<String> {
-    let pod: Value = yaml_serde::from_str(manifest).ok()?;
-    let prefix = format!("--{name}=");
-    let command = pod.pointer("/spec/containers/0/command")?.as_array()?;
-    command.iter().filter_map(|word| word.as_str()?.strip_prefix(&prefix)).next_back().map(str::to_owned)
 }
 
 /// A value of a configuration as text: lists with commas.

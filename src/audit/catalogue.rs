@@ -110,7 +110,7 @@ pub struct Item {
     /// The items that `like` names.
     #[serde(skip)]
     pub others: Vec<Item>,
-    /// Evidence: these files and directories, as far as they exist.
+    /// Evidence: these files and directories, as far as they exist. One of them must exist.
     pub files: Vec<String>,
     /// The most permissions that the files may have, in octal.
     pub mode: Option<String>,

@@ -1,5 +1,6 @@
 //! Compares a running cluster with a benchmark: what is read, the judgement, and the reports. Pure.
 
+mod arguments;
 mod assess;
 mod catalogue;
 mod html;

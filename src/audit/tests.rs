@@ -50,7 +50,9 @@ fn answer(inv: &Inventory, probe: &Probe) -> Answer {
         Probe::File(path) if path.ends_with(".key") => Answer::Absent,
         Probe::File(_) => file(0o600, 0, ""),
         Probe::Shell(Query::Configz, _) => {
-            shell(&serde_json::json!({ "kubeletconfig": inv.kubelet.config }).to_string())
+            let mut all = serde_json::json!({ "kubeletconfig": inv.kubelet.config });
+            all["kubeletconfig"]["authentication"]["webhook"]["enabled"] = true.into();
+            shell(&all.to_string())
         }
         _ => shell("Unauthorized\n"),
     }
@@ -145,11 +147,81 @@ fn audit_item_fails_when_one_host_differs_and_the_report_names_the_host() {
 }
 
 #[test]
-fn failed_probes_neither_pass_nor_explain_an_audit_item() {
-    let failed = |_: &str, _: &Probe| Some(Answer::Shell { code: 1, stdout: String::new(), stderr: "x".into() });
+fn no_item_passes_is_explained_or_is_not_applicable_without_evidence() {
+    let inv = inventory("");
+    let texts = ["", "\n", "{}", "null", "a: [", "spec: { containers: [{}] }", "{\"kubeletconfig\": {}}"];
+    let wrapped = "spec: { containers: [{ command: [sh, -c, 'exec kube-apiserver --token-auth-file=/a'] }] }";
+    let mut cases = vec![(Answer::exited(1, "x"), Answer::exited(1, "x")), (Answer::Absent, Answer::Absent)];
+    for text in texts.into_iter().chain([wrapped]) {
+        cases.push((file(0o600, 0, text), Answer::printed(text)));
+    }
+    let timed_out = Answer::Shell { code: 124, stdout: "none\n".into(), stderr: String::new() };
     for benchmark in [Benchmark::Cis, Benchmark::Stig] {
-        let counts = report_of(benchmark, &inventory(""), failed).counts();
-        assert_eq!((counts.passed, counts.explained), (0, 0), "{}", counts.words());
+        let items = catalogue(benchmark).unwrap().items;
+        for (manifest, configz) in &cases {
+            for script in [timed_out.clone(), Answer::printed(""), Answer::printed("absent\n")] {
+                let report = report_of(benchmark, &inv, |_, probe| {
+                    Some(match probe {
+                        Probe::Content(_) => manifest.clone(),
+                        Probe::Shell(Query::Configz, _) => configz.clone(),
+                        Probe::Shell(..) => script.clone(),
+                        _ => Answer::Absent,
+                    })
+                });
+                for (item, found) in items.iter().zip(&report.findings).filter(|(i, _)| !i.manual && i.before.is_none())
+                {
+                    assert_eq!(found.status, Status::Failed, "{}: {:?}", item.id, found.evidence);
+                    assert!(found.evidence.iter().all(|e| !e.passes), "{}: {:?}", item.id, found.evidence);
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn items_of_parts_that_the_inventory_omits_are_not_applicable() {
+    let mut inv = inventory("");
+    (inv.etcd.mode, inv.cni.plugin) = (crate::inventory::EtcdMode::External, crate::inventory::CniPlugin::None);
+    let report = report(&inv, |_, _| Some(Answer::Absent));
+    let omitted = report.findings.iter().filter(|f| f.status == Status::NotApplicable).map(|f| f.id.as_str());
+    assert_eq!(omitted.collect::<Vec<_>>().join(" "), "1.1.7 1.1.8 1.1.9 1.1.10 1.1.11 1.1.12 2.1 2.2 2.3 2.4 2.5 2.6");
+}
+
+#[test]
+fn argument_is_found_in_every_form_that_its_program_accepts() {
+    for (id, container) in [
+        ("1.2.2", "command: [kube-apiserver], args: [--token-auth-file=/a]"),
+        ("1.2.2", "args: [--token-auth-file, /a]"),
+        ("1.2.2", "command: [/usr/local/bin/kube-apiserver, --token_auth_file=/a]"),
+        ("1.2.6", "command: [kube-apiserver, --authorization-mode=AlwaysAllow, --authorization-mode=RBAC]"),
+        ("2.3", "command: [etcd, -auto-tls]"),
+        ("2.3", "command: [etcd], env: [{ name: ETCD_AUTO_TLS, value: 'true' }]"),
+    ] {
+        let manifest = format!("spec: {{ containers: [{{ {container} }}] }}");
+        let report = report(&inventory(""), |_, _| Some(file(0o600, 0, &manifest)));
+        let found = report.findings.iter().find(|f| f.id == id).unwrap();
+        assert!(found.status == Status::Failed && found.evidence[0].known, "{container}: {found:?}");
+    }
+}
+
+#[test]
+fn cipher_of_secrets_is_that_of_their_own_group_and_no_key_is_shown() {
+    let (key, plain) = ("{ aescbc: { keys: [{ name: a, secret: hunter2 }] } }", "{ identity: {} }");
+    for (first, resource, second, wanted) in [
+        (key, "secrets", plain, Status::Failed),
+        (key, "pods", key, Status::Failed),
+        (key, "secrets", "[", Status::Failed),
+        (plain, "secrets", key, Status::Passed),
+        (plain, "'*.*'", key, Status::Passed),
+    ] {
+        let groups = format!(
+            "{{ resources: [configmaps], providers: [{first}] }}, {{ resources: [{resource}], providers: [{second}] }}"
+        );
+        let report = report(&inventory(""), |_, probe| {
+            printed(&format!("resources: [{groups}]")).filter(|_| *probe == Query::Audit.probe(&["encryption"]))
+        });
+        assert_eq!(status(&report, "1.2.28"), wanted, "{groups}");
+        assert!(!text(&report, true).contains("hunter2"));
     }
 }
 
@@ -161,13 +233,15 @@ fn printed(stdout: &str) -> Option<Answer> {
 fn stig_item_needs_its_own_evidence_and_that_of_the_cis_items_that_it_names() {
     let of = |argument: &str, config: &str| {
         let report = report_of(Benchmark::Stig, &inventory(""), |_, probe| match probe {
-            Probe::Shell(Query::Configz, _) => printed(&format!("{{\"kubeletconfig\": {config}}}")),
+            Probe::Shell(Query::Configz, _) => {
+                printed(&format!("{{\"kubeletconfig\": {{\"authentication\": {{}}{config}}}}}"))
+            }
             _ => printed(argument),
         });
         status(&report, "V-242387")
     };
-    assert_eq!(of("none", "{}"), Status::Passed);
-    assert_eq!((of("--read-only-port=0", "{}"), of("none", "{\"readOnlyPort\": 1}")), (Status::Failed, Status::Failed));
+    assert_eq!(of("none", ""), Status::Passed);
+    assert_eq!((of("--read-only-port=0", ""), of("none", ", \"readOnlyPort\": 1")), (Status::Failed, Status::Failed));
 }
 
 #[test]

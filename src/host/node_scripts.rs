@@ -164,7 +164,7 @@ scripts! {
 scripts! {
     /// A script that runs as a probe, and only reads.
     Query;
-    Audit "audit": "cluster/state/audit.sh";
+    Audit "audit": "cluster/state/api_flags.sh", "cluster/state/audit.sh";
     Budgets "budgets": "cluster/state/budgets.sh";
     Certs "certs": "cluster/state/kubeconfigs.sh", "cluster/state/certs.sh";
     ClusterSettings "cluster-settings": "cluster/state/cluster_settings.sh";

@@ -43,7 +43,7 @@ fn facts_have_the_time_and_the_free_space_with_each_date_and_df() {
 fn audit_lists_owners_and_modes_and_compares_authorities_with_busybox() {
     let said = on_scratch_host(
         &[("AUDIT", Query::Audit.text())],
-        r#"write /opt/k/a.key; chmod 644 /opt/k/a.key; chown daemon:daemon /opt/k/a.key
+        r#"write /opt/k/a.key "$(printf -- '-----%s CERTIFICATE-----\nYQ==\n' BEGIN END)"; chmod 644 /opt/k/a.key; chown daemon:daemon /opt/k/a.key
         write /etc/kubernetes/manifests/kube-apiserver.yaml "$(printf -- '- --%s=/opt/k/a.key\n' client-ca-file etcd-cafile)"
         minimal_busybox
         run "$AUDIT" not-owned-by root /opt/k; run "$AUDIT" more-open-than 600 /opt/k '*.key'; run "$AUDIT" etcd-ca"#,

@@ -82,6 +82,13 @@ impl Readers {
         found.unwrap_or_else(|| vec![Reader::identity()])
     }
 
+    /// The kind of provider that writes new values of a resource, like `secretbox` or `identity`.
+    #[must_use]
+    pub fn provider_of(&self, resource: &str) -> String {
+        let prefix = self.of(resource).into_iter().next().and_then(|reader| reader.prefix);
+        prefix.as_deref().and_then(|prefix| prefix.split(':').nth(2)).unwrap_or("identity").to_owned()
+    }
+
     /// What `after` cannot read any more, of the resources and patterns that either configuration names, and of `more`.
     #[must_use]
     pub fn lost_in(&self, after: &Self, more: &[String]) -> Vec<Lost> {
