@@ -59,6 +59,16 @@ fn indicatif_is_used_only_under_report() {
     only_in(&["indicatif"], &["report/"]);
 }
 
+/// Other code gets the output of a query from `Answer::output`, which is an error when the script failed.
+#[test]
+fn answers_of_queries_are_taken_apart_only_under_host() {
+    let (root, mut all) = (Path::new(env!("CARGO_MANIFEST_DIR")).join("src"), Vec::new());
+    sources(&root, &mut all);
+    all.retain(|path| !path.starts_with(root.join("host")) && !path.to_string_lossy().ends_with("tests.rs"));
+    all.retain(|path| product(path).contains("Answer::Shell"));
+    assert!(all.is_empty(), "{all:?}");
+}
+
 /// The modules from the lowest to the highest. Each may use only those before it, so their graph has no cycle.
 const LAYERS: [&str; 18] = [
     "core",

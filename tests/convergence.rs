@@ -25,6 +25,7 @@ mod serving;
 mod settings;
 mod site;
 mod token_key;
+mod unreadable;
 mod upgrade;
 mod upgrade_drains;
 

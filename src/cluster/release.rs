@@ -50,34 +50,97 @@ impl ReleaseName {
     }
 }
 
-/// What the removal of a release does to data, a line for each object. `manifest` is the output of `helm get manifest`.
-/// Only kinds and names are taken from it.
-///
-/// Errors: the manifest is not YAML. The error does not quote it.
-pub fn data_of(manifest: &str, release: &ReleaseName) -> Result<BTreeSet<String>> {
-    let mut lines = BTreeSet::new();
-    for document in yaml_serde::Deserializer::from_str(manifest) {
-        let object = Value::deserialize(document).map_err(|_| {
-            Error::failed(format!("failed to read the objects of release {release}: they are not YAML"))
-        })?;
-        let items = object["items"].as_sequence().map_or(std::slice::from_ref(&object), Vec::as_slice);
-        lines.extend(items.iter().flat_map(|item| data_in(item, &release.namespace)));
-    }
-    Ok(lines)
+/// The groups with a dot in their name that Kubernetes itself has. Other groups below `k8s.io`, like those of volume
+/// snapshots and gateways, are custom.
+const BUILT_IN: [&str; 15] = [
+    "admissionregistration",
+    "apiextensions",
+    "apiregistration",
+    "authentication",
+    "authorization",
+    "certificates",
+    "coordination",
+    "discovery",
+    "events",
+    "flowcontrol.apiserver",
+    "networking",
+    "node",
+    "rbac.authorization",
+    "scheduling",
+    "storage",
+];
+
+/// An object of a release.
+struct Object {
+    kind: String,
+    value: Value,
+    /// Whether helm keeps the object when it removes the release.
+    is_kept: bool,
 }
 
-fn data_in(object: &Value, namespace: &str) -> Vec<String> {
+/// The objects of a release.
+pub struct Objects(Vec<Object>);
+
+impl Objects {
+    /// `manifest` is the output of `helm get manifest`.
+    ///
+    /// Errors: the manifest is not YAML, or an object has no kind. The error does not quote the manifest.
+    pub fn read(manifest: &str, release: &ReleaseName) -> Result<Self> {
+        let failed = |why: &str| Error::failed(format!("failed to read the objects of release {release}: {why}"));
+        let mut all = Vec::new();
+        for document in yaml_serde::Deserializer::from_str(manifest) {
+            let document = Value::deserialize(document).map_err(|_| failed("they are not YAML"))?;
+            // helm reads the policy of a document, and not that of the items of a list: `filterManifestsToKeep` in
+            // pkg/action/resource_policy.go.
+            let policy = document["metadata"]["annotations"]["helm.sh/resource-policy"].as_str();
+            let is_kept = policy.is_some_and(|policy| policy.trim().eq_ignore_ascii_case("keep"));
+            let mut left = Vec::from_iter((!document.is_null()).then(|| (document, String::new())));
+            while let Some((value, of_list)) = left.pop() {
+                // The items of a list like `SecretList` need no kind.
+                let kind = value["kind"].as_str().map_or(of_list, str::to_owned);
+                if kind.is_empty() {
+                    return Err(failed("one of them has no kind"));
+                }
+                let (items, of_items) = (value["items"].as_sequence(), kind.strip_suffix("List"));
+                left.extend(
+                    items.into_iter().flatten().map(|item| (item.clone(), of_items.unwrap_or_default().to_owned())),
+                );
+                if items.is_none() || of_items.is_none() {
+                    all.push(Object { kind, value, is_kept });
+                }
+            }
+        }
+        Ok(Self(all))
+    }
+
+    /// What the removal does to data, a line for each object. It has only kinds and names.
+    #[must_use]
+    pub fn data(&self, release: &ReleaseName) -> BTreeSet<String> {
+        self.0.iter().flat_map(|object| data_in(object, &release.namespace)).collect()
+    }
+
+    /// Whether a pod uses the network of its host or a directory of CNI. A pod network and its operator do, because they
+    /// start before other pods have a network.
+    #[must_use]
+    pub fn may_be_pod_network(&self) -> bool {
+        let is_of_cni = |volume: &Value| volume["hostPath"]["path"].as_str().is_some_and(|path| path.contains("/cni"));
+        let mut specs = self.0.iter().flat_map(|o| [&o.value["spec"], &o.value["spec"]["template"]["spec"]]);
+        specs.any(|pod| pod["hostNetwork"] == true || pod["volumes"].as_sequence().into_iter().flatten().any(is_of_cni))
+    }
+}
+
+fn data_in(Object { kind, value: object, is_kept }: &Object, namespace: &str) -> Vec<String> {
     let text = |value: &Value| value.as_str().unwrap_or_default().chars().take(253).collect::<String>();
     let (metadata, spec) = (&object["metadata"], &object["spec"]);
-    let (kind, name) = (text(&object["kind"]), text(&metadata["name"]));
+    let (kind, name, is_kept) = (kind.chars().take(63).collect::<String>(), text(&metadata["name"]), *is_kept);
     let namespace =
         Some(text(&metadata["namespace"])).filter(|own| !own.is_empty()).unwrap_or_else(|| namespace.into());
-    // https://helm.sh/docs/howto/charts_tips_and_tricks/#tell-helm-not-to-uninstall-a-resource
-    let is_kept = text(&metadata["annotations"]["helm.sh/resource-policy"]).trim().eq_ignore_ascii_case("keep");
     let line = |is_kept: bool, what: String| format!("{}: {what}", if is_kept { "keeps" } else { "DELETES" });
     let what = match kind.as_str() {
         "PersistentVolumeClaim" => format!("the volume claim {namespace}/{name}, with its data"),
         "PersistentVolume" => format!("the volume {name}"),
+        "VolumeSnapshot" | "VolumeGroupSnapshot" => format!("the volume snapshot {namespace}/{name}, with its data"),
+        "VolumeSnapshotContent" => format!("the content {name} of a volume snapshot, with its data"),
         "Namespace" => format!("the namespace {name}, with everything in it"),
         "CustomResourceDefinition" => format!("the definition {name}, with its objects in all namespaces"),
         "Secret" => format!("the Secret {namespace}/{name}"),
@@ -101,13 +164,40 @@ fn data_in(object: &Value, namespace: &str) -> Vec<String> {
 
 /// Whether an API version belongs to a group that Kubernetes itself does not have.
 fn is_custom(api_version: &str) -> bool {
-    api_version.split_once('/').is_some_and(|(group, _)| group.contains('.') && !group.ends_with(".k8s.io"))
+    let is_built_in = |group: &str| group.strip_suffix(".k8s.io").is_some_and(|name| BUILT_IN.contains(&name));
+    api_version.split_once('/').is_some_and(|(group, _)| group.contains('.') && !is_built_in(group))
 }
 
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "a test")]
 mod tests {
     use super::*;
+
+    fn data_of(manifest: &str, release: &ReleaseName) -> Result<BTreeSet<String>> {
+        Objects::read(manifest, release).map(|objects| objects.data(release))
+    }
+
+    #[test]
+    fn items_of_lists_have_the_policy_of_their_document_and_snapshots_are_data() {
+        let keep = "annotations: { helm.sh/resource-policy: keep }";
+        let claim = format!("{{ kind: PersistentVolumeClaim, metadata: {{ name: a, {keep} }} }}");
+        let snapshot = "{ apiVersion: snapshot.storage.k8s.io/v1, kind: VolumeSnapshot, metadata: { name: a } }";
+        let gateway = "{ apiVersion: gateway.networking.k8s.io/v1, kind: Gateway, metadata: { name: a } }";
+        let release = "shop/web".parse().unwrap();
+        for (manifest, wanted) in [
+            (claim.clone(), "keeps: the volume claim shop/a"),
+            (format!("{{ kind: List, items: [{claim}] }}"), "DELETES: the volume claim shop/a"),
+            (format!("{{ kind: List, items: [{{ kind: List, items: [{claim}] }}] }}"), "DELETES: the volume claim"),
+            (format!("{{ kind: List, metadata: {{ {keep} }}, items: [{snapshot}] }}"), "keeps: the volume snapshot"),
+            ("{ kind: SecretList, items: [{ metadata: { name: a } }] }".into(), "DELETES: the Secret shop/a"),
+            (snapshot.into(), "DELETES: the volume snapshot shop/a"),
+            (gateway.into(), "DELETES: the Gateway a"),
+        ] {
+            let found = Vec::from_iter(data_of(&manifest, &release).unwrap());
+            assert!(found.len() == 1 && found[0].starts_with(wanted), "{manifest}: {found:?}");
+        }
+        assert!(data_of("metadata: { name: a }", &release).is_err());
+    }
 
     #[test]
     fn data_of_a_release_is_named_without_the_content_of_secrets() {

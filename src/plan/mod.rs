@@ -74,7 +74,7 @@ pub use network_steps::{ROUTES_UNIT, effects_of_members};
 pub use page::html;
 pub use planner::{HOSTS_MARKER, desired};
 pub use pod_cidr::allot;
-pub use pod_network::{network_probes, refuse_other_network};
+pub use pod_network::{PodNetwork, network_probes, refuse_other_network};
 pub use release_removal::release_removal_plan;
 pub use render::{render, render_drift};
 pub use renewal::{Placement, Planes, Renewal, placement_steps, renewal_steps};
