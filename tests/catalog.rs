@@ -267,3 +267,26 @@ fn own_catalogue_is_checked_listed_and_replaces_built_in_components() {
         assert!(code == 3 && said.contains("own/traefik.toml:22:23"), "{said}");
     }
 }
+
+#[test]
+fn placeholder_in_the_text_of_a_setting_is_kept_as_it_is() {
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::create_dir_all(dir.path().join("own/shop")).unwrap();
+    let component = "name = 'shop'\nlayer = 'other'\ntitle = 'A shop'\nlicence = 'MIT'\nnamespace = 'shop'\n\
+        pod_security = 'restricted'\nsource = { path = 'shop' }\nsettings.a = { help = 'a text', example = 'x' }\n\
+        values = { text = '<@a@> of @cluster@', list = ['@a@!'], joined = '@cluster@pods-v6@cluster@' }\n";
+    std::fs::write(dir.path().join("own/shop.toml"), component).unwrap();
+    for text in ["me@cluster@example", "me@pods-v6@example"] {
+        let inventory = format!(
+            "cluster = {{ name = 't', version = '1.36.3' }}\nendpoint.mode = 'haproxy'\n\
+             hosts = [{{ name = 'a', address = '192.0.2.1', role = 'both' }}]\n\
+             platform = {{ catalog = 'own', other = {{ name = 'shop', a = '{text}' }} }}\n"
+        );
+        std::fs::write(dir.path().join("i.toml"), inventory).unwrap();
+        let loaded =
+            provision::inventory::load(&dir.path().join("i.toml")).unwrap_or_else(|e| panic!("{}", e.report()));
+        let values: serde_json::Value = serde_json::from_str(&loaded.inventory.charts[0].values_texts()[0]).unwrap();
+        let (text, list) = (format!("<{text}> of t"), [format!("{text}!")]);
+        assert_eq!(values, serde_json::json!({ "text": text, "list": list, "joined": "tpods-v6t" }));
+    }
+}

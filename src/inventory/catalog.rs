@@ -255,7 +255,7 @@ pub(super) fn catalog_text(name: &str) -> &'static str {
 
 /// Replaces `@NAME@` in the texts of a value by the known values. A text that consists only of `@NAME@` becomes the
 /// value itself. What has no value (`Null`) is omitted, and so are a table that only consists of omitted parts, and an
-/// item of a list that has any.
+/// item of a list that has any. What a value inserts is never searched for placeholders.
 #[must_use]
 pub(super) fn fill(value: &Value, known: &BTreeMap<&str, Value>) -> Option<Value> {
     match value {
@@ -263,14 +263,12 @@ pub(super) fn fill(value: &Value, known: &BTreeMap<&str, Value>) -> Option<Value
             if let Some(whole) = text.strip_prefix('@').and_then(|t| t.strip_suffix('@')).and_then(|n| known.get(n)) {
                 return (!whole.is_null()).then(|| whole.clone());
             }
-            let mut text = text.clone();
-            for (name, value) in known {
-                let place = format!("@{name}@");
-                if text.contains(&place) {
-                    text = text.replace(&place, &plain(value)?);
-                }
+            let (mut filled, mut rest) = (String::new(), text.as_str());
+            while let Some((before, value, after)) = next_placeholder(rest, known) {
+                filled.extend([before, &plain(value)?]);
+                rest = after;
             }
-            Some(Value::String(text))
+            Some(Value::String(filled + rest))
         }
         Value::Array(items) => {
             Some(items.iter().filter(|item| !lacks(item, known)).filter_map(|item| fill(item, known)).collect())
@@ -284,10 +282,18 @@ pub(super) fn fill(value: &Value, known: &BTreeMap<&str, Value>) -> Option<Value
     }
 }
 
+/// The value of the first known `@NAME@`, with the text before and after it.
+fn next_placeholder<'a>(text: &'a str, known: &'a BTreeMap<&str, Value>) -> Option<(&'a str, &'a Value, &'a str)> {
+    text.match_indices('@').find_map(|(at, _)| {
+        let (name, after) = text[at + 1..].split_once('@')?;
+        Some((&text[..at], known.get(name)?, after))
+    })
+}
+
 /// Whether a value uses a setting that has no value.
 pub(super) fn lacks(value: &Value, known: &BTreeMap<&str, Value>) -> bool {
     match value {
-        Value::String(text) => known.iter().any(|(name, value)| value.is_null() && text.contains(&format!("@{name}@"))),
+        Value::String(_) => fill(value, known).is_none(),
         Value::Array(items) => items.iter().any(|item| lacks(item, known)),
         Value::Object(table) => table.values().any(|value| lacks(value, known)),
         _ => false,
