@@ -91,7 +91,7 @@ fn refspecs<'a>(refs: impl IntoIterator<Item = &'a String>) -> Result<Vec<String
 }
 
 fn checked(url: &str) -> Result<&str> {
-    let hint = "start it with https://, http://, ssh:// or file://, and store the login of HTTP with a credential helper of git";
+    let hint = "start it with https://, http://, ssh:// or file://, omit a query, and store the login of HTTP with a credential helper of git";
     is_git_url(url).then_some(url).ok_or_else(|| Error::invalid("the URL of the repository cannot be used").hint(hint))
 }
 
@@ -134,6 +134,7 @@ pub(super) async fn add_git(dir: &Path, all: &[LockedGit], sink: &dyn Sink) -> R
     for locked in all {
         let LockedGit { name, url, sha256, .. } = locked;
         let work = async {
+            checked(url)?;
             if !cached(sha256).exists() {
                 let locked = locked.clone();
                 blocking(format!("failed to fetch git repository {name}"), move || recreate(&locked)).await?;

@@ -96,3 +96,51 @@ fn damaged_missing_and_rewritten_repositories_are_refused() {
     site.edit("\"private\"", "\"*\"");
     assert!(site.fails(3, "c", &["lock"]).contains("is not the name of a branch or tag"));
 }
+
+#[test]
+fn url_with_a_token_or_an_option_is_refused_and_never_printed() {
+    let (site, inside) = site();
+    commit(&site, 2);
+    site.ok("c", &["lock"]);
+    site.ok("c", &["build"]);
+    let good = inside.replace("/inside", "/shop");
+    let secrets =
+        ["https://git.example/a.git?x=hunter2", "ssh://git.example/a#hunter2", "https://hunter2@git.example/a"];
+    let options = ["ssh://-oBatchMode=yes/a", "ssh://-oa@git.example/a", "ssh://git@-oa/a", "ssh://%2Doa/a"];
+    for url in secrets.into_iter().chain(options).chain([format!("{good}?token=hunter2").as_str()]) {
+        let url = &url.replace("git.example", site.upstream.base.trim_start_matches("http://"));
+        site.edit(&good, url);
+        let mut said = site.fails(3, "c", &["lock"]) + &site.fails(3, "c", &["push-git", "shop", url, "-b", "bundle"]);
+        assert!(said.contains("not the URL of a git repository") && said.contains("cannot be used"), "{said}");
+        // The lines around an error of syntax are printed too.
+        site.edit("\nbranches", "\n= branches");
+        said += &site.fails(3, "c", &["lock"]);
+        site.edit("= branches", "branches");
+        said += &std::fs::read_to_string(site.path("bundle.lock.toml")).unwrap();
+        assert!(!said.contains("hunter2"), "{said}");
+        site.edit(url, &good);
+    }
+}
+
+#[test]
+fn names_of_branches_follow_the_rules_of_git() {
+    let (site, inside) = site();
+    commit(&site, 2);
+    let good = ["pkg@1.0.0", "@scope/pkg@1.0.0", "fix/#12,a=b", "caf\u{e9}", "a/-b", "v1!(x)"];
+    let wrong = ["a@{1}", "a..b", "a.lock", "a/.b", "a.", "a b", "a:b", "a^", "a~1", "a*", "a//b", "a\\b", "a[", ""];
+    for name in good.into_iter().chain(wrong) {
+        let mut check = std::process::Command::new("git");
+        let by_git = check.args(["check-ref-format", &format!("refs/heads/{name}")]).status().unwrap().success();
+        assert_eq!([provision::inventory::is_git_ref(name), by_git], [good.contains(&name); 2], "{name}");
+    }
+    for name in good {
+        git(&site, &format!("-C shop branch {name}"));
+    }
+    site.edit("[\"main\"]", &serde_json::json!(good).to_string());
+    site.ok("c", &["lock"]);
+    site.ok("c", &["build"]);
+    site.ok("c", &["push-git", "shop", &inside, "-b", "bundle"]);
+    for name in good {
+        assert_eq!(git(&site, &format!("-C inside rev-parse refs/heads/{name}")), git(&site, "-C shop rev-parse main"));
+    }
+}

@@ -17,7 +17,7 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
         }
         // Another rule reports a password, and hides it.
         if !is_git_url(&repository.url) && userinfo(&repository.url).is_empty() {
-            let help = "write it like \"https://git.example/team/shop.git\" or \"ssh://git@git.example/team/shop.git\", without a login for HTTP";
+            let help = "write it like \"https://git.example/team/shop.git\" or \"ssh://git@git.example/team/shop.git\", without a login for HTTP and without a query; git reads a token from its credential helper";
             found.push(Finding::error(under(&path, "url"), "this is not the URL of a git repository", help));
         }
         if repository.refs().is_empty() {
