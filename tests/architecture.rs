@@ -2,6 +2,7 @@
 //! no clock in the pure modules. Also checks the words of messages.
 
 mod cycles;
+mod limits;
 mod links;
 
 use std::path::{Path, PathBuf};
@@ -135,6 +136,7 @@ fn pure_modules_use_no_io_and_no_clock() {
         "cluster/facts/gather.rs",
         "core/blob.rs",
         "core/hash.rs",
+        "core/limits/read.rs",
         "core/private.rs",
         "core/state.rs",
         "core/reported.rs",

@@ -116,6 +116,61 @@ fn journals_without_the_key_of_an_operator_are_all_reported() {
 }
 
 #[test]
+fn text_that_is_appended_without_a_line_break_is_refused() {
+    let desk = Desk::new();
+    let lines = desk.journal("prod", Some("operator"));
+    let verify = |count: usize, rest: &str| {
+        std::fs::write(desk.0.path().join("j"), lines[..count].join("\n") + "\n" + rest).unwrap();
+        desk.sh("$0 journal verify j -i inventory.toml --offline")
+    };
+    let unsigned = |count: usize| {
+        let prev = Digest::of(lines[count - 1].as_bytes());
+        format!(r#"{{"at":"2027-01-31T00:00:00.000Z","prev":"{prev}","event":"ended","ok":true,"seconds":1.0}}"#)
+    };
+    ends(verify(3, &unsigned(3)), 3, "line 4 has no valid signature");
+    ends(verify(3, &(unsigned(3) + " {")), 3, "line 4 cannot be read");
+    ends(verify(3, &lines[1][..100]), 3, "text was added");
+    ends(verify(3, "approved by all"), 3, "text was added");
+    for rest in [&unsigned(5), "{"] {
+        ends(verify(5, rest), 3, "text was added");
+    }
+    for cut in [&lines[3][..1], &lines[3][..200], &lines[3], "{\"at\0\0\0"] {
+        ends(verify(3, cut), 0, "the last line is incomplete");
+    }
+    ends(desk.sh("$0 journal export j --html page.html && cat page.html"), 0, "not checked and not shown");
+}
+
+#[test]
+fn journal_that_is_cut_at_any_byte_of_an_entry_stays_readable() {
+    let desk = Desk::new();
+    let journal = Journal::create_in(desk.0.path(), "prod", "op", "apply", None).unwrap();
+    journal.event(&Event::Ended { ok: false, error: Some("caf\u{e9} \"[\u{1}".into()), seconds: 1.5e-7 });
+    let (bytes, cut) = (std::fs::read(journal.path()).unwrap(), desk.0.path().join("cut"));
+    for length in bytes.iter().position(|byte| *byte == b'\n').unwrap() + 2..bytes.len() {
+        std::fs::write(&cut, &bytes[..length]).unwrap();
+        let read = provision::engine::verify_journal(&cut).unwrap_or_else(|e| panic!("{length}: {}", e.report()));
+        assert!(read.torn && !read.ended && read.entries.is_empty(), "{length}");
+    }
+}
+
+#[test]
+fn html_page_is_checked_against_the_operators_and_says_what_was_checked() {
+    let desk = Desk::new();
+    for key in [None, Some("operator"), Some("other")] {
+        desk.journal("prod", key);
+    }
+    let export = |name: &str, more: &str| {
+        desk.sh(&format!("rm -f page; $0 journal export journal/prod/{name}.jsonl --html page {more} && cat page"))
+    };
+    ends(export("operator", "-i inventory.toml"), 0, "checked: the inventory lists it for the operator on-call");
+    ends(export("other", ""), 0, "not checked: anyone can create a key");
+    ends(export("none", "-i inventory.toml --allow-unsigned"), 0, "not checked: the journal is not signed");
+    ends(export("none", "-i inventory.toml"), 3, "it is not signed");
+    ends(export("other", "-i inventory.toml"), 3, "not in [[trust.operators]]");
+    assert!(!desk.0.path().join("page").exists());
+}
+
+#[test]
 fn operation_without_the_key_of_an_operator_is_refused() {
     let desk = Desk::new();
     ends(desk.sh("$0 lock break --confirm prod"), 5, "must be signed; nothing was changed");

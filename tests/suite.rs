@@ -17,6 +17,7 @@ mod invariants;
 mod inventory;
 mod journal;
 mod lab;
+mod limits;
 mod monitoring;
 mod node_scripts;
 mod packages;

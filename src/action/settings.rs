@@ -16,6 +16,7 @@ use crate::cluster::state::file::{is_file, text};
 use crate::cluster::state::unit::is_as_wanted;
 use crate::core::Digest;
 use crate::core::error::{Error, Result};
+use crate::core::limits::yaml;
 use crate::core::node_paths::{
     CONTAINERD_CONFIG, CONTAINERD_PROGRAM, CONTAINERD_UNIT, CONTROL_PLANE_KEPT, KUBELET_KEPT, PROXY_KEPT,
     RUNTIME_BEFORE,
@@ -253,7 +254,7 @@ fn cluster(answer: &Answer) -> Option<ClusterSettings> {
 
 /// Whether the configuration of kube-proxy has all settings of `wanted`.
 fn proxy_has(wanted: &str, answer: &Answer) -> bool {
-    let wanted = yaml_serde::from_str(wanted).ok();
+    let wanted = yaml::from_str(wanted).ok();
     let have = cluster(answer).and_then(|c| c.proxy);
     wanted.zip(have).is_some_and(|(wanted, have)| has_all(&wanted, &have))
 }

@@ -18,7 +18,7 @@ impl Arguments {
     /// `None` when the manifest does not show them: it is no pod, another program starts the component, or etcd has a
     /// file in their place.
     pub(super) fn read(manifest: &str, component: &str) -> Option<Self> {
-        let pod: Value = yaml_serde::from_str(manifest).ok()?;
+        let pod: Value = crate::core::limits::yaml::from_str(manifest).ok()?;
         let containers = pod["spec"]["containers"].as_array()?;
         let container = containers.iter().find(|c| c["name"] == component).or(containers.first())?;
         let list = |key: &str| container[key].as_array().into_iter().flatten();

@@ -10,11 +10,10 @@ use secrecy::zeroize::{Zeroize, ZeroizeOnDrop, Zeroizing};
 use super::manifest::{BackupManifest, KUBEADM_CONFIG, SNAPSHOT, entry_name};
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
+use crate::core::limits::{self, BACKUP_ENTRY};
 
 const BLOCK: usize = 512;
 const MANIFEST: &str = "manifest.json";
-/// The maximum size in bytes of an entry other than the snapshot. Real entries are much smaller.
-const MOST_OF_A_FILE: u64 = 4 * 1024 * 1024;
 
 /// Returns the secret keys in an identity file as `age-keygen` writes it. Errors never show the text.
 pub fn identities(text: &str) -> Result<Vec<x25519::Identity>> {
@@ -164,8 +163,17 @@ pub fn read(input: impl Read, identities: &[x25519::Identity], snapshot: &mut im
             Error::invalid("the backup is encrypted").hint("name the file with your secret age key: --identity FILE")
         );
     }
-    let decryptor =
-        age::Decryptor::new(input).map_err(|e| Error::invalid("the backup is not an age file").source(e))?;
+    // age reads its header without a limit. The last line of the header starts with three hyphens.
+    let mut header = Vec::new();
+    input
+        .by_ref()
+        .take(BACKUP_ENTRY.most + 1)
+        .read_to_end(&mut header)
+        .context(|| "failed to read the backup".into())?;
+    let length = header.windows(5).position(|bytes| bytes == b"\n--- ").unwrap_or(header.len());
+    BACKUP_ENTRY.check(length as u64).map_err(|e| Error::beyond("the header of the backup", e))?;
+    let decryptor = age::Decryptor::new(header.as_slice().chain(input))
+        .map_err(|e| Error::invalid("the backup is not an age file").source(e))?;
     let keys = identities.iter().map(|i| i as &dyn age::Identity);
     let plain = decryptor.decrypt(keys).map_err(|e| {
         Error::invalid("the backup cannot be decrypted")
@@ -181,7 +189,8 @@ fn entries(input: impl Read, snapshot: &mut impl Write) -> Result<Backup> {
     let mut archive = tar::Archive::new(input);
     let mut backup: Option<Backup> = None;
     let mut has_snapshot = false;
-    for entry in archive.entries().map_err(broken)? {
+    // A backup has no extended headers, which the tar reader would read without a limit.
+    for entry in archive.entries().map_err(broken)?.raw(true) {
         let mut entry = entry.map_err(broken)?;
         let name = entry.path().map_err(broken)?.to_string_lossy().into_owned();
         let Some(Backup { manifest: of, files }) = &mut backup else {
@@ -221,15 +230,9 @@ fn entries(input: impl Read, snapshot: &mut impl Write) -> Result<Backup> {
 }
 
 fn small(entry: &mut tar::Entry<'_, impl Read>, name: &str) -> Result<Zeroizing<Vec<u8>>> {
-    // A vector that grows would leave copies of a key in memory.
-    let size = usize::try_from(entry.size().min(MOST_OF_A_FILE)).unwrap_or(0);
-    let mut content = Zeroizing::new(Vec::with_capacity(size));
-    let read = entry.take(MOST_OF_A_FILE + 1).read_to_end(&mut content);
-    read.map_err(|e| Error::invalid("the backup is damaged").source(e))?;
-    if content.len() as u64 > MOST_OF_A_FILE {
-        return Err(Error::invalid(format!("the backup is damaged: {name} is too large")));
-    }
-    Ok(content)
+    let size = entry.size();
+    let content = limits::read_from(entry, size, BACKUP_ENTRY).map(Zeroizing::new);
+    content.map_err(|e| Error::invalid(format!("the backup is damaged: failed to read {name}")).source(e))
 }
 
 struct Hashing<'a, W> {

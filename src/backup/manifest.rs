@@ -77,6 +77,7 @@ impl BackupManifest {
     ///
     /// Errors: the format is another one, a file of [`PKI_FILES`] is missing, or a file is not below `/etc/kubernetes`.
     pub fn parse(text: &[u8]) -> Result<Self> {
+        crate::core::limits::check_json(text).map_err(|e| Error::beyond("the backup's manifest", e))?;
         let manifest: Self =
             serde_json::from_slice(text).map_err(|e| Error::invalid("the backup's manifest is broken").source(e))?;
         if manifest.format_version != BACKUP_FORMAT {

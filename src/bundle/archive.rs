@@ -14,6 +14,7 @@ use super::manifest::Member;
 use super::proven::Hashed;
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Kind, Result};
+use crate::core::limits;
 
 /// The limits of an archive. An archive beyond them is refused as a decompression bomb.
 #[derive(Debug, Clone, Copy)]
@@ -29,7 +30,12 @@ struct Limits {
 }
 
 /// No release archive that a bundle contains comes near these limits.
-const LIMITS: Limits = Limits { unpacked: 4 << 30, entries: 20_000, header: 1 << 20, names: 8 << 20 };
+const LIMITS: Limits = Limits {
+    unpacked: limits::ARCHIVE.most,
+    entries: limits::ARCHIVE_FILES.most as usize,
+    header: 1 << 20,
+    names: 8 << 20,
+};
 
 /// Lists the regular files of the archive at `path`, in the order of the archive. The archive is read once, for the
 /// list and for its digest, so the list belongs to the bytes that `digest` names. Blocks: do not call it on an async
@@ -89,10 +95,12 @@ fn members_within(reader: impl Read, shown: &str, limits: Limits) -> Result<Vec<
         count += 1;
         total = total.saturating_add(entry.size()).saturating_add(limits.header - left.get());
         if total > limits.unpacked || count > limits.entries {
+            let limit = if count > limits.entries { limits::ARCHIVE_FILES } else { limits::ARCHIVE };
             return Err(refuse(format!(
-                "unpacks to more than {} GiB or {} files",
+                "unpacks to more than {} GiB or {} files (limit `{}`)",
                 limits.unpacked >> 30,
-                limits.entries
+                limits.entries,
+                limit.name
             )));
         }
         let stored = String::from_utf8(entry.path_bytes().into_owned())

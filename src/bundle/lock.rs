@@ -11,7 +11,6 @@ use super::checksum::find_checksum;
 use super::fetch::fetch;
 use super::git::lock_git;
 use super::kept::{Previous, is_etcd_image};
-use super::limit::MAX_TEXT;
 use super::lockfile::{LOCK_FORMAT, Lock, LockedFile, LockedImage};
 use super::manifest::ArtifactKind;
 use super::program::{PROGRAM, lock_program};
@@ -21,6 +20,7 @@ use super::remote_digest::hash_remote;
 use super::versions::{ETCD_IMAGE, versions};
 use super::wanted::{FileWant, control_plane_images, wanted};
 use crate::core::error::{Context as _, Error, FailedCommand, Result};
+use crate::core::limits;
 use crate::core::version::KubeVersion;
 use crate::core::{Digest, Outcome, Sink};
 use crate::inventory::{Arch, Inventory};
@@ -28,8 +28,6 @@ use crate::oci::http::Web;
 use crate::oci::pull::{INDEX_TYPES, ImageName, MANIFEST_TYPES, Registries};
 
 const CONCURRENCY: usize = 8;
-/// The largest checksum file that is read, in bytes.
-const MAX_SUMS: usize = 4 << 20;
 
 /// Resolves everything that the inventory needs to digests: files from the checksum files published with them, image
 /// tags in their registries. The locked kubeadm lists the images of the control plane.
@@ -179,7 +177,7 @@ async fn pin_one_of<'w>(web: &Web<'_>, want: &'w FileWant) -> Result<(&'w String
 
 /// The digest of the file at `url` in the checksum file `sums`; `None` when there is no checksum file.
 async fn published(web: &Web<'_>, url: &str, sums: &str) -> Result<Option<Pin>> {
-    let Some(text) = web.file(sums).text(MAX_SUMS).await? else { return Ok(None) };
+    let Some(text) = web.file(sums).text(limits::METADATA).await? else { return Ok(None) };
     let sum =
         find_checksum(&text, url.rsplit('/').next().unwrap_or(url)).context(|| format!("failed to use {sums}"))?;
     Ok(Some((sum, Some(sums.to_owned()))))
@@ -313,7 +311,7 @@ pub(super) fn of_arch(name: &str, index: &serde_json::Value, arch: Arch) -> Resu
 }
 
 async fn config_arch(registries: &Registries<'_>, image: &ImageName, config: &Digest) -> Result<String> {
-    let ask = registries.blob(image, config).at_most(MAX_TEXT);
+    let ask = registries.blob(image, config).within(limits::MANIFEST);
     let path = fetch(&ask, config, &|_, _| {}).await?;
     let bytes = read_cached(&path, config).await?;
     let json: serde_json::Value = serde_json::from_slice(&bytes).context(|| format!("failed to read {}", ask.url))?;

@@ -7,11 +7,11 @@ use std::path::Path;
 use chrono::{Datelike as _, NaiveDate};
 use serde::{Deserialize, Serialize};
 
-use super::limit::read_text;
 use super::manifest::{ArtifactKind, LockedGit, NamedImage, is_zero};
 use super::os_packages::LockedPackage;
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
+use crate::core::limits;
 use crate::inventory::{Arch, SignatureScheme};
 
 /// The version of the lock format.
@@ -221,7 +221,7 @@ impl Lock {
 
     /// Reads a lock file.
     pub fn load(path: &Path) -> Result<Self> {
-        let text = read_text(path).map_err(|e| {
+        let text = limits::read(path, limits::LOCK).and_then(crate::core::text::decode).map_err(|e| {
             Error::invalid(format!("failed to read the lock {}", path.display()))
                 .source(e)
                 .hint("create one with `provision bundle lock`")
@@ -231,8 +231,12 @@ impl Lock {
 
     /// Parses the text of a lock; `shown` names the lock in errors.
     pub fn from_toml(text: &str, shown: &str) -> Result<Self> {
-        let lock: Self =
-            toml::from_str(text).map_err(|e| Error::invalid(format!("the lock {shown} is broken")).source(e))?;
+        let broken = || Error::invalid(format!("the lock {shown} is broken"));
+        limits::check_toml(text).map_err(|e| broken().source(e))?;
+        let lock: Self = toml::from_str(text).map_err(|e| {
+            // The error quotes a line, which can be the whole file.
+            if text.lines().any(|line| line.len() > 4096) { broken().source(e.message()) } else { broken().source(e) }
+        })?;
         if lock.format_version > LOCK_FORMAT {
             return Err(Error::invalid(format!("the lock {shown} has format {}", lock.format_version))
                 .hint("a newer provision created it: use that version"));

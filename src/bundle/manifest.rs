@@ -287,6 +287,7 @@ impl BundleManifest {
     /// Errors (`Invalid`): invalid JSON, a newer format, a form that is not the canonical one, sizes with a sum of more
     /// than 2^60 bytes.
     pub fn from_json(text: &str, shown: &str) -> Result<Self, Error> {
+        crate::core::limits::check_json(text.as_bytes()).map_err(|e| Error::beyond(shown, e))?;
         let manifest: Self =
             serde_json::from_str(text).map_err(|e| Error::invalid(format!("{shown} is broken")).source(e))?;
         if manifest.format_version > BUNDLE_FORMAT {

@@ -19,7 +19,6 @@ mod kept;
 mod known;
 mod layout;
 mod licences;
-mod limit;
 mod lock;
 mod lockfile;
 mod manifest;
@@ -49,7 +48,6 @@ mod wanted;
 pub use archive::archive_members;
 pub use build::build;
 pub use cache::cache_dir;
-pub(crate) use charts::check_yaml;
 pub use charts::{
     ByRelease, Copies, Naming, Outside, Pods, Resources, Toleration, Why, addon_gaps, addon_inputs, chart_warnings,
     egress, failing_pulls, keep_local, known_addons, naming, release_changes, requests, why,

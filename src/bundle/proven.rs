@@ -10,9 +10,9 @@ use std::path::{Path, PathBuf};
 use sha2::{Digest as _, Sha256};
 
 use super::full::Writing as _;
-use super::limit::read_bytes;
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
+use crate::core::limits;
 
 /// The number of bytes that are copied at once.
 const STRIDE: usize = 1 << 20;
@@ -111,11 +111,12 @@ impl Read for ProvenReader<'_> {
 
 /// Reads a small blob of the cache and verifies its digest. A damaged blob is deleted.
 ///
-/// Errors (`Invalid`): another digest, or more than [`MAX_TEXT`](super::limit::MAX_TEXT) bytes.
+/// Errors (`Invalid`): another digest, or beyond [`limits::MANIFEST`].
 pub(super) async fn read_cached(path: &Path, digest: &Digest) -> Result<Vec<u8>> {
     let of = path.to_owned();
-    let read = tokio::task::spawn_blocking(move || read_bytes(&of)).await;
-    let bytes = read.context(|| format!("failed to read {}", path.display()))??;
+    let read = tokio::task::spawn_blocking(move || limits::read(of, limits::MANIFEST)).await;
+    let reading = || format!("failed to read {}", path.display());
+    let bytes = read.context(reading)?.map_err(|e| Error::invalid(reading()).source(e))?;
     let found = Digest::of(&bytes);
     if found == *digest { Ok(bytes) } else { Err(damaged(path, digest, &found)) }
 }
@@ -189,7 +190,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("blob");
         File::create(&path).unwrap().set_len(65 << 20).unwrap();
-        let said = read_cached(&path, &Digest::of(b"good")).await.map_err(|e| e.to_string()).unwrap_err();
+        let said = read_cached(&path, &Digest::of(b"good")).await.map_err(|e| e.report()).unwrap_err();
         assert!(said.contains("is larger than 64 MiB"), "{said}");
     }
 

@@ -10,7 +10,7 @@ use super::manifest::BundleManifest;
 use crate::core::Digest;
 
 /// The largest OCI manifest or index that is read, in bytes. Registries have the same limit.
-const MAX_MANIFEST: u64 = 4 << 20;
+const MAX_MANIFEST: u64 = crate::core::limits::METADATA.most;
 /// The annotations with the name of an image in an index. skopeo and podman read the first one, containerd the second.
 const NAMES: [&str; 2] = ["org.opencontainers.image.ref.name", "io.containerd.image.name"];
 
@@ -117,9 +117,12 @@ fn read(contents: &Contents, name: &str) -> Result<Value, String> {
         None => format!("{name} is missing"),
     })?;
     if item.size() > MAX_MANIFEST && name != "index.json" {
-        return Err(format!("{name} has {} bytes, which is too large for an OCI manifest", item.size()));
+        return Err(format!(
+            "{name} has {} bytes, which is too large for an OCI manifest (limit `metadata`)",
+            item.size()
+        ));
     }
-    let bytes = contents.small(name).map_err(|e| e.to_string())?.unwrap_or_default();
+    let bytes = contents.small(name).map_err(|e| e.in_short())?.unwrap_or_default();
     serde_json::from_slice(&bytes).map_err(|e| format!("{name} is broken: {e}"))
 }
 

@@ -1,9 +1,8 @@
 //! The signature files of a bundle.
 
-use std::io::Read as _;
-
 use super::form::Contents;
 use crate::core::error::{Context as _, Error, Result};
+use crate::core::limits;
 
 /// The directory of a bundle for its signatures. Their names are `KEYID.minisig`.
 pub const SIGNATURES: &str = "signatures";
@@ -12,7 +11,7 @@ pub const SIGNATURES: &str = "signatures";
 pub(crate) const SIGNATURE_SUFFIX: &str = ".minisig";
 
 /// The largest signature that is read, in bytes. minisign writes at most 9 KiB of comments.
-pub(crate) const MAX_SIGNATURE: u64 = 16 << 10;
+pub(crate) const MAX_SIGNATURE: u64 = limits::SIGNATURE.most;
 
 /// The largest number of signatures of a bundle.
 const MAX_FILES: usize = 100;
@@ -28,9 +27,8 @@ pub(super) fn stored(contents: &Contents) -> Result<Vec<(String, Vec<u8>)>> {
             let place = contents.place.display();
             return Err(Error::invalid(format!("the bundle {place} contains more than {MAX_FILES} signatures")));
         }
-        let mut bytes = Vec::new();
-        let read = item.reader().take(MAX_SIGNATURE).read_to_end(&mut bytes);
-        read.context(|| format!("failed to read {name} of the bundle {}", contents.place.display()))?;
+        let bytes = limits::read_from(item.reader(), item.size(), limits::SIGNATURE)
+            .context(|| format!("failed to read {name} of the bundle {}", contents.place.display()))?;
         all.push((own.to_owned(), bytes));
     }
     Ok(all)

@@ -48,6 +48,12 @@ pub struct Export {
     /// Write one HTML page for an auditor instead of messages
     #[arg(long, value_name = "FILE", conflicts_with_all = ["to", "form"])]
     pub html: Option<PathBuf>,
+    /// Export only a journal of this inventory's cluster that one of its operators signed
+    #[arg(short, long, value_name = "FILE")]
+    pub inventory: Option<PathBuf>,
+    /// Accept a journal without a signature, although the inventory lists operators
+    #[arg(long, requires = "inventory")]
+    pub allow_unsigned: bool,
 }
 
 /// `provision lock`

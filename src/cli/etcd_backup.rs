@@ -1,12 +1,13 @@
 //! Opens and verifies the file of a backup.
 
 use std::fs::File;
-use std::io::{BufReader, Read as _};
+use std::io::BufReader;
 use std::path::{Path, PathBuf};
 
 use crate::backup::{Backup, BackupManifest, Signed, identities, read, verify_signature};
-use crate::bundle::{Hashed, MAX_SIGNATURE, SIGNATURE_SUFFIX};
+use crate::bundle::{Hashed, SIGNATURE_SUFFIX};
 use crate::core::error::{Context as _, Error, Result};
+use crate::core::limits;
 use crate::inventory::{Inventory, Signer, expand_home};
 
 /// The hint for an etcd that does not run on the control planes.
@@ -76,12 +77,10 @@ pub(super) fn open(path: &Path, opening: &Opening<'_>) -> Result<(Backup, File, 
 fn signature(path: &Path, backup: File, signers: &[Signer]) -> Result<Option<Signed>> {
     let beside = signature_of(path);
     let reading = || format!("failed to read {}", beside.display());
-    let file = match File::open(&beside) {
+    let bytes = match limits::read(&beside, limits::SIGNATURE) {
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(None),
         other => other.context(reading)?,
     };
-    let mut bytes = Vec::new();
-    file.take(MAX_SIGNATURE).read_to_end(&mut bytes).context(reading)?;
     let verified = verify_signature(BufReader::new(backup), &bytes, signers);
     verified.context(|| format!("{} does not sign this backup; no host was changed", beside.display())).map(Some)
 }

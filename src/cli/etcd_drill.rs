@@ -189,7 +189,7 @@ pub(super) async fn prove(
         Err(error) => Drilled::failed(&error.in_short()),
     };
     let removed = etcd::remove_snapshot(ctx, node).await;
-    let earlier = std::fs::read(DRILL_RESULT).ok().and_then(|text| DrillRecord::parse(&text));
+    let earlier = crate::core::text::read(DRILL_RESULT).ok().and_then(|text| DrillRecord::parse(text.as_bytes()));
     let name = file.file_name().unwrap_or_default().to_string_lossy().into_owned();
     let record = DrillRecord::after(earlier, name, Utc::now().timestamp(), drilled);
     etcd::record_drill(Path::new(DRILL_RESULT), Path::new(METRICS_DIR), &record)?;

@@ -34,9 +34,11 @@ pub(super) async fn journal(command: JournalCommand, global: &Global) -> Result<
 
 /// Prints the messages, sends them to a server, or writes a page.
 async fn export(args: &Export) -> Result<()> {
-    let journal = verify_journal(&args.file)?;
+    let (journal, inv) = (verify_journal(&args.file)?, args.inventory.as_deref().map(load).transpose()?);
+    let not_valid = || format!("the journal {} is not valid", args.file.display());
+    signer(&journal, inv.as_ref(), args.allow_unsigned).context(not_valid)?;
     if let Some(file) = &args.html {
-        write_whole(file, &visible(&journal_page(&journal)?))?;
+        write_whole(file, &visible(&journal_page(&journal, inv.as_ref())?))?;
         eprintln!("{}: written", file.display());
         return Ok(());
     }
@@ -69,6 +71,11 @@ async fn verify(args: &VerifyJournal, global: &Global) -> Result<()> {
             None => format!("the chain of hashes is valid, last hash {}", journal.head),
         };
         println!("{name}: {} entries, {signer}, {head}", journal.entries.len());
+        if journal.torn {
+            println!(
+                "  the last line is incomplete and was not verified: the command was killed, or the disk was full"
+            );
+        }
         if !journal.ended {
             println!("  the end of the operation is not recorded: it still runs, it was killed, or lines were removed");
         }

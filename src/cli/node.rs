@@ -165,7 +165,7 @@ impl<'a> Leaving<'a> {
 
     /// Prints the removed nodes, and what the user still has to do.
     pub(super) fn print_result(&self, path: &Path) -> Result<()> {
-        let text = crate::core::text::read(path).unwrap_or_default();
+        let text = crate::inventory::read(path).unwrap_or_default();
         let gone: Vec<Gone<'_>> = self.names.iter().map(|name| self.gone(name, &text)).collect();
         if self.global.format == Format::Json {
             let report = Report { cluster: &self.inv.cluster.name, removed: &gone, joined: self.joins };

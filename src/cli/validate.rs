@@ -13,7 +13,10 @@ use crate::inventory::{self, Diagnostic, Inventory, Node, Role, SudoMethod};
 struct Report<'a> {
     file: String,
     ok: bool,
-    diagnostics: &'a [Diagnostic],
+    diagnostics: Vec<&'a Diagnostic>,
+    /// The number of diagnostics that are not listed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    more_diagnostics: Option<usize>,
     /// Null when the inventory is invalid.
     inventory: Option<InventoryView>,
 }
@@ -96,10 +99,12 @@ pub fn validate(path: &Path, json: bool) -> Result<()> {
         Ok(loaded) => (loaded.warnings, Some(loaded.inventory)),
         Err(diagnostics) => (diagnostics, None),
     };
+    let (diagnostics, more) = inventory::reported(&diagnostics);
     let report = Report {
         file: path.display().to_string(),
         ok: inventory.is_some(),
-        diagnostics: &diagnostics,
+        diagnostics,
+        more_diagnostics: (more > 0).then_some(more),
         inventory: inventory.as_ref().map(Into::into),
     };
     let mut out = serde_json::to_string_pretty(&report).context(|| "failed to write JSON".into())?;

@@ -9,6 +9,7 @@ use yaml_serde::Value;
 
 use super::state::RELEASE_LABEL;
 use crate::core::error::{Error, Result};
+use crate::core::limits::yaml;
 use crate::host::{Probe, Query};
 use crate::inventory::{is_dns_label, is_dns_name};
 
@@ -88,7 +89,7 @@ impl Objects {
     pub fn read(manifest: &str, release: &ReleaseName) -> Result<Self> {
         let failed = |why: &str| Error::failed(format!("failed to read the objects of release {release}: {why}"));
         let mut all = Vec::new();
-        for document in yaml_serde::Deserializer::from_str(manifest) {
+        for document in yaml::documents(manifest).map_err(|e| failed(&e.to_string()))? {
             let document = Value::deserialize(document).map_err(|_| failed("they are not YAML"))?;
             // helm reads the policy of a document, and not that of the items of a list: `filterManifestsToKeep` in
             // pkg/action/resource_policy.go.

@@ -6,6 +6,7 @@
 use std::fmt;
 
 use super::escape::visible;
+use super::limits::Exceeded;
 
 /// The class of a failure. It determines the exit code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -115,6 +116,11 @@ impl Error {
         Self::new(Kind::Refused, attempted)
     }
 
+    /// Creates the error for `subject`, like a path or a URL, which is beyond a limit.
+    pub fn beyond(subject: impl fmt::Display, exceeded: Exceeded) -> Self {
+        Self::invalid(format!("failed to read {subject}")).source(exceeded)
+    }
+
     /// Sets the host on which the error occurred.
     #[must_use]
     pub fn on(mut self, host: impl Into<String>) -> Self {
@@ -130,13 +136,19 @@ impl Error {
     /// Adds a hint: something that the user can do about the error.
     #[must_use]
     pub fn hint(mut self, hint: impl Into<String>) -> Self {
-        self.0.hints.push(hint.into());
+        if Exceeded::cause_of(&self).is_none() {
+            self.0.hints.push(hint.into());
+        }
         self
     }
-    /// Sets the cause.
+    /// Sets the cause. When that is an exceeded limit, the error is `Invalid` and has only the hint for limits, because
+    /// the hints of a reader are for a file that is missing or malformed.
     #[must_use]
     pub fn source(mut self, source: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Self {
         self.0.source = Some(source.into());
+        if Exceeded::cause_of(&self).is_some() {
+            (self.0.kind, self.0.hints) = (Kind::Invalid, vec![Exceeded::HINT.to_owned()]);
+        }
         self
     }
     /// Sets diagnostics that are already rendered: errors of the inventory with line and caret.

@@ -9,6 +9,7 @@ pub mod event;
 pub mod hash;
 pub mod image;
 pub mod kubernetes;
+pub mod limits;
 pub mod metrics;
 pub mod nearest;
 pub mod node_paths;

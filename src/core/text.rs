@@ -6,15 +6,17 @@ use std::path::Path;
 
 use secrecy::zeroize::Zeroizing;
 
+use super::limits;
+
 /// The byte order mark in UTF-8.
 const MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// Returns the text of a file, without a byte order mark.
 ///
 /// # Errors
-/// The file cannot be read, or as [`decode`].
+/// The file cannot be read, is beyond [`limits::TEXT_FILE`], or as [`decode`].
 pub fn read(path: impl AsRef<Path>) -> Result<String> {
-    decode(std::fs::read(path)?)
+    decode(limits::read(path, limits::TEXT_FILE)?)
 }
 
 /// As [`read`], but a file in UTF-8 keeps its mark: for a text whose digest is locked, and whose parser skips the mark.
@@ -22,7 +24,7 @@ pub fn read(path: impl AsRef<Path>) -> Result<String> {
 /// # Errors
 /// As [`read`].
 pub fn read_with_mark(path: &Path) -> Result<String> {
-    let bytes = std::fs::read(path)?;
+    let bytes = limits::read(path, limits::TEXT_FILE)?;
     let mark = if bytes.starts_with(MARK) { "\u{feff}" } else { "" };
     Ok(mark.to_owned() + &decode(bytes)?)
 }
@@ -59,6 +61,12 @@ pub fn as_utf8(mut bytes: Vec<u8>) -> Vec<u8> {
     let (pairs, rest) = bytes[2..].as_chunks();
     let text: Option<String> = char::decode_utf16(pairs.iter().copied().map(unit)).map(|c| c.ok()).collect();
     text.filter(|_| rest.is_empty()).map_or_else(|| bytes.to_vec(), String::into_bytes)
+}
+
+/// A number with a comma between its thousands, like "4,900".
+#[must_use]
+pub fn grouped(number: u64) -> String {
+    if number < 1000 { number.to_string() } else { format!("{},{:03}", grouped(number / 1000), number % 1000) }
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@
 //! The journal is for audit and display only. It never decides whether a step is executed.
 
 use std::fs::{File, OpenOptions};
-use std::io::Write as _;
+use std::io::{BufRead, BufReader, Read as _, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -16,8 +16,9 @@ use super::cancel::Cancel;
 use super::signed_line;
 use crate::bundle::SigningKey;
 use crate::core::Digest;
-use crate::core::error::{Context as _, Error, Result};
+use crate::core::error::{Context as _, Error, Kind, Result};
 use crate::core::event::{Event, Sink};
+use crate::core::limits::{self, JOURNAL, JOURNAL_LINE};
 use crate::core::state::{path_part, private_dir, state_dir, timestamp, user_and_host};
 use crate::inventory::PublicKey;
 
@@ -239,7 +240,7 @@ pub struct Verified {
     /// Whether the journal records the end of the operation. After a crash, or when lines were
     /// removed from the end, it does not.
     pub ended: bool,
-    /// Whether the file ends with an incomplete line, as after a crash. That line is not in `entries`.
+    /// Whether the file ends with the start of a line, as after a kill or on a full disk. It is not in `entries`.
     pub torn: bool,
     /// The key that signed every entry. It comes from the journal itself: the caller decides whether to trust it.
     pub signer: Option<PublicKey>,
@@ -250,41 +251,84 @@ pub struct Verified {
 ///
 /// Errors: the file cannot be read, or (`Invalid`) its content is not valid.
 pub fn verify(path: &Path) -> Result<Verified> {
-    let bytes = std::fs::read(path).context(|| format!("failed to read the journal {}", path.display()))?;
-    check(&bytes).map_err(|e| Error::invalid(format!("the journal {} is not valid", path.display())).source(e))
+    let reading = || format!("failed to read the journal {}", path.display());
+    let file = File::open(path).context(reading)?;
+    JOURNAL.check(file.metadata().context(reading)?.len()).context(reading)?;
+    read(BufReader::new(file)).map_err(|e| match e.kind() {
+        Kind::Invalid => Error::invalid(format!("the journal {} is not valid", path.display())).source(e),
+        kind => Error::new(kind, reading()).source(e),
+    })
 }
 
-fn check(bytes: &[u8]) -> Result<Verified> {
-    let mut lines: Vec<&[u8]> = bytes.split(|&b| b == b'\n').collect();
-    let torn = lines.pop().is_some_and(|rest| !rest.is_empty());
-    let Some((first, rest)) = lines.split_first() else { return Err(Error::invalid("it has no first line")) };
-    let header: Header =
-        serde_json::from_slice(first).map_err(|e| Error::invalid("line 1 is not a journal header").source(e))?;
-    if header.journal_format > JOURNAL_FORMAT {
-        return Err(Error::invalid(format!("its format {} is newer than this program", header.journal_format)));
+fn read(mut input: impl BufRead) -> Result<Verified> {
+    let mut size = 0;
+    let mut next_line = |number: usize| -> Result<Vec<u8>> {
+        let (mut line, reading) = (Vec::new(), || format!("failed to read line {number}"));
+        size += input.by_ref().take(JOURNAL_LINE.most + 1).read_until(b'\n', &mut line).context(reading)? as u64;
+        JOURNAL_LINE.check(line.len() as u64).context(reading)?;
+        JOURNAL.check(size).and_then(|()| limits::check_json(&line)).context(reading)?;
+        Ok(line)
+    };
+    let first = next_line(1)?;
+    let mut journal =
+        Verified::begin(first.strip_suffix(b"\n").ok_or_else(|| Error::invalid("it has no first line"))?)?;
+    loop {
+        let number = journal.entries.len() + 2;
+        let line = next_line(number)?;
+        let Some(line) = line.strip_suffix(b"\n") else { return journal.end(&line, number) };
+        let entry = journal.entry(line, number)?;
+        journal.ended = matches!(entry.event, Event::Ended { .. });
+        journal.head = Digest::of(line);
+        journal.entries.push(entry);
     }
-    let key: Option<PublicKey> = header.key.as_deref().map(str::parse).transpose()?;
-    let mut head = Digest::of(first);
-    let mut entries = Vec::with_capacity(rest.len());
-    for (line, number) in rest.iter().zip(2..) {
+}
+
+impl Verified {
+    fn begin(first: &[u8]) -> Result<Self> {
+        let header: Header =
+            serde_json::from_slice(first).map_err(|e| Error::invalid("line 1 is not a journal header").source(e))?;
+        if header.journal_format > JOURNAL_FORMAT {
+            return Err(Error::invalid(format!("its format {} is newer than this program", header.journal_format)));
+        }
+        let signer = header.key.as_deref().map(str::parse).transpose()?;
+        Ok(Self { header, entries: Vec::new(), head: Digest::of(first), ended: false, torn: false, signer })
+    }
+
+    /// Verifies the line that follows the entries.
+    fn entry(&self, line: &[u8], number: usize) -> Result<Entry> {
         let entry: Entry = serde_json::from_slice(line)
             .map_err(|e| Error::invalid(format!("line {number} cannot be read")).source(e))?;
-        if entry.prev != head {
+        if entry.prev != self.head {
             let before = number - 1;
             return Err(Error::invalid(format!(
                 "line {number} does not follow line {before}: a line was changed, added, moved or removed"
             )));
         }
-        if key.is_some_and(|key| !signed_line::is_signed(line, &key)) {
+        if self.signer.is_some_and(|key| !signed_line::is_signed(line, &key)) {
             return Err(Error::invalid(format!("line {number} has no valid signature: the journal was changed")));
         }
-        head = Digest::of(line);
-        entries.push(entry);
+        Ok(entry)
     }
-    let ended = entries.last().is_some_and(|e| matches!(e.event, Event::Ended { .. }));
-    // Only the signature of an entry covers the header.
-    let signer = key.filter(|_| !entries.is_empty());
-    Ok(Verified { header, entries, head, ended, torn, signer })
+
+    /// Verifies that `rest`, which follows the last line break, is what an interrupted write leaves.
+    fn end(mut self, rest: &[u8], number: usize) -> Result<Self> {
+        self.torn = !rest.is_empty();
+        // After a loss of power, a file can end with zeros.
+        let written = &rest[..rest.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1)];
+        let start = format!(r#"{{"at":"????-??-??T??:??:??.???Z","prev":"{}","event":""#, self.head);
+        let fits = |(byte, wanted): (&u8, u8)| if wanted == b'?' { byte.is_ascii_digit() } else { *byte == wanted };
+        if self.torn && (self.ended || !written.iter().zip(start.bytes()).all(fits)) {
+            return Err(Error::invalid(format!(
+                "line {number} has no line break, and is not the start of an interrupted entry: text was added"
+            )));
+        }
+        if !serde_json::from_slice::<serde_json::Value>(written).is_err_and(|e| e.is_eof()) {
+            self.entry(written, number)?;
+        }
+        // Only the signature of an entry covers the header.
+        self.signer = self.signer.filter(|_| !self.entries.is_empty());
+        Ok(self)
+    }
 }
 
 #[cfg(test)]

@@ -8,6 +8,10 @@ use proptest::prelude::*;
 use super::*;
 use crate::core::{Outcome, PhaseId};
 
+fn check(bytes: &[u8]) -> Result<Verified> {
+    read(bytes)
+}
+
 fn events() -> Vec<Event> {
     let step = || "prepare/a/swap".to_owned();
     vec![

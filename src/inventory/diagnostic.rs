@@ -4,11 +4,18 @@ use std::fmt;
 use std::io::IsTerminal;
 use std::ops::Range;
 
-use miette::{GraphicalReportHandler, GraphicalTheme, LabeledSpan, NamedSource, ThemeCharacters, ThemeStyles};
+use miette::{GraphicalReportHandler, GraphicalTheme, LabeledSpan, ThemeCharacters, ThemeStyles};
 use serde::Serialize;
 
-use super::validate::{is_secret_key, userinfo};
+use super::excerpt::Excerpt;
+use super::redact::url_secrets;
+use super::validate::is_secret_key;
 use crate::core::escape::is_hidden;
+use crate::core::limits::{Exceeded, check_toml};
+use crate::core::text::grouped;
+
+/// The number of problems of a file that are reported.
+const MOST_REPORTED: usize = 100;
 
 /// The severity of a [`Diagnostic`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -50,21 +57,65 @@ impl Diagnostic {
         message: impl Into<String>,
         help: impl Into<String>,
     ) -> Self {
+        number_lines(text, vec![Self::unnumbered(severity, text, span, message, help)]).remove(0)
+    }
+
+    /// As [`Self::new`], without line and column, which [`number_lines`] sets.
+    pub(super) fn unnumbered(
+        severity: Severity,
+        text: &str,
+        span: Range<usize>,
+        message: impl Into<String>,
+        help: impl Into<String>,
+    ) -> Self {
         let start = floor(text, span.start);
-        let rest = text.get(start..).unwrap_or_default();
-        let line_end = start + rest.find(['\n', '\r']).unwrap_or(rest.len());
-        let end = floor(text, span.end).clamp(start, line_end);
-        let before = text.get(..start).unwrap_or_default();
+        let inside = text.get(start..floor(text, span.end)).unwrap_or_default();
+        let end = start + inside.find(['\n', '\r']).unwrap_or(inside.len());
         Self {
             severity,
-            line: before.matches('\n').count() + 1,
-            column: before.chars().rev().take_while(|c| *c != '\n').count() + 1,
+            line: 0,
+            column: 0,
             message: message.into(),
             help: help.into(),
             span: start..end,
             secret: None,
         }
     }
+}
+
+/// Sets the line and the column of all diagnostics, in one pass over the text.
+pub(super) fn number_lines(text: &str, mut diagnostics: Vec<Diagnostic>) -> Vec<Diagnostic> {
+    let mut sorted: Vec<&mut Diagnostic> = diagnostics.iter_mut().collect();
+    sorted.sort_by_key(|d| d.span.start);
+    let (mut at, mut line, mut column) = (0, 1, 1);
+    for diagnostic in sorted {
+        let between = text.get(at..diagnostic.span.start).unwrap_or_default();
+        line += between.matches('\n').count();
+        column = match between.rsplit_once('\n') {
+            Some((_, last)) => last.chars().count() + 1,
+            None => column + between.chars().count(),
+        };
+        (at, diagnostic.line, diagnostic.column) = (diagnostic.span.start, line, column);
+    }
+    diagnostics
+}
+
+/// Errors: the one problem of a TOML text that is beyond a limit.
+pub(super) fn check_limits(text: &str) -> Result<(), Vec<Diagnostic>> {
+    check_toml(text).map_err(|exceeded| {
+        let at = exceeded.offset.unwrap_or(0);
+        vec![Diagnostic::new(Severity::Error, text, at..at, exceeded.to_string(), Exceeded::HINT)]
+    })
+}
+
+/// The first 100 diagnostics, in the given order, and the number of the others. Warnings do not displace errors.
+#[must_use]
+pub fn reported(diagnostics: &[Diagnostic]) -> (Vec<&Diagnostic>, usize) {
+    let mut first: Vec<(usize, &Diagnostic)> = diagnostics.iter().enumerate().collect();
+    first.sort_by_key(|(_, d)| d.severity);
+    first.truncate(MOST_REPORTED);
+    first.sort_by_key(|(index, _)| *index);
+    (first.into_iter().map(|(_, d)| d).collect(), diagnostics.len().saturating_sub(MOST_REPORTED))
 }
 
 impl fmt::Display for Diagnostic {
@@ -91,7 +142,7 @@ impl miette::Diagnostic for Diagnostic {
     }
 }
 
-/// Renders all diagnostics for a terminal, in the given order, each with its lines of the file and a caret. The output
+/// Renders the [`reported`] diagnostics for a terminal, each with its lines of the file and a caret. The output
 /// has no colours and no secrets. It is ASCII except for text of the file itself.
 #[must_use]
 pub fn render(file: &str, text: &str, diagnostics: &[Diagnostic]) -> String {
@@ -108,20 +159,26 @@ pub fn render_for_stderr(file: &str, text: &str, diagnostics: &[Diagnostic]) -> 
 }
 
 fn styled(file: &str, text: &str, diagnostics: &[Diagnostic], styles: ThemeStyles) -> String {
+    if diagnostics.is_empty() {
+        return String::new();
+    }
     let shown = printable(text, diagnostics);
+    let (diagnostics, more) = reported(diagnostics);
     let theme = GraphicalTheme { characters: ThemeCharacters::ascii(), styles };
     let handler = GraphicalReportHandler::new_themed(theme).with_width(110).with_links(false).with_context_lines(1);
     let mut out = String::new();
     for diagnostic in diagnostics {
-        let report = miette::Report::new(diagnostic.clone()).with_source_code(NamedSource::new(file, shown.clone()));
+        let excerpt = Excerpt::around(file, &shown, diagnostic.span.start, diagnostic.line);
+        let report = excerpt.map(|excerpt| miette::Report::new(diagnostic.clone()).with_source_code(excerpt));
         let level = match diagnostic.severity {
             Severity::Error => "error",
             Severity::Warning => "warning",
         };
         let mut body = String::new();
-        if handler.render_report(&mut body, report.as_ref()).is_err() {
-            // Rendering fails only for a span outside the text. Print the place and the message without the lines.
-            body = format!("  {}:{}:{}: {diagnostic}\n", file, diagnostic.line, diagnostic.column);
+        if report.is_none_or(|report| handler.render_report(&mut body, report.as_ref()).is_err()) {
+            // A line is too long, or the span is outside the text.
+            let Diagnostic { line, column, help, .. } = diagnostic;
+            body = format!("  {file}:{line}:{column}: {diagnostic}\n  help: {help}\n");
         }
         // miette counts the column in bytes, but an editor counts characters.
         let bytes = text.get(..diagnostic.span.start).map_or(0, |b| b.len() - b.rfind('\n').map_or(0, |at| at + 1));
@@ -131,6 +188,9 @@ fn styled(file: &str, text: &str, diagnostics: &[Diagnostic], styles: ThemeStyle
         out.push_str(":\n");
         out.push_str(body.trim_end());
         out.push_str("\n\n");
+    }
+    if more > 0 {
+        out.push_str(&format!("and {} more\n", grouped(more as u64)));
     }
     out
 }
@@ -147,11 +207,15 @@ fn printable(text: &str, diagnostics: &[Diagnostic]) -> String {
         secrets.extend(hidden.map(|at| start + at + 1..start + line.len()));
         start += line.len();
     }
-    secrets.extend(userinfo(text));
+    secrets.extend(url_secrets(text));
+    let mut is_secret = vec![false; text.len()];
+    for secret in secrets {
+        is_secret.get_mut(secret.start..secret.end.min(text.len())).unwrap_or_default().fill(true);
+    }
     let mut out = String::with_capacity(text.len() + 1);
     for (at, c) in text.char_indices() {
-        let hidden = c != '\n' && secrets.iter().any(|s| s.contains(&at));
-        if hidden || (is_hidden(c) && !matches!(c, '\n' | '\t')) {
+        let hidden = c != '\n' && is_secret[at];
+        if hidden || (!matches!(c, ' '..='~' | '\n' | '\t') && is_hidden(c)) {
             let mark = if hidden {
                 "*"
             } else if c == '\r' {

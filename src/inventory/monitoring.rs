@@ -33,7 +33,7 @@ pub const DASHBOARDS: [(&str, &str); 2] = [
 
 // The files are constants, and a test parses them.
 static GROUPS: LazyLock<Vec<(&str, Value)>> = LazyLock::new(|| {
-    let read = |(name, text): (&'static str, &str)| Some((name, yaml_serde::from_str(text).ok()?));
+    let read = |(name, text): (&'static str, &str)| Some((name, crate::core::limits::yaml::from_str(text).ok()?));
     RULES.into_iter().filter_map(read).collect()
 });
 

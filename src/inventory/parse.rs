@@ -1,5 +1,7 @@
 //! Reads the text of an inventory into its types, and finds all problems of the file in one run.
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
@@ -10,7 +12,7 @@ use serde::Deserialize;
 use toml::de::DeTable;
 
 use super::component::ComponentFile;
-use super::diagnostic::{Diagnostic, Severity, render_for_stderr};
+use super::diagnostic::{Diagnostic, Severity, check_limits, number_lines, render_for_stderr};
 use super::home::expand_home;
 use super::model::Inventory;
 use super::platform_charts::install_platform;
@@ -24,7 +26,10 @@ use super::tree::{Finding, Tree};
 use super::{ssh_config, structure, validate};
 use crate::core::error::{Error, Result};
 use crate::core::secret::SecretText;
-use crate::core::text;
+use crate::core::{limits, text};
+
+/// The largest text, in bytes, in which the parser continues after an error of syntax. Each error needs memory.
+const LARGEST_RECOVERED: usize = 1 << 20;
 
 /// An inventory without errors.
 #[derive(Debug, Clone)]
@@ -72,12 +77,17 @@ pub fn load(path: &Path) -> Result<Loaded> {
     let content = |beside: &Path| Some(text::read(dir.join(expand_home(beside))));
     // A pipe, like /dev/fd/3, has no canonical path.
     let real = |path: &Path| path.canonicalize().ok().or_else(|| path.exists().then(|| path.to_owned()));
-    let mut loaded = diagnose(&text, &dir, &real, &content, &OnDisk).map_err(|found| invalid(path, &text, &found))?;
+    let ssh = OnDisk::default();
+    let mut loaded = diagnose(&text, &dir, &real, &content, &ssh).map_err(|found| invalid(path, &text, &found))?;
+    if let Some(error) = ssh.too_large.into_inner() {
+        return Err(error);
+    }
     for chart in &mut loaded.inventory.charts {
         for values in &chart.values_files {
             let values = dir.join(expand_home(values));
-            let text = text::read_with_mark(&values)
-                .map_err(|e| Error::invalid(format!("failed to read the values {}", values.display())).source(e))?;
+            let unreadable = || Error::invalid(format!("failed to read the values {}", values.display()));
+            let text = text::read_with_mark(&values).map_err(|e| unreadable().source(e))?;
+            limits::yaml::check(&text).map_err(|e| unreadable().source(e))?;
             chart.file_texts.0.push(text);
         }
     }
@@ -157,7 +167,7 @@ fn header(inventory: &Inventory, auth: &RegistryAuth) -> std::result::Result<Sec
 /// # Errors
 /// [`crate::core::error::Kind::Invalid`] when there is no such file, it cannot be read, or it is not text.
 pub fn read(path: &Path) -> Result<String> {
-    let bytes = std::fs::read(path).map_err(|e| {
+    let bytes = limits::read(path, limits::INVENTORY).map_err(|e| {
         let hint = match e.kind() {
             ErrorKind::NotFound => "name the file with -i, or create one with `provision init`",
             ErrorKind::PermissionDenied => "the file must be readable by the user who runs provision",
@@ -188,11 +198,19 @@ pub(super) fn diagnose_with(text: &str, ssh: &dyn Files) -> Result<Loaded, Vec<D
 }
 
 /// The files of this machine.
-struct OnDisk;
+#[derive(Default)]
+struct OnDisk {
+    /// The error of a file beyond its limit. Other files that cannot be read only cause warnings.
+    too_large: RefCell<Option<Error>>,
+}
 
 impl Files for OnDisk {
     fn read(&self, path: &Path) -> Option<std::io::Result<String>> {
-        Some(text::read(expand_home(path)))
+        let read = text::read(expand_home(path));
+        if let Some(exceeded) = read.as_ref().err().and_then(|e| limits::Exceeded::cause_of(e)) {
+            self.too_large.replace(Some(Error::beyond(path.display(), exceeded)));
+        }
+        Some(read)
     }
 
     fn glob(&self, pattern: &str) -> Vec<PathBuf> {
@@ -242,13 +260,7 @@ fn diagnose(
     content: &dyn Fn(&Path) -> Option<std::io::Result<String>>,
     ssh: &dyn Files,
 ) -> Result<Loaded, Vec<Diagnostic>> {
-    let (root, broken) = DeTable::parse_recoverable(text);
-    if !broken.is_empty() {
-        // The parser skips text to recover from an error. Validation would report that text as missing, so it does not
-        // run.
-        return Err(broken.iter().map(|e| syntax(text, e)).collect());
-    }
-    let tree = Tree { text, root };
+    let tree = tree(text)?;
     let mut shape = structure::check(&schema(), tree.root.get_ref());
     let mut findings = shape.findings;
     let mut inventory = match Inventory::deserialize(&shape.json) {
@@ -272,12 +284,16 @@ fn diagnose(
         findings.extend(unread);
         let (ways, wrong) = ssh_config::read(inventory, ssh);
         inventory.ssh = ways;
-        for (finding, refused) in validate::weak_settings(inventory, content) {
-            inventory.weakened.extend(refused.then(|| tree.place(finding.clone())));
-            findings.push(finding);
-        }
+        let weak = validate::weak_settings(inventory, content);
+        let refused = weak.iter().filter(|(_, refused)| *refused).map(|(finding, _)| finding.clone());
+        inventory.weakened.extend(tree.place(refused.collect()));
+        findings.extend(weak.into_iter().map(|(finding, _)| finding));
         let inventory = &*inventory;
-        let spoken_of = |f: &Finding| shape.poisoned.iter().any(|p| p.starts_with(&f.path) || f.path.starts_with(p));
+        let poisoned: BTreeSet<&[String]> = shape.poisoned.iter().map(Vec::as_slice).collect();
+        let spoken_of = |f: &Finding| {
+            let below = poisoned.range::<&[String], _>(f.path.as_slice()..).next();
+            below.is_some_and(|p| p.starts_with(&f.path)) || (0..f.path.len()).any(|n| poisoned.contains(&f.path[..n]))
+        };
         let all = validate::validate(inventory, &shape.json).into_iter();
         let all = all.chain(validate::missing_key_files(inventory, &|file| real(&inventory.locate(file)).is_some()));
         let all = all.chain(validate::missing_files(inventory, beside));
@@ -286,7 +302,7 @@ fn diagnose(
         let all = all.chain(validate::missing_ca(inventory, beside));
         findings.extend(all.filter(|f| !spoken_of(f)));
     }
-    let mut diagnostics: Vec<Diagnostic> = findings.into_iter().map(|f| tree.place(f)).collect();
+    let mut diagnostics = tree.place(findings);
     diagnostics.sort_by_key(|d| (d.line, d.column));
     match inventory {
         Some(mut inventory) if diagnostics.iter().all(|d| d.severity == Severity::Warning) => {
@@ -299,6 +315,20 @@ fn diagnose(
     }
 }
 
+/// Parses the TOML. The parser skips text to recover from an error, which validation would report as missing. So there
+/// is no tree after an error.
+fn tree(text: &str) -> Result<Tree<'_>, Vec<Diagnostic>> {
+    check_limits(text)?;
+    let parsed = if text.len() > LARGEST_RECOVERED {
+        DeTable::parse(text).map_err(|first| vec![first])
+    } else {
+        let (root, broken) = DeTable::parse_recoverable(text);
+        if broken.is_empty() { Ok(root) } else { Err(broken) }
+    };
+    let root = parsed.map_err(|broken| number_lines(text, broken.iter().map(|e| syntax(text, e)).collect()))?;
+    Ok(Tree { text, root })
+}
+
 fn syntax(text: &str, error: &toml::de::Error) -> Diagnostic {
     let help = if error.message().contains("duplicate key") {
         "a key or table may be set once only; lists of hosts are written [[hosts]]"
@@ -306,5 +336,5 @@ fn syntax(text: &str, error: &toml::de::Error) -> Diagnostic {
         "the file is not valid TOML here: look for a missing quote, bracket or `=`"
     };
     let span = error.span().unwrap_or(0..0);
-    Diagnostic::new(Severity::Error, text, span, error.message().trim_end(), help)
+    Diagnostic::unnumbered(Severity::Error, text, span, error.message().trim_end(), help)
 }

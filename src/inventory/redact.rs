@@ -45,11 +45,38 @@ fn credentials(rest: &str) -> Option<usize> {
     user.contains(':').then_some(user.len())
 }
 
-/// Text of the inventory for a message: at most 80 characters, with hidden characters as escapes, and without a
-/// password in a URL.
+/// The ranges of `text` that may be secrets of URLs: [`userinfo`], a user of HTTP, which can be a token, and a query.
+/// The ranges are sorted and do not overlap.
+pub(super) fn url_secrets(text: &str) -> Vec<Range<usize>> {
+    let mut all = userinfo(text);
+    let mut start = 0;
+    for word in text.split_inclusive(|c: char| c.is_whitespace() || c == '"' || c == '\'') {
+        let url = word.trim_end_matches(|c: char| c.is_whitespace() || c == '"' || c == '\'');
+        if let Some((scheme, rest)) = url.split_once("://") {
+            let at = start + url.len() - rest.len();
+            let user = rest.split(['/', '?', '#']).next().and_then(|authority| authority.rfind('@'));
+            all.extend(user.filter(|_| !scheme.ends_with("ssh")).map(|length| at..at + length));
+            all.extend(rest.find(['?', '#']).map(|mark| at + mark + 1..at + rest.len()));
+        }
+        start += word.len();
+    }
+    all.retain(|range| !range.is_empty());
+    all.sort_by_key(|range| range.start);
+    all.dedup_by(|next, kept| {
+        let overlaps = next.start <= kept.end;
+        if overlaps {
+            kept.end = kept.end.max(next.end);
+        }
+        overlaps
+    });
+    all
+}
+
+/// Text of the inventory for a message: at most 80 characters, with hidden characters as escapes, and without the
+/// secrets of a URL.
 pub(super) fn shown(text: &str) -> String {
     let mut open = text.to_owned();
-    for range in userinfo(text).into_iter().rev() {
+    for range in url_secrets(text).into_iter().rev() {
         open.replace_range(range, "***");
     }
     comment(&open).chars().take(80).collect()

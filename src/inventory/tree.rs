@@ -6,7 +6,7 @@ use serde_json::Value;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::diagnostic::{Diagnostic, Severity};
+use super::diagnostic::{Diagnostic, Severity, number_lines};
 
 /// Keys and list indices, starting at the root, like `["hosts", "2", "name"]`.
 pub(super) type Path = Vec<String>;
@@ -61,14 +61,19 @@ pub(super) struct Tree<'i> {
 }
 
 impl Tree<'_> {
-    /// Adds the place in the text to a finding. When the path is not in the text (a default or a missing key), the
+    /// Adds the places in the text to findings, and keeps their order.
+    pub fn place(&self, findings: Vec<Finding>) -> Vec<Diagnostic> {
+        number_lines(self.text, findings.into_iter().map(|finding| self.with_span(finding)).collect())
+    }
+
+    /// When the path is not in the text (a default or a missing key), the
     /// place is the nearest table around it that is.
-    pub fn place(&self, finding: Finding) -> Diagnostic {
+    fn with_span(&self, finding: Finding) -> Diagnostic {
         let (key, value) = self.spans(&finding.path);
         // For a value of several lines (a table or a list), the caret points at the key.
         let long = self.text.get(value.clone()).is_none_or(|v| v.contains('\n'));
         let span = if (finding.on_key || long) && !key.is_empty() { key } else { value.clone() };
-        let mut diagnostic = Diagnostic::new(finding.severity, self.text, span, finding.message, finding.help);
+        let mut diagnostic = Diagnostic::unnumbered(finding.severity, self.text, span, finding.message, finding.help);
         diagnostic.secret = finding.secret.then_some(value);
         diagnostic
     }

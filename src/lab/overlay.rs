@@ -9,6 +9,7 @@ use crate::core::escape::comment;
 /// replaced.
 pub(super) fn overlay(base: &str, more: &str, shown: &Path) -> Result<String> {
     let mut table: toml::Table = base.parse().context(|| "failed to read the lab's inventory back".into())?;
+    crate::core::limits::check_toml(more).map_err(|e| Error::beyond(shown.display(), e))?;
     let more: toml::Table =
         more.parse().map_err(|e| Error::invalid(format!("failed to read {}", shown.display())).source(e))?;
     lay(&mut table, more);

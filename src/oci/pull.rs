@@ -9,6 +9,7 @@ use reqwest::header::{CONTENT_TYPE, HeaderMap};
 use super::http::{Web, WebRequest};
 use crate::core::Digest;
 use crate::core::error::{Error, Result};
+use crate::core::limits;
 use crate::inventory::Sources;
 
 /// Media types of image indexes.
@@ -17,8 +18,6 @@ pub(crate) const INDEX_TYPES: [&str; 2] =
 /// Media types of image manifests.
 pub(crate) const MANIFEST_TYPES: [&str; 2] =
     ["application/vnd.oci.image.manifest.v1+json", "application/vnd.docker.distribution.manifest.v2+json"];
-/// The largest manifest that is read, in bytes. The protocol requires that registries accept at least 4 MiB.
-const MAX_MANIFEST: usize = 4 << 20;
 /// The largest number of manifests that are read of those that refer to one image.
 const MAX_REFERRERS: usize = 20;
 
@@ -119,7 +118,7 @@ impl<'a> Registries<'a> {
     pub(crate) async fn manifest_if_any(&self, image: &ImageName, reference: &str) -> Result<Option<Pulled>> {
         let types: Vec<&str> = INDEX_TYPES.iter().chain(&MANIFEST_TYPES).copied().collect();
         let ask = self.request(image, &format!("manifests/{reference}")).accepting(&types);
-        let Some((headers, bytes)) = ask.answer(MAX_MANIFEST).await? else { return Ok(None) };
+        let Some((headers, bytes)) = ask.answer(limits::METADATA).await? else { return Ok(None) };
         let digest = Digest::of(&bytes);
         if reference.starts_with("sha256:") && reference != digest.to_string() {
             return Err(Error::invalid(format!("{} hashes to {digest}", ask.url)));
@@ -132,7 +131,7 @@ impl<'a> Registries<'a> {
     /// specification).
     pub(crate) async fn referrers(&self, image: &ImageName, digest: &Digest, types: &[&str]) -> Result<Vec<Digest>> {
         let ask = self.request(image, &format!("referrers/{digest}")).accepting(&INDEX_TYPES[..1]);
-        let list = match ask.bytes(MAX_MANIFEST).await? {
+        let list = match ask.bytes(limits::METADATA).await? {
             Some(list) => list,
             None => match self.manifest_if_any(image, &format!("sha256-{}", digest.hex())).await? {
                 Some(pulled) => pulled.bytes,

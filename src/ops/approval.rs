@@ -1,12 +1,12 @@
 //! Saved plans and their approvals: signatures of minisign next to the file of the plan.
 
-use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use chrono::{DateTime, SecondsFormat, Utc};
 
-use crate::bundle::{MAX_SIGNATURE, Policy, SignatureStatus, SigningKey, check_signatures};
+use crate::bundle::{Policy, SignatureStatus, SigningKey, check_signatures};
 use crate::core::error::{Context as _, Error, Result};
+use crate::core::limits;
 use crate::core::{Approval, Digest, write_private};
 use crate::inventory::Trust;
 use crate::plan::{PLAN_FORMAT, Plan};
@@ -37,7 +37,7 @@ impl SavedPlan {
     ///
     /// Errors (`Invalid`): the file cannot be read, or it is not a plan of this version.
     pub fn read(path: &Path) -> Result<Self> {
-        let bytes = std::fs::read(path)
+        let bytes = limits::read_json(path, limits::PLAN)
             .map_err(|e| Error::invalid(format!("failed to read the plan {}", path.display())).source(e))?;
         let malformed = |e| Error::invalid(format!("failed to parse the plan {}", path.display())).source(e);
         // The steps of another format may not parse, so the version is read first.
@@ -137,9 +137,7 @@ impl SavedPlan {
             if all.len() == MAX_FILES {
                 return Err(Error::invalid(format!("{} has more than {MAX_FILES} signatures", self.path.display())));
             }
-            let mut bytes = Vec::new();
-            let file = std::fs::File::open(dir.join(&name)).context(reading)?;
-            file.take(MAX_SIGNATURE).read_to_end(&mut bytes).context(reading)?;
+            let bytes = limits::read(dir.join(&name), limits::SIGNATURE).context(reading)?;
             all.push((name, bytes));
         }
         all.sort();

@@ -6,9 +6,11 @@ use std::sync::Arc;
 use rustls::ServerConfig;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use secrecy::zeroize::Zeroizing;
 use tokio_rustls::TlsAcceptor;
 
 use crate::core::error::{Error, Result};
+use crate::core::text;
 
 /// Reads a certificate chain and its private key from PEM files.
 ///
@@ -16,11 +18,13 @@ use crate::core::error::{Error, Result};
 pub(super) fn acceptor(cert: &Path, key: &Path) -> Result<TlsAcceptor> {
     crate::oci::tls_init();
     let broken = |path: &Path| format!("failed to read {}", path.display());
-    let chain = CertificateDer::pem_file_iter(cert)
-        .and_then(Iterator::collect::<std::result::Result<Vec<_>, _>>)
-        .map_err(|e| Error::invalid(broken(cert)).source(e).hint("set --tls-cert to a PEM file of certificates"))?;
-    let secret = PrivateKeyDer::from_pem_file(key)
-        .map_err(|e| Error::invalid(broken(key)).source(e).hint("set --tls-key to a PEM file of a private key"))?;
+    let no_chain = || Error::invalid(broken(cert)).hint("set --tls-cert to a PEM file of certificates");
+    let no_key = || Error::invalid(broken(key)).hint("set --tls-key to a PEM file of a private key");
+    let chain = text::read(cert).map_err(|e| no_chain().source(e))?;
+    let chain: std::result::Result<Vec<_>, _> = CertificateDer::pem_slice_iter(chain.as_bytes()).collect();
+    let chain = chain.map_err(|e| no_chain().source(e))?;
+    let secret = text::read(key).map(Zeroizing::new).map_err(|e| no_key().source(e))?;
+    let secret = PrivateKeyDer::from_pem_slice(secret.as_bytes()).map_err(|e| no_key().source(e))?;
     let mut config = ServerConfig::builder().with_no_client_auth().with_single_cert(chain, secret).map_err(|e| {
         Error::invalid(format!("{} and {} do not fit together", cert.display(), key.display())).source(e)
     })?;

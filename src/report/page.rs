@@ -6,11 +6,12 @@ use super::journal::describe;
 use crate::core::error::Result;
 use crate::core::{Event, Outcome, page};
 use crate::engine::Verified;
+use crate::inventory::Inventory;
 
-/// Returns the page: who changed what, and then every entry.
+/// Returns the page: who changed what, and then every entry. `inv` is the inventory that the signer was checked with.
 ///
 /// Errors: none that depend on the journal, because the template is a constant.
-pub fn html(journal: &Verified) -> Result<String> {
+pub fn html(journal: &Verified, inv: Option<&Inventory>) -> Result<String> {
     let events = || journal.entries.iter().map(|entry| &entry.event);
     let texts = |wanted: fn(&Event) -> bool| events().filter(|e| wanted(e)).map(describe).collect::<Vec<_>>();
     let end = events().next_back().filter(|_| journal.ended);
@@ -32,7 +33,9 @@ pub fn html(journal: &Verified) -> Result<String> {
         }
     }
     let entries: Vec<_> = journal.entries.iter().map(|e| json!({ "at": e.at, "text": describe(&e.event) })).collect();
+    let operator = inv.zip(journal.signer.as_ref()).and_then(|(inv, key)| inv.trust.operator(key));
     let context = json!({
+        "operator": operator, "inventory": inv.is_some(), "torn": journal.torn,
         "header": journal.header, "head": journal.head, "signer": journal.signer.as_ref().map(ToString::to_string),
         "result": end.map(describe), "succeeded": matches!(end, Some(Event::Ended { ok: true, .. })),
         "approvals": texts(|e| matches!(e, Event::Approved(_))),

@@ -303,5 +303,5 @@ fn oversized_checksum_file_is_refused() {
     let path = "/k8s/v1.36.2/bin/linux/amd64/kubelet.sha256";
     site.upstream.put(path, "text/plain", vec![b'#'; 5 << 20]);
     let said = site.fails(3, "c", &["lock"]);
-    assert!(said.contains("kubelet.sha256 is larger than 4 MiB"), "{said}");
+    assert!(said.contains("kubelet.sha256\nCaused by:\n  1: it is larger than 4 MiB (limit `metadata`)"), "{said}");
 }

@@ -1,12 +1,20 @@
 //! Tests that measure memory.
 
-use std::process::Stdio;
+use std::process::{Command, ExitStatus, Stdio};
 
 use crate::support::site::Site;
 
 /// Runs `provision bundle ARGS` and returns its peak memory in MiB.
 pub fn peak_mib(site: &Site, args: &[&str]) -> u64 {
-    let mut child = site.command("cache", args).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+    let (ended, peak) = peak_kib(site.command("cache", args).stdout(Stdio::null()).stderr(Stdio::null()));
+    assert!(ended.success(), "{args:?}");
+    assert!(peak > 0, "never seen running");
+    peak / 1024
+}
+
+/// Runs a command whose output goes to no pipe. Returns how it ended, and its peak memory in KiB.
+pub fn peak_kib(command: &mut Command) -> (ExitStatus, u64) {
+    let mut child = command.spawn().unwrap();
     let status = format!("/proc/{}/status", child.id());
     let mut peak = 0;
     let ended = loop {
@@ -18,9 +26,7 @@ pub fn peak_mib(site: &Site, args: &[&str]) -> u64 {
         }
         std::thread::sleep(std::time::Duration::from_millis(5));
     };
-    assert!(ended.success(), "{args:?}");
-    assert!(peak > 0, "never seen running");
-    peak / 1024
+    (ended, peak)
 }
 
 /// Runs the calling test in a new process without other tests, and returns true. In that process it returns false.

@@ -83,7 +83,7 @@ pub fn make_keys(order: &KeyOrder) -> Result<KeysMade> {
     let mut done = KeysMade::default();
     for request in &order.requests {
         let path = order.dir.join(format!("{}.key", request.name));
-        let key = match std::fs::read_to_string(&path).map(Zeroizing::new) {
+        let key = match crate::core::text::read(&path).map(Zeroizing::new) {
             Ok(text) => KeyPair::from_pem(&text).map_err(|_| {
                 Error::failed(format!("{} is not a key that can sign requests", path.display()))
                     .hint("move it away: the next run creates a new one")
@@ -123,7 +123,7 @@ fn service_accounts(dir: &Path) -> Result<bool> {
         return Ok(false);
     }
     let making = || format!("failed to create the key {}", path.display());
-    let (key, made) = match std::fs::read_to_string(&path).map(Zeroizing::new) {
+    let (key, made) = match crate::core::text::read(&path).map(Zeroizing::new) {
         // A new key would invalidate every token that the existing key has signed.
         Ok(text) => (
             RsaPrivateKey::from_pkcs8_pem(&text).or_else(|_| RsaPrivateKey::from_pkcs1_pem(&text)).map_err(|_| {

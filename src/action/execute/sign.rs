@@ -41,7 +41,7 @@ pub struct Signatures {
 /// A file cannot be read or is not valid.
 pub fn sign(order: &SignOrder) -> Result<Signatures> {
     let read = |path: &PathBuf| {
-        let read = std::fs::read_to_string(path);
+        let read = crate::core::text::read(path);
         read.map_err(|e| Error::failed(format!("failed to read {}", path.display())).source(e))
     };
     sign_with(&read(&order.cert)?, read(&order.key)?, &order.leaves).context(|| "failed to sign".into())

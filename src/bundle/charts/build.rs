@@ -7,16 +7,16 @@ use serde_json::json;
 
 use super::local::PATH;
 use super::lock::{HELM_CONFIG, HELM_CONTENT, carried, chart_image};
-use super::pack::{MAX_CHART, meta_of};
+use super::pack::meta_of;
 use crate::bundle::fetch::cached;
 use crate::bundle::layout::{OCI_MANIFEST, artifact_manifest};
-use crate::bundle::limit::MAX_TEXT;
 use crate::bundle::lockfile::{Lock, LockedChart, LockedManifest};
 use crate::bundle::manifest::{Addon, Artifact, ArtifactKind, BlobRef, Verified};
 use crate::bundle::place::{fetch_into, place_cached, write_blob};
 use crate::bundle::progress::reported;
 use crate::bundle::proven::Proven;
 use crate::core::error::{Context as _, Error, Result};
+use crate::core::limits;
 use crate::core::{Digest, Outcome, Sink};
 use crate::oci::pull::Registries;
 
@@ -101,14 +101,14 @@ async fn add_chart(dir: &Path, registries: &Registries<'_>, chart: &LockedChart)
             let what = format!("the manifest {pinned} of {} does not contain the chart {}", chart.source, chart.sha256);
             return Err(Error::invalid(what).hint("run `provision bundle lock` again: the lock was edited"));
         }
-        let ask = registries.blob(&image, &chart.sha256).at_most(MAX_CHART);
+        let ask = registries.blob(&image, &chart.sha256).within(limits::CHART);
         let (path, size) = fetch_into(dir, &ask, &chart.sha256, &|_, _| {}).await?;
         (path, size, Verified::RegistryDigest)
     } else {
         if let Some(index) = &chart.index_url {
             registries.web.keeps_login_encrypted(index, &chart.source)?;
         }
-        let ask = registries.web.file(&chart.source).at_most(MAX_CHART);
+        let ask = registries.web.file(&chart.source).within(limits::CHART);
         let (path, size) = fetch_into(dir, &ask, &chart.sha256, &|_, _| {}).await?;
         let vouches = chart.index_url.clone().filter(|_| !chart.index_without_digest);
         let verified = vouches.map_or(Verified::LockOnly, |url| Verified::ChecksumFile { url });
@@ -159,7 +159,7 @@ async fn add_manifest(dir: &Path, registries: &Registries<'_>, locked: &LockedMa
     let size = if locked.source.starts_with(PATH) {
         place_cached(dir, &local(&locked.source, &locked.sha256)?, &locked.sha256).await?.1
     } else {
-        let ask = registries.web.file(&locked.source).at_most(MAX_TEXT);
+        let ask = registries.web.file(&locked.source).within(limits::MANIFEST);
         fetch_into(dir, &ask, &locked.sha256, &|_, _| {}).await?.1
     };
     let blob = BlobRef { digest: locked.sha256.clone(), size, media_type: "application/yaml".into() };

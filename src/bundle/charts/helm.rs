@@ -10,15 +10,13 @@ use flate2::read::MultiGzDecoder;
 
 use super::images::{Scan, images_in};
 use crate::bundle::full::Writing as _;
-use crate::bundle::limit::{MAX_TEXT, read_text};
 use crate::bundle::proven::{Proven, create, not_started, private_dir};
 use crate::core::error::{Context as _, Error, FailedCommand, Result};
+use crate::core::limits;
 use crate::inventory::{Chart, IgnoredImage};
 
 /// The time limit for rendering a chart. No known chart needs this long.
 const TIMEOUT: Duration = Duration::from_secs(120);
-/// The size limit of a rendered chart, in bytes. No known chart is this large.
-const MAX_RENDERED: u64 = MAX_TEXT;
 
 /// A proxy that does not exist: nothing listens on the discard port.
 const NO_PROXY_THERE: &str = "http://127.0.0.1:9";
@@ -119,16 +117,17 @@ impl Helm {
         let status = self.run(&args, &out, &err).context(attempted)?;
         let status = status.map_err(|why| Error::invalid(format!("{}: {why}", attempted())))?;
         if !status.success() {
-            let stderr = std::fs::read(&err).unwrap_or_default();
+            let stderr = limits::read(&err, limits::TEXT_FILE).unwrap_or_default();
             let mut stderr = String::from_utf8_lossy(&stderr).into_owned();
             for (number, origin) in release.origins.iter().enumerate() {
                 stderr = stderr.replace(&self.values_file(number).display().to_string(), origin);
             }
             return Err(refusal(release, &status.to_string(), &stderr, attempted()));
         }
-        // helm may have written more after the last check of the size. `read_text` refuses an output beyond the limit,
+        // helm may have written more after the last check of the size. An output beyond the limit is refused,
         // because a truncated one would lack images.
-        read_text(&out).context(attempted)
+        let text = limits::read(&out, limits::MANIFEST).and_then(crate::core::text::decode);
+        text.map_err(|e| Error::invalid(attempted()).source(e))
     }
 
     fn values_file(&self, number: usize) -> PathBuf {
@@ -190,10 +189,12 @@ impl Helm {
                 return Ok(Ok(status));
             }
             let size = std::fs::metadata(out).map_or(0, |m| m.len());
-            if begun.elapsed() > TIMEOUT || size > MAX_RENDERED {
+            let fits = limits::MANIFEST.check(size);
+            if begun.elapsed() > TIMEOUT || fits.is_err() {
                 let _ = child.kill();
                 let _ = child.wait();
-                return Ok(Err(if size > MAX_RENDERED { "its output is too large" } else { "it takes too long" }));
+                fits.context(|| "its output is too large".into())?;
+                return Ok(Err("it takes too long"));
             }
             std::thread::sleep(Duration::from_millis(10));
         }
@@ -212,6 +213,13 @@ fn refusal(release: &HelmRelease<'_>, status: &str, stderr: &str, attempted: Str
             "set `skip_schema_validation = true` for this chart: its values are then checked neither here nor on the node, \
              which cannot reach that address either; or put a chart without the reference beside the inventory",
         );
+    }
+    // A program in Go that crashes prints the cause, and then the stacks of all its threads.
+    let is_crash = |line: &&str| line.starts_with("fatal error: ") || line.starts_with("panic: ");
+    if let Some(cause) = stderr.lines().find(is_crash).filter(|_| stderr.contains("\ngoroutine ")) {
+        return Error::invalid(format!("{attempted}: helm crashed"))
+            .command(FailedCommand::new(command, status.to_owned(), cause))
+            .hint("check the values and the templates of the chart for very large or recursive data");
     }
     let error = Error::invalid(attempted).command(FailedCommand::new(command, status.to_owned(), stderr));
     if stderr.contains("missing in charts/ directory") {

@@ -2,11 +2,12 @@
 
 use std::path::Path;
 
-use super::pack::{MAX_CHART, pack};
+use super::pack::pack;
 use crate::bundle::fetch::{cached, into_cache};
 use crate::bundle::lockfile::Lock;
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
+use crate::core::limits::{self, InputLimit};
 use crate::inventory::{ChartFrom, Inventory, OBJECTS_CHART};
 
 /// The prefix of a local path in a lock's `source`.
@@ -24,8 +25,11 @@ pub async fn keep_local(inv: &Inventory, lock: &Lock) -> Result<()> {
         if cached(digest).exists() {
             continue;
         }
-        let bytes =
-            if chart { read_chart(inv, Path::new(path)).await? } else { read_file(inv, Path::new(path)).await? };
+        let bytes = if chart {
+            read_chart(inv, Path::new(path)).await?
+        } else {
+            read_file(inv, Path::new(path), limits::MANIFEST).await?
+        };
         let found = Digest::of(&bytes);
         if found != *digest {
             return Err(Error::invalid(format!("{path} hashes to {found}, the lock pins {digest}"))
@@ -43,7 +47,7 @@ pub(super) async fn read_chart(inv: &Inventory, path: &Path) -> Result<Vec<u8>> 
     }
     let at = inv.locate(path);
     if !at.is_dir() {
-        return read_file(inv, path).await;
+        return read_file(inv, path, limits::CHART).await;
     }
     tokio::task::spawn_blocking(move || pack(&at)).await.context(|| format!("failed to pack {}", path.display()))?
 }
@@ -63,14 +67,11 @@ fn objects_chart() -> Result<Vec<u8>> {
 }
 
 /// Reads a local file. `path` is relative to the inventory.
-pub(super) async fn read_file(inv: &Inventory, path: &Path) -> Result<Vec<u8>> {
+pub(super) async fn read_file(inv: &Inventory, path: &Path, limit: &'static InputLimit) -> Result<Vec<u8>> {
     let at = inv.locate(path);
     let reading = || format!("failed to read {}", at.display());
-    let size = tokio::fs::metadata(&at).await.context(reading)?.len();
-    if size > MAX_CHART {
-        return Err(Error::invalid(format!("{} is larger than {} MiB", at.display(), MAX_CHART >> 20)));
-    }
-    tokio::fs::read(&at).await.context(reading)
+    let file = at.clone();
+    tokio::task::spawn_blocking(move || limits::read(file, limit)).await.context(reading)?.context(reading)
 }
 
 /// Writes bytes to the cache and returns their digest.

@@ -8,17 +8,17 @@ use super::helm::{Helm, HelmRelease};
 use super::images::{Scan, images_in};
 use super::local::{form, keep, path_source, read_chart, read_file};
 use super::objects::check_objects;
-use super::pack::{MAX_CHART, Meta, meta_of};
+use super::pack::{Meta, meta_of};
 use super::pulls::refuse_pulls;
 use super::repo::{Listed, find};
 use crate::bundle::fetch::{cached, fetch};
-use crate::bundle::limit::MAX_TEXT;
 use crate::bundle::lockfile::{Lock, LockedChart, LockedFile, LockedManifest};
 use crate::bundle::manifest::NamedBy;
 use crate::bundle::progress::reported;
 use crate::bundle::proven::{Proven, read_cached};
 use crate::bundle::remote_digest::hash_remote;
 use crate::core::error::{Context as _, Error, Result};
+use crate::core::limits;
 use crate::core::{Digest, Outcome, Sink};
 use crate::inventory::{Arch, Chart, ChartFrom, Inventory, RawManifest, RegistryMode};
 use crate::oci::http::Web;
@@ -27,9 +27,6 @@ use crate::oci::pull::{ImageName, Registries};
 /// The media types of Helm's OCI artifacts.
 pub(super) const HELM_CONFIG: &str = "application/vnd.cncf.helm.config.v1+json";
 pub(super) const HELM_CONTENT: &str = "application/vnd.cncf.helm.chart.content.v1.tar+gzip";
-
-/// The largest index of a repository that is read, in bytes. The largest known ones have about 20 MB.
-const MAX_INDEX: usize = 64 << 20;
 
 /// The charts and manifests that this run locked.
 #[derive(Default)]
@@ -246,7 +243,7 @@ async fn lock_chart(
 async fn from_repo(base: &str, chart: &str, version: &str, registries: &Registries<'_>) -> Result<CachedChart> {
     let index_url = format!("{}/index.yaml", base.trim_end_matches('/'));
     let text =
-        registries.web.file(&index_url).text(MAX_INDEX).await?.ok_or_else(|| {
+        registries.web.file(&index_url).text(limits::CHART_INDEX).await?.ok_or_else(|| {
             Error::failed(format!("there is no {index_url}")).hint("check source.repo in the inventory")
         })?;
     let (url, digest) = match find(&text, base, chart, version)? {
@@ -254,7 +251,7 @@ async fn from_repo(base: &str, chart: &str, version: &str, registries: &Registri
         Listed::Oci(reference) => return from_registry(&ImageName::parse(&reference)?, registries).await,
     };
     registries.web.keeps_login_encrypted(&index_url, &url)?;
-    let ask = registries.web.file(&url).at_most(MAX_CHART);
+    let ask = registries.web.file(&url).within(limits::CHART);
     let index_without_digest = digest.is_none();
     let sha256 = match digest {
         Some(digest) => digest,
@@ -270,7 +267,7 @@ async fn from_registry(image: &ImageName, registries: &Registries<'_>) -> Result
     let source = format!("oci://{}/{}", image.registry, image.repository);
     let pulled = registries.manifest(image, &image.tag).await.context(|| format!("failed to find {source}"))?;
     let sha256 = carried(&pulled.bytes, &format!("{source} {}", image.tag))?;
-    let path = fetch(&registries.blob(image, &sha256).at_most(MAX_CHART), &sha256, &|_, _| {}).await?;
+    let path = fetch(&registries.blob(image, &sha256).within(limits::CHART), &sha256, &|_, _| {}).await?;
     Ok(CachedChart {
         path,
         sha256,
@@ -306,9 +303,9 @@ pub(super) fn chart_image(reference: &str, version: &str) -> Result<ImageName> {
 
 async fn lock_manifest(inv: &Inventory, manifest: &RawManifest, registries: &Registries<'_>) -> Result<LockedManifest> {
     let (sha256, source) = match (&manifest.path, &manifest.url) {
-        (Some(path), _) => (keep(read_file(inv, path).await?).await?, path_source(path)),
+        (Some(path), _) => (keep(read_file(inv, path, limits::MANIFEST).await?).await?, path_source(path)),
         (None, Some(url)) => {
-            let ask = registries.web.file(url).at_most(MAX_TEXT);
+            let ask = registries.web.file(url).within(limits::MANIFEST);
             let sha256 = match &manifest.sha256 {
                 Some(sha256) => sha256.parse()?,
                 None => hash_remote(&ask).await?,

@@ -29,4 +29,3 @@ pub(super) use lock::{Selection, lock_addons};
 pub use rendered::failing_pulls;
 pub use requests::{Copies, Pods, Resources, Toleration, requests};
 pub use why::{Naming, Why, chart_warnings, naming, why};
-pub(crate) use yaml::check_yaml;

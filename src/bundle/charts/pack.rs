@@ -1,21 +1,16 @@
 //! Reads the metadata of packaged charts, and packages directories reproducibly.
 
-use std::io::{Read, Write as _};
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use flate2::read::MultiGzDecoder;
 use ignore::gitignore::{Gitignore, GitignoreBuilder};
 use serde::Deserialize;
 
-use super::yaml::check_yaml;
 use crate::bundle::archive::archive_members;
 use crate::bundle::proven::Proven;
 use crate::core::error::{Context as _, Error, Result};
-
-/// The largest Chart.yaml that is read, in bytes.
-const MAX_META: u64 = 1 << 20;
-/// The largest packaged chart that is read, in bytes.
-pub(super) const MAX_CHART: u64 = 256 << 20;
+use crate::core::limits;
 
 /// The metadata of a chart from its Chart.yaml.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -35,9 +30,8 @@ impl Meta {
         }
         let broken = |e| Error::invalid(format!("{shown} has no Chart.yaml that names a chart")).source(e);
         let yaml = yaml.trim_start_matches('\u{feff}');
-        check_yaml(yaml).map_err(broken)?;
-        let named: Named = yaml_serde::from_str(yaml).map_err(broken)?;
-        let all: serde_json::Value = yaml_serde::from_str(yaml).map_err(broken)?;
+        let named: Named = limits::yaml::from_str(yaml).map_err(broken)?;
+        let all: serde_json::Value = limits::yaml::from_str(yaml).map_err(broken)?;
         let plain = |t: &str| {
             t.starts_with(|c: char| c.is_ascii_alphanumeric())
                 && t.bytes().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'.' | b'-' | b'_' | b'+'))
@@ -56,15 +50,29 @@ pub(super) fn meta_of(packed: &Proven, shown: &str) -> Result<Meta> {
     let wanted = &chart.ok_or_else(|| Error::invalid(format!("{shown} is not a chart: it has no Chart.yaml")))?.path;
     let reading = || format!("failed to read {shown}");
     let mut archive = tar::Archive::new(MultiGzDecoder::new(std::io::BufReader::new(packed.reader())));
+    let mut meta = None;
     for entry in archive.entries().context(reading)? {
         let entry = entry.context(reading)?;
-        if entry.path_bytes().as_ref() == wanted.as_bytes() {
-            let mut text = String::new();
-            entry.take(MAX_META).read_to_string(&mut text).context(reading)?;
-            return Meta::parse(&text, shown);
+        let (path, size) = (String::from_utf8_lossy(&entry.path_bytes()).into_owned(), entry.size());
+        let is_meta = meta.is_none() && path == *wanted;
+        if !is_meta && !is_values(&path) {
+            continue;
+        }
+        let reading = || format!("failed to read {path:?} of {shown}");
+        let bytes = limits::read_from(entry, size, limits::TEXT_FILE).context(reading)?;
+        if is_meta {
+            meta = Some(Meta::parse(&String::from_utf8(bytes).context(reading)?, shown)?);
+        } else {
+            limits::yaml::check(&String::from_utf8_lossy(&crate::core::text::as_utf8(bytes))).context(reading)?;
         }
     }
-    Err(Error::invalid(format!("{shown} is not a chart: it has no Chart.yaml")))
+    meta.ok_or_else(|| Error::invalid(format!("{shown} is not a chart: it has no Chart.yaml")))
+}
+
+/// Whether helm reads this member of a chart as the default values of the chart or of a subchart.
+fn is_values(path: &str) -> bool {
+    let Some(dir) = path.strip_suffix("/values.yaml") else { return false };
+    dir.split('/').skip(1).step_by(2).all(|part| part == "charts")
 }
 
 /// Packages the directory of a chart. The same files give the same bytes on every machine: members are sorted and have
@@ -75,7 +83,7 @@ pub(super) fn meta_of(packed: &Proven, shown: &str) -> Result<Meta> {
 pub(super) fn pack(dir: &Path) -> Result<Vec<u8>> {
     let shown = dir.display().to_string();
     let reading = || format!("failed to read the chart {shown}");
-    let yaml = std::fs::read_to_string(dir.join("Chart.yaml")).map_err(|e| {
+    let yaml = crate::core::text::read(dir.join("Chart.yaml")).map_err(|e| {
         Error::invalid(format!("{shown} is not a chart: it has no Chart.yaml that can be read"))
             .source(e)
             .hint("name the directory that contains Chart.yaml, or a packed chart")
@@ -114,9 +122,7 @@ pub(super) fn pack(dir: &Path) -> Result<Vec<u8>> {
             }
         }
     }
-    if total > MAX_CHART {
-        return Err(Error::invalid(format!("the chart {shown} is larger than {} MiB", MAX_CHART >> 20)));
-    }
+    limits::CHART.check(total).context(reading)?;
     files.sort();
     // helm expects Chart.yaml as the first member.
     files.sort_by_key(|f| f != "Chart.yaml");
@@ -126,7 +132,7 @@ pub(super) fn pack(dir: &Path) -> Result<Vec<u8>> {
     let gzip = flate2::GzBuilder::new().mtime(0).write(Vec::new(), flate2::Compression::none());
     let mut tar = tar::Builder::new(gzip);
     for file in files {
-        let content = std::fs::read(dir.join(&file)).context(reading)?;
+        let content = limits::read(dir.join(&file), limits::CHART).context(reading)?;
         let mut header = tar::Header::new_ustar();
         header.set_size(content.len() as u64);
         header.set_mode(0o644);
@@ -148,7 +154,7 @@ fn ignored(dir: &Path) -> Result<Gitignore> {
     builder.add_line(None, "templates/.?*").context(reading)?;
     let file = dir.join(".helmignore");
     if file.exists() {
-        let text = std::fs::read_to_string(&file).context(reading)?;
+        let text = crate::core::text::read_with_mark(&file).context(reading)?;
         for line in text.lines() {
             builder.add_line(None, line.trim()).context(reading)?;
         }

@@ -1,15 +1,13 @@
 //! Renders the charts of an inventory with the helm of its bundle.
 
-use std::io::Read as _;
-
 use super::gaps::{apis_for, apis_of_manifests, helm_of, is_of, known_addons, proven};
 use super::helm::HelmRelease;
 use super::images::images_in;
 use super::pulls::refuse_pulls;
-use crate::bundle::limit::MAX_TEXT;
 use crate::bundle::manifest::{Addon, ArtifactKind};
 use crate::bundle::store::Bundle;
 use crate::core::error::{Context as _, Error, Result};
+use crate::core::limits;
 use crate::inventory::{Chart, Inventory, RegistryMode};
 
 /// Calls `each` with the name and the YAML documents of every manifest and every release of the inventory, in the order
@@ -26,12 +24,10 @@ pub(super) fn for_each_rendered(
     for manifest in &inv.manifests {
         let addon = known.iter().find(|a| a.kind == ArtifactKind::Manifest && a.name == manifest.name);
         if let Some(addon) = addon {
-            let mut text = String::new();
             let file = proven(bundle, &addon.digest)?;
-            file.reader()
-                .take(MAX_TEXT)
-                .read_to_string(&mut text)
-                .context(|| format!("failed to read manifest {}", manifest.name))?;
+            let reading = || format!("failed to read manifest {}", manifest.name);
+            let bytes = limits::read_from(file.reader(), 0, limits::MANIFEST).context(reading)?;
+            let text = String::from_utf8(bytes).context(reading)?;
             each(&format!("manifest {}", manifest.name), &text)?;
         }
     }

@@ -8,6 +8,7 @@ use super::yaml::Node;
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::image::full_name;
+use crate::core::limits;
 use crate::oci::pull::ImageName;
 
 /// The place of a chart.
@@ -45,8 +46,9 @@ impl<'a> Entry<'a> {
 
 /// Finds this exact version of a chart in the text of `base`'s index.yaml.
 pub(super) fn find(index: &str, base: &str, chart: &str, version: &str) -> Result<Listed> {
+    let parser = limits::yaml::documents(index).map_err(|e| Error::beyond(format!("{base}/index.yaml"), e))?;
     let index = Under(&["entries", chart])
-        .deserialize(yaml_serde::Deserializer::from_str(index))
+        .deserialize(parser)
         .map_err(|e| Error::invalid(format!("{base}/index.yaml is not the index of a chart repository")).source(e))?;
     let all = match index {
         Some(Node::List(entries)) => entries,

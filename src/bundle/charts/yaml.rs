@@ -7,10 +7,12 @@ use serde::de::{
     Deserialize, DeserializeSeed, Deserializer, EnumAccess, Error, MapAccess, SeqAccess, VariantAccess as _, Visitor,
 };
 
+use crate::core::limits::{self, NESTING, YAML_ALIASES};
+
 /// The maximum depth of an object. No real object is nested as deeply, and deeper ones could overflow the stack.
-pub(super) const MAX_DEPTH: usize = 100;
+pub(super) const MAX_DEPTH: usize = NESTING.most as usize;
 /// The memory for one document, in bytes. Without a limit, 100,000 aliases of one long text would need gigabytes.
-const MAX_DOCUMENT: usize = 64 << 20;
+const MAX_DOCUMENT: usize = YAML_ALIASES.most as usize;
 
 /// The memory for the documents of `text` when they are parsed `times` times, in bytes: 64 MiB in addition to what the
 /// text itself needs.
@@ -21,12 +23,13 @@ pub(super) fn budget(text: &str, times: usize) -> Cell<usize> {
 
 /// Parses the documents of a text. Returns an error when they need more than `left` bytes; `left` is 0 then.
 pub(super) fn documents(text: &str, left: &Cell<usize>) -> impl Iterator<Item = Result<Node, yaml_serde::Error>> {
-    yaml_serde::Deserializer::from_str(text).map(move |document| NodeVisitor { left }.deserialize(document))
-}
-
-/// Refuses invalid YAML, and YAML whose expanded aliases would fill the memory.
-pub(crate) fn check_yaml(text: &str) -> Result<(), yaml_serde::Error> {
-    documents(text, &budget(text, 1)).try_for_each(|document| document.map(drop))
+    let parser = limits::yaml::documents(text);
+    let exceeded = parser.as_ref().err().copied();
+    if exceeded.is_some_and(|exceeded| exceeded.limit == YAML_ALIASES) {
+        left.set(0);
+    }
+    let parsed = parser.into_iter().flatten().map(move |document| NodeVisitor { left }.deserialize(document));
+    exceeded.map(|exceeded| Err(yaml_serde::Error::custom(exceeded))).into_iter().chain(parsed)
 }
 
 /// A YAML value. `yaml_serde::Value` refuses duplicate keys, but kubectl and helm accept them.
@@ -81,7 +84,7 @@ impl NodeVisitor<'_> {
     fn take<E: Error>(self, text: usize) -> Result<(), E> {
         let left = self.left.get().checked_sub(size_of::<Node>() + text);
         self.left.set(left.unwrap_or(0));
-        if left.is_some() { Ok(()) } else { Err(E::custom("it is too large once its aliases are replaced")) }
+        if left.is_some() { Ok(()) } else { Err(E::custom(YAML_ALIASES.exceeded())) }
     }
 }
 
@@ -155,6 +158,10 @@ impl<'de> Visitor<'de> for NodeVisitor<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn check_yaml(text: &str) -> Result<(), yaml_serde::Error> {
+        documents(text, &budget(text, 1)).try_for_each(|document| document.map(drop))
+    }
 
     #[test]
     fn yaml_that_expands_beyond_the_size_limit_by_aliases_is_refused() {

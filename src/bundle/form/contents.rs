@@ -10,13 +10,12 @@ use super::volumes::VolumeSet;
 use crate::core::Digest;
 use crate::core::blob::Blob;
 use crate::core::error::{Context as _, Error, Result};
+use crate::core::limits;
 
 /// The name of the manifest. It lists all artifacts, and is the first member of a tar.
 pub(crate) const MANIFEST: &str = "bundle.json";
 /// The prefix of the blobs' names.
 pub(crate) const BLOBS: &str = "blobs/sha256/";
-/// The largest file of a bundle that is read into memory, in bytes: bundle.json, index.json and similar ones.
-const MAX_SMALL: u64 = 256 << 20;
 
 /// A file of a bundle.
 #[derive(Debug, Clone)]
@@ -95,14 +94,11 @@ impl Contents {
         let Some(item) = self.files.get(name) else {
             return Ok(None);
         };
-        if item.size() > MAX_SMALL {
-            let mib = MAX_SMALL >> 20;
-            return Err(Error::invalid(format!("{name} in {} has more than {mib} MiB", self.place.display())));
+        let reading = || format!("failed to read {name} of the bundle {}", self.place.display());
+        let bytes = limits::read_from(item.reader(), item.size(), limits::BUNDLE_DOCUMENT).context(reading)?;
+        if name.ends_with(".json") {
+            limits::check_json(&bytes).context(reading)?;
         }
-        let mut bytes = Vec::new();
-        item.reader()
-            .read_to_end(&mut bytes)
-            .context(|| format!("failed to read {name} of the bundle {}", self.place.display()))?;
         Ok(Some(bytes))
     }
 

@@ -11,9 +11,9 @@ use super::volume_list::VolumeList;
 use super::volumes::{list_path, volume_path};
 use super::{write_dir, write_tar};
 use crate::bundle::full::Writing as _;
-use crate::bundle::limit::read_text;
 use crate::bundle::progress::reported;
 use crate::core::error::{Context as _, Error, Result};
+use crate::core::limits;
 use crate::core::{Event, Outcome, Sink};
 
 /// The form of a bundle on disk.
@@ -65,7 +65,8 @@ impl Output {
             return refuse(&first, "exists without a list of volumes");
         }
         let list = list_path(&self.place);
-        if list.symlink_metadata().is_ok() && read_text(&list).map_or(true, |t| VolumeList::parse(&t).is_err()) {
+        let text = || limits::read(&list, limits::LOCK).and_then(crate::core::text::decode);
+        if list.symlink_metadata().is_ok() && text().map_or(true, |t| VolumeList::parse(&t).is_err()) {
             return refuse(&list, "exists and is not a list of volumes");
         }
         Ok(())

@@ -11,13 +11,14 @@ use tar::{EntryType, Header, PaxExtensions};
 
 use crate::core::blob::Blob;
 use crate::core::error::{Context as _, Error, Result};
+use crate::core::limits;
 
 /// The block size of a tar, in bytes.
 pub(super) const BLOCK: u64 = 512;
 /// The size of the end marker of a tar, in bytes: two blocks of zeros.
 pub(super) const END: u64 = 2 * BLOCK;
 /// The maximum number of files. No known bundle comes near it.
-const MAX_MEMBERS: usize = 200_000;
+const MAX_MEMBERS: usize = limits::BUNDLE_FILES.most as usize;
 /// The largest extended header that is accepted, in bytes. Other programs store times in them.
 const MAX_EXTENDED: u64 = 64 << 10;
 
@@ -42,7 +43,7 @@ pub(super) fn index(tar: &Blob, place: &Path) -> Result<BTreeMap<String, Blob>> 
         }
         count += 1;
         if count > MAX_MEMBERS {
-            return Err(bad(format!("contains more than {MAX_MEMBERS} files")));
+            return Err(bad(format!("contains more than {MAX_MEMBERS} files")).source(limits::BUNDLE_FILES.exceeded()));
         }
         let header = Header::from_byte_slice(&block);
         let garbage = || bad(format!("is not a tar, or is damaged: there is no header at byte {at}"));

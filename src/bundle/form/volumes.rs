@@ -3,10 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use super::volume_list::{VolumeList, volume_name};
-use crate::bundle::limit::read_text;
 use crate::core::blob::{Blob, Piece};
 use crate::core::error::{Error, Result};
 use crate::core::hash::hash_now;
+use crate::core::limits;
 
 /// A split tar. All its volumes exist and have the right sizes.
 #[derive(Debug, Clone)]
@@ -43,7 +43,7 @@ impl VolumeSet {
             return Ok(None);
         };
         let path = list_path(&base);
-        let text = read_text(&path).map_err(|e| {
+        let text = limits::read(&path, limits::LOCK).and_then(crate::core::text::decode).map_err(|e| {
             Error::invalid(format!(
                 "failed to open the split bundle {}: its list of volumes {} cannot be read",
                 base.display(),

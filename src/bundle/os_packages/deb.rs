@@ -1,11 +1,12 @@
 //! Reads a deb repository: its signature, its Release file and its indices.
 
-use super::fetch::{MAX_INDEX, MAX_SMALL, unpack};
+use super::fetch::unpack;
 use super::origin::Origin;
 use super::{Keyring, PackageIndex, ReleaseFile, parse_release, read_index};
 use crate::bundle::fetch::fetch;
 use crate::bundle::proven::Proven;
 use crate::core::error::{Context as _, Error, Result};
+use crate::core::limits;
 use crate::inventory::{Arch, PackageRepository};
 use crate::oci::http::Web;
 
@@ -33,7 +34,7 @@ pub(super) async fn read_release(
         None => format!("{base}/dists/{suite}"),
     };
     let signed = format!("{dir}/InRelease");
-    let (url, text, key) = if let Some(bytes) = web.file(&signed).bytes(MAX_SMALL).await? {
+    let (url, text, key) = if let Some(bytes) = web.file(&signed).bytes(limits::PACKAGE_RELEASE).await? {
         let message =
             String::from_utf8(bytes).map_err(|e| Error::invalid(format!("{signed} is not UTF-8 text")).source(e))?;
         let (text, key) = keyring.verify_cleartext(&signed, &message, now)?;
@@ -44,9 +45,9 @@ pub(super) async fn read_release(
             Error::invalid(format!("{what} does not exist"))
                 .hint("check url and suite; a repository without a signature is not used")
         };
-        let bytes = web.file(&url).bytes(MAX_SMALL).await?.ok_or_else(|| missing(&signed))?;
+        let bytes = web.file(&url).bytes(limits::PACKAGE_RELEASE).await?.ok_or_else(|| missing(&signed))?;
         let detached = format!("{url}.gpg");
-        let signature = web.file(&detached).bytes(MAX_SMALL).await?.ok_or_else(|| missing(&detached))?;
+        let signature = web.file(&detached).bytes(limits::PACKAGE_RELEASE).await?.ok_or_else(|| missing(&detached))?;
         let key = keyring.verify_detached(&url, &bytes, &signature, now)?;
         let text =
             String::from_utf8(bytes).map_err(|e| Error::invalid(format!("{url} is not UTF-8 text")).source(e))?;
@@ -89,7 +90,7 @@ pub(super) async fn read_packages(
             None if signed.release.by_hash => format!("{}/by-hash/SHA256/{}", signed.dir, digest.hex()),
             _ => format!("{}/{path}", signed.dir),
         };
-        let file = fetch(&web.file(&url).at_most(MAX_INDEX), &digest, &|_, _| {}).await?;
+        let file = fetch(&web.file(&url).within(limits::PACKAGE_INDEX), &digest, &|_, _| {}).await?;
         catalog = tokio::task::spawn_blocking(move || {
             let packed = Proven::of_cache(&file, &digest)?;
             unpack(packed.reader(), &path, unpacked, |reader| {

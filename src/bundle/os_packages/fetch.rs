@@ -5,11 +5,8 @@ use std::io::{BufRead, BufReader, Read};
 use flate2::read::MultiGzDecoder;
 
 use crate::core::error::{Error, Kind, Result};
+use crate::core::limits::PACKAGE_INDEX;
 
-/// The largest Release file, repomd.xml or signature that is read, in bytes.
-pub(super) const MAX_SMALL: usize = 32 << 20;
-/// The largest index, in bytes. A larger one is refused as a decompression bomb.
-pub(super) const MAX_INDEX: u64 = 1 << 30;
 /// The largest window of an xz or zstd stream, in bytes.
 const MAX_WINDOW: u64 = 128 << 20;
 
@@ -34,7 +31,7 @@ pub(super) fn unpack<T>(
         ),
         _ => Box::new(file),
     };
-    let limit = unpacked.unwrap_or(MAX_INDEX).min(MAX_INDEX);
+    let limit = unpacked.unwrap_or(u64::MAX).min(PACKAGE_INDEX.most);
     let mut bounded = BufReader::new(Bounded { inner: plain, left: limit });
     read(&mut bounded).map_err(|e| e.with_kind(Kind::Invalid))
 }
@@ -48,10 +45,9 @@ struct Bounded<R> {
 impl<R: Read> Read for Bounded<R> {
     fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
         let count = self.inner.read(buffer)?;
-        self.left = self
-            .left
-            .checked_sub(count as u64)
-            .ok_or_else(|| std::io::Error::other("it unpacks to more than the repository specifies"))?;
+        self.left = self.left.checked_sub(count as u64).ok_or_else(|| {
+            std::io::Error::other("it unpacks to more than the repository specifies, or than the limit `package-index`")
+        })?;
         Ok(count)
     }
 }

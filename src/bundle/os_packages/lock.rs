@@ -8,6 +8,7 @@ use super::origin::Origin;
 use super::{Keyring, PackageIndex, deb, resolve, rpm, signed};
 use crate::bundle::progress::reported;
 use crate::core::error::{Context as _, Error, Result};
+use crate::core::limits;
 use crate::core::{Outcome, Sink};
 use crate::inventory::{Arch, Inventory, PackageKind, PackageRepository, Signed};
 use crate::oci::http::Web;
@@ -102,8 +103,9 @@ fn named(attempted: String, cause: Error) -> Error {
 fn read_keyring(inv: &Inventory, repository: &PackageRepository) -> Result<Keyring> {
     let path = inv.locate(&repository.keyring);
     let shown = path.display().to_string();
-    let bytes = std::fs::read(&path)
-.map(crate::core::text::as_utf8)        .context(|| format!("failed to read the keyring of the repository {}: {shown}", repository.name))
+    let bytes = limits::read(&path, limits::KEYRING)
+        .map(crate::core::text::as_utf8)
+        .context(|| format!("failed to read the keyring of the repository {}: {shown}", repository.name))
         .map_err(|e| {
             e.with_kind(crate::core::error::Kind::Invalid)
                 .hint("set keyring to a file with the repository's public keys, as `gpg --export` writes it; the distribution's package with its archive keys has one")

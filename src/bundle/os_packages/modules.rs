@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use crate::bundle::check_yaml;
 use crate::core::error::{Error, Result};
+use crate::core::limits;
 
 /// The modules of a repository, by package.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -51,7 +51,7 @@ enum Stream {
 
 impl Modules {
     /// The largest `modules.yaml` that is read, in bytes. Those of the largest distributions have about 10 MB.
-    pub const MOST: u64 = 64 << 20;
+    pub const MOST: u64 = limits::PACKAGE_MODULES.most;
 
     /// Parses a `modules.yaml`. Documents of other types (defaults, translations) are skipped.
     ///
@@ -59,12 +59,9 @@ impl Modules {
     /// name or stream.
     pub fn parse(what: &str, text: &str) -> Result<Self> {
         let broken = |e: yaml_serde::Error| Error::invalid(format!("{what} is not a list of modules")).source(e);
-        if text.len() as u64 > Self::MOST {
-            return Err(Error::invalid(format!("{what} is larger than {} MiB", Self::MOST >> 20)));
-        }
-        check_yaml(text).map_err(broken)?;
+        limits::PACKAGE_MODULES.check(text.len() as u64).map_err(|e| Error::beyond(what, e))?;
         let mut streams = BTreeMap::new();
-        for document in yaml_serde::Deserializer::from_str(text) {
+        for document in limits::yaml::documents(text).map_err(|e| Error::beyond(what, e))? {
             let Some(document) = Option::<Document>::deserialize(document).map_err(broken)? else { continue };
             let Some(data) = document.data.filter(|_| document.document == "modulemd") else { continue };
             let module: Module = yaml_serde::from_value(data).map_err(broken)?;

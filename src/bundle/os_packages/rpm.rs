@@ -2,12 +2,13 @@
 
 use std::io::{BufRead, Read as _};
 
-use super::fetch::{MAX_INDEX, MAX_SMALL, unpack};
+use super::fetch::unpack;
 use super::origin::Origin;
 use super::{Index, Keyring, Modules, PackageIndex, parse_repomd, read_primary};
 use crate::bundle::fetch::fetch;
 use crate::bundle::proven::Proven;
 use crate::core::error::{Context as _, Error, Result};
+use crate::core::limits;
 use crate::inventory::{Arch, PackageRepository, Signed};
 use crate::oci::http::Web;
 
@@ -32,7 +33,7 @@ pub(super) async fn read_packages(
 ) -> Result<(PackageIndex, Origin)> {
     let base = repository.url.replace("{arch}", rpm_arch(arch)).trim_end_matches('/').to_owned();
     let release = format!("{base}/repodata/repomd.xml");
-    let repomd = web.file(&release).bytes(MAX_SMALL).await?.ok_or_else(|| {
+    let repomd = web.file(&release).bytes(limits::PACKAGE_RELEASE).await?.ok_or_else(|| {
         Error::invalid(format!("{release} does not exist")).hint("set url to the directory that `repodata` is in")
     })?;
     let key = match repository.signed {
@@ -68,7 +69,7 @@ pub(super) async fn read_packages(
 /// Verifies the signature of the metadata and returns the fingerprint of the key.
 async fn signer(web: &Web<'_>, release: &str, repomd: &[u8], keyring: &Keyring, now: Option<i64>) -> Result<String> {
     let detached = format!("{release}.asc");
-    let signature = web.file(&detached).bytes(MAX_SMALL).await?.ok_or_else(|| {
+    let signature = web.file(&detached).bytes(limits::PACKAGE_RELEASE).await?.ok_or_else(|| {
         Error::invalid(format!("{detached} does not exist: the metadata are not signed")).hint(
             "where the packages themselves are signed, as those of RHEL, EPEL and Fedora are, add signed = \"packages\"; a repository without signatures is not used",
         )
@@ -83,7 +84,7 @@ async fn read<T: Send + 'static>(
     index: &Index,
     read: impl FnOnce(&str, &mut dyn BufRead) -> Result<T> + Send + 'static,
 ) -> Result<T> {
-    let file = fetch(&web.file(url).at_most(MAX_INDEX), &index.sha256, &|_, _| {}).await?;
+    let file = fetch(&web.file(url).within(limits::PACKAGE_INDEX), &index.sha256, &|_, _| {}).await?;
     let (url, index) = (url.to_owned(), index.clone());
     let work = tokio::task::spawn_blocking(move || {
         let packed = Proven::of_cache(&file, &index.sha256)?;

@@ -5,7 +5,6 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use super::cosign::MAX_SIGNATURE;
 use super::lock::signature_tag;
 use crate::bundle::layout::signature_manifest;
 use crate::bundle::lockfile::{Lock, LockedSignature};
@@ -13,6 +12,7 @@ use crate::bundle::manifest::{Artifact, ArtifactKind, BlobRef, Verified};
 use crate::bundle::place::{fetch_into, write_blob};
 use crate::bundle::progress::reported;
 use crate::core::error::{Context as _, Error, Result};
+use crate::core::limits;
 use crate::core::{Digest, Outcome, Sink};
 use crate::inventory::SignatureScheme;
 use crate::oci::http::Web;
@@ -83,7 +83,7 @@ async fn of_file(
         .iter()
         .find(|a| a.arch == locked.arch && a.name == locked.name && a.digest == locked.signed)
         .ok_or_else(broken)?;
-    let ask = web.file(&locked.url).at_most(MAX_SIGNATURE as u64);
+    let ask = web.file(&locked.url).within(limits::UPSTREAM_SIGNATURE);
     let (_, size) = fetch_into(dir, &ask, &locked.sha256, &|_, _| {}).await?;
     let media_type = match locked.scheme {
         SignatureScheme::Openpgp => "application/pgp-signature",

@@ -235,7 +235,7 @@ fn by<'k>(keys: &'k [CosignKey], signature: &CosignSignature, blob: &[u8]) -> Re
 }
 
 /// The largest detached signature or signed cosign document that is read, in bytes.
-pub(super) const MAX_SIGNATURE: usize = 64 << 10;
+pub(super) const MAX_SIGNATURE: usize = crate::core::limits::UPSTREAM_SIGNATURE.most as usize;
 
 #[cfg(test)]
 #[path = "cosign_tests.rs"]

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures::{StreamExt as _, TryStreamExt as _};
 
-use super::cosign::{CosignKey, CosignSignature, CosignWorth, MAX_SIGNATURE, cosign_signatures, cosign_worth};
+use super::cosign::{CosignKey, CosignSignature, CosignWorth, cosign_signatures, cosign_worth};
 use super::files::{minisign_holds, openpgp_holds};
 use super::rules::{Key, Rules};
 use crate::bundle::fetch::fetch;
@@ -13,6 +13,7 @@ use crate::bundle::manifest::ArtifactKind;
 use crate::bundle::progress::reported;
 use crate::bundle::proven::{Proven, read_cached};
 use crate::core::error::{Context as _, Error, Kind, Result};
+use crate::core::limits;
 use crate::core::{Digest, Event, Outcome, Sink};
 use crate::inventory::{Inventory, SignatureScheme};
 use crate::oci::http::Web;
@@ -77,7 +78,7 @@ async fn of_file(web: &Web<'_>, file: &LockedFile, key: &Key, sink: &dyn Sink) -
         let mut found = None;
         for suffix in suffixes {
             let url = format!("{}{suffix}", file.url);
-            if let Some(bytes) = web.file(&url).bytes(MAX_SIGNATURE).await? {
+            if let Some(bytes) = web.file(&url).bytes(limits::UPSTREAM_SIGNATURE).await? {
                 found = Some((url, bytes));
                 break;
             }

@@ -1,10 +1,10 @@
 //! The entries of `[[trust.upstream]]` with their keys.
 
 use super::cosign::{CosignKey, cosign_keys};
-use crate::bundle::limit::read_bytes;
 use crate::bundle::manifest::ArtifactKind;
 use crate::bundle::os_packages::Keyring;
 use crate::core::error::{Error, Result};
+use crate::core::limits;
 use crate::inventory::{Inventory, PublicKey, SignatureScheme, UpstreamSigner};
 
 /// The keys of an entry.
@@ -39,7 +39,8 @@ impl Rules {
             };
             let path = inv.locate(file);
             let shown = format!("{setting} {}", path.display());
-            let bytes = crate::core::text::as_utf8(read_bytes(&path)?);
+            let bytes = limits::read(&path, limits::KEYRING).map(crate::core::text::as_utf8);
+            let bytes = bytes.map_err(|e| Error::invalid(format!("failed to open {}", path.display())).source(e))?;
             let key = match scheme {
                 SignatureScheme::Cosign => Key::Cosign(cosign_keys(&bytes, &shown)?),
                 SignatureScheme::Minisign => Key::Minisign(minisign_key(&bytes, &shown)?),

@@ -10,6 +10,7 @@ use secrecy::{ExposeSecret as _, SecretString};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::core::error::{Error, Result};
+use crate::core::limits::yaml;
 use crate::core::secret::SecretText;
 
 const HEADER: &str = "\
@@ -127,7 +128,7 @@ impl EncryptionConfig {
     pub fn read(text: &SecretText) -> Result<Self> {
         let refused = |why: String| Error::refused(format!("the encryption configuration {why}")).hint(HOW_ELSE);
         // The error of the parser may quote a key.
-        let config: Self = yaml_serde::from_str(text.expose()).map_err(|e| {
+        let config: Self = yaml::from_str(text.expose()).map_err(|e| {
             let line = e.location().map(|at| format!(" (line {})", at.line())).unwrap_or_default();
             refused(format!("has fields or providers whose key cannot be replaced{line}"))
         })?;

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use crate::core::Digest;
+use crate::core::limits::yaml;
 
 /// A key, a KMS or `identity`: one form of values in etcd.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -56,7 +57,7 @@ impl Readers {
     /// `None` when the text is no complete `EncryptionConfiguration`.
     #[must_use]
     pub fn read(text: &str) -> Option<Self> {
-        let config: Value = yaml_serde::from_str(text).ok()?;
+        let config: Value = yaml::from_str(text).ok()?;
         let group = |group: &Value| {
             // The API server ignores the case, and `secrets.` is `secrets`.
             let name = |name: &Value| {

@@ -10,6 +10,7 @@ use crate::cluster::kubeadm::{ClusterImages, ControlPlaneSettings, StaticPods};
 use crate::cluster::state::file::{is_file, text};
 use crate::core::Digest;
 use crate::core::error::{Context as _, Result};
+use crate::core::limits::yaml;
 use crate::core::node_paths::{CONTROL_PLANE_KEPT, KEY_ROTATION, MANIFEST_DIR};
 use crate::core::secret::SecretText;
 use crate::host::{Answer, Probe};
@@ -110,7 +111,7 @@ pub fn classify(inv: &Inventory, configs: &Configs, host: &HostAnswers) -> KeySt
 /// The text is not YAML.
 pub fn with_host_path(configuration: &str, path: &str, host_path: &str) -> Result<Option<String>> {
     let reading = || "failed to read the cluster's ClusterConfiguration".to_owned();
-    let mut document: Value = yaml_serde::from_str(configuration).context(reading)?;
+    let mut document: Value = yaml::from_str(configuration).context(reading)?;
     let volumes = document.get_mut("apiServer").and_then(|api| api.get_mut("extraVolumes"));
     let mut volumes = volumes.and_then(Value::as_sequence_mut).into_iter().flatten();
     let volume = volumes.find(|v| v.get("mountPath").and_then(Value::as_str) == Some(path));

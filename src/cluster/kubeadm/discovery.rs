@@ -4,6 +4,7 @@ use secrecy::{ExposeSecret as _, SecretString};
 use yaml_serde::Value;
 
 use crate::core::error::{Context as _, Error, Result};
+use crate::core::limits::yaml;
 
 /// The credentials of one join.
 #[derive(Debug)]
@@ -22,7 +23,7 @@ pub struct Discovery<'a> {
 /// passed to the node on standard input, into a 0600 file on tmpfs, and nowhere else.
 pub fn with_discovery(join_document: &str, discovery: &Discovery<'_>) -> Result<String> {
     let mut document: Value =
-        yaml_serde::from_str(join_document).context(|| "failed to read the planned JoinConfiguration".into())?;
+        yaml::from_str(join_document).context(|| "failed to read the planned JoinConfiguration".into())?;
     let map =
         document.as_mapping_mut().ok_or_else(|| Error::invalid("the planned JoinConfiguration is not a mapping"))?;
     let token = yaml_serde::to_value(serde_json::json!({

@@ -5,6 +5,7 @@ use yaml_serde::Value;
 
 use super::config::ClusterImages;
 use crate::core::error::{Context as _, Error, Result};
+use crate::core::limits::yaml;
 
 /// The settings from which kubeadm derives the names of images.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,7 +27,7 @@ pub struct ImageNames {
 /// The text is not a YAML mapping.
 pub fn with_image_names(text: &str, images: &ImageNames) -> Result<Option<String>> {
     let mut document: Value =
-        yaml_serde::from_str(text).context(|| "failed to read the cluster's ClusterConfiguration".into())?;
+        yaml::from_str(text).context(|| "failed to read the cluster's ClusterConfiguration".into())?;
     let before = document.clone();
     let map = document
         .as_mapping_mut()
@@ -54,7 +55,7 @@ pub fn with_image_names(text: &str, images: &ImageNames) -> Result<Option<String
 /// The text is not YAML.
 pub fn images_in(text: &str) -> Result<ClusterImages> {
     let document: Value =
-        yaml_serde::from_str(text).context(|| "failed to read the cluster's ClusterConfiguration".into())?;
+        yaml::from_str(text).context(|| "failed to read the cluster's ClusterConfiguration".into())?;
     let tag = |part: Option<&Value>| Some(part?.get("imageTag")?.as_str()?.to_owned());
     let repository = document.get("imageRepository").and_then(Value::as_str).unwrap_or("registry.k8s.io");
     Ok(ClusterImages {

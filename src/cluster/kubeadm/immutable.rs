@@ -5,6 +5,7 @@ use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::core::limits::yaml;
 use crate::inventory::{EtcdMode, Inventory};
 
 /// The settings that no rolling change can replace. `None`: the configuration of the cluster does not specify the
@@ -41,7 +42,7 @@ impl ImmutableSettings {
     /// Reads a ClusterConfiguration. `None` when the text is not one.
     #[must_use]
     pub fn read(configuration: &str) -> Option<Self> {
-        let all: Value = yaml_serde::from_str(configuration).ok()?;
+        let all: Value = yaml::from_str(configuration).ok()?;
         let text = |value: &Value| value.as_str().filter(|t| !t.is_empty()).map(str::to_owned);
         // When one network cannot be read, the whole list is unknown. It must not count as empty.
         let networks = |value: &Value| -> Option<Vec<IpNet>> {

@@ -7,6 +7,7 @@ use yaml_serde::Value;
 
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
+use crate::core::limits::yaml;
 use crate::inventory::Oidc;
 
 /// Returns `sha256:<hex>` of the CA's SubjectPublicKeyInfo, as kubeadm pins it.
@@ -33,7 +34,7 @@ pub struct ApiServer {
 /// Errors: `admin_conf` is not a kubeconfig with a cluster, a user and a context.
 pub fn admin_kubeconfig(admin_conf: &str, cluster: &str, authority: &str, others: &[ApiServer]) -> Result<String> {
     let bad = || Error::failed("the control plane's admin.conf is not a kubeconfig");
-    let mut config: Value = yaml_serde::from_str(admin_conf).context(|| "failed to read admin.conf".into())?;
+    let mut config: Value = yaml::from_str(admin_conf).context(|| "failed to read admin.conf".into())?;
     let user = format!("{cluster}-admin");
     let mut take = |list: &str| -> Result<Value> {
         let entry = config.get_mut(list).and_then(|l| l.get_mut(0)).map(std::mem::take).ok_or_else(bad)?;
@@ -103,7 +104,7 @@ pub fn login_credentials(oidc: &Oidc) -> serde_json::Value {
 /// Errors: `kubeconfig` is not one.
 pub fn with_user(kubeconfig: &str, user: &str, credentials: serde_json::Value) -> Result<String> {
     let bad = || Error::failed("the administrator's kubeconfig has an unknown form");
-    let mut config: Value = yaml_serde::from_str(kubeconfig).context(|| "failed to read the kubeconfig".into())?;
+    let mut config: Value = yaml::from_str(kubeconfig).context(|| "failed to read the kubeconfig".into())?;
     let users = serde_json::json!([{ "name": user, "user": credentials }]);
     let rename = |name: &mut Value| {
         let cluster =

@@ -22,6 +22,7 @@ use super::config::{
 use super::wire::HostPathMount;
 use crate::core::error::{Context as _, Result};
 use crate::core::escape::{environment_quoted, environment_value, environment_word, environment_words};
+use crate::core::limits::yaml;
 use crate::core::pem::address;
 use crate::inventory::{EtcdMode, Inventory, Node, REPEATED};
 
@@ -78,7 +79,7 @@ impl ControlPlaneSettings {
     /// Reads [`text`](Self::text); `None` for anything else.
     #[must_use]
     pub fn read(text: &str) -> Option<Self> {
-        yaml_serde::from_str(text).ok()
+        yaml::from_str(text).ok()
     }
 
     /// Returns the settings without etcd's tag, for changes in which `kubeadm upgrade` sets the image of etcd.
@@ -206,7 +207,7 @@ impl StaticPods {
     #[must_use]
     pub fn read<'a>(manifests: impl IntoIterator<Item = (&'a str, &'a str)>, certificate: &[u8]) -> Self {
         let pod = |text: &str| {
-            let all: Value = yaml_serde::from_str(text).ok()?;
+            let all: Value = yaml::from_str(text).ok()?;
             let container = &all["spec"]["containers"][0];
             let words = container["command"].as_array()?.iter().filter_map(Value::as_str);
             let image = container["image"].as_str()?.to_owned();
@@ -287,13 +288,13 @@ impl KubeletSettings {
     /// Reads [`text`](Self::text); `None` for anything else.
     #[must_use]
     pub fn read(text: &str) -> Option<Self> {
-        yaml_serde::from_str(text).ok()
+        yaml::from_str(text).ok()
     }
 
     /// Whether a node has all settings in its config.yaml and its kubeadm-flags.env.
     #[must_use]
     pub fn is_on(&self, config: &str, flags: &str) -> bool {
-        let have: Value = yaml_serde::from_str(config).unwrap_or_default();
+        let have: Value = yaml::from_str(config).unwrap_or_default();
         let words = words(flags);
         has_all(&self.config, &have) && self.args.iter().all(|(k, v)| words.contains(&format!("--{k}={v}")))
     }
@@ -336,7 +337,7 @@ impl ClusterSettings {
         let map: BTreeMap<&str, &str> = text.lines().filter_map(|l| l.split_once('=')).collect();
         let document = |key: &str| -> Option<Value> {
             let bytes = STANDARD.decode(map.get(key)?.trim()).ok()?;
-            yaml_serde::from_slice::<Value>(&bytes).ok().filter(Value::is_object)
+            yaml::from_str::<Value>(std::str::from_utf8(&bytes).ok()?).ok().filter(Value::is_object)
         };
         Self { cluster: document("cluster"), kubelet: document("kubelet"), proxy: document("proxy") }
     }

@@ -198,7 +198,12 @@ fn not_loaded(login: &Login<'_>, path: &Path, e: russh::keys::Error) -> Error {
         russh::keys::Error::KeyIsEncrypted => UNLOCK,
         _ => "check key_file: it must be a private key in OpenSSH or PEM form, readable by you",
     };
-    Error::unreachable(format!("failed to load the SSH key {}", path.display())).on(login.node).source(e).hint(hint)
+    let error = Error::unreachable(format!("failed to load the SSH key {}", path.display())).on(login.node).hint(hint);
+    match e {
+        // The wrapper would hide an exceeded limit.
+        russh::keys::Error::IO(e) => error.source(e),
+        other => error.source(other),
+    }
 }
 
 /// Returns the public key of a `.pub` file or a certificate or, when `locked`, that of a private key with a passphrase.

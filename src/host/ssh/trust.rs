@@ -11,7 +11,7 @@ use russh::keys::ssh_key::{Algorithm, Certificate, HashAlg, PublicKey};
 use super::certificate;
 use super::known_hosts::{Known, contains, known};
 use crate::core::error::{Error, Result};
-use crate::core::text;
+use crate::core::{limits, text};
 
 /// The known_hosts file of the machine, which ssh reads in addition to the user's (ssh_config(5),
 /// GlobalKnownHostsFile).
@@ -187,12 +187,13 @@ impl Trust {
 fn read_known(node: &str, files: &[PathBuf], is_pinned: bool) -> Result<Vec<u8>> {
     let mut all = Vec::new();
     for path in files {
-        match std::fs::read(path) {
+        match limits::read(path, limits::KNOWN_HOSTS) {
             Ok(file) => {
                 all.extend(text::as_utf8(file));
                 all.push(b'\n');
             }
-            Err(e) if is_pinned || e.kind() == std::io::ErrorKind::NotFound => {}
+            Err(e) if e.kind() == std::io::ErrorKind::NotFound => {}
+            Err(e) if is_pinned && e.kind() != std::io::ErrorKind::FileTooLarge => {}
             Err(e) => {
                 return Err(Error::unreachable(format!("failed to read the known host keys in {}", path.display()))
                     .on(node)

@@ -9,7 +9,7 @@ use toml::de::DeTable;
 use super::charts::check_chart;
 use super::images;
 use super::syntax::is_dns_label;
-use crate::inventory::diagnostic::{Diagnostic, Severity};
+use crate::inventory::diagnostic::{Diagnostic, Severity, check_limits};
 use crate::inventory::objects_chart::objects_chart;
 use crate::inventory::platform_charts::{COMMON_KEYS, FACTS};
 use crate::inventory::redact::{is_secret_key, shown};
@@ -25,6 +25,7 @@ pub fn read_component(name: &str, text: &str) -> Result<CatalogEntry, Vec<Diagno
         let help = "see \"Your own components\" in the manual";
         vec![Diagnostic::new(Severity::Error, text, e.span().unwrap_or(0..0), e.message().trim_end(), help)]
     };
+    check_limits(text)?;
     let tree = Tree { text, root: DeTable::parse(text).map_err(unreadable)? };
     let entry: CatalogEntry = toml::from_str(text).map_err(unreadable)?;
     let mut found = Vec::new();
@@ -35,7 +36,7 @@ pub fn read_component(name: &str, text: &str) -> Result<CatalogEntry, Vec<Diagno
     layers(&entry, &mut found);
     charts(&entry, &mut found);
     settings(&entry, &mut found);
-    if found.is_empty() { Ok(entry) } else { Err(found.into_iter().map(|finding| tree.place(finding)).collect()) }
+    if found.is_empty() { Ok(entry) } else { Err(tree.place(found)) }
 }
 
 fn layers(entry: &CatalogEntry, found: &mut Vec<Finding>) {

@@ -123,7 +123,7 @@ pub(in crate::inventory) fn weak_settings(inv: &Inventory, content: Content<'_>)
         let Some(Setting { place, value }) = setting(inv, "apiserver", argument) else { continue };
         let file = inv.apiserver.files.iter().find(|file| file.path == value);
         let text = file.and_then(|file| content(&file.source)?.ok());
-        let document = text.and_then(|text| yaml_serde::from_str(&text).ok());
+        let document = text.and_then(|text| crate::core::limits::yaml::from_str(&text).ok());
         if let Some(does) = document.and_then(|document: Value| effect(&document, hardened)) {
             add(place, format!("this file {does}"), "correct the file", true);
         }

@@ -3,15 +3,14 @@
 use reqwest::Response;
 
 use crate::core::error::{Error, Result};
+use crate::core::limits::InputLimit;
 
-/// Reads a body of at most `max` bytes. A larger one is an error (`Invalid`), whatever length the server declares.
-pub(super) async fn body(mut answer: Response, max: usize, url: &str) -> Result<Vec<u8>> {
+/// Reads a body up to `limit`. A larger one is an error (`Invalid`), whatever length the server declares.
+pub(super) async fn body(mut answer: Response, limit: &'static InputLimit, url: &str) -> Result<Vec<u8>> {
     let mut bytes = Vec::new();
     let broken = |e: reqwest::Error| Error::failed(format!("{url} was interrupted")).source(e.without_url());
     while let Some(piece) = answer.chunk().await.map_err(broken)? {
-        if bytes.len() + piece.len() > max {
-            return Err(Error::invalid(format!("{url} is larger than {} MiB", max >> 20)));
-        }
+        limit.check((bytes.len() + piece.len()) as u64).map_err(|e| Error::beyond(url, e))?;
         bytes.extend_from_slice(&piece);
     }
     Ok(bytes)

@@ -7,9 +7,11 @@ use std::time::Duration;
 use reqwest::ClientBuilder;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use secrecy::zeroize::Zeroizing;
 
 use super::trust::Trust;
 use crate::core::error::{Context as _, Error, Result};
+use crate::core::limits;
 use crate::inventory::ClientCertificate;
 
 /// Installs the crypto provider of rustls for the process. It can be called more than once.
@@ -41,11 +43,14 @@ fn tls_config_as(named: Vec<CertificateDer<'static>>, own: Option<&ClientCertifi
                 Error::invalid(format!("failed to use the client certificate {}: {why}", cert_file.display()))
                     .hint("name a PEM file with the certificate, and one with its private key without a passphrase")
             };
-            let chain = CertificateDer::pem_file_iter(cert_file).and_then(Iterator::collect::<Result<Vec<_>, _>>);
+            let no_key = || failed(format!("{} is missing, unreadable, or has no private key", key_file.display()));
+            let no_chain = || failed("the file is missing, unreadable, or not PEM".into());
+            let key = read_pem(key_file).map_err(|e| no_key().source(e))?;
             // The message of the parser may repeat a line of the key.
-            let key = PrivateKeyDer::from_pem_file(key_file)
-                .map_err(|_| failed(format!("{} is missing, unreadable, or has no private key", key_file.display())))?;
-            let chain = chain.map_err(|_| failed("the file is missing, unreadable, or not PEM".into()))?;
+            let key = PrivateKeyDer::from_pem_slice(&key).map_err(|_| no_key())?;
+            let chain = read_pem(cert_file).map_err(|e| no_chain().source(e))?;
+            let chain =
+                CertificateDer::pem_slice_iter(&chain).collect::<Result<Vec<_>, _>>().map_err(|_| no_chain())?;
             trusting.with_client_auth_cert(chain, key).map_err(|e| failed(e.to_string()))?
         }
     };
@@ -70,6 +75,11 @@ pub(super) fn builder_as(
         .connect_timeout(Duration::from_secs(15)))
 }
 
+/// Reads a PEM file, which may contain a private key.
+fn read_pem(path: &Path) -> std::io::Result<Zeroizing<Vec<u8>>> {
+    limits::read(path, limits::TEXT_FILE).map(crate::core::text::as_utf8).map(Zeroizing::new)
+}
+
 /// Reads the certificates in a PEM file.
 ///
 /// Errors (`Invalid`): the file cannot be read, or contains no certificate.
@@ -78,7 +88,7 @@ pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>> 
         Error::invalid(format!("failed to read the CA {}", path.display()))
             .hint("name a PEM file of the certificates to trust, as `openssl req -x509` writes them")
     };
-    let pem = std::fs::read(path).map(crate::core::text::as_utf8).map_err(|e| broken().source(e))?;
+    let pem = read_pem(path).map_err(|e| broken().source(e))?;
     let all = CertificateDer::pem_slice_iter(&pem).collect::<Result<Vec<_>, _>>().map_err(|e| broken().source(e))?;
     if all.is_empty() { Err(broken().source("it contains no certificate")) } else { Ok(all) }
 }

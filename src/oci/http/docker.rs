@@ -56,9 +56,9 @@ impl DockerConfig {
             Error::invalid(format!("failed to read the logins in {}: {why}", path.display()))
                 .hint("run `docker login`, or correct docker_config in [sources]")
         };
-        let text = std::fs::read_to_string(path).map_err(|e| failed(e.to_string()))?;
+        let text = crate::core::text::read(path).map_err(|e| failed(e.to_string()))?;
         // The message of the parser may repeat a password.
-        let config: Self = serde_json::from_str(text.trim_start_matches('\u{feff}'))
+        let config: Self = serde_json::from_str(&text)
             .map_err(|e| failed(format!("line {} is not in the format of Docker's config.json", e.line())))?;
         Ok(Self { path: path.to_owned(), ..config })
     }

@@ -13,9 +13,7 @@ use super::body::body;
 use super::fault::{Settings, unreachable};
 use super::retry::Failure;
 use crate::core::error::{Error, Result};
-
-/// The largest response of a token service that is read, in bytes.
-const MAX_TOKEN: usize = 1 << 20;
+use crate::core::limits;
 
 /// Creates the login after a registry returned 401.
 pub(crate) struct Login<'a> {
@@ -88,7 +86,7 @@ impl Login<'_> {
             let who = LoggedIn { host: self.registry, user: self.user };
             return Err(Refused::read(realm, answer).await.failure(self.settings, realm, who));
         }
-        let bytes = body(answer, MAX_TOKEN, realm).await.map_err(Failure::passing)?;
+        let bytes = body(answer, limits::METADATA, realm).await.map_err(Failure::passing)?;
         let body: serde_json::Value = serde_json::from_slice(&bytes)
             .map_err(|e| Error::failed(format!("{realm} returned no token")).source(e))?;
         let token = body.get("token").or_else(|| body.get("access_token")).and_then(|t| t.as_str());

@@ -16,6 +16,7 @@ use super::fault::{Settings, unreachable};
 use super::login::{Login, authorized, base64_basic, read_password};
 use super::retry::{Attempts, Failure};
 use crate::core::error::{Context as _, Error, Kind, Result};
+use crate::core::limits::{DOWNLOAD, InputLimit};
 use crate::inventory::{RegistryAuth, Sources};
 
 /// The HTTP client for the `[sources]` of an inventory.
@@ -29,17 +30,16 @@ pub(crate) struct Web<'a> {
     tokens: Mutex<HashMap<String, SecretString>>,
 }
 
-/// The largest download without a known size, in bytes. It is several times the largest file of a bundle.
-const MOST: u64 = 16 << 30;
-
 /// A request for a URL.
 pub(crate) struct WebRequest<'a> {
     web: &'a Web<'a>,
     /// Its URL.
     pub(crate) url: String,
     accept: Option<String>,
-    /// The maximum size of the body, in bytes. A larger body is refused.
-    most: u64,
+    /// The expected size of the body, in bytes. A larger body is refused.
+    most: Option<u64>,
+    /// The limit of a body without an expected size.
+    limit: &'static InputLimit,
     of: Of,
 }
 
@@ -80,13 +80,13 @@ impl<'a> Web<'a> {
 
     /// A request for a file.
     pub(crate) fn file(&self, url: impl Into<String>) -> WebRequest<'_> {
-        WebRequest { web: self, url: url.into(), accept: None, most: MOST, of: Of::File }
+        WebRequest { web: self, url: url.into(), accept: None, most: None, limit: DOWNLOAD, of: Of::File }
     }
 
     /// A request for `url`, which belongs to the repository `name` in `registry`.
     pub(crate) fn of_repository(&self, registry: &str, name: &str, url: String) -> WebRequest<'_> {
         let of = Of::Repository { registry: registry.into(), name: name.into() };
-        WebRequest { web: self, url, accept: None, most: MOST, of }
+        WebRequest { web: self, url, accept: None, most: None, limit: DOWNLOAD, of }
     }
 
     /// Refuses an `http://` URL from a document with an `https://` URL, when it would receive a login.
@@ -117,15 +117,21 @@ impl WebRequest<'_> {
 
     /// Sets the maximum size of the body, in bytes.
     pub(crate) fn at_most(self, most: u64) -> Self {
-        Self { most, ..self }
+        Self { most: Some(most), ..self }
+    }
+
+    /// Sets the limit of a body whose size is not known.
+    pub(crate) fn within(self, limit: &'static InputLimit) -> Self {
+        Self { limit, ..self }
     }
 
     /// Returns an error (`Invalid`) when a body of `bytes` is larger than the maximum of this request.
     pub(crate) fn fits(&self, bytes: u64) -> Result<()> {
-        if bytes <= self.most {
+        let Some(most) = self.most else { return self.limit.check(bytes).map_err(|e| Error::beyond(&self.url, e)) };
+        if bytes <= most {
             return Ok(());
         }
-        Err(Error::invalid(format!("{} is larger than the allowed {} bytes", self.url, self.most))
+        Err(Error::invalid(format!("{} is larger than the allowed {most} bytes", self.url))
             .hint("nothing of it was kept; the server sent another file than the expected one: use another mirror"))
     }
 
@@ -154,19 +160,19 @@ impl WebRequest<'_> {
         if answer.status().is_success() { Ok(answer) } else { Err(self.failure(answer).await) }
     }
 
-    /// Reads at most `max` bytes, with retries; `None` when the file does not exist.
-    pub(crate) async fn bytes(&self, max: usize) -> Result<Option<Vec<u8>>> {
-        Ok(self.answer(max).await?.map(|(_, bytes)| bytes))
+    /// Reads the body up to `limit`, with retries; `None` when the file does not exist.
+    pub(crate) async fn bytes(&self, limit: &'static InputLimit) -> Result<Option<Vec<u8>>> {
+        Ok(self.answer(limit).await?.map(|(_, bytes)| bytes))
     }
 
     /// Like [`bytes`](Self::bytes), as text.
-    pub(crate) async fn text(&self, max: usize) -> Result<Option<String>> {
-        let bytes = self.bytes(max).await?;
+    pub(crate) async fn text(&self, limit: &'static InputLimit) -> Result<Option<String>> {
+        let bytes = self.bytes(limit).await?;
         Ok(bytes.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
     }
 
     /// Like [`bytes`](Self::bytes), with the headers of the response.
-    pub(crate) async fn answer(&self, max: usize) -> Result<Option<(HeaderMap, Vec<u8>)>> {
+    pub(crate) async fn answer(&self, limit: &'static InputLimit) -> Result<Option<(HeaderMap, Vec<u8>)>> {
         let mut attempts = Attempts::default();
         while attempts.next().await {
             let failure = match self.once(0).await {
@@ -174,7 +180,7 @@ impl WebRequest<'_> {
                 Ok(answer) if answer.status() == StatusCode::NOT_FOUND => return Ok(None),
                 Ok(answer) if answer.status().is_success() => {
                     let headers = answer.headers().clone();
-                    match body(answer, max, &self.url).await {
+                    match body(answer, limit, &self.url).await {
                         Ok(bytes) => return Ok(Some((headers, bytes))),
                         Err(e) if e.kind() == Kind::Invalid => return Err(e),
                         Err(e) => Failure::passing(e),

@@ -11,9 +11,6 @@ use crate::cluster::kubeadm::{Authority, Request};
 use crate::core::error::{Context as _, Error, Result};
 use crate::inventory::Inventory;
 
-/// The maximum size of a certificate file, in bytes.
-const LARGEST: u64 = 1 << 20;
-
 /// The expected path of the certificate for a request.
 pub(super) fn certificate(dir: &Path, host: &str, request: &Request) -> PathBuf {
     dir.join(host).join(format!("{}.crt", request.name))
@@ -45,13 +42,8 @@ pub fn write_requests(dir: &Path, inv: &Inventory, all: &[Collected]) -> Result<
 pub fn read_certificate(dir: &Path, host: &str, request: &Request) -> Result<Option<(PathBuf, String)>> {
     let path = certificate(dir, host, request);
     let reading = || format!("failed to read {}", path.display());
-    let size = match std::fs::metadata(&path) {
-        Ok(found) => found.len(),
-        Err(e) if e.kind() == ErrorKind::NotFound => return Ok(None),
-        Err(e) => return Err(Error::invalid(reading()).source(e)),
-    };
-    if size > LARGEST {
-        return Err(Error::invalid(format!("{}: {size} bytes are too many for a certificate", reading())));
+    if std::fs::metadata(&path).is_err_and(|e| e.kind() == ErrorKind::NotFound) {
+        return Ok(None);
     }
     let text = crate::core::text::read(&path).map_err(|e| {
         Error::invalid(reading()).source(e).hint("certificates come in PEM: `openssl x509 -inform der -in FILE`")

@@ -141,7 +141,7 @@ fn keep_copy(inv: &Inventory, old: &SecretText) -> Result<()> {
     let mut files = std::fs::read_dir(dir).context(|| format!("failed to list {}", dir.display()))?.flatten();
     let is_copy = |file: std::fs::DirEntry| {
         file.file_name().to_string_lossy().starts_with(&start)
-            && std::fs::read_to_string(file.path()).is_ok_and(|text| SecretText::from(text).expose() == old.expose())
+            && crate::core::text::read(file.path()).is_ok_and(|text| SecretText::from(text).expose() == old.expose())
     };
     if files.any(is_copy) {
         return Ok(());

@@ -1,0 +1,11 @@
+//! The limits of everything that provision reads, and the readers that enforce them.
+
+mod nesting;
+mod read;
+mod table;
+pub mod yaml;
+mod yaml_tokens;
+
+pub use nesting::{check_json, check_toml};
+pub use read::{read, read_from, read_json};
+pub use table::*;
