@@ -6,6 +6,11 @@
 mod forms;
 mod metadata;
 mod signatures;
+mod targets;
+
+// The files of fuzz/ import their macro from this crate.
+extern crate self as libfuzzer_sys;
+pub(crate) use targets::fuzz_target;
 
 use std::io::Write as _;
 
