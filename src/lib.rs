@@ -6,6 +6,8 @@
 //! facts ─────┘
 //! ```
 //!
+//! This library serves the program and its tests. No release offers it, and any release may change it.
+//!
 //! Modules use only lower ones: see `docs/src/architecture.md`.
 
 pub mod action;

@@ -70,6 +70,22 @@ fn answers_of_queries_are_taken_apart_only_under_host() {
     assert!(all.is_empty(), "{all:?}");
 }
 
+/// `ops::run` is the one sequence of the commands that change a cluster. The command line only reads journals.
+#[test]
+fn command_line_names_no_lease_journal_or_connector() {
+    let mut all = Vec::new();
+    sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src/cli"), &mut all);
+    assert!(all.len() > 40, "only {} sources were read", all.len());
+    for path in all {
+        let code = product(&path);
+        for word in ["Lease", "Journal::", "Recorder", "Connector", "engine::execute", "execute::Context", "Permit"] {
+            assert!(!code.contains(word), "{}: {word}", path.display());
+        }
+    }
+    only_in(&["Journal::create_in"], &["engine/", "ops/recorder.rs", "ops/journal", "report/"]);
+    only_in(&["env.enter("], &["ops/run.rs", "ops/etcd/proof.rs"]);
+}
+
 /// The modules from the lowest to the highest. Each may use only those before it, so their graph has no cycle.
 const LAYERS: [&str; 18] = [
     "core",
@@ -223,7 +239,8 @@ fn modules_that_describe_a_bundle_use_no_io_and_no_clock() {
 fn all_output_is_printed_through_the_escaping_macros() {
     let printing = ["println!", "eprintln!", "print!(", "eprint!("];
     only_in(&printing, &["cli/", "lab/", "main.rs"]);
-    let past = offenders(&["std::print", "std::eprint", "io::stdout", "io::stderr"], &["cli/print.rs", "report/"]);
+    let past =
+        offenders(&["std::print", "std::eprint", "io::stdout", "io::stderr"], &["cli/shared/print.rs", "report/"]);
     let expected = |found: &&String| !found.contains("is_terminal") && !found.contains("flush");
     let past: Vec<&String> = past.iter().filter(expected).collect();
     assert!(past.len() <= 6, "{past:#?}");

@@ -1,5 +1,6 @@
 //! The real planner and engine with machines in memory: after any failure, the next runs of apply converge.
 mod backups;
+mod commands;
 mod corefile;
 mod dns;
 mod drift;

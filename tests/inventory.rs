@@ -289,12 +289,12 @@ fn unreadable_inventory_file_is_invalid_with_a_hint() -> Tested {
 fn init_writes_a_valid_inventory_and_overwrites_nothing() -> Tested {
     let dir = tempfile::tempdir()?;
     let target = dir.path().join("new");
-    provision::cli::init(&target, provision::cli::args_catalog::InitProfile::Cluster)?;
+    provision::cli::init(&target, provision::cli::InitProfile::Cluster)?;
     let file = target.join("inventory.toml");
     assert_eq!(inventory::load(&file)?.warnings, []);
     fs::write(&file, "mine")?;
     assert_eq!(
-        provision::cli::init(&target, provision::cli::args_catalog::InitProfile::Cluster).err().map(|e| e.kind()),
+        provision::cli::init(&target, provision::cli::InitProfile::Cluster).err().map(|e| e.kind()),
         Some(Kind::Refused)
     );
     assert_eq!(fs::read_to_string(&file)?, "mine");

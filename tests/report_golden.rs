@@ -4,7 +4,7 @@ use std::io::Write;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use provision::core::{Event, Outcome, PhaseId, Sink};
-use provision::report::{Json, Plain, Tee};
+use provision::report::{Json, Plain};
 
 #[derive(Clone, Default)]
 struct Buffer(Arc<Mutex<Vec<u8>>>);
@@ -85,13 +85,12 @@ fn verbose_plain_report_shows_every_step() {
 
 #[test]
 fn json_report_has_one_event_per_line_and_reads_back() -> Result<(), serde_json::Error> {
-    let (one, two) = (Buffer::default(), Buffer::default());
-    let tee = Tee(vec![Arc::new(Json::new(Box::new(one.clone()))), Arc::new(Json::new(Box::new(two.clone())))]);
-    recorded().iter().for_each(|event| tee.event(event));
+    let one = Buffer::default();
+    let json = Json::new(Box::new(one.clone()));
+    recorded().iter().for_each(|event| json.event(event));
     let read: Vec<Event> = one.text().lines().map(serde_json::from_str).collect::<Result<_, _>>()?;
     let shown: Vec<Event> = recorded().into_iter().filter(|e| !matches!(e, Event::Command { .. })).collect();
     assert_eq!(read, shown);
-    assert_eq!(one.text(), two.text());
     insta::assert_snapshot!(one.text());
     Ok(())
 }

@@ -5,9 +5,7 @@ use std::process::ExitCode;
 
 use chrono::{SecondsFormat, Utc};
 
-use super::args::Global;
-use super::bundle_inspect::write_whole;
-use super::survey::{connect, load};
+use super::shared::{Global, load, write_whole};
 use crate::audit::{Benchmark, assess, catalogue, html, junit, oscal, questions, text};
 use crate::cluster::facts::{gather, observe};
 use crate::core::error::{Context as _, Error, Result};
@@ -35,7 +33,7 @@ pub(super) async fn audit(path: &Path, benchmark: Benchmark, files: &Files, glob
         ))
         .hint("`provision audit --verbose` lists every item"));
     }
-    let hosts = connect(&inv.nodes(), global).await?;
+    let hosts = global.env().connect(&inv.nodes()).await?;
     let facts = gather(&inv, &hosts, global.concurrency).await?;
     let Some(api_host) = &facts.api_host else {
         return Err(Error::failed("no control plane answers, so the audit has no evidence")

@@ -3,15 +3,50 @@
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use super::args::Global;
-use super::args_catalog::OwnCatalog;
-use super::bundle_inspect::write_whole;
+use clap::{Args, Subcommand};
+
+use super::shared::{Global, write_whole};
 use crate::core::error::{Context as _, Error, Kind, Result};
 use crate::core::nearest::nearest;
 use crate::inventory::{
     CatalogEntry, DASHBOARDS, RULES, as_toml, catalog, component_line, read_component, render_for_stderr,
 };
 use crate::report::Format;
+
+/// `provision catalog`
+#[derive(Debug, Subcommand)]
+pub enum CatalogCommand {
+    /// List the components
+    List(OwnCatalog),
+    /// Show a component: its settings, its chart, and what to know
+    Show {
+        /// The name of the component
+        name: String,
+        /// Your own components
+        #[command(flatten)]
+        own: OwnCatalog,
+    },
+    /// Check the files of your own components and list every problem
+    Check {
+        /// The directory with one file NAME.toml for each component
+        dir: PathBuf,
+    },
+    /// Write the alert rules and dashboards to files, for a Prometheus and Grafana of your own
+    ///
+    /// `[platform] monitoring` installs the same rules and dashboards.
+    Rules {
+        /// The directory to write them to
+        dir: PathBuf,
+    },
+}
+
+/// The components that are added to the built-in ones.
+#[derive(Debug, Clone, Args)]
+pub struct OwnCatalog {
+    /// Include your own components in this directory
+    #[arg(long, value_name = "DIR")]
+    pub dir: Option<PathBuf>,
+}
 
 /// Reads all components in a directory.
 ///

@@ -1,113 +1,113 @@
-//! `provision certs check`
+//! `provision certs`
 
-use std::path::Path;
+mod check;
+mod csr;
+mod install;
+mod on_node;
+mod renew;
+mod rotate_ca;
+mod rotate_key;
+
 use std::process::ExitCode;
 
-use chrono::{DateTime, SecondsFormat, Utc};
-use serde_json::json;
+use clap::Subcommand;
 
-use super::args::Global;
-use super::survey::{connect_some, load};
-use crate::cluster::facts::gather_certificates;
-use crate::cluster::kubeadm::{Certificate, Validity, days_left, validity};
-use crate::cluster::state::Serving;
-use crate::core::error::{Kind, Result};
-use crate::ops::serving;
-use crate::report::Format;
+use super::shared::{Global, InventoryArg};
+use crate::core::error::Result;
 
-/// The exit code when a certificate has too few days left, or a kubelet has none of the cluster's CA.
-const TOO_FEW_DAYS: u8 = 2;
-
-pub(super) async fn check(path: &Path, days: u32, global: &Global) -> Result<ExitCode> {
-    let inv = load(path)?;
-    let (hosts, mut errors) = connect_some(&inv.machines(), global).await;
-    let mut rows: Vec<(String, Certificate)> = Vec::new();
-    for (host, found) in gather_certificates(&inv, &hosts, global.concurrency).await {
-        match found {
-            Ok(found) => rows.extend(found.into_iter().map(|c| (host.clone(), c))),
-            Err(error) => errors.push(error),
-        }
-    }
-    let serving = serving(&inv, &hosts).await.unwrap_or_else(|error| {
-        errors.push(error);
-        Serving::default()
-    });
-    let now = Utc::now();
-    let validity_of = |c: &Certificate| validity(c, now.timestamp(), days);
-    // The certificate that expires first comes first. Equal ones are sorted by host and path.
-    rows.sort_by(|(host, a), (other, b)| (a.not_after, host, &a.path).cmp(&(b.not_after, other, &b.path)));
-    let bad = rows.iter().filter(|(_, c)| validity_of(c) != Validity::Ok).count();
-    let kubelets = serving.problems();
-    if global.format == Format::Json {
-        let certificates: Vec<_> = rows
-            .iter()
-            .map(|(host, c)| {
-                json!({
-                    "host": host, "path": c.path, "subject": c.subject, "issuer": c.issuer, "ca": c.ca,
-                    "not_before": time(c.not_before), "not_after": time(c.not_after),
-                    "days_left": days_left(c.not_after, now.timestamp()), "standing": validity_of(c),
-                })
-            })
-            .collect();
-        let said: Vec<String> = errors.iter().map(ToString::to_string).collect();
-        let report = json!({
-            "cluster": inv.cluster.name, "checked_at": time(now.timestamp()), "days": days,
-            "well": bad == 0 && kubelets.is_empty() && errors.is_empty(), "certificates": certificates,
-            "kubelets": kubelets, "errors": said,
-        });
-        println!("{report:#}");
-    } else {
-        print!("{}", table(&rows, now.timestamp(), days));
-        println!("{} certificates on {} hosts, {bad} with fewer than {days} days", rows.len(), hosts.len());
-        kubelets.iter().for_each(|(node, why)| println!("{node}: {why}"));
-        if !kubelets.is_empty() {
-            println!("`provision certs renew` approves the requests that match the inventory");
-        }
-    }
-    for (user, count) in &serving.others {
-        eprintln!(
-            "Warning: {user} has {count} pending requests for certificates of kubelets, and is no node of the inventory"
-        );
-    }
-    // Errors decide the exit code, because certificates that could not be read may have expired.
-    if let Some(worst) = errors.iter().position(|e| e.kind() == Kind::Unreachable).or((!errors.is_empty()).then_some(0))
-    {
-        let first = errors.swap_remove(worst);
-        for other in &errors {
-            eprintln!("Warning: {other}");
-        }
-        return Err(first);
-    }
-    Ok(if bad == 0 && kubelets.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(TOO_FEW_DAYS) })
+/// `provision certs`
+#[derive(Debug, Subcommand)]
+pub enum CertsCommand {
+    /// List the certificates of every host with their days left; exit with 2 when one has too few
+    Check {
+        /// The inventory
+        #[command(flatten)]
+        inventory: InventoryArg,
+        /// The number of days that a certificate must still be valid
+        #[arg(long, value_name = "N", default_value_t = 30)]
+        days: u32,
+    },
+    /// Renew the certificates of one control plane after the other, and expired certificates of all nodes
+    ///
+    /// Expired certificates may have stopped the API: control planes without a healthy API get new certificates first,
+    /// and their static pods restart. A kubelet whose client certificate expired gets a new one for its existing key,
+    /// signed on a control plane. The data of etcd is not changed.
+    Renew(renew::Renew),
+    /// Create keys on the nodes and fetch their certificate signing requests, for external CAs
+    ///
+    /// Existing keys are kept, and no key leaves its node. DIR gets one HOST/NAME.csr for each key, and a README.txt
+    /// and an index.json that describe which CA has to sign which request.
+    Csr(csr::Csr),
+    /// Check the signed certificates and install them on the nodes
+    ///
+    /// Each HOST/NAME.crt is compared with the node's key, the CA, subject, names, usages and dates; when one is wrong,
+    /// no node is changed. Hosts without a directory in DIR are skipped. In a running cluster one control plane after
+    /// the other restarts with the new certificates, with health checks between.
+    Install(install::Install),
+    /// On a node: create the keys that standard input names
+    #[command(hide = true)]
+    Keys,
+    /// On a control plane: sign the certificates that standard input names
+    #[command(hide = true)]
+    Sign,
+    /// Replace a CA of the cluster while the cluster runs
+    ///
+    /// The phases have Kubernetes' own order. Trust: every node, service account and joining host trusts both CAs.
+    /// Switch: the new CA signs certificates and kubeconfigs, for the same names and keys (`certs renew` creates new
+    /// keys). Drop: the old CA is removed where nothing is signed by it any more. One node changes after the other,
+    /// control planes first, each only while all control planes are healthy.
+    ///
+    /// Every node of the inventory must be reachable. After an interruption run the same command again: it continues
+    /// from what it finds on the nodes. Until the rotation has ended, `plan` and `apply` are refused.
+    RotateCa(rotate_ca::RotateCa),
+    /// Replace the key that encrypts Secrets in etcd while the cluster runs
+    ///
+    /// Every API server first learns the new key, then encrypts with it. Then all Secrets are encrypted again, and the old
+    /// key is removed when no value in etcd needs it any more. One control plane changes after the other, each only while
+    /// all others are healthy. The file of security.encryption beside the inventory gets the new key at the end.
+    ///
+    /// After an interruption run the same command again: it continues from what it finds on the control planes. Until the
+    /// rotation has ended, `plan` and `apply` are refused.
+    RotateEncryptionKey(rotate_key::Encryption),
+    /// Replace the key that signs the tokens of service accounts while the cluster runs
+    ///
+    /// Trust: every API server accepts tokens of the old and of the new key. Switch: the new key signs. Drop: the tokens
+    /// in use are replaced, and then the old key is no longer accepted. One control plane changes after the other, each
+    /// only while all others are healthy.
+    ///
+    /// After an interruption run the same command again: it continues from what it finds on the control planes. Until the
+    /// rotation has ended, `plan` and `apply` are refused.
+    RotateServiceAccountKey(rotate_key::ServiceAccounts),
 }
 
-fn time(seconds: i64) -> String {
-    DateTime::<Utc>::from_timestamp(seconds, 0)
-        .map_or_else(|| seconds.to_string(), |t| t.to_rfc3339_opts(SecondsFormat::Secs, true))
-}
-
-fn table(rows: &[(String, Certificate)], now: i64, days: u32) -> String {
-    let width = |header: &str, of: &dyn Fn(&(String, Certificate)) -> usize| {
-        rows.iter().map(of).chain([header.len()]).max().unwrap_or(0)
+pub(super) async fn certs(command: CertsCommand, global: &Global) -> Result<ExitCode> {
+    let done = match command {
+        CertsCommand::Check { inventory, days } => return check::check(&inventory.inventory, days, global).await,
+        CertsCommand::Keys => return on_node::keys(),
+        CertsCommand::Sign => return on_node::sign_here(),
+        CertsCommand::Renew(args) => renew::renew(&args, global).await,
+        CertsCommand::Csr(args) => csr::csr(&args, global).await,
+        CertsCommand::Install(args) => install::install(&args, global).await,
+        CertsCommand::RotateCa(args) => rotate_ca::rotate(&args, global).await,
+        CertsCommand::RotateEncryptionKey(args) => rotate_key::encryption(&args, global).await,
+        CertsCommand::RotateServiceAccountKey(args) => rotate_key::service_accounts(&args, global).await,
     };
-    let (host, path) = (width("host", &|r| r.0.len()), width("certificate", &|r| r.1.path.len()));
-    let subject = width("subject", &|r| r.1.subject.len());
-    let mut out = format!(
-        "{:<host$}  {:<path$}  {:>6}  {:<13}  {:<subject$}  issuer\n",
-        "host", "certificate", "days", "", "subject"
-    );
-    for (name, c) in rows {
-        let word = match validity(c, now, days) {
-            Validity::Ok => "",
-            Validity::Expiring => "EXPIRES SOON",
-            Validity::NotYetValid => "NOT YET VALID",
-            Validity::Expired => "EXPIRED",
-        };
-        let left = days_left(c.not_after, now);
-        out += &format!(
-            "{name:<host$}  {:<path$}  {left:>6}  {word:<13}  {:<subject$}  {}\n",
-            c.path, c.subject, c.issuer
-        );
+    done.map(|()| ExitCode::SUCCESS)
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser as _;
+
+    use crate::cli::args::Cli;
+
+    #[test]
+    fn yes_without_confirm_is_refused_for_reset_etcd_restore_and_rotate_ca() {
+        for command in [&["reset", "--all"][..], &["etcd", "restore", "backup"], &["certs", "rotate-ca"]] {
+            let parsed = |more: &[&str]| Cli::try_parse_from([&["provision"], command, more].concat());
+            let said = parsed(&["--yes"]).err().map(|e| e.to_string()).unwrap_or_default();
+            assert!(said.contains("--confirm <TEXT>"), "{said}");
+            assert!(parsed(&["--yes", "--confirm", "lab"]).is_ok() && parsed(&[]).is_ok());
+        }
     }
-    out
 }

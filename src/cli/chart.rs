@@ -1,47 +1,52 @@
-//! `provision chart remove`
+//! `provision chart`
 
 use std::process::ExitCode;
 
-use super::apply::print_text;
-use super::args::Global;
-use super::args_chart::Remove;
-use super::confirm;
-use super::operation::{carry_out, enter};
-use super::plan_file::Saved;
-use super::survey::{connect, load};
-use crate::action::execute::Context;
-use crate::cluster::facts::gather;
-use crate::core::error::Result;
-use crate::engine::Lease;
-use crate::ops::release_removal;
-use crate::plan::render;
+use clap::{Args, Subcommand};
 
-const COMMAND: &str = "chart remove";
+use super::shared::{ChangeArgs, ConfirmArg, Global, InventoryArg, load};
+use crate::cluster::release::ReleaseName;
+use crate::core::error::Result;
+use crate::ops::{self, Outcome, RemoveChart};
+
+/// `provision chart`
+#[derive(Debug, Subcommand)]
+pub enum ChartCommand {
+    /// Uninstall a release that the inventory no longer lists
+    ///
+    /// `apply` never removes a release. Remove the chart or the component from the inventory first: `plan` then names its
+    /// releases. This command lists the volumes, Secrets, namespaces and custom resources that are deleted with the
+    /// release, and those that stay, before it asks for the name of the release.
+    Remove(Remove),
+}
+
+/// `provision chart remove`
+#[derive(Debug, Clone, Args)]
+pub struct Remove {
+    /// The release, like monitoring/kube-prometheus-stack
+    #[arg(value_name = "NAMESPACE/NAME")]
+    release: ReleaseName,
+    /// The inventory
+    #[command(flatten)]
+    inventory: InventoryArg,
+    /// The confirmation
+    #[command(flatten)]
+    confirm: ConfirmArg,
+    /// The plan
+    #[command(flatten)]
+    change: ChangeArgs,
+}
 
 pub(super) async fn remove(args: &Remove, global: &Global) -> Result<ExitCode> {
-    let (inv, release) = (load(&args.inventory.inventory)?, &args.release);
-    let (saved, global) = &Saved::of(&args.file, &inv, global)?;
-    let dry_run = args.dry_run || saved.is_written();
-    let mut lease = Lease::acquire(&inv.cluster.name, COMMAND)?;
-    let hosts = connect(&inv.control_planes(), global).await?;
-    if !dry_run {
-        enter(&mut lease, &inv, &hosts, global).await?;
+    let (request, inv) = (args.change.request(args.confirm.given())?, load(&args.inventory.inventory)?);
+    let release = &args.release;
+    match ops::run(&global.env(), &inv, &request, RemoveChart(release.clone())).await? {
+        Outcome::Planned { plan, .. } if plan.steps.is_empty() => {
+            eprintln!("cluster {} has no release {release}", plan.cluster)
+        }
+        Outcome::Planned { .. } => {}
+        Outcome::Unchanged => println!("no changes: cluster {} has no release {release}", inv.cluster.name),
+        Outcome::Done(()) => println!("{release}: removed"),
     }
-    let facts = gather(&inv, &hosts, global.concurrency).await?;
-    let Some(plan) = release_removal(&Context::for_probes(&hosts, &inv), &facts, release).await? else {
-        println!("no changes: cluster {} has no release {release}", inv.cluster.name);
-        return Ok(ExitCode::SUCCESS);
-    };
-    print_text(global, &render(&plan, global.verbose));
-    if !saved.settle(&plan)? || dry_run {
-        return Ok(ExitCode::SUCCESS);
-    }
-    if !saved.is_given() {
-        let warning =
-            format!("This removes the release {release} from cluster {}, with the data above.", inv.cluster.name);
-        confirm::typed(&release.to_string(), args.confirm.text.as_deref(), &warning)?;
-    }
-    carry_out(&plan, COMMAND, &inv, &hosts, None, global).await?;
-    println!("{release}: removed");
     Ok(ExitCode::SUCCESS)
 }

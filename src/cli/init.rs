@@ -4,11 +4,21 @@ use std::fs::OpenOptions;
 use std::io::{ErrorKind, Write};
 use std::path::Path;
 
-use super::args_catalog::InitProfile;
+use clap::ValueEnum;
+
 use crate::core::error::{Context, Error, Result};
 use crate::core::write_private;
 use crate::inventory::{SAMPLE, production_sample};
 use crate::ops::encryption_configuration;
+
+/// The content of a new inventory.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum InitProfile {
+    /// Kubernetes alone
+    Cluster,
+    /// Kubernetes with the platform of a production cluster
+    Production,
+}
 
 /// The name of the file that is written.
 const FILE: &str = "inventory.toml";

@@ -1,19 +1,79 @@
 //! `provision journal`
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use super::args::{Global, JournalCommand};
-use super::args_access::{Export, VerifyJournal};
-use super::bundle_inspect::write_whole;
-use super::survey::{connect_some, load};
+use clap::{Args, Subcommand};
+
+use super::shared::{Global, load, write_whole};
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::escape::visible;
 use crate::engine::{list_journals, verify_journal};
-use crate::inventory::Inventory;
 use crate::ops::journal::{Heads, signer};
 use crate::ops::send_syslog;
 use crate::report::{ExportFormat, journal_page, messages, render_journal};
+
+/// `provision journal`
+#[derive(Debug, Subcommand)]
+pub enum JournalCommand {
+    /// Show a journal, by default the newest
+    Show {
+        /// The cluster
+        cluster: String,
+        /// The journal's file
+        #[arg(long, value_name = "FILE")]
+        file: Option<PathBuf>,
+    },
+    /// Print a journal for a log server, or send it there
+    Export(Export),
+    /// Check a journal's chain of hashes and its signatures
+    ///
+    /// With an inventory, also check that one of its operators signed, and compare the last hash with the copies that the
+    /// hosts keep. This detects a journal that was written again, or that lost its end.
+    Verify(VerifyJournal),
+}
+
+/// `provision journal export`
+#[derive(Debug, Clone, Args)]
+pub struct Export {
+    /// The journal's file
+    pub file: PathBuf,
+    /// The format of the lines
+    #[arg(long = "as", value_enum, value_name = "FORMAT", default_value_t)]
+    pub form: ExportFormat,
+    /// Send syslog messages over TLS to this server (RFC 5425), like logs.example.internal:6514
+    #[arg(long, value_name = "HOST:PORT")]
+    pub to: Option<String>,
+    /// A PEM file with certificates to trust besides those of the system
+    #[arg(long, value_name = "FILE", requires = "to")]
+    pub ca: Option<PathBuf>,
+    /// Write one HTML page for an auditor instead of messages
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["to", "form"])]
+    pub html: Option<PathBuf>,
+    /// Export only a journal of this inventory's cluster that one of its operators signed
+    #[arg(short, long, value_name = "FILE")]
+    pub inventory: Option<PathBuf>,
+    /// Accept a journal without a signature, although the inventory lists operators
+    #[arg(long, requires = "inventory")]
+    pub allow_unsigned: bool,
+}
+
+/// The arguments of `journal verify`.
+#[derive(Debug, Clone, Args)]
+pub struct VerifyJournal {
+    /// The journal's file; with --inventory by default every journal of the cluster on this machine
+    #[arg(required_unless_present = "inventory")]
+    pub file: Option<PathBuf>,
+    /// The inventory of the cluster
+    #[arg(short, long, value_name = "FILE")]
+    pub inventory: Option<PathBuf>,
+    /// Do not connect to the hosts
+    #[arg(long)]
+    pub offline: bool,
+    /// Accept journals without a signature, although the inventory lists operators
+    #[arg(long)]
+    pub allow_unsigned: bool,
+}
 
 pub(super) async fn journal(command: JournalCommand, global: &Global) -> Result<ExitCode> {
     match command {
@@ -59,7 +119,7 @@ async fn export(args: &Export) -> Result<()> {
 async fn verify(args: &VerifyJournal, global: &Global) -> Result<()> {
     let inv = args.inventory.as_deref().map(load).transpose()?;
     let heads = match &inv {
-        Some(inv) if !args.offline => Some(heads(inv, global).await?),
+        Some(inv) if !args.offline => Some(Heads::read(&global.env().connect_any(&inv.machines()).await?).await?),
         _ => None,
     };
     let check = |file: &Path| -> Result<String> {
@@ -98,14 +158,4 @@ async fn verify(args: &VerifyJournal, global: &Global) -> Result<()> {
         0 => Ok(()),
         count => Err(Error::invalid(format!("failed to verify {count} of {} journals", files.len()))),
     }
-}
-
-/// Reads the copies of the last hashes on the hosts that answer.
-async fn heads(inv: &Inventory, global: &Global) -> Result<Heads> {
-    let (hosts, mut errors) = connect_some(&inv.machines(), global).await;
-    if hosts.is_empty() && !errors.is_empty() {
-        return Err(errors.remove(0));
-    }
-    errors.iter().for_each(|error| eprintln!("Warning: {}", error.in_short()));
-    Heads::read(&hosts).await
 }

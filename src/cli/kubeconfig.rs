@@ -1,55 +1,45 @@
 //! `provision kubeconfig`
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use secrecy::ExposeSecret as _;
+use clap::Args;
 
-use super::args::Global;
-use super::args_access::Kubeconfig;
-use super::operation::Operation;
-use super::survey::{connect_some, load};
-use crate::cluster::facts::{self, gather};
-use crate::cluster::kubeadm::{certificate_credentials, login_credentials, with_user};
-use crate::core::error::{Error, Result};
-use crate::core::version::KubeVersion;
+use super::shared::{Global, InventoryArg, load};
 use crate::core::write_private;
-use crate::inventory::Inventory;
-use crate::ops::Hosts;
-use crate::ops::access::credentials;
+use crate::ops::kubeconfig::{self, Holder};
 
-/// The first minor version that limits the lifetime of a client certificate.
-const LIMITED: u32 = 22;
+/// `provision kubeconfig`
+#[derive(Debug, Clone, Args)]
+pub struct Kubeconfig {
+    /// The inventory
+    #[command(flatten)]
+    inventory: InventoryArg,
+    /// The file to write, with mode 0600; - for stdout
+    #[arg(short, long, value_name = "FILE", default_value = "kubeconfig")]
+    out: PathBuf,
+    /// Create a certificate for this person
+    #[arg(long, value_name = "NAME", requires = "group", value_parser = subject)]
+    user: Option<String>,
+    /// The group of the person, to which the cluster's roles are bound
+    #[arg(long, value_name = "GROUP", requires = "user", value_parser = subject)]
+    group: Option<String>,
+    /// Write a kubeconfig without secrets, whose users log in with the identity provider of [security.oidc]
+    #[arg(long, conflicts_with_all = ["user", "group"])]
+    login: bool,
+    /// How long the certificate is valid, like 30m, 8h or 7d; at least 10m
+    #[arg(long, value_name = "TIME", default_value = "8h", value_parser = ttl)]
+    ttl: Duration,
+}
 
-/// The name of the user in a kubeconfig for everyone with an account at the identity provider.
-const LOGIN: &str = "login";
-
-const COMMAND: &str = "kubeconfig";
-
-/// Writes a kubeconfig: an administrator's, that of a person with a new certificate, or one for logins with the identity
-/// provider. The journal records it.
-pub(super) async fn kubeconfig(args: &Kubeconfig, global: &Global) -> Result<ExitCode> {
-    let inv = load(&args.inventory.inventory)?;
-    let operation = Operation::begin(COMMAND, &inv, global)?;
-    let making = async {
-        let (hosts, errors) = connect_some(&inv.control_planes(), global).await;
-        operation.uses(&hosts);
-        operation.note(purpose(args));
-        let admin = admin_conf(&inv, &hosts, errors).await?;
-        match (&args.user, &args.group) {
-            _ if args.login => {
-                let oidc = inv.security.oidc.as_ref().ok_or_else(|| {
-                    Error::invalid("the inventory names no identity provider")
-                        .hint("set issuer and client_id in [security.oidc], and run apply")
-                })?;
-                with_user(&admin, LOGIN, login_credentials(oidc))
-            }
-            (Some(user), Some(group)) => personal(&inv, &operation, &admin, (user, group, args.ttl), global).await,
-            _ => Ok(admin),
-        }
+pub(super) async fn kubeconfig(args: &Kubeconfig, global: &Global) -> crate::core::error::Result<ExitCode> {
+    let holder = match (&args.user, &args.group) {
+        _ if args.login => Holder::Login,
+        (Some(user), Some(group)) => Holder::Person { user, group, ttl: args.ttl },
+        _ => Holder::Administrator,
     };
-    let result = operation.work(making).await;
-    let text = operation.end(result)?;
+    let text = kubeconfig::kubeconfig(&global.env(), &load(&args.inventory.inventory)?, holder).await?;
     if args.out.as_os_str() == "-" {
         print!("{text}");
         return Ok(ExitCode::SUCCESS);
@@ -59,57 +49,52 @@ pub(super) async fn kubeconfig(args: &Kubeconfig, global: &Global) -> Result<Exi
     Ok(ExitCode::SUCCESS)
 }
 
-/// Which access the command gives, for the journal.
-fn purpose(args: &Kubeconfig) -> String {
-    match (&args.user, &args.group) {
-        _ if args.login => "a kubeconfig without credentials, for the identity provider".to_owned(),
-        (Some(user), Some(group)) => {
-            format!("a certificate for the user {user} of the group {group}, valid for {} s", args.ttl.as_secs())
+/// A user or group. The names of Kubernetes itself begin with `system:`.
+fn subject(text: &str) -> Result<String, String> {
+    let plain = |c: char| c.is_ascii_alphanumeric() || "-_.@:/".contains(c);
+    if text.starts_with("system:") {
+        Err("names that begin with system: belong to Kubernetes; without --user the kubeconfig is an administrator's"
+            .into())
+    } else if text.is_empty() || text.len() > 64 || !text.chars().all(plain) {
+        Err("write 1 to 64 letters, digits or one of -_.@:/".into())
+    } else {
+        Ok(text.to_owned())
+    }
+}
+
+fn ttl(text: &str) -> Result<Duration, String> {
+    let help = || "write a number and a unit, like 30m, 8h or 7d".to_owned();
+    let unit = text.chars().last().ok_or_else(help)?;
+    let seconds = match unit {
+        'm' => 60,
+        'h' => 3600,
+        'd' => 86400,
+        _ => return Err(help()),
+    };
+    let number: u64 = text[..text.len() - 1].parse().map_err(|_| help())?;
+    let ttl = Duration::from_secs(number.saturating_mul(seconds));
+    // The API server signs no certificate for less.
+    if ttl < Duration::from_secs(600) { Err("the shortest time is 10m".into()) } else { Ok(ttl) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ttl_without_unit_or_below_ten_minutes_is_refused() {
+        assert_eq!(ttl("8h"), Ok(Duration::from_secs(28_800)));
+        assert_eq!(ttl("10m"), Ok(Duration::from_secs(600)));
+        for bad in ["", "8", "h", "9m", "-1h", "8é"] {
+            assert!(ttl(bad).is_err(), "{bad}");
         }
-        _ => "the administrator's kubeconfig, which has all permissions".to_owned(),
     }
-}
 
-/// The kubeconfig of a person: the user, the group, and how long the certificate is valid.
-async fn personal(
-    inv: &Inventory,
-    operation: &Operation,
-    admin: &str,
-    (user, group, ttl): (&str, &str, Duration),
-    global: &Global,
-) -> Result<String> {
-    if inv.certificates.is_external() {
-        return Err(Error::refused("the cluster has external CAs, so it cannot sign certificates for people")
-            .hint("sign a client certificate with the CA of the site: CN is the user, O the group"));
-    }
-    if inv.cluster.version.parse::<KubeVersion>()?.minor < LIMITED {
-        return Err(Error::refused(format!(
-            "Kubernetes {} signs every client certificate for a year",
-            inv.cluster.version
-        ))
-        .hint("short-lived certificates need Kubernetes 1.22 or later"));
-    }
-    let (hosts, _) = connect_some(&inv.control_planes(), global).await;
-    let facts = gather(inv, &hosts, global.concurrency).await?;
-    let api_host = facts.api_host.ok_or_else(|| Error::failed("no control plane answers"))?;
-    let ctx = operation.context(inv, &hosts, None);
-    let new = credentials(&ctx, &api_host, user, group, ttl).await?;
-    with_user(admin, user, certificate_credentials(&new.certificate, new.key.expose_secret()))
-}
-
-/// The text of an administrator's kubeconfig, which is a secret.
-pub(super) async fn fetch(inv: &Inventory, global: &Global) -> Result<String> {
-    let (hosts, errors) = connect_some(&inv.control_planes(), global).await;
-    admin_conf(inv, &hosts, errors).await
-}
-
-/// `errors` are those of the control planes that are not among `hosts`.
-async fn admin_conf(inv: &Inventory, hosts: &Hosts, mut errors: Vec<Error>) -> Result<String> {
-    match facts::kubeconfig(inv, hosts).await? {
-        Some(text) => Ok(text),
-        None => Err(errors
-            .pop()
-            .unwrap_or_else(|| Error::failed("no control plane has an admin.conf"))
-            .hint("`provision status` shows which control planes answer")),
+    #[test]
+    fn user_name_with_system_prefix_or_whitespace_is_refused() {
+        assert!(subject("ann@example.com").is_ok());
+        for bad in ["system:masters", "", "a b", "a\nb"] {
+            assert!(subject(bad).is_err(), "{bad}");
+        }
     }
 }

@@ -1,17 +1,16 @@
 //! `provision lab`
 
+pub(super) mod args;
+
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::sync::Arc;
 use std::time::Instant;
 
 use chrono::Utc;
 
-use super::apply::apply_to_new_hosts;
-use super::args::Global;
-use super::args_common::{Inputs, InventoryArg};
-use super::args_lab::{LabCommand, LabUp};
-use super::progress::sink;
-use super::survey::load;
+use self::args::{LabCommand, LabUp};
+use super::shared::{Global, Terminal, load, open_bundle, sink};
 use crate::bundle;
 use crate::bundle::{ArtifactKind, Bundle, Form, Hashed, Maker, Output};
 use crate::core::error::{Context as _, Error, Result};
@@ -19,6 +18,7 @@ use crate::core::escape::shell_quote;
 use crate::inventory::{Arch, Inventory};
 use crate::lab;
 use crate::lab::{LabFiles, LabOptions, LabState};
+use crate::ops::{self, Apply, Given, Request};
 
 pub(super) async fn lab(command: LabCommand, global: &Global) -> Result<ExitCode> {
     match command {
@@ -89,9 +89,10 @@ async fn lab_up(up: &LabUp, global: &Global) -> Result<ExitCode> {
     keep_kubectl(&state)?;
     eprintln!("lab: bundle built, verified and signed after {:.0} s", begun.elapsed().as_secs_f64());
     if !up.no_apply {
-        let inventory = InventoryArg { inventory: state.inventory() };
-        apply_to_new_hosts(&Inputs { inventory, bundle: Some(state.bundle()) }, global).await?;
-        let text = super::kubeconfig::fetch(&inv, global).await?;
+        let env = Terminal { global: global.clone(), shows_plans: global.verbose }.env();
+        let request = Request { given: Given { yes: true, name: None }, ..Request::default() };
+        ops::run(&env, &inv, &request, Apply(Arc::new(open_bundle(&state.bundle(), &inv)?))).await?;
+        let text = ops::kubeconfig::of_lab(&env, &inv).await?;
         crate::core::write_private(&state.kubeconfig(), text.as_bytes())?;
     }
     let first = inv.nodes().first().map(|n| n.address.to_string()).unwrap_or_default();

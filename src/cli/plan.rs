@@ -1,46 +1,68 @@
 //! `provision plan`
 
-use std::path::Path;
+mod saved;
+
+use std::path::PathBuf;
 use std::process::ExitCode;
 
-use super::args::Global;
-use super::args_common::Inputs;
-use super::args_plan::Request;
-use super::survey::{bundle_of, connect, load, open_bundle, survey};
-use crate::core::error::{Context as _, Result};
-use crate::core::write_private;
-use crate::plan::render;
-use crate::report::Format;
+use clap::{Args, Subcommand};
+
+use self::saved::{Approve, Show};
+use super::shared::{Global, Inputs, Window, content, load};
+use crate::core::error::Result;
+use crate::ops::{self, Apply, Outcome, Request};
 
 /// The exit code when changes are pending.
 const PENDING: u8 = 2;
 
-pub(super) async fn plan(
-    inputs: &Inputs,
-    out: Option<&Path>,
-    request: &Request,
-    detailed: bool,
-    global: &Global,
-) -> Result<ExitCode> {
-    let inv = load(&inputs.inventory.inventory)?;
-    let bundle = open_bundle(&bundle_of(inputs)?, &inv)?;
-    let hosts = connect(&inv.machines(), global).await?;
-    let mut found = survey(&inv, &bundle, &hosts, global).await?;
-    crate::ops::describe_upgrades(&inv, &bundle, &hosts, &mut found).await;
-    found.change = request.change()?;
-    let json = || serde_json::to_string_pretty(&found).context(|| "failed to write the plan".into());
-    if let Some(out) = out {
-        // The plan shows weak points of the cluster, so only the owner may read it.
-        write_private(out, (json()? + "\n").as_bytes())?;
+/// `provision plan`
+#[derive(Debug, Args)]
+pub struct Plan {
+    /// What to do with a saved plan
+    #[command(subcommand)]
+    command: Option<PlanCommand>,
+    /// Inventory and bundle
+    #[command(flatten)]
+    inputs: Inputs,
+    /// Save the plan as JSON
+    #[arg(long, visible_alias = "save-plan", value_name = "FILE")]
+    out: Option<PathBuf>,
+    /// The change request that the saved plan belongs to
+    #[command(flatten)]
+    window: Window,
+    /// Exit with 2 when changes are pending
+    #[arg(long)]
+    detailed_exitcode: bool,
+}
+
+/// `provision plan` with a saved plan
+#[derive(Debug, Subcommand)]
+enum PlanCommand {
+    /// Show a saved plan and its approvals
+    Show(Show),
+    /// Approve a saved plan with a signature, which is written next to it
+    ///
+    /// The command first prints the plan. Anyone can check the signature with `minisign -V -m PLAN -x SIGNATURE -p KEY`.
+    Approve(Approve),
+}
+
+pub(super) async fn plan(args: &Plan, global: &Global) -> Result<ExitCode> {
+    match &args.command {
+        Some(PlanCommand::Show(args)) => return saved::show(args, global),
+        Some(PlanCommand::Approve(args)) => return saved::approve(args, global).await,
+        None => {}
     }
-    match global.format {
-        Format::Json => println!("{}", json()?),
-        Format::Text => print!("{}", render(&found, global.verbose)),
+    let request =
+        Request { dry_run: true, save: args.out.clone(), change: args.window.change()?, ..Request::default() };
+    let inv = load(&args.inputs.inventory.inventory)?;
+    let outcome = ops::run(&global.env(), &inv, &request, Apply(content(&args.inputs, &inv)?)).await?;
+    let mut is_pending = false;
+    if let Outcome::Planned { plan, round_trips } = outcome {
+        round_trips
+            .iter()
+            .filter(|_| global.verbose)
+            .for_each(|(name, count)| eprintln!("{name}: {count} round trips"));
+        is_pending = !plan.steps.is_empty();
     }
-    if global.verbose {
-        for (name, host) in &hosts {
-            eprintln!("{name}: {} round trips", host.round_trips());
-        }
-    }
-    Ok(if detailed && !found.steps.is_empty() { ExitCode::from(PENDING) } else { ExitCode::SUCCESS })
+    Ok(if args.detailed_exitcode && is_pending { ExitCode::from(PENDING) } else { ExitCode::SUCCESS })
 }

@@ -2,9 +2,7 @@
 
 use std::process::ExitCode;
 
-use super::args::Global;
-use super::args_common::Inputs;
-use super::survey::{bundle_of, connect, load, open_bundle, probing};
+use super::shared::{Global, Inputs, bundle_of, load, open_bundle};
 use crate::bundle::{Bundle, requests};
 use crate::cluster::facts::{
     Between, Facts, Finding, Severity, capacity, gather, glibc_findings, observe, preflight as check, reach,
@@ -22,7 +20,7 @@ pub(super) async fn preflight(inputs: &Inputs, global: &Global) -> Result<ExitCo
         Err(error) if inputs.bundle.is_some() => return Err(error),
         found => found,
     };
-    let hosts = connect(&inv.machines(), global).await?;
+    let hosts = global.env().connect(&inv.machines()).await?;
     let facts = gather(&inv, &hosts, global.concurrency).await?;
     let mut findings = check(&inv, &facts);
     findings.extend(bundle.iter().flat_map(|bundle| glibc_findings(&inv, bundle.manifest(), &facts)));
@@ -80,7 +78,7 @@ async fn of_plan(
     facts: &Facts,
     global: &Global,
 ) -> Result<Vec<Finding>> {
-    let (mut steps, _) = planned(inv, bundle.manifest(), hosts, facts, probing(global)).await?;
+    let (mut steps, _) = planned(inv, bundle.manifest(), hosts, facts, global.env().probing).await?;
     let mut findings = space_findings(inv, bundle.manifest(), facts, &steps);
     findings.extend(lost_pods(inv, hosts, &mut steps, global.concurrency).await?);
     Ok(findings)

@@ -1,13 +1,46 @@
 //! `provision serve`
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 
+use clap::Args;
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::args::Serve;
-use super::survey::open_for;
+use super::shared::open_for;
 use crate::core::error::{Context as _, Result};
 use crate::registry::{self, Pace, ServeOptions};
+
+/// `provision serve`
+#[derive(Debug, Clone, Args)]
+pub struct Serve {
+    /// The bundle
+    #[arg(value_name = "BUNDLE")]
+    pub bundle: PathBuf,
+    /// Refuse a bundle that lacks signatures or content that this inventory specifies
+    #[arg(short, long, value_name = "FILE")]
+    pub inventory: Option<PathBuf>,
+    /// The address and port to listen on; port 0 selects a free one
+    #[arg(long, value_name = "ADDR:PORT")]
+    pub listen: std::net::SocketAddr,
+    /// The certificate, with its chain: a PEM file
+    #[arg(long, value_name = "FILE", requires = "tls_key", required_unless_present = "plain_http")]
+    pub tls_cert: Option<PathBuf>,
+    /// The certificate's key: a PEM file
+    #[arg(long, value_name = "FILE", requires = "tls_cert")]
+    pub tls_key: Option<PathBuf>,
+    /// Serve without encryption
+    #[arg(long, conflicts_with = "tls_cert")]
+    pub plain_http: bool,
+    /// Serve only clients of this network; repeat it for several
+    #[arg(long, value_name = "CIDR")]
+    pub allow: Vec<ipnet::IpNet>,
+    /// Serve raw manifests too, which may contain Secrets
+    #[arg(long)]
+    pub manifests: bool,
+    /// Do not log requests on stderr
+    #[arg(short, long)]
+    pub quiet: bool,
+}
 
 pub(super) async fn serve(args: &Serve) -> Result<ExitCode> {
     let attempted = || "failed to listen for signals".to_owned();

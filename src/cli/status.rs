@@ -5,9 +5,7 @@ use std::process::ExitCode;
 
 use chrono::{SecondsFormat, Utc};
 
-use super::args::Global;
-use super::bundle_inspect::write_whole;
-use super::survey::{connect_some, load};
+use super::shared::{Global, load, write_whole};
 use crate::cluster::facts::{Facts, gather_some, observe};
 use crate::cluster::state::{Kubelet, cluster_status_probe, control_plane_probe, serving_probe};
 use crate::core::Event;
@@ -15,7 +13,7 @@ use crate::core::error::{Context as _, Error, Result};
 use crate::core::escape::visible;
 use crate::engine::{list_journals, verify_journal};
 use crate::inventory::Inventory;
-use crate::ops::{Hosts, inventory_digest};
+use crate::ops::Hosts;
 use crate::plan::Observations;
 use crate::report::Format;
 use crate::status::{LastOperation, Status, StatusInput, backup_probes, html, member_probes, metrics, text};
@@ -24,7 +22,7 @@ use crate::status::{LastOperation, Status, StatusInput, backup_probes, html, mem
 /// or has a fault. `files` are those of the HTML page and of the metrics.
 pub(super) async fn status(path: &Path, files: &[Option<PathBuf>; 2], global: &Global) -> Result<ExitCode> {
     let inv = load(path)?;
-    let (hosts, mut errors) = connect_some(&inv.machines(), global).await;
+    let (hosts, mut errors) = global.env().connect_some(&inv.machines()).await;
     let (facts, unread) = gather_some(&inv, &hosts, global.concurrency).await;
     errors.extend(unread);
     let answers = health(&inv, &hosts, &facts, global.concurrency).await.unwrap_or_else(|e| {
@@ -41,7 +39,7 @@ pub(super) async fn status(path: &Path, files: &[Option<PathBuf>; 2], global: &G
         facts: &facts,
         answers: &answers,
         errors: errors.iter().map(Error::in_short).collect(),
-        inventory: inventory_digest(&inv)?.to_string(),
+        inventory: inv.digest()?.to_string(),
         last,
         checked_at: Utc::now().to_rfc3339_opts(SecondsFormat::Secs, true),
     });

@@ -5,6 +5,13 @@
 pub const CLAIM_FILE: &str = "/etc/provision/cluster";
 /// The file that records that a host was once a complete member. From then on `apply` never resets the host.
 pub const JOINED_FILE: &str = "/etc/provision/joined";
+/// The file of a node with the approvals that changes of its cluster need.
+pub const APPROVALS_FILE: &str = "/etc/provision/approvals.json";
+
+/// The file of a host with the saved plans that have begun there, and those that are used up. It is beside the lease,
+/// because it must outlast the steps of a reset.
+pub const PLANS_FILE: &str = "/var/lib/provision-lease/plans.json";
+
 /// The file of a control plane with the serial number of the newest bundle that the cluster has used.
 pub const BUNDLE_FILE: &str = "/etc/provision/bundle";
 /// The name of the component that is the pod network, then its releases like `NAMESPACE/NAME`, one on each line. On a

@@ -14,14 +14,13 @@ use futures::future::join_all;
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
-use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::AbortHandle;
 
 use super::journal::{list_in, verify};
 use super::lease_object::{Claim, Claimed};
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::node_paths::LEASE_DIR;
-use crate::core::state::{path_part, private_dir, state_dir, timestamp, user_and_host};
+use crate::core::state::{path_part, private_dir, timestamp, user_and_host};
 use crate::core::{new_operation_id, write_private};
 use crate::host::{Fence, Host, LeaseReply, LeaseRequest, LeaseState};
 use crate::inventory::Inventory;
@@ -70,7 +69,7 @@ impl Holder {
     }
 }
 
-/// The exclusive right to change one cluster. It ends when the value is dropped.
+/// The exclusive right to change one cluster. It ends with [`Lease::leave`].
 ///
 /// The lock on the operator's machine also ends with the process. The lease on the hosts then stays until it expires,
 /// but the operator's next command takes it over at once.
@@ -87,14 +86,9 @@ pub struct Lease {
 }
 
 impl Lease {
-    /// Locks `cluster` for `command`, and does not wait for another operation.
+    /// Locks `cluster` for `command` with a file in `dir`, and does not wait for another operation.
     ///
     /// Errors: `Refused` when another process holds the lock. The message names that process and the time.
-    pub fn acquire(cluster: &str, command: &str) -> Result<Self> {
-        Self::acquire_in(&state_dir()?, cluster, command)
-    }
-
-    /// Like [`Lease::acquire`], with the lock file in `dir`.
     pub fn acquire_in(dir: &Path, cluster: &str, command: &str) -> Result<Self> {
         private_dir(dir)?;
         let path = dir.join(format!("{}.lock", path_part(cluster)?));
@@ -226,13 +220,8 @@ impl Lease {
 
 impl Drop for Lease {
     fn drop(&mut self) {
-        // Without this release, the lease would only expire.
-        if let (Some(on_hosts), Ok(runtime)) = (self.on_hosts.take(), Handle::try_current())
-            && runtime.runtime_flavor() == RuntimeFlavor::MultiThread
-        {
-            let journals = self.journals();
-            tokio::task::block_in_place(|| runtime.block_on(on_hosts.release(&journals)));
-        }
+        // Without `leave`, the lease on the hosts expires.
+        self.on_hosts.iter().for_each(|on_hosts| on_hosts.renewal.abort());
         // The lock ends when the file is closed. Its text would only mislead a reader.
         let _ = self.file.set_len(0);
     }

@@ -7,8 +7,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::action::{self, Action, Disruption};
-use crate::core::{Digest, PhaseId};
-use crate::plan::{Fingerprints, PLAN_FORMAT};
+use crate::core::PhaseId;
 
 /// A fault of the next change by a step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -130,16 +129,7 @@ fn plan(steps: &[(&str, PhaseId, &str, Action)]) -> Plan {
         disruption: Disruption::Quiet,
         needs: Vec::new(),
     };
-    let digest = Digest::of(b"");
-    Plan {
-        format_version: PLAN_FORMAT,
-        cluster: "c".into(),
-        inputs: Fingerprints { tool: String::new(), inventory: digest.clone(), bundle: digest, hosts: BTreeMap::new() },
-        steps: steps.iter().map(step).collect(),
-        warnings: Vec::new(),
-        drift: Vec::new(),
-        change: None,
-    }
+    Plan::of("c", steps.iter().map(step).collect())
 }
 
 fn init() -> Action {

@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use super::effect::{broken, done};
 use super::world::World;
+use crate::core::node_paths::{CLAIM_FILE, LEASE_DIR};
 use crate::host::{Answer, Output};
 
 /// The lease of a machine.
@@ -83,7 +84,11 @@ impl World {
             }
             _ => {
                 lease.until = 0;
-                say("free", lease, 0)
+                let reply = say("free", lease, 0);
+                if !machine.has(CLAIM_FILE) {
+                    machine.remove_below(LEASE_DIR);
+                }
+                reply
             }
         }
     }

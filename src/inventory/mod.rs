@@ -10,6 +10,7 @@ mod checks;
 mod component;
 mod derived;
 mod diagnostic;
+mod digest;
 mod dns;
 mod etcd;
 mod excerpt;

@@ -118,6 +118,10 @@ pub struct Inventory {
     #[serde(skip)]
     #[schemars(skip)]
     pub(super) in_working_dir: Vec<PathBuf>,
+    /// The digests of the files that the validation has read, by their paths in the inventory.
+    #[serde(skip)]
+    #[schemars(skip)]
+    pub(super) files_read: BTreeMap<PathBuf, crate::core::Digest>,
     /// Packages of the operating system.
     #[serde(default)]
     pub packages: Packages,

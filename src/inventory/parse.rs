@@ -24,6 +24,7 @@ use super::spares::set_spares_aside;
 use super::ssh_config::{Files, NoFiles, matches};
 use super::tree::{Finding, Tree};
 use super::{ssh_config, structure, validate};
+use crate::core::Digest;
 use crate::core::error::{Error, Result};
 use crate::core::secret::SecretText;
 use crate::core::{limits, text};
@@ -74,7 +75,11 @@ pub fn invalid(path: &Path, text: &str, diagnostics: &[Diagnostic]) -> Error {
 pub fn load(path: &Path) -> Result<Loaded> {
     let text = read(path)?;
     let dir = path.parent().unwrap_or(Path::new("")).to_owned();
-    let content = |beside: &Path| Some(text::read(dir.join(expand_home(beside))));
+    let files_read = std::cell::RefCell::new(std::collections::BTreeMap::new());
+    let content = |beside: &Path| {
+        let record = |text: &String| _ = files_read.borrow_mut().insert(beside.to_owned(), Digest::of(text.as_bytes()));
+        Some(text::read(dir.join(expand_home(beside))).inspect(record))
+    };
     // A pipe, like /dev/fd/3, has no canonical path.
     let real = |path: &Path| path.canonicalize().ok().or_else(|| path.exists().then(|| path.to_owned()));
     let ssh = OnDisk::default();
@@ -82,6 +87,7 @@ pub fn load(path: &Path) -> Result<Loaded> {
     if let Some(error) = ssh.too_large.into_inner() {
         return Err(error);
     }
+    loaded.inventory.files_read = files_read.take();
     for chart in &mut loaded.inventory.charts {
         for values in &chart.values_files {
             let values = dir.join(expand_home(values));

@@ -1,10 +1,14 @@
 //! Adds to a plan what each upgrade of a release changes.
 
+use std::sync::Arc;
+
+use super::content::Content;
 use super::survey::Hosts;
 use crate::action::Action;
-use crate::bundle::{Bundle, ByRelease, release_changes};
+use crate::bundle::ByRelease;
 use crate::cluster::release::ReleaseName;
 use crate::core::error::{Context as _, Result};
+use crate::host::Answer;
 use crate::inventory::Inventory;
 use crate::plan::{Plan, Step};
 
@@ -14,7 +18,7 @@ fn release_of(step: &Step) -> Option<(String, String)> {
 }
 
 /// Sets the `diff` of the steps that upgrade a release. A failure is a warning of the plan: the steps do not depend on it.
-pub async fn describe_upgrades(inv: &Inventory, bundle: &Bundle, hosts: &Hosts, plan: &mut Plan) {
+pub(super) async fn describe_upgrades(inv: &Inventory, bundle: &Arc<dyn Content>, hosts: &Hosts, plan: &mut Plan) {
     match changes(inv, bundle, hosts, &plan.steps).await {
         Ok(mut all) => {
             for step in &mut plan.steps {
@@ -27,14 +31,7 @@ pub async fn describe_upgrades(inv: &Inventory, bundle: &Bundle, hosts: &Hosts, 
     }
 }
 
-/// The steps without what [`describe_upgrades`] added, which a saved plan has only for its readers.
-#[must_use]
-pub fn undescribed(steps: &[Step]) -> Vec<Step> {
-    let plain = |step: &Step| Step { diff: step.diff.clone().filter(|_| release_of(step).is_none()), ..step.clone() };
-    steps.iter().map(plain).collect()
-}
-
-async fn changes(inv: &Inventory, bundle: &Bundle, hosts: &Hosts, steps: &[Step]) -> Result<ByRelease> {
+async fn changes(inv: &Inventory, bundle: &Arc<dyn Content>, hosts: &Hosts, steps: &[Step]) -> Result<ByRelease> {
     let mut installed = ByRelease::new();
     // A new cluster has no releases.
     if steps.iter().any(|step| matches!(step.action, Action::KubeadmInit(_))) {
@@ -43,16 +40,16 @@ async fn changes(inv: &Inventory, bundle: &Bundle, hosts: &Hosts, steps: &[Step]
     for (step, (namespace, name)) in steps.iter().filter_map(|step| Some((step, release_of(step)?))) {
         let Some(host) = hosts.get(&step.host) else { continue };
         let probe = ReleaseName { namespace: namespace.clone(), name: name.clone() }.probe(true);
-        if let Some(answer) = host.probe(&[probe]).await?.pop()
-            && let Some(objects) = answer.output().ok().and_then(|said| said.strip_prefix("ours\n"))
-        {
+        let answer = host.probe(&[probe]).await?.pop().unwrap_or(Answer::Absent);
+        let said = answer.output().context(|| format!("failed to read release {namespace}/{name}"))?;
+        if let Some(objects) = said.strip_prefix("ours\n") {
             installed.insert((namespace, name), objects.to_owned());
         }
     }
     if installed.is_empty() {
         return Ok(installed);
     }
-    let (inv, bundle) = (inv.clone(), bundle.clone());
-    let compared = tokio::task::spawn_blocking(move || release_changes(&inv, &bundle, &installed));
+    let (inv, bundle) = (inv.clone(), Arc::clone(bundle));
+    let compared = tokio::task::spawn_blocking(move || bundle.release_changes(&inv, &installed));
     compared.await.context(|| "failed to render the charts".into())?
 }

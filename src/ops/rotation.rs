@@ -6,7 +6,6 @@ use crate::action::execute::Context;
 use crate::action::rotation::execute::{nodes_of, read_state};
 use crate::cluster::rotation::{ClusterCa, NodeState, Pair, RotationPhase, Workloads, pair};
 use crate::core::error::{Error, Result};
-use crate::engine::Summary;
 use crate::inventory::{EtcdMode, Inventory};
 use crate::plan;
 use crate::plan::{Plan, rotation_steps};
@@ -81,7 +80,7 @@ impl PlannedRotation {
     /// The result, after the plan was executed. `ctx` probes the nodes once more.
     ///
     /// Errors: the plan failed. Another run continues the rotation.
-    pub async fn done(self, ctx: &Context, executed: Result<Summary>) -> Result<Done> {
+    pub async fn done<T>(self, ctx: &Context, executed: Result<T>) -> Result<Done> {
         executed.map_err(Error::refusal_or_self)?;
         let Wish { cluster_ca, concurrency, .. } = self.wish;
         let seen = read_state(ctx, cluster_ca, concurrency).await?;

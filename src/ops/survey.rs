@@ -17,8 +17,8 @@ use crate::host::Host;
 use crate::inventory::Inventory;
 use crate::plan::upgrade::{check_drains, drain_questions};
 use crate::plan::{
-    Fingerprints, Observations, PLAN_FORMAT, Plan, Step, assemble, desired, drift, lint, network_probes, questions,
-    refuse_other_network, space_findings, sysctl_findings,
+    Observations, Plan, Step, assemble, desired, drift, lint, network_probes, questions, refuse_other_network,
+    space_findings, sysctl_findings,
 };
 
 /// Connected hosts by name.
@@ -54,14 +54,26 @@ pub async fn survey(
     waits: impl FnOnce(&str),
 ) -> Result<Plan> {
     let facts = gather_settled(inv, hosts, probing.concurrency, probing.patience, waits).await?;
-    refuse_weakened(inv, &facts)?;
-    let mut findings = preflight(inv, &facts);
-    findings.extend(glibc_findings(inv, bundle, &facts));
+    let plan = plan_for(inv, bundle, hosts, &facts, probing).await?;
+    refuse_broken(inv, &facts, &plan.steps).map(|()| plan)
+}
+
+/// As [`survey`], with the facts of the hosts.
+pub(super) async fn plan_for(
+    inv: &Inventory,
+    bundle: &BundleManifest,
+    hosts: &Hosts,
+    facts: &Facts,
+    probing: Probing,
+) -> Result<Plan> {
+    refuse_weakened(inv, facts)?;
+    let mut findings = preflight(inv, facts);
+    findings.extend(glibc_findings(inv, bundle, facts));
     refuse(&findings)?;
-    findings.extend(reach(inv, &facts, Between::Joining, hosts, probing.concurrency).await?);
+    findings.extend(reach(inv, facts, Between::Joining, hosts, probing.concurrency).await?);
     refuse(&findings)?;
-    let (mut steps, answers) = planned(inv, bundle, hosts, &facts, probing).await?;
-    findings.extend(space_findings(inv, bundle, &facts, &steps).into_iter().chain(sysctl_findings(inv, &facts)));
+    let (mut steps, answers) = planned(inv, bundle, hosts, facts, probing).await?;
+    findings.extend(space_findings(inv, bundle, facts, &steps).into_iter().chain(sysctl_findings(inv, facts)));
     refuse(&findings)?;
     drains(inv, hosts, &mut steps, probing.concurrency).await?;
     let mut warnings: Vec<String> =
@@ -73,20 +85,10 @@ pub async fn survey(
         let how = how.unwrap_or_default();
         warnings.push(format!("release {left} of provision is not in the inventory any more; it is not changed{how}"));
     }
-    Ok(Plan {
-        format_version: PLAN_FORMAT,
-        cluster: inv.cluster.name.clone(),
-        inputs: Fingerprints {
-            tool: env!("CARGO_PKG_VERSION").into(),
-            inventory: inventory_digest(inv)?,
-            bundle: bundle.digest(),
-            hosts: host_digests(&facts, &steps, &answers)?,
-        },
-        steps,
-        warnings,
-        drift: drift(inv, &facts),
-        change: None,
-    })
+    let hosts = host_digests(facts, &steps, &answers)?;
+    let mut plan = Plan { warnings, drift: drift(inv, facts), ..Plan::of(&inv.cluster.name, steps) };
+    plan.inputs.hosts = hosts;
+    Ok(plan)
 }
 
 /// By host, the digest of its state and of its steps. Only the result of each comparison is part of the digest. The
@@ -105,7 +107,7 @@ fn host_digests(facts: &Facts, steps: &[Step], answers: &Observations) -> Result
 /// The steps that make the hosts match the inventory, and the answers that they are based on. The drains are not
 /// checked yet.
 ///
-/// Errors: as [`survey`]. A plan that breaks a rule of [`lint`] is an internal error.
+/// Errors: as [`survey`].
 pub async fn planned(
     inv: &Inventory,
     bundle: &BundleManifest,
@@ -125,9 +127,14 @@ pub async fn planned(
         refuse_other_network(inv, of_cluster)?;
     }
     let steps = assemble(&wanted, &answers);
-    let broken = lint(inv, facts, &steps);
+    Ok((steps, answers))
+}
+
+/// Refuses steps that break a rule of [`lint`], which is an internal error.
+pub(super) fn refuse_broken(inv: &Inventory, facts: &Facts, steps: &[Step]) -> Result<()> {
+    let broken = lint(inv, facts, steps);
     if broken.is_empty() {
-        return Ok((steps, answers));
+        return Ok(());
     }
     let lines: String = broken.iter().map(|v| format!("\n  {}: {}", v.rule, v.text)).collect();
     Err(Error::failed(format!("internal error: the plan breaks its own rules; nothing was changed:{lines}"))
@@ -144,12 +151,6 @@ pub async fn drains(inv: &Inventory, hosts: &Hosts, steps: &mut [Step], concurre
     }
     let answers = observe(hosts, &asked, concurrency).await?;
     check_drains(inv, steps, &answers)
-}
-
-/// The digest of the parsed inventory with its defaults. A saved plan contains it.
-pub fn inventory_digest(inv: &Inventory) -> Result<Digest> {
-    let text = serde_json::to_vec(inv).context(|| "failed to fingerprint the inventory".into())?;
-    Ok(Digest::of(&text))
 }
 
 /// Returns an error with all findings of the severity `Error`, if there are any.

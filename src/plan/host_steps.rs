@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::approvals::approvals;
 use super::backup_steps::drills;
 use super::desired::{HostSteps, When};
 use super::firewall_steps::firewall;
@@ -90,6 +91,11 @@ pub(super) fn before_join(input: &Input<'_>, node: &Node, steps: &mut HostSteps<
     if let Some(record) = record(input.parts.serial()).filter(|_| node.role.is_control_plane()) {
         prepare("bundle", record, "from now on the cluster refuses older bundles");
     }
+    prepare(
+        "approvals",
+        approvals(&inv.trust),
+        "the cluster requires the approvals of the inventory from every operator",
+    );
     kernel(inv, node, facts, PhaseId::Prepare, steps)?;
     if refuses_swap(inv) {
         steps.add(

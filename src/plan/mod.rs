@@ -1,11 +1,14 @@
 //! Creates plans from the inventory, the bundle and the facts of the hosts. Pure: no I/O and no clock.
 
 mod addon_steps;
+mod approvals;
 mod assemble;
 mod backup_steps;
 mod certificates;
 mod checks;
 mod cluster_steps;
+mod compare;
+mod coverage;
 mod desired;
 #[cfg(test)]
 mod details_tests;
@@ -63,20 +66,22 @@ pub mod upgrade;
 pub use assemble::{Observations, assemble, questions};
 pub use certificates::{HOW_TO_SIGN, key_steps, with_how_to_sign};
 pub use checks::{space_findings, sysctl_findings};
+pub use compare::{other_content, other_hosts, other_inputs};
+pub use coverage::Coverage;
 pub use desired::{Desired, When};
 pub use drift::drift;
 pub use encryption::encryption_steps;
 pub use leave::refusals::{api_unreachable, beyond, may_replace, without};
 pub use leave::{Order, Stage, has_joined, order, removal};
 pub use lint::{Violation, lint};
-pub use model::{Change, Fingerprints, PLAN_FORMAT, Plan, Step, StepId};
+pub use model::{Change, Fingerprints, PLAN_FORMAT, Plan, PlannedHost, Step, StepId, Subject};
 pub use network_steps::{ROUTES_UNIT, effects_of_members};
 pub use page::html;
 pub use planner::{HOSTS_MARKER, desired};
 pub use pod_cidr::allot;
 pub use pod_network::{PodNetwork, network_probes, refuse_other_network};
 pub use release_removal::release_removal_plan;
-pub use render::{render, render_drift};
+pub use render::render;
 pub use renewal::{Placement, Planes, Renewal, placement_steps, renewal_steps};
 pub use reset::reset_plan;
 pub use restore::{Restore, after_clearing, led_by, of_host, restore_steps, without_control_planes};

@@ -1,6 +1,6 @@
 //! The format of a plan: a versioned, serialisable list of steps.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use chrono::{DateTime, SecondsFormat, Utc};
 use serde::{Deserialize, Serialize};
@@ -19,10 +19,16 @@ pub struct Plan {
     pub format_version: u32,
     /// The cluster's name.
     pub cluster: String,
-    /// Digests of the inputs of the plan. `apply --plan` refuses the plan when any of them changed.
+    /// The command and the hosts that the plan is for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subject: Option<Subject>,
+    /// Digests of the inputs of the plan. A saved plan is refused when any of them changed.
     pub inputs: Fingerprints,
     /// The steps. Each step comes after all steps of its `needs`.
     pub steps: Vec<Step>,
+    /// The steps that may follow. They depend on what `steps` change, so they are planned again then.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub later: Vec<Step>,
     /// Warnings for the reader that belong to no step.
     pub warnings: Vec<String>,
     /// Differences to the inventory that no step changes. They are reported, and never count as pending changes.
@@ -31,6 +37,44 @@ pub struct Plan {
     /// The change request that the plan belongs to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub change: Option<Change>,
+}
+
+/// The command and the hosts that a plan is for.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Subject {
+    /// The command, like `node remove`.
+    pub command: String,
+    /// The arguments that decide what the command does.
+    pub arguments: Vec<String>,
+    /// The digest of the cluster's CA. `None` before the cluster is installed.
+    pub ca: Option<Digest>,
+    /// The hosts of the inventory, by name.
+    pub hosts: BTreeMap<String, PlannedHost>,
+    /// In a saved plan, the digest of the program that saved it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub build: Option<Digest>,
+    /// In a saved plan, when it was saved. This distinguishes it from a used plan with the same steps.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub saved: Option<DateTime<Utc>>,
+}
+
+impl Subject {
+    /// The command as a user types it, without the options that name files.
+    #[must_use]
+    pub fn command_line(&self) -> String {
+        self.arguments.iter().fold(format!("provision {}", self.command), |line, word| format!("{line} {word}"))
+    }
+}
+
+/// A host of a plan.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct PlannedHost {
+    /// The address in the inventory.
+    pub address: std::net::IpAddr,
+    /// The digest of its `/etc/machine-id`. `None` when the command did not connect to the host.
+    pub machine: Option<Digest>,
 }
 
 /// A change request. The signatures of the approvers cover it.
@@ -43,26 +87,13 @@ pub struct Change {
     /// The plan must not be applied before this time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub not_before: Option<DateTime<Utc>>,
-    /// `apply` must not start after this time.
+    /// The change must not begin after this time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub not_after: Option<DateTime<Utc>>,
 }
 
-impl Change {
-    /// The change request as lines with a name and a value.
-    #[must_use]
-    pub fn lines(&self) -> Vec<(&'static str, String)> {
-        let time = |at: &DateTime<Utc>| at.to_rfc3339_opts(SecondsFormat::Secs, true);
-        let mut lines = Vec::new();
-        lines.extend(self.ticket.clone().map(|ticket| ("Ticket", ticket)));
-        lines.extend(self.not_before.as_ref().map(|at| ("Not before", time(at))));
-        lines.extend(self.not_after.as_ref().map(|at| ("Not after", time(at))));
-        lines
-    }
-}
-
 impl Plan {
-    /// A plan of these steps without inputs: its digests are those of empty text, so it cannot become stale.
+    /// A plan of these steps. [`crate::ops::run`] adds its subject and its inputs.
     #[must_use]
     pub fn of(cluster: &str, steps: Vec<Step>) -> Self {
         let inputs = Fingerprints {
@@ -74,12 +105,56 @@ impl Plan {
         Self {
             format_version: PLAN_FORMAT,
             cluster: cluster.to_owned(),
+            subject: None,
             inputs,
             steps,
+            later: Vec::new(),
             warnings: Vec::new(),
             drift: Vec::new(),
             change: None,
         }
+    }
+
+    /// The plan with only these steps. A step that needed another one gets the needs of that one.
+    #[must_use]
+    pub fn only(&self, wanted: impl Fn(&Step) -> bool) -> Self {
+        let mut omitted: HashMap<&str, BTreeSet<StepId>> = HashMap::new();
+        let mut steps = Vec::new();
+        for step in &self.steps {
+            let instead = |id: &StepId| omitted.get(id.as_str()).cloned().unwrap_or_else(|| [id.clone()].into());
+            let needs: BTreeSet<StepId> = step.needs.iter().flat_map(instead).collect();
+            if wanted(step) {
+                steps.push(Step { needs: needs.into_iter().collect(), ..step.clone() });
+            } else {
+                omitted.insert(&step.id, needs);
+            }
+        }
+        Self { steps, ..self.clone() }
+    }
+
+    /// What the plan is for and when it may run, as lines with a name and a value.
+    #[must_use]
+    pub fn heading(&self) -> Vec<(&'static str, String)> {
+        let time = |at: &DateTime<Utc>| at.to_rfc3339_opts(SecondsFormat::Secs, true);
+        let mut lines = Vec::new();
+        if let Some(subject) = &self.subject {
+            let ca = subject.ca.as_ref().map_or("no CA yet".to_owned(), |ca| format!("CA {}", ca.short()));
+            lines.extend([("Cluster", format!("{} ({ca})", self.cluster)), ("Command", subject.command_line())]);
+            lines.extend(subject.build.as_ref().map(|build| ("Build of provision", build.short().to_owned())));
+        }
+        if let Some(change) = &self.change {
+            lines.extend(change.ticket.clone().map(|ticket| ("Ticket", ticket)));
+            lines.extend(change.not_before.as_ref().map(|at| ("Not before", time(at))));
+            lines.extend(change.not_after.as_ref().map(|at| ("Not after", time(at))));
+        }
+        lines
+    }
+
+    /// The name of a host, with its address when the plan has it.
+    #[must_use]
+    pub fn host_label(&self, name: &str) -> String {
+        let host = self.subject.as_ref().and_then(|subject| subject.hosts.get(name));
+        host.map_or_else(|| name.to_owned(), |host| format!("{name} ({})", host.address))
     }
 }
 
@@ -89,7 +164,7 @@ impl Plan {
 pub struct Fingerprints {
     /// The version of `provision`.
     pub tool: String,
-    /// The digest of the parsed inventory with its defaults.
+    /// The digest of the inventory with its files: [`crate::inventory::Inventory::digest`].
     pub inventory: Digest,
     /// The digest of `bundle.json`.
     pub bundle: Digest,

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::model::{Change, Plan};
+use super::model::Plan;
 use crate::action::Disruption;
 use crate::core::Digest;
 use crate::core::error::Result;
@@ -12,22 +12,26 @@ use crate::core::page;
 ///
 /// Errors: none that depend on the plan, because the template is a constant.
 pub fn html(plan: &Plan, digest: &Digest, approvals: &[String]) -> Result<String> {
-    let mut hosts: Vec<(&str, Vec<serde_json::Value>)> = Vec::new();
-    for step in &plan.steps {
+    let mut hosts: Vec<(String, Vec<serde_json::Value>)> = Vec::new();
+    let steps = || plan.steps.iter().chain(&plan.later);
+    for (at, step) in steps().enumerate() {
+        let when = if at < plan.steps.len() { "" } else { ", afterwards, as far as it still needs it" };
+        let heading = plan.host_label(&step.host) + when;
         let row = json!({
             "phase": step.phase.as_str(), "title": step.title(), "reason": step.reason, "diff": step.diff,
             "changes": step.action.is_change(), "disruption": step.disruption.words(),
             "strong": step.disruption >= Disruption::RestartsService,
         });
-        match hosts.iter_mut().find(|(host, _)| *host == step.host) {
+        match hosts.iter_mut().find(|(host, _)| *host == heading) {
             Some((_, rows)) => rows.push(row),
-            None => hosts.push((&step.host, vec![row])),
+            None => hosts.push((heading, vec![row])),
         }
     }
-    let changes = plan.steps.iter().filter(|s| s.action.is_change()).count();
-    let most = plan.steps.iter().map(|s| s.disruption).max().unwrap_or(Disruption::None);
-    let mut facts: Vec<(&str, String)> = plan.change.iter().flat_map(Change::lines).collect();
-    facts.push(("Changes", format!("{changes} on {} hosts", hosts.len())));
+    let changes = steps().filter(|s| s.action.is_change()).count();
+    let most = steps().map(|s| s.disruption).max().unwrap_or(Disruption::None);
+    let mut facts = plan.heading();
+    let names: std::collections::BTreeSet<&String> = steps().map(|s| &s.host).collect();
+    facts.push(("Changes", format!("{changes} on {} hosts", names.len())));
     facts.push(("Strongest effect", most.words().to_owned()));
     facts.push(("provision", plan.inputs.tool.clone()));
     let context = json!({
@@ -45,7 +49,7 @@ mod tests {
     use super::*;
     use crate::action::{Action, WriteFile};
     use crate::core::PhaseId;
-    use crate::plan::Step;
+    use crate::plan::{Change, Step};
 
     #[test]
     fn html_plan_shows_every_step_and_escapes_text_from_hosts() {

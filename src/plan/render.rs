@@ -1,9 +1,9 @@
 //! Plans as text. Pure.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use super::model::{Change, Plan, Step};
+use super::model::{Plan, Step};
 use crate::action::{self, Action, Disruption};
 use crate::core::Drift;
 
@@ -12,26 +12,47 @@ use crate::core::Drift;
 #[must_use]
 pub fn render(plan: &Plan, all: bool) -> String {
     let mut out = String::new();
-    for (name, value) in plan.change.iter().flat_map(Change::lines) {
+    let is_empty = plan.steps.is_empty() && plan.later.is_empty();
+    let is_saved = plan.subject.as_ref().is_some_and(|subject| subject.saved.is_some());
+    for (name, value) in plan.heading().into_iter().filter(|_| !is_empty || is_saved) {
         let _ = writeln!(out, "{name}: {value}");
     }
     for warning in &plan.warnings {
         let _ = writeln!(out, "Warning: {warning}");
     }
     out += &render_drift(&plan.drift);
-    if plan.steps.is_empty() {
+    if is_empty {
         let _ = match plan.drift.len() {
             0 => writeln!(out, "No changes. Cluster {} matches the inventory.", plan.cluster),
             n => writeln!(out, "\nNo changes. `provision apply` leaves the {n} above as they are."),
         };
         return out;
     }
+    by_host(&mut out, plan, &plan.steps, all);
+    if !plan.later.is_empty() {
+        let _ = writeln!(out, "\nThen, as far as the hosts still need it:");
+        by_host(&mut out, plan, &plan.later, all);
+    }
+    let steps = || plan.steps.iter().chain(&plan.later);
+    let changes = steps().filter(|s| s.action.is_change()).count();
+    let most = steps().map(|s| s.disruption).max().unwrap_or(Disruption::None);
+    let _ = writeln!(
+        out,
+        "\nPlan: {changes} changes and {} checks on {} hosts{}",
+        steps().count() - changes,
+        steps().map(|s| &s.host).collect::<BTreeSet<_>>().len(),
+        disturbs(most)
+    );
+    out
+}
+
+fn by_host(out: &mut String, plan: &Plan, steps: &[Step], all: bool) {
     let mut hosts: BTreeMap<&str, Vec<&Step>> = BTreeMap::new();
-    for step in &plan.steps {
+    for step in steps {
         hosts.entry(&step.host).or_default().push(step);
     }
     for (host, steps) in &hosts {
-        let _ = writeln!(out, "{host}");
+        let _ = writeln!(out, "{}", plan.host_label(host));
         let mut bulk: BTreeMap<&str, (usize, u64)> = BTreeMap::new();
         for step in steps {
             let size = match &step.action {
@@ -44,7 +65,7 @@ pub fn render(plan: &Plan, all: bool) -> String {
                 *entry = (entry.0 + 1, entry.1 + size);
                 continue;
             }
-            flush(&mut out, &mut bulk);
+            flush(out, &mut bulk);
             let mark = if step.action.is_change() { '~' } else { '?' };
             let _ = writeln!(out, "  {mark} {:<19} {}{}", step.phase.as_str(), step.title(), disturbs(step.disruption));
             let _ = writeln!(out, "      {}", step.reason);
@@ -52,23 +73,12 @@ pub fn render(plan: &Plan, all: bool) -> String {
                 let _ = writeln!(out, "      {line}");
             }
         }
-        flush(&mut out, &mut bulk);
+        flush(out, &mut bulk);
     }
-    let changes = plan.steps.iter().filter(|s| s.action.is_change()).count();
-    let most = plan.steps.iter().map(|s| s.disruption).max().unwrap_or(Disruption::None);
-    let _ = writeln!(
-        out,
-        "\nPlan: {changes} changes and {} checks on {} hosts{}",
-        plan.steps.len() - changes,
-        hosts.len(),
-        disturbs(most)
-    );
-    out
 }
 
 /// The drift as text, with the expected and the current state and a hint for each. Empty when there is none.
-#[must_use]
-pub fn render_drift(all: &[Drift]) -> String {
+fn render_drift(all: &[Drift]) -> String {
     let mut out = String::new();
     if !all.is_empty() {
         let _ = writeln!(out, "Differs from the inventory, and `provision apply` does not change it:");

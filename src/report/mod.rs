@@ -8,7 +8,6 @@ mod json;
 mod lines;
 mod page;
 mod plain;
-mod tee;
 
 use std::io::stderr;
 use std::sync::Arc;
@@ -21,7 +20,6 @@ pub use journal::render as render_journal;
 pub use json::Json;
 pub use page::html as journal_page;
 pub use plain::Plain;
-pub use tee::Tee;
 
 /// The format of the output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]

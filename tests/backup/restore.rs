@@ -209,7 +209,7 @@ async fn backup_is_restored_on_hosts_that_were_not_in_the_cluster() {
     let facts = gather(&inv, &hosts, 5).await.unwrap();
     let chosen = &inv.control_planes()[1];
     let manifest = kept.backup.manifest.clone();
-    let wish = Restoration { chosen, backup: &manifest, aside: ASIDE };
+    let wish = Restoration { chosen, backup: &manifest, aside: ASIDE, concurrency: 5 };
     let plan = etcd::restoration(&inv, &bundle, &hosts, &facts, wish).await.unwrap();
     // The nodes in the snapshot.
     for name in ["cp1", "cp2", "cp3", "w1"] {
@@ -256,7 +256,7 @@ async fn restore_first(fake: &FakeCluster, inv: &Inventory, bundle: &BundleManif
     let mut snapshot = tempfile::tempfile().unwrap();
     let source = RestoreSource { backup: read(kept, &[], &mut snapshot)?, snapshot };
     let manifest = source.backup.manifest.clone();
-    let wish = Restoration { chosen: &inv.control_planes()[0], backup: &manifest, aside: ASIDE };
+    let wish = Restoration { chosen: &inv.control_planes()[0], backup: &manifest, aside: ASIDE, concurrency: 5 };
     let plan = etcd::restoration(inv, bundle, &hosts, &facts, wish).await?;
     let blob = Box::new(|_: &_| Ok(provision::core::Blob { pieces: Vec::new() }));
     let mut ctx = Context::new(hosts, blob, Arc::new(inv.clone()), Arc::new(NullSink));

@@ -23,27 +23,27 @@ const FILE: &str = "encryption.yaml";
 const PLANES: [&str; 3] = ["cp1", "cp2", "cp3"];
 
 /// The inventory in this directory, with the current content of its file with the key.
-fn inventory(dir: &Path) -> Inventory {
+pub fn inventory(dir: &Path) -> Inventory {
     let mut inv = read(&format!("{INVENTORY}[security]\nencryption = \"{FILE}\"\n[upgrade]\ngate_timeout_s = 1\n"));
     inv.dir = dir.to_owned();
     inv.with_encryption(&std::fs::read_to_string(dir.join(FILE)).unwrap().into())
 }
 
 /// A directory with a new key.
-fn directory() -> tempfile::TempDir {
+pub fn directory() -> tempfile::TempDir {
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join(FILE), encryption_configuration().unwrap().expose()).unwrap();
     dir
 }
 
 /// A directory with the same key as another one.
-fn same(dir: &Path) -> tempfile::TempDir {
+pub fn same(dir: &Path) -> tempfile::TempDir {
     let other = tempfile::tempdir().unwrap();
     std::fs::copy(dir.join(FILE), other.path().join(FILE)).unwrap();
     other
 }
 
-async fn running(dir: &Path) -> FakeCluster {
+pub async fn running(dir: &Path) -> FakeCluster {
     let inv = inventory(dir);
     let fake = undisturbed(&inv, &bundle(&inv)).await;
     {

@@ -3,7 +3,7 @@
 use provision::inventory::Inventory;
 use provision::plan::without;
 
-use crate::support::leaving::Command;
+use crate::support::operator::leave;
 use crate::support::world::{INVENTORY, apply_once, assert_sound, bundle, need, plan_ids, read};
 use provision::fake::FakeCluster;
 
@@ -31,7 +31,7 @@ async fn hosts_with_domain_names_can_join_be_removed_and_be_replaced() {
 
     let gone = |name: &str| vec![format!("{name}.dc-1.example.internal")];
     let names = gone("w2");
-    Command { fake: &fake, inv: &inv, bundle: &bundle, names: names.clone(), joins: None }.run().await.unwrap();
+    leave(&fake, &inv, &bundle, &[&names[0]], None).await.unwrap();
     assert!(!fake.world().nodes.contains_key(&names[0]));
     let rest = without(&inv, &names).unwrap();
     assert_eq!(plan_ids(&fake, &rest, &bundle).await.unwrap(), Vec::<String>::new());
@@ -41,7 +41,7 @@ async fn hosts_with_domain_names_can_join_be_removed_and_be_replaced() {
     let names = gone("cp1");
     fake.world().needed_images.remove(&names[0]);
     let joins = Some("cp4.dc-1.example.internal");
-    Command { fake: &fake, inv: &both, bundle: &bundle, names: names.clone(), joins }.run().await.unwrap();
+    leave(&fake, &both, &bundle, &[&names[0]], joins).await.unwrap();
     let world = fake.world();
     let members: Vec<&str> = world.etcd.keys().map(String::as_str).collect();
     assert!(members.contains(&"cp4.dc-1.example.internal") && !members.contains(&names[0].as_str()), "{members:?}");

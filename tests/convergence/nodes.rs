@@ -6,7 +6,7 @@ use provision::fake::{Cause, FakeCluster, Fault, FaultRow, Machine, Watch, World
 use provision::inventory::Inventory;
 use provision::plan::without;
 
-use crate::support::leaving::Command;
+use crate::support::operator::leave;
 use crate::support::world::{
     INVENTORY, ONE_BY_ONE, apply_once, assert_sound, bundle, converge, copy, in_words, need, plan_ids, read, sampled,
     snapshot,
@@ -15,7 +15,7 @@ use crate::support::world::{
 const SPARE: &str = "[[hosts]]\nname = \"cp4\"\nrole = \"control-plane\"\naddress = \"192.168.10.14\"\n";
 
 /// The inventory with the spare host in the place of `old`, in addition to all others (`""`), or without it (`-`).
-fn inventory(old: &str) -> Inventory {
+pub fn inventory(old: &str) -> Inventory {
     let mut inv = read(&format!("{INVENTORY}{SPARE}"));
     inv.hosts.retain(|h| h.name != old && (old != "-" || h.name != "cp4"));
     inv
@@ -27,7 +27,7 @@ fn names(names: &[&str]) -> Vec<String> {
 
 /// A complete cluster of 3 control planes and 2 workers with a pod on every worker, and a spare host without
 /// Kubernetes.
-async fn whole() -> (FakeCluster, BundleManifest) {
+pub async fn whole() -> (FakeCluster, BundleManifest) {
     let inv = inventory("-");
     let bundle = bundle(&inv);
     let fake = FakeCluster::new(&inventory("").nodes(), &inv.cluster.version);
@@ -47,13 +47,13 @@ fn count(fake: &FakeCluster) -> (usize, usize) {
 }
 
 async fn remove(fake: &FakeCluster, bundle: &BundleManifest, gone: &[&str]) -> Result<()> {
-    Command { fake, inv: &inventory("-"), bundle, names: names(gone), joins: None }.run().await
+    leave(fake, &inventory("-"), bundle, gone, None).await
 }
 
 async fn replace(fake: &FakeCluster, inv: &Inventory, bundle: &BundleManifest, old: &str) -> Result<()> {
     // A host that leaves the cluster does not need its images.
     fake.world().needed_images.remove(old);
-    Command { fake, inv, bundle, names: names(&[old]), joins: Some("cp4") }.run().await
+    leave(fake, inv, bundle, &[old], Some("cp4")).await
 }
 
 /// Checks that the node is removed everywhere, and that the others match an inventory without it. A host that the
@@ -129,7 +129,7 @@ async fn assert_completed_after_any_fault(
     let command = async |fake: &FakeCluster| {
         let joins = joins.then_some("cp4");
         fake.world().needed_images.remove(old);
-        Command { fake, inv, bundle, names: names(&[old]), joins }.run().await
+        leave(fake, inv, bundle, &[old], joins).await
     };
     let reference = copy(from);
     command(&reference).await.unwrap_or_else(|e| panic!("{what}: {}", e.report()));
@@ -298,8 +298,7 @@ async fn control_plane_missing_in_the_inventory_stays_a_member_and_can_be_remove
     converge(&fake, &rest, &bundle, 1).await.unwrap();
     assert_eq!(count(&fake), (3, 5));
     // The cluster still has its name, so it can be removed.
-    let command = Command { fake: &fake, inv: &rest, bundle: &bundle, names: names(&["cp2"]), joins: None };
-    command.run().await.unwrap_or_else(|e| panic!("{}", e.report()));
+    leave(&fake, &rest, &bundle, &["cp2"], None).await.unwrap_or_else(|e| panic!("{}", e.report()));
     assert_eq!(count(&fake), (2, 4));
     assert_sound(&fake, "unknown");
 }
@@ -358,10 +357,7 @@ async fn changed_role_is_refused_until_the_node_is_removed() {
         let error = apply_once(&fake, &changed, &bundle).await.unwrap_err();
         assert!(error.kind() == Kind::Refused && error.to_string().contains(name), "{error}");
         let fake = copy(&fake);
-        Command { fake: &fake, inv: &changed, bundle: &bundle, names: names(&[name]), joins: None }
-            .run()
-            .await
-            .unwrap_or_else(|e| panic!("{name}: {}", e.report()));
+        leave(&fake, &changed, &bundle, &[name], None).await.unwrap_or_else(|e| panic!("{name}: {}", e.report()));
         fake.world().control_planes = 4;
         need(&fake, &changed, &bundle);
         converge(&fake, &changed, &bundle, 1).await.unwrap_or_else(|e| panic!("{name}: {e}"));

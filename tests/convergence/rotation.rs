@@ -57,7 +57,7 @@ pub fn leaf(name: &str, group: &str) -> String {
 }
 
 /// The inventory with two control planes and a worker.
-fn inventory() -> Inventory {
+pub fn inventory() -> Inventory {
     let block = |name: &str| {
         let at = INVENTORY.find(&format!("[[hosts]]\nname = \"{name}\"")).unwrap();
         let end = INVENTORY[at + 1..].find("[[hosts]]").map_or(INVENTORY.len(), |e| at + 1 + e);

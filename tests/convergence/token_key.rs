@@ -40,7 +40,7 @@ fn refused_tokens(world: &World) -> Vec<String> {
     refused.then(|| "an API server refuses tokens that are in use".to_owned()).into_iter().collect()
 }
 
-async fn running(inv: &Inventory) -> FakeCluster {
+pub async fn running(inv: &Inventory) -> FakeCluster {
     let fake = undisturbed(inv, &bundle(inv)).await;
     let mut world = fake.world();
     for name in PLANES {

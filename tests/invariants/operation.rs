@@ -10,7 +10,7 @@ use provision::ops::renewal::renewal;
 
 use super::play::{Play, RUNS};
 use super::scenario::{Change, Round};
-use crate::support::leaving::Command;
+use crate::support::operator::leave;
 use crate::support::world::{bundle, connect, run};
 
 impl Play {
@@ -131,6 +131,6 @@ impl Play {
         }
         self.fake.world().needed_images.remove(old);
         let bundle = bundle(&inv);
-        Command { fake: &self.fake, inv: &inv, bundle: &bundle, names: vec![old.to_owned()], joins: new }.run().await
+        leave(&self.fake, &inv, &bundle, &[old], new).await
     }
 }

@@ -17,7 +17,7 @@ use provision::core::{Blob, Digest, NullSink, PhaseId};
 use provision::engine::{Cancel, HostRunner, Options, RetryPolicy};
 use provision::host::{Answer, Command, ExitState, FileSpec, Host, Output, Probe, script};
 use provision::inventory::{Arch, Inventory, PackageKind};
-use provision::plan::{Fingerprints, PLAN_FORMAT, Plan, assemble, desired, questions};
+use provision::plan::{Plan, assemble, desired, questions};
 
 use super::repository::tool;
 
@@ -79,19 +79,7 @@ impl Root {
         });
         let steps = assemble(&wanted, &observe(&hosts, &questions(&wanted), 1).await?);
         let ids: Vec<String> = steps.iter().map(|s| s.id.clone()).collect();
-        let nothing = Digest::of(b"");
-        let inputs =
-            Fingerprints { tool: "t".into(), inventory: nothing.clone(), bundle: nothing, hosts: BTreeMap::new() };
-        let cluster = inv.cluster.name.clone();
-        let plan = Plan {
-            format_version: PLAN_FORMAT,
-            cluster,
-            inputs,
-            steps,
-            warnings: Vec::new(),
-            drift: Vec::new(),
-            change: None,
-        };
+        let plan = Plan::of(&inv.cluster.name, steps);
         let bundle = bundle.clone();
         let blob = Box::new(move |digest: &_| bundle.blob(digest));
         let context = Context::new(hosts, blob, Arc::new(inv.clone()), Arc::new(NullSink));

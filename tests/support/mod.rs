@@ -1,10 +1,10 @@
 //! Servers, clusters and helpers that the tests of several topics use.
 
 pub mod encodings;
-pub mod leaving;
 pub mod manual;
 pub mod memory;
 pub mod npm;
+pub mod operator;
 pub mod recorded;
 pub mod running_cluster;
 pub mod server;

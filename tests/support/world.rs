@@ -11,6 +11,7 @@ use provision::action::execute::Context;
 use provision::bundle::{Addon, Artifact, ArtifactKind, BUNDLE_FORMAT, BlobRef, BundleManifest, Member, Verified};
 use provision::cluster::facts::Patience;
 use provision::core::error::Result;
+use provision::core::node_paths::LEASE_DIR;
 use provision::core::{Blob, Digest, Event, Outcome, Sink};
 use provision::engine::{Cancel, Options, RetryPolicy, Summary};
 use provision::fake::{FakeCluster, FakeConnector, Fault, FaultRow, NodeRecord};
@@ -201,10 +202,6 @@ pub async fn plan(inv: &Inventory, bundle: &BundleManifest, hosts: &Hosts) -> Re
     Ok(plan.steps)
 }
 
-pub async fn drains(inv: &Inventory, hosts: &Hosts, steps: &mut [Step]) -> Result<()> {
-    ops::drains(inv, hosts, steps, 5).await
-}
-
 pub async fn apply_once(fake: &FakeCluster, inv: &Inventory, bundle: &BundleManifest) -> Result<usize> {
     let hosts = connect(fake, inv).await?;
     let steps = plan(inv, bundle, &hosts).await?;
@@ -287,7 +284,7 @@ impl Snapshot {
 }
 
 /// The state that must be the same whichever way it was reached. `/run` is in memory, so credentials that are left
-/// there are not part of the state.
+/// there are not part of the state. Neither are the records beside the lease.
 pub fn snapshot(fake: &FakeCluster) -> Snapshot {
     let world = fake.world();
     let mut shot = Snapshot {
@@ -305,7 +302,7 @@ pub fn snapshot(fake: &FakeCluster) -> Snapshot {
     for (name, m) in &world.machines {
         shot.images.insert(name.clone(), m.images.clone());
         shot.packages.insert(name.clone(), m.packages.clone());
-        for (path, f) in m.files.iter().filter(|(p, _)| !p.starts_with("/run/")) {
+        for (path, f) in m.files.iter().filter(|(p, _)| !p.starts_with("/run/") && !p.starts_with(LEASE_DIR)) {
             shot.files.insert((name.clone(), path.clone()), (f.digest.clone(), f.mode));
         }
         for (unit, u) in &m.units {

@@ -1,16 +1,24 @@
-//! Snapshots of etcd, drills with them, and the plan of a restore.
+//! Backups of etcd, drills with them, and their restore.
 
+mod backup;
+mod backup_file;
 mod drill;
 mod newest;
+mod proof;
 mod quorum;
+mod restoration;
 mod restore;
 mod signer;
 mod snapshot;
 
+pub use backup::{Written, back_up};
+pub use backup_file::Opening;
 pub use drill::{archive_drill_plan, drill, drill_with, record_drill};
 pub use newest::fetch_newest;
+pub use proof::{Proved, drill_backup};
 pub(super) use quorum::may_vote;
 pub use quorum::probe_quorum;
-pub use restore::{Restoration, restoration};
-pub use signer::signing_key;
+pub use restoration::{Restoration, restoration};
+pub use restore::{Restore, Restored};
+pub use signer::{signers, signing_key};
 pub use snapshot::{healthy_member, remove_snapshot, snapshot, snapshot_and_keep, snapshot_plan};

@@ -11,7 +11,6 @@ use crate::action::execute::Context;
 use crate::cluster::facts::Facts;
 use crate::cluster::state::{Kubelet, Serving, serving_probe};
 use crate::core::error::{Error, Result};
-use crate::engine::Summary;
 use crate::inventory::Node;
 use crate::ops::health::all_are_healthy;
 use crate::plan::{self, Plan, renewal_steps};
@@ -91,7 +90,7 @@ impl PlannedRenewal {
     /// The result, after the plan was executed.
     ///
     /// Errors: the plan failed, or something was not renewed and is not part of the plan.
-    pub fn done(self, executed: Result<Summary>) -> Result<Renewed> {
+    pub fn done<T>(self, executed: Result<T>) -> Result<Renewed> {
         if let Err(error) = executed {
             let other = error.host().filter(|host| !self.done.revived.iter().any(|r| r == host)).map(str::to_owned);
             return Err(match other {

@@ -1,0 +1,97 @@
+//! `provision bundle keygen` and `provision bundle sign`
+
+use std::path::Path;
+
+use chrono::{NaiveDate, Utc};
+use secrecy::{ExposeSecret as _, SecretString};
+
+use crate::bundle;
+use crate::bundle::{Bundle, SigningKey};
+use crate::cli::shared::{Global, PasswordArg, sink};
+use crate::core::error::{Context as _, Error, Kind, Result};
+
+pub(super) async fn keygen(name: &Path, password: &PasswordArg) -> Result<()> {
+    let secret = match given(password)? {
+        Some(secret) => secret,
+        None => {
+            let secret = prompt("Password for the new key: ")?;
+            if prompt("Repeat the password: ")?.expose_secret() != secret.expose_secret() {
+                return Err(Error::refused("the two passwords differ; no key was created"));
+            }
+            secret
+        }
+    };
+    let name = name.to_owned();
+    let (public, secret_path, public_path) = blocking(move || bundle::keygen(&name, &secret)).await?;
+    println!(
+        "{}: the secret key {}: anyone with this file and its password can sign as you",
+        secret_path.display(),
+        public.id()
+    );
+    println!("{}: the public key, for [[trust.signers]] or [[backup.signers]] of inventories:", public_path.display());
+    println!("key = \"{public}\"");
+    Ok(())
+}
+
+pub(super) async fn sign(
+    dir: &Path,
+    key: &Path,
+    password: &PasswordArg,
+    expires: Option<NaiveDate>,
+    global: &Global,
+) -> Result<()> {
+    if let Some(over) = expires.filter(|date| *date < Utc::now().date_naive()) {
+        return Err(Error::new(Kind::Usage, format!("the signature would be expired: {over} is in the past")));
+    }
+    let opened = Bundle::open(dir)?;
+    // The password comes first, so that the user does not wait for the verification before a typing error is reported.
+    let key = open_key(key, password).await?;
+    // A damaged bundle must not be signed.
+    opened.verify(sink(global).as_ref()).await?;
+    let written = key.sign(&opened, dir, expires)?;
+    let until = expires.map_or(String::new(), |date| format!(", until {date}"));
+    println!("{}: signed by {}{until}: {}", dir.display(), key.public().id(), written.display());
+    Ok(())
+}
+
+/// Opens a secret key. Prompts for its password if the key has one and no option gives it.
+pub(in crate::cli) async fn open_key(path: &Path, password: &PasswordArg) -> Result<SigningKey> {
+    let secret = match (given(password)?, SigningKey::needs_password(path)?) {
+        (Some(secret), _) => secret,
+        (None, true) => prompt(&format!("Password of {}: ", path.display()))?,
+        (None, false) => SecretString::default(),
+    };
+    let path = path.to_owned();
+    blocking(move || SigningKey::open(&path, &secret)).await
+}
+
+/// The derivation of a key from its password needs much time and memory by design, so it must not block the async
+/// runtime.
+async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
+    tokio::task::spawn_blocking(work).await.context(|| "failed to use the key".into())?
+}
+
+fn given(from: &PasswordArg) -> Result<Option<SecretString>> {
+    match (&from.password_env, &from.password_file) {
+        (Some(name), _) => {
+            // The value of the option may be the password itself by mistake, so the error does not repeat it.
+            let value = std::env::var(name).map_err(|_| {
+                Error::failed("the environment variable that --password-env names is not set")
+                    .hint("pass the name of the variable, like KEY_PASSWORD, and not the password")
+            })?;
+            Ok(Some(value.into()))
+        }
+        (None, Some(path)) => {
+            let text = crate::core::text::read(path)
+                .context(|| format!("failed to read the password in {}", path.display()))?;
+            Ok(Some(text.trim_end_matches(['\r', '\n']).into()))
+        }
+        (None, None) => Ok(None),
+    }
+}
+
+fn prompt(question: &str) -> Result<SecretString> {
+    rpassword::prompt_password(question).map(SecretString::from).map_err(|e| {
+        Error::failed("failed to read the password").source(e).hint("pass it with --password-env or --password-file")
+    })
+}

@@ -1,0 +1,169 @@
+//! `provision bundle verify`, and the check of signatures for `plan` and `apply`
+
+use std::path::{Path, PathBuf};
+
+use serde_json::json;
+
+use super::trust::insist;
+use super::trust::line;
+use super::trust::printable;
+use super::trust::refused;
+use super::trust::signatures_of;
+use crate::bundle::{
+    Bundle, BundleManifest, Outside, Policy, UpstreamChecks, Verdict, Verified, check_upstream, decide, egress,
+};
+use crate::cli::shared::{Global, closed, load, sink};
+use crate::core::error::{Error, Result};
+use crate::inventory::{Inventory, PublicKey};
+use crate::report::Format;
+
+/// The requirements for a bundle in addition to valid digests.
+pub(super) struct Requirements<'a> {
+    /// The bundle must contain everything that this inventory specifies, with the signatures that it requires.
+    pub inventory: Option<&'a Path>,
+    /// Every artifact must have been verified against upstream.
+    pub strict: bool,
+    /// Charts and manifests must not name addresses outside the site.
+    pub egress: bool,
+    /// Public keys, or paths of their files. Each of them must have signed the bundle.
+    pub keys: &'a [String],
+}
+
+pub(super) async fn verify(dir: &Path, asked: &Requirements<'_>, global: &Global) -> Result<()> {
+    let bundle = Bundle::open(dir)?;
+    let inv = asked.inventory.map(load).transpose()?;
+    let policy = match &inv {
+        Some(inv) => Policy::of(&inv.trust)?,
+        // Without a key, the only possible check is whether the files are signatures at all.
+        None if asked.keys.is_empty() => Policy::new(Vec::new(), 1, true),
+        None => {
+            let keys = asked.keys.iter().map(|k| Ok((k.clone(), read_key(k)?))).collect::<Result<Vec<_>>>()?;
+            let each = keys.len();
+            Policy::new(keys, each, false)
+        }
+    };
+    let seen = signatures_of(&bundle, &policy)?;
+    let verdict = decide(&seen, &policy);
+    if global.format == Format::Text {
+        for signature in &seen {
+            let comment = signature.comment.as_deref().map_or(String::new(), |c| format!(" ({})", printable(c)));
+            println!("signature {}{comment}", line(signature));
+        }
+    }
+    match &inv {
+        Some(inv) => {
+            insist(dir, &seen, &policy)?;
+            closed(&bundle, dir, inv)?;
+            if asked.egress {
+                stays_inside(&bundle, inv)?;
+            }
+        }
+        None if verdict == Verdict::Refused => return Err(refused(dir, &seen, &policy)),
+        None => {}
+    }
+    if asked.strict {
+        strict(dir, bundle.manifest())?;
+    }
+    bundle.verify(sink(global).as_ref()).await?;
+    if let Some(inv) = &inv {
+        match crate::bundle::failing_pulls(inv, &bundle) {
+            Ok(found) => {
+                found.iter().for_each(|pulls| eprintln!("warning: {pulls}\nHint: {}", pulls.hints().join("; ")))
+            }
+            Err(error) => eprintln!("warning: failed to check the pull policies of pods: {}", error.in_short()),
+        }
+    }
+    let upstream = match &inv {
+        Some(inv) => check_upstream(inv, &bundle)?,
+        None => UpstreamChecks::none(bundle.manifest()),
+    };
+    if asked.strict && !upstream.unchecked.is_empty() {
+        return Err(not_checked_again(dir, &upstream.unchecked));
+    }
+    if global.format == Format::Json {
+        let trust = (inv.is_some() || !asked.keys.is_empty()).then_some(&verdict);
+        let said = json!({
+            "bundle": bundle.digest(), "whole": true, "signatures": seen, "trust": trust,
+            "by_the_lock_alone": by_the_lock_alone(bundle.manifest()), "upstream_signatures": upstream,
+        });
+        println!("{said}");
+        return Ok(());
+    }
+    let alone = by_the_lock_alone(bundle.manifest()).len();
+    if alone > 0 {
+        println!("only the lock pins {alone} artifacts: upstream has nothing to check them against");
+    }
+    if upstream.checked > 0 {
+        println!("{} artifacts are signed by their upstream, as the inventory requires", upstream.checked);
+    }
+    if !upstream.unchecked.is_empty() {
+        let count = upstream.unchecked.len();
+        println!("{count} upstream signatures were not checked again: pass an inventory with [[trust.upstream]] (-i)");
+    }
+    if inv.is_none() && asked.keys.is_empty() && !seen.is_empty() {
+        println!("signatures were not checked: name the keys with --key, or an inventory that pins them with -i");
+    }
+    let all = asked.inventory.map_or(String::new(), |i| format!(", with everything that {} specifies", i.display()));
+    println!("{}: complete{all}", dir.display());
+    Ok(())
+}
+
+/// Reads a public key from its text or from a file.
+fn read_key(given: &str) -> Result<PublicKey> {
+    if let Ok(key) = given.parse() {
+        return Ok(key);
+    }
+    let path = crate::inventory::expand_home(&PathBuf::from(given));
+    let text = crate::core::text::read(&path).map_err(|e| {
+        Error::invalid(format!("{} is neither a public key nor a file with one", path.display()))
+            .source(e)
+            .hint("name the .pub file, or pass the 56 characters of its second line")
+    })?;
+    text.lines().nth(1).unwrap_or_default().parse().map_err(|e: Error| {
+        Error::invalid(format!("{} is not a minisign public key", path.display()))
+            .source(e)
+            .hint("name the .pub file that `provision bundle keygen` or `minisign -G` created")
+    })
+}
+
+/// The artifacts that were not verified against anything from upstream.
+fn by_the_lock_alone(manifest: &BundleManifest) -> Vec<String> {
+    let alone = manifest.artifacts.iter().filter(|a| a.verified == Verified::LockOnly);
+    alone.map(|a| format!("{} {} for {}", a.name, a.version, a.arch_name())).collect()
+}
+
+fn not_checked_again(dir: &Path, unchecked: &[String]) -> Error {
+    Error::invalid(format!(
+        "no key is available to check these upstream signatures of the bundle {} again:\n  {}",
+        dir.display(),
+        unchecked.join("\n  ")
+    ))
+    .hint("pass an inventory with their keys in [[trust.upstream]]: -i FILE")
+}
+
+/// Errors (`Invalid`): a chart or manifest names an address outside the site.
+fn stays_inside(bundle: &Bundle, inv: &Inventory) -> Result<()> {
+    let outside = egress(inv, bundle)?;
+    if outside.is_empty() {
+        return Ok(());
+    }
+    let lines: String = outside
+        .iter()
+        .map(|Outside { of, object, field, host }| format!("\n  {host}: {of}, {object}, {field}"))
+        .collect();
+    Err(Error::invalid(format!("charts or manifests name addresses outside the site:{lines}"))
+        .hint("disable what needs them in the chart's `values`; an address of your site counts as inside once `values` names it"))
+}
+
+fn strict(dir: &Path, manifest: &BundleManifest) -> Result<()> {
+    let alone = by_the_lock_alone(manifest);
+    if alone.is_empty() {
+        return Ok(());
+    }
+    Err(Error::invalid(format!(
+        "the bundle {} contains artifacts that only the lock pins:\n  {}",
+        dir.display(),
+        alone.join("\n  ")
+    ))
+    .hint("nothing of upstream confirms their digests: use an upstream that publishes checksums, or remove --strict"))
+}

@@ -1,0 +1,47 @@
+//! `provision etcd`
+
+mod drill;
+mod restore;
+mod signers;
+mod snapshot;
+
+use std::process::ExitCode;
+
+use clap::Subcommand;
+
+use super::shared::{Global, InventoryArg};
+use crate::core::error::Result;
+
+/// `provision etcd`
+#[derive(Debug, Subcommand)]
+pub enum EtcdCommand {
+    /// Write an encrypted backup: a snapshot of etcd, the cluster's CAs and kubeadm's configuration
+    Snapshot(snapshot::Snapshot),
+    /// Restore a backup into an etcd of its own on a control plane, to prove that it can be restored
+    ///
+    /// The etcd that serves and its data are not used. Without FILE, the newest scheduled backup of the control planes
+    /// is tested.
+    Drill(drill::Drill),
+    /// Restore the control planes from a backup after etcd has lost its majority
+    Restore(restore::Restore),
+    /// Print the public keys of the control planes for scheduled backups, for [[backup.signers]] of the inventory
+    Signers {
+        /// The inventory, with `[backup]` schedule
+        #[command(flatten)]
+        inventory: InventoryArg,
+    },
+    /// On a control plane: print the public key of its backup signatures
+    #[command(hide = true)]
+    SigningKey,
+}
+
+pub(super) async fn etcd(command: EtcdCommand, global: &Global) -> Result<ExitCode> {
+    let done = match command {
+        EtcdCommand::Snapshot(args) => return snapshot::snapshot(&args, global).await,
+        EtcdCommand::Drill(args) => drill::drill(&args, global).await,
+        EtcdCommand::Restore(args) => restore::restore(&args, global).await,
+        EtcdCommand::Signers { inventory } => signers::signers(&inventory.inventory, global).await,
+        EtcdCommand::SigningKey => signers::signing_key(),
+    };
+    done.map(|()| ExitCode::SUCCESS)
+}

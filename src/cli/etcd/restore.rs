@@ -1,0 +1,59 @@
+//! `provision etcd restore`
+
+use std::path::PathBuf;
+
+use clap::Args;
+
+use crate::cli::shared::{ChangeArgs, ConfirmArg, Global, Inputs, content, load};
+use crate::core::error::Result;
+use crate::ops::etcd::{self, Opening, Restored};
+use crate::ops::{self, Outcome};
+
+/// `provision etcd restore`
+#[derive(Debug, Clone, Args)]
+pub struct Restore {
+    /// Inventory and bundle: the hosts that the cluster shall have now, the same or others
+    #[command(flatten)]
+    inputs: Inputs,
+    /// The backup
+    #[arg(value_name = "SNAPSHOT")]
+    snapshot: PathBuf,
+    /// The file with your secret age key
+    #[arg(long, value_name = "FILE")]
+    identity: Option<PathBuf>,
+    /// Restore a backup without a signature of [[backup.signers]], whose origin you verified by other means
+    #[arg(long)]
+    allow_unsigned: bool,
+    /// The control plane to restore first, which the others join; by default the first of the inventory
+    #[arg(long, value_name = "NAME")]
+    on: Option<String>,
+    /// Discard the current data of etcd, even when it has a quorum
+    #[arg(long, alias = "even-though-etcd-has-quorum")]
+    force_data_loss: bool,
+    /// The confirmation
+    #[command(flatten)]
+    confirm: ConfirmArg,
+    /// The plan
+    #[command(flatten)]
+    change: ChangeArgs,
+}
+
+pub(super) async fn restore(args: &Restore, global: &Global) -> Result<()> {
+    let (request, inv) = (args.change.request(args.confirm.given())?, load(&args.inputs.inventory.inventory)?);
+    let (env, opening) = (global.env(), Opening::new(args.identity.as_deref(), args.allow_unsigned, &inv));
+    let (backup, bundle) = ((&*args.snapshot, &opening), || content(&args.inputs, &inv));
+    let restore = etcd::Restore::new((&env, &inv), backup, args.on.as_deref(), args.force_data_loss, bundle)?;
+    let outcome = ops::run(&env, &inv, &request, restore).await?;
+    let Outcome::Done(Restored { taken_at, aside, older }) = outcome else { return Ok(()) };
+    println!(
+        "cluster {} is restored to its state of {taken_at}; the previous data of each control plane is there in {aside}",
+        inv.cluster.name
+    );
+    if !older.is_empty() {
+        println!(
+            "these workloads may have read a later state of the API: restart those that watch it\n  {}",
+            older.join("\n  ")
+        );
+    }
+    Ok(())
+}

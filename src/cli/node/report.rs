@@ -1,0 +1,71 @@
+//! Prints the removed nodes, and what the user still has to do.
+
+use std::path::Path;
+
+use serde_json::json;
+
+use crate::inventory::Inventory;
+use crate::ops::Fate;
+use crate::report::Format;
+
+/// `path` is the file of the inventory.
+pub(super) fn print(path: &Path, inv: &Inventory, removed: &[(String, Fate)], joined: Option<&str>, format: Format) {
+    let text = crate::inventory::read(path).unwrap_or_default();
+    if format == Format::Json {
+        let of = |(name, host): &(String, Fate)| json!({ "name": name, "host": host, "line": line_of(&text, name) });
+        let removed: Vec<_> = removed.iter().map(of).collect();
+        println!("{:#}", json!({ "cluster": inv.cluster.name, "removed": removed, "joined": joined }));
+        return;
+    }
+    for (name, fate) in removed {
+        println!("{name} is removed from cluster {}; {}", inv.cluster.name, words(*fate));
+        if *fate != Fate::NotInInventory {
+            let line = line_of(&text, name).map(|n| format!(":{n}")).unwrap_or_default();
+            let registry = if inv.registry.hosts.contains(name) { ", and from [registry] hosts" } else { "" };
+            let path = path.display();
+            println!("  remove its [[hosts]] from {path}{line}{registry}: `provision apply` would join it again");
+        }
+    }
+}
+
+fn words(fate: Fate) -> &'static str {
+    match fate {
+        Fate::Reset => "its host is reset",
+        Fate::Unreachable => {
+            "its host does not answer and is not reset: wipe it before you start it, or its kubelet registers again"
+        }
+        Fate::NotInInventory => {
+            "its host is not in the inventory and is not reset: wipe it, or its kubelet registers again"
+        }
+    }
+}
+
+/// The number of the line, from 1, on which the `[[hosts]]` with this name starts.
+fn line_of(text: &str, name: &str) -> Option<usize> {
+    let wanted = format!("\"{name}\"");
+    let mut begins = None;
+    for (number, line) in text.lines().enumerate() {
+        let line = line.trim();
+        if line.starts_with('[') {
+            begins = (line == "[[hosts]]").then_some(number + 1);
+        }
+        if let (Some(begins), Some((key, value))) = (begins, line.split_once('='))
+            && key.trim() == "name"
+            && value.trim().starts_with(&wanted)
+        {
+            return Some(begins);
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::line_of;
+
+    #[test]
+    fn host_entry_in_the_inventory_text_is_located_by_exact_name() {
+        let text = "[cluster]\nname = \"w1\"\n[[hosts]]\nname = \"w10\"\n\n[[hosts]]\n  role = \"worker\"\nname=\"w1\" # old\n";
+        assert_eq!((line_of(text, "w1"), line_of(text, "w10"), line_of(text, "w2")), (Some(6), Some(3), None));
+    }
+}

@@ -1,0 +1,74 @@
+//! `provision plan show` and `provision plan approve`
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use chrono::Utc;
+use clap::Args;
+
+use crate::cli::bundle::sign::open_key;
+use crate::cli::shared::{Global, PasswordArg, load, write_whole};
+use crate::core::error::{Context as _, Result};
+use crate::core::escape::visible;
+use crate::ops::SavedPlan;
+use crate::plan::{html, render};
+use crate::report::Format;
+
+/// `provision plan show`
+#[derive(Debug, Clone, Args)]
+pub struct Show {
+    /// The saved plan
+    #[arg(value_name = "PLAN")]
+    plan: PathBuf,
+    /// The inventory, whose `[trust]` names the approvers
+    #[arg(short, long, value_name = "FILE")]
+    inventory: Option<PathBuf>,
+    /// Write one HTML page that works offline, for the ticket of the change
+    #[arg(long, value_name = "FILE")]
+    html: Option<PathBuf>,
+}
+
+/// `provision plan approve`
+#[derive(Debug, Clone, Args)]
+pub struct Approve {
+    /// The saved plan
+    #[arg(value_name = "PLAN")]
+    plan: PathBuf,
+    /// The secret key, of `provision bundle keygen` or of minisign
+    #[arg(long, value_name = "FILE")]
+    key: PathBuf,
+    /// The key's password
+    #[command(flatten)]
+    password: PasswordArg,
+}
+
+pub(super) fn show(args: &Show, global: &Global) -> Result<ExitCode> {
+    let saved = SavedPlan::read(&args.plan)?;
+    let trust = args.inventory.as_deref().map(load).transpose()?.map(|inv| inv.trust);
+    let approvals = saved.approvals(trust.as_ref(), Utc::now())?;
+    if let Some(page) = &args.html {
+        write_whole(page, &visible(&html(&saved.plan, &saved.digest, &approvals)?))?;
+        eprintln!("{}: written", page.display());
+        return Ok(ExitCode::SUCCESS);
+    }
+    if global.format == Format::Json {
+        let report = serde_json::json!({ "digest": saved.digest, "approvals": approvals, "plan": saved.plan });
+        println!("{}", serde_json::to_string_pretty(&report).context(|| "failed to write the plan as JSON".into())?);
+        return Ok(ExitCode::SUCCESS);
+    }
+    print!("{}", render(&saved.plan, global.verbose));
+    println!("\n{}: {}", args.plan.display(), saved.digest);
+    for approval in approvals {
+        println!("  {approval}");
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+pub(super) async fn approve(args: &Approve, global: &Global) -> Result<ExitCode> {
+    let saved = SavedPlan::read(&args.plan)?;
+    print!("{}", render(&saved.plan, global.verbose));
+    let key = open_key(&args.key, &args.password).await?;
+    let written = saved.approve(&key)?;
+    println!("\n{}: approved by {}: {}", args.plan.display(), key.public().id(), written.display());
+    Ok(ExitCode::SUCCESS)
+}

@@ -1,0 +1,155 @@
+//! The arguments that several commands share.
+
+use std::path::PathBuf;
+
+use chrono::{DateTime, Utc};
+use clap::Args;
+
+use crate::core::error::{Error, Kind, Result};
+use crate::ops::{Given, Request};
+use crate::plan::Change;
+use crate::report::Format;
+
+/// Settings of every command.
+#[derive(Debug, Clone, Args)]
+pub struct Global {
+    /// text for people, json for programs: data on stdout, progress on stderr
+    #[arg(long, global = true, value_enum, default_value = "text")]
+    pub format: Format,
+    /// The number of hosts or downloads to process at the same time
+    #[arg(long, global = true, default_value_t = 10, value_name = "N")]
+    pub concurrency: usize,
+    /// Show more details
+    #[arg(short, long, global = true)]
+    pub verbose: bool,
+    /// The file with the host keys that the inventory does not pin
+    #[arg(long, global = true, value_name = "FILE")]
+    pub known_hosts: Option<PathBuf>,
+    /// Change a cluster without the approvals that its inventory requires; the journal records this reason
+    #[arg(long, global = true, value_name = "REASON", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pub without_approval: Option<String>,
+    /// Sign the journal with this secret key; PROVISION_OPERATOR_PASSWORD replaces the prompt for its password
+    #[arg(long, global = true, value_name = "FILE", env = "PROVISION_OPERATOR_KEY")]
+    pub operator_key: Option<PathBuf>,
+}
+
+/// The inventory.
+#[derive(Debug, Clone, Args)]
+pub struct InventoryArg {
+    /// The inventory
+    #[arg(short, long, value_name = "FILE", default_value = "inventory.toml", env = "PROVISION_INVENTORY")]
+    pub inventory: PathBuf,
+}
+
+/// Inventory and bundle.
+#[derive(Debug, Clone, Args)]
+pub struct Inputs {
+    /// The inventory
+    #[command(flatten)]
+    pub inventory: InventoryArg,
+    /// The bundle: a directory, a tar, or a volume of a split tar [default: `bundle` next to the inventory]
+    #[arg(short, long, value_name = "PATH", env = "PROVISION_BUNDLE")]
+    pub bundle: Option<PathBuf>,
+}
+
+/// Source of the password of a secret key; without it, provision prompts for the password.
+#[derive(Debug, Clone, Args)]
+pub struct PasswordArg {
+    /// The environment variable that contains the password
+    #[arg(long, value_name = "VAR", conflicts_with = "password_file")]
+    pub password_env: Option<String>,
+    /// The file that contains the password
+    #[arg(long, value_name = "FILE")]
+    pub password_file: Option<PathBuf>,
+}
+
+/// The confirmation of a command that a plain --yes does not confirm.
+#[derive(Debug, Clone, Args)]
+pub struct ConfirmArg {
+    /// Confirm without a prompt: the names of the nodes with commas, or the name of the cluster, as the prompt asks
+    #[arg(id = "confirm", long = "confirm", value_name = "TEXT", conflicts_with = "dry_run")]
+    pub text: Option<String>,
+    /// Only so that the error names --confirm
+    #[arg(short, long, hide = true, requires = "confirm")]
+    pub yes: bool,
+}
+
+impl ConfirmArg {
+    pub fn given(&self) -> Given {
+        Given { yes: false, name: self.text.clone() }
+    }
+}
+
+/// The confirmation of a command that destroys nothing.
+#[derive(Debug, Clone, Args)]
+pub struct YesArg {
+    /// Skip the confirmation
+    #[arg(short, long, conflicts_with = "dry_run")]
+    pub yes: bool,
+}
+
+impl YesArg {
+    pub fn given(&self) -> Given {
+        Given { yes: self.yes, name: None }
+    }
+}
+
+/// The options of every command that changes a cluster.
+#[derive(Debug, Clone, Args)]
+#[command(next_help_heading = "Plans and approvals")]
+pub struct ChangeArgs {
+    /// Print the steps and change nothing
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Save the steps for `provision plan approve`, and change nothing
+    #[arg(long, value_name = "FILE")]
+    pub save_plan: Option<PathBuf>,
+    /// Carry out or continue this saved plan, without a confirmation; refuse a step that it does not have
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["save_plan", "ticket", "not_before", "not_after"])]
+    pub plan: Option<PathBuf>,
+    /// The change request
+    #[command(flatten)]
+    pub window: Window,
+}
+
+impl ChangeArgs {
+    pub fn request(&self, given: Given) -> Result<Request> {
+        let (save, saved) = (self.save_plan.clone(), self.plan.clone());
+        Ok(Request { dry_run: self.dry_run, save, saved, change: self.window.change()?, given })
+    }
+}
+
+/// A change request.
+#[derive(Debug, Clone, Args)]
+pub struct Window {
+    /// The ticket of the change, for the saved plan and the journal
+    #[arg(long, value_name = "ID")]
+    pub ticket: Option<String>,
+    /// The change must not begin before this time, like 2027-01-31T02:00:00Z
+    #[arg(long, value_name = "TIME", value_parser = time)]
+    pub not_before: Option<DateTime<Utc>>,
+    /// The change must not begin after this time
+    #[arg(long, value_name = "TIME", value_parser = time)]
+    pub not_after: Option<DateTime<Utc>>,
+}
+
+impl Window {
+    /// Errors (`Usage`): the change window ends before it begins.
+    pub fn change(&self) -> Result<Change> {
+        let Self { ticket, not_before, not_after } = self.clone();
+        if let (Some(begin), Some(end)) = (&not_before, &not_after)
+            && begin >= end
+        {
+            return Err(Error::new(
+                Kind::Usage,
+                "the change window ends before it begins: check --not-before and --not-after",
+            ));
+        }
+        Ok(Change { ticket, not_before, not_after })
+    }
+}
+
+fn time(text: &str) -> std::result::Result<DateTime<Utc>, String> {
+    let parsed = DateTime::parse_from_rfc3339(text).map(|at| at.to_utc());
+    parsed.map_err(|_| "write it like 2027-01-31T02:00:00Z or 2027-01-31T02:00:00+01:00".to_owned())
+}

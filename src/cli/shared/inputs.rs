@@ -1,0 +1,97 @@
+//! Opens the inventory and the bundle.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use super::args::Inputs;
+use crate::bundle::{Bundle, addon_gaps, closure, known_addons};
+use crate::cli::bundle::trust::trusted;
+use crate::core::error::{Error, Result};
+use crate::inventory;
+use crate::inventory::Inventory;
+use crate::ops::Content;
+
+/// Loads an inventory and prints its warnings to stderr.
+pub(in crate::cli) fn load(path: &Path) -> Result<Inventory> {
+    let loaded = inventory::load(path)?;
+    if !loaded.warnings.is_empty() {
+        // This text has colours, which the macro of this module would escape. It comes only from the operator's own
+        // file.
+        std::eprintln!("{}", inventory::render_for_stderr(&path.display().to_string(), &loaded.text, &loaded.warnings));
+    }
+    Ok(loaded.inventory)
+}
+
+/// The path of the bundle: the argument, or the directory `bundle` next to the inventory.
+pub(in crate::cli) fn bundle_of(inputs: &Inputs) -> Result<PathBuf> {
+    if let Some(named) = &inputs.bundle {
+        return Ok(named.clone());
+    }
+    let beside = inputs.inventory.inventory.with_file_name("bundle");
+    if beside.is_dir() {
+        return Ok(beside);
+    }
+    let error = Error::invalid(format!("no bundle is named, and there is no directory {}", beside.display()));
+    Err(error.hint(
+        "name the bundle with -b PATH, or create it there with `provision bundle lock` and `provision bundle build`",
+    ))
+}
+
+/// Opens a bundle, and checks its signatures and that it contains everything that the inventory needs, before any host
+/// is contacted.
+pub(in crate::cli) fn open_bundle(path: &Path, inv: &Inventory) -> Result<Bundle> {
+    let bundle = Bundle::open(path)?;
+    trusted(&bundle, path, inv)?;
+    closed(&bundle, path, inv)?;
+    Ok(bundle)
+}
+
+/// Opens a bundle. With an inventory, the bundle must be valid for it.
+pub(in crate::cli) fn open_for(path: &Path, inventory: Option<&Path>) -> Result<Bundle> {
+    inventory.map_or_else(|| Bundle::open(path), |inventory| open_bundle(path, &load(inventory)?))
+}
+
+/// Checks that a bundle contains everything that the inventory needs.
+pub(in crate::cli) fn closed(bundle: &Bundle, path: &Path, inv: &Inventory) -> Result<()> {
+    let mut missing = closure(inv, bundle.manifest());
+    missing.extend(addon_gaps(inv, bundle.manifest(), &known_addons(inv, bundle)?));
+    if missing.is_empty() {
+        return Ok(());
+    }
+    Err(Error::invalid(format!(
+        "the bundle {} lacks what the inventory specifies:\n  {}",
+        path.display(),
+        missing.join("\n  ")
+    ))
+    .hint("create a bundle with this inventory: `provision bundle lock`, then `provision bundle build`"))
+}
+
+/// Opens the bundle of these arguments for an operation.
+pub(in crate::cli) fn content(inputs: &Inputs, inv: &Inventory) -> Result<Arc<dyn Content>> {
+    Ok(Arc::new(open_bundle(&bundle_of(inputs)?, inv)?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::InventoryArg;
+    use super::*;
+
+    #[test]
+    fn bundle_defaults_to_the_bundle_directory_beside_the_inventory() {
+        let dir = tempfile::tempdir().unwrap_or_else(|e| panic!("{e}"));
+        let inventory = InventoryArg { inventory: dir.path().join("inventory.toml") };
+        let beside = dir.path().join("bundle");
+        let mut inputs = Inputs { inventory, bundle: None };
+        let error = bundle_of(&inputs).err().map(|e| (e.kind().exit_code(), e.report())).unwrap_or_default();
+        assert!(error.0 == 3 && error.1.contains(&beside.display().to_string()), "{error:?}");
+        assert!(error.1.contains("-b PATH"), "{error:?}");
+        std::fs::create_dir(&beside).unwrap_or_else(|e| panic!("{e}"));
+        assert_eq!(bundle_of(&inputs).ok(), Some(beside));
+        inputs.bundle = Some("other.tar".into());
+        assert_eq!(bundle_of(&inputs).ok(), Some("other.tar".into()));
+        // The inventory is in the working directory.
+        let inputs = Inputs { inventory: InventoryArg { inventory: "inventory.toml".into() }, bundle: None };
+        let said = bundle_of(&inputs).err().map(|e| e.to_string()).unwrap_or_default();
+        assert!(said.ends_with("there is no directory bundle"), "{said}");
+    }
+}

@@ -1,0 +1,12 @@
+//! What several commands use.
+
+mod args;
+mod console;
+mod inputs;
+mod output;
+pub(super) mod print;
+
+pub(super) use args::{ChangeArgs, ConfirmArg, Global, Inputs, InventoryArg, PasswordArg, Window, YesArg};
+pub(super) use console::{Terminal, sink};
+pub(super) use inputs::{bundle_of, closed, content, load, open_bundle, open_for};
+pub(super) use output::write_whole;

@@ -1,0 +1,195 @@
+//! Saved plans and their approvals: signatures of minisign next to the file of the plan.
+
+use std::path::{Path, PathBuf};
+
+use chrono::{DateTime, TimeDelta, Utc};
+
+use crate::bundle::{Policy, SignatureStatus, SigningKey, check_signatures};
+use crate::core::error::{Context as _, Error, Result};
+use crate::core::{Digest, limits, write_private};
+use crate::inventory::Trust;
+use crate::plan::{PLAN_FORMAT, Plan};
+
+const SUFFIX: &str = ".minisig";
+/// The maximum number of signatures of a plan.
+const MAX_FILES: usize = 100;
+
+/// How long a plan without the end of a window is valid, unless it records the state of its hosts.
+const VALID: TimeDelta = TimeDelta::days(7);
+
+/// Writes a plan for its approvers, and returns it as it is in the file.
+pub(in crate::ops) fn save(mut plan: Plan, path: &Path, now: DateTime<Utc>) -> Result<Plan> {
+    plan.subject.iter_mut().for_each(|subject| subject.saved = Some(now));
+    if plan.inputs.hosts.is_empty() {
+        let change = plan.change.get_or_insert_default();
+        change.not_after.get_or_insert(change.not_before.unwrap_or(now) + VALID);
+    }
+    let text = serde_json::to_string_pretty(&plan).context(|| "failed to write the plan".into())?;
+    // The plan shows weak points of the cluster, so only the owner may read it.
+    write_private(path, (text + "\n").as_bytes())?;
+    Ok(plan)
+}
+
+/// A plan in a file.
+#[derive(Debug)]
+pub struct SavedPlan {
+    /// The plan.
+    pub plan: Plan,
+    /// The digest of the file.
+    pub digest: Digest,
+    pub(super) path: PathBuf,
+    bytes: Vec<u8>,
+}
+
+/// The part of a saved plan that all formats have.
+#[derive(serde::Deserialize)]
+struct Header {
+    format_version: u32,
+}
+
+impl SavedPlan {
+    /// Reads a saved plan.
+    ///
+    /// Errors (`Invalid`): the file cannot be read, or it is not a plan of this version.
+    pub fn read(path: &Path) -> Result<Self> {
+        let bytes = limits::read_json(path, limits::PLAN)
+            .map_err(|e| Error::invalid(format!("failed to read the plan {}", path.display())).source(e))?;
+        let malformed = |e| Error::invalid(format!("failed to parse the plan {}", path.display())).source(e);
+        // The steps of another format may not parse, so the version is read first.
+        let Header { format_version } = serde_json::from_slice(&bytes).map_err(malformed)?;
+        if format_version != PLAN_FORMAT {
+            return Err(Error::invalid(format!("the plan {} has format {format_version}", path.display()))
+                .hint("create it again with this version: `provision plan --out FILE`"));
+        }
+        let plan = serde_json::from_slice(&bytes).map_err(malformed)?;
+        Ok(Self { plan, digest: Digest::of(&bytes), path: path.to_owned(), bytes })
+    }
+
+    /// Signs the plan. Returns the path of the signature.
+    pub fn approve(&self, key: &SigningKey) -> Result<PathBuf> {
+        let id = key.public().id();
+        let comment = format!("approval of a provision plan {}", self.digest);
+        let signature = key.sign_reader(self.bytes.as_slice(), &comment, &format!("approval by key {id}"))?;
+        let path = self.path.with_file_name(format!("{}.{id}{SUFFIX}", self.name()));
+        write_private(&path, &signature)?;
+        Ok(path)
+    }
+
+    /// A line for each signature next to the plan. Without `trust`, no signature can be checked.
+    pub fn approvals(&self, trust: Option<&Trust>, now: DateTime<Utc>) -> Result<Vec<String>> {
+        let policy = policy(trust.unwrap_or(&Trust::default()))?;
+        let seen = check_signatures(&self.bytes, &self.signatures()?, &policy, now.date_naive());
+        let line = |s: &crate::bundle::CheckedSignature| {
+            let key = s.key_id.as_deref().unwrap_or("?");
+            match (&s.status, &s.signer) {
+                (SignatureStatus::Valid { .. }, Some(name)) => format!("approved by {name} ({key})"),
+                (SignatureStatus::UnknownKey, _) if trust.is_none() => {
+                    format!("signature of key {key}: not checked; -i INVENTORY names the approvers")
+                }
+                (SignatureStatus::UnknownKey, _) => format!("signed by key {key}, which is not that of an approver"),
+                (SignatureStatus::Expired { until }, _) => format!("{}: expired on {until}", s.file),
+                _ => format!("{}: not a valid signature of this plan", s.file),
+            }
+        };
+        Ok(seen.iter().map(line).collect())
+    }
+
+    /// The names of the approvers of `trust` who signed the plan.
+    pub(super) fn approvers(&self, trust: &Trust, now: DateTime<Utc>) -> Result<Vec<String>> {
+        let policy = policy(trust)?;
+        let seen = check_signatures(&self.bytes, &self.signatures()?, &policy, now.date_naive());
+        let valid = seen.iter().filter(|s| matches!(s.status, SignatureStatus::Valid { .. }));
+        let mut by: Vec<String> = valid.filter_map(|s| s.signer.clone()).collect();
+        by.sort();
+        by.dedup();
+        Ok(by)
+    }
+
+    fn name(&self) -> String {
+        self.path.file_name().unwrap_or_default().to_string_lossy().into_owned()
+    }
+
+    /// The names and contents of the signature files next to the plan.
+    fn signatures(&self) -> Result<Vec<(String, Vec<u8>)>> {
+        let dir = self.path.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new("."));
+        let reading = || format!("failed to read the approvals of {}", self.path.display());
+        let prefix = format!("{}.", self.name());
+        let mut all = Vec::new();
+        for file in std::fs::read_dir(dir).context(reading)? {
+            let name = file.context(reading)?.file_name().to_string_lossy().into_owned();
+            if !name.starts_with(&prefix) || !name.ends_with(SUFFIX) {
+                continue;
+            }
+            if all.len() == MAX_FILES {
+                return Err(Error::invalid(format!("{} has more than {MAX_FILES} signatures", self.path.display())));
+            }
+            let bytes = limits::read(dir.join(&name), limits::SIGNATURE).context(reading)?;
+            all.push((name, bytes));
+        }
+        all.sort();
+        Ok(all)
+    }
+}
+
+fn policy(trust: &Trust) -> Result<Policy> {
+    let key = |a: &crate::inventory::Signer| a.key.parse().map(|key| (a.name.clone(), key));
+    let approvers = trust.approvers.iter().map(key).collect::<Result<Vec<_>>>()?;
+    Ok(Policy::new(approvers, usize::try_from(trust.approvals).unwrap_or(usize::MAX), false))
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "a test")]
+mod tests {
+    use super::*;
+    use crate::inventory::Signer;
+    use crate::plan::Change;
+
+    fn approver(dir: &Path, name: &str) -> (SigningKey, Signer) {
+        let key = SigningKey::of_machine(&dir.join(format!("{name}.key"))).unwrap();
+        let signer = Signer { name: name.into(), key: key.public().to_string() };
+        (key, signer)
+    }
+
+    fn save(path: &Path, change: Option<Change>) -> SavedPlan {
+        let plan = Plan { change, ..Plan::of("prod", Vec::new()) };
+        std::fs::write(path, serde_json::to_vec_pretty(&plan).unwrap()).unwrap();
+        SavedPlan::read(path).unwrap()
+    }
+
+    #[test]
+    fn plan_of_another_format_is_refused_with_a_hint_although_its_steps_do_not_parse() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, r#"{"format_version": 1, "steps": [{"action": "unknown"}]}"#).unwrap();
+        let report = SavedPlan::read(file.path()).err().unwrap().report();
+        assert!(report.contains("has format 1") && report.contains("plan --out"), "{report}");
+    }
+
+    #[test]
+    fn plan_needs_signatures_of_different_approvers_for_its_exact_content() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("plan.json");
+        let saved = save(&path, Some(Change { ticket: Some("CHG-7".into()), ..Change::default() }));
+        let ((ann, ann_key), (ben, ben_key)) = (approver(dir.path(), "ann"), approver(dir.path(), "ben"));
+        let (eve, _) = approver(dir.path(), "eve");
+        // The same key under two names is one approver.
+        let again = Signer { name: "ann's other name".into(), key: ann_key.key.clone() };
+        let trust = Trust { approvals: 2, approvers: vec![ann_key, again, ben_key], ..Trust::default() };
+        let now = Utc::now();
+        let approvers = || SavedPlan::read(&path).unwrap().approvers(&trust, now).unwrap();
+        assert_eq!(approvers(), [""; 0]);
+        saved.approve(&ann).unwrap();
+        saved.approve(&ann).unwrap();
+        saved.approve(&eve).unwrap();
+        assert_eq!(approvers(), ["ann"]);
+        saved.approve(&ben).unwrap();
+        assert_eq!(approvers(), ["ann", "ben"]);
+        let lines = saved.approvals(Some(&trust), now).unwrap().join("\n");
+        assert!(lines.contains("approved by ann (") && lines.contains("not that of an approver"), "{lines}");
+        let lines = saved.approvals(None, now).unwrap();
+        assert!(lines.len() == 3 && lines.iter().all(|line| line.contains("not checked; -i")), "{lines:?}");
+        // The change of one byte ends both approvals.
+        let text = std::fs::read_to_string(&path).unwrap();
+        std::fs::write(&path, text.replace("CHG-7", "CHG-8")).unwrap();
+        assert_eq!(approvers(), [""; 0]);
+    }
+}

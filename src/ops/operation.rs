@@ -1,0 +1,69 @@
+//! What each command that changes a cluster defines. [`super::run`] calls it.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+
+use super::consent::Consent;
+use super::content::Content;
+use super::env::Env;
+use super::site::Site;
+use super::stages::Run;
+use super::survey::Hosts;
+use crate::cluster::facts::Facts;
+use crate::core::Digest;
+use crate::core::error::Result;
+use crate::inventory::Inventory;
+use crate::plan::Plan;
+
+/// A command that changes a cluster. Only [`execute`](Self::execute) changes hosts.
+#[async_trait(?Send)]
+pub trait Operation {
+    /// What [`plan`](Self::plan) passes on to [`execute`](Self::execute).
+    type Planned;
+    /// The result for the user.
+    type Done;
+
+    /// The name of the command, like `node remove`.
+    fn command(&self) -> &'static str;
+
+    /// The arguments that decide what the command does. An approval covers them.
+    fn arguments(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// The bundle, for a command that installs from one.
+    fn bundle(&self) -> Option<Arc<dyn Content>> {
+        None
+    }
+
+    /// The digest of the inventory that an approval covers.
+    fn inventory_digest(&self, inv: &Inventory) -> Result<Digest> {
+        inv.digest()
+    }
+
+    /// How the user confirms the plan.
+    fn consent(&self, inv: &Inventory) -> Consent;
+
+    /// Connects to the hosts that the command needs.
+    async fn connect(&self, env: &Env, inv: &Inventory) -> Result<Hosts>;
+
+    /// Gathers the facts of these hosts.
+    async fn gather(&self, env: &Env, inv: &Inventory, hosts: &Hosts) -> Result<Facts> {
+        env.gather(inv, hosts).await
+    }
+
+    /// Refuses the command, or creates its plan. The second value is `None` when there is nothing to execute.
+    async fn plan(&self, site: &Site<'_>) -> Result<(Plan, Option<Self::Planned>)>;
+
+    /// The text before the confirmation. `None` when this plan needs no confirmation.
+    fn question(&self, site: &Site<'_>, plan: &Plan, planned: &Self::Planned) -> Option<String>;
+
+    /// Executes the plan, and what follows from it.
+    async fn execute(self, run: &Run<'_>, plan: &Plan, planned: Self::Planned) -> Result<Self::Done>;
+}
+
+/// The argument for the value of an option, as a user types it.
+pub(super) fn option(name: &str, value: &impl clap::ValueEnum) -> String {
+    format!("--{name} {}", value.to_possible_value().map(|v| v.get_name().to_owned()).unwrap_or_default())
+}

@@ -1,0 +1,200 @@
+//! The record of an operation on hosts: its journal, its progress report, and the messages to the webhook.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Instant;
+
+use chrono::{SecondsFormat, Utc};
+use serde_json::{Value, json};
+use tokio::task::JoinHandle;
+
+use super::content::Content;
+use super::env::Env;
+use super::notify::Webhook;
+use super::survey::Hosts;
+use crate::action::execute::Context;
+use crate::core::error::{Error, Kind, Result};
+use crate::core::state::user_and_host;
+use crate::core::{Approval, Event, Sink, new_operation_id};
+use crate::engine::{Cancel, Journal, Options, execute};
+use crate::host::Identity;
+use crate::inventory::Inventory;
+use crate::plan::Plan;
+
+static NUMBER: AtomicU32 = AtomicU32::new(1);
+
+/// An operation that has begun. It may execute several plans.
+pub(super) struct Recorder<'a> {
+    env: &'a Env,
+    id: String,
+    command: &'static str,
+    sinks: Arc<Sinks>,
+    cancel: Cancel,
+    begun: Instant,
+    notice: Notice,
+    /// The hosts whose login the journal has.
+    logins: Mutex<BTreeSet<String>>,
+}
+
+impl<'a> Recorder<'a> {
+    /// Creates the journal. From now on a signal stops the operation between steps.
+    pub(super) fn begin(
+        env: &'a Env,
+        inv: &Inventory,
+        command: &'static str,
+        approval: Option<Approval>,
+    ) -> Result<Self> {
+        let key = env.operator_key(inv)?;
+        let webhook = Webhook::of(inv)?;
+        // Several operations may start in the same second.
+        let number = NUMBER.fetch_add(1, Ordering::Relaxed);
+        let id = format!("{}-{number}", new_operation_id());
+        let journal = Journal::create_in(&env.state_dir()?, &inv.cluster.name, &id, command, key)?;
+        let cancel = Cancel::new();
+        env.console.stops(&cancel)?;
+        journal.stops(cancel.clone());
+        let sinks = Arc::new(Sinks { shown: env.console.progress(), journal });
+        if let Some(approval) = approval.or(env.without_approval.clone().map(|reason| Approval::Without { reason })) {
+            sinks.event(&Event::Approved(approval));
+        }
+        let notice =
+            Notice::begin(webhook, json!({ "cluster": inv.cluster.name, "operation": id, "command": command }));
+        Ok(Self { env, id, command, sinks, cancel, begun: Instant::now(), notice, logins: Mutex::default() })
+    }
+
+    /// The request of a signal to stop.
+    pub(super) fn cancel(&self) -> &Cancel {
+        &self.cancel
+    }
+
+    /// Records the logins to these hosts, each one once.
+    pub(super) fn uses(&self, hosts: &Hosts) {
+        let mut recorded = self.logins.lock().unwrap_or_else(PoisonError::into_inner);
+        for (name, host) in hosts {
+            if let Some(Identity { user, key }) = host.identity().filter(|_| recorded.insert(name.clone())) {
+                self.sinks.event(&Event::LoggedIn { host: name.clone(), user, key });
+            }
+        }
+    }
+
+    /// Records a fact about work that is not a plan.
+    pub(super) fn note(&self, text: String) {
+        self.sinks.event(&Event::Note { step: self.command.into(), text });
+    }
+
+    /// A context for changes that belong to this operation.
+    pub(super) fn context(&self, inv: &Inventory, hosts: &Hosts, bundle: Option<Arc<dyn Content>>) -> Context {
+        self.uses(hosts);
+        let blob = move |digest: &_| match &bundle {
+            Some(bundle) => bundle.blob(digest),
+            None => Err(Error::failed(format!("the step needs the blob {digest}, and there is no bundle"))),
+        };
+        Context::new(hosts.clone(), Box::new(blob), Arc::new(inv.clone()), Arc::clone(&self.sinks) as Arc<dyn Sink>)
+    }
+
+    /// Executes a plan with a context of this operation.
+    pub(super) async fn execute(&self, ctx: Context, plan: &Plan) -> Result<()> {
+        execute(ctx, plan, &self.options(), self.cancel.clone()).await.map(drop)
+    }
+
+    /// How the plans of this operation are executed.
+    pub(super) fn options(&self) -> Options {
+        let options = Options::new(self.id.clone(), self.command, self.env.probing.concurrency);
+        Options { retry: self.env.retry.clone(), ..options }
+    }
+
+    /// Does work that is not a plan. A signal ends it at once.
+    pub(super) async fn work<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
+        self.sinks.event(&Event::Started { operation: self.id.clone(), command: self.command.into(), steps: 0 });
+        self.unless_stopped(work).await
+    }
+
+    /// Returns the result of `work`, unless a signal comes first.
+    pub(super) async fn unless_stopped<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
+        tokio::select! {
+            biased;
+            () = self.cancel.requested() => Err(Error::new(Kind::Interrupted, "interrupted")
+                .hint(format!("run `provision {}` again: it continues", self.command))),
+            result = work => result,
+        }
+    }
+
+    /// Writes the outcome of `result` to the journal, closes it, and returns `result`.
+    pub(super) async fn end<T>(self, result: Result<T>) -> Result<T> {
+        let error = result.as_ref().err().map(ToString::to_string);
+        let ended =
+            Event::Ended { ok: result.is_ok(), error: error.clone(), seconds: self.begun.elapsed().as_secs_f64() };
+        self.sinks.shown.event(&ended);
+        self.sinks.journal.event(&ended);
+        let kept = self.sinks.journal.finish();
+        if let Err(error) = self.notice.end(error).await {
+            self.env.warn(error.in_short());
+        }
+        let done = match result {
+            // The journal stopped the operation.
+            Err(error) if error.kind() == Kind::Interrupted => return kept.and(Err(error)),
+            other => other?,
+        };
+        kept?;
+        self.env.console.message(&format!("journal: {}", self.sinks.journal.path().display()));
+        Ok(done)
+    }
+}
+
+/// Passes on the events of plans. Only the operation reports its end.
+struct Sinks {
+    shown: Arc<dyn Sink>,
+    journal: Journal,
+}
+
+impl Sink for Sinks {
+    fn event(&self, event: &Event) {
+        if !matches!(event, Event::Ended { .. }) {
+            self.shown.event(event);
+            self.journal.event(event);
+        }
+    }
+}
+
+/// The messages about an operation to the webhook of the inventory.
+struct Notice {
+    webhook: Option<Webhook>,
+    /// What all messages have.
+    about: Value,
+    first: Option<JoinHandle<Result<()>>>,
+}
+
+impl Notice {
+    fn begin(webhook: Option<Webhook>, mut about: Value) -> Self {
+        let (user, host) = user_and_host();
+        about["user"] = user.into();
+        about["host"] = host.into();
+        let first = webhook.clone().map(|webhook| {
+            let message = Self::message(&about, "started");
+            tokio::spawn(async move { webhook.send(&message).await })
+        });
+        Self { webhook, about, first }
+    }
+
+    fn message(about: &Value, event: &str) -> Value {
+        let mut message = about.clone();
+        message["event"] = event.into();
+        message["at"] = Utc::now().to_rfc3339_opts(SecondsFormat::Millis, true).into();
+        message
+    }
+
+    /// Sends the outcome, and waits until both messages are sent.
+    async fn end(self, error: Option<String>) -> Result<()> {
+        let Some(webhook) = self.webhook else { return Ok(()) };
+        let mut message = Self::message(&self.about, if error.is_none() { "succeeded" } else { "failed" });
+        if let Some(error) = error {
+            message["error"] = error.into();
+        }
+        let first = match self.first {
+            Some(first) => first.await.unwrap_or(Ok(())),
+            None => Ok(()),
+        };
+        first.and(webhook.send(&message).await)
+    }
+}

@@ -1,0 +1,112 @@
+//! Uninstalls Kubernetes from hosts.
+
+use async_trait::async_trait;
+
+use super::{Consent, Env, Hosts, Operation, Run, Site};
+use crate::cluster::facts::{Facts, gather_some};
+use crate::cluster::state::Membership;
+use crate::core::error::{Error, Kind, Result};
+use crate::inventory::{Inventory, Node};
+use crate::plan::{Plan, reset_plan};
+
+/// `provision reset`. Its result is the names of the hosts.
+pub struct Reset {
+    names: Vec<String>,
+    all: bool,
+}
+
+impl Reset {
+    /// The reset of these hosts, or with `None` of all.
+    ///
+    /// Errors (`Usage`): the inventory does not have one of them.
+    pub fn new(inv: &Inventory, names: Option<&[String]>) -> Result<Self> {
+        let mut chosen: Vec<String> = Vec::new();
+        for name in names.map_or_else(|| inv.hosts.iter().map(|h| h.name.clone()).collect(), <[String]>::to_vec) {
+            if !inv.hosts.iter().any(|h| h.name == name) {
+                return Err(Error::new(Kind::Usage, format!("host {name} is not in the inventory")));
+            }
+            chosen.extend(Some(name).filter(|name| !chosen.contains(name)));
+        }
+        Ok(Self { names: chosen, all: names.is_none() })
+    }
+
+    fn nodes(&self, inv: &Inventory) -> Vec<Node> {
+        inv.machines().into_iter().filter(|node| self.names.contains(&node.name)).collect()
+    }
+}
+
+#[async_trait(?Send)]
+impl Operation for Reset {
+    type Planned = ();
+    type Done = Vec<String>;
+
+    fn command(&self) -> &'static str {
+        "reset"
+    }
+
+    fn arguments(&self) -> Vec<String> {
+        if self.all { vec!["--all".into()] } else { self.names.iter().map(|name| format!("--host {name}")).collect() }
+    }
+
+    fn consent(&self, inv: &Inventory) -> Consent {
+        let name = if self.all { inv.cluster.name.clone() } else { self.names.join(",") };
+        Consent { always: true, ..Consent::typed(name) }
+    }
+
+    async fn connect(&self, env: &Env, inv: &Inventory) -> Result<Hosts> {
+        let mut hosts = env.connect(&self.nodes(inv)).await?;
+        // The control planes that stay remove these nodes from the cluster, so provision connects to those that answer.
+        let staying: Vec<Node> = inv.control_planes().into_iter().filter(|n| !self.names.contains(&n.name)).collect();
+        hosts.extend(env.connect_some(&staying).await.0);
+        Ok(hosts)
+    }
+
+    /// A control plane that stays and cannot be probed does not prevent the reset.
+    async fn gather(&self, env: &Env, inv: &Inventory, hosts: &Hosts) -> Result<Facts> {
+        let (facts, errors) = gather_some(inv, hosts, env.probing.concurrency).await;
+        errors
+            .into_iter()
+            .find(|e| e.host().is_none_or(|host| self.names.iter().any(|n| n == host)))
+            .map_or(Ok(facts), Err)
+    }
+
+    async fn plan(&self, site: &Site<'_>) -> Result<(Plan, Option<()>)> {
+        refuse_foreign(site.inv, site.facts, &self.nodes(site.inv))?;
+        let mut plan = reset_plan(site.inv, &self.names);
+        for (name, host) in site.facts.hosts.iter().filter(|(name, _)| self.names.contains(name)) {
+            let others = host.other_runtimes.keys().cloned().collect::<Vec<_>>().join(", ");
+            if !others.is_empty() {
+                plan.warnings.push(format!("{name} keeps what provision did not install, with its data: {others}"));
+            }
+        }
+        Ok((plan, Some(())))
+    }
+
+    fn question(&self, _: &Site<'_>, _: &Plan, (): &()) -> Option<String> {
+        Some(format!("This removes Kubernetes and everything of provision from {}.", self.names.join(", ")))
+    }
+
+    async fn execute(self, run: &Run<'_>, plan: &Plan, (): ()) -> Result<Vec<String>> {
+        let mut inv = run.site.inv.clone();
+        // With `--all` no control plane stays that could remove the nodes from the cluster, so the steps see none.
+        if self.all {
+            inv.hosts.retain(|h| self.names.first() == Some(&h.name));
+        }
+        run.execute_in(run.context(&inv), plan).await.map(|()| self.names)
+    }
+}
+
+/// Refuses a node of another cluster. Only that cluster's control planes can remove the node, and they are in another
+/// inventory.
+pub(super) fn refuse_foreign(inv: &Inventory, facts: &Facts, nodes: &[Node]) -> Result<()> {
+    for node in nodes {
+        if let Membership::Foreign(why) = facts.membership(inv, node)
+            && facts.hosts.get(&node.name).is_some_and(|h| h.state.claim.is_some())
+        {
+            return Err(Error::refused(format!("the host is not reset: {why}"))
+                .on(&node.name)
+                .hint("use the inventory of that cluster"));
+        }
+    }
+    Ok(())
+}

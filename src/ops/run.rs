@@ -1,0 +1,133 @@
+//! The one sequence of every command that changes a cluster: saved plan and approvals, connect, lease, gather, plan, lint,
+//! show, save or compare, confirm, journal, execute.
+
+use std::path::Path;
+
+use super::approval::{Permit, save};
+use super::env::Env;
+use super::operation::Operation;
+use super::recorder::Recorder;
+use super::request::Request;
+use super::site::Site;
+use super::stages::Run;
+use super::survey::{Hosts, refuse_broken};
+use crate::cluster::facts::Facts;
+use crate::core::Digest;
+use crate::core::error::Result;
+use crate::inventory::Inventory;
+use crate::plan::{Change, Plan, PlannedHost, Subject};
+
+/// How a command ended without an error.
+#[derive(Debug)]
+pub enum Outcome<T> {
+    /// The plan was only shown or saved. `round_trips` are those to each host.
+    Planned { plan: Box<Plan>, round_trips: Vec<(String, u64)> },
+    /// There was nothing to do.
+    Unchanged,
+    /// The plan was executed.
+    Done(T),
+}
+
+/// Runs a command.
+///
+/// Errors (`Refused`): approvals or the confirmation are missing, the saved plan is stale or used up, or another operation
+/// has the lease. No host was changed then.
+pub async fn run<O: Operation>(
+    env: &Env,
+    inv: &Inventory,
+    request: &Request,
+    operation: O,
+) -> Result<Outcome<O::Done>> {
+    let mut frame = Plan::of(&inv.cluster.name, Vec::new());
+    frame.inputs.inventory = operation.inventory_digest(inv)?;
+    if let Some(bundle) = operation.bundle() {
+        frame.inputs.bundle = bundle.manifest().digest();
+    }
+    let has_file = request.save.is_some() || request.saved.is_some();
+    let build = if has_file { Some(env.build().await?) } else { None };
+    let (command, arguments) = (operation.command().into(), operation.arguments());
+    frame.subject = Some(Subject { command, arguments, build, ..Subject::default() });
+    frame.change = Some(request.change.clone()).filter(|change| *change != Change::default());
+
+    let permit = Permit::before_hosts(env, inv, request, &frame)?;
+    let mut lease = None;
+    if request.changes() {
+        env.operator_key(inv)?;
+        let consent = operation.consent(inv);
+        if consent.always && request.saved.is_none() {
+            consent.get(operation.command(), &request.given, &*env.console, None)?;
+        }
+        lease = Some(env.lock(inv, operation.command())?);
+    }
+    let hosts = operation.connect(env, inv).await.map_err(|error| permit.closed_window().unwrap_or(error))?;
+    if let Some(lease) = &mut lease {
+        env.enter(lease, inv, &hosts).await?;
+    }
+    let result = on_hosts((env, inv, &hosts), request, operation, frame, permit).await;
+    if let Some(lease) = &mut lease {
+        lease.leave().await;
+    }
+    result
+}
+
+async fn on_hosts<O: Operation>(
+    (env, inv, hosts): (&Env, &Inventory, &Hosts),
+    request: &Request,
+    operation: O,
+    mut frame: Plan,
+    mut permit: Permit<'_>,
+) -> Result<Outcome<O::Done>> {
+    let facts = &operation.gather(env, inv, hosts).await?;
+    frame.subject = frame.subject.map(|subject| with_hosts(subject, inv, facts));
+    permit.on_hosts(hosts, facts, &frame).await?;
+    let site = &Site { env, inv, hosts, facts, saved: permit.saved(), progress: permit.progress() };
+    let (mut plan, planned) = operation.plan(site).await?;
+    refuse_broken(inv, facts, &plan.steps)?;
+    frame.inputs.hosts = std::mem::take(&mut plan.inputs.hosts);
+    let plan = Plan { subject: frame.subject, inputs: frame.inputs, change: frame.change, ..plan };
+    let plan = permit.compare(plan)?;
+    if !request.changes() {
+        return show(env, hosts, plan, request.save.as_deref());
+    }
+    let Some(planned) = planned else {
+        permit.complete(hosts, false).await?;
+        return Ok(Outcome::Unchanged);
+    };
+    env.console.plan(&plan, false)?;
+    if let Some(question) = operation.question(site, &plan, &planned).filter(|_| request.saved.is_none()) {
+        operation.consent(inv).get(operation.command(), &request.given, &*env.console, Some(&question))?;
+    }
+    let recorder = Recorder::begin(env, inv, operation.command(), permit.approval())?;
+    permit.notes().into_iter().for_each(|note| recorder.note(note));
+    let run = Run { site, recorder: &recorder, permit: &permit, bundle: operation.bundle() };
+    let work = async {
+        permit.begin(hosts, false).await?;
+        let done = operation.execute(&run, &plan, planned).await?;
+        permit.complete(hosts, true).await.map(|()| Outcome::Done(done))
+    };
+    let result = work.await;
+    recorder.end(result).await
+}
+
+/// Adds what identifies the cluster and its machines.
+fn with_hosts(subject: Subject, inv: &Inventory, facts: &Facts) -> Subject {
+    let machine = |name: &String| facts.hosts.get(name).map(|host| Digest::of(host.machine_id.as_bytes()));
+    let hosts =
+        inv.hosts.iter().map(|h| (h.name.clone(), PlannedHost { address: h.address, machine: machine(&h.name) }));
+    let mut nodes = inv.control_planes().into_iter().chain(inv.workers());
+    let ca = nodes.find_map(|node| facts.hosts.get(&node.name)?.state.ca.first().cloned());
+    Subject { ca, hosts: hosts.collect(), ..subject }
+}
+
+fn show<T>(env: &Env, hosts: &Hosts, plan: Plan, file: Option<&Path>) -> Result<Outcome<T>> {
+    let plan = match file {
+        Some(file) => save(plan, file, env.now())?,
+        None => plan,
+    };
+    env.console.plan(&plan, true)?;
+    if let Some(file) = file {
+        env.console.message(&format!("{}: written; nothing was changed", file.display()));
+    }
+    let round_trips = hosts.iter().map(|(name, host)| (name.clone(), host.round_trips())).collect();
+    Ok(Outcome::Planned { plan: Box::new(plan), round_trips })
+}

@@ -1,0 +1,174 @@
+//! Every command that changes a cluster, with a cluster on which it has something to do.
+
+mod approvals;
+mod continued;
+mod safeguards;
+
+use std::path::{Path, PathBuf};
+
+use provision::backup::Writer;
+use provision::bundle::SigningKey;
+use provision::cluster::rotation::{ClusterCa, RotationPhase, Workloads};
+use provision::core::error::{Kind, Result};
+use provision::engine::{Cancel, Options};
+use provision::fake::FakeCluster;
+use provision::inventory::{CertificatesMode, Inventory, Signer};
+use provision::ops::certs::RotateKey;
+use provision::ops::rotation::Wish;
+use provision::ops::{Request, SavedPlan, etcd};
+
+use super::{encryption, nodes, rotation, settings, token_key, upgrade};
+use crate::support::operator::{Command, Operator};
+use crate::support::running_cluster::running_cluster;
+use crate::support::world::{self, bundle, copy, fresh, undisturbed};
+
+const NAMES: [&str; 16] = [
+    "installation",
+    "upgrade",
+    "settings",
+    "reset",
+    "reset of all",
+    "removal",
+    "removal of two",
+    "replacement",
+    "replacement of a dead node",
+    "chart",
+    "csr",
+    "renewal",
+    "ca",
+    "encryption key",
+    "token key",
+    "restore",
+];
+
+struct Case {
+    fake: FakeCluster,
+    inv: Inventory,
+    command: Command,
+    /// The files of the command: the inventory's, the backup, the saved plan and the keys of approvers.
+    dir: tempfile::TempDir,
+}
+
+fn names(names: &[&str]) -> Vec<String> {
+    names.iter().map(|name| (*name).to_owned()).collect()
+}
+
+async fn write_backup(file: &Path) {
+    let (_, ctx, _) = running_cluster().await;
+    let mut writer = Writer::new(std::fs::File::create(file).unwrap(), &[]).unwrap();
+    let (at, options) = (chrono::DateTime::from_timestamp(1_800_000_000, 0).unwrap(), Options::new("t".into(), "t", 1));
+    etcd::snapshot(&ctx, "cp1", at, &mut writer, &options, &Cancel::new()).await.unwrap();
+    writer.finish().unwrap();
+}
+
+impl Case {
+    async fn new(name: &str) -> Self {
+        let dir = encryption::directory();
+        let mut inv = world::inventory();
+        let parts = bundle(&inv);
+        let (until, workloads) = (RotationPhase::Drop, Workloads::Restart);
+        let (fake, command) = match name {
+            "installation" => (fresh(&inv, &parts), Command::Apply(parts)),
+            "upgrade" => {
+                let (fake, new, parts) = upgrade::before().await;
+                inv = new;
+                (fake, Command::Apply(parts))
+            }
+            "settings" => {
+                inv = settings::after();
+                let (fake, parts) = settings::start().await;
+                (fake, Command::Apply(parts))
+            }
+            "reset" => (undisturbed(&inv, &parts).await, Command::Reset(Some(names(&["w1"])))),
+            "reset of all" => (undisturbed(&inv, &parts).await, Command::Reset(None)),
+            "removal" => (nodes::whole().await.0, Command::Leave(names(&["cp1"]), None, parts)),
+            "removal of two" => (nodes::whole().await.0, Command::Leave(names(&["cp2", "w1"]), None, parts)),
+            "replacement" | "replacement of a dead node" => {
+                let fake = nodes::whole().await.0;
+                fake.world().control_planes = 4;
+                fake.world().needed_images.remove("cp1");
+                fake.world().machines.get_mut("cp1").unwrap().dead = name != "replacement";
+                inv = nodes::inventory("");
+                (fake, Command::Leave(names(&["cp1"]), Some("cp4".into()), parts))
+            }
+            "chart" => {
+                let fake = undisturbed(&inv, &parts).await;
+                inv.charts.clear();
+                (fake, Command::RemoveChart("shop/hello"))
+            }
+            "csr" => {
+                inv.certificates.mode = CertificatesMode::External;
+                (fresh(&inv, &parts), Command::Csr(dir.path().join("requests")))
+            }
+            "renewal" => (rotation::running_cluster(&inv).await, Command::Renew),
+            "ca" => {
+                inv = rotation::inventory();
+                let wish = Wish { cluster_ca: ClusterCa::Kubernetes, until, workloads, concurrency: 3 };
+                (rotation::running_cluster(&inv).await, Command::RotateCa(wish))
+            }
+            "encryption key" => {
+                inv = encryption::inventory(dir.path());
+                (encryption::running(dir.path()).await, Command::RotateKey(RotateKey::Encryption))
+            }
+            "token key" => {
+                (token_key::running(&inv).await, Command::RotateKey(RotateKey::ServiceAccounts { until, workloads }))
+            }
+            "restore" => {
+                let fake = undisturbed(&inv, &parts).await;
+                fake.world().may_go.extend(names(&["cp1", "cp2", "cp3"]));
+                write_backup(&dir.path().join("backup.tar")).await;
+                (fake, Command::Restore(dir.path().join("backup.tar"), true, parts))
+            }
+            other => panic!("there is no case {other}"),
+        };
+        Self { fake, inv, command, dir }
+    }
+
+    fn file(&self) -> PathBuf {
+        self.dir.path().join("plan.json")
+    }
+
+    /// Makes the inventory require the approval of this person, and returns the key.
+    fn requires(&mut self, name: &str) -> SigningKey {
+        let key = SigningKey::of_machine(&self.dir.path().join(format!("{name}.key"))).unwrap();
+        self.inv.trust.approvers = vec![Signer { name: name.into(), key: key.public().to_string() }];
+        self.inv.trust.approvals = 1;
+        key
+    }
+
+    /// Saves the plan with these options, and returns its text.
+    async fn save_with(&self, request: Request) -> String {
+        let (operator, request) = (Operator::default(), Request { save: Some(self.file()), ..request });
+        operator
+            .request(&self.fake, &self.inv, &self.command, &request)
+            .await
+            .unwrap_or_else(|e| panic!("{}", e.report()));
+        operator.text()
+    }
+
+    async fn save(&self) -> String {
+        self.save_with(Request::default()).await
+    }
+
+    fn approve(&self, key: &SigningKey) {
+        SavedPlan::read(&self.file()).unwrap().approve(key).unwrap();
+    }
+
+    /// Runs the command with the saved plan.
+    async fn carry_out(&self, operator: &Operator) -> Result<()> {
+        let request = Request { saved: Some(self.file()), ..Request::default() };
+        // A rotation rewrites the file of the key.
+        let is_rotated = self.inv.encryption_file().is_some();
+        let key = std::fs::read_to_string(self.dir.path().join("encryption.yaml")).unwrap();
+        let inv = if is_rotated { self.inv.with_encryption(&key.into()) } else { self.inv.clone() };
+        operator.request(&self.fake, &inv, &self.command, &request).await.map(drop)
+    }
+
+    /// Checks that `run` is refused with this text, and changes no host.
+    async fn assert_refused(&self, text: &str, run: impl Future<Output = Result<()>>) {
+        let before = world::snapshot(&copy(&self.fake));
+        let error = run.await.err().unwrap_or_else(|| panic!("not refused: {text}"));
+        assert!(error.kind() == Kind::Refused && error.report().contains(text), "{text}: {}", error.report());
+        assert_eq!(world::snapshot(&self.fake), before, "{text}");
+    }
+}

@@ -1,0 +1,228 @@
+//! An operator who runs the real commands on machines in memory.
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use chrono::{DateTime, Utc};
+use provision::bundle::{BundleManifest, ByRelease};
+use provision::cluster::facts::Patience;
+use provision::core::error::{Error, Result};
+use provision::core::{Blob, Digest, Event, Sink};
+use provision::engine::{Cancel, RetryPolicy};
+use provision::fake::{FakeCluster, FakeConnector};
+use provision::inventory::Inventory;
+use provision::ops::certs::{Csr, Install, Renew, RotateCa, RotateKey};
+use provision::ops::etcd::{Opening, Restore};
+use provision::ops::rotation::Wish;
+use provision::ops::{
+    self, Apply, Console, Content, Env, Given, Leave, Operation, Outcome, RemoveChart, Request, Reset,
+};
+use provision::plan::{Plan, render};
+use secrecy::SecretString;
+
+/// A command that changes a cluster, with its arguments.
+#[derive(Clone)]
+pub enum Command {
+    Apply(BundleManifest),
+    /// These hosts, or all.
+    Reset(Option<Vec<String>>),
+    /// The nodes that leave, and the one that replaces them.
+    Leave(Vec<String>, Option<String>, BundleManifest),
+    RemoveChart(&'static str),
+    Csr(PathBuf),
+    Install(PathBuf),
+    Renew,
+    RotateCa(Wish),
+    RotateKey(RotateKey),
+    /// The file of the backup, and `--force-data-loss`.
+    Restore(PathBuf, bool, BundleManifest),
+}
+
+/// A bundle whose blobs are empty.
+struct InMemory(BundleManifest);
+
+impl Content for InMemory {
+    fn manifest(&self) -> &BundleManifest {
+        &self.0
+    }
+
+    fn blob(&self, _: &Digest) -> Result<Blob> {
+        Ok(Blob { pieces: Vec::new() })
+    }
+
+    fn release_changes(&self, _: &Inventory, installed: &ByRelease) -> Result<ByRelease> {
+        Ok(installed.keys().map(|release| (release.clone(), "changes Deployment hello\n".into())).collect())
+    }
+}
+
+/// All that the user was shown. There is no terminal.
+#[derive(Default)]
+pub struct Shown {
+    pub text: Mutex<String>,
+    pub events: Arc<Events>,
+}
+
+#[derive(Default)]
+pub struct Events(pub Mutex<Vec<Event>>);
+
+impl Sink for Events {
+    fn event(&self, event: &Event) {
+        self.0.lock().unwrap().push(event.clone());
+    }
+}
+
+impl Console for Shown {
+    fn message(&self, line: &str) {
+        *self.text.lock().unwrap() += &format!("{line}\n");
+    }
+
+    fn plan(&self, plan: &Plan, _: bool) -> Result<()> {
+        *self.text.lock().unwrap() += &render(plan, false);
+        Ok(())
+    }
+
+    fn progress(&self) -> Arc<dyn Sink> {
+        Arc::clone(&self.events) as Arc<dyn Sink>
+    }
+
+    fn is_terminal(&self) -> bool {
+        false
+    }
+
+    fn answer(&self, _: &str) -> Result<String> {
+        Err(Error::failed("there is no terminal"))
+    }
+
+    fn password(&self, _: &Path) -> Result<SecretString> {
+        Err(Error::failed("there is no terminal"))
+    }
+
+    fn stops(&self, _: &Cancel) -> Result<()> {
+        Ok(())
+    }
+}
+
+/// An operator with a machine of their own.
+pub struct Operator {
+    pub dir: tempfile::TempDir,
+    pub shown: Arc<Shown>,
+    pub build: Digest,
+    /// The time on the operator's clock. `None` is the real one.
+    pub now: Option<DateTime<Utc>>,
+    pub without_approval: Option<String>,
+}
+
+impl Default for Operator {
+    fn default() -> Self {
+        // Every step flushes the journal. Memory is faster.
+        let dir = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
+        Self { dir, shown: Arc::default(), build: Digest::of(b"build"), now: None, without_approval: None }
+    }
+}
+
+impl Operator {
+    /// The environment of a command, with shorter waits for an API server and no pauses between attempts.
+    pub fn env(&self, fake: &FakeCluster) -> Env {
+        let mut env = Env::new(Arc::new(FakeConnector(fake.clone())), Arc::clone(&self.shown) as Arc<dyn Console>, 8);
+        let now = self.now;
+        env.clock = Box::new(move || now.unwrap_or_else(Utc::now));
+        (env.state_dir, env.build) = (Some(self.dir.path().into()), Some(self.build.clone()));
+        env.probing.patience = Patience { upgrade: Duration::ZERO, answer: Duration::from_secs(2) };
+        env.retry = RetryPolicy { pauses: vec![Duration::ZERO; 2] };
+        env.without_approval.clone_from(&self.without_approval);
+        env
+    }
+
+    /// Runs an operation, and confirms it on the command line.
+    pub async fn operate<O: Operation>(
+        &self,
+        fake: &FakeCluster,
+        inv: &Inventory,
+        request: &Request,
+        operation: O,
+    ) -> Result<Outcome<O::Done>> {
+        let request = Request { given: Given { yes: true, name: operation.consent(inv).name }, ..request.clone() };
+        ops::run(&self.env(fake), inv, &request, operation).await
+    }
+
+    /// Runs a command with these options. Returns its plan when that was only shown or saved.
+    pub async fn request(
+        &self,
+        fake: &FakeCluster,
+        inv: &Inventory,
+        command: &Command,
+        request: &Request,
+    ) -> Result<Option<Plan>> {
+        macro_rules! run {
+            ($operation:expr) => {
+                match Box::pin(self.operate(fake, inv, request, $operation)).await? {
+                    Outcome::Planned { plan, .. } => Some(*plan),
+                    _ => None,
+                }
+            };
+        }
+        let content = |bundle: BundleManifest| Arc::new(InMemory(bundle)) as Arc<dyn Content>;
+        Ok(match command.clone() {
+            Command::Apply(bundle) => run!(Apply(content(bundle))),
+            Command::Reset(names) => {
+                fake.world()
+                    .may_go
+                    .extend(names.clone().unwrap_or_else(|| inv.hosts.iter().map(|h| h.name.clone()).collect()));
+                run!(Reset::new(inv, names.as_deref())?)
+            }
+            Command::Leave(names, joins, bundle) => {
+                fake.world().may_go.extend(names.clone());
+                run!(Leave::new(inv, &names, joins.as_deref(), || Ok(content(bundle)))?)
+            }
+            Command::RemoveChart(release) => run!(RemoveChart(release.parse().unwrap())),
+            Command::Csr(out) => run!(Csr::new(inv, out)?),
+            Command::Install(from) => run!(Install::new(inv, from)?),
+            Command::Renew => run!(Renew::new(inv)?),
+            Command::RotateCa(wish) => run!(RotateCa::new(inv, wish)?),
+            Command::RotateKey(key) => run!(key),
+            Command::Restore(file, force, bundle) => {
+                let (env, opening) = (self.env(fake), Opening::new(None, true, inv));
+                run!(Restore::new((&env, inv), (&file, &opening), None, force, || Ok(content(bundle)))?)
+            }
+        })
+    }
+
+    /// Runs a command without options.
+    pub async fn run(&self, fake: &FakeCluster, inv: &Inventory, command: &Command) -> Result<()> {
+        self.request(fake, inv, command, &Request::default()).await.map(drop)
+    }
+
+    /// The plans and messages so far.
+    pub fn text(&self) -> String {
+        self.shown.text.lock().unwrap().clone()
+    }
+}
+
+thread_local! {
+    /// The operator of this test, which has a thread of its own.
+    static OPERATOR: std::rc::Rc<Operator> = std::rc::Rc::default();
+}
+
+/// Runs a command as the one operator of this test, who continues at once after a kill.
+pub async fn run(fake: &FakeCluster, inv: &Inventory, command: &Command) -> Result<()> {
+    let operator = OPERATOR.with(std::rc::Rc::clone);
+    let result = operator.run(fake, inv, command).await;
+    // A test runs thousands of commands.
+    let _ = std::fs::remove_dir_all(operator.dir.path().join("journal"));
+    operator.shown.text.lock().unwrap().clear();
+    operator.shown.events.0.lock().unwrap().clear();
+    result
+}
+
+/// `node remove`, or with `joins` `node replace`.
+pub async fn leave(
+    fake: &FakeCluster,
+    inv: &Inventory,
+    bundle: &BundleManifest,
+    names: &[&str],
+    joins: Option<&str>,
+) -> Result<()> {
+    let names = names.iter().map(|name| (*name).to_owned()).collect();
+    run(fake, inv, &Command::Leave(names, joins.map(str::to_owned), bundle.clone())).await
+}
