@@ -3,6 +3,7 @@
 //!
 //! The lab needs root and podman's packages; `tests/run` runs it. It never skips a test: what cannot run fails.
 
+mod approver;
 mod audit;
 mod chart;
 mod dns;

@@ -248,13 +248,14 @@ pub fn lost_and_restored(lab: &Lab, keys: &Keys, backup: &str) {
     lab.done(&[&command[..], &["--save-plan", &saved]].concat());
     lab.must("cp2", "test -e /etc/kubernetes/pki/ca.key && ! test -e /etc/provision/restoring");
     // The restore is killed after the old data was moved and before anything serves. No apply may start, and the
-    // restore continues.
+    // restore continues under its saved plan.
     let aside = "ls -d /var/lib/provision/before-restore-*/pki && test -e /etc/provision/restoring";
     lab.killed_at(&[&command[..], &["--plan", &saved]].concat(), "cp2", "the old data aside", aside);
     let out = lab.apply();
     assert!(!out.status.success() && stderr(&out).contains("etcd restore"), "{}{}", stdout(&out), stderr(&out));
-    let out = restore(&["--confirm", "lost"]);
-    assert!(out.status.success(), "{}{}", stdout(&out), stderr(&out));
+    let out = restore(&["--plan", &saved]);
+    assert!(out.status.success() && !stderr(&out).contains("does not show"), "{}{}", stdout(&out), stderr(&out));
+    super::approver::assert_refused(&restore(&["--plan", &saved]), "the plan is used up");
     let path = lab.file("admin.conf");
     lab.done(&["kubeconfig", "-i", inventory, "-o", &path]);
     let names = lab.kubectl(&path, &["get", "configmaps", "-o", "name"]);

@@ -116,7 +116,8 @@ pub fn printed_firewall_commands_are_run(lab: &Lab) {
 /// The worker with separate disks leaves. Its disks are empty and mounted, and its firewall is as the site had it.
 pub fn worker_with_disks_is_removed(lab: &Lab, inventory: &str, bundle: &str) {
     println!("-- node remove");
-    lab.done(&["node", "remove", "w2", "--confirm", "w2", "-i", inventory, "-b", bundle]);
+    let remove = ["node", "remove", "w2", "-i", inventory, "-b", bundle];
+    lab.done(&[&remove[..], &["--plan", &super::approver::approved(lab, &remove, "remove.json")]].concat());
     for disk in ["containerd", "kubelet", "etcd"] {
         lab.must(
             "w2",

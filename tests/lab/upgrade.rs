@@ -1,5 +1,6 @@
-//! A rolling upgrade under load: all the time, clients request a workload over HTTP and write to the API.
+//! An approved rolling upgrade under load: all the time, clients request a workload over HTTP and write to the API.
 
+use super::approver::{self, approved, assert_refused};
 use super::harness::{Lab, patience, stderr, stdout};
 use super::load::{Load, deploy, kubectl};
 use super::{dns, record, release, site};
@@ -47,8 +48,8 @@ pub fn lives(lab: &Lab) {
     }
     let bundle = lab.file(&format!("{to}/bundle"));
     add_gates(&inventory);
+    approver::require(lab, &inventory);
     let both = ["-i", &inventory, "-b", &bundle];
-    let apply = || lab.provision(&[&["apply", "-y"][..], &both].concat());
 
     // The disruption budget requires all replicas, so no drain can succeed, and nothing is started.
     deploy(lab, 2);
@@ -56,11 +57,20 @@ pub fn lives(lab: &Lab) {
     assert_eq!(out.status.code(), Some(5), "{}{}", stdout(&out), stderr(&out));
     assert!(stderr(&out).contains("default/web"), "{}", stderr(&out));
     let load = Load::start(lab);
+    let plan = approved(lab, &[&["apply"][..], &both].concat(), "upgrade.json");
+    let old = ["apply", "-i", &lab.inventory(), "-b", &lab.bundle()];
+    assert_refused(&lab.provision(&[&old[..], &["--plan", &plan]].concat()), "the plan is stale");
+    let both = [&both[..], &["--plan", &plan]].concat();
+    let apply_on = |machine: &str| {
+        lab.provision_env(&[&["apply"][..], &both].concat(), &[("PROVISION_STATE", &lab.file(machine))])
+    };
 
-    // The command is killed while kubeadm upgrades the second control plane. The next apply continues there.
-    let (code, said) =
-        lab.disturbed(&both, "upgrade-control-plane/cp2/kubeadm-upgrade", 0, |child| child.kill().unwrap());
-    assert_eq!(code, -1, "{said}");
+    // The command is killed while kubeadm upgrades the second control plane, and while the first one is cordoned. Each
+    // next run continues there under the first approval.
+    for step in ["upgrade-control-plane/cp2/kubeadm-upgrade", "upgrade-control-plane/cp1/kubelet-service"] {
+        let (code, said) = lab.disturbed(&both, step, 0, |child| child.kill().unwrap());
+        assert_eq!(code, -1, "{said}");
+    }
 
     // The kube-proxy image of the canary is broken: the control planes are upgraded, the canary is rolled back, and no
     // other worker is changed.
@@ -74,9 +84,9 @@ pub fn lives(lab: &Lab) {
 
     // The repair: another image under a tag is drift, and the next apply restores the image of the bundle. The pod with
     // the broken image is deleted, because the delays between its restarts grow. The upgrade continues where it
-    // stopped.
+    // stopped, on another machine.
     kubectl(lab, "-n kube-system delete pod -l k8s-app=kube-proxy --field-selector spec.nodeName=w1 --wait=false");
-    let out = apply();
+    let out = apply_on("second");
     assert!(out.status.success(), "{}{}", stdout(&out), stderr(&out));
     for (name, version, takes_pods) in versions(lab) {
         assert!(version == format!("v{to}") && takes_pods, "{name} is at {version}, takes pods: {takes_pods}");
@@ -85,8 +95,10 @@ pub fn lives(lab: &Lab) {
         kubectl(lab, "-n kube-system get daemonset kube-proxy -o 'jsonpath={.spec.template.spec.containers[0].image}'");
     assert!(proxy.ends_with(&format!(":v{to}")), "{proxy}");
     lab.must("cp1", &format!("test -s /var/lib/provision/snapshots/before-v{to}.db"));
-    let out = apply();
-    assert!(out.status.success() && stdout(&out).ends_with("no changes\n"), "{}{}", stdout(&out), stderr(&out));
+    assert_refused(&apply_on("third"), "the plan is used up");
+    assert_refused(&lab.provision(&[&old[..], &["--yes"]].concat()), "approvals.json on cp1 requires 1 approvals");
+    let out = lab.provision(&[&["plan", "--detailed-exitcode"][..], &both[..4]].concat());
+    assert!(out.status.success(), "{}{}", stdout(&out), stderr(&out));
     record::cluster(lab);
     load.end();
     dns::has_entry(lab);
