@@ -9,13 +9,14 @@ use crate::action::Action;
 #[must_use]
 pub fn other_inputs(saved: &Plan, now: &Plan) -> Vec<String> {
     let (Some(then), Some(subject)) = (&saved.subject, &now.subject) else { return vec!["provision itself".into()] };
+    let program = |plan: &Plan| (plan.format_version, plan.inputs.tool.clone());
     let all = [
         (saved.cluster != now.cluster, format!("the cluster (the plan is for {})", saved.cluster)),
         (
             (&then.command, &then.arguments) != (&subject.command, &subject.arguments),
             format!("the command (the plan is for `{}`)", then.command_line()),
         ),
-        (saved.inputs.tool != now.inputs.tool || then.build != subject.build, "provision itself".into()),
+        (program(saved) != program(now) || then.build != subject.build, "provision itself".into()),
         (saved.inputs.inventory != now.inputs.inventory, "the inventory or one of its files".into()),
         (saved.inputs.bundle != now.inputs.bundle, "the bundle".into()),
     ];

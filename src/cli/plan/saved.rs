@@ -52,7 +52,7 @@ pub(super) fn show(args: &Show, global: &Global) -> Result<ExitCode> {
         return Ok(ExitCode::SUCCESS);
     }
     if global.format == Format::Json {
-        let report = serde_json::json!({ "digest": saved.digest, "approvals": approvals, "plan": saved.plan });
+        let report = serde_json::json!({ "digest": saved.digest, "approvals": approvals, "plan": saved.as_saved()? });
         println!("{}", serde_json::to_string_pretty(&report).context(|| "failed to write the plan as JSON".into())?);
         return Ok(ExitCode::SUCCESS);
     }

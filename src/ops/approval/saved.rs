@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use chrono::{DateTime, TimeDelta, Utc};
+use serde_json::Value;
 
 use crate::bundle::{Policy, SignatureStatus, SigningKey, check_signatures};
 use crate::core::error::{Context as _, Error, Result};
@@ -47,22 +48,41 @@ struct Header {
     format_version: u32,
 }
 
+/// In format 1, a join has `sponsors` in place of `join_hosts`.
+fn of_format_1(mut plan: Value) -> serde_json::Result<Plan> {
+    let steps = plan.get_mut("steps").and_then(Value::as_array_mut).into_iter().flatten();
+    for action in steps.filter_map(|step| step.get_mut("action")?.as_object_mut()) {
+        if let Some(hosts) = action.remove("sponsors") {
+            action.insert("join_hosts".into(), hosts);
+        }
+    }
+    serde_json::from_value(plan)
+}
+
 impl SavedPlan {
-    /// Reads a saved plan.
+    /// Reads a saved plan of any released format.
     ///
-    /// Errors (`Invalid`): the file cannot be read, or it is not a plan of this version.
+    /// Errors (`Invalid`): the file cannot be read, is not a plan, or has an unknown format.
     pub fn read(path: &Path) -> Result<Self> {
         let bytes = limits::read_json(path, limits::PLAN)
             .map_err(|e| Error::invalid(format!("failed to read the plan {}", path.display())).source(e))?;
         let malformed = |e| Error::invalid(format!("failed to parse the plan {}", path.display())).source(e);
         // The steps of another format may not parse, so the version is read first.
         let Header { format_version } = serde_json::from_slice(&bytes).map_err(malformed)?;
-        if format_version != PLAN_FORMAT {
-            return Err(Error::invalid(format!("the plan {} has format {format_version}", path.display()))
-                .hint("create it again with this version: `provision plan --out FILE`"));
-        }
-        let plan = serde_json::from_slice(&bytes).map_err(malformed)?;
-        Ok(Self { plan, digest: Digest::of(&bytes), path: path.to_owned(), bytes })
+        let plan = match format_version {
+            PLAN_FORMAT => serde_json::from_slice(&bytes),
+            1 => serde_json::from_slice(&bytes).and_then(of_format_1),
+            _ => {
+                return Err(Error::invalid(format!("the plan {} has format {format_version}", path.display()))
+                    .hint("use the newer provision that saved it, or create it again: `provision plan --out FILE`"));
+            }
+        };
+        Ok(Self { plan: plan.map_err(malformed)?, digest: Digest::of(&bytes), path: path.to_owned(), bytes })
+    }
+
+    /// The plan with the fields of its file, which in format 1 are not those of [`Plan`].
+    pub fn as_saved(&self) -> Result<Value> {
+        serde_json::from_slice(&self.bytes).context(|| format!("failed to parse the plan {}", self.path.display()))
     }
 
     /// Signs the plan. Returns the path of the signature.
@@ -159,9 +179,9 @@ mod tests {
     #[test]
     fn plan_of_another_format_is_refused_with_a_hint_although_its_steps_do_not_parse() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(&file, r#"{"format_version": 1, "steps": [{"action": "unknown"}]}"#).unwrap();
+        std::fs::write(&file, r#"{"format_version": 3, "steps": [{"action": "unknown"}]}"#).unwrap();
         let report = SavedPlan::read(file.path()).err().unwrap().report();
-        assert!(report.contains("has format 1") && report.contains("plan --out"), "{report}");
+        assert!(report.contains("has format 3") && report.contains("plan --out"), "{report}");
     }
 
     #[test]
