@@ -194,11 +194,13 @@ fn status() -> Status {
     Status {
         cluster: "prod".into(),
         healthy: true,
+        healthy_again: true,
         checked_at: "2026-01-01T00:00:00Z".into(),
         version: "v1.36.2".into(),
         inventory: String::new(),
         endpoint: String::new(),
         endpoint_health: Some("ok".into()),
+        api_host: None,
         answers: None,
         etcd: Some(Etcd {
             voters: 3,

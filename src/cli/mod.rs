@@ -43,5 +43,6 @@ mod status;
 mod validate;
 
 pub use init::{InitProfile, init};
+pub use preflight::facts_json;
 pub use run::run;
 pub use validate::validate;

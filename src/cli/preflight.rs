@@ -46,10 +46,9 @@ pub(super) async fn preflight(inputs: &Inputs, global: &Global) -> Result<ExitCo
         Err(error) => eprintln!("the space for the bundle, and drains that would lose pods, are not checked: {error}"),
     }
     if global.format == Format::Json {
-        println!(
-            "{:#}",
-            serde_json::json!({ "checks": CHECKS, "findings": findings, "facts": facts.hosts, "capacity": fit })
-        );
+        let report =
+            serde_json::json!({ "checks": CHECKS, "findings": findings, "facts": facts_json(&facts), "capacity": fit });
+        println!("{report:#}");
     } else {
         for f in &findings {
             println!(
@@ -163,4 +162,15 @@ mod tests {
         assert!(found[0].message.ends_with("pods without a controller: default/web"), "{found:?}");
         assert!(refuse(&found).is_err_and(|e| e.report().contains("upgrade.drain.bare_pods = \"delete\"")));
     }
+}
+
+/// The facts of each host, with the first names of two fields beside the current ones.
+#[must_use]
+pub fn facts_json(facts: &Facts) -> serde_json::Value {
+    let mut all = serde_json::json!(facts.hosts);
+    for host in all.as_object_mut().into_iter().flat_map(|hosts| hosts.values_mut()) {
+        host["strays"] = host["unmanaged"].clone();
+        host["upgrade"]["foundation"] = host["upgrade"]["immutable"].clone();
+    }
+    all
 }

@@ -17,8 +17,10 @@ pub struct Status {
     pub cluster: String,
     /// Whether every host was reached and is a Ready member without faults, or runs its member of etcd if it has
     /// nothing else. `status` exits with 1 when this is false.
-    #[serde(rename = "well")]
     pub healthy: bool,
+    /// The same under its first name.
+    #[serde(rename = "well")]
+    pub healthy_again: bool,
     /// When the hosts were probed, RFC 3339 in UTC.
     pub checked_at: String,
     /// The version that the inventory specifies, like `v1.36.2`.
@@ -30,6 +32,8 @@ pub struct Status {
     /// The answer of the API at the endpoint; `ok` is healthy. `None` when no control plane could check it.
     pub endpoint_health: Option<String>,
     /// The control plane that reported the state of the cluster.
+    pub api_host: Option<String>,
+    /// The same under its first name.
     pub answers: Option<String>,
     /// The state of etcd, if a control plane could report it.
     pub etcd: Option<Etcd>,
@@ -114,14 +118,17 @@ impl Status {
             Role::Etcd => h.state == "etcd" && h.unhealthy.is_empty(),
             _ => h.state == "member" && h.ready == Some(true) && h.faults.is_empty(),
         };
+        let healthy = seen.errors.is_empty() && facts.api_host.is_some() && hosts.iter().all(as_wanted);
         Self {
             cluster: inv.cluster.name.clone(),
-            healthy: seen.errors.is_empty() && facts.api_host.is_some() && hosts.iter().all(as_wanted),
+            healthy,
+            healthy_again: healthy,
             checked_at: seen.checked_at,
             version: inv.version_name(),
             inventory: seen.inventory,
             endpoint: inv.api_endpoint().authority(),
             endpoint_health,
+            api_host: facts.api_host.clone(),
             answers: facts.api_host.clone(),
             etcd,
             certificate,

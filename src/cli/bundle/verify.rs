@@ -82,9 +82,10 @@ pub(super) async fn verify(dir: &Path, asked: &Requirements<'_>, global: &Global
     }
     if global.format == Format::Json {
         let trust = (inv.is_some() || !asked.keys.is_empty()).then_some(&verdict);
+        let lock_only = by_the_lock_alone(bundle.manifest());
         let said = json!({
-            "bundle": bundle.digest(), "whole": true, "signatures": seen, "trust": trust,
-            "by_the_lock_alone": by_the_lock_alone(bundle.manifest()), "upstream_signatures": upstream,
+            "bundle": bundle.digest(), "intact": true, "whole": true, "signatures": seen, "trust": trust,
+            "lock_only": lock_only, "by_the_lock_alone": lock_only, "upstream_signatures": upstream,
         });
         println!("{said}");
         return Ok(());

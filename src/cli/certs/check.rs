@@ -49,9 +49,10 @@ pub(super) async fn check(path: &Path, days: u32, global: &Global) -> Result<Exi
             })
             .collect();
         let said: Vec<String> = errors.iter().map(ToString::to_string).collect();
+        let healthy = bad == 0 && kubelets.is_empty() && errors.is_empty();
         let report = json!({
             "cluster": inv.cluster.name, "checked_at": time(now.timestamp()), "days": days,
-            "well": bad == 0 && kubelets.is_empty() && errors.is_empty(), "certificates": certificates,
+            "healthy": healthy, "well": healthy, "certificates": certificates,
             "kubelets": kubelets, "errors": said,
         });
         println!("{report:#}");
