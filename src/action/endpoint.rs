@@ -9,6 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use super::execute::Context;
 use super::{Notes, Spec, WriteFile};
+use crate::cluster::state::file::{is_file_except_comments, text};
+use crate::core::Digest;
 use crate::core::error::Result;
 use crate::core::node_paths::MANIFEST_DIR;
 use crate::host::{Answer, Command, Probe, Script};
@@ -71,8 +73,20 @@ impl Spec for ReplaceEndpointPod {
     }
     fn is_done(&self, _: &Answer, answers: &[Answer]) -> bool {
         let Some((files, standby)) = answers.split_at_checked(self.files().count()) else { return false };
-        self.files().zip(files).all(|(file, answer)| file.is_done(answer, &[]))
-            && standby.iter().all(|answer| *answer == Answer::Absent)
+        let is = |answer: &Answer, file: &WriteFile| is_file_except_comments(answer, &file.content, file.mode);
+        let has_files = match (&self.config, files) {
+            (None, [manifest]) => is(manifest, &self.manifest),
+            (Some(wanted), [config, manifest]) => {
+                // The manifest contains the digest of the configuration with its comments.
+                let digests =
+                    [wanted.content.clone(), text(config).unwrap_or_default()].map(|t| Digest::of(t.as_bytes()));
+                let content = self.manifest.content.replace(digests[0].hex(), digests[1].hex());
+                is(config, wanted)
+                    && (is(manifest, &self.manifest) || is(manifest, &WriteFile { content, ..self.manifest.clone() }))
+            }
+            _ => false,
+        };
+        has_files && standby.iter().all(|answer| *answer == Answer::Absent)
     }
     fn reads_one_host(&self) -> bool {
         true

@@ -12,9 +12,8 @@ use super::execute::Context;
 use super::{Notes, Spec, encryption};
 use crate::cluster::kubeadm;
 use crate::cluster::kubeadm::{ClusterSettings, StaticPods, has_all};
-use crate::cluster::state::file::{is_file, text};
+use crate::cluster::state::file::{is_file_except_comments, text};
 use crate::cluster::state::unit::is_as_wanted;
-use crate::core::Digest;
 use crate::core::error::{Error, Result};
 use crate::core::limits::yaml;
 use crate::core::node_paths::{
@@ -204,8 +203,8 @@ impl Spec for RuntimeSettings {
     fn is_done(&self, _: &Answer, answers: &[Answer]) -> bool {
         match answers {
             [config, unit, service, files @ .., before] => {
-                is_file(config, &Digest::of(self.config.as_bytes()), 0o644)
-                    && is_file(unit, &Digest::of(self.unit.as_bytes()), 0o644)
+                is_file_except_comments(config, &self.config, 0o644)
+                    && is_file_except_comments(unit, &self.unit, 0o644)
                     && is_as_wanted(service, true, Some(true), files)
                     && *before == Answer::Absent
             }

@@ -7,8 +7,9 @@ use super::desired::{Desired, When};
 use super::model::{Step, StepId};
 use super::textdiff::file_diff;
 use crate::action::{self, Action};
+use crate::cluster::state::file::is_file_except_comments;
 use crate::core::PhaseId;
-use crate::core::node_paths::{CONTAINERD_CONFIG, CONTAINERD_UNIT, ETCD_DIR, FIREWALL_RULES, REGISTRY_DIR};
+use crate::core::node_paths::{CONTAINERD_CONFIG, CONTAINERD_UNIT, ETCD_DIR, FIREWALL_RULES, REGISTRY_DIR, UNIT_DIR};
 use crate::core::secret::without_logins;
 use crate::host::{Answer, Probe};
 
@@ -47,7 +48,7 @@ fn answers(wanted: &Desired, seen: &Observations) -> Vec<Answer> {
 #[must_use]
 pub fn assemble(desired: &[Desired], seen: &Observations) -> Vec<Step> {
     let places: HashMap<&str, usize> = desired.iter().enumerate().map(|(at, d)| (d.id.as_str(), at)).collect();
-    let drifted: Vec<bool> = desired.iter().map(|d| !d.action.spec().satisfied(&answers(d, seen))).collect();
+    let drifted = drifted(desired, seen);
     let mut chosen = vec![false; desired.len()];
     // The files that the selected steps write, with the phase. A unit that was started before such a file is written
     // restarts in the same run.
@@ -104,6 +105,27 @@ pub fn assemble(desired: &[Desired], seen: &Observations) -> Vec<Step> {
             }
         })
         .collect()
+}
+
+/// For each action, whether its host differs from it. The file of a running unit keeps other comments, because writing
+/// it would restart the unit.
+fn drifted(desired: &[Desired], seen: &Observations) -> Vec<bool> {
+    let differs: Vec<bool> = desired.iter().map(|d| !d.action.spec().satisfied(&answers(d, seen))).collect();
+    let mut running: HashMap<&str, Vec<&action::Unit>> = HashMap::new();
+    for (wanted, differs) in desired.iter().zip(&differs) {
+        if let (Action::Unit(unit @ action::Unit { active: Some(true), .. }), false) = (&wanted.action, differs) {
+            running.entry(&wanted.host).or_default().push(unit);
+        }
+    }
+    let is_kept = |wanted: &Desired| {
+        let Action::WriteFile(action::WriteFile { path, content, mode }) = &wanted.action else { return false };
+        let reads = |unit: &&action::Unit| {
+            unit.started_after.contains(path) || path.starts_with(&format!("{UNIT_DIR}/{}", unit.name))
+        };
+        running.get(wanted.host.as_str()).is_some_and(|units| units.iter().any(reads))
+            && answers(wanted, seen).first().is_some_and(|found| is_file_except_comments(found, content, *mode))
+    };
+    desired.iter().zip(differs).map(|(wanted, differs)| differs && !is_kept(wanted)).collect()
 }
 
 /// The files that an action writes and that a unit may read when it starts.

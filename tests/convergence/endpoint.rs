@@ -98,3 +98,45 @@ fn bundle_with_the_former_default_of_keepalived_is_complete_unless_the_inventory
     bundle.artifacts.retain(|artifact| artifact.name != KEEPALIVED);
     assert!(lacks(&inv, &bundle));
 }
+
+/// Replaces text in the files of all hosts that begin with the header of provision, as if another build had written
+/// them. Returns the paths.
+fn written_by_another_build(fake: &FakeCluster, from: &str, to: &str) -> Vec<String> {
+    let mut changed = Vec::new();
+    for machine in fake.world().machines.values_mut() {
+        let mut texts: Vec<(String, String)> = machine.files.keys().map(|p| (p.clone(), machine.text(p))).collect();
+        let read_by_services = ["/etc/containerd/config", "/etc/systemd/system/", "/etc/kubernetes/manifests/"];
+        texts.retain(|(path, text)| {
+            let of_pod = ["haproxy.cfg", "keepalived.conf", "provision-network"].iter().any(|end| path.ends_with(end));
+            text.contains("# Written by provision") && (of_pod || read_by_services.iter().any(|p| path.starts_with(p)))
+        });
+        let digest = |text: &str| provision::core::Digest::of(text.as_bytes()).hex().to_owned();
+        for (path, text) in texts.iter().filter(|(_, text)| text.contains(from)) {
+            let with_digest =
+                |new: String, (_, old): &(String, String)| new.replace(&digest(old), &digest(&old.replace(from, to)));
+            let (new, file) = (texts.iter().fold(text.replace(from, to), with_digest), machine.files[path].clone());
+            machine.write(path, new.as_bytes(), file.mode, file.mtime);
+            changed.push(path.clone());
+        }
+    }
+    changed
+}
+
+#[tokio::test(start_paused = true)]
+async fn other_comments_restart_nothing_and_a_setting_that_became_a_comment_is_restored() {
+    let (inv, bundle) = with_address("keepalived-haproxy", &format!("keepalived_image = \"{KEEPALIVED}\""));
+    let fake = installed(&inv, &bundle).await;
+    let changed =
+        written_by_another_build(&fake, "# Written by provision", "# Written by provision\n\n  # Another comment");
+    for file in ["config.toml", "containerd.service", "10-kubeadm.conf", "haproxy.cfg", "keepalived.yaml", "-network"] {
+        assert!(changed.iter().any(|path| path.ends_with(file)), "{file}: {changed:?}");
+    }
+    assert_eq!(plan_ids(&fake, &inv, &bundle).await.unwrap(), [""; 0]);
+
+    written_by_another_build(&fake, "\nRestart=", "\n#Restart=");
+    written_by_another_build(&fake, "    timeout client", "    # timeout client");
+    let ids = plan_ids(&fake, &inv, &bundle).await.unwrap();
+    for id in ["endpoint/cp1/haproxy", "settings-worker/w1/containerd", "runtime/w1/kubelet-service"] {
+        assert!(ids.iter().any(|planned| planned == id), "{id}: {ids:?}");
+    }
+}

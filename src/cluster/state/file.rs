@@ -9,6 +9,19 @@ pub(crate) fn is_file(answer: &Answer, digest: &Digest, mode: u32) -> bool {
         && f.mode == mode && f.uid == 0 && f.gid == 0 && f.digest.as_ref() == Some(digest))
 }
 
+/// Whether the answer to `Probe::Content` is the file `wanted` except for lines of comments and empty lines. Comments
+/// count in a text that is not from a template of provision, because there `#` may begin data.
+pub(crate) fn is_file_except_comments(answer: &Answer, wanted: &str, mode: u32) -> bool {
+    fn significant(text: &str) -> impl Iterator<Item = &str> {
+        let is_comment = |line: &str| line.trim_start().starts_with('#') && !line.starts_with("#!");
+        text.split('\n').filter(move |line| !line.is_empty() && !is_comment(line))
+    }
+    let is_ours = |text: &str| text.lines().take(2).any(|line| line.starts_with("# Written by provision"));
+    let same = |found: &String| is_ours(wanted) && is_ours(found) && significant(found).eq(significant(wanted));
+    let found = text(answer).filter(same);
+    is_file(answer, &Digest::of(found.as_deref().unwrap_or(wanted).as_bytes()), mode)
+}
+
 /// The content of an answer to `Probe::Content`, as text.
 pub(crate) fn text(answer: &Answer) -> Option<String> {
     match answer {
