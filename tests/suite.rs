@@ -25,6 +25,7 @@ mod process;
 mod quoting;
 mod reference;
 mod registry;
+mod released;
 mod report_golden;
 mod ssh;
 mod support;

@@ -1,0 +1,297 @@
+//! What was released keeps working: command lines, keys of the inventory, JSON fields, and the files that each release
+//! wrote. tests/fixtures/released/README.md describes the fixtures.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output};
+
+use clap::Parser as _;
+use provision::audit::{Benchmark, assess, catalogue, questions};
+use provision::backup::{self, Signed};
+use provision::bundle::Bundle;
+use provision::cli::{args::Cli, facts_json};
+use provision::cluster::facts::{capacity, gather, observe, preflight};
+use provision::cluster::state::cluster_status_probe;
+use provision::core::Digest;
+use provision::fake::FakeCluster;
+use provision::inventory;
+use provision::status::{LastOperation, Status, StatusInput};
+use serde_json::{Value, json};
+
+use crate::support::site::text;
+use crate::support::world::{apply_once, connect};
+
+fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+}
+
+fn releases() -> [PathBuf; 2] {
+    ["483a6ce", "778f2da"].map(|commit| root().join("tests/fixtures/released").join(commit))
+}
+
+fn read(path: impl AsRef<Path>) -> String {
+    std::fs::read_to_string(path).unwrap()
+}
+
+/// The files of a directory that have this extension. There is at least one.
+fn files(dir: &Path, extension: &str) -> Vec<String> {
+    let all = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+    let all: Vec<String> =
+        all.filter(|path| path.extension().is_some_and(|e| e == extension)).map(|p| p.display().to_string()).collect();
+    assert!(!all.is_empty(), "{}", dir.display());
+    all
+}
+
+/// Runs the program in the directory of a release, without a network.
+fn run(release: &Path, args: &[&str]) -> Output {
+    let state = tempfile::tempdir().unwrap();
+    let mut command = Command::new("unshare");
+    command.args(["--net", env!("CARGO_BIN_EXE_provision")]).args(args).current_dir(release);
+    command.env("PROVISION_STATE", state.path()).env("PROVISION_CACHE", state.path()).output().unwrap()
+}
+
+fn done(release: &Path, args: &[&str]) -> String {
+    let out = run(release, args);
+    assert!(out.status.success(), "{}: {args:?}: {}", release.display(), text(&out));
+    String::from_utf8(out.stdout).unwrap()
+}
+
+fn json_of(release: &Path, args: &[&str]) -> Value {
+    serde_json::from_str(&done(release, &[args, &["--format", "json"]].concat())).unwrap()
+}
+
+#[test]
+fn every_released_command_line_parses() {
+    let mut refused = Vec::new();
+    for release in releases() {
+        for line in read(release.join("commands.txt")).lines() {
+            let parsed = Cli::try_parse_from(std::iter::once("provision").chain(line.split(' ')));
+            refused.extend(parsed.err().map(|error| format!("{}: {line}: {error}", release.display())));
+        }
+    }
+    assert!(refused.is_empty(), "{}", refused.join("\n"));
+}
+
+/// The keys below `path` as `.table.key`, and their named values as `.table.key=value`.
+fn keys(whole: &Value, schema: &Value, path: &str, all: &mut BTreeSet<String>) {
+    let list = |name: &str| schema[name].as_array().into_iter().flatten();
+    let referred = schema["$ref"].as_str().and_then(|to| whole.pointer(&to[1..]));
+    for other in ["anyOf", "oneOf", "allOf"].into_iter().flat_map(list).chain(referred).chain(schema.get("items")) {
+        keys(whole, other, path, all);
+    }
+    all.extend(list("enum").chain(schema.get("const")).filter_map(Value::as_str).map(|v| format!("{path}={v}")));
+    let named = schema["properties"].as_object().into_iter().flatten().map(|(name, of)| (name.as_str(), of));
+    for (name, of) in named.chain(schema.get("additionalProperties").map(|of| ("*", of))) {
+        all.insert(format!("{path}.{name}"));
+        keys(whole, of, &format!("{path}.{name}"), all);
+    }
+}
+
+#[test]
+fn every_released_key_of_the_inventory_is_accepted() {
+    // Another test compares this file with the types that parse an inventory.
+    let schema: Value = serde_json::from_str(&read(root().join("inventories/inventory.schema.json"))).unwrap();
+    let mut accepted = BTreeSet::new();
+    keys(&schema, &schema, "", &mut accepted);
+    for release in releases() {
+        let listed = read(release.join("keys.txt"));
+        let gone: Vec<&str> = listed.lines().filter(|key| !accepted.contains(&format!(".{key}"))).collect();
+        assert_eq!(gone, [""; 0], "{}", release.display());
+        // It names files of a site, so only its text is checked.
+        let text = read(release.join("every-table.toml"));
+        inventory::parse(&text).unwrap_or_else(|problems| panic!("{}", inventory::render("test", &text, &problems)));
+    }
+}
+
+/// Whether the value has the field `a.b[].c`, in any element of a list.
+fn has(value: &Value, path: &str) -> bool {
+    let (first, rest) = path.split_once('.').unwrap_or((path, ""));
+    if let Some(name) = first.strip_suffix("[]") {
+        let list = if name.is_empty() { value } else { &value[name] };
+        return list.as_array().is_some_and(|list| list.iter().any(|element| has(element, rest)));
+    }
+    value.get(first).is_some_and(|inner| rest.is_empty() || has(inner, rest))
+}
+
+/// Installs the bundle of a release on hosts in memory. Returns the data of the commands that need hosts, each with the
+/// source files that name the other fields.
+async fn reports(release: &Path) -> Vec<(&'static str, Value, &'static str)> {
+    let inv = inventory::load(&release.join("inventory.toml")).unwrap().inventory;
+    let fake = FakeCluster::new(&inv.machines(), &inv.cluster.version);
+    let hosts = connect(&fake, &inv).await.unwrap();
+    let bare = gather(&inv, &hosts, 5).await.unwrap();
+    apply_once(&fake, &inv, Bundle::open(&release.join("bundle.tar")).unwrap().manifest()).await.unwrap();
+    let facts = gather(&inv, &hosts, 5).await.unwrap();
+    let items = catalogue(Benchmark::Cis).unwrap();
+    let mut asked = questions(&items, &inv, "cp1");
+    asked.entry("cp1".into()).or_default().push(cluster_status_probe());
+    let (answers, any) = (observe(&hosts, &asked, 5).await.unwrap(), String::new);
+    let last = LastOperation {
+        operation: any(),
+        command: any(),
+        user: any(),
+        host: any(),
+        started: any(),
+        ok: None,
+        error: None,
+    };
+    let (errors, last, inventory, checked_at) = (Vec::new(), Some(last), any(), any());
+    let status =
+        Status::new(StatusInput { inv: &inv, facts: &facts, answers: &answers, errors, inventory, last, checked_at });
+    let report = assess(&items, &inv, "cp1", &answers, "2027-01-31");
+    let mut audit = json!(report);
+    audit["counts"] = json!(report.counts());
+    let (fit, findings) = (capacity(&inv, &bare, &[]).0, preflight(&inv, &bare));
+    let preflight = json!({ "facts": facts_json(&bare), "capacity": fit, "findings": findings });
+    vec![
+        ("status", json!(status), "status.rs"),
+        ("audit", audit, "audit.rs"),
+        ("preflight", preflight, "preflight.rs"),
+        ("etcd snapshot", json!({ "manifest": backup_of(release).manifest }), "etcd/snapshot.rs"),
+        ("etcd drill", Value::Null, "etcd/drill.rs"),
+        ("etcd signers", Value::Null, "etcd/signers.rs"),
+        ("certs check", Value::Null, "certs/check.rs"),
+        ("certs csr", Value::Null, "certs/csr.rs"),
+        ("certs install", Value::Null, "certs/install.rs"),
+        ("certs rotate-ca", Value::Null, "certs/rotate_ca.rs"),
+        ("lock show", Value::Null, "lock.rs ../ops/lock.rs ../engine/lease.rs"),
+        ("node remove", Value::Null, "node/report.rs"),
+    ]
+}
+
+#[tokio::test(start_paused = true)]
+async fn every_released_json_field_is_still_there() {
+    let mut gone = Vec::new();
+    for release in releases() {
+        let reports = reports(&release).await;
+        for line in read(release.join("fields.txt")).lines() {
+            let (command, fields) = line.split_once(": ").unwrap();
+            let (value, source) = match reports.iter().find(|(name, ..)| *name == command) {
+                Some((_, value, file)) => {
+                    (value.clone(), file.split(' ').map(|f| read(root().join("src/cli").join(f))).collect())
+                }
+                None => (json_of(&release, &command.split(' ').collect::<Vec<_>>()), String::new()),
+            };
+            let is_named = |field: &str| {
+                let name = field.rsplit('.').next().unwrap();
+                let forms = [format!("\"{name}\":"), format!("[\"{name}\"] ="), format!(" {name}: ")];
+                forms[..if command == "lock show" { 3 } else { 2 }].iter().any(|form| source.contains(form))
+            };
+            let missing = fields.split(' ').filter(|field| !has(&value, field) && !is_named(field));
+            gone.extend(missing.map(|field| format!("{}: {command}: {field}", release.display())));
+        }
+    }
+    assert!(gone.is_empty(), "{}", gone.join("\n"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn plain_names_have_the_values_of_the_released_fields() {
+    let [_, release] = releases();
+    let status = reports(&release).await.remove(0).1;
+    let verified = json_of(&release, &["bundle", "verify", "bundle.tar"]);
+    for (report, plain, released) in [
+        (&status, "healthy", "well"),
+        (&status, "api_host", "answers"),
+        (&verified, "intact", "whole"),
+        (&verified, "lock_only", "by_the_lock_alone"),
+    ] {
+        assert!(!report[plain].is_null() && report[plain] == report[released], "{plain}: {report}");
+    }
+}
+
+#[test]
+fn released_locks_bundles_and_deltas_open() {
+    for release in releases() {
+        done(&release, &["bundle", "verify", "bundle.tar", "-i", "inventory.toml"]);
+        done(&release, &["bundle", "diff", "--detailed-exitcode", "bundle.lock.toml", "bundle.tar"]);
+        let dir = tempfile::tempdir().unwrap();
+        let [merged, next] = ["merged", "next.toml"].map(|name| dir.path().join(name).display().to_string());
+        std::fs::write(&next, read(release.join("inventory.toml")).replace("1.36.2", "1.36.3")).unwrap();
+        done(&release, &["bundle", "merge", "delta.tar", "bundle.tar", "-o", &merged]);
+        done(&release, &["bundle", "verify", &merged, "-i", &next]);
+    }
+}
+
+#[test]
+fn released_plans_are_shown_whole() {
+    let page = tempfile::NamedTempFile::new().unwrap();
+    for release in releases() {
+        for file in files(&release.join("plans"), "json") {
+            let saved: Value = serde_json::from_str(&read(&file)).unwrap();
+            assert_eq!(json_of(&release, &["plan", "show", &file])["plan"], saved, "{file}");
+            let shown = done(&release, &["plan", "show", "-v", &file]);
+            done(&release, &["plan", "show", &file, "--html", page.path().to_str().unwrap()]);
+            let html = read(&page);
+            let steps = saved["steps"].as_array().unwrap();
+            assert_eq!(shown.lines().filter(|l| l.starts_with("  ~ ") || l.starts_with("  ? ")).count(), steps.len());
+            for step in steps {
+                let lines = ["reason", "diff"].into_iter().filter_map(|name| step[name].as_str()).flat_map(str::lines);
+                lines.for_each(|line| assert!(shown.contains(line), "{file}: {line}"));
+                assert!(html.contains(step["phase"].as_str().unwrap()), "{file}: {step}");
+            }
+            assert!(html.matches("<tr").count() >= steps.len(), "{file}");
+        }
+    }
+    let [_, release] = releases();
+    let shown = done(&release, &["plan", "show", "plans/install.json", "-i", "inventory.toml"]);
+    assert!(shown.contains("approved by ann") && shown.contains("CHG-7"), "{shown}");
+}
+
+#[test]
+fn released_plan_is_refused_as_stale() {
+    for release in releases() {
+        // A journal that must be signed would be another reason for the same exit code.
+        let inventory = tempfile::NamedTempFile::new().unwrap();
+        let mut table: toml::Table = read(release.join("inventory.toml")).parse().unwrap();
+        table["trust"].as_table_mut().unwrap().remove("operators");
+        std::fs::write(&inventory, table.to_string()).unwrap();
+        let inventory = inventory.path().to_str().unwrap();
+        let out = run(&release, &["apply", "--plan", "plans/install.json", "-i", inventory, "-b", "bundle.tar"]);
+        assert_eq!(out.status.code(), Some(5), "{}", text(&out));
+        assert!(text(&out).contains("the plan is stale: provision itself"), "{}", text(&out));
+    }
+}
+
+#[test]
+fn released_journals_are_verified_and_exported_whole() {
+    for release in releases() {
+        for file in files(&release, "jsonl") {
+            let said = done(&release, &["journal", "verify", &file, "-i", "inventory.toml", "--offline"]);
+            let (journal, entries) = (read(&file), read(&file).lines().count() - 1);
+            assert!(said.contains(&format!("{entries} entries")), "{said}");
+            assert_eq!(said.contains("signed by ann"), journal.contains("\"signature\""), "{said}");
+            assert!(done(&release, &["journal", "export", &file]).lines().count() >= entries, "{file}");
+        }
+    }
+}
+
+fn backup_of(release: &Path) -> backup::Backup {
+    let identities = backup::identities(&read(release.join("identity.txt"))).unwrap();
+    let (file, mut snapshot) = (std::fs::File::open(release.join("backup.tar.age")).unwrap(), Vec::new());
+    let backup = backup::read(file, &identities, &mut snapshot).unwrap();
+    assert_eq!(Digest::of(&snapshot), backup.manifest.snapshot.digest);
+    backup
+}
+
+#[test]
+fn released_backups_open_whole() {
+    for release in releases() {
+        let backup = backup_of(&release);
+        assert!(backup::PKI_FILES.iter().all(|path| backup.files.iter().any(|(kept, _)| kept == path)));
+    }
+    let [_, release] = releases();
+    let signers = inventory::load(&release.join("inventory.toml")).unwrap().inventory.backup.signers;
+    let [data, signature] =
+        ["backup.tar.age", "backup.tar.age.minisig"].map(|f| std::fs::read(release.join(f)).unwrap());
+    let signed = backup::verify_signature(data.as_slice(), &signature, &signers).unwrap();
+    assert!(matches!(signed, Signed::By(name, _) if name == "ann"));
+}
+
+/// The path of the policy on a control plane contains its digest, so each change of it restarts the API servers.
+#[test]
+fn audit_policy_does_not_differ_from_the_released_one_in_comments_alone() {
+    let rules = |text: &str| text.lines().filter(|l| !l.trim_start().starts_with('#')).collect::<Vec<_>>().join("\n");
+    let [_, release] = releases();
+    let (released, ours) = (read(release.join("audit-policy.yaml")), read(root().join("templates/audit-policy.yaml")));
+    assert!(ours == released || rules(&ours) != rules(&released));
+}
