@@ -32,6 +32,7 @@ mod secrets;
 mod serving;
 mod settings;
 mod site;
+mod takeover;
 mod tokens;
 mod upgrade;
 mod watch;
@@ -180,6 +181,13 @@ fn ca_rotation_keeps_the_cluster_serving() {
 fn etcd_runs_on_dedicated_hosts() {
     let lab = Lab::prepare("apart", 1, 3);
     external::lives(&lab);
+}
+
+/// The last release installs a cluster, and this build applies the same inventory and bundle under load.
+#[test]
+#[ignore = "needs root and podman; run by tests/run"]
+fn cluster_of_a_release_is_taken_over_without_outage() {
+    takeover::under_load(&Lab::prepare("takeover", 1, 1));
 }
 
 /// A host of one cluster is refused for another cluster.

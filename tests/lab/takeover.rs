@@ -1,0 +1,79 @@
+//! This build takes over a cluster that a release installed. `PROVISION_LAB_RELEASED` is the program of that release.
+
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use super::harness::{Lab, stderr, stdout};
+use super::load::{Load, kubectl};
+
+const KUBELET_FILES: &str = "/etc/systemd/system/kubelet.service /etc/systemd/system/kubelet.service.d/*.conf";
+const OTHER_FILES: &str =
+    "/etc/containerd/config.toml /etc/systemd/system/containerd.service /etc/provision/haproxy.cfg";
+
+pub fn under_load(lab: &Lab) {
+    println!("-- the release installs");
+    without_coredns(lab);
+    released(lab, &["apply", "-y", "-i", &lab.inventory(), "-b", &lab.bundle()]);
+    add_comments(lab, KUBELET_FILES);
+    let load = Load::start(lab);
+    let before = running(lab);
+
+    println!("-- this build applies");
+    let (_, steps) = lab.plan();
+    println!("   {:?}", lab.changes(&steps));
+    lab.applied();
+    lab.settled();
+    lab.done(&["status", "-i", &lab.inventory()]);
+    // The hosts have one chain for the journals of both programs.
+    lab.done(&["journal", "verify", "-i", &lab.inventory()]);
+
+    println!("-- other comments");
+    add_comments(lab, &format!("{KUBELET_FILES} {OTHER_FILES}"));
+    lab.settled();
+    // The reader needs this time for its minimum of requests, and the API to report a restarted container.
+    std::thread::sleep(Duration::from_secs(25));
+    load.end();
+    assert_eq!(running(lab), before, "something was restarted");
+}
+
+/// The release cannot run CoreDNS on hosts without a name server.
+fn without_coredns(lab: &Lab) {
+    let inventory: toml::Table = std::fs::read_to_string(lab.inventory()).unwrap().parse().unwrap();
+    let (from, to) = match inventory["kubeadm"].get("skip_phases").and_then(toml::Value::as_array) {
+        Some(phases) if phases.contains(&"addon/coredns".into()) => return,
+        Some(_) => ("skip_phases = [", "skip_phases = [\"addon/coredns\", "),
+        None => ("[kubeadm]\n", "[kubeadm]\nskip_phases = [\"addon/coredns\"]\n"),
+    };
+    lab.edited("inventory.toml", |text| text.replacen(from, to, 1));
+}
+
+/// Runs a command of the release that must succeed.
+fn released(lab: &Lab, args: &[&str]) {
+    let program = std::env::var("PROVISION_LAB_RELEASED").expect("PROVISION_LAB_RELEASED: tests/run builds it");
+    let ours = lab.command(&[]);
+    let env = ours.get_envs().filter_map(|(name, value)| Some((name, value?)));
+    let out = Command::new(program).args(args).envs(env).stdin(Stdio::null()).output().unwrap();
+    assert!(out.status.success(), "released provision {}: {}{}", args.join(" "), stdout(&out), stderr(&out));
+}
+
+/// The files keep their time, as if the build that wrote them had this comment in its templates.
+fn add_comments(lab: &Lab, files: &str) {
+    let add = "touch -r $f /run/written; echo '# Another comment' >>$f; touch -r /run/written $f";
+    for node in lab.nodes() {
+        lab.must(&node, &format!("set -e; for f in {files}; do {add}; done"));
+    }
+}
+
+/// The processes and containers that must not restart.
+fn running(lab: &Lab) -> Vec<String> {
+    let ids = "jsonpath={.items[*].status.containerStatuses[*].containerID}";
+    let containers = kubectl(lab, &format!("get pods -l app=web -o '{ids}'"));
+    assert_eq!(containers.matches("containerd://").count(), 2, "{containers}");
+    let processes = [("cp1", "kube-apiserver"), ("cp1", "etcd"), ("cp1", "kubelet"), ("w1", "kubelet")];
+    let of = |(node, name)| {
+        let (found, pid) = lab.exec(node, &format!("pgrep -xo {name}"));
+        assert!(found, "{name} does not run on {node}: {pid}");
+        format!("{node} {name} {}", pid.trim())
+    };
+    processes.into_iter().map(of).chain([containers]).collect()
+}
