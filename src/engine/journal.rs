@@ -61,6 +61,15 @@ pub struct Entry {
     pub event: Event,
 }
 
+/// An entry in the file. Its signature must not reach an event that refuses unknown fields.
+#[derive(Deserialize)]
+struct Line {
+    #[serde(rename = "signature")]
+    _signature: Option<serde::de::IgnoredAny>,
+    #[serde(flatten)]
+    entry: Entry,
+}
+
 /// Writes a journal. Every event is written to the file at once, except [`Event::Progress`], which is for display only.
 /// The file is flushed to disk before and after each step.
 pub struct Journal {
@@ -296,7 +305,7 @@ impl Verified {
 
     /// Verifies the line that follows the entries.
     fn entry(&self, line: &[u8], number: usize) -> Result<Entry> {
-        let entry: Entry = serde_json::from_slice(line)
+        let Line { entry, .. } = serde_json::from_slice(line)
             .map_err(|e| Error::invalid(format!("line {number} cannot be read")).source(e))?;
         if entry.prev != self.head {
             let before = number - 1;
