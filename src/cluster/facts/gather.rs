@@ -104,13 +104,23 @@ pub async fn gather_settled(
     let mut waits = Some(waits);
     loop {
         let facts = gather(inv, hosts, concurrency).await?;
-        if facts.api_host.as_ref().and_then(|name| facts.hosts.get(name)).is_some_and(|h| h.unreadable.is_empty()) {
+        let answers =
+            facts.api_host.as_ref().and_then(|name| facts.hosts.get(name)).is_some_and(|h| h.unreadable.is_empty());
+        // An upgrade needs etcd, and an upgraded kubelet may restart it just after the API server has answered.
+        let version = inv.version_name();
+        let is_upgrade = facts
+            .nodes
+            .iter()
+            .flatten()
+            .any(|o| o.kubelet_version.split(['+', '-']).next() != version.split(['+', '-']).next());
+        if answers && !(is_upgrade && inv.etcd.is_ours() && facts.etcd.is_none()) {
             return Ok(facts);
         }
         let upgrading = facts.hosts.iter().find(|(_, host)| host.state.upgrading).map(|(name, _)| name);
         let control_planes = inv.control_planes();
         let joined = control_planes.iter().find(|n| facts.hosts.get(&n.name).is_some_and(|host| host.state.joined));
         let (reason, limit) = match (upgrading, joined) {
+            _ if answers => (format!("waiting up to {} s for etcd", patience.answer.as_secs()), patience.answer),
             (Some(name), _) => {
                 (format!("waiting for `kubeadm upgrade` on {name}, which an earlier run started"), patience.upgrade)
             }
