@@ -23,11 +23,11 @@ quick:
     RUSTDOCFLAGS=-Dwarnings cargo doc --no-deps
     PROVISION_TEST_CALLS=32 cargo test
 
-# The simulated faults without sampling, which takes long, and a table of the attempts
+# The simulated faults without sampling, which takes long, and a table of the faults
 faults:
     rm -rf target/faults
     cargo test --lib lease
-    CARGO_PROFILE_DEV_OPT_LEVEL=2 cargo test --test suite -- convergence:: backup::restore:: ssh:: node_scripts::kills::
+    CARGO_PROFILE_DEV_OPT_LEVEL=2 cargo test --test suite -- convergence:: backup::restore:: certs::renew:: ssh:: node_scripts::kills::
     tests/faults/table.sh
 
 # The lab against a baseline script with kubeadm, the bundle against other tools, planning of 5,000 nodes

@@ -34,12 +34,13 @@ use proptest::prelude::*;
 use provision::action::{self, Action};
 use provision::core::Digest;
 use provision::core::error::Kind;
-use provision::fake::{Fault, FaultRow};
+use provision::fake::Fault;
 use tokio::sync::OnceCell;
 
+use crate::support::sweep::{KILLS, cases, second_apply_converges};
 use crate::support::world::{
-    Snapshot, apply_once, assert_sound, bundle, connect, converge, execute, fresh, in_words, inventory, plan, plan_ids,
-    record_killed, sampled, snapshot, undisturbed,
+    Snapshot, apply_once, assert_sound, bundle, connect, converge, execute, fresh, inventory, machines, plan, plan_ids,
+    snapshot, undisturbed,
 };
 
 #[tokio::test(start_paused = true)]
@@ -53,35 +54,11 @@ async fn plan_after_a_successful_apply_is_empty() {
     assert_eq!(fake.world().nodes.len(), 5);
 }
 
-async fn every_call_killed(fault: Fault, step: usize) {
+#[tokio::test(start_paused = true)]
+async fn install_killed_after_any_change_converges_in_the_second_run() {
     let inv = inventory();
     let bundle = bundle(&inv);
-    let reference = undisturbed(&inv, &bundle).await;
-    // The guard locks the world while it exists, so these are separate statements.
-    let calls = reference.world().calls;
-    let wanted = snapshot(&reference);
-    let mut row = FaultRow::new("install", in_words(fault));
-    for k in sampled(0..calls).step_by(step) {
-        row.begin();
-        let fake = fresh(&inv, &bundle);
-        fake.world().faults.insert(k, fault);
-        let _ = apply_once(&fake, &inv, &bundle).await;
-        converge(&fake, &inv, &bundle, 1).await.unwrap_or_else(|e| panic!("{fault:?} at call {k}: {e}"));
-        assert_sound(&fake, &format!("{fault:?} at call {k}"));
-        assert_eq!(snapshot(&fake), wanted, "{fault:?} at call {k}");
-        row.survived();
-    }
-    record_killed("install", &plan_ids(&fresh(&inv, &bundle), &inv, &bundle).await.unwrap());
-}
-
-#[tokio::test(start_paused = true)]
-async fn install_killed_before_any_call_converges_in_the_second_run() {
-    every_call_killed(Fault::Kill, 1).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn install_killed_after_any_call_converges_in_the_second_run() {
-    every_call_killed(Fault::KillAfterEffect, 1).await;
+    second_apply_converges(&fresh(&inv, &bundle), &inv, &bundle, &KILLS, assert_sound).await;
 }
 
 fn fault() -> impl Strategy<Value = Fault> {
@@ -100,7 +77,7 @@ fn fault() -> impl Strategy<Value = Fault> {
 static WANTED: OnceCell<Snapshot> = OnceCell::const_new();
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 64, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: cases(64), failure_persistence: None, ..ProptestConfig::default() })]
     #[test]
     fn install_with_random_faults_converges_to_the_same_state(
         faults in prop::collection::btree_map(0u64..700, fault(), 0..10),
@@ -203,11 +180,11 @@ async fn host_of_another_cluster_is_refused_and_no_host_is_changed() {
     let bundle = bundle(&inv);
     let fake = fresh(&inv, &bundle);
     fake.world().machines.get_mut("w2").unwrap().write("/etc/provision/cluster", b"other\n", 0o644, 1);
-    let before = fake.world().machines.clone();
+    let before = machines(&fake);
     let error = apply_once(&fake, &inv, &bundle).await.unwrap_err();
     assert_eq!(error.kind(), Kind::Refused);
     assert!(error.to_string().contains("w2"), "{error}");
-    assert_eq!(fake.world().machines, before);
+    assert_eq!(machines(&fake), before);
 }
 
 #[tokio::test(start_paused = true)]

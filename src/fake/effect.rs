@@ -46,16 +46,16 @@ impl World {
         }
         let now = self.tick();
         if let Some((script, args)) = command.as_script() {
-            if script != Script::Append {
+            if !matches!(script, Script::Append | Script::Lease) {
                 self.log.push(format!("{name}: {} {}", script.name(), args.join(" ")));
             }
             return self.script(name, script, &args, &command.stdin, now, half);
         }
         let argv: Vec<&str> = command.argv.iter().map(String::as_str).collect();
+        if matches!(argv.as_slice(), ["rm" | "mkdir", ..]) && self.refuses_write(name) {
+            return broken(1, "Read-only file system");
+        }
         match argv.as_slice() {
-            ["rm" | "mkdir", ..] if self.machines.get(name).is_some_and(|m| m.read_only) => {
-                broken(1, "Read-only file system")
-            }
             ["rm", "-f", "--", paths @ ..] => {
                 if let Some(m) = self.machines.get_mut(name) {
                     m.files.retain(|path, _| !paths.contains(&path.as_str()));
@@ -107,7 +107,6 @@ impl World {
 
     fn script(&mut self, name: &str, script: Script, args: &[&str], stdin: &[u8], now: u64, half: bool) -> Output {
         use Script as S;
-        let read_only = self.machines.get(name).is_some_and(|m| m.read_only) && !WITHOUT_DISK.contains(&script);
         let output = match script {
             S::Append => self.append(name, args, stdin, now),
             S::KubeletRestart
@@ -121,7 +120,9 @@ impl World {
             S::Kubeadm => self.kubeadm(name, args, stdin, now, half),
             S::ApproveCertificates => self.approve_certificates(name, stdin, now),
             S::SignCertificates => self.sign_certificates(name, stdin),
-            _ if read_only => return broken(1, "Read-only file system"),
+            _ if !WITHOUT_DISK.contains(&script) && self.refuses_write(name) => {
+                return broken(1, "Read-only file system");
+            }
             S::UploadSettings
             | S::ControlPlaneSettings
             | S::SettingsBack
@@ -240,11 +241,11 @@ impl World {
     }
 
     fn machine_script(&mut self, name: &str, script: Script, args: &[&str], now: u64) -> Output {
-        let Some(m) = self.machines.get_mut(name) else { return broken(255, "no machine") };
         let writes = matches!(script, Script::Install | Script::Unpack | Script::Import | Script::PackagesDeb);
-        if writes && m.disk_full {
+        if writes && self.lacks_space(name) {
             return broken(1, "No space left on device");
         }
+        let Some(m) = self.machines.get_mut(name) else { return broken(255, "no machine") };
         match (script, args) {
             (Script::Install, [_, hex, path, mode]) => {
                 if !stored(m, hex) {

@@ -16,7 +16,7 @@ const ARGUMENT: &str = "--encryption-provider-config=";
 pub type SecretKey = (String, String);
 
 /// The values in etcd, and whether the keys are checked.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Values {
     /// Whether every API server must be able to read every value after every call.
     pub checked: bool,

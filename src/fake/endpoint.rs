@@ -32,6 +32,7 @@ impl World {
         m.write(&format!("{MANIFEST_DIR}/{pod}.yaml"), manifest, 0o600, now);
         let next = format!("{MANIFEST_DIR}/{pod}-next.yaml");
         if half && !standby.is_empty() {
+            self.call.interrupted = true;
             m.write(&next, standby, 0o600, now);
         } else {
             m.files.remove(&next);

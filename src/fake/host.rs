@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use async_trait::async_trait;
 
+use super::call::Call;
 use super::machine::Machine;
 use super::watch::Cause;
 use super::world::{Fault, World};
@@ -92,8 +93,8 @@ impl FakeHost {
         Error::unreachable(format!("the connection {what}")).on(&self.name)
     }
 
-    /// Counts the call and returns the fault that is planned for it.
-    fn begin(&self) -> Result<Option<Fault>> {
+    /// Counts the call and returns it with the fault that is planned for it.
+    fn begin(&self) -> Result<Call> {
         self.trips.fetch_add(1, Ordering::Relaxed);
         let mut world = self.cluster.world();
         if world.generation != self.generation {
@@ -116,6 +117,10 @@ impl FakeHost {
         let own = *count;
         *count += 1;
         let fault = world.faults.remove(&overall).or_else(|| world.host_faults.remove(&(self.name.clone(), own)));
+        let call = Call { host: self.name.clone(), number: own, fault, ..Call::default() };
+        if matches!(fault, Some(Fault::Refuse | Fault::DropBefore | Fault::Kill)) {
+            world.fired.push(call.clone());
+        }
         match fault {
             Some(Fault::Refuse) => Err(self.lost("was refused")),
             Some(Fault::DropBefore) => Err(self.lost("was lost")),
@@ -126,25 +131,32 @@ impl FakeHost {
             Some(Fault::CutOff) => {
                 world.cut_off.insert(self.name.clone());
                 world.show(Cause::Accident);
-                Ok(None)
+                Ok(call)
             }
             Some(Fault::ReadOnly) => {
                 if let Some(machine) = world.machines.get_mut(&self.name) {
                     machine.read_only = true;
                 }
-                Ok(None)
+                Ok(call)
             }
-            other => Ok(other),
+            _ => Ok(call),
         }
     }
 
     /// Executes `effect` with the fault, and checks the invariants.
-    fn carry_out<T>(&self, fault: Option<Fault>, effect: impl FnOnce(&mut World, bool) -> Result<T>) -> Result<T> {
+    fn carry_out<T>(
+        &self,
+        call: Call,
+        is_probe: bool,
+        effect: impl FnOnce(&mut World, bool) -> Result<T>,
+    ) -> Result<T> {
         let mut world = self.cluster.world();
         if world.generation != self.generation {
             return Err(self.lost("is dead"));
         }
-        let result = effect(&mut world, matches!(fault, Some(Fault::Reboot | Fault::Die)));
+        let fault = call.fault;
+        let half = matches!(fault, Some(Fault::Reboot | Fault::Die));
+        let result = world.record(call, is_probe, |world| effect(world, half));
         world.check_invariants();
         match fault {
             Some(Fault::DropAfterEffect) => Err(self.lost("was lost before the reply")),
@@ -174,8 +186,6 @@ impl FakeHost {
         let mut world = self.cluster.world();
         let restarts = world.generation == self.generation && world.restarts(&self.name, command);
         if restarts {
-            let call = world.host_calls.get(&self.name).map_or(0, |count| count - 1);
-            world.restart_calls.insert((self.name.clone(), call));
             world.restarting.insert(self.name.clone());
             world.check_invariants();
         }
@@ -190,14 +200,13 @@ impl FakeHost {
     }
 
     /// Refuses a write to a disk that is read-only or full.
-    fn stores(&self, world: &World, fault: Option<Fault>, what: &str) -> Result<()> {
-        if world.machines.get(&self.name).is_some_and(|m| m.read_only) {
+    fn stores(&self, world: &mut World, what: &str) -> Result<()> {
+        if world.refuses_write(&self.name) {
             return Err(Error::failed(format!("the file system for {what} is read-only; the file was not changed"))
                 .on(&self.name)
                 .hint(DiskFault::ReadOnly.remedy()));
         }
-        let full = fault == Some(Fault::DiskFull) || world.machines.get(&self.name).is_some_and(|m| m.disk_full);
-        if full {
+        if world.lacks_space(&self.name) {
             return Err(Error::failed(format!("failed to write {what}: No space left on device"))
                 .on(&self.name)
                 .hint("free some space, then run apply again"));
@@ -214,8 +223,8 @@ impl Host for FakeHost {
 
     async fn probe(&self, probes: &[Probe]) -> Result<Vec<Answer>> {
         tokio::task::yield_now().await;
-        let fault = self.begin()?;
-        self.carry_out(fault, |world, _| {
+        let call = self.begin()?;
+        self.carry_out(call, true, |world, _| {
             let answers = probes.iter().map(|p| world.answer(&self.name, p)).collect();
             world.time_passes(probes);
             Ok(answers)
@@ -223,7 +232,7 @@ impl Host for FakeHost {
     }
 
     async fn run(&self, command: &Command) -> Result<Output> {
-        let fault = self.begin()?;
+        let call = self.begin()?;
         // The configuration is on standard input. A join with its configuration in another place would not be
         // recognized here.
         let joins = command.line().starts_with("kubeadm join ")
@@ -243,7 +252,8 @@ impl Host for FakeHost {
         if restarts {
             self.cluster.world().restarting.remove(&self.name);
         }
-        self.carry_out(fault, |world, half| {
+        let fault = call.fault;
+        self.carry_out(Call { restarted: restarts, continues: joins, ..call }, false, |world, half| {
             self.fenced(world)?;
             let output = world.run(&self.name, command, half);
             if joins && fault == Some(Fault::KillAfterEffect) && world.etcd.contains_key(&self.name) {
@@ -255,10 +265,10 @@ impl Host for FakeHost {
 
     async fn write_file(&self, file: &FileSpec) -> Result<()> {
         tokio::task::yield_now().await;
-        let fault = self.begin()?;
-        self.carry_out(fault, |world, _| {
+        let call = self.begin()?;
+        self.carry_out(call, false, |world, _| {
             self.fenced(world)?;
-            self.stores(world, fault, &file.path)?;
+            self.stores(world, &file.path)?;
             let now = world.tick();
             world.log.push(format!("{}: write {}", self.name, file.path));
             if let Some(machine) = world.machines.get_mut(&self.name) {
@@ -276,10 +286,10 @@ impl Host for FakeHost {
         sent: &(dyn Fn(u64) + Send + Sync),
     ) -> Result<()> {
         tokio::task::yield_now().await;
-        let fault = self.begin()?;
-        self.carry_out(fault, |world, _| {
+        let call = self.begin()?;
+        self.carry_out(call, false, |world, _| {
             self.fenced(world)?;
-            self.stores(world, fault, digest.short())?;
+            self.stores(world, digest.short())?;
             if let Some(machine) = world.machines.get_mut(&self.name) {
                 machine.blobs.insert(digest.clone(), size);
             }

@@ -127,6 +127,7 @@ impl World {
         let mut node = NodeRecord::default();
         node.labels.insert("kubernetes.io/hostname".into(), name.to_owned());
         if half {
+            self.call.interrupted = true;
             // The kubelet has created its node object, but kubeadm has not set labels and taints yet.
             self.nodes.insert(name.to_owned(), node);
             if let Some(m) = self.machines.get_mut(name) {

@@ -2,6 +2,7 @@
 
 mod addons;
 mod apart;
+mod call;
 mod certificates;
 mod dns;
 mod effect;
@@ -27,6 +28,7 @@ mod upgrade;
 mod watch;
 mod world;
 
+pub use call::Call;
 pub use dns::Dns;
 pub use encryption::{SecretKey, Values};
 pub use faults::FaultRow;

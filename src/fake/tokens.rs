@@ -8,7 +8,7 @@ use crate::core::node_paths::{TOKEN_KEY, TOKEN_PUBLIC_KEYS};
 use crate::host::Output;
 
 /// The keys in use, and the Secrets with tokens.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AccountTokens {
     /// By control plane, the private key and the public keys that its API server read at its last restart.
     pub loaded: BTreeMap<String, (String, String)>,

@@ -236,6 +236,7 @@ impl World {
             version.clone_into(&mut self.configured);
         }
         if half {
+            self.call.interrupted = true;
             return broken(1, "power lost");
         }
         // From 1.28 on, the addons are upgraded with the last control plane, before that with the first one.

@@ -30,6 +30,13 @@ impl Watch {
     }
 }
 
+/// A watch is not part of the state of a world.
+impl PartialEq for Watch {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
 impl fmt::Debug for Watch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(if self.0.is_some() { "Watch(on)" } else { "Watch(off)" })

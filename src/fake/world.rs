@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::call::Call;
 use super::machine::Machine;
 use super::watch::{Cause, Watch};
 
@@ -42,7 +43,7 @@ pub struct NodeRecord {
 }
 
 /// All machines, and the cluster that they form.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub struct World {
     /// Machines by name.
     pub machines: BTreeMap<String, Machine>,
@@ -146,8 +147,12 @@ pub struct World {
     pub host_faults: BTreeMap<(String, u64), Fault>,
     /// The number of calls by host.
     pub host_calls: BTreeMap<String, u64>,
-    /// The calls that replaced static pods, as in `host_faults`.
-    pub restart_calls: BTreeSet<(String, u64)>,
+    /// The calls at which a fault fired.
+    pub fired: Vec<Call>,
+    /// All calls, when a test asks for them.
+    pub trace: Option<Vec<Call>>,
+    /// The call whose effect is executed now.
+    pub(super) call: Call,
     /// Machines that may be reset although they joined the cluster.
     pub may_go: BTreeSet<String>,
     /// The ClusterStatus of versions of kubeadm that have one.

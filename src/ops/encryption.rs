@@ -22,7 +22,7 @@ pub fn encryption_configuration() -> Result<SecretText> {
 
 /// A rotation that is planned.
 #[derive(Debug)]
-pub struct PlannedKey {
+pub(super) struct PlannedKey {
     /// The steps.
     pub plan: Plan,
     /// Whether the plan continues a rotation.
@@ -33,7 +33,7 @@ pub struct PlannedKey {
 ///
 /// Errors (`Refused`): a control plane is missing, is not healthy or differs from the inventory, or the key is not one that
 /// provision can replace.
-pub async fn encryption_rotation(ctx: &Context, facts: &Facts) -> Result<PlannedKey> {
+pub(super) async fn encryption_rotation(ctx: &Context, facts: &Facts) -> Result<PlannedKey> {
     let inv = &ctx.inventory;
     refuse_others(inv, facts, ENCRYPTION_KEY)?;
     let found = read_keys(ctx).await?;

@@ -51,6 +51,8 @@ pub struct Env {
     pub state_dir: Option<PathBuf>,
     /// The digest of this program. `None` is that of the running one.
     pub build: Option<Digest>,
+    /// The program that runs on nodes for tasks with keys. `None` is the running one.
+    pub program: Option<PathBuf>,
     pub probing: Probing,
     pub retry: RetryPolicy,
     /// The file of the key that signs journals.
@@ -70,6 +72,7 @@ impl Env {
             clock: Box::new(Utc::now),
             state_dir: None,
             build: None,
+            program: None,
             probing: Probing { concurrency, patience: PATIENCE },
             retry: RetryPolicy::default(),
             operator_key: None,

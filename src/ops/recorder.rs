@@ -90,7 +90,10 @@ impl<'a> Recorder<'a> {
             Some(bundle) => bundle.blob(digest),
             None => Err(Error::failed(format!("the step needs the blob {digest}, and there is no bundle"))),
         };
-        Context::new(hosts.clone(), Box::new(blob), Arc::new(inv.clone()), Arc::clone(&self.sinks) as Arc<dyn Sink>)
+        let sink = Arc::clone(&self.sinks) as Arc<dyn Sink>;
+        let mut ctx = Context::new(hosts.clone(), Box::new(blob), Arc::new(inv.clone()), sink);
+        ctx.program.clone_from(&self.env.program);
+        ctx
     }
 
     /// Executes a plan with a context of this operation.

@@ -46,7 +46,7 @@ pub struct Done {
 /// Plans a rotation, or the rest of an interrupted one.
 ///
 /// Errors (`Refused`): the rotation may not start, or the nodes are in a state that no interrupted rotation leaves.
-pub async fn rotation(ctx: &Context, wish: Wish) -> Result<PlannedRotation> {
+pub(super) async fn rotation(ctx: &Context, wish: Wish) -> Result<PlannedRotation> {
     let inv = &ctx.inventory;
     if wish.cluster_ca == ClusterCa::Etcd && inv.etcd.mode == EtcdMode::External {
         return Err(Error::refused("this etcd is not on the control planes; its CA is not one of kubeadm's")
@@ -80,7 +80,7 @@ impl PlannedRotation {
     /// The result, after the plan was executed. `ctx` probes the nodes once more.
     ///
     /// Errors: the plan failed. Another run continues the rotation.
-    pub async fn done<T>(self, ctx: &Context, executed: Result<T>) -> Result<Done> {
+    pub(super) async fn done<T>(self, ctx: &Context, executed: Result<T>) -> Result<Done> {
         executed.map_err(Error::refusal_or_self)?;
         let Wish { cluster_ca, concurrency, .. } = self.wish;
         let seen = read_state(ctx, cluster_ca, concurrency).await?;

@@ -22,7 +22,7 @@ const OTHER_KEYS: [&str; 4] = [
 ///
 /// Errors (`Refused`): a control plane is missing, is not healthy or differs from the inventory, or the key is not one that
 /// provision can replace.
-pub async fn token_key_rotation(
+pub(super) async fn token_key_rotation(
     ctx: &Context,
     facts: &Facts,
     until: RotationPhase,

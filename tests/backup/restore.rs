@@ -1,23 +1,22 @@
 //! A restore and a renewal, step by step, on machines in memory, and the refusals of the commands.
 
 use std::process::Command;
-use std::sync::{Arc, Mutex};
+use std::sync::Mutex;
 
 use provision::action::execute::{Context, RestoreSource, older_workloads};
 use provision::action::{Action, ForgetLostNodes, Spec as _};
 use provision::backup::{BackupManifest, Writer, read};
-use provision::bundle::BundleManifest;
-use provision::cluster::facts::gather;
 use provision::cluster::kubeadm::Quorum;
 use provision::core::error::{Kind, Result};
-use provision::core::{Digest, NullSink, PhaseId, StepNote};
-use provision::engine::{Cancel, Options, RetryPolicy};
-use provision::fake::{FakeCluster, Fault, FaultRow, NodeRecord};
-use provision::inventory::Inventory;
-use provision::ops::etcd::{self, Restoration};
+use provision::core::{Digest, PhaseId, StepNote};
+use provision::engine::Cancel;
+use provision::fake::{FakeCluster, Fault, NodeRecord};
+use provision::ops::etcd;
 use provision::plan::{Restore, Step, restore_steps};
 
+use crate::support::operator::restore;
 use crate::support::running_cluster::{INVENTORY, KEY, running_cluster};
+use crate::support::sweep::{Faulted, Sweep, USUAL};
 use crate::support::world;
 
 const ASIDE: &str = "/var/lib/provision/before-restore-x";
@@ -195,22 +194,27 @@ async fn kubelets_and_system_pods_that_ran_during_a_restore_are_restarted() {
     assert_eq!([made("kube-proxy"), made("coredns")], ["2026-01-01T00:00:10Z", new]);
 }
 
+/// The file of a backup.
+async fn backup_file() -> tempfile::NamedTempFile {
+    let (_, ctx, _) = running_cluster().await;
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let mut writer = Writer::new(file.reopen().unwrap(), &[]).unwrap();
+    let at = chrono::DateTime::from_timestamp(1_800_000_000, 0).unwrap();
+    etcd::snapshot(&ctx, "cp1", at, &mut writer, &super::options(), &Cancel::new()).await.unwrap();
+    writer.finish().unwrap();
+    file
+}
+
 /// No host of the new inventory was part of the cluster: the CAs and all data come from the backup.
 #[tokio::test(start_paused = true)]
 async fn backup_is_restored_on_hosts_that_were_not_in_the_cluster() {
-    let kept = backup(&running_cluster().await.1).await;
+    let file = backup_file().await;
     let changed = world::INVENTORY.replace("name = \"cp", "name = \"new").replace("192.168.10.1", "192.168.20.1");
     let inv = world::read(&changed);
     let bundle = world::bundle(&inv);
     let fake = world::fresh(&inv, &bundle);
-    // Only the first control plane is restored here. The following apply imports the images of the others.
+    // The other hosts get their images after the chosen control plane is restored.
     fake.world().needed_images.clear();
-    let hosts = world::connect(&fake, &inv).await.unwrap();
-    let facts = gather(&inv, &hosts, 5).await.unwrap();
-    let chosen = &inv.control_planes()[1];
-    let manifest = kept.backup.manifest.clone();
-    let wish = Restoration { chosen, backup: &manifest, aside: ASIDE, concurrency: 5 };
-    let plan = etcd::restoration(&inv, &bundle, &hosts, &facts, wish).await.unwrap();
     // The nodes in the snapshot.
     for name in ["cp1", "cp2", "cp3", "w1"] {
         let mut node = NodeRecord::default();
@@ -219,88 +223,45 @@ async fn backup_is_restored_on_hosts_that_were_not_in_the_cluster() {
         }
         fake.world().nodes.insert(name.into(), node);
     }
-    let blob = Box::new(|_: &_| Ok(provision::core::Blob { pieces: Vec::new() }));
-    let mut ctx = Context::new(hosts, blob, Arc::new(inv.clone()), Arc::new(NullSink));
-    ctx.restore = Some(kept);
-    let options = Options {
-        operation: "test".into(),
-        command: "restore".into(),
-        concurrency: 8,
-        retry: RetryPolicy { pauses: Vec::new() },
-    };
-    provision::engine::execute(ctx, &plan, &options, Cancel::new()).await.unwrap();
+    restore(&fake, &inv, &bundle, file.path(), Some("new2")).await.unwrap_or_else(|e| panic!("{}", e.report()));
     assert!(text(&fake, "new2", "/var/lib/etcd/member").starts_with("new2\ncp1 cp2 cp3"));
-    assert_eq!(fake.world().nodes.keys().collect::<Vec<_>>(), ["new2"]);
-    // The addons need the second run: new1 runs the commands for the cluster now, and does not have their files yet.
-    world::converge(&fake, &inv, &bundle, 2).await.unwrap();
+    assert_eq!(world::plan_ids(&fake, &inv, &bundle).await.unwrap(), [""; 0]);
     world::assert_sound(&fake, "restored");
     assert!(text(&fake, "new2", "/etc/kubernetes/pki/ca.key").contains(KEY));
     let world = fake.world();
     assert_eq!(world.etcd.keys().collect::<Vec<_>>(), ["new1", "new2", "new3"]);
     assert_eq!(world.nodes.keys().collect::<Vec<_>>(), ["new1", "new2", "new3", "w1", "w2"]);
-    for host in ["new1", "new2", "new3"] {
-        assert!(!world.machines[host].has(&format!("{ASIDE}/pki")), "there was nothing to set aside on {host}");
+    for (host, machine) in &world.machines {
+        let is_aside = |path: &String| path.starts_with("/var/lib/provision/before-restore-") && path.contains("/pki");
+        assert!(!machine.files.keys().any(is_aside), "there was nothing to set aside on {host}");
     }
-}
-
-/// Restores the first control plane, unless that has ended already. Like the command, which then applies.
-async fn restore_first(fake: &FakeCluster, inv: &Inventory, bundle: &BundleManifest, kept: &[u8]) -> Result<()> {
-    let hosts = world::connect(fake, inv).await?;
-    let facts = gather(inv, &hosts, 5).await?;
-    let restoring = inv.control_planes().iter().any(|node| facts.hosts[&node.name].state.restoring);
-    let has_quorum = fake.world().quorum();
-    // The command refuses to restore a cluster that has a quorum and no restore to continue.
-    if has_quorum && !restoring {
-        return Ok(());
-    }
-    let mut snapshot = tempfile::tempfile().unwrap();
-    let source = RestoreSource { backup: read(kept, &[], &mut snapshot)?, snapshot };
-    let manifest = source.backup.manifest.clone();
-    let wish = Restoration { chosen: &inv.control_planes()[0], backup: &manifest, aside: ASIDE, concurrency: 5 };
-    let plan = etcd::restoration(inv, bundle, &hosts, &facts, wish).await?;
-    let blob = Box::new(|_: &_| Ok(provision::core::Blob { pieces: Vec::new() }));
-    let mut ctx = Context::new(hosts, blob, Arc::new(inv.clone()), Arc::new(NullSink));
-    ctx.restore = Some(source);
-    world::run(ctx, &plan).await.map(drop)
 }
 
 #[tokio::test(start_paused = true)]
 async fn restore_is_completed_after_any_fault() {
-    let (_, ctx, _) = running_cluster().await;
-    let mut writer = Writer::new(Vec::new(), &[]).unwrap();
-    let at = chrono::DateTime::from_timestamp(1_800_000_000, 0).unwrap();
-    etcd::snapshot(&ctx, "cp1", at, &mut writer, &super::options(), &Cancel::new()).await.unwrap();
-    let kept = writer.finish().unwrap();
+    let file = backup_file().await;
     let inv = world::inventory();
     let bundle = world::bundle(&inv);
     let start = world::fresh(&inv, &bundle);
-    // Only the first control plane is restored first. The following apply imports the images of the others.
+    // The other hosts get their images after the first control plane is restored.
     start.world().needed_images.clear();
     // An interrupted restore starts again, also after kubeadm has run.
     start.world().may_go.extend(inv.control_planes().into_iter().map(|node| node.name));
-    let reference = world::copy(&start);
-    restore_first(&reference, &inv, &bundle, &kept).await.unwrap_or_else(|e| panic!("{}", e.report()));
-    let calls = reference.world().calls;
-    world::converge(&reference, &inv, &bundle, 3).await.unwrap_or_else(|e| panic!("{e}"));
-    let mut wanted = world::snapshot(&reference);
+    let command = async |fake: &FakeCluster| restore(fake, &inv, &bundle, file.path(), None).await;
+    let mut sweep = Sweep::new("restore of etcd", &start, &USUAL, &command).await.thinned(8);
+    let mut wanted = world::snapshot(&sweep.reference);
     wanted.forget_kept();
-    let mut rows = world::ONE_BY_ONE.map(|fault| FaultRow::new("restore of etcd", world::in_words(fault)));
-    for (at, call) in world::sampled(0..calls).step_by(5).enumerate() {
-        let at = at % rows.len();
-        let (fault, row) = (world::ONE_BY_ONE[at], &mut rows[at]);
-        let what = format!("{fault:?} at call {call} of {calls}");
-        row.begin();
-        let fake = world::copy(&start);
-        fake.world().faults.insert(call, fault);
-        let _ = restore_first(&fake, &inv, &bundle, &kept).await;
-        fake.world().faults.clear();
-        restore_first(&fake, &inv, &bundle, &kept).await.unwrap_or_else(|e| panic!("{what}: {}", e.report()));
+    while let Some(Faulted { fake, what, .. }) = sweep.next_fault().await {
+        // When the first control plane is restored, the command refers to `apply` for the others.
+        if let Err(error) = command(&fake).await {
+            let report = error.report();
+            assert!(error.kind() == Kind::Refused && report.contains("etcd has a quorum"), "{what}: {report}");
+        }
         world::converge(&fake, &inv, &bundle, 3).await.unwrap_or_else(|e| panic!("{what}: {e}"));
         world::assert_sound(&fake, &what);
         let mut found = world::snapshot(&fake);
         found.forget_kept();
         assert_eq!(found, wanted, "{what}");
-        row.survived();
     }
 }
 

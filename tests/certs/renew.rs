@@ -4,15 +4,17 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 
 use provision::action::execute::Context;
-use provision::cluster::facts::Facts;
 use provision::core::error::{Kind, Result};
-use provision::core::node_paths::CNI_CONF;
-use provision::engine::{Cancel, Options, RetryPolicy, Summary};
+use provision::core::node_paths::{CLAIM_FILE, CNI_CONF};
 use provision::fake::{FakeCluster, Fault};
-use provision::ops::renewal::{Renewed, placement, renewal};
+use provision::ops::certs::Renew;
+use provision::ops::renewal::{Renewed, placement};
 use provision::plan::Plan;
 
+use crate::support::operator::{self, Operator, Shown, last_shown, operate};
 use crate::support::running_cluster::{INVENTORY, KEY, running_cluster};
+use crate::support::sweep::{Faulted, Sweep};
+use crate::support::world::run;
 
 /// This file marks a node on which a renewal has begun.
 const MARK: &str = "/etc/provision/renewing";
@@ -37,26 +39,23 @@ fn steps(cluster: &FakeCluster) -> Vec<String> {
     log(cluster).into_iter().map(short).collect()
 }
 
-async fn execute(ctx: Context, plan: &Plan, cancel: Cancel) -> Result<Summary> {
-    let retry = RetryPolicy { pauses: Vec::new() };
-    let options = Options { retry, ..Options::new("test".into(), "certs renew", 8) };
-    provision::engine::execute(ctx, plan, &options, cancel).await
+/// The control planes with the name of their cluster, which the command requires.
+async fn claimed_cluster() -> (FakeCluster, Context) {
+    let (cluster, ctx, _) = running_cluster().await;
+    cluster.world().machines.values_mut().for_each(|m| m.write(CLAIM_FILE, b"lab\n", 0o644, 1));
+    (cluster, ctx)
 }
 
-async fn renew_until(ctx: Context, cancel: Cancel) -> Result<Renewed> {
-    let renewal = renewal(&ctx, &Facts::default()).await?;
-    let executed = execute(ctx, &renewal.plan, cancel).await;
-    renewal.done(executed)
-}
-
-async fn renew(ctx: Context) -> Result<Renewed> {
-    renew_until(ctx, Cancel::new()).await
+async fn renew(cluster: &FakeCluster, ctx: &Context) -> Result<Renewed> {
+    operate(cluster, &ctx.inventory, Renew::new(&ctx.inventory)?).await.map(Option::unwrap)
 }
 
 #[tokio::test(start_paused = true)]
 async fn etcd_and_api_server_that_reload_certificates_are_not_restarted_by_a_renewal() {
-    let (cluster, ctx, recorded) = running_cluster().await;
-    renew(ctx).await.unwrap();
+    let (cluster, ctx) = claimed_cluster().await;
+    let result = renew(&cluster, &ctx).await;
+    let shown = last_shown(&result);
+    result.unwrap();
     let wanted = on_each(&[
         "left-over provision-kubeadm-renew",
         "kubeadm certs renew all",
@@ -65,14 +64,14 @@ async fn etcd_and_api_server_that_reload_certificates_are_not_restarted_by_a_ren
         "served-certificates",
     ]);
     assert_eq!(steps(&cluster), wanted);
-    assert!(recorded.text().contains("kubeadm certs renew all") && !recorded.text().contains(KEY));
+    assert!(shown.contains("kubeadm certs renew all") && !shown.contains(KEY));
 }
 
 #[tokio::test(start_paused = true)]
 async fn etcd_and_api_server_that_still_serve_the_old_certificate_are_restarted() {
-    let (cluster, ctx, _) = running_cluster().await;
+    let (cluster, ctx) = claimed_cluster().await;
     cluster.world().reads_once = ["etcd", "kube-apiserver"].map(str::to_owned).into();
-    renew(ctx).await.unwrap();
+    renew(&cluster, &ctx).await.unwrap();
     let wanted = on_each(&[
         "left-over provision-kubeadm-renew",
         "kubeadm certs renew all",
@@ -87,32 +86,30 @@ async fn etcd_and_api_server_that_still_serve_the_old_certificate_are_restarted(
 
 #[tokio::test(start_paused = true)]
 async fn static_pod_that_the_kubelet_restarts_only_after_a_delay_is_recreated() {
-    let (cluster, ctx, _) = running_cluster().await;
+    let (cluster, ctx) = claimed_cluster().await;
     cluster.world().held_back.insert("kube-scheduler".into());
-    renew(ctx).await.unwrap();
+    renew(&cluster, &ctx).await.unwrap();
     let recreated: Vec<String> = steps(&cluster).into_iter().filter(|l| l.contains("recreate")).collect();
     assert_eq!(recreated, on_each(&["static-pod-recreate kube-scheduler"]));
 }
 
 #[tokio::test(start_paused = true)]
 async fn renewal_is_refused_while_a_control_plane_component_is_down() {
-    // These run at the same time, because each one waits for a timeout.
-    let each = ["etcd", "kube-apiserver", "kube-scheduler"].map(|path| async move {
-        let (cluster, mut ctx, _) = running_cluster().await;
+    for path in ["etcd", "kube-apiserver", "kube-scheduler"] {
+        let (cluster, mut ctx) = claimed_cluster().await;
         Arc::make_mut(&mut ctx.inventory).verify.timeout_s = 1;
         let path = format!("/etc/kubernetes/manifests/{path}.yaml");
         cluster.world().machines.get_mut("cp3").unwrap().remove_below(&path);
-        let error = renew(ctx).await.unwrap_err();
+        let error = renew(&cluster, &ctx).await.unwrap_err();
         assert_eq!(error.kind(), Kind::Refused, "{path}: {error}");
         assert!(error.report().contains("last seen"), "{path}: the cause is missing: {}", error.report());
         assert!(log(&cluster).is_empty(), "{path}");
-    });
-    futures::future::join_all(each).await;
+    }
 }
 
 /// Healthy control planes, each with the mark of a run that was killed.
 async fn cluster_with_interrupted_renewal() -> (FakeCluster, Context) {
-    let (cluster, ctx, _) = running_cluster().await;
+    let (cluster, ctx) = claimed_cluster().await;
     for m in cluster.world().machines.values_mut() {
         let unit = "/etc/systemd/system/kubelet.service";
         for path in [MARK, unit, "/etc/kubernetes/kubelet.conf", CNI_CONF] {
@@ -129,7 +126,7 @@ fn has_mark(cluster: &FakeCluster) -> bool {
 #[tokio::test(start_paused = true)]
 async fn renewal_after_a_killed_renewal_does_not_restart_etcd_of_a_healthy_cluster() {
     let (cluster, ctx) = cluster_with_interrupted_renewal().await;
-    let done = renew(ctx).await;
+    let done = renew(&cluster, &ctx).await;
     let done = done.unwrap_or_else(|e| panic!("{}", e.report()));
     assert!(done.revived.is_empty() && done.kubelets.is_empty(), "{done:?}");
     let done = log(&cluster);
@@ -143,7 +140,7 @@ async fn certs_install_after_a_killed_run_restarts_etcd_one_control_plane_at_a_t
     let (cluster, ctx) = cluster_with_interrupted_renewal().await;
     let given = ctx.inventory.control_planes();
     let steps = placement(&ctx, &given, chrono::Utc::now().timestamp(), Vec::new()).await.unwrap();
-    let done = execute(ctx, &Plan::of("lab", steps), Cancel::new()).await;
+    let done = run(ctx, &Plan::of("lab", steps)).await;
     done.unwrap_or_else(|e| panic!("{}", e.report()));
     let done = log(&cluster);
     let at = |step: &str| done.iter().position(|line| line == step).unwrap_or_else(|| panic!("{step}: {done:?}"));
@@ -157,21 +154,19 @@ async fn certs_install_after_a_killed_run_restarts_etcd_one_control_plane_at_a_t
 /// After any failure on one control plane, the next one is not changed.
 #[tokio::test(start_paused = true)]
 async fn renewal_that_fails_on_one_control_plane_does_not_change_the_next_one() {
-    for call in 0..9 {
-        let (cluster, ctx, _) = running_cluster().await;
-        // The machine goes down during the call and stays down, because its containerd does not start at boot.
-        cluster.world().host_faults.insert(("cp1".into(), call), Fault::Reboot);
-        assert!(renew(ctx).await.is_err(), "call {call}");
-        let made = cluster.world().host_faults.is_empty();
-        assert!(made, "there is no call {call}");
-        let done = log(&cluster);
-        assert!(done.iter().all(|line| line.starts_with("cp1: ")), "call {call}: {done:?}");
+    let (start, ctx) = claimed_cluster().await;
+    let command = async |cluster: &FakeCluster| renew(cluster, &ctx).await.map(drop);
+    let sweep = Sweep::new("renewal of certificates", &start, &[Fault::Die], command).await;
+    let next = log(&sweep.reference).iter().position(|line| line.starts_with("cp2: ")).unwrap();
+    let mut sweep = sweep.only(|call| call.host == "cp1" && call.logged <= next).unsampled();
+    while let Some(Faulted { fake, result, what, .. }) = sweep.next_fault().await {
+        let done = log(&fake);
+        assert!(result.is_err() && done.iter().all(|line| line.starts_with("cp1: ")), "{what}: {done:?}");
     }
-    let (cluster, ctx, _) = running_cluster().await;
-    let cancel = Cancel::new();
-    cancel.request();
-    assert_eq!(renew_until(ctx, cancel).await.unwrap_err().kind(), Kind::Interrupted);
-    assert!(log(&cluster).is_empty());
+    let operator = Operator { shown: Arc::new(Shown::interrupting()), ..Operator::default() };
+    let error = operator.run(&start, &ctx.inventory, &operator::Command::Renew).await.unwrap_err();
+    assert_eq!(error.kind(), Kind::Interrupted);
+    assert!(log(&start).is_empty());
 }
 
 /// Runs the program that signs on a control plane, and checks its result with the real openssl: a certificate of the CA

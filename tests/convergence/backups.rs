@@ -1,11 +1,10 @@
 //! Scheduled backups on machines in memory.
 
 use provision::bundle::ArtifactKind;
-use provision::fake::{FakeCluster, Fault};
+use provision::fake::FakeCluster;
 
-use crate::support::world::{
-    INVENTORY, artifact, assert_sound, bundle, every_call_faulted, inventory, plan_ids, read, undisturbed,
-};
+use crate::support::sweep::{KILLS, second_apply_converges};
+use crate::support::world::{INVENTORY, artifact, assert_sound, bundle, inventory, plan_ids, read, undisturbed};
 
 const BACKUPS: &str = r#"
 [backup]
@@ -27,7 +26,6 @@ async fn backup_timer_and_drill_programs_are_installed_after_a_kill_at_any_call(
         world.machines.iter().filter(|(_, m)| m.has(path)).map(|(name, _)| name.clone()).collect::<Vec<_>>()
     };
     assert!(has(&start, "/usr/local/bin/etcd").is_empty() && plan_ids(&start, &inv, &bundle).await.unwrap().len() > 3);
-    start.world().calls = 0;
     let check = |fake: &FakeCluster, what: &str| {
         assert_sound(fake, what);
         for path in ["/usr/local/bin/etcd", "/etc/systemd/system/provision-etcd-snapshot.timer"] {
@@ -36,5 +34,5 @@ async fn backup_timer_and_drill_programs_are_installed_after_a_kill_at_any_call(
         let settings = fake.world().machines["cp2"].text("/etc/provision/etcd-snapshot.toml");
         assert!(settings.contains("drill = true\n"), "{what}: {settings}");
     };
-    every_call_faulted(&start, &inv, &bundle, Fault::KillAfterEffect, check).await;
+    second_apply_converges(&start, &inv, &bundle, &KILLS, check).await;
 }

@@ -2,13 +2,12 @@
 
 use provision::cluster::state::Resolver;
 use provision::core::error::Kind;
-use provision::fake::{FakeCluster, Fault};
+use provision::fake::FakeCluster;
 use provision::host::{Answer, Query};
 use provision::inventory::Inventory;
 
-use crate::support::world::{
-    apply_once, bundle, connect, every_call_faulted, fresh, inventory, plan, plan_ids, undisturbed,
-};
+use crate::support::sweep::{KILLS_AND_CUTS, second_apply_converges};
+use crate::support::world::{apply_once, bundle, connect, fresh, inventory, plan, plan_ids, undisturbed};
 
 const OWN_FILE: &str = "/etc/provision/resolv.conf";
 
@@ -107,13 +106,10 @@ async fn edited_corefile_is_replaced_only_with_overwrite_and_is_kept_and_shown_w
 async fn changed_dns_settings_reach_the_pods_after_a_fault_at_any_call() {
     let inv = with_dns("stub_zones = { 'corp.example' = ['192.0.2.1:5353'] }");
     let fake = undisturbed(&inventory(), &bundle(&inv)).await;
-    fake.world().calls = 0;
-    for fault in [Fault::KillAfterEffect, Fault::DropAfterEffect] {
-        every_call_faulted(&fake, &inv, &bundle(&inv), fault, |fake, what| {
-            assert!(fake.world().dns.running.contains("forward . 192.0.2.1:5353"), "{what}");
-        })
-        .await;
-    }
+    second_apply_converges(&fake, &inv, &bundle(&inv), &KILLS_AND_CUTS, |fake, what| {
+        assert!(fake.world().dns.running.contains("forward . 192.0.2.1:5353"), "{what}");
+    })
+    .await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,10 +1,9 @@
 //! CoreDNS runs on more than one node.
 
-use provision::fake::{FakeCluster, Fault};
+use provision::fake::FakeCluster;
 
-use crate::support::world::{
-    apply_once, assert_sound, bundle, converge, every_call_faulted, fresh, inventory, plan_ids, undisturbed,
-};
+use crate::support::sweep::{KILLS_AND_CUTS, second_apply_converges};
+use crate::support::world::{apply_once, assert_sound, bundle, converge, fresh, inventory, plan_ids, undisturbed};
 
 fn all_on(fake: &FakeCluster, node: &str) {
     for on in fake.world().dns.pods.values_mut() {
@@ -29,14 +28,11 @@ async fn coredns_pods_on_one_node_are_spread_after_a_fault_at_any_call() {
     let fake = undisturbed(&inv, &bundle).await;
     all_on(&fake, "w1");
     assert_eq!(plan_ids(&fake, &inv, &bundle).await.unwrap(), ["verify/cp1/coredns"]);
-    fake.world().calls = 0;
-    for fault in [Fault::KillAfterEffect, Fault::DropAfterEffect] {
-        every_call_faulted(&fake, &inv, &bundle, fault, |fake, what| {
-            assert_sound(fake, what);
-            assert_eq!(fake.world().dns.nodes(), 2, "{what}");
-        })
-        .await;
-    }
+    second_apply_converges(&fake, &inv, &bundle, &KILLS_AND_CUTS, |fake, what| {
+        assert_sound(fake, what);
+        assert_eq!(fake.world().dns.nodes(), 2, "{what}");
+    })
+    .await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -5,17 +5,17 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use proptest::prelude::*;
-use provision::action::execute::Context;
-use provision::cluster::facts::gather;
 use provision::core::Digest;
 use provision::core::error::{Kind, Result};
 use provision::fake::{FakeCluster, Fault};
 use provision::inventory::Inventory;
-use provision::ops::{encryption_configuration, encryption_rotation};
+use provision::ops::certs::RotateKey;
+use provision::ops::encryption_configuration;
 
-use super::rotation::run_recorded;
+use crate::support::operator::{last_shown, operate};
+use crate::support::sweep::{Faulted, Sweep, USUAL, cases};
 use crate::support::world::{
-    INVENTORY, apply_once, assert_sound, bundle, connect, copy, need, plan_ids, read, sampled, undisturbed,
+    INVENTORY, apply_once, assert_sound, bundle, copy, machines, need, plan_ids, read, undisturbed,
 };
 
 const DIR: &str = "/etc/kubernetes/pki/rotation-encryption-key";
@@ -60,10 +60,8 @@ async fn rotate(fake: &FakeCluster, dir: &Path) -> Result<()> {
 }
 
 async fn rotate_with(fake: &FakeCluster, inv: &Inventory) -> Result<()> {
-    let hosts = connect(fake, inv).await?;
-    let facts = gather(inv, &hosts, 3).await?;
-    let rotation = encryption_rotation(&Context::for_probes(&hosts, inv), &facts).await?;
-    let (result, shown) = run_recorded(hosts, inv, &rotation.plan).await;
+    let result = operate(fake, inv, RotateKey::Encryption).await.map(drop);
+    let shown = last_shown(&result);
     for (_, secret) in PLANES.iter().flat_map(|name| fake.world().keys_of(name)) {
         assert!(!secret.is_empty() && !shown.contains(&secret), "a key was shown");
     }
@@ -134,20 +132,18 @@ async fn encryption_key_is_rotated_and_the_next_plan_is_empty() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn key_rotation_killed_at_any_call_is_completed_by_the_next_run() {
+async fn key_rotation_is_completed_after_any_fault() {
     let dir = directory();
     let start = running(dir.path()).await;
-    let (whole, own) = (copy(&start), same(dir.path()));
-    rotate(&whole, own.path()).await.unwrap();
-    let calls = whole.world().calls;
-    assert!(calls > 60, "{calls}");
-    let wanted = shape(&whole, own.path());
-    let faults = [Fault::Kill, Fault::KillAfterEffect, Fault::DropAfterEffect];
-    for (number, fault) in sampled(0..calls).zip(faults.into_iter().cycle()) {
-        let what = format!("{fault:?} at {number} of {calls}");
-        let (fake, own) = (copy(&start), same(dir.path()));
-        fake.world().faults.insert(number, fault);
-        let _ = rotate(&fake, own.path()).await;
+    let own = same(dir.path());
+    let command = async |fake: &FakeCluster| {
+        std::fs::read_dir(own.path()).unwrap().for_each(|file| std::fs::remove_file(file.unwrap().path()).unwrap());
+        std::fs::copy(dir.path().join(FILE), own.path().join(FILE)).unwrap();
+        rotate(fake, own.path()).await
+    };
+    let mut sweep = Sweep::new("rotation of the encryption key", &start, &USUAL, command).await.thinned(2);
+    let wanted = shape(&sweep.reference, own.path());
+    while let Some(Faulted { fake, what, .. }) = sweep.next_fault().await {
         assert_sound(&fake, &what);
         if !has_ended(&fake) {
             let begun = PLANES.iter().any(|n| fake.world().machines[*n].files.keys().any(|p| p.starts_with(DIR)));
@@ -162,7 +158,7 @@ async fn key_rotation_killed_at_any_call_is_completed_by_the_next_run() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 12, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: cases(12), failure_persistence: None, ..ProptestConfig::default() })]
     #[test]
     fn key_rotation_with_random_faults_keeps_every_secret_readable(
         faults in prop::collection::btree_map(0u64..200, prop::sample::select(vec![
@@ -248,11 +244,11 @@ async fn key_rotation_is_refused_while_a_control_plane_differs_from_the_inventor
     for (change, why) in cases {
         let (fake, mut inv) = (copy(&start), inventory(dir.path()));
         change(&fake, &mut inv);
-        let before = fake.world().machines.clone();
+        let before = machines(&fake);
         let error = rotate_with(&fake, &inv).await.unwrap_err();
         assert!(error.kind() == Kind::Refused && !error.hints().is_empty(), "{why}: {}", error.report());
         assert!(error.report().contains(why), "{why}: {}", error.report());
-        assert_eq!(fake.world().machines, before, "{why}");
+        assert_eq!(machines(&fake), before, "{why}");
     }
 }
 

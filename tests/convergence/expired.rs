@@ -7,15 +7,16 @@ use provision::cluster::facts::gather;
 use provision::cluster::kubeadm::{Expired, requests};
 use provision::core::error::{Error, Kind};
 use provision::core::node_paths::{KUBELET_CLIENT, KUBELET_CONF};
-use provision::fake::{FakeCluster, FaultRow};
+use provision::fake::FakeCluster;
 use provision::inventory::{CertificatesMode, Inventory, Node};
-use provision::ops::renewal::{Renewed, placement, renewal};
+use provision::ops::certs::Renew;
+use provision::ops::renewal::{Renewed, placement};
 use provision::plan::Plan;
 
 use super::rotation::{context, leaf, running_cluster};
-use crate::support::world::{
-    ONE_BY_ONE, assert_sound, bundle, connect, copy, in_words, inventory, plan_ids, run as execute, sampled,
-};
+use crate::support::operator::{last_shown, operate};
+use crate::support::sweep::{Faulted, Sweep, USUAL};
+use crate::support::world::{assert_sound, bundle, connect, inventory, plan_ids, run as execute};
 
 const KEY: &str = include_str!("../../src/fake/key.pem");
 const CA_KEY: &str = "/etc/kubernetes/pki/ca.key";
@@ -62,18 +63,10 @@ fn keys_and_etcd_data(fake: &FakeCluster) -> BTreeMap<(String, String), String> 
 }
 
 async fn run(fake: &FakeCluster, inv: &Inventory) -> Result<Renewed, Error> {
-    let (mut ctx, sink) = context(fake, inv).await?;
-    let facts = gather(inv, &ctx.hosts, 5).await?;
-    let dir = tempfile::tempdir().unwrap();
-    let path = dir.path().join("provision");
-    std::fs::write(&path, "a program").unwrap();
-    ctx.program = Some(path);
-    let renewal = renewal(&ctx, &facts).await?;
-    let executed = execute(ctx, &renewal.plan).await;
-    let result = renewal.done(executed);
-    let text = sink.0.lock().unwrap();
+    let result = operate(fake, inv, Renew::new(inv)?).await;
+    let text = last_shown(&result);
     assert!(!text.contains("PRIVATE") && !text.contains("S0VZ"), "a key was recorded");
-    result
+    result.map(Option::unwrap)
 }
 
 async fn expired_certificates(fake: &FakeCluster, inv: &Inventory) -> Vec<String> {
@@ -195,21 +188,11 @@ async fn renewal_of_expired_certificates_is_completed_after_any_fault() {
     let fresh = whole(&inv).await;
     let before = keys_and_etcd_data(&fresh);
     expire(&fresh, &["cp1", "cp2", "cp3", "w1", "w2"], |_| true);
-    let first = fresh.world().calls;
-    let reference = copy(&fresh);
-    run(&reference, &inv).await.unwrap();
-    let calls = reference.world().calls - first;
-    let mut rows = ONE_BY_ONE.map(|fault| FaultRow::new("renewal of certificates", in_words(fault)));
-    for (at, number) in sampled(0..calls).step_by(3).enumerate() {
-        let (fault, row) = (ONE_BY_ONE[at % ONE_BY_ONE.len()], &mut rows[at % ONE_BY_ONE.len()]);
-        row.begin();
-        let what = format!("{fault:?} at {number} of {calls}");
-        let fake = copy(&fresh);
-        fake.world().faults.insert(first + number, fault);
-        let _ = run(&fake, &inv).await;
+    let renew = async |fake: &FakeCluster| run(fake, &inv).await.map(drop);
+    let mut sweep = Sweep::new("renewal of expired certificates", &fresh, &USUAL, renew).await.thinned(2);
+    while let Some(Faulted { fake, what, .. }) = sweep.next_fault().await {
         run(&fake, &inv).await.unwrap_or_else(|e| panic!("{what}: {}", e.report()));
         assert_restored(&fake, &inv, &before, &what).await;
-        row.survived();
     }
 }
 
@@ -281,7 +264,7 @@ async fn install_external_certificates(ours: bool) -> (FakeCluster, Result<(), E
     }
     expire(&fake, &["cp1", "cp2", "cp3", "w1", "w2"], |e| e.path.starts_with("/etc/"));
     assert!(!fake.world().cluster_up() && !fake.world().ready("w1"));
-    let (ctx, _) = context(&fake, &inv).await.unwrap();
+    let ctx = context(&fake, &inv).await;
     let steps = placement(&ctx, &given, chrono::Utc::now().timestamp(), Vec::new()).await;
     let result = match steps {
         Ok(steps) => execute(ctx, &Plan::of("lab", steps)).await.map(drop),

@@ -6,9 +6,8 @@ use provision::core::Digest;
 use provision::fake::{FakeCluster, Fault};
 use provision::inventory::Inventory;
 
-use crate::support::world::{
-    apply_once, assert_sound, bundle, connect, converge, fresh, need, plan, plan_ids, read, sampled,
-};
+use crate::support::sweep::{Faulted, KILLS, KILLS_AND_CUTS, Sweep, apply};
+use crate::support::world::{apply_once, assert_sound, bundle, connect, converge, fresh, need, plan, plan_ids, read};
 
 const UNIT: &str = "provision-etcd.service";
 
@@ -96,19 +95,15 @@ async fn external_etcd_is_installed_and_the_next_plan_is_empty() {
 async fn installation_with_external_etcd_converges_after_a_fault_at_any_call() {
     let inv = inventory();
     let bundle = parts(&inv);
-    let calls = installed_cluster(&inv, &bundle).await.world().calls;
-    for fault in [Fault::Kill, Fault::KillAfterEffect, Fault::DropAfterEffect] {
-        for k in sampled(0..calls) {
-            let fake = fresh(&inv, &bundle);
-            fake.world().faults.insert(k, fault);
-            let _ = apply_once(&fake, &inv, &bundle).await;
-            converge(&fake, &inv, &bundle, 2).await.unwrap_or_else(|e| panic!("{fault:?} at call {k}: {e}"));
-            assert_complete(&fake, &format!("{fault:?} at call {k}"));
-        }
+    let mut sweep =
+        Sweep::new("install with external etcd", &fresh(&inv, &bundle), &KILLS_AND_CUTS, apply(&inv, &bundle)).await;
+    while let Some(Faulted { fake, what, .. }) = sweep.next_fault().await {
+        converge(&fake, &inv, &bundle, 2).await.unwrap_or_else(|e| panic!("{what}: {e}"));
+        assert_complete(&fake, &what);
     }
 }
 
-/// The changes that a new argument causes, in order. The run is killed at every call.
+/// The changes that a new argument causes, in order. The run is killed after every change.
 #[tokio::test(start_paused = true)]
 async fn changed_argument_restarts_external_etcd_members_one_at_a_time() {
     let inv = inventory();
@@ -131,18 +126,12 @@ async fn changed_argument_restarts_external_etcd_members_one_at_a_time() {
         "etcd/e3/health-after",
     ];
     assert_eq!(restarts, wanted);
-    let before = fake.world().calls;
-    apply_once(&fake, &other, &bundle).await.unwrap();
-    let calls = fake.world().calls - before;
-    assert_complete(&fake, "changed");
-    for k in sampled(0..calls) {
-        let fake = installed_cluster(&inv, &bundle).await;
-        let begun = fake.world().calls;
-        fake.world().faults.insert(begun + k, Fault::KillAfterEffect);
-        let _ = apply_once(&fake, &other, &bundle).await;
-        converge(&fake, &other, &bundle, 1).await.unwrap_or_else(|e| panic!("killed at call {k}: {e}"));
-        assert_complete(&fake, &format!("killed at call {k}"));
+    let mut sweep = Sweep::new("settings of external etcd", &fake, &KILLS, apply(&other, &bundle)).await;
+    while let Some(Faulted { fake, what, .. }) = sweep.next_fault().await {
+        converge(&fake, &other, &bundle, 1).await.unwrap_or_else(|e| panic!("{what}: {e}"));
+        assert_complete(&fake, &what);
     }
+    assert_complete(&sweep.reference, "changed");
 }
 
 fn lose(fake: &FakeCluster, name: &str) {
@@ -152,27 +141,20 @@ fn lose(fake: &FakeCluster, name: &str) {
     m.units.get_mut(UNIT).unwrap().active = false;
 }
 
-/// A member that lost its disk joins etcd again. The run is killed at every call.
+/// A member that lost its disk joins etcd again. The run is killed after every change.
 #[tokio::test(start_paused = true)]
 async fn external_etcd_member_that_lost_its_data_joins_again() {
     let inv = inventory();
     let bundle = parts(&inv);
     let fake = installed_cluster(&inv, &bundle).await;
     lose(&fake, "e2");
-    let before = fake.world().calls;
-    apply_once(&fake, &inv, &bundle).await.unwrap_or_else(|e| panic!("{}", e.report()));
-    let calls = fake.world().calls - before;
-    assert_complete(&fake, "entered");
-    assert_eq!(plan_ids(&fake, &inv, &bundle).await.unwrap(), Vec::<String>::new());
-    for k in sampled(0..calls) {
-        let fake = installed_cluster(&inv, &bundle).await;
-        lose(&fake, "e2");
-        let begun = fake.world().calls;
-        fake.world().faults.insert(begun + k, Fault::KillAfterEffect);
-        let _ = apply_once(&fake, &inv, &bundle).await;
-        converge(&fake, &inv, &bundle, 1).await.unwrap_or_else(|e| panic!("killed at call {k}: {e}"));
-        assert_complete(&fake, &format!("killed at call {k}"));
+    let mut sweep = Sweep::new("lost member of external etcd", &fake, &KILLS, apply(&inv, &bundle)).await;
+    while let Some(Faulted { fake, what, .. }) = sweep.next_fault().await {
+        converge(&fake, &inv, &bundle, 1).await.unwrap_or_else(|e| panic!("{what}: {e}"));
+        assert_complete(&fake, &what);
     }
+    assert_complete(&sweep.reference, "entered");
+    assert_eq!(plan_ids(&sweep.reference, &inv, &bundle).await.unwrap(), Vec::<String>::new());
 }
 
 /// The control planes run this etcd, and a failed init or join never costs a member.
@@ -195,18 +177,19 @@ async fn external_etcd_on_control_planes_keeps_all_members_after_any_fault() {
         assert_eq!(world.etcd.keys().collect::<Vec<_>>(), names, "{what}");
         assert!(names.iter().all(|n| world.etcd_up(n) && world.api_up(n)), "{what}");
     };
-    let fake = installed_cluster(&inv, &bundle).await;
-    check(&fake, "built");
-    let calls = fake.world().calls;
-    for (fault, step) in [(Fault::KillAfterEffect, 3), (Fault::Reboot, 7)] {
-        for k in sampled(0..calls).step_by(step) {
-            let fake = fresh(&inv, &bundle);
-            fake.world().faults.insert(k, fault);
-            let _ = apply_once(&fake, &inv, &bundle).await;
-            converge(&fake, &inv, &bundle, 3).await.unwrap_or_else(|e| panic!("{fault:?} at call {k}: {e}"));
-            check(&fake, &format!("{fault:?} at call {k}"));
-        }
+    let mut sweep = Sweep::new(
+        "install with external etcd",
+        &fresh(&inv, &bundle),
+        &[Fault::KillAfterEffect, Fault::Reboot],
+        apply(&inv, &bundle),
+    )
+    .await
+    .thinned(3);
+    while let Some(Faulted { fake, what, .. }) = sweep.next_fault().await {
+        converge(&fake, &inv, &bundle, 3).await.unwrap_or_else(|e| panic!("{what}: {e}"));
+        check(&fake, &what);
     }
+    check(&sweep.reference, "built");
 }
 
 /// An upgrade of Kubernetes: the snapshot is saved through the control plane, and etcd itself does not change.

@@ -1,10 +1,8 @@
 //! Faults of hosts and of the network between them: provision pauses with the cause, and the next runs converge once the
 //! fault is repaired.
 
-use std::ops::Range;
 use std::time::Duration;
 
-use futures::StreamExt as _;
 use provision::bundle::BundleManifest;
 use provision::core::error::Kind;
 use provision::fake::{FakeCluster, Fault, FaultRow};
@@ -12,115 +10,77 @@ use provision::inventory::Inventory;
 
 use super::settings;
 use super::upgrade;
+use crate::support::sweep::{Faulted, Sweep};
 use crate::support::world::{
-    Snapshot, apply_once, assert_sound, bundle, converge, copy, fresh, in_words, inventory, plan_ids, sampled,
-    snapshot, undisturbed,
+    apply_once, assert_sound, bundle, converge, fresh, inventory, plan_ids, snapshot, undisturbed,
 };
 
 const OF_HOSTS: [Fault; 4] = [Fault::DropAfterEffect, Fault::Reboot, Fault::DiskFull, Fault::ReadOnly];
-/// The time limit of all runs after one fault. The longest wait is that for a node that does not become Ready, and other
-/// points are tried at the same time.
+/// The time limit of the run with a fault, and of those after the repair.
 const LIMIT: Duration = Duration::from_secs(300);
 
-/// What an undisturbed run reaches from a start, and its calls.
-struct Operation<'a> {
-    name: &'a str,
-    start: FakeCluster,
-    inv: Inventory,
-    bundle: BundleManifest,
-    wanted: Snapshot,
-    calls: Range<u64>,
-}
+/// The name of an operation, the world before it, and what it applies.
+type Operation = (&'static str, FakeCluster, Inventory, BundleManifest);
 
-impl<'a> Operation<'a> {
-    async fn new(name: &'a str, start: FakeCluster, inv: Inventory, bundle: BundleManifest) -> Self {
-        let reference = copy(&start);
-        apply_once(&reference, &inv, &bundle).await.unwrap_or_else(|e| panic!("{name}: {}", e.report()));
-        let first = start.world().calls;
-        let last = reference.world().calls;
-        let mut wanted = snapshot(&reference);
-        wanted.forget_kept();
-        Self { name, start, inv, bundle, wanted, calls: first..last }
-    }
-
-    /// Applies with the fault at one call, repairs everything, and applies again until nothing is left to do.
-    async fn survives(&self, fault: Fault, call: u64) {
-        let what = format!("{}, {fault:?} at call {call}", self.name);
-        let fake = copy(&self.start);
-        fake.world().faults.insert(call, fault);
-        let work = async {
-            if let Err(error) = apply_once(&fake, &self.inv, &self.bundle).await {
-                let (report, world) = (error.report(), fake.world());
-                assert!(world.machines.keys().any(|name| report.contains(name.as_str())), "{what}: no host: {report}");
-            }
-            {
-                let mut world = fake.world();
-                world.faults.clear();
-                world.repair();
-            }
-            converge(&fake, &self.inv, &self.bundle, 3).await.unwrap_or_else(|e| panic!("{what}: {e}"));
-        };
-        tokio::time::timeout(LIMIT, work).await.unwrap_or_else(|_| panic!("{what}: it does not end"));
+/// Applies with each fault, repairs everything, and applies again until nothing is left to do.
+async fn survives((name, start, inv, bundle): Operation, faults: &[Fault]) {
+    let command = async |fake: &FakeCluster| {
+        tokio::time::timeout(LIMIT, apply_once(fake, &inv, &bundle)).await.expect("apply does not end").map(drop)
+    };
+    let mut sweep = Sweep::new(name, &start, faults, command).await.thinned(3);
+    let mut wanted = snapshot(&sweep.reference);
+    wanted.forget_kept();
+    while let Some(Faulted { fake, result, what, .. }) = sweep.next_fault().await {
+        if let Err(error) = result {
+            let (report, world) = (error.report(), fake.world());
+            assert!(world.machines.keys().any(|name| report.contains(name.as_str())), "{what}: no host: {report}");
+        }
+        fake.world().repair();
+        let converged = tokio::time::timeout(LIMIT, converge(&fake, &inv, &bundle, 3)).await;
+        converged.unwrap_or_else(|_| panic!("{what}: it does not end")).unwrap_or_else(|e| panic!("{what}: {e}"));
         assert_sound(&fake, &what);
         let mut found = snapshot(&fake);
         found.forget_kept();
-        assert_eq!(found, self.wanted, "{what}");
-    }
-
-    /// Tries each fault at every call. With `PROVISION_TEST_CALLS`, the faults take turns at the calls that it selects.
-    /// The waits of several calls overlap.
-    async fn survives_all(&self, faults: &[Fault], every: usize) {
-        let all = std::env::var_os("PROVISION_TEST_CALLS").is_none();
-        for (turn, fault) in faults.iter().enumerate() {
-            let (skipped, step) = if all { (0, every) } else { (turn, every * faults.len()) };
-            let calls: Vec<u64> = sampled(self.calls.clone()).skip(skipped).step_by(step).collect();
-            let mut row = FaultRow::new(self.name, in_words(*fault));
-            row.tried = calls.len();
-            let mut points =
-                futures::stream::iter(calls.iter().map(|call| self.survives(*fault, *call))).buffer_unordered(16);
-            while let Some(()) = points.next().await {
-                row.survived();
-            }
-        }
+        assert_eq!(found, wanted, "{what}");
     }
 }
 
-async fn install() -> Operation<'static> {
+fn install() -> Operation {
     let inv = inventory();
     let bundle = bundle(&inv);
-    Operation::new("install", fresh(&inv, &bundle), inv, bundle).await
+    ("install", fresh(&inv, &bundle), inv, bundle)
 }
 
-async fn upgrade() -> Operation<'static> {
+async fn upgrade() -> Operation {
     let (start, inv, bundle) = upgrade::before().await;
-    Operation::new("upgrade", start, inv, bundle).await
+    ("upgrade", start, inv, bundle)
 }
 
 #[tokio::test(start_paused = true)]
 async fn install_converges_after_any_fault_of_a_host() {
-    install().await.survives_all(&OF_HOSTS, 1).await;
+    survives(install(), &OF_HOSTS).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn upgrade_converges_after_any_fault_of_a_host() {
-    upgrade().await.survives_all(&OF_HOSTS, 1).await;
+    survives(upgrade().await, &OF_HOSTS).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn change_of_settings_converges_after_any_fault_of_a_host() {
     let (start, bundle) = settings::start().await;
-    Operation::new("settings", start, settings::after(), bundle).await.survives_all(&OF_HOSTS, 1).await;
+    survives(("settings", start, settings::after(), bundle), &OF_HOSTS).await;
 }
 
 /// provision reaches every host, but one host and the other nodes do not reach each other.
 #[tokio::test(start_paused = true)]
 async fn install_and_joins_pause_while_nodes_do_not_reach_each_other() {
-    install().await.survives_all(&[Fault::CutOff], 5).await;
+    survives(install(), &[Fault::CutOff]).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn upgrade_pauses_while_nodes_do_not_reach_each_other() {
-    upgrade().await.survives_all(&[Fault::CutOff], 5).await;
+    survives(upgrade().await, &[Fault::CutOff]).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -3,12 +3,13 @@
 use provision::action::{self, Action};
 use provision::core::error::Kind;
 use provision::core::node_paths::FIREWALL_RULES;
-use provision::fake::{FakeCluster, Fault};
+use provision::fake::FakeCluster;
 use provision::inventory::Inventory;
 
+use crate::support::sweep::{KILLS, KILLS_AND_CUTS, second_apply_converges};
 use crate::support::world::{
-    INVENTORY, apply_once, assert_sound, bundle, connect, converge, copy, every_call_faulted, fresh, need, plan,
-    plan_ids, read, snapshot, undisturbed,
+    INVENTORY, apply_once, assert_sound, bundle, connect, converge, copy, fresh, need, plan, plan_ids, read, snapshot,
+    undisturbed,
 };
 
 /// The inventory with these sources of SSH connections, and a short time until a host restores its rules.
@@ -113,18 +114,14 @@ async fn firewall_rules_are_complete_in_the_run_after_a_fault_at_any_call() {
     let (on, off) = (with_rules("nftables", "10.0.0.0/8"), with_rules("off", "10.0.0.0/8"));
     let bundle = bundle(&on);
     let start = undisturbed(&off, &bundle).await;
-    start.world().calls = 0;
-    for fault in [Fault::KillAfterEffect, Fault::DropAfterEffect] {
-        every_call_faulted(&start, &on, &bundle, fault, |fake, what| {
-            assert_sound(fake, what);
-            assert_eq!(loaded(fake).len(), 5, "{what}");
-        })
-        .await;
-    }
+    second_apply_converges(&start, &on, &bundle, &KILLS_AND_CUTS, |fake, what| {
+        assert_sound(fake, what);
+        assert_eq!(loaded(fake).len(), 5, "{what}");
+    })
+    .await;
     let with = copy(&start);
     converge(&with, &on, &bundle, 1).await.unwrap();
-    with.world().calls = 0;
-    every_call_faulted(&with, &off, &bundle, Fault::KillAfterEffect, |fake, what| {
+    second_apply_converges(&with, &off, &bundle, &KILLS, |fake, what| {
         assert_eq!(loaded(fake), Vec::<String>::new(), "{what}");
     })
     .await;

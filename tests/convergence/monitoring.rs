@@ -1,9 +1,10 @@
 //! The metrics of control planes: their timer is installed and removed, and a run that was killed is completed by the next.
 
 use provision::core::node_paths::{METRICS_PROGRAM, METRICS_SERVICE_FILE, METRICS_TIMER_FILE};
-use provision::fake::{FakeCluster, Fault};
+use provision::fake::FakeCluster;
 
-use crate::support::world::{bundle, converge, copy, every_call_faulted, inventory, undisturbed};
+use crate::support::sweep::{KILLS, second_apply_converges};
+use crate::support::world::{bundle, converge, inventory, undisturbed};
 
 const TIMER: &str = "provision-node-metrics.timer";
 
@@ -29,7 +30,7 @@ async fn metrics_timer_is_installed_and_removed_after_a_kill_at_any_call() {
             }
             assert_eq!(found(fake, "w1"), (0, false), "{what}");
         };
-        every_call_faulted(&copy(&fake), &inv, &bundle, Fault::KillAfterEffect, check).await;
+        second_apply_converges(&fake, &inv, &bundle, &KILLS, check).await;
         converge(&fake, &inv, &bundle, 1).await.unwrap();
         check(&fake, "undisturbed");
     }

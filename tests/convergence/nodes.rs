@@ -2,14 +2,14 @@
 
 use provision::bundle::BundleManifest;
 use provision::core::error::{Error, Kind, Result};
-use provision::fake::{Cause, FakeCluster, Fault, FaultRow, Machine, Watch, World};
+use provision::fake::{Cause, FakeCluster, Machine, Watch, World};
 use provision::inventory::Inventory;
 use provision::plan::without;
 
 use crate::support::operator::leave;
+use crate::support::sweep::{Faulted, KILLS, Sweep, USUAL};
 use crate::support::world::{
-    INVENTORY, ONE_BY_ONE, apply_once, assert_sound, bundle, converge, copy, in_words, need, plan_ids, read, sampled,
-    snapshot,
+    INVENTORY, apply_once, assert_sound, bundle, converge, copy, need, plan_ids, read, snapshot,
 };
 
 const SPARE: &str = "[[hosts]]\nname = \"cp4\"\nrole = \"control-plane\"\naddress = \"192.168.10.14\"\n";
@@ -116,7 +116,7 @@ async fn node_remove_deletes_the_control_plane_from_the_cluster_status_of_kubead
     assert_eq!(fake.world().cluster_status, wanted);
 }
 
-/// Kills the command at every call, before or after the call took effect. A second run of the command must end like an
+/// After each fault, a second run of the command must end like an
 /// undisturbed one.
 async fn assert_completed_after_any_fault(
     what: &str,
@@ -131,41 +131,19 @@ async fn assert_completed_after_any_fault(
         fake.world().needed_images.remove(old);
         leave(fake, inv, bundle, &[old], joins).await
     };
-    let reference = copy(from);
-    command(&reference).await.unwrap_or_else(|e| panic!("{what}: {}", e.report()));
-    assert_removed(&reference, inv, bundle, old, what).await;
-    let (first, last) = (from.world().calls, reference.world().calls);
-    let mut wanted = snapshot(&reference);
-    let operation = if joins { "replacement of a node" } else { "removal of a node" };
-    let mut rows = ONE_BY_ONE.map(|fault| FaultRow::new(format!("{operation} ({what})"), in_words(fault)));
-    // The state after a call is that before the next one, so a few calls are enough to find other differences.
-    let before = sampled(first..last).step_by(9).map(|k| (k, Fault::Kill));
-    // A join has many calls, so only every other one is tried.
-    let every = if joins { 2 } else { 1 };
-    let of_hosts = [Fault::DropAfterEffect, Fault::Reboot, Fault::DiskFull].into_iter().cycle();
-    let of_hosts = sampled(first..last).skip(1).step_by(2 * every).zip(of_hosts);
-    for (k, fault) in
-        sampled(first..last).step_by(every).map(|k| (k, Fault::KillAfterEffect)).chain(before).chain(of_hosts)
-    {
-        let at = ONE_BY_ONE.iter().position(|one| *one == fault).unwrap();
-        rows[at].begin();
-        let fake = copy(from);
-        fake.world().faults.insert(k, fault);
-        let _ = command(&fake).await;
-        // Waits depend on the clock, so this run may have ended before the faulty call. Remove the fault, or it hits
-        // the next run.
-        fake.world().faults.clear();
-        let what = format!("{what}, {fault:?} at call {} of {}", k - first, last - first);
+    let operation = format!("{} of a node ({what})", if joins { "replacement" } else { "removal" });
+    let mut sweep = Sweep::new(&operation, from, &USUAL, &command).await.thinned(if joins { 6 } else { 2 });
+    assert_removed(&sweep.reference, inv, bundle, old, what).await;
+    while let Some(Faulted { fake, fault, what, .. }) = sweep.next_fault().await {
         command(&fake).await.unwrap_or_else(|e| panic!("{what}: {}", e.report()));
         assert_sound(&fake, &what);
-        let mut found = snapshot(&fake);
-        if !matches!(fault, Fault::Kill | Fault::KillAfterEffect) {
+        let (mut found, mut wanted) = (snapshot(&fake), snapshot(&sweep.reference));
+        if !KILLS.contains(&fault) {
             // A reboot may have ended a join, whose data is kept.
             found.forget_kept();
             wanted.forget_kept();
         }
         assert_eq!(found, wanted, "{what}");
-        rows[at].survived();
     }
 }
 

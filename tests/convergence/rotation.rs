@@ -8,44 +8,22 @@ use base64::engine::general_purpose::STANDARD;
 use provision::action::execute::Context;
 use provision::action::rotation::execute::read_state;
 use provision::cluster::rotation::{ClusterCa, NodeState, RotationPhase, Workloads};
-use provision::core::error::{Error, Kind, Result};
-use provision::core::{Blob, Digest, Event, Sink};
-use provision::fake::{FakeCluster, Fault, FaultRow};
+use provision::core::error::{Kind, Result};
+use provision::core::{Blob, Digest, NullSink};
+use provision::fake::{FakeCluster, Fault};
 use provision::inventory::Inventory;
-use provision::ops::rotation::{Done, Wish, rotation};
-use provision::plan::Plan;
+use provision::ops::certs::RotateCa;
+use provision::ops::rotation::{Done, Wish};
 use rcgen::{CertificateParams, DnType, ExtendedKeyUsagePurpose, Issuer, KeyPair};
 
-use crate::support::world::{
-    Hosts, INVENTORY, ONE_BY_ONE, assert_sound, bundle, connect, copy, in_words, plan_ids, read, run as execute,
-    undisturbed,
-};
+use crate::support::operator::{last_shown, operate};
+use crate::support::sweep::{Faulted, Sweep, USUAL};
+use crate::support::world::{INVENTORY, assert_sound, bundle, connect, plan_ids, read, undisturbed};
 
 const CA: &str = include_str!("../../src/fake/ca.pem");
 const KEY: &str = include_str!("../../src/fake/key.pem");
 const DIR: &str = "/etc/kubernetes/pki/rotation-kubernetes";
 const OLD_POD: &str = "2026-01-01T00:00:00Z";
-
-/// The events of a rotation as text.
-#[derive(Default)]
-pub struct Recorded(pub std::sync::Mutex<String>);
-
-impl Sink for Recorded {
-    fn event(&self, event: &Event) {
-        *self.0.lock().unwrap() += &serde_json::to_string(event).unwrap();
-    }
-}
-
-/// Executes a plan. Also returns all that a user could read: the events, the plan and the error.
-pub async fn run_recorded(hosts: Hosts, inv: &Inventory, plan: &Plan) -> (Result<()>, String) {
-    let sink = Arc::new(Recorded::default());
-    let blob = Box::new(|_: &_| Ok(Blob { pieces: Vec::new() }));
-    let ctx = Context::new(hosts, blob, Arc::new(inv.clone()), Arc::clone(&sink) as Arc<dyn Sink>);
-    let result = execute(ctx, plan).await.map(drop);
-    let shown = sink.0.lock().unwrap().clone() + &serde_json::to_string(plan).unwrap();
-    let shown = shown + &result.as_ref().err().map(Error::report).unwrap_or_default();
-    (result, shown)
-}
 
 pub fn leaf(name: &str, group: &str) -> String {
     let mut params = CertificateParams::new(vec!["kubernetes".to_owned(), "10.96.0.1".to_owned()]).unwrap();
@@ -111,28 +89,22 @@ pub async fn running_cluster(inv: &Inventory) -> FakeCluster {
     fake
 }
 
-pub async fn context(fake: &FakeCluster, inv: &Inventory) -> Result<(Context, Arc<Recorded>)> {
-    let sink = Arc::new(Recorded::default());
+/// A context for single steps.
+pub async fn context(fake: &FakeCluster, inv: &Inventory) -> Context {
     let blob = Box::new(|_: &_| Ok(Blob { pieces: Vec::new() }));
-    let recorded = Arc::clone(&sink) as Arc<dyn Sink>;
-    let context = Context::new(connect(fake, inv).await?, blob, Arc::new(inv.clone()), recorded);
-    Ok((context, sink))
+    Context::new(connect(fake, inv).await.unwrap(), blob, Arc::new(inv.clone()), Arc::new(NullSink))
 }
 
 async fn run(fake: &FakeCluster, inv: &Inventory, until: RotationPhase, workloads: Workloads) -> Result<Done> {
-    let (ctx, sink) = context(fake, inv).await?;
     let wish = Wish { cluster_ca: ClusterCa::Kubernetes, until, workloads, concurrency: 3 };
-    let probes = Context::for_probes(&ctx.hosts, inv);
-    let rotation = rotation(&probes, wish).await?;
-    let executed = execute(ctx, &rotation.plan).await;
-    let result = rotation.done(&probes, executed).await;
-    let text = sink.0.lock().unwrap();
+    let result = operate(fake, inv, RotateCa::new(inv, wish)?).await;
+    let text = last_shown(&result);
     assert!(!text.contains("PRIVATE") && !text.contains("S0VZ"), "a key was recorded");
-    result
+    result.map(Option::unwrap)
 }
 
 async fn rotation_state(fake: &FakeCluster, inv: &Inventory) -> BTreeMap<String, NodeState> {
-    read_state(&context(fake, inv).await.unwrap().0, ClusterCa::Kubernetes, 3).await.unwrap()
+    read_state(&context(fake, inv).await, ClusterCa::Kubernetes, 3).await.unwrap()
 }
 
 /// Checks that all nodes and all new pods trust every certificate that a node may present.
@@ -214,23 +186,13 @@ async fn kubelet_serving_certificates_are_signed_by_the_new_ca_after_a_rotation(
 #[tokio::test(start_paused = true)]
 async fn ca_rotation_is_completed_after_any_fault() {
     let inv = inventory();
-    let fresh = running_cluster(&inv).await;
-    let copy = || copy(&fresh);
-    let first = fresh.world().calls;
-    let whole = copy();
-    run(&whole, &inv, RotationPhase::Drop, Workloads::Wait).await.unwrap();
-    let calls = whole.world().calls - first;
-    assert!(calls > 100, "{calls}");
-    let mut rows = ONE_BY_ONE.map(|fault| FaultRow::new("rotation of a CA", in_words(fault)));
-    for (at, number) in (0..calls).step_by(3).enumerate() {
-        let (fault, row) = (ONE_BY_ONE[at % ONE_BY_ONE.len()], &mut rows[at % ONE_BY_ONE.len()]);
-        row.begin();
-        let what = format!("{fault:?} at {number} of {calls}");
-        let fake = copy();
-        fake.world().faults.insert(first + number, fault);
-        let error = run(&fake, &inv, RotationPhase::Drop, Workloads::Wait).await.err();
-        let full = fault == Fault::DiskFull;
-        assert!(error.is_none_or(|e: Error| full || e.kind() == Kind::Unreachable), "{what}");
+    let start = running_cluster(&inv).await;
+    let rotate = async |fake: &FakeCluster| run(fake, &inv, RotationPhase::Drop, Workloads::Wait).await.map(drop);
+    let mut sweep = Sweep::new("rotation of a CA", &start, &USUAL, rotate).await;
+    while let Some(Faulted { fake, fault, result, what }) = sweep.next_fault().await {
+        if let Err(error) = result {
+            assert!(fault == Fault::DiskFull || error.kind() == Kind::Unreachable, "{what}: {}", error.report());
+        }
         let then = rotation_state(&fake, &inv).await;
         all_trust_all(&fake, &then, &what);
         let rotated = then.values().all(|s| !s.begun)
@@ -242,7 +204,6 @@ async fn ca_rotation_is_completed_after_any_fault() {
         }
         assert_complete(&fake, &inv, &rotation_state(&fake, &inv).await, &what);
         assert_sound(&fake, &what);
-        row.survived();
     }
 }
 

@@ -2,11 +2,12 @@
 
 use provision::bundle::{BlobRef, BundleManifest};
 use provision::core::Digest;
-use provision::fake::{FakeCluster, Fault};
+use provision::fake::FakeCluster;
 use provision::inventory::Inventory;
 
+use crate::support::sweep::{KILLS, second_apply_converges};
 use crate::support::world::{
-    INVENTORY, apply_once, assert_sound, bundle, converge, every_call_faulted, plan_ids, read, snapshot, undisturbed,
+    INVENTORY, apply_once, assert_sound, bundle, converge, plan_ids, read, snapshot, undisturbed,
 };
 
 const MORE: &str = r#"
@@ -98,19 +99,10 @@ async fn new_containerd_and_runc_are_installed_on_one_drained_node_at_a_time() {
     assert!(!world.log.iter().any(|l| l.contains("kubeadm")), "{:#?}", world.log);
 }
 
-async fn every_call_killed(fault: Fault) {
+#[tokio::test(start_paused = true)]
+async fn runtime_upgrade_killed_after_any_change_converges_in_the_second_run() {
     let (start, inv, new) = start().await;
-    every_call_faulted(&start, &inv, &new, fault, assert_rolled).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn runtime_upgrade_killed_before_any_call_converges_in_the_second_run() {
-    every_call_killed(Fault::Kill).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn runtime_upgrade_killed_after_any_call_converges_in_the_second_run() {
-    every_call_killed(Fault::KillAfterEffect).await;
+    second_apply_converges(&start, &inv, &new, &KILLS, assert_rolled).await;
 }
 
 /// Checks that these nodes have the previous runtime, and that no node is cordoned.
@@ -217,9 +209,7 @@ async fn containerd_and_kubelet_settings_change_together_on_a_drained_node() {
 #[tokio::test(start_paused = true)]
 async fn change_of_containerd_settings_killed_at_any_call_converges_in_the_second_run() {
     let (start, inv, bundle) = other_settings().await;
-    for fault in [Fault::Kill, Fault::KillAfterEffect] {
-        every_call_faulted(&start, &inv, &bundle, fault, assert_changed).await;
-    }
+    second_apply_converges(&start, &inv, &bundle, &KILLS, assert_changed).await;
 }
 
 #[tokio::test(start_paused = true)]

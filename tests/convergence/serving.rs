@@ -1,14 +1,13 @@
 //! The CA of the cluster signs the certificates with which kubelets serve.
 
-use provision::action::execute::Context;
-use provision::cluster::facts::gather;
-use provision::fake::{FakeCluster, Fault, Machine, signing_request};
+use provision::fake::{FakeCluster, Machine, signing_request};
 use provision::inventory::Inventory;
-use provision::ops::renewal::renewal;
+use provision::ops::certs::Renew;
 
+use crate::support::operator::operate;
+use crate::support::sweep::{KILLS, second_apply_converges};
 use crate::support::world::{
-    INVENTORY, apply_once, assert_sound, bundle, connect, converge, copy, every_call_faulted, fresh, plan_ids, read,
-    run, undisturbed,
+    INVENTORY, apply_once, assert_sound, bundle, converge, copy, fresh, plan_ids, read, undisturbed,
 };
 
 const FAST: &str = "[upgrade]\nsoak_s = 0\ngate_timeout_s = 1\n";
@@ -38,7 +37,7 @@ async fn kubelets_of_a_new_cluster_get_serving_certificates_after_a_kill_at_any_
     let fake = undisturbed(&inv, &bundle).await;
     assert_signed(&fake, "undisturbed");
     assert_eq!(plan_ids(&fake, &inv, &bundle).await.unwrap(), Vec::<String>::new());
-    every_call_faulted(&fresh(&inv, &bundle), &inv, &bundle, Fault::KillAfterEffect, assert_signed).await;
+    second_apply_converges(&fresh(&inv, &bundle), &inv, &bundle, &KILLS, assert_signed).await;
 }
 
 /// `kubectl logs` works all the time: the world records a violation when a kubelet has no certificate at all.
@@ -47,7 +46,6 @@ async fn kubelets_of_a_running_cluster_change_to_ca_certificates_one_at_a_time()
     let (old, inv) = (self_signed(), signed());
     let bundle = bundle(&inv);
     let start = undisturbed(&old, &bundle).await;
-    start.world().calls = 0;
     start.world().log.clear();
     let fake = copy(&start);
     apply_once(&fake, &inv, &bundle).await.unwrap_or_else(|e| panic!("{}", e.report()));
@@ -62,9 +60,7 @@ async fn kubelets_of_a_running_cluster_change_to_ca_certificates_one_at_a_time()
         ["kubelet-settings", "approve-certificates"].repeat(5),
         "each one is approved before the next change"
     );
-    for fault in [Fault::Kill, Fault::KillAfterEffect] {
-        every_call_faulted(&start, &inv, &bundle, fault, assert_signed).await;
-    }
+    second_apply_converges(&start, &inv, &bundle, &KILLS, assert_signed).await;
     // The kubelets sign their own certificates again.
     converge(&fake, &old, &bundle, 1).await.unwrap();
     assert!(fake.world().machines.values().all(|m| !m.has(CURRENT)));
@@ -86,13 +82,7 @@ async fn apply_approves_only_requests_of_renewing_kubelets_and_new_hosts() {
     assert!(fake.world().requests["csr-next"]["status"]["conditions"].is_array());
 
     // `certs renew` approves it too.
-    let hosts = connect(&renewed, &inv).await.unwrap();
-    let facts = gather(&inv, &hosts, 5).await.unwrap();
-    let planned = renewal(&Context::for_probes(&hosts, &inv), &facts).await.unwrap();
-    let last = planned.plan.steps.last().unwrap();
-    assert_eq!(last.id, "renew-control-plane/cp1/kubelet-certificates");
-    let executed = run(Context::for_probes(&hosts, &inv), &planned.plan).await;
-    planned.done(executed).unwrap_or_else(|e| panic!("{}", e.report()));
+    operate(&renewed, &inv, Renew::new(&inv).unwrap()).await.unwrap_or_else(|e| panic!("{}", e.report()));
     assert!(renewed.world().requests["csr-next"]["status"]["conditions"].is_array());
 
     // A host without Kubernetes takes the place of w2.

@@ -2,12 +2,12 @@
 
 use provision::bundle::BundleManifest;
 use provision::core::error::Kind;
-use provision::fake::{FakeCluster, Fault};
+use provision::fake::FakeCluster;
 use provision::inventory::Inventory;
 
+use crate::support::sweep::{Faulted, KILLS, Sweep, apply, second_apply_converges};
 use crate::support::world::{
-    INVENTORY, apply_once, assert_sound, bundle, converge, copy, every_call_faulted, fresh, plan_ids, read, sampled,
-    snapshot, undisturbed,
+    INVENTORY, apply_once, assert_sound, bundle, converge, fresh, plan_ids, read, snapshot, undisturbed,
 };
 
 const BEFORE: &str = r#"
@@ -149,19 +149,10 @@ async fn manually_changed_kubelet_configuration_is_restored_on_that_node_only() 
     converge(&fake, &inv, &bundle, 1).await.unwrap();
 }
 
-async fn every_call_killed(fault: Fault) {
+#[tokio::test(start_paused = true)]
+async fn change_of_settings_killed_after_any_change_converges_in_the_second_run() {
     let (start, bundle) = start().await;
-    every_call_faulted(&start, &after(), &bundle, fault, assert_changed).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn change_of_settings_killed_before_any_call_converges_in_the_second_run() {
-    every_call_killed(Fault::Kill).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn change_of_settings_killed_after_any_call_converges_in_the_second_run() {
-    every_call_killed(Fault::KillAfterEffect).await;
+    second_apply_converges(&start, &after(), &bundle, &KILLS, assert_changed).await;
 }
 
 /// The systemd unit of a killed run changed the settings for that run, or failed. provision reads its result, and then
@@ -185,17 +176,12 @@ async fn unread_result_of_a_killed_run_does_not_replace_a_change_of_settings() {
 #[tokio::test(start_paused = true)]
 async fn reverting_settings_after_a_kill_at_any_call_restores_the_previous_state() {
     let (start, bundle) = start().await;
-    let reference = copy(&start);
-    apply_once(&reference, &after(), &bundle).await.unwrap();
-    let calls = reference.world().calls;
-    let wanted = snapshot(&start);
-    for k in sampled(0..calls) {
-        let fake = copy(&start);
-        fake.world().faults.insert(k, Fault::KillAfterEffect);
-        let _ = apply_once(&fake, &after(), &bundle).await;
-        converge(&fake, &before(), &bundle, 1).await.unwrap_or_else(|e| panic!("call {k}: {e}"));
-        assert_sound(&fake, &format!("call {k}"));
-        assert_eq!(snapshot(&fake), wanted, "call {k}");
+    let (wanted, inv) = (snapshot(&start), after());
+    let mut sweep = Sweep::new("reverted settings", &start, &KILLS, apply(&inv, &bundle)).await;
+    while let Some(Faulted { fake, what, .. }) = sweep.next_fault().await {
+        converge(&fake, &before(), &bundle, 1).await.unwrap_or_else(|e| panic!("{what}: {e}"));
+        assert_sound(&fake, &what);
+        assert_eq!(snapshot(&fake), wanted, "{what}");
     }
 }
 

@@ -1,22 +1,19 @@
 //! The key of service accounts is rotated, and every API server accepts the tokens of every other one all the time.
 //! After any failure, running the rotation again completes it.
 
-use provision::action::execute::Context;
-use provision::cluster::facts::gather;
 use provision::cluster::rotation::RotationPhase::{self, Drop, Switch, Trust};
 use provision::cluster::rotation::Workloads::{self, Leave, Restart, Wait};
 use provision::cluster::token_key::{NEW_PRIVATE, REACHED, path};
 use provision::core::error::{Kind, Result};
 use provision::core::node_paths::{TOKEN_KEY, TOKEN_KEY_ROTATION, TOKEN_PUBLIC_KEYS};
-use provision::fake::{FakeCluster, FaultRow, Watch, World};
+use provision::fake::{FakeCluster, Watch, World};
 use provision::inventory::Inventory;
-use provision::ops::token_key_rotation;
+use provision::ops::certs::RotateKey;
 use rsa::pkcs8::{DecodePrivateKey as _, EncodePublicKey as _, LineEnding};
 
-use super::rotation::run_recorded;
-use crate::support::world::{
-    ONE_BY_ONE, assert_sound, bundle, connect, copy, in_words, inventory, plan_ids, sampled, undisturbed,
-};
+use crate::support::operator::{last_shown, operate};
+use crate::support::sweep::{Faulted, Sweep, USUAL};
+use crate::support::world::{assert_sound, bundle, copy, inventory, plan_ids, undisturbed};
 
 const PLANES: [&str; 3] = ["cp1", "cp2", "cp3"];
 const OLD_KEY: &str = "the old private key";
@@ -51,17 +48,14 @@ pub async fn running(inv: &Inventory) -> FakeCluster {
     }
     world.account_tokens.old_secrets.insert("kube-system".into());
     world.watch = Watch::new(|world, _| refused_tokens(world));
-    world.calls = 0;
     drop(world);
     fake
 }
 
 /// Runs the command once.
 async fn rotate(fake: &FakeCluster, inv: &Inventory, until: RotationPhase, workloads: Workloads) -> Result<()> {
-    let hosts = connect(fake, inv).await?;
-    let facts = gather(inv, &hosts, 3).await?;
-    let rotation = token_key_rotation(&Context::for_probes(&hosts, inv), &facts, until, workloads).await?;
-    let (result, shown) = run_recorded(hosts, inv, &rotation.plan).await;
+    let result = operate(fake, inv, RotateKey::ServiceAccounts { until, workloads }).await.map(drop);
+    let shown = last_shown(&result);
     let key = fake.world().machines["cp1"].files[TOKEN_KEY].clone();
     assert!(!shown.contains("PRIVATE KEY") && !shown.contains(key.digest.hex()), "a key was shown");
     result
@@ -104,25 +98,14 @@ async fn token_key_is_rotated_phase_by_phase_and_apply_is_refused_in_between() {
 async fn token_key_rotation_is_completed_after_any_fault() {
     let inv = inventory();
     let start = running(&inv).await;
-    let whole = copy(&start);
-    rotate(&whole, &inv, Drop, Wait).await.unwrap();
-    let calls = whole.world().calls;
-    assert!(calls > 100, "{calls}");
-    for fault in ONE_BY_ONE {
-        let mut row = FaultRow::new("rotation of the key of service accounts", in_words(fault));
-        for number in sampled(0..calls) {
-            row.begin();
-            let what = format!("{fault:?} at {number} of {calls}");
-            let fake = copy(&start);
-            fake.world().faults.insert(number, fault);
-            let _ = rotate(&fake, &inv, Drop, Wait).await;
-            if !has_ended(&fake) {
-                rotate(&fake, &inv, Drop, Wait).await.unwrap_or_else(|e| panic!("{what}: {}", e.report()));
-            }
-            assert!(has_ended(&fake), "{what}");
-            assert_sound(&fake, &what);
-            row.survived();
+    let command = async |fake: &FakeCluster| rotate(fake, &inv, Drop, Wait).await;
+    let mut sweep = Sweep::new("rotation of the key of service accounts", &start, &USUAL, command).await;
+    while let Some(Faulted { fake, what, .. }) = sweep.next_fault().await {
+        if !has_ended(&fake) {
+            rotate(&fake, &inv, Drop, Wait).await.unwrap_or_else(|e| panic!("{what}: {}", e.report()));
         }
+        assert!(has_ended(&fake), "{what}");
+        assert_sound(&fake, &what);
     }
 }
 
@@ -144,7 +127,7 @@ async fn old_token_key_is_accepted_while_workloads_may_use_its_tokens() {
         world.token_pods = pod("before", 5) + &pod("after", 6);
         world.account_tokens.old_secrets.insert("ci".into());
     }
-    let error = rotate(&start, &inv, Drop, Wait).await.unwrap_err().refusal_or_self();
+    let error = rotate(&start, &inv, Drop, Wait).await.unwrap_err();
     let report = error.report();
     assert!(error.kind() == Kind::Refused && !report.contains("statefulset/after"), "{report}");
     assert!(report.contains("shop/statefulset/before") && report.contains("ci/secret/token"), "{report}");

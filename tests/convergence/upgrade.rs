@@ -12,9 +12,10 @@ use provision::fake::{FakeCluster, Fault};
 use provision::inventory::Inventory;
 use provision::plan::Step;
 
+use crate::support::sweep::{Faulted, KILLS, Sweep, apply, second_apply_converges};
 use crate::support::world::{
-    self, INVENTORY, apply_once, assert_sound, bundle, connect, converge, copy, every_call_faulted, execute, need,
-    plan, plan_ids, read, undisturbed,
+    self, INVENTORY, apply_once, assert_sound, bundle, connect, converge, copy, execute, need, plan, plan_ids, read,
+    undisturbed,
 };
 
 const MORE: &str = r#"
@@ -171,42 +172,37 @@ async fn outdated_addons_are_upgraded_in_a_separate_step() {
 
 #[tokio::test(start_paused = true)]
 async fn addons_are_upgraded_after_a_reboot_during_any_control_plane_upgrade() {
-    for plane in ["cp1", "cp2", "cp3"] {
-        let (fake, inv, bundle) = minor("1.35.6", "1.36.3").await;
-        let reference = copy(&fake);
-        apply_once(&reference, &inv, &bundle).await.unwrap();
-        let calls = reference.world().host_calls[plane];
-        let before = fake.world().host_calls[plane];
-        let mut broken = 0;
-        let restarts = (before..calls).filter(|call| reference.world().restart_calls.contains(&(plane.into(), *call)));
-        for call in crate::support::world::sampled(before..calls).chain(restarts) {
-            let fake = copy(&fake);
-            fake.world().host_faults.insert((plane.into(), call), Fault::Reboot);
-            let _ = apply_once(&fake, &inv, &bundle).await;
-            let what = format!("{plane} at call {call}");
-            converge(&fake, &inv, &bundle, 2).await.unwrap_or_else(|e| panic!("{what}: {e}"));
-            broken += usize::from(upgrades(&fake).len() > 5);
-            assert_at(&fake, "v1.36.3", &what);
-        }
-        assert!(broken > 0, "{plane}: no fault met its upgrade");
+    let (start, inv, bundle) = minor("1.35.6", "1.36.3").await;
+    let sweep = Sweep::new("minor upgrade", &start, &[Fault::Reboot], apply(&inv, &bundle)).await;
+    let mut sweep = sweep.only(|call| call.restarted).unsampled();
+    let mut repeated = std::collections::BTreeSet::new();
+    while let Some(Faulted { fake, what, .. }) = sweep.next_fault().await {
+        converge(&fake, &inv, &bundle, 2).await.unwrap_or_else(|e| panic!("{what}: {e}"));
+        assert_at(&fake, "v1.36.3", &what);
+        let upgrades = upgrades(&fake);
+        let is_repeated = |plane: &&str| upgrades.iter().filter(|line| line.starts_with(*plane)).count() > 1;
+        repeated.extend(["cp1", "cp2", "cp3"].into_iter().filter(is_repeated));
+    }
+    assert_eq!(repeated.len(), 3, "faults met only the upgrades of {repeated:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn minor_upgrade_converges_after_a_reboot_of_a_control_plane() {
+    let (start, inv, bundle) = minor("1.35.6", "1.36.3").await;
+    let sweep = Sweep::new("minor upgrade", &start, &[Fault::Reboot], apply(&inv, &bundle)).await;
+    let mut sweep = sweep.only(|call| call.host.starts_with("cp") && !call.restarted);
+    while let Some(Faulted { fake, what, .. }) = sweep.next_fault().await {
+        converge(&fake, &inv, &bundle, 2).await.unwrap_or_else(|e| panic!("{what}: {e}"));
+        assert_at(&fake, "v1.36.3", &what);
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn minor_upgrade_killed_before_any_call_converges_in_the_second_run() {
+async fn minor_upgrade_killed_after_any_change_converges_in_the_second_run() {
     for (from, to) in [("1.35.6", "1.36.3"), ("1.26.5", "1.27.4")] {
         let (start, inv, bundle) = minor(from, to).await;
         let check = |fake: &FakeCluster, what: &str| assert_at(fake, &format!("v{to}"), what);
-        every_call_faulted(&start, &inv, &bundle, Fault::Kill, check).await;
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn minor_upgrade_killed_after_any_call_converges_in_the_second_run() {
-    for (from, to) in [("1.35.6", "1.36.3"), ("1.26.5", "1.27.4")] {
-        let (start, inv, bundle) = minor(from, to).await;
-        let check = |fake: &FakeCluster, what: &str| assert_at(fake, &format!("v{to}"), what);
-        every_call_faulted(&start, &inv, &bundle, Fault::KillAfterEffect, check).await;
+        second_apply_converges(&start, &inv, &bundle, &KILLS, check).await;
     }
 }
 
@@ -266,19 +262,10 @@ async fn patch_upgrade_completes_and_the_next_plan_is_empty() {
     assert_eq!(upgrades.len(), 7);
 }
 
-async fn every_call_killed(fault: Fault) {
+#[tokio::test(start_paused = true)]
+async fn patch_upgrade_killed_after_any_change_converges_in_the_second_run() {
     let (start, inv, bundle) = before().await;
-    every_call_faulted(&start, &inv, &bundle, fault, assert_upgraded).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn patch_upgrade_killed_before_any_call_converges_in_the_second_run() {
-    every_call_killed(Fault::Kill).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn patch_upgrade_killed_after_any_call_converges_in_the_second_run() {
-    every_call_killed(Fault::KillAfterEffect).await;
+    second_apply_converges(&start, &inv, &bundle, &KILLS, assert_upgraded).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,17 +1,11 @@
 //! Commands other than apply, while failures occur.
 
-use std::sync::Arc;
-
-use provision::action::execute::Context;
-use provision::cluster::facts::gather;
 use provision::core::error::{Error, Kind};
-use provision::core::{Blob, NullSink};
-use provision::ops::renewal::renewal;
 
 use super::play::{Play, RUNS};
 use super::scenario::{Change, Round};
-use crate::support::operator::leave;
-use crate::support::world::{bundle, connect, run};
+use crate::support::operator::{Command, leave, run};
+use crate::support::world::bundle;
 
 impl Play {
     /// Runs a command and repeats it until it succeeds. Nothing else is in progress.
@@ -48,14 +42,7 @@ impl Play {
     }
 
     async fn renew(&self) -> Result<(), Error> {
-        let inv = self.shape.inventory();
-        let hosts = connect(&self.fake, &inv).await?;
-        let blob = Box::new(|_: &_| Ok(Blob { pieces: Vec::new() }));
-        let facts = gather(&inv, &hosts, 5).await?;
-        let context = Context::new(hosts, blob, Arc::new(inv), Arc::new(NullSink));
-        let renewal = renewal(&context, &facts).await?;
-        let executed = run(context, &renewal.plan).await;
-        renewal.done(executed).map(drop)
+        run(&self.fake, &self.shape.inventory(), &Command::Renew).await
     }
 
     async fn leave(

@@ -10,6 +10,7 @@ pub mod running_cluster;
 pub mod server;
 pub mod site;
 pub mod sshd;
+pub mod sweep;
 pub mod tls;
 pub mod trixie;
 pub mod world;

@@ -42,6 +42,10 @@ pub enum Command {
 /// A bundle whose blobs are empty.
 struct InMemory(BundleManifest);
 
+pub fn content(bundle: BundleManifest) -> Arc<dyn Content> {
+    Arc::new(InMemory(bundle))
+}
+
 impl Content for InMemory {
     fn manifest(&self) -> &BundleManifest {
         &self.0
@@ -61,6 +65,8 @@ impl Content for InMemory {
 pub struct Shown {
     pub text: Mutex<String>,
     pub events: Arc<Events>,
+    plan: Mutex<Option<Plan>>,
+    interrupts: bool,
 }
 
 #[derive(Default)]
@@ -72,6 +78,13 @@ impl Sink for Events {
     }
 }
 
+impl Shown {
+    /// A user who asks every operation to stop as soon as it begins.
+    pub fn interrupting() -> Self {
+        Self { interrupts: true, ..Self::default() }
+    }
+}
+
 impl Console for Shown {
     fn message(&self, line: &str) {
         *self.text.lock().unwrap() += &format!("{line}\n");
@@ -79,6 +92,7 @@ impl Console for Shown {
 
     fn plan(&self, plan: &Plan, _: bool) -> Result<()> {
         *self.text.lock().unwrap() += &render(plan, false);
+        *self.plan.lock().unwrap() = Some(plan.clone());
         Ok(())
     }
 
@@ -98,7 +112,10 @@ impl Console for Shown {
         Err(Error::failed("there is no terminal"))
     }
 
-    fn stops(&self, _: &Cancel) -> Result<()> {
+    fn stops(&self, cancel: &Cancel) -> Result<()> {
+        if self.interrupts {
+            cancel.request();
+        }
         Ok(())
     }
 }
@@ -128,6 +145,8 @@ impl Operator {
         let now = self.now;
         env.clock = Box::new(move || now.unwrap_or_else(Utc::now));
         (env.state_dir, env.build) = (Some(self.dir.path().into()), Some(self.build.clone()));
+        // The hosts in memory do not run it, so any small file will do.
+        env.program = Some(concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml").into());
         env.probing.patience = Patience { upgrade: Duration::ZERO, answer: Duration::from_secs(2) };
         env.retry = RetryPolicy { pauses: vec![Duration::ZERO; 2] };
         env.without_approval.clone_from(&self.without_approval);
@@ -162,7 +181,6 @@ impl Operator {
                 }
             };
         }
-        let content = |bundle: BundleManifest| Arc::new(InMemory(bundle)) as Arc<dyn Content>;
         Ok(match command.clone() {
             Command::Apply(bundle) => run!(Apply(content(bundle))),
             Command::Reset(names) => {
@@ -204,15 +222,48 @@ thread_local! {
     static OPERATOR: std::rc::Rc<Operator> = std::rc::Rc::default();
 }
 
-/// Runs a command as the one operator of this test, who continues at once after a kill.
-pub async fn run(fake: &FakeCluster, inv: &Inventory, command: &Command) -> Result<()> {
+/// The one operator of this test, who continues at once after a kill, without the records of earlier commands.
+fn own() -> std::rc::Rc<Operator> {
     let operator = OPERATOR.with(std::rc::Rc::clone);
-    let result = operator.run(fake, inv, command).await;
     // A test runs thousands of commands.
     let _ = std::fs::remove_dir_all(operator.dir.path().join("journal"));
     operator.shown.text.lock().unwrap().clear();
     operator.shown.events.0.lock().unwrap().clear();
-    result
+    *operator.shown.plan.lock().unwrap() = None;
+    operator
+}
+
+/// Runs a command as the operator of this test.
+pub async fn run(fake: &FakeCluster, inv: &Inventory, command: &Command) -> Result<()> {
+    own().run(fake, inv, command).await
+}
+
+/// Runs an operation as the operator of this test. `None`: there was nothing to do.
+pub async fn operate<O: Operation>(fake: &FakeCluster, inv: &Inventory, operation: O) -> Result<Option<O::Done>> {
+    let outcome = Box::pin(own().operate(fake, inv, &Request::default(), operation)).await?;
+    Ok(if let Outcome::Done(done) = outcome { Some(done) } else { None })
+}
+
+/// All that the operator of this test could read of the last command: messages, plan, events and error.
+pub fn last_shown<T>(result: &Result<T>) -> String {
+    let shown = OPERATOR.with(|operator| Arc::clone(&operator.shown));
+    let text = shown.text.lock().unwrap().clone();
+    let plan = serde_json::to_string(&*shown.plan.lock().unwrap()).unwrap();
+    let events = serde_json::to_string(&*shown.events.0.lock().unwrap()).unwrap();
+    [text, plan, events, result.as_ref().err().map(Error::report).unwrap_or_default()].concat()
+}
+
+/// `etcd restore`, with `--on`.
+pub async fn restore(
+    fake: &FakeCluster,
+    inv: &Inventory,
+    bundle: &BundleManifest,
+    file: &Path,
+    on: Option<&str>,
+) -> Result<()> {
+    let (env, opening) = (own().env(fake), Opening::new(None, true, inv));
+    let restore = Restore::new((&env, inv), (file, &opening), on, false, || Ok(content(bundle.clone())))?;
+    operate(fake, inv, restore).await.map(drop)
 }
 
 /// `node remove`, or with `joins` `node replace`.

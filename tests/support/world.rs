@@ -1,6 +1,5 @@
 //! The world of these tests: an inventory, a bundle for it, and machines in memory for the planner and the engine.
 
-use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::StepBy;
 use std::ops::Range;
@@ -12,14 +11,16 @@ use provision::bundle::{Addon, Artifact, ArtifactKind, BUNDLE_FORMAT, BlobRef, B
 use provision::cluster::facts::Patience;
 use provision::core::error::Result;
 use provision::core::node_paths::LEASE_DIR;
-use provision::core::{Blob, Digest, Event, Outcome, Sink};
+use provision::core::{Blob, Digest, NullSink};
 use provision::engine::{Cancel, Options, RetryPolicy, Summary};
-use provision::fake::{FakeCluster, FakeConnector, Fault, FaultRow, NodeRecord};
+use provision::fake::{FakeCluster, FakeConnector, Machine, MachineLease, NodeRecord};
 use provision::host::Connector as _;
 use provision::inventory::{self, Arch, Inventory};
 pub use provision::ops::Hosts;
 use provision::ops::{self, Probing};
 use provision::plan::{Plan, Step};
+
+use super::operator;
 
 pub const INVENTORY: &str = r#"
 [cluster]
@@ -202,44 +203,16 @@ pub async fn plan(inv: &Inventory, bundle: &BundleManifest, hosts: &Hosts) -> Re
     Ok(plan.steps)
 }
 
+/// Runs `apply`, and returns the number of its steps.
 pub async fn apply_once(fake: &FakeCluster, inv: &Inventory, bundle: &BundleManifest) -> Result<usize> {
-    let hosts = connect(fake, inv).await?;
-    let steps = plan(inv, bundle, &hosts).await?;
-    let count = steps.len();
-    if count == 0 {
-        return Ok(0);
-    }
-    execute(inv, hosts, steps).await?;
-    Ok(count)
+    let apply = ops::Apply(operator::content(bundle.clone()));
+    Ok(operator::operate(fake, inv, apply).await?.unwrap_or(0))
 }
 
-thread_local! {
-    /// The steps that failed in this test, which has a thread of its own.
-    static FAILED: RefCell<BTreeSet<String>> = RefCell::default();
-}
-
-struct Failures;
-
-impl Sink for Failures {
-    fn event(&self, event: &Event) {
-        if let Event::StepEnded { step, outcome: Outcome::Failed { .. }, .. } = event {
-            FAILED.with_borrow_mut(|all| all.insert(step.clone()));
-        }
-    }
-}
-
-/// Records at how many of the planned steps the runs of this test were killed.
-pub fn record_killed(operation: &str, planned: &[String]) {
-    let killed = FAILED.take();
-    let mut row = FaultRow::new(operation, "share of steps at which provision was killed");
-    row.tried = planned.len();
-    row.survived = planned.iter().filter(|id| killed.contains(*id)).count();
-}
-
-/// Executes steps like a command.
+/// Executes selected steps, without the sequence of a command.
 pub async fn execute(inv: &Inventory, hosts: Hosts, steps: Vec<Step>) -> Result<()> {
     let blob = Box::new(|_: &_| Ok(Blob { pieces: Vec::new() }));
-    let context = Context::new(hosts, blob, Arc::new(inv.clone()), Arc::new(Failures));
+    let context = Context::new(hosts, blob, Arc::new(inv.clone()), Arc::new(NullSink));
     run(context, &Plan::of(&inv.cluster.name, steps)).await.map(drop)
 }
 
@@ -312,6 +285,11 @@ pub fn snapshot(fake: &FakeCluster) -> Snapshot {
     shot
 }
 
+/// The machines without their leases, which a refused command takes too.
+pub fn machines(fake: &FakeCluster) -> Vec<Machine> {
+    fake.world().machines.values().map(|m| Machine { lease: MachineLease::default(), ..m.clone() }).collect()
+}
+
 pub async fn undisturbed(inv: &Inventory, bundle: &BundleManifest) -> FakeCluster {
     let fake = fresh(inv, bundle);
     apply_once(&fake, inv, bundle).await.unwrap_or_else(|e| panic!("{}", e.report()));
@@ -357,57 +335,4 @@ pub fn sampled(calls: Range<u64>) -> StepBy<Range<u64>> {
     let number = |text: &str| text.parse::<u64>().unwrap_or_else(|_| panic!("PROVISION_TEST_CALLS={wanted}"));
     let every = number(every);
     (calls.start + number(first) % every..calls.end).step_by(usize::try_from(every).unwrap())
-}
-
-/// Faults that take turns at the calls of operations that take long here.
-pub const ONE_BY_ONE: [Fault; 5] =
-    [Fault::Kill, Fault::KillAfterEffect, Fault::DropAfterEffect, Fault::Reboot, Fault::DiskFull];
-
-/// The fault as the table of faults names it.
-pub fn in_words(fault: Fault) -> &'static str {
-    match fault {
-        Fault::Refuse => "the host refuses the connection",
-        Fault::DropBefore => "the connection is cut before the effect",
-        Fault::DropAfterEffect => "the connection is cut after the effect, before the answer",
-        Fault::DiskFull => "the disk is full",
-        Fault::Kill => "provision is killed before the effect",
-        Fault::KillAfterEffect => "provision is killed after the effect",
-        Fault::Reboot => "the host reboots during the effect",
-        Fault::CutOff => "the other nodes do not reach the host",
-        Fault::ReadOnly => "`/` becomes read-only",
-        Fault::Die => "the host loses its power",
-    }
-}
-
-/// Applies once undisturbed. Then, for each call of that run, applies again from `start` with `fault` at that call, and
-/// a second run must reach the same state. `check` runs after each second run.
-pub async fn every_call_faulted(
-    start: &FakeCluster,
-    inv: &Inventory,
-    bundle: &BundleManifest,
-    fault: Fault,
-    check: impl Fn(&FakeCluster, &str),
-) {
-    let reference = copy(start);
-    apply_once(&reference, inv, bundle).await.unwrap();
-    let calls = reference.world().calls;
-    let wanted = snapshot(&reference);
-    // The name of the thread is that of the test, like `convergence::upgrade::NAME`.
-    let test = std::thread::current().name().unwrap_or_default().to_owned();
-    let operation = test.split("::").nth(1).unwrap_or_default();
-    let mut row = FaultRow::new(operation, in_words(fault));
-    for k in sampled(0..calls) {
-        row.begin();
-        let fake = copy(start);
-        fake.world().faults.insert(k, fault);
-        let _ = apply_once(&fake, inv, bundle).await;
-        let what = format!("{fault:?} at call {k}");
-        converge(&fake, inv, bundle, 1).await.unwrap_or_else(|e| panic!("{what}: {e}"));
-        check(&fake, &what);
-        assert_eq!(snapshot(&fake), wanted, "{what}");
-        row.survived();
-    }
-    if matches!(fault, Fault::Kill | Fault::KillAfterEffect) {
-        record_killed(operation, &plan_ids(start, inv, bundle).await.unwrap());
-    }
 }

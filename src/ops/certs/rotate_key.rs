@@ -6,8 +6,10 @@ use crate::cluster::rotation::{RotationPhase, Workloads};
 use crate::core::Digest;
 use crate::core::error::{Error, Result};
 use crate::inventory::Inventory;
+use crate::ops::encryption::encryption_rotation;
 use crate::ops::operation::option;
-use crate::ops::{Consent, Env, Hosts, Operation, Run, Site, encryption_rotation, token_key_rotation};
+use crate::ops::token_key::token_key_rotation;
+use crate::ops::{Consent, Env, Hosts, Operation, Run, Site};
 use crate::plan::Plan;
 
 /// The key to replace.

@@ -18,7 +18,6 @@ pub use newest::fetch_newest;
 pub use proof::{Proved, drill_backup};
 pub(super) use quorum::may_vote;
 pub use quorum::probe_quorum;
-pub use restoration::{Restoration, restoration};
 pub use restore::{Restore, Restored};
 pub use signer::{signers, signing_key};
 pub use snapshot::{healthy_member, remove_snapshot, snapshot, snapshot_and_keep, snapshot_plan};

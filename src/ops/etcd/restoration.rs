@@ -19,7 +19,7 @@ use crate::plan::{
 
 /// What to restore, and where.
 #[derive(Debug, Clone, Copy)]
-pub struct Restoration<'a> {
+pub(super) struct Restoration<'a> {
     /// The control plane that is restored first.
     pub chosen: &'a Node,
     /// The backup.
@@ -33,7 +33,7 @@ pub struct Restoration<'a> {
 /// Plans the restore of one control plane. The later steps join the others, like those of `apply`.
 ///
 /// Errors: the bundle lacks a part (`Invalid`), or a host does not answer.
-pub async fn restoration(
+pub(super) async fn restoration(
     inv: &Inventory,
     bundle: &BundleManifest,
     hosts: &Hosts,

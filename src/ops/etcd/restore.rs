@@ -8,16 +8,17 @@ use async_trait::async_trait;
 use tokio::time::Instant;
 
 use super::backup_file::{OF_HOSTS, Opening, of_cluster, open};
-use super::{Restoration, probe_quorum, restoration};
+use super::probe_quorum;
+use super::restoration::{Restoration, restoration};
 use crate::action::Action;
 use crate::action::execute::{RestoreSource, older_workloads};
 use crate::backup::{BackupManifest, ENCRYPTION_CONFIG};
 use crate::cluster::facts::{Facts, Finding, preflight};
 use crate::cluster::kubeadm::Quorum;
 use crate::cluster::state::Membership;
-use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Kind, Result};
 use crate::core::node_paths::{BEFORE_RESTORE, RESTORING};
+use crate::core::{Digest, PhaseId};
 use crate::inventory::{EtcdMode, Inventory, Node};
 use crate::ops::{Consent, Content, Env, Hosts, Operation, Progress, Run, Site, refuse, refuse_other_keys};
 use crate::plan::{Plan, Step};
@@ -139,6 +140,13 @@ impl Operation for Restore {
         run.execute_marked(ctx, plan, plan.steps.iter().filter(|step| removes_the_mark(step)).count()).await?;
         // The other control planes join, and the cluster is tested.
         run.execute_later(site.inv, &settled(run).await?).await?;
+        // The first control plane runs the commands for the cluster from now on, and needs the files of the manifests.
+        if !site.inv.manifests.is_empty()
+            && site.inv.control_planes().first().is_some_and(|n| n.name != self.chosen.name)
+        {
+            let rest = settled(run).await?.only(|step| step.phase == PhaseId::Addons);
+            run.execute_later(site.inv, &rest).await?;
+        }
         // Without a worker that kept running, nothing has seen a later state.
         let had_workers =
             site.saved.unwrap_or(plan).steps.iter().any(|s| matches!(s.action, Action::RestartOlderPods(_)));

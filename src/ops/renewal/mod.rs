@@ -7,4 +7,5 @@ mod planes;
 mod run;
 
 pub use placement::placement;
-pub use run::{PlannedRenewal, Renewed, renewal};
+pub(super) use run::renewal;
+pub use run::{PlannedRenewal, Renewed};

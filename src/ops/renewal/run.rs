@@ -18,7 +18,7 @@ use crate::plan::{self, Plan, renewal_steps};
 /// A renewal that is planned.
 #[derive(Debug)]
 pub struct PlannedRenewal {
-    /// The steps. The plan has no step when nothing can be renewed: [`PlannedRenewal::done`] has the reason.
+    /// The steps. The plan has no step when nothing can be renewed: `done` has the reason.
     pub plan: Plan,
     done: Renewed,
     /// The errors of workers that get no certificate.
@@ -44,7 +44,7 @@ pub struct Renewed {
 /// 3. the other control planes, one after the other, while all are healthy.
 ///
 /// Errors: `Refused` when a CA expired, or a control plane is not healthy for another reason.
-pub async fn renewal(ctx: &Context, facts: &Facts) -> Result<PlannedRenewal> {
+pub(crate) async fn renewal(ctx: &Context, facts: &Facts) -> Result<PlannedRenewal> {
     let (states, mut refused) = read_nodes(ctx, facts).await?;
     let all = ctx.inventory.control_planes();
     refuse_ended_ca(&all, &states)?;
@@ -90,7 +90,7 @@ impl PlannedRenewal {
     /// The result, after the plan was executed.
     ///
     /// Errors: the plan failed, or something was not renewed and is not part of the plan.
-    pub fn done<T>(self, executed: Result<T>) -> Result<Renewed> {
+    pub(crate) fn done<T>(self, executed: Result<T>) -> Result<Renewed> {
         if let Err(error) = executed {
             let other = error.host().filter(|host| !self.done.revived.iter().any(|r| r == host)).map(str::to_owned);
             return Err(match other {
