@@ -19,7 +19,7 @@ use provision::status::{LastOperation, Status, StatusInput};
 use serde_json::{Value, json};
 
 use crate::support::site::text;
-use crate::support::world::{apply_once, connect};
+use crate::support::world::{connect, execute, plan};
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -120,7 +120,8 @@ async fn reports(release: &Path) -> Vec<(&'static str, Value, &'static str)> {
     let fake = FakeCluster::new(&inv.machines(), &inv.cluster.version);
     let hosts = connect(&fake, &inv).await.unwrap();
     let bare = gather(&inv, &hosts, 5).await.unwrap();
-    apply_once(&fake, &inv, Bundle::open(&release.join("bundle.tar")).unwrap().manifest()).await.unwrap();
+    let steps = plan(&inv, Bundle::open(&release.join("bundle.tar")).unwrap().manifest(), &hosts).await.unwrap();
+    execute(&inv, hosts.clone(), steps).await.unwrap();
     let facts = gather(&inv, &hosts, 5).await.unwrap();
     let items = catalogue(Benchmark::Cis).unwrap();
     let mut asked = questions(&items, &inv, "cp1");
