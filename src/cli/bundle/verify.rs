@@ -83,10 +83,14 @@ pub(super) async fn verify(dir: &Path, asked: &Requirements<'_>, global: &Global
     if global.format == Format::Json {
         let trust = (inv.is_some() || !asked.keys.is_empty()).then_some(&verdict);
         let lock_only = by_the_lock_alone(bundle.manifest());
-        let said = json!({
+        let mut said = json!({
             "bundle": bundle.digest(), "intact": true, "whole": true, "signatures": seen, "trust": trust,
             "lock_only": lock_only, "by_the_lock_alone": lock_only, "upstream_signatures": upstream,
         });
+        // The first name of `status`.
+        for signature in said["signatures"].as_array_mut().into_iter().flatten() {
+            signature["standing"] = signature["status"].clone();
+        }
         println!("{said}");
         return Ok(());
     }
