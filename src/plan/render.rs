@@ -23,6 +23,9 @@ pub fn render(plan: &Plan, all: bool) -> String {
     out += &render_drift(&plan.drift);
     if is_empty {
         let _ = match plan.drift.len() {
+            _ if plan.subject.as_ref().is_some_and(|subject| subject.command != "apply") => {
+                writeln!(out, "No changes.")
+            }
             0 => writeln!(out, "No changes. Cluster {} matches the inventory.", plan.cluster),
             n => writeln!(out, "\nNo changes. `provision apply` leaves the {n} above as they are."),
         };
