@@ -95,6 +95,17 @@ async fn lost_pods(inv: &Inventory, hosts: &Hosts, steps: &mut [Step], concurren
     Ok(lost.collect())
 }
 
+/// The facts of each host, with the first names of two fields beside the current ones.
+#[must_use]
+pub fn facts_json(facts: &Facts) -> serde_json::Value {
+    let mut all = serde_json::json!(facts.hosts);
+    for host in all.as_object_mut().into_iter().flat_map(|hosts| hosts.values_mut()) {
+        host["strays"] = host["unmanaged"].clone();
+        host["upgrade"]["foundation"] = host["upgrade"]["immutable"].clone();
+    }
+    all
+}
+
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "a test")]
 mod tests {
@@ -162,15 +173,4 @@ mod tests {
         assert!(found[0].message.ends_with("pods without a controller: default/web"), "{found:?}");
         assert!(refuse(&found).is_err_and(|e| e.report().contains("upgrade.drain.bare_pods = \"delete\"")));
     }
-}
-
-/// The facts of each host, with the first names of two fields beside the current ones.
-#[must_use]
-pub fn facts_json(facts: &Facts) -> serde_json::Value {
-    let mut all = serde_json::json!(facts.hosts);
-    for host in all.as_object_mut().into_iter().flat_map(|hosts| hosts.values_mut()) {
-        host["strays"] = host["unmanaged"].clone();
-        host["upgrade"]["foundation"] = host["upgrade"]["immutable"].clone();
-    }
-    all
 }
