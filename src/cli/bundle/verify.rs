@@ -32,16 +32,7 @@ pub(super) struct Requirements<'a> {
 pub(super) async fn verify(dir: &Path, asked: &Requirements<'_>, global: &Global) -> Result<()> {
     let bundle = Bundle::open(dir)?;
     let inv = asked.inventory.map(load).transpose()?;
-    let policy = match &inv {
-        Some(inv) => Policy::of(&inv.trust)?,
-        // Without a key, the only possible check is whether the files are signatures at all.
-        None if asked.keys.is_empty() => Policy::new(Vec::new(), 1, true),
-        None => {
-            let keys = asked.keys.iter().map(|k| Ok((k.clone(), read_key(k)?))).collect::<Result<Vec<_>>>()?;
-            let each = keys.len();
-            Policy::new(keys, each, false)
-        }
-    };
+    let policy = inv.as_ref().map_or_else(|| of_keys(asked.keys), |inv| Policy::of(&inv.trust))?;
     let seen = signatures_of(&bundle, &policy)?;
     let verdict = decide(&seen, &policy);
     if global.format == Format::Text {
@@ -111,6 +102,13 @@ pub(super) async fn verify(dir: &Path, asked: &Requirements<'_>, global: &Global
     let all = asked.inventory.map_or(String::new(), |i| format!(", with everything that {} specifies", i.display()));
     println!("{}: complete{all}", dir.display());
     Ok(())
+}
+
+/// The policy that requires a signature of each key. Without a key, the only possible check is whether the files are
+/// signatures at all.
+fn of_keys(keys: &[String]) -> Result<Policy> {
+    let all = keys.iter().map(|k| Ok((k.clone(), read_key(k)?))).collect::<Result<Vec<_>>>()?;
+    Ok(Policy::new(all, keys.len().max(1), keys.is_empty()))
 }
 
 /// Reads a public key from its text or from a file.
