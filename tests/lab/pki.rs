@@ -92,6 +92,13 @@ pub fn certificates_come_in(lab: &Lab, bank: &Bank, inventory: &str, bundle: &st
     assert!(said.contains("w1/kubelet.crt: there is no such file"), "{said}");
     lab.must("cp1", "! ls /var/lib/provision/pki/*.crt");
     bank.sign(&dir);
+    // A saved plan covers the certificates themselves.
+    let (command, saved) = (["certs", "install", "-i", inventory, "--from", &dir], lab.file("install.json"));
+    let with = |more: &[&str]| lab.provision(&[&command[..], more].concat());
+    assert!(stdout(&with(&["--dry-run"])).contains("/kubelet.crt") && with(&["--save-plan", &saved]).status.success());
+    bank.sign(&dir);
+    super::approver::assert_refused(&with(&["--plan", &saved]), "stale: the steps changed");
+    lab.must("cp1", "! ls /var/lib/provision/pki/*.crt");
     let out = install();
     assert!(out.status.success(), "{}", stderr(&out));
 }

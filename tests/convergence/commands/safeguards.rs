@@ -68,6 +68,7 @@ async fn every_command_has_a_dry_run_and_refuses_a_missing_approval_a_stale_plan
     }
 }
 
+/// Its plan needs real keys, so the lab tests its dry run and its stale plan.
 #[tokio::test(start_paused = true)]
 async fn certs_install_needs_an_approval_and_the_lease() {
     let mut case = Case::new("csr").await;
