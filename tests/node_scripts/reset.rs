@@ -95,6 +95,19 @@ fn disks_of_the_kubelet_etcd_and_containerd_are_emptied_and_stay_mounted() {
 }
 
 #[test]
+fn mount_of_the_kubelet_on_its_own_directory_is_removed() {
+    on_node(
+        r#"k=/var/lib/kubelet
+        mounts() { grep -c " $k " /proc/self/mountinfo || :; }
+        bind() { /usr/bin/mount --bind "$@" $k; }
+        bind $k; uninstall; test ! -e $k
+        disk $k; bind $k; uninstall; is "$(mounts)" 1; /usr/bin/umount $k
+        bind /data; uninstall; is "$(mounts)" 1; /usr/bin/umount $k
+        bind -o noexec $k; uninstall; is "$(mounts)" 1"#,
+    );
+}
+
+#[test]
 fn mounts_of_the_site_in_our_directories_are_named_and_keep_their_data() {
     on_node(
         r#"volume /var/lib/etcd/member/wal

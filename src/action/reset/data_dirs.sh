@@ -39,6 +39,17 @@ unmount_below() (
     # no_mounts reports what remains.
     exit 0
 )
+# unbind DIR: detaches the mounts that bind the directory onto itself with the same options. The kubelet makes one when
+# the mount below is not shared. A disk, another directory or other options are the site's.
+unbind() (
+    while own=$(grep -E "^([^ ]+ ){4}$1 " /proc/self/mountinfo | tail -n 1) && [ -n "$own" ]; do
+        set -f
+        set -- "$1" $own
+        dir=$1 device=$4 root=${5%/} options=$7
+        set -- "$dir" $(grep "^$3 " /proc/self/mountinfo)
+        [ "$device $root $options" = "${4:-} ${5%/}${dir#"${6%/}"} ${7:-}" ] && timeout 20 umount -l "$dir" </dev/null || exit 0
+    done
+)
 # clear_dirs DIR...: empties the directories, and removes those that are neither mount points nor links.
 clear_dirs() (
     with_content no_mounts "$@" && with_content remove_tree "$@" || exit 1

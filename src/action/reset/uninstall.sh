@@ -15,6 +15,7 @@ case " $3 " in *' /var/lib/containerd '*) shared= ;; *) shared=yes ;; esac
 sleep 0.3
 [ -n "$shared" ] || with_content unmount_below /run/containerd /var/lib/containerd /var/lib/kubelet || exit 1
 with_content no_mounts $3 || exit 1
+unbind /var/lib/kubelet
 for i in cni0 kube-ipvs0 nodelocaldns; do ip link del "$i" 2>/dev/null; done
 [ -n "$shared" ] || for i in $(ip -o link show type veth 2>/dev/null | grep -o 'veth[0-9a-f]*@' | tr -d @); do ip link del "$i" 2>/dev/null; done
 if [ -s /var/lib/provision/sysctl.before ]; then
