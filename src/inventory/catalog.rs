@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::charts::{ChartSource, IgnoredImage};
+use super::declared::{ComponentCheck, HostNeeds, Leftovers, Ready};
 use super::pod_security::PodSecurity;
 
 /// A component: a chart with values for a cluster without internet access.
@@ -54,6 +55,30 @@ pub struct CatalogEntry {
     /// How long helm waits for it, in seconds.
     #[serde(default = "default_timeout")]
     pub timeout_s: u64,
+    /// Whether a failed change stays in place, because a rollback could delete data or is not supported.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub never_roll_back: bool,
+    /// What it needs on the hosts.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub hosts: HostNeeds,
+    /// The sizes of the volumes that it claims from the default storage, like "200Gi".
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub volumes: Vec<String>,
+    /// When it is ready, besides the workloads of its releases.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ready: Vec<Ready>,
+    /// The PodDisruptionBudgets in its namespace that it lifts for a cordoned node. A name that ends with `*` is a prefix.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub budgets: Vec<String>,
+    /// The keys of the taints that it sets and removes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub taints: Vec<String>,
+    /// What `reset` and `node remove` remove from a node.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub leaves: Leftovers,
+    /// The checks that it does its job.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub checks: Vec<ComponentCheck>,
     /// Whether the alert rules and dashboards of provision are installed with it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub rules: bool,
@@ -186,6 +211,10 @@ pub struct CatalogSetting {
     /// The values that it can have. Empty: any of the example's type.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub choices: Vec<Value>,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 fn oldest_minor() -> u32 {

@@ -98,6 +98,7 @@ pub(super) fn charts_of(inv: &Inventory, placed: Placed<'_>) -> Result<Vec<Chart
         return Err(Wrong::new(Some("default"), message, "remove it; components of `storage` and `ingress` have one"));
     }
     unknown_parts(entry, &common)?;
+    declared(inv, placed)?;
     let mut known = site(inv, is_default(placed.components, placed.index));
     known.extend(settings(entry, &common.settings)?);
     let source = common.source.clone().unwrap_or_else(|| entry.source.clone());
@@ -107,6 +108,7 @@ pub(super) fn charts_of(inv: &Inventory, placed: Placed<'_>) -> Result<Vec<Chart
         pod_security: Some(entry.pod_security).filter(|_| entry.namespace != KUBE_SYSTEM),
         version: version.clone().filter(|_| source.path.is_none()),
         timeout_s: common.timeout_s.unwrap_or(entry.timeout_s),
+        atomic: !entry.never_roll_back,
         ..Chart::new(name, &entry.namespace, source)
     };
     let part = |part: &CatalogPart| Chart {
@@ -133,6 +135,33 @@ pub(super) fn charts_of(inv: &Inventory, placed: Placed<'_>) -> Result<Vec<Chart
     let before = entry.parts.iter().filter(|part| !part.after).map(part);
     let after = entry.parts.iter().filter(|part| part.after).map(part);
     Ok(before.chain([main]).chain(after).chain(more).collect())
+}
+
+impl Inventory {
+    /// The components in the order of installation, with the placeholders of what they [declare](super::declared) filled.
+    /// A component with invalid settings is omitted: validation refuses its inventory.
+    #[must_use]
+    pub fn declared_components(&self) -> Vec<CatalogEntry> {
+        self.platform.components().filter_map(|placed| declared(self, placed).ok()).collect()
+    }
+}
+
+/// The entry of a component, with the placeholders of its declarations filled.
+fn declared(inv: &Inventory, placed: Placed<'_>) -> Result<CatalogEntry, Vec<Wrong>> {
+    let common = common(placed.component)?;
+    let entry = entry(&inv.platform, placed.layer, &common.name)?;
+    let mut known = site(inv, is_default(placed.components, placed.index));
+    known.extend(settings(entry, &common.settings)?);
+    let mut all = json!(entry);
+    for key in ["hosts", "volumes", "ready", "leaves", "checks"] {
+        if let Some(value) = all.get_mut(key) {
+            *value = fill(value, &known).unwrap_or_else(|| json!({}));
+        }
+    }
+    serde_json::from_value(all).map_err(|e| {
+        let message = format!("what {} declares is not valid with these settings: {e}", entry.name);
+        Wrong::new(None, message, "give each placeholder in its file a setting of the right type, with a default")
+    })
 }
 
 fn unknown_parts(entry: &CatalogEntry, common: &Common) -> Result<(), Vec<Wrong>> {

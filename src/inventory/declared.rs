@@ -1,0 +1,143 @@
+//! What a component declares besides its charts: its needs, its readiness, its checks, and what it leaves on a node.
+//!
+//! Texts may have placeholders, as the values of a chart. An item that uses a setting without a value is omitted.
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+/// What a component needs on each host that runs workloads.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct HostNeeds {
+    /// Packages of the operating system.
+    pub packages: Vec<NeededPackage>,
+    /// Units of systemd that must run, like "iscsid.service".
+    pub units: Vec<String>,
+    /// Kernel modules that must be loaded.
+    pub modules: Vec<String>,
+    /// The directory in which this storage keeps its volumes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub disk: Option<VolumeDisk>,
+}
+
+/// A package, by its name in each family of distributions.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct NeededPackage {
+    /// A program of the package. A host that has it needs nothing.
+    pub program: String,
+    /// The name for apt.
+    pub deb: String,
+    /// The name for dnf.
+    pub rpm: String,
+}
+
+/// The directory of a storage on each worker.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct VolumeDisk {
+    /// The directory.
+    pub path: String,
+    /// The share of its file system that the storage does not give to volumes.
+    #[serde(default)]
+    pub reserved_percent: u8,
+    /// On how many workers each volume is stored. A number, or a placeholder.
+    pub copies: Value,
+}
+
+/// What a component leaves on a node when its pods are gone. Data of volumes is never listed.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct Leftovers {
+    /// Network interfaces. A name that ends with `*` is a prefix.
+    pub links: Vec<String>,
+    /// Prefixes of the names of its chains in iptables.
+    pub chains: Vec<String>,
+    /// The numbers of its routing tables. Their routes and the rules that select them are removed.
+    pub route_tables: Vec<u32>,
+    /// The protocols of its routes in the main table, like "bird" or "80".
+    pub route_protocols: Vec<String>,
+    /// Mount points.
+    pub mounts: Vec<String>,
+    /// Files and directories, as absolute paths. A path that ends with `*` is a prefix.
+    pub paths: Vec<String>,
+}
+
+/// A state of objects that helm does not wait for.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Ready {
+    /// The resource as kubectl names it, like "prometheuses.monitoring.coreos.com".
+    pub resource: String,
+    /// The name of the object. Without it: all objects of the resource in the namespace, and at least one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// The type of a condition that must be "True". Either this or `field` is set.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub condition: Option<String>,
+    /// A field, like "status.ceph.health", that must have one of the `values`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub field: Option<String>,
+    /// The values of `field` that mean ready.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub values: Vec<String>,
+}
+
+/// A check that a component does its job. `what` says what holds when it passes, like "a volume keeps a file".
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "kind", rename_all = "kebab-case", deny_unknown_fields)]
+pub enum ComponentCheck {
+    /// Pods reach pods and resolve a name. With `network_policies`, a policy denies, and a pod of an isolated namespace
+    /// reaches DNS and the API.
+    Network,
+    /// A Service of the type LoadBalancer gets an address, which answers from outside the cluster.
+    LoadBalancer,
+    /// An Ingress serves a page with its own certificate.
+    Ingress {
+        /// The IngressClass.
+        class: String,
+        /// The Service of the controller, in the namespace of the component.
+        service: String,
+    },
+    /// A volume keeps a file when its pod is replaced.
+    Volume {
+        /// The StorageClass.
+        class: String,
+        /// Whether the second pod runs on another node, where the cluster has one.
+        #[serde(default)]
+        moves: bool,
+    },
+    /// A path of the API, also that of the proxy of a Service, answers.
+    Answer {
+        /// What this shows.
+        what: String,
+        /// The path with its query.
+        path: String,
+        /// Texts that the answer must have.
+        contains: Vec<String>,
+        /// Texts that it must not have.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        lacks: Vec<String>,
+    },
+    /// The API refuses an object in a dry run.
+    Refused {
+        /// What this shows.
+        what: String,
+        /// Objects that exist during the check, like a policy. They must affect only the namespace of the checks.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        objects: Vec<Value>,
+        /// The object.
+        object: Value,
+        /// A text that the refusal must have.
+        says: String,
+    },
+    /// An operator acts on objects in the namespace of the checks.
+    Reconciled {
+        /// What this shows.
+        what: String,
+        /// The objects, which exist during the check.
+        objects: Vec<Value>,
+        /// The state that they, or objects that the operator creates, must reach.
+        ready: Ready,
+    },
+}
