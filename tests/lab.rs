@@ -6,6 +6,7 @@
 mod approver;
 mod audit;
 mod chart;
+mod component;
 mod dns;
 mod drift;
 mod endpoint;

@@ -192,6 +192,7 @@ fn status() -> Status {
     };
     let file = BTreeMap::from([("/etc/kubernetes/pki/apiserver.crt".to_owned(), 1_927_843_200)]);
     Status {
+        components: Vec::new(),
         cluster: "prod".into(),
         healthy: true,
         healthy_again: true,

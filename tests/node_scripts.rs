@@ -48,6 +48,7 @@ fn iptables_rules_of_kubernetes_are_removed_without_running_their_comments() {
         iptables -t nat -N KUBE-MARK
         iptables -t nat -A POSTROUTING ! -s 10.0.0.0/8 -m comment --comment '$(touch {ran})' -j KUBE-MARK
         {IPTABLES}
+        remove_chains 'KUBE-|CNI-'
         iptables-save"
     ));
     assert!(!dir.path().join("ran").exists(), "a comment was run");

@@ -1,18 +1,20 @@
 //! Manifests and Helm releases.
 
 pub(super) mod execute;
+mod watch;
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
-use super::execute::Context;
+use super::execute::{Context, cluster};
 use super::{Notes, Spec};
 use crate::cluster::release::ReleaseName;
+use crate::cluster::state::Workloads;
 use crate::cluster::state::addons::{is_released, manifest_probe, release_probe};
 use crate::core::Digest;
 use crate::core::error::Result;
 use crate::host::{Answer, Probe};
-use crate::inventory::PodSecurity;
+use crate::inventory::{PodSecurity, Ready};
 
 /// Apply a manifest from the content store. The step runs on a control plane.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -82,6 +84,45 @@ impl Spec for HelmRelease {
     }
     async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
         execute::release(ctx, host, self, notes).await
+    }
+}
+
+/// Wait until the states hold that a component declares as ready. The step runs on a control plane.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct WaitComponent {
+    /// The name of the component.
+    pub name: String,
+    /// Its namespace.
+    pub namespace: String,
+    /// The states.
+    pub ready: Vec<Ready>,
+    /// The timeout in seconds.
+    pub timeout_s: u64,
+}
+
+#[async_trait]
+impl Spec for WaitComponent {
+    fn title(&self) -> String {
+        format!("wait until {} is ready", self.name)
+    }
+    fn probes(&self) -> Vec<Probe> {
+        vec![Workloads::probe(&self.namespace, &self.ready)]
+    }
+    fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
+        Workloads::read(first).is_ok_and(|state| state.unready.is_empty())
+    }
+    fn difference(&self, answers: &[Answer]) -> Option<String> {
+        Workloads::read(answers.first()?).ok()?.unready.into_iter().next()
+    }
+    fn last_seen(&self, answers: &[Answer]) -> Option<String> {
+        Workloads::read(answers.first()?).ok().map(|state| state.unready.join("\n"))
+    }
+    async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
+        let resources: Vec<&str> = self.ready.iter().map(|ready| ready.resource.as_str()).collect();
+        let what = format!("{} is not ready ({})", self.name, resources.join(", "));
+        let hint = format!("`kubectl -n {} describe {}` shows why", self.namespace, resources.join(","));
+        cluster::wait(ctx, host, self, &what, self.timeout_s, notes).await.map_err(|e| e.hint(hint))
     }
 }
 

@@ -41,7 +41,7 @@ mod upgrade;
 
 use serde::{Deserialize, Serialize};
 
-pub use addons::{ApplyManifest, HelmRelease, UninstallRelease};
+pub use addons::{ApplyManifest, HelmRelease, UninstallRelease, WaitComponent};
 pub use backup::{DrillSnapshot, FetchSnapshot, ReadBackupFiles, SaveSnapshot, SendSnapshot};
 pub use certificates::{CreateKeys, PlaceCertificates, ShareServiceAccounts};
 pub use control_plane::{RestartPods, WaitControlPlane, WaitStaticPods};
@@ -172,6 +172,7 @@ actions! {
     CheckNode: None, Repeat;
     ApplyManifest: Quiet, Repeat;
     HelmRelease: Quiet, Repeat;
+    WaitComponent: None, Repeat;
     UninstallRelease: RemovesRelease, Repeat;
     EtcdSnapshot: Quiet, Repeat;
     KeepVersion: Quiet, Repeat;

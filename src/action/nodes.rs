@@ -27,6 +27,9 @@ pub struct NodeMeta {
     pub taints: Vec<String>,
     /// The taints to remove, as `key:Effect`.
     pub remove_taints: Vec<String>,
+    /// The keys of the labels to remove.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub remove_labels: Vec<String>,
 }
 
 impl NodeMeta {
@@ -39,7 +42,8 @@ impl NodeMeta {
         });
         let missing = self.taints.iter().filter(|t| !has(t)).map(|t| format!("taint {t} is missing"));
         let extra = self.remove_taints.iter().filter(|t| has(t)).map(|t| format!("taint {t} is set"));
-        labels.chain(missing).chain(extra).collect()
+        let set = self.remove_labels.iter().filter(|key| node.labels.contains_key(*key));
+        labels.chain(set.map(|key| format!("label {key} is set"))).chain(missing).chain(extra).collect()
     }
 }
 

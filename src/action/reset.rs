@@ -11,6 +11,7 @@ use crate::cluster::state::node_state::{is_complete, node_state, node_state_prob
 use crate::cluster::state::runtimes::{other_runtimes, runtimes_probe};
 use crate::core::error::{Error, Result};
 use crate::host::{Answer, FileKind, Probe};
+use crate::inventory::Leftovers;
 
 /// Clear the state that a failed init or join left, so that kubeadm can run again. Never planned for a complete
 /// member.
@@ -73,6 +74,9 @@ pub struct ResetHost {
     pub units: Vec<String>,
     /// Directories that only provision and its containerd and kubelet use.
     pub dirs: Vec<String>,
+    /// What the components of the platform left.
+    #[serde(default, skip_serializing_if = "Leftovers::is_empty")]
+    pub leftovers: Leftovers,
 }
 
 #[async_trait]

@@ -16,10 +16,13 @@ use crate::inventory::Inventory;
 use crate::ops::Hosts;
 use crate::plan::Observations;
 use crate::report::Format;
-use crate::status::{LastOperation, Status, StatusInput, backup_probes, html, member_probes, metrics, text};
+use crate::status::{
+    LastOperation, Status, StatusInput, backup_probes, component_probes, html, member_probes, metrics, text,
+};
 
 /// Prints the status of the cluster. Returns exit code 1 when a host cannot be reached, is not a member, is not Ready,
-/// or has a fault. `files` are those of the HTML page and of the metrics.
+/// or has a fault, and when a component is broken.
+/// `files` are those of the HTML page and of the metrics.
 pub(super) async fn status(path: &Path, files: &[Option<PathBuf>; 2], global: &Global) -> Result<ExitCode> {
     let inv = load(path)?;
     let (hosts, mut errors) = global.env().connect_some(&inv.machines()).await;
@@ -77,7 +80,8 @@ async fn health(inv: &Inventory, hosts: &Hosts, facts: &Facts, concurrency: usiz
     if let Some(api_host) = &facts.api_host {
         let kubelets = Kubelet::all(inv);
         let serving = (!kubelets.is_empty()).then(|| serving_probe(&kubelets));
-        asked.entry(api_host.clone()).or_default().extend(std::iter::once(cluster_status_probe()).chain(serving));
+        let probes = std::iter::once(cluster_status_probe()).chain(serving).chain(component_probes(inv));
+        asked.entry(api_host.clone()).or_default().extend(probes);
     }
     observe(hosts, &asked, concurrency).await
 }

@@ -92,7 +92,7 @@ pub fn validate(path: &Path, json: bool) -> Result<()> {
         let loaded = loaded.strict().map_err(|found| inventory::invalid(path, &text, &found))?;
         let shown = inventory::render_for_stderr(&path.display().to_string(), &loaded.text, &loaded.warnings);
         std::io::stderr().write_all(shown.as_bytes()).context(|| "failed to write to stderr".into())?;
-        return print(&summary(path, &loaded.inventory));
+        return print(&(summary(path, &loaded.inventory) + &never_run(&loaded.inventory)));
     }
     let text = inventory::read(path)?;
     let (diagnostics, inventory) = match inventory::parse(&text).and_then(inventory::Loaded::strict) {
@@ -128,6 +128,19 @@ fn summary(path: &Path, inventory: &Inventory) -> String {
         inventory.workers().len(),
         plural(inventory.workers().len()),
         inventory.api_endpoint().authority(),
+    )
+}
+
+/// A line with the components whose programs have not run on a cluster of provision, or nothing.
+fn never_run(inventory: &Inventory) -> String {
+    let untried = inventory.platform.entries().filter(|entry| entry.tested.state < inventory::Tested::Installed);
+    let names: Vec<String> = untried.map(|entry| format!("{} ({})", entry.name, entry.tested.state.tier())).collect();
+    if names.is_empty() {
+        return String::new();
+    }
+    format!(
+        "Note: these components never ran on a cluster of provision; try them on a test cluster: {}\n",
+        names.join(", ")
     )
 }
 

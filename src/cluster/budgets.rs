@@ -27,6 +27,8 @@ pub struct Budget {
     pub healthy: u64,
     /// `status.disruptionsAllowed`: how many may be evicted now.
     pub allowed: u64,
+    /// Whether an operator manages it, and may lift it after a cordon. Only the drain shows whether it does.
+    pub managed: bool,
     /// The names of the pods, each with its node.
     pub pods: BTreeMap<String, String>,
 }
@@ -211,6 +213,7 @@ pub fn budgets(budgets_json: &str, pods_json: &str) -> Result<Vec<Budget>> {
             expected: status.expected_pods,
             healthy: status.current_healthy,
             allowed: status.disruptions_allowed,
+            managed: !object.metadata.owner_references.is_empty(),
             pods: near
                 .filter(|p| selects(&p.metadata.labels))
                 .map(|p| (p.metadata.name.clone(), p.spec.node_name.clone()))
@@ -232,7 +235,7 @@ fn is_evicted(pod: &Object<PodSpec, PodStatus>) -> bool {
 #[must_use]
 pub fn never(budgets: &[Budget], drained: &BTreeSet<String>) -> Vec<Refusal> {
     let mut found = Vec::new();
-    for budget in budgets.iter().filter(|b| b.never_allows()) {
+    for budget in budgets.iter().filter(|b| b.never_allows() && !b.managed) {
         let nodes: BTreeSet<&str> = budget.pods.values().map(String::as_str).filter(|n| drained.contains(*n)).collect();
         if nodes.is_empty() {
             continue;

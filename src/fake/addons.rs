@@ -29,6 +29,14 @@ impl World {
         Ok(if self.releases.contains_key(&format!("{namespace}/{release}")) { "ours\n" } else { "absent\n" }.into())
     }
 
+    /// Returns the output of the probe `workloads`.
+    pub(super) fn workloads_text(&self, name: &str, namespace: &str) -> Result<String, String> {
+        self.through_admin(name)?;
+        let own = self.releases.keys().filter_map(|key| key.strip_prefix(namespace)?.strip_prefix('/'));
+        let releases: String = own.flat_map(|release| ["release ", release, " 1 deployed\n"]).collect();
+        Ok(releases + self.workloads.get(namespace).map_or("", String::as_str) + "end\n")
+    }
+
     /// Imitates the script that uninstalls a Helm release.
     pub(super) fn uninstall_release(&mut self, name: &str, args: &[&str]) -> Output {
         let &[release, namespace, _] = args else { return broken(2, "bad arguments") };

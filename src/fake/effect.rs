@@ -145,7 +145,7 @@ impl World {
             S::UninstallRelease => self.uninstall_release(name, args),
             S::Manifest => self.manifest(name, args),
             S::EtcdMember => self.change_members(args),
-            S::EtcdDrillSpace | S::TrustPrograms => done(""),
+            S::EtcdDrillSpace | S::TrustPrograms | S::StopRelease | S::RemoveLeftovers => done(""),
             S::Systemctl if matches!(args, [ETCD_UNIT, _, "run"]) => self.cluster_script(name, script, args, now),
             S::Clear | S::ApiAnswers | S::TestAccount | S::TestPolicies | S::TestPodNetwork => {
                 self.cluster_script(name, script, args, now)

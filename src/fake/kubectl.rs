@@ -57,6 +57,7 @@ impl World {
                 for (key, value) in pairs.iter().filter_map(|p| p.split_once('=')) {
                     record.labels.insert(key.into(), value.into());
                 }
+                record.labels.retain(|key, _| !pairs.contains(&format!("{key}-").as_str()));
                 done("")
             }
             ["taint", "node", node, "--overwrite", taints @ ..] => {

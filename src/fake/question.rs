@@ -67,7 +67,7 @@ impl World {
         let arg = words.next().unwrap_or_default();
         let result = match query {
             Query::LeaseObject => return self.read_lease_object(name),
-            Query::Facts => Ok(self.facts(name)),
+            Query::Facts => Ok(self.facts(name, arg, words.next().unwrap_or_default())),
             Query::Runtimes => Ok(self.machines.get(name).map_or_else(String::new, |m| {
                 m.other_runtimes() + if m.saved_runtime.is_some() { "saved\nend\n" } else { "end\n" }
             })),
@@ -128,6 +128,7 @@ impl World {
                 .through_admin(name)
                 .map(|()| if self.test_namespace { format!("namespace/{arg}\n") } else { String::new() }),
             Query::NodeKeys => Ok(self.node_keys(name, arg)),
+            Query::Workloads => self.workloads_text(name, arg),
             Query::Releases => self.releases_json(name),
             Query::ReleaseObjects => self.release_objects(name, arg, words.next().unwrap_or_default()),
             Query::Reach => Ok(args.iter().map(|target| format!("open {target}\n")).collect()),
@@ -167,13 +168,12 @@ impl World {
         if loaded { "present\n" } else { "loadable\n" }.into()
     }
 
-    fn facts(&self, name: &str) -> String {
+    fn facts(&self, name: &str, commands: &str, modules: &str) -> String {
         let Some(m) = self.machines.get(name) else { return String::new() };
         let bridge = if m.modules.contains("br_netfilter") { "yes" } else { "no" };
-        let modules: String = ["overlay", "br_netfilter", "nf_conntrack"]
-            .iter()
-            .map(|k| format!("module.{k}={}", self.module(name, k)))
-            .collect();
+        let modules: String = modules.split(' ').map(|k| format!("module.{k}={}", self.module(name, k))).collect();
+        let missing: String =
+            commands.split(' ').filter(|c| self.lacking.contains(*c)).flat_map(|c| [c, ","]).collect();
         let inotify: String = m
             .sysctls
             .iter()
@@ -182,7 +182,7 @@ impl World {
         format!(
             "hostname={name}\nmachine=x86_64\nkernel=6.1.0\nos_id=debian\nos_version=13\nboot_id=b-{name}\n\
              machine_id=m-{name}\nproduct_uuid=u-{name}\nmacs=mac-{name},\naddresses={},\nmemory_mib=8192\n\
-             disk_free_mib=100000\ncpus=4\ncgroup=v2\nswap={}\nsystemd=running\nmissing_commands=\nports=22,\n\
+             disk_free_mib=100000\ncpus=4\ncgroup=v2\nswap={}\nsystemd=running\nmissing_commands={missing}\nports=22,\n\
              filesystems=overlay,\nbridge_nf={bridge}\nmissing_for_kubeadm=\nmissing_files=\nkernel_config=\n\
              kernel_options=\ncontrollers=\netcd_dir=\n{modules}{inotify}",
             m.address,

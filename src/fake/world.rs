@@ -129,6 +129,10 @@ pub struct World {
     pub test_namespace: bool,
     /// The descriptions of Helm releases, by `namespace/name`.
     pub releases: BTreeMap<String, String>,
+    /// By namespace, the lines of the probe `workloads` besides those of the releases.
+    pub workloads: BTreeMap<String, String>,
+    /// The programs that no machine has.
+    pub lacking: BTreeSet<String>,
     /// Digests (hex) of the manifests that were applied.
     pub manifests: BTreeSet<String>,
     /// Static pods whose container the kubelet restarts only after a delay.

@@ -111,6 +111,7 @@ scripts! {
     PlaceCertificates "place-certificates": "cluster/state/place_certificates.sh";
     ProxySettings "proxy-settings": "action/settings/settings_proxy.sh";
     Release "release": "host/remove.sh", "host/sha256.sh", "action/files/check_blob.sh", "action/addons/release.sh";
+    RemoveLeftovers "remove-leftovers": "host/remove.sh", "action/reset/iptables.sh", "action/reset/leftovers.sh";
     RemoveTree "remove-tree": "host/remove.sh", "action/execute/remove_tree.sh";
     ReplaceEndpointPod "replace-endpoint-pod": "action/endpoint/replace_pod.sh";
     ReplaceTokens "replace-tokens": "action/token_key/replace_tokens.sh";
@@ -157,6 +158,7 @@ scripts! {
     Unpack "unpack": "host/sha256.sh", "action/files/check_blob.sh", "action/files/trust.sh", "action/files/unpack.sh";
     UpgradeAddons "upgrade-addons": "action/upgrade/upgrade_addons.sh";
     UploadSettings "upload-settings": "action/settings/settings_upload.sh";
+    StopRelease "stop-release": "action/addons/stop_release.sh";
     Why "why": "action/execute/why.sh";
     WhyJob "why-job": "action/execute/why_job.sh";
 }
@@ -214,6 +216,7 @@ scripts! {
     TokenPods "token-pods": "cluster/state/token_pods.sh";
     Unmanaged "unmanaged": "cluster/state/unmanaged.sh";
     Upgrade "upgrade": "cluster/state/upgrade.sh";
+    Workloads "workloads": "cluster/state/workloads.sh";
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::charts::{ChartSource, IgnoredImage};
-use super::declared::{ComponentCheck, HostNeeds, Leftovers, Ready};
+use super::declared::{HostNeeds, Leftovers, Ready};
 use super::pod_security::PodSecurity;
 
 /// A component: a chart with values for a cluster without internet access.
@@ -74,11 +74,8 @@ pub struct CatalogEntry {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub taints: Vec<String>,
     /// What `reset` and `node remove` remove from a node.
-    #[serde(default, skip_serializing_if = "is_default")]
+    #[serde(default, skip_serializing_if = "Leftovers::is_empty")]
     pub leaves: Leftovers,
-    /// The checks that it does its job.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub checks: Vec<ComponentCheck>,
     /// Whether the alert rules and dashboards of provision are installed with it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub rules: bool,
@@ -106,6 +103,19 @@ impl CatalogEntry {
     /// The name of the release with the component's `objects`.
     pub(super) fn objects_release(&self) -> String {
         format!("{}-objects", self.name)
+    }
+
+    /// Whether the component may have this release.
+    #[must_use]
+    pub fn has_release(&self, namespace: &str, name: &str) -> bool {
+        self.namespace == namespace && self.releases().any(|own| own == name)
+    }
+
+    /// Whether this is one of its `budgets`.
+    #[must_use]
+    pub fn lifts_budget(&self, namespace: &str, name: &str) -> bool {
+        let is = |own: &String| own.strip_suffix('*').map_or(own == name, |prefix| name.starts_with(prefix));
+        self.namespace == namespace && self.budgets.iter().any(is)
     }
 
     /// The names of all releases that the component may have.

@@ -93,9 +93,26 @@ fn facts(entry: &CatalogEntry, others: &[&CatalogEntry]) -> Vec<(&'static str, S
         let needs: Vec<String> = entry.needs.iter().map(|layer| format!("`{layer}`")).collect();
         rows.push(("Needs", format!("{} in `[platform]`, or your own charts for it", needs.join(" and "))));
     }
+    rows.extend(declared(entry).into_iter().filter(|(_, words)| !words.is_empty()));
     rows.push(("Licence", format!("{}{}", entry.licence, duties(&entry.licence))));
     rows.push(("[Tier](../support.md#components)", entry.tested.words()));
     rows
+}
+
+/// What the component declares. A row is empty when it declares nothing of that kind.
+fn declared(entry: &CatalogEntry) -> [(&'static str, String); 6] {
+    let list = |names: &[String]| names.iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ");
+    let packages: Vec<String> =
+        entry.hosts.packages.iter().map(|p| format!("`{}` (deb), `{}` (rpm)", p.deb, p.rpm)).collect();
+    let leaves = &entry.leaves;
+    [
+        ("Packages on workers", packages.join("; ")),
+        ("Units and modules", list(&[&entry.hosts.units[..], &entry.hosts.modules].concat())),
+        ("`apply` waits for", list(&entry.ready.iter().map(|ready| ready.resource.clone()).collect::<Vec<_>>())),
+        ("Budgets that it lifts", list(&entry.budgets)),
+        ("Rollback", if entry.never_roll_back { "none: a failed change stays in place" } else { "" }.into()),
+        ("`reset` removes", list(&[&leaves.links[..], &leaves.chains, &leaves.mounts, &leaves.paths].concat())),
+    ]
 }
 
 /// What a licence demands beyond a notice.

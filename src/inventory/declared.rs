@@ -1,9 +1,12 @@
-//! What a component declares besides its charts: its needs, its readiness, its checks, and what it leaves on a node.
+//! What a component declares besides its charts: its needs, its readiness, and what it leaves on a node.
 //!
-//! Texts may have placeholders, as the values of a chart. An item that uses a setting without a value is omitted.
+//! `hosts.disk`, `volumes` and the names in `ready` may have placeholders, as the values of a chart. An item that uses a
+//! setting without a value is omitted.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+
+use super::model::Inventory;
 
 /// What a component needs on each host that runs workloads.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -15,7 +18,7 @@ pub struct HostNeeds {
     pub units: Vec<String>,
     /// Kernel modules that must be loaded.
     pub modules: Vec<String>,
-    /// The directory in which this storage keeps its volumes.
+    /// The directory in which this storage keeps its volumes. It counts when the storage is the default one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disk: Option<VolumeDisk>,
 }
@@ -63,6 +66,31 @@ pub struct Leftovers {
     pub paths: Vec<String>,
 }
 
+impl Leftovers {
+    /// Whether nothing is listed.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+impl Inventory {
+    /// What all components leave on a node.
+    #[must_use]
+    pub fn leftovers(&self) -> Leftovers {
+        let mut all = Leftovers::default();
+        for own in self.platform.entries().map(|entry| entry.leaves.clone()) {
+            all.links.extend(own.links);
+            all.chains.extend(own.chains);
+            all.route_tables.extend(own.route_tables);
+            all.route_protocols.extend(own.route_protocols);
+            all.mounts.extend(own.mounts);
+            all.paths.extend(own.paths);
+        }
+        all
+    }
+}
+
 /// A state of objects that helm does not wait for.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -81,63 +109,4 @@ pub struct Ready {
     /// The values of `field` that mean ready.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub values: Vec<String>,
-}
-
-/// A check that a component does its job. `what` says what holds when it passes, like "a volume keeps a file".
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(tag = "kind", rename_all = "kebab-case", deny_unknown_fields)]
-pub enum ComponentCheck {
-    /// Pods reach pods and resolve a name. With `network_policies`, a policy denies, and a pod of an isolated namespace
-    /// reaches DNS and the API.
-    Network,
-    /// A Service of the type LoadBalancer gets an address, which answers from outside the cluster.
-    LoadBalancer,
-    /// An Ingress serves a page with its own certificate.
-    Ingress {
-        /// The IngressClass.
-        class: String,
-        /// The Service of the controller, in the namespace of the component.
-        service: String,
-    },
-    /// A volume keeps a file when its pod is replaced.
-    Volume {
-        /// The StorageClass.
-        class: String,
-        /// Whether the second pod runs on another node, where the cluster has one.
-        #[serde(default)]
-        moves: bool,
-    },
-    /// A path of the API, also that of the proxy of a Service, answers.
-    Answer {
-        /// What this shows.
-        what: String,
-        /// The path with its query.
-        path: String,
-        /// Texts that the answer must have.
-        contains: Vec<String>,
-        /// Texts that it must not have.
-        #[serde(default, skip_serializing_if = "Vec::is_empty")]
-        lacks: Vec<String>,
-    },
-    /// The API refuses an object in a dry run.
-    Refused {
-        /// What this shows.
-        what: String,
-        /// Objects that exist during the check, like a policy. They must affect only the namespace of the checks.
-        #[serde(default, skip_serializing_if = "Vec::is_empty")]
-        objects: Vec<Value>,
-        /// The object.
-        object: Value,
-        /// A text that the refusal must have.
-        says: String,
-    },
-    /// An operator acts on objects in the namespace of the checks.
-    Reconciled {
-        /// What this shows.
-        what: String,
-        /// The objects, which exist during the check.
-        objects: Vec<Value>,
-        /// The state that they, or objects that the operator creates, must reach.
-        ready: Ready,
-    },
 }

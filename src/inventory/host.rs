@@ -41,6 +41,12 @@ impl Role {
     pub fn is_worker(self) -> bool {
         self == Self::Worker
     }
+
+    /// Whether pods of applications run on the host.
+    #[must_use]
+    pub fn runs_workloads(self) -> bool {
+        matches!(self, Self::Worker | Self::Both)
+    }
 }
 
 /// A host.

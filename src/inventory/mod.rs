@@ -62,7 +62,7 @@ pub(crate) use charts::is_api_version;
 pub use charts::{Chart, ChartFrom, ChartSource, IgnoredImage, RawManifest, Tools};
 pub use checks::CHECKS;
 pub use component::{Component, ComponentFile, REPEATED};
-pub use declared::{ComponentCheck, HostNeeds, Leftovers, NeededPackage, Ready, VolumeDisk};
+pub use declared::{HostNeeds, Leftovers, NeededPackage, Ready, VolumeDisk};
 pub use diagnostic::{Diagnostic, Severity, render, render_for_stderr, reported};
 pub use dns::{Dns, MOST_NAME_SERVERS, is_in_zone, name_server};
 pub use etcd::{Etcd, EtcdMode};

@@ -10,12 +10,12 @@ use super::access::access_charts;
 use super::catalog::{CatalogEntry, CatalogPart, CatalogSetting, catalog, fill, lacks};
 use super::catalog_page::as_toml;
 use super::charts::{Chart, ChartSource};
-use super::host::Role;
 use super::layers::{PlatformComponent, class, is_default};
 use super::model::{CniPlugin, Inventory};
 use super::monitoring::rules_and_dashboards;
 use super::objects_chart::{KUBE_SYSTEM, objects_chart};
 use super::platform::{Placed, Platform};
+use super::security::KubeletCertificates;
 use crate::core::kubernetes::VERIFY_NAMESPACE;
 use crate::core::nearest::nearest;
 use crate::core::version::KubeVersion;
@@ -28,7 +28,7 @@ pub(super) const COMMON_KEYS: [&str; 9] =
     ["name", "version", "source", "timeout_s", "images", "values", "values_files", "part_values", "default"];
 
 /// The placeholders that every component can use: see [`site`].
-pub(super) const FACTS: [&str; 17] = [
+pub(super) const FACTS: [&str; 19] = [
     "cluster",
     "domain",
     "dual-stack",
@@ -42,6 +42,8 @@ pub(super) const FACTS: [&str; 17] = [
     "no-mesh",
     "replicas",
     "votes",
+    "copies",
+    "kubelet-insecure",
     "service-type",
     "platform-namespaces",
     "default",
@@ -152,8 +154,10 @@ fn declared(inv: &Inventory, placed: Placed<'_>) -> Result<CatalogEntry, Vec<Wro
     let entry = entry(&inv.platform, placed.layer, &common.name)?;
     let mut known = site(inv, is_default(placed.components, placed.index));
     known.extend(settings(entry, &common.settings)?);
+    let mut entry = entry.clone();
+    entry.hosts.disk = entry.hosts.disk.filter(|_| is_default(placed.components, placed.index));
     let mut all = json!(entry);
-    for key in ["hosts", "volumes", "ready", "leaves", "checks"] {
+    for key in ["hosts", "volumes", "ready"] {
         if let Some(value) = all.get_mut(key) {
             *value = fill(value, &known).unwrap_or_else(|| json!({}));
         }
@@ -232,7 +236,7 @@ fn settings<'a>(
 
 /// The values of [`FACTS`]. `default`: whether the class of the component is the default one.
 fn site(inv: &Inventory, default: bool) -> BTreeMap<&'static str, Value> {
-    let nodes = inv.hosts.iter().filter(|host| matches!(host.role, Role::Worker | Role::Both)).count();
+    let nodes = inv.hosts.iter().filter(|host| host.role.runs_workloads()).count();
     let pods = |ipv4: bool| inv.network.pods.iter().find(|network| network.addr().is_ipv4() == ipv4);
     let service = if inv.platform.load_balancer.is_some() { "LoadBalancer" } else { "NodePort" };
     let namespaces: BTreeSet<&str> =
@@ -252,6 +256,8 @@ fn site(inv: &Inventory, default: bool) -> BTreeMap<&'static str, Value> {
         // Replicas of a component that tolerates the loss of a node, and of one that votes.
         ("replicas", json!(nodes.clamp(1, 2))),
         ("votes", json!(if nodes < 3 { 1 } else { 3 })),
+        ("copies", json!(nodes.clamp(1, 3))),
+        ("kubelet-insecure", json!(inv.security.kubelet_certificates != KubeletCertificates::Cluster)),
         ("service-type", json!(service)),
         ("platform-namespaces", json!(namespaces)),
         ("default", json!(default)),

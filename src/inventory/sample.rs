@@ -3,6 +3,9 @@
 /// A sample inventory that validates; the same as `inventories/sample.toml`.
 pub const SAMPLE: &str = include_str!("../../inventories/sample.toml");
 
+const THIRD_WORKER: &str = "\n# Volumes have a copy on each of three workers. `provision preflight` names the packages that they need.\n\
+    [[hosts]]\nname = \"worker-3\"\naddress = \"192.0.2.23\"\nrole = \"worker\"\npool = \"general\"\n";
+
 /// The sample with the platform of a production cluster: the lines of its `[platform]` without the `#`, up to the first
 /// one that is a sentence.
 #[must_use]
@@ -15,7 +18,7 @@ pub fn production_sample() -> String {
         all += if inside { line.trim_start_matches("# ") } else { line };
         all.push('\n');
     }
-    all
+    all + THIRD_WORKER
 }
 
 #[cfg(test)]

@@ -63,6 +63,18 @@ pub(super) fn addon_steps(input: &Input<'_>, api_host: &str, after: &[StepId]) -
         let why = format!("chart version {} with the values of the inventory", addon.version);
         add(release_step(&chart.namespace, &chart.name), addon, action, why);
     }
+    // After all releases, so that a component that is not ready blocks the repair of no other.
+    for entry in input.inv.declared_components().into_iter().filter(|entry| !entry.ready.is_empty()) {
+        let releases = component_steps(&entry, api_host);
+        let own = input.inv.charts.iter().find(|chart| chart.namespace == entry.namespace && chart.name == entry.name);
+        let timeout_s = own.map_or(entry.timeout_s, |chart| chart.timeout_s);
+        let CatalogEntry { name, namespace, ready, .. } = entry;
+        let (what, why) = (format!("ready-{name}"), format!("the operator of {name} must have acted on its objects"));
+        let wait = Action::WaitComponent(action::WaitComponent { name, namespace, ready, timeout_s });
+        steps.add(PhaseId::Addons, &what, wait, why);
+        steps.when(When::DriftOrWith(releases));
+        steps.after(after.iter().cloned());
+    }
     Ok(steps.into_steps())
 }
 

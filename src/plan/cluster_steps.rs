@@ -19,6 +19,9 @@ use crate::inventory::{CniPlugin, EtcdMode, Inventory, Node, NodeCheck, Role};
 pub(super) const CONTROL_PLANE_TAINTS: [&str; 2] =
     ["node-role.kubernetes.io/control-plane:NoSchedule", "node-role.kubernetes.io/master:NoSchedule"];
 
+/// kubeadm sets this label on control planes. MetalLB announces no address from a node that has it.
+const NO_LOAD_BALANCERS: &str = "node.kubernetes.io/exclude-from-external-load-balancers";
+
 /// The steps that run through the control plane `api_host` after the last steps of all hosts (`lasts`), and the health
 /// checks on each control plane.
 pub(super) fn cluster_steps(
@@ -122,6 +125,7 @@ fn labels(inv: &Inventory, joined: &BTreeMap<&str, Joined>, lasts: &[StepId], st
         } else {
             Vec::new()
         };
+        let announces = node.role == Role::Both && !node.labels.contains_key(NO_LOAD_BALANCERS);
         if node.labels.is_empty() && node.taints.is_empty() && remove_taints.is_empty() {
             continue;
         }
@@ -133,6 +137,7 @@ fn labels(inv: &Inventory, joined: &BTreeMap<&str, Joined>, lasts: &[StepId], st
                 labels: node.labels.clone(),
                 taints: node.taints.clone(),
                 remove_taints,
+                remove_labels: announces.then(|| NO_LOAD_BALANCERS.to_owned()).into_iter().collect(),
             }),
             format!("labels and taints of {}", node.name),
         );

@@ -220,6 +220,7 @@ fn taints(inv: &Inventory, node: &Node, object: &NodeObject, all: &mut Vec<Drift
             // kubeadm sets the taints of the role, and a step removes them where the role is `both`.
             || (control_plane && of_role(t))
             || node.taints.iter().any(|own| same_taint(own, t))
+            || inv.platform.entries().flat_map(|entry| &entry.taints).any(|key| t.split(['=', ':']).next() == Some(key))
     };
     let mut report = |kind: DriftKind, what: String, expected: &str, found: &str, hint: String| {
         all.push(Drift { host: node.name.clone(), kind, what, expected: expected.into(), found: found.into(), hint });

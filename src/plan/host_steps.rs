@@ -10,7 +10,7 @@ use super::input::{Input, has_runtime_turn};
 use super::kernel_steps::kernel;
 use super::mirrors::HostsFile;
 use super::model::StepId;
-use super::package_steps::packages;
+use super::package_steps::{component_units, packages};
 use super::registry_steps;
 use super::selinux::selinux;
 use super::serial::record;
@@ -119,6 +119,7 @@ pub(super) fn before_join(input: &Input<'_>, node: &Node, steps: &mut HostSteps<
     distribute(steps, &node.name, &installs, &images, &served, phase);
     packages(input, node, arch, steps)?;
     kernel(inv, node, facts, PhaseId::Packages, steps)?;
+    component_units(inv, node, facts, steps);
     firewall(input, node, steps)?;
     trust(input, node, &installs, steps);
     for (artifact, action) in installs.into_iter().filter(|(a, _)| phase(a) == PhaseId::Runtime) {

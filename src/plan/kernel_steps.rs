@@ -41,7 +41,10 @@ pub(super) fn kernel(
         add(
             &format!("module-{module}"),
             Action::LoadModule(action::LoadModule { module: (*module).to_owned() }),
-            "containerd and kube-proxy need this module",
+            match inv.platform.entries().find(|entry| entry.hosts.modules.iter().any(|own| own == module)) {
+                Some(_) => "a component of the platform needs this module",
+                None => "containerd and kube-proxy need this module",
+            },
         );
     }
     let loads = modules.contains(&"br_netfilter") && facts.module("br_netfilter") != ModuleState::Present;

@@ -7,9 +7,10 @@ use crate::action;
 use crate::action::{Action, LocalFile};
 use crate::bundle::ArtifactKind;
 use crate::bundle::os_packages::{index_name, index_path, local_release, local_source, pool_path, repository_dir};
+use crate::cluster::facts::{HostFacts, lacking_packages};
 use crate::core::PhaseId;
 use crate::core::error::{Error, Result};
-use crate::inventory::{Arch, Node, PackageKind};
+use crate::inventory::{Arch, Inventory, Node, PackageKind};
 
 /// The steps of one host. None when the inventory lists no packages.
 ///
@@ -81,4 +82,22 @@ pub(super) fn packages(input: &Input<'_>, node: &Node, arch: Arch, steps: &mut H
         "packages of the inventory are missing, or older than in the bundle",
     );
     Ok(())
+}
+
+/// Starts the units that components need, where the host has their packages. Preflight reports the other hosts.
+pub(super) fn component_units(inv: &Inventory, node: &Node, facts: &HostFacts, steps: &mut HostSteps<'_>) {
+    let mut started = std::collections::BTreeSet::new();
+    let entries = inv.platform.entries().filter(|_| node.role.runs_workloads());
+    for entry in entries.filter(|entry| lacking_packages(inv, node, facts, entry).is_empty()) {
+        for name in entry.hosts.units.iter().filter(|name| started.insert(*name)) {
+            let unit =
+                action::Unit { name: name.clone(), enabled: true, active: Some(true), started_after: Vec::new() };
+            steps.add(
+                PhaseId::Packages,
+                &format!("unit-{name}"),
+                Action::Unit(unit),
+                format!("{} needs it", entry.name),
+            );
+        }
+    }
 }

@@ -2,6 +2,7 @@
 
 use serde_json::json;
 
+use super::components::ComponentRow;
 use super::hosts::Health;
 use super::model::{Status, short_time};
 use super::picture::picture;
@@ -24,6 +25,8 @@ pub fn html(status: &Status) -> Result<String> {
             })
         })
         .collect();
+    let component = |c: &ComponentRow| json!({ "name": c.name, "namespace": c.namespace, "health": c.health.word(), "problems": c.problems });
+    let components: Vec<_> = status.components.iter().map(component).collect();
     let (health, words) = match status.health() {
         Health::Healthy => (Health::Healthy, "The cluster is healthy"),
         Health::Attention => (Health::Attention, "The cluster is healthy and needs attention"),
@@ -40,7 +43,7 @@ pub fn html(status: &Status) -> Result<String> {
     let context = json!({
         "cluster": status.cluster, "checked_at": short_time(&status.checked_at), "inventory": status.inventory,
         "health": health.word(), "words": words,
-        "facts": facts,
+        "facts": facts, "components": components,
         "picture": picture(status), "hosts": hosts, "drift": status.drift, "errors": status.errors,
         "tool": env!("CARGO_PKG_VERSION"),
     });

@@ -1,6 +1,7 @@
 //! The status of a cluster: as data, as text for a screen, and as one HTML page. Pure.
 
 mod backups;
+mod components;
 mod hosts;
 mod html;
 mod input;
@@ -12,6 +13,7 @@ mod tests;
 mod text;
 
 pub use backups::{Backups, LastDrill, age, backup_probes};
+pub use components::{ComponentRow, component_probes};
 pub use hosts::{Health, HostRow, member_probes};
 pub use html::html;
 pub use input::{LastOperation, StatusInput};

@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 
+use super::components::{ComponentRow, components};
 use super::hosts::{Health, HostRow, row, with_faults, with_serving};
 use super::input::{LastOperation, StatusInput};
 use crate::cluster::kubeadm::days_left;
@@ -16,7 +17,7 @@ pub struct Status {
     /// The cluster's name.
     pub cluster: String,
     /// Whether every host was reached and is a Ready member without faults, or runs its member of etcd if it has
-    /// nothing else. `status` exits with 1 when this is false.
+    /// nothing else, and no component of the platform is broken. `status` exits with 1 when this is false.
     pub healthy: bool,
     /// The same under its first name.
     #[serde(rename = "well")]
@@ -43,6 +44,8 @@ pub struct Status {
     pub last_operation: Option<LastOperation>,
     /// The hosts, in the inventory's order.
     pub hosts: Vec<HostRow>,
+    /// The components of the platform and the charts, in the order of installation.
+    pub components: Vec<ComponentRow>,
     /// Nodes of the cluster that are not in the inventory.
     pub not_in_inventory: Vec<String>,
     /// Differences from the inventory that `apply` does not change.
@@ -118,7 +121,9 @@ impl Status {
             Role::Etcd => h.state == "etcd" && h.unhealthy.is_empty(),
             _ => h.state == "member" && h.ready == Some(true) && h.faults.is_empty(),
         };
-        let healthy = seen.errors.is_empty() && facts.api_host.is_some() && hosts.iter().all(as_wanted);
+        let components = components(&seen);
+        let works = hosts.iter().all(as_wanted) && components.iter().all(|c| c.health != Health::Bad);
+        let healthy = seen.errors.is_empty() && facts.api_host.is_some() && works;
         Self {
             cluster: inv.cluster.name.clone(),
             healthy,
@@ -134,6 +139,7 @@ impl Status {
             certificate,
             last_operation: seen.last,
             hosts,
+            components,
             not_in_inventory,
             drift,
             errors: seen.errors,
@@ -145,9 +151,10 @@ impl Status {
     pub fn health(&self) -> Health {
         let api = self.endpoint_health.as_deref() == Some("ok");
         let etcd = self.etcd.as_ref().is_none_or(|e| e.answering == e.voters && e.learners == 0);
+        let mut parts = self.hosts.iter().map(|h| h.health).chain(self.components.iter().map(|c| c.health));
         if !self.healthy || self.hosts.iter().any(|h| h.health == Health::Bad) {
             Health::Bad
-        } else if !api || !etcd || !self.drift.is_empty() || self.hosts.iter().any(|h| h.health != Health::Healthy) {
+        } else if !api || !etcd || !self.drift.is_empty() || parts.any(|health| health != Health::Healthy) {
             Health::Attention
         } else {
             Health::Healthy

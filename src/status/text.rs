@@ -51,6 +51,15 @@ pub fn text(status: &Status, all: bool) -> String {
     for name in &status.not_in_inventory {
         let _ = writeln!(out, "? {name}: in the cluster, not in the inventory");
     }
+    if !status.components.is_empty() {
+        out.push('\n');
+    }
+    for row in &status.components {
+        let lines = row.problems.iter().map(String::as_str).chain(row.problems.is_empty().then_some("healthy"));
+        for words in lines.take(if all { usize::MAX } else { 1 }) {
+            let _ = writeln!(out, "{} {}/{}: {words}", mark(row.health), row.namespace, row.name);
+        }
+    }
     let most = if all { usize::MAX } else { FOUND };
     if !status.drift.is_empty() {
         let _ = writeln!(out, "\ndiffers from the inventory, and `provision apply` does not change it:");

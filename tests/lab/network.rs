@@ -9,7 +9,7 @@ use toml::Table;
 use super::chart::Upstream;
 use super::harness::{Ends, Lab, stderr, stdout, wait_for};
 use super::platform::kubectl;
-use super::site;
+use super::{component, site};
 
 /// The first minor version with a stable KMS v2. It has Pod Security Admission too.
 const KMS_FROM: u32 = 29;
@@ -22,7 +22,7 @@ fn pod_network_from_a_chart_enforces_policies() {
     let upstream = Upstream::start();
     let more = format!(
         "[security]\npod_security = \"restricted\"\n[platform]\ncatalog = \"{}/tests/lab/platform/catalog\"\n\
-         cni = \"network\"\nisolated_namespaces = [\"shop\"]\n",
+         cni = \"network\"\nother = \"store\"\nisolated_namespaces = [\"shop\"]\n",
         env!("CARGO_MANIFEST_DIR")
     );
     let lab = Lab::prepare_from("network", 1, 1, &[&["--with", &upstream.helm_and(&more)], &site::HOSTS[..]].concat());
@@ -33,6 +33,7 @@ fn pod_network_from_a_chart_enforces_policies() {
     change(&lab, |all| {
         all["hosts"][1].as_table_mut().unwrap().extend(table("pool = \"db\"\nspare = true\nzone = \"b\""));
         all.extend(table("pools.db.size = 0"));
+        all["platform"].as_table_mut().unwrap().remove("other");
     });
     assert!(lab.applied().contains("test pod network and policies on 1 nodes"));
     lab.must("w1", "test ! -e /etc/provision");
@@ -50,15 +51,17 @@ fn pod_network_from_a_chart_enforces_policies() {
     running_worker_is_tuned(&lab);
     lab.settled();
     unsafe_changes_are_refused(&lab);
+    component::component_recovers_from_its_faults(&lab);
     network_without_policies_fails_the_test(&lab);
+    component::reset_removes_what_the_pod_network_left(&lab);
 }
 
-fn table(text: &str) -> Table {
+pub(super) fn table(text: &str) -> Table {
     text.parse().unwrap()
 }
 
 /// Writes the lab's inventory with a change to the file `name`.
-fn changed(lab: &Lab, name: &str, edit: impl Fn(&mut Table)) -> String {
+pub(super) fn changed(lab: &Lab, name: &str, edit: impl Fn(&mut Table)) -> String {
     lab.edited(name, |text| {
         let mut all = table(text);
         edit(&mut all);
@@ -70,7 +73,7 @@ fn change(lab: &Lab, edit: impl Fn(&mut Table)) {
     changed(lab, "inventory.toml", edit);
 }
 
-fn must(lab: &Lab, line: &str) -> String {
+pub(super) fn must(lab: &Lab, line: &str) -> String {
     let (ok, text) = kubectl(lab, line);
     assert!(ok, "{line}: {text}");
     text

@@ -108,6 +108,25 @@ fn mount_of_the_kubelet_on_its_own_directory_is_removed() {
 }
 
 #[test]
+fn leftovers_of_a_component_are_removed_and_those_of_others_stay() {
+    on_node(
+        r#"for link in own_a ownb other; do ip link add $link type bridge; ip link set $link up; done
+        ip link add own_1 type veth peer name own_2
+        ip route add 192.0.2.0/25 dev other proto 77; ip route add 192.0.2.128/25 dev other
+        ip route add default dev other table 2005; ip rule add fwmark 7 table 2005
+        mkdir -p /run/own /etc/own; disk /run/own/cgroup; touch /etc/own/pin_a /etc/own/pin_b /etc/own/other
+        volume /run/own/volume
+        remove() { run remove-leftovers 'own_*' OWN_ 2005 77 /run/own/cgroup '/run/own /etc/own/pin_* /etc/own/none*'; }
+        if remove; then exit 1; fi
+        ls /data/volume/file; /usr/bin/umount /run/own/volume
+        remove; remove
+        is "$(ip -o link show | grep -oE 'own[_b]|other' | xargs)" 'ownb other'
+        is "$(ip -4 route show table all | cut -d' ' -f1)" 192.0.2.128/25; is "$(ip rule | grep -c 2005)" 0
+        test ! -e /run/own; is "$(ls /etc/own)" other"#,
+    );
+}
+
+#[test]
 fn mounts_of_the_site_in_our_directories_are_named_and_keep_their_data() {
     on_node(
         r#"volume /var/lib/etcd/member/wal

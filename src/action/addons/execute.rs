@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 
+use super::watch::Watch;
 use crate::action::execute::context::Context;
 use crate::action::execute::left_over::left_over;
 use crate::action::{ApplyManifest, HelmRelease, Spec as _, UninstallRelease, blob_path};
@@ -63,24 +64,40 @@ pub(crate) async fn release(
         flag(*skip_schema),
         pod_security.map_or("", PodSecurity::as_str),
     ];
-    // A rollback may take as long as the change itself.
-    let time_limit = Duration::from_secs(timeout_s.saturating_mul(2).saturating_add(120));
+    // A rollback may take as long as the change itself, and attempts may wait for a webhook before it.
+    let time_limit = Duration::from_secs(timeout_s.saturating_mul(2).saturating_add(240));
     let unit = format!("provision-helm-{namespace}-{release}");
     let command = Command::script(Script::Release, &args).stdin(input).unit(&unit).timeout(time_limit);
     let shown = Command::new(["helm", "upgrade", "--install", release, &blob, "--namespace", namespace]);
     notes(StepNote::Text(format!("helm waits up to {timeout_s} s until {release} runs")));
     // A command of an earlier run may use older values.
     left_over(ctx, host, &unit, time_limit).await?;
-    let output = ctx.run_shown(host, &command, &shown).await?;
-    let (what, hint) = match output.exit {
-        ExitState::Code(ROLLED_BACK) => (
-            format!("upgrade release {release}: helm rolled it back to the previous revision"),
-            "the lines above show what did not start; `atomic = false` keeps a failed release for inspection",
-        ),
-        ExitState::Code(TAKEN_AWAY) => (
-            format!("install release {release}: helm removed it again"),
-            "the lines above show what did not start; `atomic = false` keeps a failed release for inspection",
-        ),
+    let mut watch = Watch::begin(ctx, host, action).await?;
+    let output = tokio::select! {
+        biased;
+        output = ctx.run_shown(host, &command, &shown) => output?,
+        never = watch.run(notes) => match never {},
+    };
+    let (mut what, hint) = failure(ctx, action, &output.exit);
+    if let Some(fault) = watch.stopped {
+        what += &format!(" (the wait was ended early: {fault})");
+    }
+    output.check(host, &shown, &what).map(drop).map_err(|e| e.hint(hint))
+}
+
+/// What was attempted, and a hint, for a script that failed.
+fn failure(ctx: &Context, action: &HelmRelease, exit: &ExitState) -> (String, &'static str) {
+    let HelmRelease { release, namespace, .. } = action;
+    let undone = if ctx.inventory.platform.entries().any(|entry| entry.has_release(namespace, release)) {
+        "the lines above show what did not start; repair the cause and run apply again"
+    } else {
+        "the lines above show what did not start; `atomic = false` keeps a failed release for inspection"
+    };
+    match exit {
+        ExitState::Code(ROLLED_BACK) => {
+            (format!("upgrade release {release}: helm rolled it back to the previous revision"), undone)
+        }
+        ExitState::Code(TAKEN_AWAY) => (format!("install release {release}: helm removed it again"), undone),
         ExitState::Code(BUSY) => (
             format!("upgrade release {release}: another helm changes it, or was interrupted"),
             "wait until it has ended; if none runs, run `helm rollback` or `helm uninstall`",
@@ -89,8 +106,7 @@ pub(crate) async fn release(
             format!("install or upgrade release {release}"),
             "read `helm status` and `kubectl get events` on a control plane, repair the cause and run apply again",
         ),
-    };
-    output.check(host, &shown, &what).map(drop).map_err(|e| e.hint(hint))
+    }
 }
 
 pub(crate) async fn uninstall(ctx: &Context, host: &str, action: &UninstallRelease) -> Result<()> {
@@ -145,7 +161,8 @@ mod tests {
         assert!(with.starts_with("upgrade --install web ") && with.contains(" --skip-schema-validation"), "{with}");
         assert_eq!(without, with.replace(" --skip-schema-validation", ""));
         let labelled = upgrade("false", "privileged")?;
-        let label = "label namespace shop --overwrite pod-security.kubernetes.io/enforce=privileged\n";
+        let label = "label namespace shop --overwrite pod-security.kubernetes.io/enforce=privileged \
+                     pod-security.kubernetes.io/warn=privileged\n";
         assert_eq!(labelled, format!("{label}{without}"));
         Ok(())
     }

@@ -1,12 +1,13 @@
 # Arguments: $1 the file, $2 its sha256, $3 whether the API server applies it (server-side apply). Fields that
 # others have changed are overwritten, as the plan shows. Resources that the file itself defines are served only after
-# some moments, so the command is repeated.
+# some moments, and the pod of a webhook may be Ready before it answers, so the command is
+# repeated.
 export KUBECONFIG=/etc/kubernetes/admin.conf PATH=$PATH:/usr/local/bin
 check "$1" "$2"
 f=$1 n=0
 [ "$3" = true ] && set -- --server-side --force-conflicts || set --
 until out=$(kubectl apply "$@" --field-manager=provision -f - <"$f" 2>&1); do
     n=$((n + 1))
-    case $out in *'no matches for kind'*) [ $n -lt 15 ] && sleep 2 && continue ;; esac
+    case $out in *'no matches for kind'* | *'failed calling webhook'*) [ $n -lt 15 ] && sleep 2 && continue ;; esac
     printf '%s\n' "$out" >&2; exit 1
 done

@@ -6,7 +6,8 @@
 #
 # A pending revision blocks every later one. If the mark of an installation by `provision` exists, that
 # installation was interrupted on this host, for example by a power cut. Its record is removed, and the next
-# revision adopts its objects.
+# revision adopts its objects. The same is done after an uninstallation that stopped, for example at a hook that
+# refused: helm itself only offers to delete the rest, which may be storage.
 export KUBECONFIG=/etc/kubernetes/admin.conf PATH=$PATH:/usr/local/bin
 chart=$1 sum=$2 release=$3 ns=$4 mark=$5 label=$6 seconds=$7 atomic=$8 server=$9 skip_schema=${10} standard=${11}
 check "$chart" "$sum"
@@ -24,7 +25,9 @@ while read -r line; do
 done
 newest() { helm history "$release" -n "$ns" --max 1 -o json 2>/dev/null; }
 begun=/var/lib/provision/helm/$ns.$release
-case $(newest) in *'"status":"pending-'*)
+case $(newest) in
+*'"status":"uninstalling"'*) kubectl -n "$ns" delete secret -l "owner=helm,name=$release,status=uninstalling" >/dev/null || exit 1 ;;
+*'"status":"pending-'*)
     [ -e "$begun" ] || { echo "the newest revision of $release is pending" >&2; exit 83; }
     for s in pending-install pending-upgrade pending-rollback; do
         kubectl -n "$ns" delete secret -l "owner=helm,name=$release,status=$s" >/dev/null || exit 1
@@ -39,13 +42,21 @@ esac
 [ "$skip_schema" = true ] && set -- "$@" --skip-schema-validation
 if [ -n "$standard" ]; then
     kubectl get namespace "$ns" >/dev/null 2>&1 || kubectl create namespace "$ns" >/dev/null || exit 1
-    kubectl label namespace "$ns" --overwrite "pod-security.kubernetes.io/enforce=$standard" >/dev/null || exit 1
+    kubectl label namespace "$ns" --overwrite "pod-security.kubernetes.io/enforce=$standard" \
+        "pod-security.kubernetes.io/warn=$standard" >/dev/null || exit 1
 fi
 before=$(newest)
 mkdir -p "${begun%/*}" && : >"$begun" || exit 1
-helm upgrade --install "$release" "$t/chart.tgz" -n "$ns" --create-namespace --reset-values --wait \
-    --timeout "${seconds}s" --description "$mark" --labels "$label" "$@" >"$t/out" 2>&1
-code=$?
+# The pod of a webhook may be Ready before it answers.
+until=$(($(date +%s) + (seconds < 120 ? seconds : 120)))
+while :; do
+    # shellcheck disable=SC2016 # The inner shell expands these.
+    sh -c 'echo $$ >"$0" && exec helm "$@"' "$t/pid" upgrade --install "$release" "$t/chart.tgz" -n "$ns" --create-namespace \
+        --reset-values --wait --timeout "${seconds}s" --description "$mark" --labels "$label" "$@" >"$t/out" 2>&1
+    code=$?
+    [ $code != 0 ] && grep -q 'failed calling webhook' "$t/out" && [ "$(date +%s)" -lt $until ] || break
+    sleep 5
+done
 rm -f "$begun"
 [ $code = 0 ] && exit 0
 kubectl -n "$ns" get events --field-selector type=Warning --sort-by=.lastTimestamp \

@@ -8,9 +8,10 @@ use crate::host::Answer;
 
 /// Sets labels and taints of a node object, and removes taints.
 pub(crate) async fn node_meta(ctx: &Context, host: &str, action: &NodeMeta) -> Result<()> {
-    let NodeMeta { node, labels, taints, remove_taints } = action;
-    if !labels.is_empty() {
-        let pairs: Vec<String> = labels.iter().map(|(k, v)| format!("{k}={v}")).collect();
+    let NodeMeta { node, labels, taints, remove_taints, remove_labels } = action;
+    let removed = remove_labels.iter().map(|key| format!("{key}-"));
+    let pairs: Vec<String> = labels.iter().map(|(k, v)| format!("{k}={v}")).chain(removed).collect();
+    if !pairs.is_empty() {
         let args = ["label", "node", node.as_str(), "--overwrite"].into_iter().chain(pairs.iter().map(String::as_str));
         ctx.must(host, kubectl(args), &format!("label node {node}")).await?;
     }

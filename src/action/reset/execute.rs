@@ -12,7 +12,7 @@ use crate::core::error::{Error, Kind, Result};
 use crate::core::node_paths::STATE_DIR;
 use crate::core::{JOINED_FILE, StepNote};
 use crate::host::{Answer, Command, Probe, Script};
-use crate::inventory::EtcdMode;
+use crate::inventory::{EtcdMode, Leftovers};
 
 const TIMEOUT: Duration = Duration::from_secs(240);
 /// How long to wait for a control plane that does not answer before the clean-up after a failed join, in seconds. Its
@@ -79,16 +79,27 @@ pub(crate) async fn clear(
 
 /// Removes a node from its cluster, then removes Kubernetes and everything of `provision` from the host.
 pub(crate) async fn host(ctx: &Context, host: &str, action: &ResetHost) -> Result<()> {
-    let (ResetHost { node, files, units, dirs }, shared) = &other_runtime::spare(ctx, host, action).await?;
+    let (ResetHost { node, files, units, dirs, leftovers }, shared) = &other_runtime::spare(ctx, host, action).await?;
     let control_plane = ctx.inventory.control_planes().iter().any(|n| n.name == *node);
     let etcd = &ctx.inventory.etcd;
     let member = control_plane && etcd.mode == EtcdMode::Stacked || etcd.runs_on(node);
     leave(ctx, node, member, false).await?;
     clear(ctx, host, "", "clear the node", &|_| {}).await?;
+    if !leftovers.is_empty() {
+        remove_leftovers(ctx, host, leftovers).await?;
+    }
     let (units, files, dirs) = (units.join(" "), files.join(" "), dirs.join(" "));
     let selinux = ctx.inventory.security.selinux.as_ref().map_or("", |selinux| selinux.mode.as_str());
     ctx.script(host, Script::Uninstall, &[&units, &files, &dirs, selinux], TIMEOUT, "reset the host").await?;
     if *shared { other_runtime::restore(ctx, host).await } else { Ok(()) }
+}
+
+async fn remove_leftovers(ctx: &Context, host: &str, leftovers: &Leftovers) -> Result<()> {
+    let Leftovers { links, chains, route_tables, route_protocols, mounts, paths } = leftovers;
+    let tables: Vec<String> = route_tables.iter().map(u32::to_string).collect();
+    let args = [links, chains, &tables, route_protocols, mounts, paths].map(|names| names.join(" "));
+    let attempted = "remove what the components left";
+    ctx.script(host, Script::RemoveLeftovers, &args.each_ref().map(String::as_str), TIMEOUT, attempted).await.map(drop)
 }
 
 fn unanswered(node: &str, through: &str) -> Error {

@@ -2,6 +2,8 @@
 # $1 units, $2 files, $3 directories. White space separates the names; no name contains any.
 # $4 the mode of SELinux in the inventory, or nothing.
 export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+# The chains of kube-proxy, the kubelet and the CNI plugins.
+remove_chains 'KUBE-|CNI-'
 for u in $1; do systemctl disable --now "$u" >/dev/null 2>&1; done
 # Firewall rules that were not confirmed have a timer in place of the unit.
 systemctl stop 'provision-firewall-undo-*' >/dev/null 2>&1

@@ -211,6 +211,12 @@ fn thousandths(text: &str) -> Option<u64> {
     u64::try_from(whole.checked_mul(factor)?.checked_add(part * factor / u128::from(scale))?).ok()
 }
 
+/// The number of bytes in a quantity of Kubernetes, like `200Gi`.
+#[must_use]
+pub fn quantity(text: &str) -> Option<u64> {
+    thousandths(text).map(|all| all / 1000)
+}
+
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "a test")]
 mod tests {

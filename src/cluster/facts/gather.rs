@@ -68,7 +68,7 @@ pub async fn gather_some(
         facts.nodes = Some(objects);
         facts.etcd = etcd.output().ok().and_then(|out| kubeadm::etcd_members(out.lines().next()?).ok());
         facts.members = members_of_etcd(etcd).ok();
-        facts.budgets = all.to(&budgets_probe(inv)).output().ok().and_then(read_budgets);
+        facts.budgets = all.to(&budgets_probe(inv)).output().ok().and_then(|text| read_budgets(inv, text));
         facts.coredns = CoreDns::read(all.to(&corefile_probe()));
         // Plans compare these with the inventory, to refuse changes that would break the cluster.
         let lacks_corefile = facts.coredns == CoreDns::Unknown && inv.dns.sets_corefile();
@@ -140,9 +140,13 @@ pub async fn gather_settled(
     }
 }
 
-fn read_budgets(text: &str) -> Option<Vec<Budget>> {
+fn read_budgets(inv: &Inventory, text: &str) -> Option<Vec<Budget>> {
     let mut lines = text.lines();
-    budgets(lines.next()?, lines.next()?).ok()
+    let mut all = budgets(lines.next()?, lines.next()?).ok()?;
+    for budget in &mut all {
+        budget.managed |= inv.platform.entries().any(|entry| entry.lifts_budget(&budget.namespace, &budget.name));
+    }
+    Some(all)
 }
 
 /// Tests whether the hosts reach each other at the ports that the cluster needs, and changes nothing. All hosts test at

@@ -276,9 +276,16 @@ impl Facts {
 #[must_use]
 pub fn fact_probes(inv: &Inventory, node: &Node) -> Vec<Probe> {
     let files: Vec<&str> = external_files(inv, node).into_iter().filter(|f| !f.contains(char::is_whitespace)).collect();
-    let (options, dirs) = (KERNEL_OPTIONS.join(" "), directories(inv, node).join("\n"));
-    let commands = format!("{NEEDED_COMMANDS}{}", if inv.own_firewall().is_some() { " nft" } else { "" });
-    let words = [&*commands, NEEDED_MODULES, &node.name, KUBEADM_COMMANDS, &files.join(" "), &options, &dirs];
+    let components = if node.role.runs_workloads() { inv.declared_components() } else { Vec::new() };
+    let (mut commands, mut modules, mut dirs) = (vec![NEEDED_COMMANDS], vec![NEEDED_MODULES], directories(inv, node));
+    commands.extend(inv.own_firewall().is_some().then_some("nft"));
+    for needs in components.iter().map(|entry| &entry.hosts) {
+        commands.extend(needs.packages.iter().map(|package| package.program.as_str()));
+        modules.extend(needs.modules.iter().map(String::as_str));
+        dirs.extend(needs.disk.iter().map(|disk| disk.path.as_str()).filter(|path| path.starts_with('/')));
+    }
+    let (commands, modules, options) = (commands.join(" "), modules.join(" "), KERNEL_OPTIONS.join(" "));
+    let words = [&*commands, &modules, &node.name, KUBEADM_COMMANDS, &files.join(" "), &options, &dirs.join("\n")];
     let mut probes = vec![
         Query::Facts.probe(&words),
         node_state_probe(&node.name),

@@ -62,6 +62,7 @@ pub fn preflight(inv: &Inventory, facts: &Facts) -> Vec<Finding> {
     between_hosts(inv, facts, &mut all);
     all.extend(members(inv, facts));
     all.extend(shares(inv, facts));
+    all.extend(super::component_checks::components(inv, facts));
     for finding in &mut all {
         let ignorable = !matches!(finding.check.as_str(), "membership" | "ca" | "rotation" | "restore" | "runtime");
         if ignorable && inv.preflight.ignore.contains(&finding.check) {

@@ -27,7 +27,7 @@ const MODULE_PACKAGES: [&str; 4] = ["kernel-modules", "kernel-uek-modules", "lin
 const NOT_FOR_MEMBERS: [&str; 3] = ["awk", "find", "gzip"];
 
 /// The packages that `apply` installs on a host. A host that runs only etcd gets none.
-fn listed<'a>(inv: &'a Inventory, node: &Node, host: &HostFacts) -> Vec<&'a str> {
+pub(super) fn listed<'a>(inv: &'a Inventory, node: &Node, host: &HostFacts) -> Vec<&'a str> {
     let kind = PackageKind::of_os(&host.os_id).filter(|_| node.role != Role::Etcd);
     kind.map(|kind| inv.packages.names(kind)).unwrap_or_default()
 }
@@ -57,8 +57,11 @@ pub(super) fn programs(
     new: Severity,
     find: &mut impl FnMut(&str, Severity, String, &str),
 ) {
-    let missing: Vec<&str> =
-        host.missing_commands.iter().map(String::as_str).filter(|c| !installs_program(inv, node, host, c)).collect();
+    // The programs of components have a check of their own.
+    let declared = |c: &str| inv.platform.entries().flat_map(|entry| &entry.hosts.packages).any(|p| p.program == c);
+    let is_own = |c: &&str| !declared(c) || !packages_of(host, c).is_empty();
+    let missing = host.missing_commands.iter().map(String::as_str).filter(is_own);
+    let missing: Vec<&str> = missing.filter(|c| !installs_program(inv, node, host, c)).collect();
     if missing.is_empty() {
         return;
     }
@@ -89,7 +92,8 @@ pub(super) fn modules(
     };
     for module in host.modules.keys().filter(|module| host.module(module) == ModuleState::Missing) {
         // The pods of a member may have worked without it.
-        let severity = if host.state.joined && module == "nf_conntrack" { Severity::Warning } else { severity };
+        let is_essential = ["overlay", "br_netfilter"].contains(&module.as_str());
+        let severity = if host.state.joined && !is_essential { Severity::Warning } else { severity };
         find("modules", severity, format!("kernel module {module} is neither built in nor loadable"), &remedy);
     }
 }

@@ -48,6 +48,7 @@ fn case(query: Query) -> (Reader, &'static str) {
         Query::Runtimes => (|a| runtimes::other_runtimes(a).is_some(), "end"),
         Query::Serving => (|a| Serving::read(a, &[]).is_some(), ""),
         Query::Starts => (|a| starts::starts(a).is_some(), ""),
+        Query::Workloads => (|a| super::Workloads::read(a).is_ok(), "end"),
         Query::Swap => (system::swap_is_off, ""),
         Query::Unmanaged => (|a| unmanaged(a).is_ok(), ""),
         Query::Upgrade => (|a| upgrade_state(a).is_ok(), "mark="),

@@ -28,6 +28,7 @@ pub mod template;
 pub(crate) mod unit;
 mod unmanaged;
 pub(crate) mod upgrade;
+mod workloads;
 
 pub(crate) use addons::RELEASE_LABEL;
 pub use addons::{left_over_releases, release_mark, releases_probe};
@@ -56,3 +57,4 @@ pub use system::{ModuleState, module_probe, module_state};
 pub use unmanaged::{Unmanaged, unmanaged, unmanaged_probe};
 pub use upgrade::{UpgradeState, is_marked, plain_version, upgrade_probe, upgrade_state};
 pub(crate) use upgrade::{losses, movable_pods, pods_probe};
+pub use workloads::{Workload, Workloads};

@@ -36,6 +36,7 @@ pub fn read_component(name: &str, text: &str) -> Result<CatalogEntry, Vec<Diagno
     layers(&entry, &mut found);
     charts(&entry, &mut found);
     settings(&entry, &mut found);
+    super::declared::check(&entry, &mut found);
     if found.is_empty() { Ok(entry) } else { Err(tree.place(found)) }
 }
 
@@ -83,7 +84,11 @@ fn charts(entry: &CatalogEntry, found: &mut Vec<Finding>) {
 fn settings(entry: &CatalogEntry, found: &mut Vec<Finding>) {
     let mut used = Vec::new();
     let parts: Vec<Value> = entry.parts.iter().map(|part| json!({ "values": part.values })).collect();
-    each(&json!({ "values": entry.values, "objects": entry.objects, "parts": parts }), &mut |path, value| {
+    let all = json!({
+        "values": entry.values, "objects": entry.objects, "parts": parts,
+        "hosts": entry.hosts, "volumes": entry.volumes, "ready": entry.ready,
+    });
+    each(&all, &mut |path, value| {
         used.extend(placeholders(value.as_str().unwrap_or_default()).map(|name| (path.clone(), name.to_owned())));
         true
     });

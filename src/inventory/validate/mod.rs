@@ -9,6 +9,7 @@ mod charts;
 mod cluster;
 mod component;
 mod component_files;
+mod declared;
 mod dns;
 mod dual_stack;
 mod effective;

@@ -18,7 +18,7 @@ configure() {
     while read -r what name pods address; do
         [ "$what" = node ] || continue
         if [ "$name" != "$NODE" ]; then
-            on_node ip route replace "$pods" via "$address" || return
+            on_node ip route replace "$pods" via "$address" proto 77 || return
         elif [ ! -e /host/etc/cni/net.d/10-network.conflist ]; then
             busybox mkdir -p /host/etc/cni/net.d
             echo '{"cniVersion": "0.4.0", "name": "network", "plugins": [{"type": "bridge", "bridge": "cni0", "isDefaultGateway": true,

@@ -1,0 +1,71 @@
+//! Validates what a component declares. Its names reach scripts that run as root on every node.
+
+use crate::inventory::CatalogEntry;
+use crate::inventory::redact::shown;
+use crate::inventory::tree::{Finding, at};
+
+/// The protocols of the routes that the kernel and the host's own programs create.
+const HOST_PROTOCOLS: [&str; 14] =
+    ["all", "unspec", "redirect", "kernel", "boot", "static", "ra", "dhcp", "0", "1", "2", "3", "4", "9"];
+
+/// Whether the text starts with a letter or a digit, and has only these and `more`.
+fn is_word(text: &str, more: &str) -> bool {
+    text.starts_with(|c: char| c.is_ascii_alphanumeric())
+        && text.chars().all(|c| c.is_ascii_alphanumeric() || more.contains(c))
+}
+
+/// A shorter prefix would match what belongs to others.
+fn is_name_or_prefix(text: &str) -> bool {
+    let name = text.strip_suffix('*').unwrap_or(text);
+    name.len() >= 3 && is_word(name, "._-")
+}
+
+/// Whether the path is absolute, and too deep to be a directory of the system.
+fn is_own_path(path: &str) -> bool {
+    let parts: Vec<&str> = path.split('/').collect();
+    let ["", first, between @ .., last] = &parts[..] else { return false };
+    let is_deep = !between.is_empty() || *first == "run";
+    is_deep && between.iter().chain([first]).all(|part| is_word(part, "._-")) && is_name_or_prefix(last)
+}
+
+pub(super) fn check(entry: &CatalogEntry, found: &mut Vec<Finding>) {
+    let mut each = |path: [&str; 2], names: &[String], is_valid: &dyn Fn(&str) -> bool, help: &str| {
+        for name in names.iter().filter(|name| !is_valid(name)) {
+            found.push(Finding::error(at(path), format!("\"{}\" is not valid here", shown(name)), help));
+        }
+    };
+    let (hosts, leaves) = (&entry.hosts, &entry.leaves);
+    let (is_plain, plain) = (|name: &str| is_word(name, "._+-"), "use letters, digits and . _ + -");
+    let packages: Vec<String> = hosts.packages.iter().flat_map(|p| [&p.program, &p.deb, &p.rpm]).cloned().collect();
+    each(["hosts", "packages"], &packages, &is_plain, plain);
+    each(["hosts", "units"], &hosts.units, &is_plain, plain);
+    each(["hosts", "modules"], &hosts.modules, &is_plain, plain);
+    each(
+        ["leaves", "links"],
+        &leaves.links,
+        &is_name_or_prefix,
+        "use a name of at least three characters; `*` may follow",
+    );
+    let is_chain = |name: &str| name.len() >= 3 && is_word(name, "_-");
+    each(["leaves", "chains"], &leaves.chains, &is_chain, "use a prefix of at least three letters, digits, _ and -");
+    let tables: Vec<String> = leaves.route_tables.iter().map(u32::to_string).collect();
+    let own = "name only what the component creates";
+    each(["leaves", "route_tables"], &tables, &|table| !["0", "253", "254", "255"].contains(&table), own);
+    let is_protocol =
+        |name: &str| is_word(name, "-") && !name.starts_with('0') && name != "16" && !HOST_PROTOCOLS.contains(&name);
+    each(["leaves", "route_protocols"], &leaves.route_protocols, &is_protocol, own);
+    let deep = "use an absolute path of at least three parts, or of two below /run, without white space";
+    each(["leaves", "mounts"], &leaves.mounts, &|path| is_own_path(path) && !path.ends_with('*'), deep);
+    each(["leaves", "paths"], &leaves.paths, &is_own_path, deep);
+    for ready in &entry.ready {
+        let is_valid = match (&ready.condition, &ready.field) {
+            (Some(condition), None) => is_word(condition, "./-") && ready.values.is_empty(),
+            (None, Some(field)) => is_word(field, "._") && !ready.values.is_empty(),
+            _ => false,
+        };
+        if !is_valid || !is_word(&ready.resource, ".-") {
+            let message = format!("the state of \"{}\" is not valid", shown(&ready.resource));
+            found.push(Finding::error(at(["ready"]), message, "set `condition`, or `field` with `values`"));
+        }
+    }
+}

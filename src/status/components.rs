@@ -1,0 +1,100 @@
+//! The health of the components of the platform and of the charts.
+
+use serde::Serialize;
+
+use super::hosts::Health;
+use super::input::StatusInput;
+use crate::cluster::state::Workloads;
+use crate::host::{Answer, Probe};
+use crate::inventory::{Inventory, OBJECTS_CHART};
+
+/// The number of problems that are kept for each component.
+const PROBLEMS: usize = 10;
+
+/// A component of the platform, or a chart of the inventory.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct ComponentRow {
+    /// The name of the component or of the release.
+    pub name: String,
+    /// The namespace of its releases.
+    pub namespace: String,
+    /// A chart of `[[charts]]` is an application, so its worst health is `attention`.
+    pub health: Health,
+    /// What does not run, as sentences.
+    pub problems: Vec<String>,
+}
+
+/// What is probed for one row.
+struct Subject {
+    name: String,
+    namespace: String,
+    releases: Vec<String>,
+    probe: Probe,
+    /// The health when it does not work.
+    worst: Health,
+}
+
+fn subjects(inv: &Inventory) -> Vec<Subject> {
+    let mut charts: Vec<_> = inv.charts.iter().collect();
+    let mut all = Vec::new();
+    for entry in inv.declared_components() {
+        let own = charts.extract_if(.., |chart| entry.has_release(&chart.namespace, &chart.name));
+        let (releases, probe) =
+            (own.map(|c| c.name.clone()).collect(), Workloads::probe(&entry.namespace, &entry.ready));
+        all.push(Subject { name: entry.name, namespace: entry.namespace, releases, probe, worst: Health::Bad });
+    }
+    charts.retain(|chart| chart.source.path.as_deref() != Some(OBJECTS_CHART.as_ref()));
+    all.extend(charts.into_iter().map(|chart| Subject {
+        name: chart.name.clone(),
+        namespace: chart.namespace.clone(),
+        releases: vec![chart.name.clone()],
+        probe: Workloads::probe(&chart.namespace, &[]),
+        worst: Health::Attention,
+    }));
+    all
+}
+
+/// The probes for the control plane that reports the state of the cluster.
+#[must_use]
+pub fn component_probes(inv: &Inventory) -> Vec<Probe> {
+    let mut all: Vec<Probe> = subjects(inv).into_iter().map(|subject| subject.probe).collect();
+    all.sort();
+    all.dedup();
+    all
+}
+
+/// The problems, each with whether the subject does not work because of it.
+fn problems(subject: &Subject, answer: &Answer) -> Vec<(bool, String)> {
+    let state = match Workloads::read(answer) {
+        Ok(state) => state,
+        Err(error) => return vec![(true, format!("unknown: {}", error.in_short()))],
+    };
+    let mut all = Vec::new();
+    for release in &subject.releases {
+        match state.status(release) {
+            None => all.push((true, format!("release {release} is not installed"))),
+            Some("deployed") => {}
+            Some(status) => all.push((status.starts_with("uninstall"), format!("release {release} is {status}"))),
+        }
+        all.extend(state.problems(release).into_iter().map(|(workload, words)| (workload.is_broken(), words)));
+    }
+    all.extend(state.unready.into_iter().map(|words| (true, words)));
+    all.sort_by_key(|(breaks, _)| !breaks);
+    all
+}
+
+/// The rows in the order of installation.
+pub(super) fn components(seen: &StatusInput<'_>) -> Vec<ComponentRow> {
+    let answers = seen.facts.api_host.as_ref().and_then(|host| seen.answers.get(host));
+    let row = |subject: Subject| {
+        let found = problems(&subject, answers.and_then(|all| all.get(&subject.probe)).unwrap_or(&Answer::Absent));
+        let health = match found.first() {
+            None => Health::Healthy,
+            Some((true, _)) => subject.worst,
+            Some((false, _)) => Health::Attention,
+        };
+        let problems = found.into_iter().take(PROBLEMS).map(|(_, words)| words).collect();
+        ComponentRow { name: subject.name, namespace: subject.namespace, health, problems }
+    };
+    subjects(seen.inv).into_iter().map(row).collect()
+}
