@@ -1,6 +1,7 @@
 //! The real planner and engine with machines in memory: after any failure, the next runs of apply converge.
 mod backups;
 mod commands;
+mod components;
 mod corefile;
 mod dns;
 mod drift;

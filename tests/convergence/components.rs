@@ -1,0 +1,231 @@
+//! What the components of the catalogue declare: needs of hosts, readiness, budgets, taints and leftovers.
+
+use std::collections::BTreeMap;
+
+use provision::action::Action;
+use provision::bundle::{Addon, BundleManifest};
+use provision::cluster::facts::{gather, observe};
+use provision::core::error::Kind;
+use provision::fake::FakeCluster;
+use provision::inventory::{Inventory, parse, production_sample, read_component};
+use provision::status::{Health, Status, StatusInput, component_probes, html, member_probes, text};
+
+use crate::support::world::{INVENTORY, apply_once, bundle, connect, fresh, plan_ids, read};
+
+const MONITORING: &str = "monitoring = \"kube-prometheus-stack\"";
+const LONGHORN: &str = "storage = \"longhorn\"";
+
+/// An inventory with these lines of `[platform]`, and a bundle with one chart for all its releases.
+fn with(text: &str, platform: &str) -> (Inventory, BundleManifest) {
+    let inv = read(&format!("{text}[platform]\n{platform}\n"));
+    let mut bundle = bundle(&inv);
+    let hello = bundle.addons[1].clone();
+    let addons =
+        inv.charts.iter().map(|c| Addon { name: c.name.clone(), namespace: c.namespace.clone(), ..hello.clone() });
+    bundle.addons.extend(addons);
+    (inv, bundle)
+}
+
+/// Empty hosts whose distribution has iscsid.
+fn hosts(inv: &Inventory, bundle: &BundleManifest) -> FakeCluster {
+    let fake = fresh(inv, bundle);
+    for machine in fake.world().machines.values_mut() {
+        machine.write("/etc/systemd/system/iscsid.service", b"", 0o644, 1);
+    }
+    fake
+}
+
+async fn installed(text: &str, platform: &str) -> (FakeCluster, Inventory, BundleManifest) {
+    let (inv, bundle) = with(text, platform);
+    let fake = hosts(&inv, &bundle);
+    apply_once(&fake, &inv, &bundle).await.unwrap();
+    (fake, inv, bundle)
+}
+
+async fn status(fake: &FakeCluster, inv: &Inventory) -> Status {
+    let hosts = connect(fake, inv).await.unwrap();
+    let facts = gather(inv, &hosts, 5).await.unwrap();
+    let mut asked = member_probes(inv, &facts);
+    asked.entry("cp1".into()).or_default().extend(component_probes(inv));
+    let answers = observe(&hosts, &asked, 5).await.unwrap();
+    let (inventory, checked_at) = (String::new(), String::new());
+    Status::new(StatusInput {
+        inv,
+        facts: &facts,
+        answers: &answers,
+        errors: Vec::new(),
+        inventory,
+        last: None,
+        checked_at,
+    })
+}
+
+#[tokio::test(start_paused = true)]
+async fn worker_without_a_package_of_a_component_is_refused_until_the_inventory_lists_it() {
+    let (inv, bundle) = with(INVENTORY, LONGHORN);
+    let fake = hosts(&inv, &bundle);
+    fake.world().lacking.insert("iscsiadm".into());
+    let said = apply_once(&fake, &inv, &bundle).await.unwrap_err().report();
+    assert!(said.contains("longhorn needs packages that are not installed: open-iscsi"), "{said}");
+    assert!(said.contains("w1") && !said.contains("cp1"), "{said}");
+    let (inv, bundle) = with(&INVENTORY.replace("[\"socat\"]", "[\"socat\", \"open-iscsi\"]"), LONGHORN);
+    let ids = plan_ids(&fake, &inv, &bundle).await.unwrap();
+    let at = |id: &str| ids.iter().position(|other| other == id);
+    assert!(
+        at("packages/w1/install").is_some() && at("packages/w1/install") < at("packages/w1/unit-iscsid.service"),
+        "{ids:?}"
+    );
+    assert_eq!(at("packages/cp1/unit-iscsid.service"), None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn volume_that_the_disks_of_the_storage_cannot_hold_is_refused() {
+    let platform =
+        |size| format!("{LONGHORN}\nmonitoring = {{ name = \"kube-prometheus-stack\", storage = \"{size}\" }}");
+    // The hosts have 97 GiB, of which Longhorn reserves 30 %.
+    let (inv, bundle) = with(INVENTORY, &platform("70Gi"));
+    let fake = hosts(&inv, &bundle);
+    let said = apply_once(&fake, &inv, &bundle).await.unwrap_err().report();
+    assert!(said.contains("on 2 hosts for the volume of 70Gi of kube-prometheus-stack"), "{said}");
+    let (inv, bundle) = with(INVENTORY, &platform("60Gi"));
+    apply_once(&fake, &inv, &bundle).await.unwrap();
+    assert_eq!(plan_ids(&fake, &inv, &bundle).await.unwrap(), [""; 0]);
+}
+
+#[test]
+fn volumes_have_a_copy_on_each_of_up_to_three_workers_and_are_never_rolled_back() {
+    for (inv, copies) in [(with(INVENTORY, LONGHORN).0, 2), (parse(&production_sample()).unwrap().inventory, 3)] {
+        let chart = inv.charts.iter().find(|chart| chart.name == "longhorn").unwrap();
+        let values = chart.values_texts().concat();
+        assert!(values.contains(&format!("\"defaultClassReplicaCount\":{copies}")) && !chart.atomic, "{values}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn apply_fails_until_the_custom_resources_of_a_component_are_ready() {
+    let (inv, bundle) = with(INVENTORY, "monitoring = { name = \"kube-prometheus-stack\", timeout_s = 30 }");
+    let fake = hosts(&inv, &bundle);
+    fake.world().workloads.insert("monitoring".into(), "unready prometheuses/main is not ready: False\n".into());
+    for _ in 0..2 {
+        let said = apply_once(&fake, &inv, &bundle).await.unwrap_err().report();
+        assert!(said.contains("kube-prometheus-stack is not ready") && said.contains("prometheuses/main"), "{said}");
+    }
+    fake.world().workloads.clear();
+    apply_once(&fake, &inv, &bundle).await.unwrap();
+    assert_eq!(plan_ids(&fake, &inv, &bundle).await.unwrap(), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn status_is_not_healthy_when_a_component_is_broken_or_unknown() {
+    let (fake, inv, _) = installed(INVENTORY, &format!("cni = \"cilium\"\n{MONITORING}")).await;
+    let crash = "workload cilium DaemonSet cilium 4 5\nfault cilium-x7 CrashLoopBackOff <b>\n";
+    for (namespace, lines, healthy, wanted) in [
+        (
+            "kube-system",
+            "workload cilium DaemonSet cilium 5 5\nfault other-1 Error\n",
+            true,
+            "  kube-system/cilium: healthy",
+        ),
+        (
+            "kube-system",
+            crash,
+            false,
+            "x kube-system/cilium: DaemonSet cilium has 4 of 5 pods ready; cilium-x7: CrashLoopBackOff",
+        ),
+        (
+            "kube-system",
+            "workload cilium Deployment operator 1 2\n",
+            true,
+            "! kube-system/cilium: Deployment operator has 1 of 2",
+        ),
+        ("kube-system", "workload cilium Deployment operator 0 2\n", false, "x kube-system/cilium: Deployment"),
+        (
+            "kube-system",
+            "release cilium 10 failed\nrelease cilium 9 superseded\n",
+            true,
+            "! kube-system/cilium: release cilium is failed",
+        ),
+        ("kube-system", "workload cilium DaemonSet cilium <no value> 5\n", false, "x kube-system/cilium: unknown"),
+        (
+            "monitoring",
+            "unready prometheuses does not exist\n",
+            false,
+            "x monitoring/kube-prometheus-stack: prometheuses",
+        ),
+        ("shop", "workload hello Deployment hello 0 1\n", true, "! shop/hello: Deployment hello has 0 of 1"),
+    ] {
+        fake.world().workloads = BTreeMap::from([(namespace.into(), lines.into())]);
+        let status = status(&fake, &inv).await;
+        let (said, page) = (text(&status, false), html(&status).unwrap());
+        assert!(status.healthy == healthy && said.contains(wanted), "{lines}{said}");
+        assert!(page.contains("<td>cilium</td>") && !page.contains("<b>"));
+    }
+    fake.world().releases.remove("kube-system/cilium");
+    assert_eq!(status(&fake, &inv).await.components[0].health, Health::Bad);
+}
+
+#[tokio::test(start_paused = true)]
+async fn taint_of_a_component_is_not_drift() {
+    let (fake, inv, _) = installed(INVENTORY, "cni = \"cilium\"").await;
+    let taints = ["node.cilium.io/agent-not-ready:NoSchedule", "other:NoSchedule"];
+    fake.world().nodes.get_mut("w1").unwrap().taints.extend(taints.map(String::from));
+    let drift: Vec<String> = status(&fake, &inv).await.drift.into_iter().map(|drift| drift.what).collect();
+    assert_eq!(drift, ["taint other:NoSchedule"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn budget_that_an_operator_manages_does_not_refuse_an_upgrade() {
+    let (fake, ..) = installed(INVENTORY, LONGHORN).await;
+    let (inv, bundle) = with(&INVENTORY.replace("1.36.2", "1.36.3"), LONGHORN);
+    for (namespace, name, owners, refused) in [
+        ("longhorn-system", "instance-manager-1a", "", false),
+        ("longhorn-system", "other", "", true),
+        ("shop", "instance-manager-1a", "", true),
+        ("shop", "db-primary", r#"{"kind":"Cluster"}"#, false),
+    ] {
+        let metadata =
+            format!(r#""metadata":{{"namespace":"{namespace}","name":"{name}","ownerReferences":[{owners}]}}"#);
+        fake.world().pods_json = format!(r#"{{"items":[{{{metadata},"spec":{{"nodeName":"w1"}}}}]}}"#);
+        fake.world().budgets = format!(
+            r#"{{"items":[{{{metadata},"spec":{{"minAvailable":1,"selector":{{}}}},"status":{{"expectedPods":1}}}}]}}"#
+        );
+        match plan_ids(&fake, &inv, &bundle).await {
+            Ok(ids) => assert!(!refused && ids.iter().any(|id| id.ends_with("w1/drain")), "{name}: {ids:?}"),
+            Err(e) => assert!(refused && e.kind() == Kind::Refused && e.report().contains(name), "{}", e.report()),
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn control_plane_that_runs_workloads_announces_addresses() {
+    let label = "node.kubernetes.io/exclude-from-external-load-balancers";
+    let (fake, inv, bundle) = installed(&INVENTORY.replacen("control-plane", "both", 1), "").await;
+    for node in ["cp1", "cp2"] {
+        fake.world().nodes.get_mut(node).unwrap().labels.insert(label.into(), String::new());
+    }
+    apply_once(&fake, &inv, &bundle).await.unwrap();
+    let world = fake.world();
+    assert_eq!(["cp1", "cp2"].map(|node| world.nodes[node].labels.contains_key(label)), [false, true]);
+}
+
+#[test]
+fn reset_plans_the_removal_of_what_the_pod_network_leaves() {
+    let plan = provision::plan::reset_plan(&with(INVENTORY, "cni = \"cilium\"").0, &["w1".into()]);
+    let Action::ResetHost(reset) = &plan.steps[0].action else { panic!("{plan:?}") };
+    assert!(reset.leftovers.paths.iter().any(|path| path.starts_with("/etc/cni/net.d/05-cilium")), "{reset:?}");
+}
+
+#[test]
+fn declaration_that_could_remove_what_belongs_to_others_is_refused() {
+    let file = include_str!("../lab/platform/catalog/store.toml");
+    assert!(
+        read_component("store", &format!("{file}[leaves]\npaths = [\"/run/store\", \"/etc/store/conf*\"]")).is_ok()
+    );
+    let paths =
+        ["/", "/etc", "/var/lib", "/var/lib/*", "/var/lib/../..", "/var/*/store", "var/lib/store", "/run/a /etc"];
+    let others = ["links = [\"e*\"]", "chains = [\"AAA|.\"]", "route_tables = [254]", "route_protocols = [\"kernel\"]"];
+    for line in paths.map(|path| format!("paths = [\"{path}\"]")).into_iter().chain(others.map(String::from)) {
+        let found = read_component("store", &format!("{file}[leaves]\n{line}")).unwrap_err();
+        assert!(found[0].message.contains("is not valid here"), "{line}: {found:?}");
+    }
+}
