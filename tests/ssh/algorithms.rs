@@ -63,3 +63,38 @@ fn error_for_several_hosts_has_the_cause_and_the_hint_of_each() {
         assert!(said.contains(part), "{part}: {said}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn ecdsa_key_whose_private_number_begins_with_zeros_is_used() {
+    let sshd = Sshd::start();
+    let (der, file) = (sshd.file("short.der"), sshd.file("short"));
+    let (der, path) = (der.to_str().unwrap(), file.to_str().unwrap());
+    let (p256, p384, p521): (&[u8], &[u8], &[u8]) =
+        (&[42, 134, 72, 206, 61, 3, 1, 7], &[43, 129, 4, 0, 34], &[43, 129, 4, 0, 35]);
+    // A test cannot set a variable, so one that exists is the passphrase.
+    let passphrase = std::env::var("PATH").unwrap();
+    for (curve, size, zeros, cipher) in [
+        (p256, 32, 1, None),
+        (p256, 32, 2, Some("aes256-ctr")),
+        (p256, 32, 1, Some("aes256-gcm@openssh.com")),
+        (p384, 48, 1, None),
+        (p384, 48, 17, Some("aes256-ctr")),
+        (p521, 66, 2, None),
+    ] {
+        let mut number = vec![0; zeros];
+        number.resize(size, 0x55);
+        // ECPrivateKey of RFC 5915. ssh-keygen computes the public key, and rewrites the file in its own format.
+        let field = |tag: u8, value: &[u8]| [&[tag, u8::try_from(value.len()).unwrap()], value].concat();
+        let key = [field(2, &[1]), field(4, &number), field(0xa0, &field(6, curve))].concat();
+        std::fs::write(der, field(0x30, &key)).unwrap();
+        run("openssl", &["pkey", "-inform", "DER", "-in", der, "-out", path], "");
+        run("sh", &["-c", "ssh-keygen -y -f \"$1\" >\"${1%/*}/authorized\"", "sh", path], "");
+        let lock = cipher.map_or(vec!["-N", ""], |cipher| vec!["-N", &passphrase, "-Z", cipher, "-a", "1"]);
+        run("ssh-keygen", &[&["-q", "-p", "-P", "", "-f", path], lock.as_slice()].concat(), "");
+        assert!(std::fs::read_to_string(&file).unwrap().contains("BEGIN OPENSSH"));
+        let mut node = node(&sshd);
+        node.ssh.key_file = Some(file.clone());
+        node.ssh.key_passphrase_env = cipher.map(|_| "PATH".into());
+        connect(&node).await.unwrap_or_else(|e| panic!("{size} {zeros} {cipher:?}: {}", e.report()));
+    }
+}

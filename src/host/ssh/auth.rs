@@ -9,7 +9,7 @@ use russh::keys::agent::AgentIdentity;
 use russh::keys::agent::client::AgentClient;
 use russh::keys::signature::Signer as _;
 use russh::keys::ssh_encoding::Encode as _;
-use russh::keys::{Certificate, HashAlg, PrivateKey, PublicKey, decode_secret_key};
+use russh::keys::{Certificate, HashAlg, PrivateKey, PublicKey};
 use russh::{AgentAuthError, Signer};
 use secrecy::ExposeSecret;
 use secrecy::zeroize::Zeroizing;
@@ -17,6 +17,7 @@ use tokio::net::UnixStream;
 
 use super::certificate;
 use super::deadline::{Deadline, silent};
+use super::key_file;
 use super::login::{Login, lost};
 use super::login_password::with_password;
 use super::trust::Verifier;
@@ -93,7 +94,7 @@ async fn with_file(
     let path = of_certificate.filter(|key| key.exists()).unwrap_or(&path);
     let passphrase = login.passphrase.as_ref().map(ExposeSecret::expose_secret);
     let text = text::read(path).map(Zeroizing::new).map_err(russh::keys::Error::from);
-    let (key, mut signing) = match text.and_then(|text| decode_secret_key(&text, passphrase)) {
+    let (key, mut signing) = match text.and_then(|text| key_file::decode(&text, passphrase)) {
         Ok(key) => (key.public_key().clone(), Signing::File(Box::new(key))),
         Err(e) => {
             let locked = passphrase.is_none() && matches!(e, russh::keys::Error::KeyIsEncrypted);

@@ -6,6 +6,7 @@ mod certificate;
 mod connect;
 mod deadline;
 mod exec;
+mod key_file;
 mod known_hosts;
 mod limit;
 mod login;
