@@ -11,7 +11,7 @@ use provision::core::node_paths::POD_NETWORK_FILE;
 use provision::core::{Blob, Digest, PhaseId};
 use provision::host::{Answer, Command, FileSpec, Host, Output, Probe, Query};
 use provision::ops::release_removal;
-use provision::plan::Step;
+use provision::plan::{Step, release_removal_plan};
 
 use crate::support::world::{Hosts, apply_once, bundle, connect, execute, inventory, plan, undisturbed};
 
@@ -87,6 +87,46 @@ async fn incomplete_answer_stops_the_plan_and_only_that_of_the_hosts_state_stops
     assert!(said.contains("failed to read the configuration of the cluster"), "{said}");
     let facts = gather(&inv, &spoiled(&hosts, Query::Certs, None), 5).await.unwrap();
     assert!(facts.hosts["cp1"].certificates.unreadable.is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn fact_that_is_not_a_number_stops_the_plan_and_no_repair() {
+    let inv = inventory();
+    let bundle = bundle(&inv);
+    let fake = undisturbed(&inv, &bundle).await;
+    let hosts = connect(&fake, &inv).await.unwrap();
+    let says = |line: &str| fake.world().machines.get_mut("w1").unwrap().site = format!("{line}\n");
+    for line in ["swap=", "swap=-1", "swap=one", "memory_mib=8G", "disk_free_mib=", "cpus=x", "clock_step_ms=x"] {
+        says(line);
+        let said = plan(&inv, &bundle, &hosts).await.unwrap_err().report();
+        let key = line.split_once('=').unwrap().0;
+        assert!(said.contains("w1") && said.contains(&format!("invalid `{key}`")), "{line}: {said}");
+        gather(&inv, &hosts, 5).await.unwrap();
+    }
+    for line in ["cpus=", "swap=      0"] {
+        says(line);
+        plan(&inv, &bundle, &hosts).await.unwrap();
+    }
+}
+
+#[test]
+fn removal_of_a_release_knows_lists_snapshots_and_a_pod_network_without_a_record() {
+    let (inv, release) = (inventory(), "shop/old".parse().unwrap());
+    let removal = |objects: &str| release_removal_plan(&inv, "cp1", &release, &format!("ours\n{objects}"), &[]);
+    let claim =
+        "{ kind: PersistentVolumeClaim, metadata: { name: a, annotations: { helm.sh/resource-policy: keep } } }";
+    let snapshot = "{ apiVersion: snapshot.storage.k8s.io/v1, kind: VolumeSnapshot, metadata: { name: a } }";
+    let list = format!("{{ kind: List, items: [{claim}] }}");
+    for (objects, wanted) in [
+        (claim, "keeps: the volume claim shop/a"),
+        (list.as_str(), "DELETES: the volume claim shop/a"),
+        (snapshot, "DELETES: the volume snapshot shop/a"),
+    ] {
+        let said = removal(objects).unwrap().unwrap().steps.remove(0).diff.unwrap();
+        assert!(said.starts_with(wanted), "{objects}: {said}");
+    }
+    let error = removal("{ kind: DaemonSet, spec: { template: { spec: { hostNetwork: true } } } }").unwrap_err();
+    assert!(error.kind() == Kind::Refused && error.to_string().contains("which release is the pod network"), "{error}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -52,6 +52,7 @@ pub(super) fn host_facts(all: &Answers, sent_ms: i64, received_ms: i64) -> Resul
     let registry = all.probes.contains(&registry_probe()).then(|| registry_ca(all.to(&registry_probe())));
     let mut unreadable = Vec::new();
     let mut note = |error: Error| unreadable.push(error.in_short());
+    all.required(Query::Facts, check_numbers).unwrap_or_else(&mut note);
     Ok(HostFacts {
         state: all.required(Query::NodeState, node_state)?,
         upgrade: all.required(Query::Upgrade, upgrade_state)?,
@@ -82,8 +83,19 @@ pub(super) fn host_facts(all: &Answers, sent_ms: i64, received_ms: i64) -> Resul
     })
 }
 
+/// Errors: a number of the answer to [`Query::Facts`] is none.
+fn check_numbers(answer: &Answer) -> Result<()> {
+    let fields = answer.fields()?;
+    // A host without `nproc` has no number of CPUs, and kubeadm counts them itself.
+    let given = ["cpus", "clock_step_ms"].into_iter().filter(|key| fields.optional(key).is_some());
+    for key in ["memory_mib", "disk_free_mib", "swap"].into_iter().chain(given) {
+        fields.parsed::<u64>(key)?;
+    }
+    fields.parsed::<i64>("now_ms").map(drop)
+}
+
 /// Reads the answer to [`Query::Facts`]. A value is empty when the host lacks the program for it, which preflight
-/// reports.
+/// reports. A number that fails [`check_numbers`] is 0.
 fn machine(answer: &Answer, sent_ms: i64, received_ms: i64) -> Result<HostFacts> {
     let fields = answer.fields()?;
     let text = |key: &str| fields.text(key).map(str::to_owned);
