@@ -236,6 +236,8 @@ fn released_plans_are_shown_whole() {
     let [_, release] = releases();
     let shown = done(&release, &["plan", "show", "plans/install.json", "-i", "inventory.toml"]);
     assert!(shown.contains("approved by ann") && shown.contains("CHG-7"), "{shown}");
+    let shown = done(&release, &["plan", "show", "plans/install.json"]);
+    assert!(shown.contains("not checked; -i") && !shown.contains("not that of an approver"), "{shown}");
 }
 
 #[test]

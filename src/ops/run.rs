@@ -11,7 +11,7 @@ use super::request::Request;
 use super::site::Site;
 use super::stages::Run;
 use super::survey::{Hosts, refuse_broken};
-use crate::cluster::facts::Facts;
+use crate::cluster::facts::{Facts, HostFacts};
 use crate::core::Digest;
 use crate::core::error::Result;
 use crate::inventory::Inventory;
@@ -111,12 +111,23 @@ async fn on_hosts<O: Operation>(
 
 /// Adds what identifies the cluster and its machines.
 fn with_hosts(subject: Subject, inv: &Inventory, facts: &Facts) -> Subject {
-    let machine = |name: &String| facts.hosts.get(name).map(|host| Digest::of(host.machine_id.as_bytes()));
+    let machine = |name: &String| facts.hosts.get(name).map(identity);
     let hosts =
         inv.hosts.iter().map(|h| (h.name.clone(), PlannedHost { address: h.address, machine: machine(&h.name) }));
     let mut nodes = inv.control_planes().into_iter().chain(inv.workers());
     let ca = nodes.find_map(|node| facts.hosts.get(&node.name)?.state.ca.first().cloned());
     Subject { ca, hosts: hosts.collect(), ..subject }
+}
+
+/// A host without a machine ID is the same only until it reboots. Without a boot ID too, its identity is empty.
+fn identity(host: &HostFacts) -> Digest {
+    let text = match (host.machine_id.as_str(), host.boot_id.as_str()) {
+        // systemd writes this word during the first boot.
+        ("" | "uninitialized", "") => String::new(),
+        ("" | "uninitialized", boot) => format!("boot {boot} {} {}", host.product_uuid, host.macs.join(",")),
+        (id, _) => id.to_owned(),
+    };
+    Digest::of(text.as_bytes())
 }
 
 fn show<T>(env: &Env, hosts: &Hosts, plan: Plan, file: Option<&Path>) -> Result<Outcome<T>> {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::model::{Plan, Step};
 use crate::action::Action;
+use crate::core::Digest;
 
 /// The differences that are known before a host is contacted.
 #[must_use]
@@ -28,9 +29,11 @@ pub fn other_inputs(saved: &Plan, now: &Plan) -> Vec<String> {
 #[must_use]
 pub fn other_hosts(saved: &Plan, now: &Plan, same_ca: bool) -> Vec<String> {
     let (Some(then), Some(now)) = (&saved.subject, &now.subject) else { return vec!["the hosts".into()] };
+    let unknown = Digest::of(b"");
     let is_other = |name: &&String| match (then.hosts.get(*name), now.hosts.get(*name)) {
         (Some(a), Some(b)) => {
-            a.address != b.address || a.machine.as_ref().zip(b.machine.as_ref()).is_some_and(|(a, b)| a != b)
+            a.address != b.address
+                || a.machine.as_ref().zip(b.machine.as_ref()).is_some_and(|(a, b)| a != b || *a == unknown)
         }
         _ => true,
     };

@@ -73,7 +73,8 @@ impl Subject {
 pub struct PlannedHost {
     /// The address in the inventory.
     pub address: std::net::IpAddr,
-    /// The digest of its `/etc/machine-id`. `None` when the command did not connect to the host.
+    /// The digest of its `/etc/machine-id`, or without one of its boot ID and hardware. That of empty text matches no
+    /// host. `None` when the command did not connect to the host.
     pub machine: Option<Digest>,
 }
 

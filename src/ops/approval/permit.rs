@@ -10,6 +10,7 @@ use super::saved::SavedPlan;
 use crate::cluster::facts::{Facts, observe};
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::node_paths::{APPROVALS_FILE, PLANS_FILE};
+use crate::core::refusal::{lines_up_to, listed_up_to};
 use crate::core::state::{path_part, private_dir};
 use crate::core::{Approval, write_private};
 use crate::host::{Answer, FileSpec, Probe};
@@ -18,7 +19,7 @@ use crate::ops::{Env, Hosts, Request};
 use crate::plan::{Change, Coverage, Plan, Step, other_content, other_hosts, other_inputs};
 
 const NEW_PLAN: &str = "save a new plan with --save-plan FILE, and let the approvers sign it";
-/// How many steps an error lists.
+/// How many steps or approvers an error lists.
 const LISTED: usize = 10;
 
 /// The permission of one command.
@@ -120,11 +121,9 @@ impl<'a> Permit<'a> {
         if unseen.is_empty() {
             return Ok(());
         }
-        let mut lines: String = unseen.iter().take(LISTED).map(|s| format!("\n  {}: {}", s.host, s.title())).collect();
-        if unseen.len() > LISTED {
-            lines += &format!("\n  and {} more", unseen.len() - LISTED);
-        }
-        Err(Error::refused(format!("the plan is stale: it does not have these steps; {state}:{lines}")).hint(NEW_PLAN))
+        let lines = lines_up_to(LISTED, unseen.iter().map(|s| format!("{}: {}", s.host, s.title()))).join("\n  ");
+        Err(Error::refused(format!("the plan is stale: it does not have these steps; {state}:\n  {lines}"))
+            .hint(NEW_PLAN))
     }
 
     pub(in crate::ops) fn saved(&self) -> Option<&Plan> {
@@ -256,8 +255,10 @@ impl<'a> Permit<'a> {
                 .hint(format!("save a plan with `provision {command} --save-plan FILE`, let the approvers run `provision plan approve FILE --key KEY`, then run the command with --plan FILE"))
                 .hint("for an emergency, pass --without-approval REASON: the journal records the reason"));
         };
-        let others: Vec<&str> = trust.approvers.iter().filter(|a| !by.contains(&a.name)).map(|a| &*a.name).collect();
-        let (count, others) = (by.len(), others.join(", "));
+        // A host may have chosen the names.
+        let others = trust.approvers.iter().filter(|a| !by.contains(&a.name));
+        let others = listed_up_to(LISTED, others.map(|a| a.name.chars().take(64).collect::<String>()));
+        let count = by.len();
         Err(Error::refused(format!(
             "the plan {path} has {count} of {required} approvals that {source} requires; nothing was changed"
         ))

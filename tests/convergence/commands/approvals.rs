@@ -2,10 +2,10 @@
 
 use chrono::{TimeDelta, Utc};
 use provision::core::node_paths::{APPROVALS_FILE, PLANS_FILE};
-use provision::core::{Approval, Event};
+use provision::core::{Approval, Digest, Event};
 use provision::fake::Fault;
 use provision::inventory;
-use provision::ops::Request;
+use provision::ops::{self, Request, Reset, SavedPlan};
 use provision::plan::Change;
 use serde_json::{Value, json};
 
@@ -78,10 +78,52 @@ async fn approved_reset_is_refused_for_another_machine_another_host_and_another_
         [("/subject/hosts/w1/machine", "the machine of host w1"), ("/subject/ca", "the cluster's CA")]
     {
         let mut plan: Value = serde_json::from_slice(&saved).unwrap();
-        *plan.pointer_mut(pointer).unwrap() = json!(provision::core::Digest::of(b"another"));
+        *plan.pointer_mut(pointer).unwrap() = json!(Digest::of(b"another"));
         std::fs::write(case.file(), plan.to_string()).unwrap();
         case.assert_refused(said, case.carry_out(&operator)).await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn host_without_a_machine_id_is_not_taken_for_another_one_without_it() {
+    for id in ["", "uninitialized"] {
+        let (case, operator) = (Case::new("reset").await, Operator::default());
+        let boots = |boot: &str| {
+            case.fake.world().machines.get_mut("w1").unwrap().site = format!("machine_id={id}\nboot_id={boot}\n");
+        };
+        for (saved, now) in [("", ""), ("one", "another")] {
+            boots(saved);
+            case.save().await;
+            boots(now);
+            case.assert_refused("the machine of host w1", case.carry_out(&operator)).await;
+        }
+        boots("one");
+        case.carry_out(&operator).await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn hint_names_few_of_the_approvers_that_a_host_records() {
+    let mut case = Case::new("reset").await;
+    case.requires("ann");
+    let mut trust = std::mem::take(&mut case.inv.trust);
+    trust.approvers[0].name = "x".repeat(300);
+    trust.approvers = vec![trust.approvers[0].clone(); 40];
+    case.write("cp1", APPROVALS_FILE, &serde_json::to_string(&trust).unwrap());
+    case.save().await;
+    let said = case.carry_out(&Operator::default()).await.unwrap_err().report();
+    assert!(said.contains("x and 30 more; each runs") && said.len() < 1500, "{said}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn saved_plan_has_the_digest_of_the_running_program() {
+    let (case, operator) = (Case::new("reset").await, Operator::default());
+    let mut env = operator.env(&case.fake);
+    env.build = None;
+    let request = Request { save: Some(case.file()), ..Request::default() };
+    ops::run(&env, &case.inv, &request, Reset::new(&case.inv, None).unwrap()).await.unwrap();
+    let program = Digest::of(&std::fs::read(std::env::current_exe().unwrap()).unwrap());
+    assert_eq!(SavedPlan::read(&case.file()).unwrap().plan.subject.unwrap().build, Some(program));
 }
 
 #[tokio::test(start_paused = true)]

@@ -63,7 +63,7 @@ async fn continues(name: &str, one_in: usize) {
             found.forget_kept();
             assert_eq!(found, wanted, "{what}");
         }
-        case.assert_refused("nothing was changed", case.carry_out(&Operator::default())).await;
+        case.assert_refused(said, case.carry_out(&Operator::default())).await;
     }
 }
 
