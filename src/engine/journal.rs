@@ -91,11 +91,6 @@ impl Journal {
     /// Creates `<state dir>/journal/<cluster>/<operation>.jsonl` with mode 0600. `key` signs its entries.
     ///
     /// Errors: the file exists already or cannot be written.
-    pub fn create(cluster: &str, operation: &str, command: &str, key: Option<Arc<SigningKey>>) -> Result<Self> {
-        Self::create_in(&state_dir()?, cluster, operation, command, key)
-    }
-
-    /// Like [`Journal::create`], with another state directory.
     pub fn create_in(
         state_dir: &Path,
         cluster: &str,
