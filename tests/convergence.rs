@@ -38,7 +38,7 @@ use provision::core::error::Kind;
 use provision::fake::Fault;
 use tokio::sync::OnceCell;
 
-use crate::support::sweep::{KILLS, cases, second_apply_converges};
+use crate::support::sweep::{KILLS, second_apply_converges};
 use crate::support::world::{
     Snapshot, apply_once, assert_sound, bundle, connect, converge, execute, fresh, inventory, machines, plan, plan_ids,
     snapshot, undisturbed,
@@ -78,7 +78,7 @@ fn fault() -> impl Strategy<Value = Fault> {
 static WANTED: OnceCell<Snapshot> = OnceCell::const_new();
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: cases(64), failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 64, failure_persistence: None, ..ProptestConfig::default() })]
     #[test]
     fn install_with_random_faults_converges_to_the_same_state(
         faults in prop::collection::btree_map(0u64..700, fault(), 0..10),

@@ -16,7 +16,7 @@ fn of_environment(name: &str) -> Option<u32> {
 
 proptest! {
     #![proptest_config(ProptestConfig {
-        cases: of_environment("PROPTEST_CASES").unwrap_or_else(|| crate::support::sweep::cases(64)),
+        cases: of_environment("PROPTEST_CASES").unwrap_or(64),
         max_shrink_iters: 200,
         // The cases are the same in every run. Another PROPTEST_RNG_SEED creates other cases. A failure prints and
         // stores its seed, and the next run begins with it.

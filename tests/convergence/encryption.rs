@@ -13,7 +13,7 @@ use provision::ops::certs::RotateKey;
 use provision::ops::encryption_configuration;
 
 use crate::support::operator::{last_shown, operate};
-use crate::support::sweep::{Faulted, Sweep, USUAL, cases};
+use crate::support::sweep::{Faulted, Sweep, USUAL};
 use crate::support::world::{
     INVENTORY, apply_once, assert_sound, bundle, copy, machines, need, plan_ids, read, undisturbed,
 };
@@ -158,7 +158,7 @@ async fn key_rotation_is_completed_after_any_fault() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: cases(12), failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 12, failure_persistence: None, ..ProptestConfig::default() })]
     #[test]
     fn key_rotation_with_random_faults_keeps_every_secret_readable(
         faults in prop::collection::btree_map(0u64..200, prop::sample::select(vec![

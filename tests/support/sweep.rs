@@ -134,11 +134,6 @@ fn in_words(fault: Fault, interrupted: bool) -> &'static str {
     }
 }
 
-/// The number of cases of a test with random faults: a quarter of `all` with `PROVISION_TEST_CALLS`.
-pub fn cases(all: u32) -> u32 {
-    if std::env::var_os("PROVISION_TEST_CALLS").is_some() { all / 4 } else { all }
-}
-
 /// `apply` as the command of a sweep.
 pub fn apply(inv: &Inventory, bundle: &BundleManifest) -> impl AsyncFn(&FakeCluster) -> Result<()> {
     async move |fake: &FakeCluster| apply_once(fake, inv, bundle).await.map(drop)
