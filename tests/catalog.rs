@@ -264,7 +264,7 @@ fn own_catalogue_is_checked_listed_and_replaces_built_in_components() {
     std::fs::write(site.path("own/traefik.toml"), own.replace("@replicas@", "@replica@")).unwrap();
     for args in [&["validate"][..], &["catalog", "check", "own"]] {
         let (code, said) = run(args);
-        assert!(code == 3 && said.contains("own/traefik.toml:22:23"), "{said}");
+        assert!(code == 3 && said.contains("own/traefik.toml:23:23"), "{said}");
     }
 }
 

@@ -6,8 +6,6 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::model::Inventory;
-
 /// What a component needs on each host that runs workloads.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -71,23 +69,6 @@ impl Leftovers {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
-    }
-}
-
-impl Inventory {
-    /// What all components leave on a node.
-    #[must_use]
-    pub fn leftovers(&self) -> Leftovers {
-        let mut all = Leftovers::default();
-        for own in self.platform.entries().map(|entry| entry.leaves.clone()) {
-            all.links.extend(own.links);
-            all.chains.extend(own.chains);
-            all.route_tables.extend(own.route_tables);
-            all.route_protocols.extend(own.route_protocols);
-            all.mounts.extend(own.mounts);
-            all.paths.extend(own.paths);
-        }
-        all
     }
 }
 

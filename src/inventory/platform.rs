@@ -9,6 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::catalog::{CatalogEntry, catalog};
+use super::declared::Leftovers;
 use super::layers::{Components, PlatformComponent};
 
 /// `[platform]`: what runs on the cluster besides Kubernetes. `provision catalog list` shows the components.
@@ -100,6 +101,21 @@ impl Platform {
     #[must_use]
     pub fn pod_network(&self) -> Option<&CatalogEntry> {
         self.entries().find(|entry| entry.layer == "cni")
+    }
+
+    /// What all components leave on a node.
+    #[must_use]
+    pub fn leftovers(&self) -> Leftovers {
+        let mut all = Leftovers::default();
+        for own in self.entries().map(|entry| entry.leaves.clone()) {
+            all.links.extend(own.links);
+            all.chains.extend(own.chains);
+            all.route_tables.extend(own.route_tables);
+            all.route_protocols.extend(own.route_protocols);
+            all.mounts.extend(own.mounts);
+            all.paths.extend(own.paths);
+        }
+        all
     }
 
     /// The keys with components, in the order of installation.

@@ -94,7 +94,7 @@ pub(super) fn uninstall(inv: &Inventory, name: &str) -> Action {
         .map(str::to_owned)
         .into(),
         dirs: DIRS.iter().map(|d| (*d).to_owned()).collect(),
-        leftovers: inv.leftovers(),
+        leftovers: inv.platform.leftovers(),
     })
 }
 
