@@ -11,7 +11,8 @@ printf '%s\n' "$said" | while read -r _ _ _ _ record; do [ -z "$record" ] || ech
 # The message of a container that ran may be its log, so only that of the runtime is printed.
 # shellcheck disable=SC2016 # These are variables of the template.
 container='{{if not (or .ready .state.running)}}fault {{$name}}
-    {{- with .state.waiting}} {{.reason}}{{with .message}} {{printf "%.300q" .}}{{end}}{{end}}
+    {{- with .state.waiting}} {{.reason}}
+        {{- if ne (print .reason) "CrashLoopBackOff"}}{{with .message}} {{printf "%.300q" .}}{{end}}{{end}}{{end}}
     {{- with or .state.terminated .lastState.terminated}} {{.reason}}
         {{- if eq (print .reason) "StartError"}}{{with .message}} {{printf "%.300q" .}}{{end}}{{end}}{{end}}{{"\n"}}{{end}}'
 # shellcheck disable=SC2016
