@@ -46,6 +46,7 @@ unbind() (
         set -f
         set -- "$1" $own
         dir=$1 device=$4 root=${5%/} options=$7
+        # shellcheck disable=SC2046 # The fields of the mount below.
         set -- "$dir" $(grep "^$3 " /proc/self/mountinfo)
         [ "$device $root $options" = "${4:-} ${5%/}${dir#"${6%/}"} ${7:-}" ] && timeout 20 umount -l "$dir" </dev/null || exit 0
     done
