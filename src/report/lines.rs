@@ -74,6 +74,10 @@ impl Lines {
                 if self.announces(step) { vec![self.aside(step, "started")] } else { Vec::new() }
             }
             Event::Note { step, text } if self.verbose || self.announces(step) => vec![self.aside(step, text)],
+            // A release may be awaited for many minutes, and its notes say why.
+            Event::Note { step, text } if phase(step) == PhaseId::Addons.as_str() => {
+                vec![self.aside(step, text)]
+            }
             Event::Retry { step, attempt, error } => {
                 vec![self.aside(step, &format!("attempt {attempt} after: {error}"))]
             }

@@ -255,7 +255,8 @@ async fn status(fake: &FakeCluster, inv: &Inventory) -> Status {
         asked.entry(node.name).or_default().push(control_plane_probe(&node.address.to_string()));
     }
     if let Some(api_host) = &facts.api_host {
-        asked.entry(api_host.clone()).or_default().push(cluster_status_probe());
+        let probes = provision::status::component_probes(inv).into_iter().chain([cluster_status_probe()]);
+        asked.entry(api_host.clone()).or_default().extend(probes);
     }
     let answers = observe(&hosts, &asked, 5).await.unwrap();
     let (inventory, checked_at) = ("sha256:00".to_owned(), "2026-01-01T00:00:00Z".to_owned());
