@@ -70,8 +70,12 @@ images() {
     done
     echo "$1 images $(printf %s "$o" | b64)"
 }
+# SELinux discards what a confined program, such as restorecon or modprobe, writes to the files in $t. Pipes are allowed.
+piped='exec 3>&1
+c=$({ { { sh -c "$1" 2>&5 3>&- 4>&- 5>&-; echo $? >&4; } | cat >&3; } 5>&1 | cat >&2; } 4>&1)
+exit "${c:-1}"'
 shell() {
-    timeout 60 sh -c "$2" >"$t/o" 2>"$t/e" </dev/null
+    if [ -e /sys/fs/selinux/enforce ]; then timeout 60 sh -c "$piped" sh "$2"; else timeout 60 sh -c "$2"; fi >"$t/o" 2>"$t/e" </dev/null
     c=$? e=
     [ ! -s "$t/e" ] || e=$(tail -c 4096 "$t/e" | b64)
     echo "$1 shell $c +$(b64 <"$t/o") +$e"
