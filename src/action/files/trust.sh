@@ -14,13 +14,15 @@ trust() {
     _new=$(beside /etc/fapolicyd/provision) && printf '%s\n' "$_entries" >"$_new" && chmod 644 "$_new" && sync "$_new" &&
         mv -fT "$_new" $trust_file || return 1
     systemctl -q is-active fapolicyd || return 0
-    # The command returns before the daemon has read the files.
-    timeout 30 fapolicyd-cli --update >&2 && for _try in $(seq 60); do
+    # The command returns before the daemon has read the files. With `debdb`, it first computes the digests of all files of
+    # all packages. The steps that call this function end after 300 seconds.
+    _until=$(($(date +%s) + 240))
+    timeout 30 fapolicyd-cli --update >&2 && while [ "$(date +%s)" -lt $_until ]; do
         if fapolicyd-cli --dump-db 2>/dev/null | grep -qF " $_last"; then return 0; fi
         sleep 1
     done
     # Without the entry, the next plan repeats the step.
     sed -i '$d' $trust_file
-    echo "fapolicyd did not load $trust_file: it needs version 1.1 or later; see \`journalctl -u fapolicyd\`" >&2
+    echo "fapolicyd did not load $trust_file: it needs version 1.1 or later, and has 240 seconds; see \`journalctl -u fapolicyd\`" >&2
     return 1
 }
