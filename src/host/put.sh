@@ -15,6 +15,6 @@ put() {
     put_new=$(beside "$2") || return 1
     if [ -n "$3" ]; then cp -- "$1" "$put_new" && chown 0:0 "$put_new" && chmod "$3" "$put_new"; else cp -p -- "$1" "$put_new"; fi &&
         sync "$put_new" && mv -fT -- "$put_new" "$2" || { rm -f -- "$put_new"; return 1; }
-    # A renamed file keeps the SELinux label of its temporary name.
-    [ ! -e /etc/provision/selinux-before ] || restorecon -- "$2"
+    # A renamed file keeps the SELinux label of its temporary name, and a new directory has that of its parent.
+    [ ! -e /etc/provision/selinux-before ] || restorecon -- "$2" "${2%/*}/"
 }

@@ -37,6 +37,7 @@ fn selinux_mode_and_labels_are_set_and_the_configuration_is_restored() {
     // The programs get their labels, and so does every file that is installed from then on.
     let labelled = on_host(&format!("{set} && cat labelled"));
     assert!(labelled.contains("/usr/local/sbin/runc") && labelled.contains("-- /etc/selinux/config"), "{labelled}");
+    assert!(labelled.contains(" /etc/selinux/\n"), "its directory gets a label too: {labelled}");
     let restored = "sh set && cmp original /etc/selinux/config && ls -A /etc/provision /etc/selinux";
     assert_eq!(on_host(&format!("{set} && {restored}")), "/etc/provision:\n\n/etc/selinux:\nconfig\n");
 }
