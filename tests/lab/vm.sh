@@ -4,70 +4,12 @@
 # 20 minutes without hardware virtualization. Prints what it checks, and fails at the first difference, with the
 # console and logs in lab-evidence/vm.
 # Usage: vm.sh [ARGUMENTS OF `lab up --vm`]
-# PROVISION_LAB_PROGRAM: the program to test; by default, the release binary is built
-# PROVISION_LAB_WAIT: the time limit for each state of the machine, in seconds; 900 by default
+# vm_common.sh lists the variables of the environment.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 name=vm
-provision=${PROVISION_LAB_PROGRAM:-}
-[ -n "$provision" ] || { cargo build --quiet --release; provision=$PWD/target/release/provision; }
-wait_s=${PROVISION_LAB_WAIT:-900}
-work=$(mktemp -d)
-lab=$work/$name
-export PROVISION_LAB_DIR=$work PROVISION_STATE=$work/state
-end() {
-    local code=$?
-    trap - EXIT
-    if [ $code != 0 ]; then
-        mkdir -p lab-evidence/vm
-        cp "$work"/*.log "$lab/inventory.toml" "$lab/machines/cp1/console.log" lab-evidence/vm/ 2>/dev/null || true
-        if [ -n "${address:-}" ]; then
-            echo 'journalctl --no-pager' | on >lab-evidence/vm/journal.log || true
-            echo 'tail -n 300 /var/log/pods/*/*/*.log' | on >lab-evidence/vm/pods.log || true
-        fi
-        echo "failed; evidence is in lab-evidence/vm" >&2
-    fi
-    "$provision" lab down --name $name >/dev/null 2>&1 || true
-    rm -rf "$work"
-    exit $code
-}
-trap end EXIT
-trap 'echo "ended by a signal" >&2; exit 130' INT TERM HUP
-on() { # runs standard input as root on the machine
-    timeout 120 ssh -q -i "$lab/id_ed25519" -o UserKnownHostsFile="$lab/known_hosts" -o BatchMode=yes -o ConnectTimeout=30 \
-        -o ServerAliveInterval=10 "admin@$address" sudo sh
-}
-say() { printf '%5d s  %s\n' $SECONDS "$*"; }
-must() { # WHAT SHELL-LINE: must succeed on the machine within the time limit for a state
-    local until=$((SECONDS + wait_s))
-    until out=$(echo "$2" | on 2>&1); do
-        [ $SECONDS -lt $until ] || { echo "not so: $1; \`$2\` printed: $out" >&2; exit 1; }
-        sleep 1
-    done
-    say "$1${out:+: $(head -n 1 <<<"$out")}"
-}
-boot() { echo "cat /proc/sys/kernel/random/boot_id" | on; }
-restart() { # SHELL-LINE: must end this boot of the machine, and another boot must follow
-    local before
-    before=$(boot)
-    [ -n "$before" ]
-    echo "$1" | on >/dev/null 2>&1 || true
-    must "the machine is back" "[ \$(cat /proc/sys/kernel/random/boot_id) != $before ]"
-}
-apply() { "$provision" apply -y -i "$lab/inventory.toml" -b "$lab/bundle" "$@"; }
-fail() { # WHAT: prints the end of the last apply too
-    echo "$1" >&2
-    tail -n 30 "$work/apply.log" >&2
-    exit 1
-}
-begin() { # STEP: starts an apply, and waits until this step begins
-    apply --format json >"$work/apply.log" 2>&1 &
-    applying=$!
-    until grep -q "\"step-started\".*\"$1" "$work/apply.log"; do
-        kill -0 $applying 2>/dev/null || fail "apply ended before it began $1"
-        sleep 1
-    done
-}
+# shellcheck source=tests/lab/vm_common.sh
+. tests/lab/vm_common.sh
 boots() { grep -ac 'Linux version ' "$lab/machines/cp1/console.log"; }
 delay_boot() { # BOOTS so far: suspends the machine in its next boot until apply has ended
     local qemu
@@ -77,17 +19,8 @@ delay_boot() { # BOOTS so far: suspends the machine in its next boot until apply
     while kill -0 $applying 2>/dev/null; do sleep 1; done
     kill -CONT "$qemu"
 }
-unchanged() {
-    apply >"$work/apply.log" 2>&1 || fail "apply failed"
-    grep -q '^no changes$' "$work/apply.log" || fail "apply changed what it had made"
-    say "apply again: no changes"
-}
 
-"$provision" lab up --vm --name $name --no-apply "$@" 2>"$work/up.log" || { tail -n 20 "$work/up.log" >&2; exit 1; }
-address=$(sed -n 's/^address = "\(.*\)"/\1/p' "$lab/inventory.toml")
-if grep -q 'KVM does not run' "$work/up.log"; then how="in software"; else how="with KVM"; fi
-say "a machine $how, with nothing of Kubernetes"
-must "its system" ". /etc/os-release && systemd-detect-virt --vm --quiet && echo \"\$PRETTY_NAME, Linux \$(uname -r)\""
+up "$@"
 must "cgroup v2" "[ \"\$(stat -fc %T /sys/fs/cgroup)\" = cgroup2fs ]"
 must "swap is on" "[ \$(wc -l </proc/swaps) = 2 ]"
 must "br_netfilter is not loaded" "! grep -q ^br_netfilter /proc/modules"
@@ -113,7 +46,6 @@ apply >"$work/apply.log" 2>&1 || fail "apply failed after the resets"
 say "apply resumes: $(grep 'changed,' "$work/apply.log" | tail -n 1)"
 unchanged
 
-kube="kubectl --kubeconfig /etc/kubernetes/admin.conf"
 check() {
     must "$1: Ready" "$kube get nodes --no-headers | grep ' Ready '"
     must "$1: CoreDNS runs" "$kube -n kube-system wait --for=condition=Ready pod -l k8s-app=kube-dns --timeout=60s"
