@@ -30,10 +30,8 @@ pub(super) fn component_recovers_from_its_faults(lab: &Lab) {
         assert!(said.contains(wanted), "{wanted}: {said}");
     }
     status(lab, &inventory, 1, "x store/store: release store is uninstalling");
-    assert_eq!(
-        must(lab, "get namespace store -o name -l pod-security.kubernetes.io/warn=baseline").trim(),
-        "namespace/store"
-    );
+    let labels = must(lab, "get namespace store --show-labels");
+    assert!(labels.contains("pod-security.kubernetes.io/warn=baseline"), "{labels}");
 
     println!("-- a late webhook and a late custom resource");
     let webhook = json!({
