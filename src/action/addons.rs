@@ -44,6 +44,28 @@ impl Spec for ApplyManifest {
     }
 }
 
+/// Apply the definitions in the directories `crds` of a chart from the content store. The step runs on a control plane.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ApplyDefinitions {
+    /// The release, whose values decide which subcharts count.
+    pub release: ReleaseName,
+    /// The digest of the packed chart.
+    pub digest: Digest,
+    /// As for [`HelmRelease`].
+    pub mark: String,
+}
+
+#[async_trait]
+impl Spec for ApplyDefinitions {
+    fn title(&self) -> String {
+        format!("apply the definitions of release {}", self.release)
+    }
+    async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
+        execute::definitions(ctx, host, self, notes).await
+    }
+}
+
 /// Install or upgrade a Helm release from the content store. The step runs on a control plane. The values come from
 /// the inventory when the step runs. No plan contains them, because they may be secret.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,6 +79,10 @@ pub struct HelmRelease {
     pub digest: Digest,
     /// The description of the release. It identifies the chart and the values, so that a probe can compare them.
     pub mark: String,
+    /// The descriptions that the release has in a cluster with more workers. It keeps them: a worker that leaves may
+    /// return, and new volumes would keep their fewer copies.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub kept_marks: Vec<String>,
     /// How long helm waits until the release runs, in seconds.
     pub timeout_s: u64,
     /// Whether helm rolls back a failed installation or upgrade.
@@ -80,7 +106,7 @@ impl Spec for HelmRelease {
         vec![release_probe(&self.release, &self.namespace)]
     }
     fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
-        is_released(first, &self.mark)
+        [&self.mark].into_iter().chain(&self.kept_marks).any(|mark| is_released(first, mark))
     }
     async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
         execute::release(ctx, host, self, notes).await

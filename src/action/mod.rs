@@ -6,6 +6,7 @@
 mod addons;
 pub(crate) mod backup;
 mod certificates;
+mod checks;
 mod control_plane;
 mod dns;
 mod drain;
@@ -41,9 +42,10 @@ mod upgrade;
 
 use serde::{Deserialize, Serialize};
 
-pub use addons::{ApplyManifest, HelmRelease, UninstallRelease, WaitComponent};
+pub use addons::{ApplyDefinitions, ApplyManifest, HelmRelease, UninstallRelease, WaitComponent};
 pub use backup::{DrillSnapshot, FetchSnapshot, ReadBackupFiles, SaveSnapshot, SendSnapshot};
 pub use certificates::{CreateKeys, PlaceCertificates, ShareServiceAccounts};
+pub use checks::CheckComponent;
 pub use control_plane::{RestartPods, WaitControlPlane, WaitStaticPods};
 pub use dns::{Replaces, SpreadDns, WriteCorefile};
 pub use drain::{Cordon, Drain, Evacuate, Uncordon};
@@ -170,7 +172,9 @@ actions! {
     SpreadDns: MovesPods, Repeat;
     TestPodNetwork: None, Repeat;
     CheckNode: None, Repeat;
+    CheckComponent: None, Repeat;
     ApplyManifest: Quiet, Repeat;
+    ApplyDefinitions: Quiet, Repeat;
     HelmRelease: Quiet, Repeat;
     WaitComponent: None, Repeat;
     UninstallRelease: RemovesRelease, Repeat;

@@ -22,6 +22,9 @@ pub struct TestPodNetwork {
     /// Whether to test also that a network policy blocks the requests.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub policies: bool,
+    /// The policy of isolated namespaces. With it, a test pod must reach the API and no other pod.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub isolation: Option<serde_json::Value>,
     /// Whether the test pods also connect to their Service by its name.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dns: bool,

@@ -50,7 +50,7 @@ pub use build::build;
 pub use cache::cache_dir;
 pub use charts::{
     ByRelease, Copies, Naming, Outside, Pods, Resources, Toleration, Why, addon_gaps, addon_inputs, chart_warnings,
-    egress, failing_pulls, keep_local, known_addons, naming, quantity, release_changes, requests, why,
+    differences_of, egress, failing_pulls, keep_local, known_addons, naming, quantity, release_changes, requests, why,
 };
 pub use checksum::find_checksum;
 pub use delta::{delta, merge};

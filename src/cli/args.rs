@@ -20,6 +20,7 @@ use super::plan::Plan;
 use super::reset::Reset;
 use super::serve::Serve;
 use super::shared::{Global, Inputs, InventoryArg};
+use super::verify::Verify;
 
 /// Build offline bundles, and install highly available kubeadm clusters on Linux hosts over SSH.
 #[derive(Debug, Parser)]
@@ -101,6 +102,11 @@ pub enum Command {
         #[arg(long, value_name = "FILE")]
         metrics: Option<PathBuf>,
     },
+    /// Check that the pod network and the components of the platform do their jobs
+    ///
+    /// Creates test pods, Services and volumes in the namespace provision-verify, and removes them. Exits with 1 when a
+    /// check failed.
+    Verify(Verify),
     /// Compare the running cluster with the CIS Kubernetes Benchmark or the STIG of DISA
     ///
     /// Reads files, arguments and settings on the nodes and changes nothing. Exits with 2 when an item failed.

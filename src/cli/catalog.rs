@@ -154,6 +154,6 @@ fn text(entry: &CatalogEntry) -> String {
         let required = if setting.required { " (required)" } else { "" };
         text += &format!("  {name}: {}{required}{default}\n", setting.help);
     }
-    text += "  also version, source, timeout_s, images, values and values_files, as for charts\n";
+    text += "  also version, source, timeout_s, images, api_versions, values and values_files, as for charts\n";
     text + &entry.notes.iter().map(|note| format!("\nNote: {note}")).collect::<String>() + "\n"
 }

@@ -66,6 +66,7 @@ async fn lab_up(up: &LabUp, global: &Global) -> Result<ExitCode> {
         },
         endpoint: up.endpoint.clone(),
         with: up.with.clone(),
+        images: up.images.clone(),
         os: up.os,
         vm: up.vm,
     };

@@ -41,6 +41,7 @@ mod serve;
 mod shared;
 mod status;
 mod validate;
+mod verify;
 
 pub use init::{InitProfile, init};
 pub use preflight::facts_json;

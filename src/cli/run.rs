@@ -8,7 +8,7 @@ use super::catalog::CatalogCommand;
 use super::chart::ChartCommand;
 use super::{
     apply, audit, bundle, catalog, certs, chart, etcd, help, init, journal, kubeconfig, lab, lock, node, plan,
-    preflight, reset, serve, status, validate,
+    preflight, reset, serve, status, validate, verify,
 };
 use crate::core::error::{Context as _, Result};
 use crate::report::Format;
@@ -46,6 +46,7 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
                 let files = audit::Files { html, junit, oscal };
                 audit::audit(&inventory.inventory, benchmark, &files, &global).await
             }
+            Command::Verify(args) => verify::verify(&args, &global).await.map(|()| ExitCode::SUCCESS),
             Command::Kubeconfig(args) => kubeconfig::kubeconfig(&args, &global).await,
             Command::Reset(args) => reset::reset(&args, &global).await,
             Command::Node(command) => node::node(command, &global).await,

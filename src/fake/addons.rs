@@ -2,7 +2,7 @@
 
 use super::effect::{broken, done};
 use super::world::World;
-use crate::host::Output;
+use crate::host::{Output, Script};
 
 impl World {
     /// Returns the output of `helm history`.
@@ -37,6 +37,30 @@ impl World {
         Ok(releases + self.workloads.get(namespace).map_or("", String::as_str) + "end\n")
     }
 
+    /// Returns the output of the probe `checked`.
+    pub(super) fn checked(&self, name: &str, args: &[String]) -> Result<String, String> {
+        self.through_admin(name)?;
+        let [namespace, releases, record] = args else { return Err("bad arguments".into()) };
+        let has = |release| self.checked.get(&format!("{namespace}/{release}")) == Some(record);
+        Ok(if releases.split(',').all(has) { "passed\n" } else { "due\n" }.into())
+    }
+
+    /// Imitates the scripts that check a component and apply its definitions.
+    pub(super) fn component_script(&mut self, name: &str, script: Script, args: &[&str]) -> Output {
+        if let Err(e) = self.through_helm(name) {
+            return broken(1, e);
+        }
+        match (script, args) {
+            (Script::RecordChecks, [namespace, releases, record]) => {
+                self.checked.extend(releases.split(',').map(|r| (format!("{namespace}/{r}"), (*record).to_owned())));
+                done("")
+            }
+            (Script::CheckComponent, [_, _, kind, ..]) if self.failing_checks.contains(*kind) => broken(1, "no answer"),
+            (Script::CheckComponent, [_, _, "load_balancer"]) => done("192.0.2.64 30080\n"),
+            _ => done(""),
+        }
+    }
+
     /// Imitates the script that uninstalls a Helm release.
     pub(super) fn uninstall_release(&mut self, name: &str, args: &[&str]) -> Output {
         let &[release, namespace, _] = args else { return broken(2, "bad arguments") };
@@ -69,6 +93,7 @@ impl World {
             Ok(()) if !stored => broken(65, "blob is damaged or missing"),
             Ok(()) => {
                 self.releases.insert(format!("{namespace}/{release}"), mark.to_owned());
+                self.checked.remove(&format!("{namespace}/{release}"));
                 done("")
             }
         }

@@ -20,8 +20,12 @@ pub(super) fn wrong_arguments(script: Script, args: &[&str]) -> Output {
 }
 
 /// Scripts that write nothing to the disk of their machine.
-const WITHOUT_DISK: [Script; 15] = [
+const WITHOUT_DISK: [Script; 19] = [
     Script::ApiAnswers,
+    Script::CheckComponent,
+    Script::Definitions,
+    Script::DryRun,
+    Script::RecordChecks,
     Script::ClusterInfo,
     Script::Cordon,
     Script::Gate,
@@ -46,7 +50,7 @@ impl World {
         }
         let now = self.tick();
         if let Some((script, args)) = command.as_script() {
-            if !matches!(script, Script::Append | Script::Lease) {
+            if !matches!(script, Script::Append | Script::Lease | Script::DryRun) {
                 self.log.push(format!("{name}: {} {}", script.name(), args.join(" ")));
             }
             return self.script(name, script, &args, &command.stdin, now, half);
@@ -142,6 +146,7 @@ impl World {
             | S::Keep
             | S::Rollback => self.upgrade_script(name, script, args, now, half),
             S::Release => self.release(name, args),
+            S::CheckComponent | S::RecordChecks | S::Definitions => self.component_script(name, script, args),
             S::UninstallRelease => self.uninstall_release(name, args),
             S::Manifest => self.manifest(name, args),
             S::EtcdMember => self.change_members(args),
@@ -166,7 +171,9 @@ impl World {
                 self.machine_script(name, script, args, now)
             }
             S::Why | S::WhyJob => done(self.evidence.get(script.name()).cloned().unwrap_or_default()),
-            S::PackagesRpm | S::SiteFirewall | S::MakeKeys => broken(127, "the machines in memory lack its program"),
+            S::PackagesRpm | S::SiteFirewall | S::MakeKeys | S::DryRun => {
+                broken(127, "the machines in memory lack its program")
+            }
         };
         let trusts = matches!(script, Script::Install | Script::Unpack | Script::Rollback | Script::TrustPrograms);
         if let Some(m) = self.machines.get_mut(name).filter(|_| trusts) {

@@ -128,6 +128,7 @@ impl World {
                 .through_admin(name)
                 .map(|()| if self.test_namespace { format!("namespace/{arg}\n") } else { String::new() }),
             Query::NodeKeys => Ok(self.node_keys(name, arg)),
+            Query::Checked => self.checked(name, args),
             Query::Workloads => self.workloads_text(name, arg),
             Query::Releases => self.releases_json(name),
             Query::ReleaseObjects => self.release_objects(name, arg, words.next().unwrap_or_default()),

@@ -129,6 +129,10 @@ pub struct World {
     pub test_namespace: bool,
     /// The descriptions of Helm releases, by `namespace/name`.
     pub releases: BTreeMap<String, String>,
+    /// The records of passed checks, by `namespace/release`.
+    pub checked: BTreeMap<String, String>,
+    /// The kinds of the checks of components that fail.
+    pub failing_checks: BTreeSet<String>,
     /// By namespace, the lines of the probe `workloads` besides those of the releases.
     pub workloads: BTreeMap<String, String>,
     /// The programs that no machine has.

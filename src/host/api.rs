@@ -61,6 +61,12 @@ pub trait Host: Send + Sync {
         sent: &(dyn Fn(u64) + Send + Sync),
     ) -> Result<()>;
 
+    /// The answer to an HTTP request of the operator's machine to an address in the network of this host. `None` when
+    /// nothing answers, and for a host that is not in a real network.
+    async fn page_from_here(&self, _address: std::net::SocketAddr, _path: &str) -> Option<String> {
+        None
+    }
+
     /// Opens a new connection for the next command. Commands that run keep theirs.
     async fn reconnect(&self) {}
 

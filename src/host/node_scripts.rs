@@ -38,6 +38,7 @@ scripts! {
     ApiAnswers "api-answers": "action/join/api_answers.sh";
     Append "append": "action/execute/append.sh";
     ApproveCertificates "approve-certificates": "action/serving/approve_certificates.sh";
+    CheckComponent "check-component": "action/checks/check.sh";
     Clear "clear":
         "host/remove.sh",
         "action/execute/copy_tree.sh",
@@ -50,6 +51,20 @@ scripts! {
         "action/execute/kubeadm_flushed.sh",
         "action/settings/settings_control_plane.sh";
     Cordon "cordon": "action/drain/cordon.sh";
+    Definitions "definitions":
+        "host/remove.sh",
+        "host/sha256.sh",
+        "action/files/check_blob.sh",
+        "action/addons/values.sh",
+        "action/addons/render.sh",
+        "action/addons/definitions.sh";
+    DryRun "dry-run":
+        "host/remove.sh",
+        "host/sha256.sh",
+        "action/files/check_blob.sh",
+        "action/addons/values.sh",
+        "action/addons/render.sh",
+        "action/addons/dry_run.sh";
     EncryptedObjects "encrypted-objects":
         "cluster/state/etcd_access.sh",
         "cluster/state/api_flags.sh",
@@ -110,7 +125,13 @@ scripts! {
         "action/packages/packages_dnf.sh";
     PlaceCertificates "place-certificates": "cluster/state/place_certificates.sh";
     ProxySettings "proxy-settings": "action/settings/settings_proxy.sh";
-    Release "release": "host/remove.sh", "host/sha256.sh", "action/files/check_blob.sh", "action/addons/release.sh";
+    RecordChecks "record-checks": "action/checks/record.sh";
+    Release "release":
+        "host/remove.sh",
+        "host/sha256.sh",
+        "action/files/check_blob.sh",
+        "action/addons/values.sh",
+        "action/addons/release.sh";
     RemoveLeftovers "remove-leftovers": "host/remove.sh", "action/reset/iptables.sh", "action/reset/leftovers.sh";
     RemoveTree "remove-tree": "host/remove.sh", "action/execute/remove_tree.sh";
     ReplaceEndpointPod "replace-endpoint-pod": "action/endpoint/replace_pod.sh";
@@ -169,6 +190,7 @@ scripts! {
     Audit "audit": "cluster/state/api_flags.sh", "cluster/state/audit.sh";
     Budgets "budgets": "cluster/state/budgets.sh";
     Certs "certs": "cluster/state/kubeconfigs.sh", "cluster/state/certs.sh";
+    Checked "checked": "cluster/state/checked.sh";
     ClusterSettings "cluster-settings": "cluster/state/cluster_settings.sh";
     ClusterStatus "cluster-status": "cluster/state/etcd_access.sh", "cluster/state/status.sh";
     Configz "configz": "cluster/state/configz.sh";

@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::charts::{ChartSource, IgnoredImage};
-use super::declared::{HostNeeds, Leftovers, Ready};
+use super::component_check::ComponentCheck;
+use super::declared::{HostNeeds, Leftovers, MetricsPort, NeededApi, Ready, SecretFiles};
 use super::pod_security::PodSecurity;
 
 /// A component: a chart with values for a cluster without internet access.
@@ -67,6 +68,12 @@ pub struct CatalogEntry {
     /// When it is ready, besides the workloads of its releases.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ready: Vec<Ready>,
+    /// What shows that it does its job.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub checks: Vec<ComponentCheck>,
+    /// Where the component of `monitoring` reads its metrics.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub metrics: Vec<MetricsPort>,
     /// The PodDisruptionBudgets in its namespace that it lifts for a cordoned node. A name that ends with `*` is a prefix.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub budgets: Vec<String>,
@@ -76,9 +83,12 @@ pub struct CatalogEntry {
     /// What `reset` and `node remove` remove from a node.
     #[serde(default, skip_serializing_if = "Leftovers::is_empty")]
     pub leaves: Leftovers,
-    /// Whether the alert rules and dashboards of provision are installed with it.
+    /// Whether the alert rules and dashboards of provision, and monitors for the other components, are installed with it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub rules: bool,
+    /// The scrape class of its Prometheus that sends a token. Without one, it reads no port that wants a token.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub token_class: Option<String>,
     /// Images that the rendered chart does not show.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub images: Vec<String>,
@@ -97,6 +107,9 @@ pub struct CatalogEntry {
     /// Objects that are installed once the chart runs. See `fill`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub objects: Vec<Value>,
+    /// Secrets that are installed with these objects.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub secrets: Vec<SecretFiles>,
 }
 
 impl CatalogEntry {
@@ -221,6 +234,9 @@ pub struct CatalogSetting {
     /// The values that it can have. Empty: any of the example's type.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub choices: Vec<Value>,
+    /// The API that the cluster must have when the value is `true`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub needs_api: Option<NeededApi>,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -292,82 +308,10 @@ pub(super) fn catalog_text(name: &str) -> &'static str {
     FILES.iter().find(|text| text.starts_with(&begin)).copied().unwrap_or_default()
 }
 
-/// Replaces `@NAME@` in the texts of a value by the known values. A text that consists only of `@NAME@` becomes the
-/// value itself. What has no value (`Null`) is omitted, and so are a table that only consists of omitted parts, and an
-/// item of a list that has any. What a value inserts is never searched for placeholders.
-#[must_use]
-pub(super) fn fill(value: &Value, known: &BTreeMap<&str, Value>) -> Option<Value> {
-    match value {
-        Value::String(text) => {
-            if let Some(whole) = text.strip_prefix('@').and_then(|t| t.strip_suffix('@')).and_then(|n| known.get(n)) {
-                return (!whole.is_null()).then(|| whole.clone());
-            }
-            let (mut filled, mut rest) = (String::new(), text.as_str());
-            while let Some((before, value, after)) = next_placeholder(rest, known) {
-                filled.extend([before, &plain(value)?]);
-                rest = after;
-            }
-            Some(Value::String(filled + rest))
-        }
-        Value::Array(items) => {
-            Some(items.iter().filter(|item| !lacks(item, known)).filter_map(|item| fill(item, known)).collect())
-        }
-        Value::Object(table) if !table.is_empty() => {
-            let filled: serde_json::Map<String, Value> =
-                table.iter().filter_map(|(key, value)| Some((key.clone(), fill(value, known)?))).collect();
-            (!filled.is_empty()).then_some(Value::Object(filled))
-        }
-        _ => Some(value.clone()),
-    }
-}
-
-/// The value of the first known `@NAME@`, with the text before and after it.
-fn next_placeholder<'a>(text: &'a str, known: &'a BTreeMap<&str, Value>) -> Option<(&'a str, &'a Value, &'a str)> {
-    text.match_indices('@').find_map(|(at, _)| {
-        let (name, after) = text[at + 1..].split_once('@')?;
-        Some((&text[..at], known.get(name)?, after))
-    })
-}
-
-/// Whether a value uses a setting that has no value.
-pub(super) fn lacks(value: &Value, known: &BTreeMap<&str, Value>) -> bool {
-    match value {
-        Value::String(_) => fill(value, known).is_none(),
-        Value::Array(items) => items.iter().any(|item| lacks(item, known)),
-        Value::Object(table) => table.values().any(|value| lacks(value, known)),
-        _ => false,
-    }
-}
-
-fn plain(value: &Value) -> Option<String> {
-    match value {
-        Value::Null => None,
-        Value::String(text) => Some(text.clone()),
-        other => Some(other.to_string()),
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
     use crate::inventory::read_component;
-
-    #[test]
-    fn placeholders_are_replaced_by_settings_and_omitted_without_a_value() {
-        let known = BTreeMap::from([("n", json!(3)), ("list", json!(["a"])), ("none", Value::Null)]);
-        let value = json!({
-            "number": "@n@", "text": "n is @n@", "list": "@list@", "other": "a@n.example @unknown@",
-            "gone": "@none@", "empty": { "deep": { "gone": "x@none@" } }, "kept": {},
-            "items": ["@none@", 1, { "a": 1, "b": "@none@" }],
-        });
-        let filled = json!({
-            "number": 3, "text": "n is 3", "list": ["a"], "other": "a@n.example @unknown@", "kept": {}, "items": [1],
-        });
-        assert_eq!(fill(&value, &known), Some(filled));
-        assert!(lacks(&value, &known) && !lacks(&json!(["@n@"]), &known));
-    }
 
     #[test]
     fn every_catalogue_file_defines_a_component_with_a_unique_name() {

@@ -4,6 +4,7 @@ use serde_json::Value;
 
 use super::catalog::{CatalogEntry, CatalogSetting, catalog_text};
 use super::charts::ChartFrom;
+use super::component_check::ComponentCheck;
 
 /// The line of `[platform]` that selects the component, with its required settings.
 #[must_use]
@@ -100,7 +101,7 @@ fn facts(entry: &CatalogEntry, others: &[&CatalogEntry]) -> Vec<(&'static str, S
 }
 
 /// What the component declares. A row is empty when it declares nothing of that kind.
-fn declared(entry: &CatalogEntry) -> [(&'static str, String); 6] {
+fn declared(entry: &CatalogEntry) -> [(&'static str, String); 7] {
     let list = |names: &[String]| names.iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ");
     let packages: Vec<String> =
         entry.hosts.packages.iter().map(|p| format!("`{}` (deb), `{}` (rpm)", p.deb, p.rpm)).collect();
@@ -109,6 +110,7 @@ fn declared(entry: &CatalogEntry) -> [(&'static str, String); 6] {
         ("Packages on workers", packages.join("; ")),
         ("Units and modules", list(&[&entry.hosts.units[..], &entry.hosts.modules].concat())),
         ("`apply` waits for", list(&entry.ready.iter().map(|ready| ready.resource.clone()).collect::<Vec<_>>())),
+        ("`verify` checks that", entry.checks.iter().map(ComponentCheck::what).collect::<Vec<_>>().join("; ")),
         ("Budgets that it lifts", list(&entry.budgets)),
         ("Rollback", if entry.never_roll_back { "none: a failed change stays in place" } else { "" }.into()),
         ("`reset` removes", list(&[&leaves.links[..], &leaves.chains, &leaves.mounts, &leaves.paths].concat())),

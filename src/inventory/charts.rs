@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::declared::{NeededApi, SecretFiles};
 use super::pod_security::PodSecurity;
 use crate::core::image::full_name;
 
@@ -67,6 +68,22 @@ pub struct Chart {
     /// Whether a failed installation is removed and a failed upgrade is rolled back.
     #[serde(default = "default_atomic")]
     pub atomic: bool,
+    /// Whether the definitions in the chart's directory `crds` are applied before each change of the release. helm
+    /// only installs them once. Leave it off when another chart has newer versions of the same definitions.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub upgrade_definitions: bool,
+    /// The APIs that the settings of its component need.
+    #[serde(skip)]
+    #[schemars(skip)]
+    pub(crate) needs: Vec<NeededApi>,
+    /// The Secrets of a release of objects.
+    #[serde(skip)]
+    #[schemars(skip)]
+    pub(crate) secrets: Vec<SecretFiles>,
+    /// A file of `secrets` that does not exist.
+    #[serde(skip)]
+    #[schemars(skip)]
+    pub(crate) missing_file: Option<PathBuf>,
     /// The values of the catalogue, which all others override.
     #[serde(default, skip_deserializing, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(skip)]
@@ -150,6 +167,10 @@ impl Chart {
             pod_security: None,
             timeout_s: default_timeout(),
             atomic: default_atomic(),
+            upgrade_definitions: false,
+            needs: Vec::new(),
+            secrets: Vec::new(),
+            missing_file: None,
             defaults: BTreeMap::new(),
             file_texts: Texts::default(),
         }

@@ -1,7 +1,10 @@
 //! What a component declares besides its charts: its needs, its readiness, and what it leaves on a node.
 //!
-//! `hosts.disk`, `volumes` and the names in `ready` may have placeholders, as the values of a chart. An item that uses a
-//! setting without a value is omitted.
+//! `hosts.disk`, `volumes`, `secrets` and the names in `ready` may have placeholders, as the values of a chart. An item
+//! that uses a setting without a value is omitted.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -90,4 +93,51 @@ pub struct Ready {
     /// The values of `field` that mean ready.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub values: Vec<String>,
+}
+
+impl Ready {
+    /// The arguments for a script: the resource, the name or nothing, a JSONPath, and its values, separated by `|`.
+    #[must_use]
+    pub fn arguments(&self) -> [String; 4] {
+        let (path, values) = match &self.condition {
+            Some(condition) => (format!(".status.conditions[?(@.type==\"{condition}\")].status"), "True".into()),
+            None => (format!(".{}", self.field.as_deref().unwrap_or_default()), self.values.join("|")),
+        };
+        [self.resource.clone(), self.name.clone().unwrap_or_default(), path, values]
+    }
+}
+
+/// Pods of a component that serve metrics for Prometheus.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct MetricsPort {
+    /// The labels of the pods.
+    pub pods: BTreeMap<String, String>,
+    /// The name of the port in their containers.
+    pub port: String,
+    /// Whether the port has TLS with a certificate that signs itself, and wants the token of a service account.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub token: bool,
+}
+
+/// A Secret that is installed with the `objects` of a component. Its data are files of the operator.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SecretFiles {
+    pub name: String,
+    /// Its type, like "kubernetes.io/tls".
+    #[serde(rename = "type")]
+    pub kind: String,
+    /// For each key, a text file, relative to the inventory.
+    pub files: BTreeMap<String, PathBuf>,
+}
+
+/// An API that a setting needs, and that the chart does not define.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct NeededApi {
+    /// Like "gateway.networking.k8s.io/v1".
+    pub api: String,
+    /// The URL of a manifest with its definitions.
+    pub url: String,
 }

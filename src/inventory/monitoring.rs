@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::catalog::CatalogEntry;
+use super::platform::Platform;
 
 /// `[monitoring]`: the metrics that control planes write for Prometheus. `[platform] monitoring` installs Prometheus
 /// itself.
@@ -58,6 +59,28 @@ pub(super) fn rules_and_dashboards(entry: &CatalogEntry) -> Vec<Value> {
         })
     });
     rules.chain(dashboards).collect()
+}
+
+/// The objects with which the Prometheus of `entry` reads the metrics of all components. They are in its own namespace:
+/// the chart of an earlier component cannot have them, because their definition does not exist yet.
+pub(super) fn monitors(entry: &CatalogEntry, platform: &Platform) -> Vec<Value> {
+    let ports = platform.entries().flat_map(|other| other.metrics.iter().enumerate().map(move |port| (other, port)));
+    let monitors = ports.filter_map(|(other, (index, metrics))| {
+        let mut spec = json!({
+            "namespaceSelector": { "matchNames": [other.namespace] },
+            "selector": { "matchLabels": metrics.pods },
+            "podMetricsEndpoints": [{ "port": metrics.port }],
+        });
+        if metrics.token {
+            spec["scrapeClass"] = json!(entry.token_class.as_ref()?);
+            spec["podMetricsEndpoints"] =
+                json!([{ "port": metrics.port, "scheme": "https", "tlsConfig": { "insecureSkipVerify": true } }]);
+        }
+        let name = format!("provision-{}-{index}", other.name);
+        let metadata = json!({ "name": name, "namespace": entry.namespace, "labels": { "release": entry.name } });
+        Some(json!({ "apiVersion": "monitoring.coreos.com/v1", "kind": "PodMonitor", "metadata": metadata, "spec": spec }))
+    });
+    monitors.collect()
 }
 
 #[cfg(test)]

@@ -96,6 +96,7 @@ pub fn load(path: &Path) -> Result<Loaded> {
             limits::yaml::check(&text).map_err(|e| unreadable().source(e))?;
             chart.file_texts.0.push(text);
         }
+        chart.read_secrets(&dir)?;
     }
     read_component_files(&mut loaded.inventory, &dir)?;
     for file in loaded.inventory.sources.files_mut() {

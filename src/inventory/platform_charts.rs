@@ -1,53 +1,37 @@
 //! Creates the charts of the components in `[platform]`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::access::access_charts;
-use super::catalog::{CatalogEntry, CatalogPart, CatalogSetting, catalog, fill, lacks};
+use super::catalog::{CatalogEntry, CatalogPart, CatalogSetting, catalog};
 use super::catalog_page::as_toml;
 use super::charts::{Chart, ChartSource};
+use super::isolation::isolation;
 use super::layers::{PlatformComponent, class, is_default};
 use super::model::{CniPlugin, Inventory};
-use super::monitoring::rules_and_dashboards;
+use super::monitoring::{monitors, rules_and_dashboards};
 use super::objects_chart::{KUBE_SYSTEM, objects_chart};
+use super::placeholders::{MOST_REPLICAS, fill, lacks, site};
 use super::platform::{Placed, Platform};
-use super::security::KubeletCertificates;
-use crate::core::kubernetes::VERIFY_NAMESPACE;
 use crate::core::nearest::nearest;
 use crate::core::version::KubeVersion;
 
-/// The port of the API servers behind the Service `kubernetes`.
-const API_PORT: u16 = 6443;
-
 /// The keys of [`Common`]. No setting can have such a name.
-pub(super) const COMMON_KEYS: [&str; 9] =
-    ["name", "version", "source", "timeout_s", "images", "values", "values_files", "part_values", "default"];
-
-/// The placeholders that every component can use: see [`site`].
-pub(super) const FACTS: [&str; 19] = [
-    "cluster",
-    "domain",
-    "dual-stack",
-    "pods-v4",
-    "pods-v6",
-    "services-v4",
-    "api-host",
-    "api-port",
-    "no-kube-proxy",
-    "snapshots",
-    "no-mesh",
-    "replicas",
-    "votes",
-    "copies",
-    "kubelet-insecure",
-    "service-type",
-    "platform-namespaces",
+pub(super) const COMMON_KEYS: [&str; 10] = [
+    "name",
+    "version",
+    "source",
+    "timeout_s",
+    "images",
+    "api_versions",
+    "values",
+    "values_files",
+    "part_values",
     "default",
-    "default-text",
 ];
 
 /// The keys that every component has.
@@ -59,6 +43,7 @@ struct Common {
     source: Option<ChartSource>,
     timeout_s: Option<u64>,
     images: Vec<String>,
+    api_versions: Vec<String>,
     values: BTreeMap<String, Value>,
     values_files: Vec<PathBuf>,
     /// The values of the other charts of the component, by the name of their release.
@@ -88,6 +73,15 @@ impl Wrong {
 ///
 /// Errors: all problems of its settings.
 pub(super) fn charts_of(inv: &Inventory, placed: Placed<'_>) -> Result<Vec<Chart>, Vec<Wrong>> {
+    charts_for(inv, placed, workload_nodes(inv))
+}
+
+fn workload_nodes(inv: &Inventory) -> usize {
+    inv.hosts.iter().filter(|host| host.role.runs_workloads()).count()
+}
+
+/// The charts of a component in a cluster with this number of nodes for workloads.
+fn charts_for(inv: &Inventory, placed: Placed<'_>, nodes: usize) -> Result<Vec<Chart>, Vec<Wrong>> {
     let common = common(placed.component)?;
     let entry = entry(&inv.platform, placed.layer, &common.name)?;
     let minor = inv.cluster.version.parse::<KubeVersion>().map_or(u32::MAX, |version| version.minor);
@@ -100,8 +94,8 @@ pub(super) fn charts_of(inv: &Inventory, placed: Placed<'_>) -> Result<Vec<Chart
         return Err(Wrong::new(Some("default"), message, "remove it; components of `storage` and `ingress` have one"));
     }
     unknown_parts(entry, &common)?;
-    declared(inv, placed)?;
-    let mut known = site(inv, is_default(placed.components, placed.index));
+    let secrets = declared(inv, placed)?.secrets;
+    let mut known = site(inv, is_default(placed.components, placed.index), nodes);
     known.extend(settings(entry, &common.settings)?);
     let source = common.source.clone().unwrap_or_else(|| entry.source.clone());
     let version = common.version.clone().or_else(|| Some(entry.version.clone()).filter(|v| !v.is_empty()));
@@ -111,6 +105,8 @@ pub(super) fn charts_of(inv: &Inventory, placed: Placed<'_>) -> Result<Vec<Chart
         version: version.clone().filter(|_| source.path.is_none()),
         timeout_s: common.timeout_s.unwrap_or(entry.timeout_s),
         atomic: !entry.never_roll_back,
+        upgrade_definitions: true,
+        api_versions: common.api_versions.clone(),
         ..Chart::new(name, &entry.namespace, source)
     };
     let part = |part: &CatalogPart| Chart {
@@ -120,7 +116,9 @@ pub(super) fn charts_of(inv: &Inventory, placed: Placed<'_>) -> Result<Vec<Chart
         values: common.part_values.get(&part.name).cloned().unwrap_or_default(),
         ..chart(&part.name, source.beside(&part.chart))
     };
+    let is_on = |name: &&String| known.get(name.as_str()) == Some(&Value::Bool(true));
     let main = Chart {
+        needs: entry.settings.iter().filter(|(name, _)| is_on(name)).filter_map(|(_, s)| s.needs_api.clone()).collect(),
         images: entry.images.iter().cloned().chain(common.images.clone()).collect(),
         ignore_images: entry.ignore_images.clone(),
         defaults: filled(&entry.values, &known),
@@ -131,9 +129,10 @@ pub(super) fn charts_of(inv: &Inventory, placed: Placed<'_>) -> Result<Vec<Chart
     let objects = entry.objects.iter().filter(|object| !lacks(object, &known));
     let mut objects: Vec<Value> = objects.filter_map(|object| fill(object, &known)).collect();
     if entry.rules {
-        objects.extend(rules_and_dashboards(entry));
+        objects.extend(rules_and_dashboards(entry).into_iter().chain(monitors(entry, &inv.platform)));
     }
-    let more = (!objects.is_empty()).then(|| objects_chart(&entry.objects_release(), &entry.namespace, objects));
+    let more = (!objects.is_empty() || !secrets.is_empty())
+        .then(|| objects_chart(&entry.objects_release(), &entry.namespace, objects).with_secrets(secrets));
     let before = entry.parts.iter().filter(|part| !part.after).map(part);
     let after = entry.parts.iter().filter(|part| part.after).map(part);
     Ok(before.chain([main]).chain(after).chain(more).collect())
@@ -146,18 +145,40 @@ impl Inventory {
     pub fn declared_components(&self) -> Vec<CatalogEntry> {
         self.platform.components().filter_map(|placed| declared(self, placed).ok()).collect()
     }
+
+    /// The releases of components whose values differ in a cluster with more nodes for workloads, with those values.
+    #[must_use]
+    pub fn charts_with_more_workers(&self) -> Vec<Chart> {
+        let of = |nodes| self.platform.components().filter_map(move |placed| charts_for(self, placed, nodes).ok());
+        let with_files = |other: Chart| {
+            let own = self.charts.iter().find(|own| (&own.namespace, &own.name) == (&other.namespace, &other.name))?;
+            Some(Chart { defaults: other.defaults, values: other.values, ..own.clone() }).filter(|chart| chart != own)
+        };
+        (workload_nodes(self) + 1..=MOST_REPLICAS).flat_map(of).flatten().filter_map(with_files).collect()
+    }
 }
 
 /// The entry of a component, with the placeholders of its declarations filled.
 fn declared(inv: &Inventory, placed: Placed<'_>) -> Result<CatalogEntry, Vec<Wrong>> {
     let common = common(placed.component)?;
     let entry = entry(&inv.platform, placed.layer, &common.name)?;
-    let mut known = site(inv, is_default(placed.components, placed.index));
+    let mut known = site(inv, is_default(placed.components, placed.index), workload_nodes(inv));
     known.extend(settings(entry, &common.settings)?);
+    for secret in entry.secrets.iter().filter(|secret| lacks(&json!(secret), &known)) {
+        if secret.files.values().any(|file| !lacks(&json!(file), &known)) {
+            let names: Vec<String> = known
+                .keys()
+                .filter(|name| json!(secret).to_string().contains(&format!("@{name}@")))
+                .map(|name| format!("`{name}`"))
+                .collect();
+            let message = format!("{} has only a part of the settings for its Secret", entry.name);
+            return Err(Wrong::new(None, message, format!("set all of {}", names.join(", "))));
+        }
+    }
     let mut entry = entry.clone();
     entry.hosts.disk = entry.hosts.disk.filter(|_| is_default(placed.components, placed.index));
     let mut all = json!(entry);
-    for key in ["hosts", "volumes", "ready"] {
+    for key in ["hosts", "volumes", "ready", "checks", "secrets"] {
         if let Some(value) = all.get_mut(key) {
             *value = fill(value, &known).unwrap_or_else(|| json!({}));
         }
@@ -216,7 +237,7 @@ fn settings<'a>(
     }
     let mut all = BTreeMap::new();
     for (name, setting) in &entry.settings {
-        let CatalogSetting { help, example, required, default, choices } = setting;
+        let CatalogSetting { help, example, required, default, choices, .. } = setting;
         let shown = as_toml(example);
         let value = given.get(name).or(default.as_ref()).cloned().unwrap_or(Value::Null);
         if value.is_null() && *required {
@@ -234,68 +255,8 @@ fn settings<'a>(
     if wrong.is_empty() { Ok(all) } else { Err(wrong) }
 }
 
-/// The values of [`FACTS`]. `default`: whether the class of the component is the default one.
-fn site(inv: &Inventory, default: bool) -> BTreeMap<&'static str, Value> {
-    let nodes = inv.hosts.iter().filter(|host| host.role.runs_workloads()).count();
-    let pods = |ipv4: bool| inv.network.pods.iter().find(|network| network.addr().is_ipv4() == ipv4);
-    let service = if inv.platform.load_balancer.is_some() { "LoadBalancer" } else { "NodePort" };
-    let namespaces: BTreeSet<&str> =
-        inv.platform.entries().map(|e| e.namespace.as_str()).chain([KUBE_SYSTEM, VERIFY_NAMESPACE]).collect();
-    BTreeMap::from([
-        ("cluster", json!(inv.cluster.name)),
-        ("domain", json!(inv.network.domain)),
-        ("dual-stack", json!(inv.network.pods.len() > 1)),
-        ("pods-v4", json!(pods(true))),
-        ("pods-v6", json!(pods(false))),
-        ("services-v4", json!(inv.network.services.iter().find(|network| network.addr().is_ipv4()))),
-        ("api-host", json!(inv.api_endpoint().host)),
-        ("api-port", json!(inv.api_endpoint().port)),
-        ("no-kube-proxy", json!(inv.kubeadm.skips_kube_proxy())),
-        ("snapshots", json!(inv.platform.snapshots.is_some())),
-        ("no-mesh", json!(inv.platform.mesh.is_none())),
-        // Replicas of a component that tolerates the loss of a node, and of one that votes.
-        ("replicas", json!(nodes.clamp(1, 2))),
-        ("votes", json!(if nodes < 3 { 1 } else { 3 })),
-        ("copies", json!(nodes.clamp(1, 3))),
-        ("kubelet-insecure", json!(inv.security.kubelet_certificates != KubeletCertificates::Cluster)),
-        ("service-type", json!(service)),
-        ("platform-namespaces", json!(namespaces)),
-        ("default", json!(default)),
-        // The values of annotations are texts.
-        ("default-text", json!(default.to_string())),
-    ])
-}
-
 fn filled(values: &BTreeMap<String, Value>, known: &BTreeMap<&str, Value>) -> BTreeMap<String, Value> {
     values.iter().filter_map(|(key, value)| Some((key.clone(), fill(value, known)?))).collect()
-}
-
-/// Denies all connections of the pods of a namespace except those to DNS and to the API servers.
-fn isolation(inv: &Inventory, namespace: &str) -> Chart {
-    let planes: Vec<Value> = inv
-        .control_planes()
-        .iter()
-        .flat_map(|node| std::iter::once(node.address).chain(node.second_address))
-        .map(|ip| json!({ "ipBlock": { "cidr": format!("{ip}/{}", if ip.is_ipv4() { 32 } else { 128 }) } }))
-        .collect();
-    let dns = json!({
-        "namespaceSelector": { "matchLabels": { "kubernetes.io/metadata.name": "kube-system" } },
-        "podSelector": { "matchLabels": { "k8s-app": "kube-dns" } },
-    });
-    let policy = json!({
-        "apiVersion": "networking.k8s.io/v1",
-        "kind": "NetworkPolicy",
-        "metadata": { "name": "default-deny", "namespace": namespace },
-        "spec": {
-            "podSelector": {},
-            "policyTypes": ["Ingress", "Egress"],
-            "egress": [
-                { "to": [dns], "ports": [{ "protocol": "UDP", "port": 53 }, { "protocol": "TCP", "port": 53 }] },
-                { "to": planes, "ports": [{ "protocol": "TCP", "port": API_PORT }] },
-            ],
-        },
-    });
-    objects_chart("isolation", namespace, vec![policy])
 }
 
 /// The charts of the platform and of `[[security.access]]`.
@@ -319,7 +280,10 @@ pub(super) fn install_platform(inv: &mut Inventory) {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
+    use crate::inventory::placeholders::FACTS;
     use crate::inventory::{Loaded, parse};
 
     fn read(platform: &str) -> Result<Loaded, String> {
@@ -370,7 +334,7 @@ mod tests {
     #[test]
     fn every_placeholder_that_a_component_may_use_has_a_value() {
         let inv = read("").unwrap_or_else(|e| panic!("{e}")).inventory;
-        assert_eq!(site(&inv, true).into_keys().collect::<BTreeSet<_>>(), BTreeSet::from(FACTS));
+        assert_eq!(site(&inv, true, 1).into_keys().collect::<BTreeSet<_>>(), BTreeSet::from(FACTS));
     }
 
     #[test]

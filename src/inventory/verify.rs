@@ -17,11 +17,20 @@ pub struct Verify {
     /// The checks that `status`, `plan` and `apply` omit, because the network of the site forbids them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub skip: Vec<NodeCheck>,
+    /// The components of `[platform]` whose checks `apply` and `verify` omit, because they cannot pass at the site.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub skip_components: Vec<String>,
 }
 
 impl Default for Verify {
     fn default() -> Self {
-        Self { image: "docker.io/library/busybox:1.36".into(), timeout_s: 180, outside: Vec::new(), skip: Vec::new() }
+        Self {
+            image: "docker.io/library/busybox:1.36".into(),
+            timeout_s: 180,
+            outside: Vec::new(),
+            skip: Vec::new(),
+            skip_components: Vec::new(),
+        }
     }
 }
 

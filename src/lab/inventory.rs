@@ -98,15 +98,17 @@ fn sources(upstream: &Upstream) -> String {
     let _ = write!(
         out,
         "\n[sources]\nkubernetes = {}\ncontainerd = {}\nrunc = {}\ncni_plugins = {}\ncrictl = {}\netcd = {}\n\n\
-         [sources.registries]\n\"registry.k8s.io\" = {r}\n\"docker.io\" = {r}\n",
+         [sources.registries]\n",
         from("k8s/release"),
         from("containerd"),
         from("runc"),
         from("cni"),
         from("crictl"),
         from("etcd"),
-        r = toml_string(&upstream.registry),
     );
+    for name in &upstream.registries {
+        let _ = writeln!(out, "{} = {}", toml_string(name), toml_string(&upstream.registry));
+    }
     out
 }
 
@@ -226,6 +228,7 @@ mod tests {
             source: None,
             endpoint: endpoint.into(),
             with: None,
+            images: None,
             os: super::super::node::Os::default(),
             vm,
         };

@@ -19,6 +19,8 @@ pub struct LabOptions {
     pub endpoint: String,
     /// A file with more settings, which is merged into the inventory of the lab.
     pub with: Option<PathBuf>,
+    /// An OCI layout with more images for the local upstream.
+    pub images: Option<PathBuf>,
     /// The operating system of the nodes.
     pub os: Os,
     /// Whether the nodes are virtual machines and not containers.

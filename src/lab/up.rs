@@ -84,7 +84,7 @@ pub async fn prepare(options: &LabOptions, sink: &dyn Sink) -> Result<LabFiles> 
         crate::bundle::cache_dir().display()
     );
     let parts = source.parts(&version, sink).await?;
-    let upstream = serve(parts.as_ref(), None, sink).await?;
+    let upstream = serve(options, parts.as_ref(), None, sink).await?;
     let state = LabState::create(&options.name)?;
     let key = state.key().to_string_lossy().into_owned();
     if !state.key().exists() {
@@ -168,10 +168,19 @@ impl Hosts {
 }
 
 /// Starts the local upstream if the source needs one.
-async fn serve(parts: Option<&Parts>, ports: Option<(u16, u16)>, sink: &dyn Sink) -> Result<Option<Upstream>> {
+async fn serve(
+    options: &LabOptions,
+    parts: Option<&Parts>,
+    ports: Option<(u16, u16)>,
+    sink: &dyn Sink,
+) -> Result<Option<Upstream>> {
+    if parts.is_none() && options.images.is_some() {
+        let error = Error::new(crate::core::error::Kind::Usage, "a lab with the source `upstream` has no registry");
+        return Err(error.hint("remove `--images`, or choose another `--source`"));
+    }
     let Some(parts) = parts else { return Ok(None) };
     let title = "start a download site and a registry on this machine, and fill them";
-    part(sink, "-", title, Upstream::start(parts, ports)).await.map(Some)
+    part(sink, "-", title, Upstream::start(parts, options.images.as_deref(), ports)).await.map(Some)
 }
 
 /// Text such as "3 control planes and 2 workers".
@@ -222,7 +231,7 @@ pub async fn another(
             .hint("put the binaries that the lab starts with into a directory next to it, named v and their version"));
     }
     let parts = source.parts(version, sink).await?;
-    let upstream = serve(parts.as_ref(), ports, sink).await?;
+    let upstream = serve(options, parts.as_ref(), ports, sink).await?;
     let other = state.of_version(version)?;
     write_inventory(&other, options, version, made, parts.as_ref().zip(upstream.as_ref()))?;
     Ok((other, upstream))

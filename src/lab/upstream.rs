@@ -12,6 +12,9 @@ use super::source::Parts;
 use crate::bundle::cache_dir;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::escape::yaml_scalar;
+use crate::core::image::full_name;
+
+const REGISTRIES: [&str; 2] = ["registry.k8s.io", "docker.io"];
 
 /// A running local upstream.
 pub struct Upstream {
@@ -19,6 +22,8 @@ pub struct Upstream {
     pub http: String,
     /// The base URL of the registry.
     pub registry: String,
+    /// The registries that it replaces.
+    pub registries: Vec<String>,
     /// The ports of the HTTP server and the registry.
     pub ports: (u16, u16),
     children: Vec<Child>,
@@ -32,8 +37,8 @@ fn free_ports() -> std::io::Result<(u16, u16)> {
 }
 
 impl Upstream {
-    /// Starts the HTTP server and the registry, and pushes the images to the registry.
-    pub(super) async fn start(parts: &Parts, ports: Option<(u16, u16)>) -> Result<Self> {
+    /// Starts the HTTP server and the registry, and pushes the lab's images and those of the layout `more` to it.
+    pub(super) async fn start(parts: &Parts, more: Option<&Path>, ports: Option<(u16, u16)>) -> Result<Self> {
         let (http, registry) = match ports {
             Some(ports) => ports,
             None => free_ports().context(|| "failed to find free ports".into())?,
@@ -64,7 +69,8 @@ impl Upstream {
             spawn("nginx", &["-p", &dir.path().to_string_lossy(), "-c", &conf])?,
             spawn("docker-registry", &["serve", &config.to_string_lossy()])?,
         ];
-        let this = Self {
+        let mut this = Self {
+            registries: REGISTRIES.map(str::to_owned).into(),
             http: format!("http://127.0.0.1:{http}"),
             registry: format!("http://127.0.0.1:{registry}"),
             ports: (http, registry),
@@ -72,7 +78,21 @@ impl Upstream {
             _dir: dir,
         };
         this.answer().await?;
-        this.fill(parts, &format!("127.0.0.1:{registry}")).await?;
+        for name in names(parts.images())? {
+            this.push(parts.images(), &name, &name).await?;
+        }
+        let Some(layout) = more else { return Ok(this) };
+        for name in names(layout)? {
+            let Some((registry, path)) = name.split_once('/').filter(|_| full_name(&name).as_ref() == Some(&name))
+            else {
+                return Err(Error::invalid(format!("{} has an image with the name {name}", layout.display()))
+                    .hint("use full names, like docker.io/library/busybox:1.37.0"));
+            };
+            this.push(layout, &name, path).await?;
+            if !this.registries.iter().any(|known| known == registry) {
+                this.registries.push(registry.to_owned());
+            }
+        }
         Ok(this)
     }
 
@@ -80,7 +100,14 @@ impl Upstream {
     #[cfg(test)]
     pub(super) fn named(http: &str, registry: &str) -> Self {
         let dir = tempfile::tempdir().unwrap_or_else(|e| panic!("{e}"));
-        Self { http: http.into(), registry: registry.into(), ports: (0, 0), children: Vec::new(), _dir: dir }
+        Self {
+            http: http.into(),
+            registry: registry.into(),
+            registries: REGISTRIES.map(str::to_owned).into(),
+            ports: (0, 0),
+            children: Vec::new(),
+            _dir: dir,
+        }
     }
 
     /// Stops the HTTP server and the registry.
@@ -115,27 +142,23 @@ impl Upstream {
         Ok(())
     }
 
-    async fn fill(&self, parts: &Parts, address: &str) -> Result<()> {
-        let index =
-            std::fs::read(parts.images().join("index.json")).context(|| "failed to read the lab's images".into())?;
-        let index: serde_json::Value =
-            serde_json::from_slice(&index).context(|| "failed to read the lab's images".into())?;
-        for entry in index.get("manifests").and_then(|m| m.as_array()).into_iter().flatten() {
-            let Some(name) = entry.pointer("/annotations/org.opencontainers.image.ref.name").and_then(|n| n.as_str())
-            else {
-                continue;
-            };
-            let from = format!("oci:{}:{name}", parts.images().display());
-            let to = format!("docker://{address}/{name}");
-            run(
-                &["skopeo", "copy", "--quiet", "--dest-tls-verify=false", &from, &to],
-                "",
-                &format!("push {name} to the lab's registry"),
-            )
-            .await?;
-        }
-        Ok(())
+    /// Pushes the image `name` of an OCI layout as `path`. Charts may name an image by its digest.
+    async fn push(&self, layout: &Path, name: &str, path: &str) -> Result<()> {
+        let (from, to) =
+            (format!("oci:{}:{name}", layout.display()), format!("docker://127.0.0.1:{}/{path}", self.ports.1));
+        let copy = ["skopeo", "copy", "--quiet", "--all", "--preserve-digests", "--dest-tls-verify=false", &from, &to];
+        run(&copy, "", &format!("push {name} to the lab's registry")).await.map(drop)
     }
+}
+
+/// The names of the images in an OCI layout.
+fn names(layout: &Path) -> Result<Vec<String>> {
+    let reading = || format!("failed to read the images of {}", layout.display());
+    let index = crate::core::text::read(layout.join("index.json")).context(reading)?;
+    let index: serde_json::Value = serde_json::from_str(&index).context(reading)?;
+    let entries = index.get("manifests").and_then(|m| m.as_array()).into_iter().flatten();
+    let names = entries.filter_map(|entry| entry.pointer("/annotations/org.opencontainers.image.ref.name")?.as_str());
+    Ok(names.map(str::to_owned).collect())
 }
 
 fn write(path: &Path, text: &str) -> Result<()> {

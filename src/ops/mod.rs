@@ -33,6 +33,7 @@ mod site;
 mod stages;
 mod survey;
 mod token_key;
+mod verify;
 
 pub use apply::Apply;
 pub use approval::{Progress, SavedPlan};
@@ -53,3 +54,4 @@ pub use serving::serving;
 pub use site::Site;
 pub use stages::Run;
 pub use survey::{Hosts, Probing, drains, planned, refuse, survey};
+pub use verify::{Verdict, verify};

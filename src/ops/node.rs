@@ -137,9 +137,11 @@ impl Leave {
     }
 }
 
-/// Charts and manifests do not depend on the list of nodes. Their files do: a control plane needs them to compare objects.
+/// Charts, manifests and the checks of components do not depend on the list of nodes. Their files do: a control plane
+/// needs them to compare objects.
 fn is_about_nodes(step: &Step) -> bool {
-    step.phase != PhaseId::Addons || step.action.is_upload()
+    let is_check = matches!(step.action, crate::action::Action::CheckComponent(_));
+    (step.phase != PhaseId::Addons || step.action.is_upload()) && !is_check
 }
 
 #[async_trait(?Send)]

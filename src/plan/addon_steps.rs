@@ -6,6 +6,7 @@ use super::model::StepId;
 use crate::action;
 use crate::action::Action;
 use crate::bundle::{Addon, ArtifactKind};
+use crate::cluster::release::ReleaseName;
 use crate::cluster::state::release_mark;
 use crate::core::PhaseId;
 use crate::core::error::{Error, Result};
@@ -22,7 +23,7 @@ pub(super) fn addon_steps(input: &Input<'_>, api_host: &str, after: &[StepId]) -
     let mut steps = HostSteps::new(api_host);
     let version: KubeVersion = input.inv.cluster.version.parse()?;
     let server_side = version.minor >= SERVER_SIDE_FROM_MINOR;
-    let mut add = |what: String, addon: &Addon, action: Action, why: String| {
+    let mut add = |what: String, addon: &Addon, definitions: Option<Action>, action: Action, why: String| {
         let id = step_id(api_host, &what);
         // Several releases may use the same chart, so the id contains the release and not the digest.
         let blob = format!("blob-{what}");
@@ -32,8 +33,14 @@ pub(super) fn addon_steps(input: &Input<'_>, api_host: &str, after: &[StepId]) -
             artifact: addon.name.clone(),
         });
         steps.add(PhaseId::Addons, &blob, put, format!("the node does not have the file of {}", addon.name));
-        steps.when(When::OnlyWith(vec![id]));
+        steps.when(When::OnlyWith(vec![id.clone()]));
         steps.after(after.iter().cloned());
+        if let Some(definitions) = definitions {
+            let why = "helm does not upgrade the definitions in a chart's directory crds";
+            steps.add(PhaseId::Addons, &format!("definitions-{what}"), definitions, why);
+            steps.when(When::AlwaysWith(vec![id]));
+            steps.after(after.iter().cloned());
+        }
         steps.add(PhaseId::Addons, &what, action, why);
         steps.after(after.iter().cloned());
     };
@@ -45,15 +52,31 @@ pub(super) fn addon_steps(input: &Input<'_>, api_host: &str, after: &[StepId]) -
             server_side,
         });
         let why = format!("the objects of {} must match the bundle", manifest.name);
-        add(format!("manifest-{}", manifest.name), addon, action, why);
+        add(format!("manifest-{}", manifest.name), addon, None, action, why);
     }
+    let larger = input.inv.charts_with_more_workers();
     for chart in &input.inv.charts {
+        if let Some(file) = &chart.missing_file {
+            let message = format!("release {} needs the file {}; nothing was changed", chart.name, file.display());
+            return Err(Error::invalid(message).hint("copy it beside the inventory: no bundle contains it"));
+        }
         let addon = find(input, ArtifactKind::Chart, &chart.namespace, &chart.name)?;
+        let mark = release_mark(&addon.digest, chart);
+        let same = larger.iter().filter(|other| other.name == chart.name && other.namespace == chart.namespace);
+        let definitions = (chart.upgrade_definitions && !addon.apis.is_empty()).then(|| {
+            let release = ReleaseName { namespace: chart.namespace.clone(), name: chart.name.clone() };
+            Action::ApplyDefinitions(action::ApplyDefinitions {
+                release,
+                digest: addon.digest.clone(),
+                mark: mark.clone(),
+            })
+        });
         let action = Action::HelmRelease(action::HelmRelease {
             release: chart.name.clone(),
             namespace: chart.namespace.clone(),
             digest: addon.digest.clone(),
-            mark: release_mark(&addon.digest, chart),
+            mark,
+            kept_marks: same.map(|other| release_mark(&addon.digest, other)).collect(),
             timeout_s: chart.timeout_s,
             atomic: chart.atomic,
             server_side,
@@ -61,7 +84,7 @@ pub(super) fn addon_steps(input: &Input<'_>, api_host: &str, after: &[StepId]) -
             pod_security: chart.pod_security,
         });
         let why = format!("chart version {} with the values of the inventory", addon.version);
-        add(release_step(&chart.namespace, &chart.name), addon, action, why);
+        add(release_step(&chart.namespace, &chart.name), addon, definitions, action, why);
     }
     // After all releases, so that a component that is not ready blocks the repair of no other.
     for entry in input.inv.declared_components().into_iter().filter(|entry| !entry.ready.is_empty()) {

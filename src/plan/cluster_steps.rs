@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::addon_steps::component_steps;
+use super::check_steps::{POD_NETWORK, PODS_CONNECT, pods_run, test_pods};
 use super::desired::{Desired, HostSteps, When};
 use super::input::{Input, Joined};
 use super::model::StepId;
@@ -13,7 +14,7 @@ use crate::action::Action;
 use crate::cluster::state::{Kubelet, Membership};
 use crate::core::PhaseId;
 use crate::core::version::KubeVersion;
-use crate::inventory::{CniPlugin, EtcdMode, Inventory, Node, NodeCheck, Role};
+use crate::inventory::{EtcdMode, Inventory, Node, Role};
 
 /// The taints with which kubeadm keeps workloads off a control plane, the current name first.
 pub(super) const CONTROL_PLANE_TAINTS: [&str; 2] =
@@ -37,9 +38,7 @@ pub(super) fn cluster_steps(
     let mut steps = HostSteps::new(api_host);
     labels(inv, joined, lasts, &mut steps);
     certificates_of_kubelets(inv, api_host, joined, lasts, &mut steps);
-    // With a pod network that the user installs later, nodes stay NotReady, so there is nothing to wait for.
-    let component = inv.platform.pod_network();
-    let pods_run = inv.cni.plugin != CniPlugin::None || component.is_some();
+    let (component, pods_run) = (inv.platform.pod_network(), pods_run(inv));
     let releases = component.map(|entry| component_steps(entry, api_host)).unwrap_or_default();
     let mut add = |what: String, action: Action, why: String, when: When| {
         steps.add(PhaseId::Verify, &what, action, why);
@@ -86,12 +85,7 @@ pub(super) fn cluster_steps(
             .chain(&releases)
             .cloned()
             .collect();
-        add(
-            "pod-network".into(),
-            test_pods(inv),
-            "pods on all nodes must reach each other, directly and through a Service".into(),
-            When::DriftOrWith(network),
-        );
+        add(POD_NETWORK.into(), test_pods(inv), PODS_CONNECT.into(), When::DriftOrWith(network));
         steps.after(renewed.iter().map(|d| d.id.clone()));
     }
     let mut all = renewed;
@@ -100,17 +94,6 @@ pub(super) fn cluster_steps(
     let repairs: Vec<StepId> = all.iter().filter(|d| d.action.is_change()).map(|d| d.id.clone()).collect();
     all.extend(checks(input, joined, &[lasts, &releases, &repairs].concat()));
     all
-}
-
-fn test_pods(inv: &Inventory) -> Action {
-    Action::TestPodNetwork(action::TestPodNetwork {
-        image: inv.verify.image.clone(),
-        nodes: inv.nodes().into_iter().map(|n| n.name).collect(),
-        policies: inv.platform.pod_network().is_some_and(|entry| entry.network_policies),
-        dns: !inv.kubeadm.skips_coredns() && !inv.verify.skip.contains(&NodeCheck::Dns),
-        outside: inv.verify.outside.clone(),
-        timeout_s: inv.verify.timeout_s,
-    })
 }
 
 /// The state differs, or the host joins in the same run.

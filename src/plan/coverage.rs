@@ -81,7 +81,8 @@ fn key(step: &Step, any_content: bool) -> Key<'_> {
 fn is_for_the_cluster(action: &Action) -> bool {
     matches!(
         action,
-        Action::ApplyManifest(_)
+        Action::ApplyDefinitions(_)
+            | Action::ApplyManifest(_)
             | Action::ApproveServing(_)
             | Action::CheckEncryption(_)
             | Action::EncryptObjects(_)

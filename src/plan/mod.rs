@@ -5,6 +5,7 @@ mod approvals;
 mod assemble;
 mod backup_steps;
 mod certificates;
+mod check_steps;
 mod checks;
 mod cluster_steps;
 mod compare;
@@ -65,6 +66,7 @@ pub mod upgrade;
 
 pub use assemble::{Observations, assemble, questions};
 pub use certificates::{HOW_TO_SIGN, key_steps, with_how_to_sign};
+pub use check_steps::verification;
 pub use checks::{space_findings, sysctl_findings};
 pub use compare::{other_content, other_hosts, other_inputs};
 pub use coverage::Coverage;

@@ -74,8 +74,10 @@ impl Lines {
                 if self.announces(step) { vec![self.aside(step, "started")] } else { Vec::new() }
             }
             Event::Note { step, text } if self.verbose || self.announces(step) => vec![self.aside(step, text)],
-            // A release may be awaited for many minutes, and its notes say why.
-            Event::Note { step, text } if phase(step) == PhaseId::Addons.as_str() => {
+            // A release or a check may be awaited for many minutes, and its notes say why.
+            Event::Note { step, text }
+                if [PhaseId::Addons, PhaseId::Verify].map(PhaseId::as_str).contains(&phase(step)) =>
+            {
                 vec![self.aside(step, text)]
             }
             Event::Retry { step, attempt, error } => {

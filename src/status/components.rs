@@ -6,7 +6,7 @@ use super::hosts::Health;
 use super::input::StatusInput;
 use crate::cluster::state::Workloads;
 use crate::host::{Answer, Probe};
-use crate::inventory::{Inventory, OBJECTS_CHART};
+use crate::inventory::Inventory;
 
 /// The number of problems that are kept for each component.
 const PROBLEMS: usize = 10;
@@ -43,7 +43,7 @@ fn subjects(inv: &Inventory) -> Vec<Subject> {
             (own.map(|c| c.name.clone()).collect(), Workloads::probe(&entry.namespace, &entry.ready));
         all.push(Subject { name: entry.name, namespace: entry.namespace, releases, probe, worst: Health::Bad });
     }
-    charts.retain(|chart| chart.source.path.as_deref() != Some(OBJECTS_CHART.as_ref()));
+    charts.retain(|chart| !chart.is_objects());
     all.extend(charts.into_iter().map(|chart| Subject {
         name: chart.name.clone(),
         namespace: chart.namespace.clone(),

@@ -2,17 +2,15 @@
 
 use std::time::Duration;
 
-use base64::Engine as _;
-
 use super::watch::Watch;
 use crate::action::execute::context::Context;
 use crate::action::execute::left_over::left_over;
-use crate::action::{ApplyManifest, HelmRelease, Spec as _, UninstallRelease, blob_path};
-use crate::cluster::state::{RELEASE_LABEL, release_mark};
-use crate::core::StepNote;
+use crate::action::{ApplyDefinitions, ApplyManifest, HelmRelease, Notes, Spec as _, UninstallRelease, blob_path};
+use crate::cluster::state::addons::{RELEASE_LABEL, release_mark, render_command, values_input};
 use crate::core::error::{Error, Result};
+use crate::core::{Digest, StepNote};
 use crate::host::{Command, ExitState, Script};
-use crate::inventory::PodSecurity;
+use crate::inventory::{Chart, PodSecurity};
 
 /// Admission webhooks may delay each object.
 const MANIFEST_TIMEOUT: Duration = Duration::from_secs(180);
@@ -25,6 +23,25 @@ pub(crate) async fn manifest(ctx: &Context, host: &str, action: &ApplyManifest) 
         .await
         .map(drop)
         .map_err(|e| e.hint("repair the cause and run apply again; the objects before the failed one are applied"))
+}
+
+/// The chart of the inventory with the values that the plan was made for.
+fn planned<'a>(ctx: &'a Context, namespace: &str, release: &str, digest: &Digest, mark: &str) -> Result<&'a Chart> {
+    let chart = ctx.inventory.charts.iter().find(|c| c.name == release && c.namespace == namespace);
+    chart.filter(|chart| release_mark(digest, chart) == mark).ok_or_else(|| {
+        Error::refused(format!("the values of release {release} are not those of the plan")).hint("create a new plan")
+    })
+}
+
+pub(crate) async fn definitions(ctx: &Context, host: &str, action: &ApplyDefinitions, notes: Notes<'_>) -> Result<()> {
+    let ApplyDefinitions { release, digest, mark } = action;
+    let chart = planned(ctx, &release.namespace, &release.name, digest, mark)?;
+    let command = render_command(Script::Definitions, chart, digest, &blob_path(digest)).timeout(MANIFEST_TIMEOUT);
+    let output = ctx.must(host, command, &action.title()).await.map_err(|e| {
+        e.hint("the release was not changed. A version of a definition in which objects are stored cannot be removed: see the upgrade notes of the chart")
+    })?;
+    notes(StepNote::Text(format!("the directory crds has {} definitions", output.text().lines().count())));
+    Ok(())
 }
 
 /// The exit status when helm rolled back an upgrade.
@@ -40,15 +57,10 @@ pub(crate) async fn release(
     action: &HelmRelease,
     notes: &(dyn Fn(StepNote) + Send + Sync),
 ) -> Result<()> {
-    let HelmRelease { release, namespace, digest, mark, timeout_s, atomic, server_side, skip_schema, pod_security } =
-        action;
-    let chart = ctx.inventory.charts.iter().find(|c| c.name == *release && c.namespace == *namespace);
-    let Some(chart) = chart.filter(|chart| release_mark(digest, chart) == *mark) else {
-        return Err(Error::refused(format!("the values of release {release} are not those of the plan"))
-            .hint("create a new plan"));
-    };
-    let texts = chart.values_texts();
-    let input: String = texts.iter().map(|t| base64::engine::general_purpose::STANDARD.encode(t) + "\n").collect();
+    let HelmRelease {
+        release, namespace, digest, mark, timeout_s, atomic, server_side, skip_schema, pod_security, ..
+    } = action;
+    let chart = planned(ctx, namespace, release, digest, mark)?;
     let flag = |set: bool| if set { "true" } else { "false" };
     let (blob, seconds) = (blob_path(digest), timeout_s.to_string());
     let args = [
@@ -63,11 +75,12 @@ pub(crate) async fn release(
         flag(*server_side),
         flag(*skip_schema),
         pod_security.map_or("", PodSecurity::as_str),
+        flag(chart.is_objects()),
     ];
     // A rollback may take as long as the change itself, and attempts may wait for a webhook before it.
     let time_limit = Duration::from_secs(timeout_s.saturating_mul(2).saturating_add(240));
     let unit = format!("provision-helm-{namespace}-{release}");
-    let command = Command::script(Script::Release, &args).stdin(input).unit(&unit).timeout(time_limit);
+    let command = Command::script(Script::Release, &args).stdin(values_input(chart)).unit(&unit).timeout(time_limit);
     let shown = Command::new(["helm", "upgrade", "--install", release, &blob, "--namespace", namespace]);
     notes(StepNote::Text(format!("helm waits up to {timeout_s} s until {release} runs")));
     // A command of an earlier run may use older values.
@@ -140,9 +153,10 @@ mod tests {
             std::fs::write(at(name), body)?;
             std::fs::set_permissions(at(name), std::fs::Permissions::from_mode(0o755))?;
         }
-        let script = concat!(include_str!("../../host/remove.sh"), include_str!("release.sh"))
-            .replace("/run/provision", &at("run"))
-            .replace("/var/lib/provision", &at("lib"));
+        let script =
+            concat!(include_str!("../../host/remove.sh"), include_str!("values.sh"), include_str!("release.sh"))
+                .replace("/run/provision", &at("run"))
+                .replace("/var/lib/provision", &at("lib"));
         let path = format!("{}:{}", dir.path().display(), std::env::var("PATH").unwrap_or_default());
         let args = ["chart", "00", "web", "shop", "mark", "a=b", "60", "true", "true", skip_schema, standard];
         let out = std::process::Command::new("sh")

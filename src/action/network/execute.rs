@@ -18,15 +18,10 @@ pub(crate) async fn test(
     action: &TestPodNetwork,
     notes: &(dyn Fn(StepNote) + Send + Sync),
 ) -> Result<()> {
-    let TestPodNetwork { image, nodes, policies, dns, outside, timeout_s } = action;
-    remove(ctx, host).await?;
+    let TestPodNetwork { image, nodes, policies, isolation, dns, outside, timeout_s } = action;
+    new_namespace(ctx, host, *timeout_s).await?;
     let limit = timeout_s.to_string();
     let time_limit = Duration::from_secs(timeout_s + 60);
-    ctx.must(host, kubectl(["create", "namespace", VERIFY_NAMESPACE]), "create a namespace for the test pods").await?;
-    let args = [VERIFY_NAMESPACE, &limit];
-    ctx.script(host, Script::TestAccount, &args, time_limit, "get the test pods' service account").await.map_err(|e| {
-        e.hint("the controller manager creates it: `kubectl -n kube-system logs -l component=kube-controller-manager` shows the cause")
-    })?;
     let manifest = manifest(image, nodes);
     ctx.must(host, kubectl(["apply", "-f", "-"]).stdin(manifest), "create the test pods").await?;
     notes(StepNote::Text(format!("{} test pods connect to each other", nodes.len())));
@@ -49,11 +44,23 @@ pub(crate) async fn test(
         ctx.must(host, kubectl(["apply", "-f", "-"]).stdin(client), "create the client of the test pods").await?;
         let hint =
             "network policies may have no effect: read the logs of the pod network's agents, then run apply again";
+        let policy = isolation.as_ref().map(Value::to_string).unwrap_or_default();
+        let args = [VERIFY_NAMESPACE, &limit, &policy, if *dns { "kubernetes.default.svc" } else { "" }];
         let tested =
             ctx.script(host, Script::TestPolicies, &args, time_limit, "block the test pods with a network policy");
         tested.await.map_err(|e| e.hint(hint))?;
     }
     remove(ctx, host).await
+}
+
+/// Replaces the namespace of the test pods by an empty one.
+pub(crate) async fn new_namespace(ctx: &Context, host: &str, timeout_s: u64) -> Result<()> {
+    remove(ctx, host).await?;
+    ctx.must(host, kubectl(["create", "namespace", VERIFY_NAMESPACE]), "create a namespace for the test pods").await?;
+    let (args, time_limit) = ([VERIFY_NAMESPACE, &timeout_s.to_string()], Duration::from_secs(timeout_s + 60));
+    ctx.script(host, Script::TestAccount, &args, time_limit, "get the test pods' service account").await.map(drop).map_err(|e| {
+        e.hint("the controller manager creates it: `kubectl -n kube-system logs -l component=kube-controller-manager` shows the cause")
+    })
 }
 
 /// Removes the test pods and their namespace.
@@ -77,7 +84,8 @@ fn manifest(image: &str, nodes: &[String]) -> String {
     json!({ "apiVersion": "v1", "kind": "List", "items": items }).to_string()
 }
 
-fn pod(name: &str, app: &str, image: &str, node_selector: &Value) -> Value {
+/// A pod that serves its /etc on port 8080.
+pub(crate) fn pod(name: &str, app: &str, image: &str, node_selector: &Value) -> Value {
     json!({
         "apiVersion": "v1", "kind": "Pod",
         "metadata": { "name": name, "namespace": VERIFY_NAMESPACE, "labels": { "app": app } },

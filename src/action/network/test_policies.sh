@@ -1,5 +1,6 @@
 # Arguments: $1 the namespace, $2 the timeout in seconds. The client must reach all test pods, then none of them while
-# a network policy exists, and then all of them again: only the policy can have blocked them.
+# a network policy exists, and then all of them again: only the policy can have blocked them. $3 is the policy of isolated
+# namespaces or nothing. With it, the client must reach the API, by the name $4 if there is one.
 export KUBECONFIG=/etc/kubernetes/admin.conf
 ns=$1 until=$(($(date +%s) + $2))
 ips=$(kubectl -n "$ns" get pods -l app=provision-verify -o 'jsonpath={.items[*].status.podIP}') && [ -n "$ips" ] || exit 1
@@ -23,3 +24,11 @@ POLICY
 all_are blocked "the pod network does not enforce a policy that denies all connections"
 kubectl -n "$ns" delete networkpolicy deny >/dev/null || exit 1
 all_are open "the client does not reach the test pods after the policy was deleted"
+[ -n "$3" ] || exit 0
+printf '%s\n' "$3" | kubectl -n "$ns" apply -f - >/dev/null || exit 1
+all_are blocked "the policy of isolated namespaces does not block the test pods"
+until kubectl -n "$ns" exec policy-client -- /bin/sh -c \
+    'busybox timeout 8 busybox nc "${1:-$KUBERNETES_SERVICE_HOST}" 443 -e /bin/sh -c : </dev/null' sh "$4"; do
+    [ "$(date +%s)" -lt "$until" ] || { echo "a pod of an isolated namespace does not reach DNS or the API" >&2; exit 1; }
+    sleep 1
+done

@@ -35,10 +35,17 @@ pub fn release_changes(inv: &Inventory, bundle: &Bundle, installed: &ByRelease) 
     let (known, mut all) = (known_addons(inv, bundle)?, ByRelease::new());
     for_each_release(inv, bundle, &known, Some(&|chart| installed.contains_key(&key(chart))), &mut |chart, new| {
         let old = installed.get(&key(chart)).map_or("", String::as_str);
-        all.insert(key(chart), differences(&objects(old)?, &objects(new)?));
+        all.insert(key(chart), differences_of(old, new)?);
         Ok(())
     })?;
     Ok(all)
+}
+
+/// A line for each object that differs between two texts of YAML.
+///
+/// Errors: one is not YAML.
+pub fn differences_of(old: &str, new: &str) -> Result<String> {
+    Ok(differences(&objects(old)?, &objects(new)?))
 }
 
 fn objects(yaml: &str) -> Result<Objects> {
@@ -106,22 +113,18 @@ mod tests {
         kind: Deployment\nmetadata: { name: web, namespace: shop }\nspec: { containers: [{ image: web:1, cpu: 0.5 }] }\n---\n\
         kind: PersistentVolumeClaim\nmetadata: { name: files }\n";
 
-    fn between(old: &str, new: &str) -> Result<String> {
-        Ok(differences(&objects(old)?, &objects(new)?))
-    }
-
     #[test]
     fn upgrade_lists_objects_and_fields_without_their_values() -> Result<()> {
         let new =
             OLD.replace("hunter2", "hunter3").replace("web:1, cpu: 0.5", "web:2, cpu: 0.25").replace("files", "data");
         assert_eq!(
-            between(OLD, &new)?,
+            differences_of(OLD, &new)?,
             "DELETES PersistentVolumeClaim files\n\
              changes Deployment shop/web: spec.containers[0].cpu, spec.containers[0].image\n\
              creates PersistentVolumeClaim data\nchanges Secret db: stringData.password\n"
         );
         let hook = "---\nkind: Job\nmetadata: { name: check, annotations: { helm.sh/hook: post-upgrade } }\n";
-        assert_eq!(between(OLD, &format!("{OLD}{hook}"))?, "no object changes\n");
+        assert_eq!(differences_of(OLD, &format!("{OLD}{hook}"))?, "no object changes\n");
         Ok(())
     }
 
@@ -129,9 +132,9 @@ mod tests {
     fn objects_of_a_hostile_control_plane_are_bounded_and_never_quoted() -> Result<()> {
         let many: String =
             (0..500).map(|n| format!("---\nkind: A\nmetadata: {{ name: \"{n}\\n{}\" }}\n", "x".repeat(999))).collect();
-        let said = between(&many, "")?;
+        let said = differences_of(&many, "")?;
         assert!(said.lines().count() == 41 && said.len() < 8000 && said.ends_with("and 460 more\n"), "{said}");
-        assert!(between("a: [hunter2", "").is_err_and(|e| !e.report().contains("hunter2")));
+        assert!(differences_of("a: [hunter2", "").is_err_and(|e| !e.report().contains("hunter2")));
         Ok(())
     }
 }

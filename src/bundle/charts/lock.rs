@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use super::gaps::{addon_inputs, apis_for, manifest_inputs};
 use super::helm::{Helm, HelmRelease};
 use super::images::{Scan, images_in};
+use super::keys::refuse_unknown_keys;
 use super::local::{form, keep, path_source, read_chart, read_file};
 use super::objects::check_objects;
 use super::pack::{Meta, meta_of};
@@ -20,7 +21,7 @@ use crate::bundle::remote_digest::hash_remote;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::limits;
 use crate::core::{Digest, Outcome, Sink};
-use crate::inventory::{Arch, Chart, ChartFrom, Inventory, RawManifest, RegistryMode};
+use crate::inventory::{Arch, Chart, ChartFrom, Inventory, NeededApi, RawManifest, RegistryMode};
 use crate::oci::http::Web;
 use crate::oci::pull::{ImageName, Registries};
 
@@ -190,6 +191,14 @@ async fn lock_chart(
     helm: &std::sync::Arc<Helm>,
     registries: &Registries<'_>,
 ) -> Result<LockedChart> {
+    if let Some(NeededApi { api, url }) = chart.needs.iter().find(|need| !apis.contains(&need.api)) {
+        return Err(Error::invalid(format!(
+            "release {} needs the API {api}, which nothing before it defines",
+            chart.name
+        ))
+        .hint(format!("add [[manifests]] with a name and url = \"{url}\""))
+        .hint(format!("or, if the cluster has that API, add api_versions = [\"{api}\"] to the component")));
+    }
     let version = chart.version.as_deref().unwrap_or_default();
     let from = form(chart)?;
     let found = match from {
@@ -207,8 +216,10 @@ async fn lock_chart(
     let rendered = tokio::task::spawn_blocking(move || -> Result<(Meta, Scan)> {
         let packed = Proven::of_cache(&path, &sha256)?;
         let meta = meta_of(&packed, &shown)?;
-        let (packed, values) = (helm.keep(&packed)?, owned.values_texts());
-        let mut scan = helm.scan(&HelmRelease::of(&owned, &packed, &values, &kubernetes, &apis))?;
+        let (kept, values) = (helm.keep(&packed)?, owned.values_texts());
+        let release = HelmRelease::of(&owned, &kept, &values, &kubernetes, &apis);
+        let mut scan = helm.scan(&release)?;
+        refuse_unknown_keys(&helm, &release, &owned, &packed)?;
         scan.add_known(&meta.name, &meta.version, &owned.ignore_images)?;
         scan.add_others(&owned.images, NamedBy::Inventory, "the inventory's `images`", &[]);
         Ok((meta, scan))

@@ -7,6 +7,7 @@ mod egress;
 mod gaps;
 mod helm;
 mod images;
+mod keys;
 mod local;
 mod lock;
 mod objects;
@@ -21,7 +22,7 @@ mod why;
 mod yaml;
 
 pub(super) use build::{add_addons, addons};
-pub use changes::{ByRelease, release_changes};
+pub use changes::{ByRelease, differences_of, release_changes};
 pub use egress::{Outside, egress};
 pub use gaps::{addon_gaps, addon_inputs, known_addons};
 pub use local::keep_local;

@@ -41,6 +41,9 @@ pub struct LabUp {
     /// More inventory, merged over that of the lab: charts, packages, settings to try
     #[arg(long, value_name = "FILE")]
     pub with: Option<PathBuf>,
+    /// An OCI layout with more images for the lab's registry, each under its full name
+    #[arg(long, value_name = "DIR")]
+    pub images: Option<PathBuf>,
     /// The operating system of the nodes
     #[arg(long, value_enum, value_name = "OS", default_value_t)]
     pub os: crate::lab::Os,

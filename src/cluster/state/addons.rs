@@ -1,7 +1,9 @@
 //! Helm releases and manifests on the cluster.
 
+use base64::Engine as _;
+
 use crate::core::Digest;
-use crate::host::{Answer, Probe, Query};
+use crate::host::{Answer, Command, Probe, Query, Script};
 use crate::inventory::{Chart, Inventory};
 
 /// The label of every release that provision installs. It separates them from the releases of others.
@@ -15,6 +17,19 @@ pub fn release_mark(digest: &Digest, chart: &Chart) -> String {
     let mut all = vec![serde_json::json!(digest.to_string()), serde_json::json!(chart.values_texts())];
     all.extend(chart.pod_security.map(|standard| serde_json::json!(standard)));
     format!("provision {}", Digest::of(serde_json::Value::Array(all).to_string().as_bytes()))
+}
+
+/// The values of a chart, as the standard input of a script that runs helm.
+pub(crate) fn values_input(chart: &Chart) -> String {
+    // An empty line would end the values.
+    let texts = chart.values_texts().into_iter().filter(|text| !text.is_empty());
+    texts.map(|text| base64::engine::general_purpose::STANDARD.encode(text) + "\n").collect()
+}
+
+/// A script that renders a chart on a control plane. `path` is the chart there, or empty when it follows on standard input.
+pub(crate) fn render_command(script: Script, chart: &Chart, digest: &Digest, path: &str) -> Command {
+    let args = [path, digest.hex(), &chart.name, &chart.namespace, &chart.skip_schema_validation.to_string()];
+    Command::script(script, &args).stdin(values_input(chart) + "\n")
 }
 
 /// The probe for the newest revision of a release.

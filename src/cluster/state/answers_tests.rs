@@ -56,6 +56,7 @@ fn case(query: Query) -> (Reader, &'static str) {
         Query::Audit | Query::Configz | Query::StaticPods | Query::Facts => (|a| a.output().is_ok(), ""),
         // One action or check reads each of these from `output`.
         Query::Budgets
+        | Query::Checked
         | Query::ClusterSettings
         | Query::Firewall
         | Query::Kubelet

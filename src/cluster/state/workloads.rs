@@ -57,14 +57,8 @@ impl Workloads {
     /// The probe of a control plane for a namespace and for these states.
     #[must_use]
     pub fn probe(namespace: &str, ready: &[Ready]) -> Probe {
-        let mut args = vec![namespace.to_owned()];
-        for Ready { resource, name, condition, field, values } in ready {
-            let (path, values) = match condition {
-                Some(condition) => (format!(".status.conditions[?(@.type==\"{condition}\")].status"), "True".into()),
-                None => (format!(".{}", field.as_deref().unwrap_or_default()), values.join("|")),
-            };
-            args.extend([resource.clone(), name.clone().unwrap_or_default(), path, values]);
-        }
+        let args: Vec<String> =
+            [namespace.to_owned()].into_iter().chain(ready.iter().flat_map(Ready::arguments)).collect();
         Query::Workloads.probe(&args.iter().map(String::as_str).collect::<Vec<_>>())
     }
 

@@ -287,6 +287,16 @@ impl Host for SshHost {
         Some(self.identity.clone())
     }
 
+    async fn page_from_here(&self, address: std::net::SocketAddr, path: &str) -> Option<String> {
+        use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+        let request = async {
+            let (mut stream, mut page) = (tokio::net::TcpStream::connect(address).await.ok()?, String::new());
+            stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).await.ok()?;
+            stream.take(4096).read_to_string(&mut page).await.ok().map(|_| page)
+        };
+        tokio::time::timeout(Duration::from_secs(3), request).await.ok()?
+    }
+
     async fn probe(&self, probes: &[Probe]) -> Result<Vec<Answer>> {
         let text = script::render(probes);
         let shown = format!("{} read-only probes", probes.len());

@@ -11,7 +11,8 @@ use super::images;
 use super::syntax::is_dns_label;
 use crate::inventory::diagnostic::{Diagnostic, Severity, check_limits};
 use crate::inventory::objects_chart::objects_chart;
-use crate::inventory::platform_charts::{COMMON_KEYS, FACTS};
+use crate::inventory::placeholders::FACTS;
+use crate::inventory::platform_charts::COMMON_KEYS;
 use crate::inventory::redact::{is_secret_key, shown};
 use crate::inventory::tree::{Finding, Tree, at, each, under};
 use crate::inventory::{CatalogEntry, Chart, Platform};
@@ -86,7 +87,7 @@ fn settings(entry: &CatalogEntry, found: &mut Vec<Finding>) {
     let parts: Vec<Value> = entry.parts.iter().map(|part| json!({ "values": part.values })).collect();
     let all = json!({
         "values": entry.values, "objects": entry.objects, "parts": parts,
-        "hosts": entry.hosts, "volumes": entry.volumes, "ready": entry.ready,
+        "hosts": entry.hosts, "volumes": entry.volumes, "ready": entry.ready, "checks": entry.checks, "secrets": entry.secrets,
     });
     each(&all, &mut |path, value| {
         used.extend(placeholders(value.as_str().unwrap_or_default()).map(|name| (path.clone(), name.to_owned())));

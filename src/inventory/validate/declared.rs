@@ -1,12 +1,34 @@
 //! Validates what a component declares. Its names reach scripts that run as root on every node.
 
-use crate::inventory::CatalogEntry;
 use crate::inventory::redact::shown;
 use crate::inventory::tree::{Finding, at};
+use crate::inventory::{CatalogEntry, ComponentCheck};
 
 /// The protocols of the routes that the kernel and the host's own programs create.
-const HOST_PROTOCOLS: [&str; 14] =
-    ["all", "unspec", "redirect", "kernel", "boot", "static", "ra", "dhcp", "0", "1", "2", "3", "4", "9"];
+const HOST_PROTOCOLS: [&str; 15] =
+    ["all", "unspec", "redirect", "kernel", "boot", "static", "ra", "dhcp", "0", "1", "2", "3", "4", "9", "16"];
+/// How the names of the host's own interfaces begin.
+const HOST_LINKS: [&str; 9] = ["eth", "eno", "ens", "enp", "enx", "bond", "team", "vlan", "ibp"];
+/// Directories that a component may have files in, and that are not its own.
+const SHARED: [&str; 14] = [
+    "/etc/cni/net.d",
+    "/etc/systemd/system",
+    "/opt/cni/bin",
+    "/run/containerd",
+    "/run/systemd",
+    "/sys/fs/bpf",
+    "/sys/fs/cgroup",
+    "/usr/local/bin",
+    "/usr/local/sbin",
+    "/usr/lib/systemd",
+    "/var/lib/containerd",
+    "/var/lib/dpkg",
+    "/var/lib/kubelet",
+    "/var/lib/rpm",
+];
+/// Directories in which a component has nothing.
+const FOREIGN: [&str; 8] =
+    ["/boot/", "/dev/", "/etc/kubernetes/", "/etc/ssh/", "/home/", "/root/", "/var/lib/etcd/", "/var/lib/provision/"];
 
 /// Whether the text starts with a letter or a digit, and has only these and `more`.
 fn is_word(text: &str, more: &str) -> bool {
@@ -20,11 +42,18 @@ fn is_name_or_prefix(text: &str) -> bool {
     name.len() >= 3 && is_word(name, "._-")
 }
 
-/// Whether the path is absolute, and too deep to be a directory of the system.
+/// Whether the path is absolute, and no directory of the system or of Kubernetes.
 fn is_own_path(path: &str) -> bool {
     let parts: Vec<&str> = path.split('/').collect();
     let ["", first, between @ .., last] = &parts[..] else { return false };
     let is_deep = !between.is_empty() || *first == "run";
+    let stem = path.strip_suffix('*');
+    let covers = |dir: &str| {
+        stem.map_or_else(|| format!("{dir}/").starts_with(&format!("{path}/")), |stem| dir.starts_with(stem))
+    };
+    if SHARED.into_iter().chain(FOREIGN).any(covers) || FOREIGN.iter().any(|dir| path.starts_with(dir)) {
+        return false;
+    }
     is_deep && between.iter().chain([first]).all(|part| is_word(part, "._-")) && is_name_or_prefix(last)
 }
 
@@ -43,21 +72,48 @@ pub(super) fn check(entry: &CatalogEntry, found: &mut Vec<Finding>) {
     each(
         ["leaves", "links"],
         &leaves.links,
-        &is_name_or_prefix,
-        "use a name of at least three characters; `*` may follow",
+        &|link| {
+            is_name_or_prefix(link)
+                && !HOST_LINKS.iter().any(|host| {
+                    link.starts_with(host) || link.strip_suffix('*').is_some_and(|stem| host.starts_with(stem))
+                })
+        },
+        "use a name of at least three characters that no interface of the host has; `*` may follow",
     );
     let is_chain = |name: &str| name.len() >= 3 && is_word(name, "_-");
     each(["leaves", "chains"], &leaves.chains, &is_chain, "use a prefix of at least three letters, digits, _ and -");
     let tables: Vec<String> = leaves.route_tables.iter().map(u32::to_string).collect();
     let own = "name only what the component creates";
     each(["leaves", "route_tables"], &tables, &|table| !["0", "253", "254", "255"].contains(&table), own);
-    let is_protocol =
-        |name: &str| is_word(name, "-") && !name.starts_with('0') && name != "16" && !HOST_PROTOCOLS.contains(&name);
+    let is_protocol = |name: &str| is_word(name, "-") && !name.starts_with('0') && !HOST_PROTOCOLS.contains(&name);
     each(["leaves", "route_protocols"], &leaves.route_protocols, &is_protocol, own);
-    let deep = "use an absolute path of at least three parts, or of two below /run, without white space";
+    let deep =
+        "use an absolute path of the component's own, of at least three parts or two below /run, without white space";
     each(["leaves", "mounts"], &leaves.mounts, &|path| is_own_path(path) && !path.ends_with('*'), deep);
     each(["leaves", "paths"], &leaves.paths, &is_own_path, deep);
-    for ready in &entry.ready {
+    for check in &entry.checks {
+        let is_valid = match check {
+            ComponentCheck::Answer { path, contains, .. } => path.starts_with('/') && !contains.is_empty(),
+            ComponentCheck::Refused { objects, says } => !objects.is_empty() && !says.is_empty(),
+            ComponentCheck::Reconciled { objects, .. } => !objects.is_empty(),
+            ComponentCheck::Ingress { class, service } => !class.is_empty() && !service.is_empty(),
+            ComponentCheck::Volume { class, .. } => !class.is_empty(),
+            ComponentCheck::LoadBalancer {} => true,
+        };
+        if !is_valid {
+            let message = format!("the check \"{}\" is not valid", shown(check.what()));
+            found.push(Finding::error(
+                at(["checks"]),
+                message,
+                "leave none of its keys empty, and begin a `path` with /",
+            ));
+        }
+    }
+    let of_checks = entry.checks.iter().filter_map(|check| match check {
+        ComponentCheck::Reconciled { ready, .. } => Some(ready),
+        _ => None,
+    });
+    for ready in entry.ready.iter().chain(of_checks) {
         let is_valid = match (&ready.condition, &ready.field) {
             (Some(condition), None) => is_word(condition, "./-") && ready.values.is_empty(),
             (None, Some(field)) => is_word(field, "._") && !ready.values.is_empty(),

@@ -95,6 +95,15 @@ pub(super) fn check(inventory: &Inventory, json: &Value, found: &mut Vec<Finding
             "remove it: `platform.cni` installs the pod network",
         ));
     }
+    for (index, name) in inventory.verify.skip_components.iter().enumerate() {
+        if platform.components().all(|placed| placed.component.name() != name) {
+            let (path, message) = (
+                under(&at(["verify", "skip_components"]), index),
+                format!("[platform] has no component \"{}\"", shown(name)),
+            );
+            found.push(Finding::error(path, message, "use the name of a component, or remove it"));
+        }
+    }
     for (index, namespace) in platform.isolated_namespaces.iter().enumerate() {
         let path = under(&at(["platform", "isolated_namespaces"]), index);
         if !is_dns_label(namespace) {

@@ -1,0 +1,195 @@
+#!/usr/bin/env bash
+# The real components of a production cluster together on one cluster of site hosts, through the life of the cluster. The
+# application is that of the manual's walkthrough. Each step ends with a healthy cluster and a plan without changes.
+# Usage: production.sh DIR [STEP...]
+# DIR has what no test can build (see "Real components" in the manual's page about the lab):
+#   charts/NAME    the chart of each component of production/inventory.toml
+#   older/traefik  an earlier version of that chart
+#   images         an OCI layout with their images and that of the application
+#   with.toml      optional: more tables for the inventory, like [platform.cni.values]
+# With steps, only these run, and the lab stays. Its files are in PROVISION_LAB_WORK, which must then be set.
+# PROVISION_LAB_DIST: two minor versions of Kubernetes. PROVISION_LAB_PROGRAM: the program; by default, the release binary.
+set -euo pipefail
+dir=$(realpath "${1:?usage: production.sh DIR [STEP...]}")
+shift
+cd "$(dirname "$0")/../.."
+provision=${PROVISION_LAB_PROGRAM:+$(realpath "$PROVISION_LAB_PROGRAM")}
+[ -n "$provision" ] || { cargo build --quiet --release; provision=$PWD/target/release/provision; }
+to=$(find "${PROVISION_LAB_DIST:?needs release binaries}" -mindepth 1 -maxdepth 1 -name 'v*' -printf '%f\n' | sort -V | tail -n 1 | tr -d v)
+steps=("$@")
+if [ $# = 0 ]; then
+    steps=(hosts install application upgrade component reboot remove restore)
+    work=$(mktemp -d)
+    trap '"$provision" lab down --name production >/dev/null 2>&1; rm -rf "$work"' EXIT
+else
+    work=${PROVISION_LAB_WORK:?needs a directory for the lab}
+    mkdir -p "$work"
+fi
+root=$PWD lab=$work/production
+export PROVISION_LAB_DIR=$work PROVISION_STATE=$work/state PROVISION_INVENTORY=$work/inventory.toml PROVISION_BUNDLE=$work/bundle
+cd "$work"
+
+say() { printf '%5d s  %s\n' $SECONDS "$*"; }
+fail() { echo "failed: $*" >&2; exit 1; }
+on() { podman --runtime runc exec -i "provision-production-$1" sh -c "$2"; }
+k() { podman --runtime runc exec -i provision-production-cp1 kubectl --kubeconfig /etc/kubernetes/admin.conf "$@"; }
+must() { # WHAT COMMAND...: must succeed within ten minutes
+    local what=$1 until=$((SECONDS + 600)) out
+    shift
+    until out=$("$@" 2>&1); do
+        [ $SECONDS -lt $until ] || fail "not so: $what: $out"
+        sleep 3
+    done
+    say "$what"
+}
+says() { local wanted=$1 out; shift; out=$("$@" 2>&1) || true; grep -qF -- "$wanted" <<<"$out" || { echo "$out"; return 1; }; }
+settled() {
+    must "the cluster is healthy" "$provision" status
+    "$provision" plan --detailed-exitcode >plan.log 2>&1 || fail "the plan has changes: $(cat plan.log)"
+    say "no changes"
+}
+door() { k -n traefik get service traefik -o 'jsonpath={.status.loadBalancer.ingress[0].ip}'; }
+page() { curl -fsS --noproxy '*' -m 5 --cacert web.crt --resolve "shop.example.internal:443:$1" https://shop.example.internal/; }
+under_load() { # COMMAND...: no request through the Ingress may fail while it runs
+    local address code=0
+    address=$(door)
+    touch loading
+    while [ -e loading ] && kill -0 $$; do
+        if out=$(page "$address" 2>&1); then echo ok; else echo "$(date +%T) $out"; fi
+        sleep 0.1
+    done >requests.log &
+    "$@" || code=$?
+    rm loading && wait $!
+    say "$(grep -cvx ok requests.log) of $(wc -l <requests.log) requests failed"
+    [ $code = 0 ] || fail "$*"
+    grep -qx ok requests.log && ! grep -vx ok requests.log || fail "requests failed"
+}
+use() { # DIRECTORY of the lab with an inventory and a bundle
+    local network
+    network=$(sed -n 's/^address = "\(.*\)\.11"$/\1/p' "$1/inventory.toml")
+    sed "s/192\.0\.2\./$network./g" "$1/inventory.toml" >inventory.toml
+    cp "$1/bundle.lock.toml" .
+    ln -sfn "$1/bundle" bundle
+}
+
+hosts() {
+    local walkthrough=$root/docs/src/platform/walkthrough.md
+    mkdir -p shop/templates
+    printf 'apiVersion: v2\nname: shop\nversion: 1.0.0\n' >shop/Chart.yaml
+    # Without its last object, which is a policy of Kyverno.
+    sed -n '/^apiVersion: apps\/v1/,/^apiVersion: kyverno/p' "$walkthrough" | sed '$d' >shop/templates/shop.yaml
+    rm -f backup.key && age-keygen -o backup.key 2>/dev/null
+    ln -sfn "$dir/older/traefik" traefik
+    local image
+    image=docker.io/library/traefik:$(sed -n 's/^appVersion: //p' "$dir/charts/traefik/Chart.yaml")
+    sed "s|CHARTS|$dir/charts|; s|WORK|$work|; s|RECIPIENT|$(age-keygen -y backup.key)|; s|NEW_TRAEFIK|$image|" \
+        "$root/tests/lab/production/inventory.toml" >with.toml
+    [ ! -e "$dir/with.toml" ] || cat "$dir/with.toml" >>with.toml
+    "$provision" lab down --name production
+    "$provision" lab up --name production --os site --control-planes 1 --workers 3 --no-apply --also "$to" --with with.toml --images "$dir/images"
+    # systemd does this on a machine, and not in a container. Cilium mounts its file systems for the host.
+    for node in cp1 w1 w2 w3; do
+        on $node 'cat >/etc/systemd/system/shared-mounts.service && systemctl enable -q --now shared-mounts' <<<"[Unit]
+Before=containerd.service
+[Service]
+Type=oneshot
+ExecStart=mount --make-rshared /
+[Install]
+WantedBy=multi-user.target"
+    done
+    use "$lab"
+}
+
+install() {
+    "$provision" bundle verify bundle -i inventory.toml --egress
+    "$provision" apply -y
+    settled
+}
+
+application() {
+    openssl req -x509 -newkey rsa:2048 -nodes -days 2 -subj /CN=shop -addext subjectAltName=DNS:shop.example.internal \
+        -keyout web.key -out web.crt 2>/dev/null
+    k apply -f - <<<"{apiVersion: v1, kind: Secret, metadata: {name: web-tls, namespace: shop}, type: kubernetes.io/tls,
+        data: {tls.crt: $(base64 -w0 web.crt), tls.key: $(base64 -w0 web.key)}}"
+    must "the application answers with TLS" page "$(door)"
+    must "kubectl top has all nodes" says w3 k top nodes
+    local query=/api/v1/namespaces/monitoring/services/prometheus-operated:9090/proxy/api/v1/query?query=
+    for metric in cilium_version metallb_k8s_client_updates_total traefik_open_connections gatekeeper_constraints kube_node_info provision_version_info; do
+        must "Prometheus has $metric" says '"value"' k get --raw "$query$metric"
+    done
+    k delete pod client --ignore-not-found
+    k run client --image docker.io/library/busybox:1.37.0 --overrides '{"spec": {"nodeName": "w1", "terminationGracePeriodSeconds": 0,
+        "containers": [{"name": "web", "image": "docker.io/library/busybox:1.37.0", "command": ["httpd", "-f", "-h", "/etc"],
+        "ports": [{"containerPort": 80, "hostPort": 8081}]}]}}' --namespace kube-system
+    k -n kube-system wait pod/client --for=condition=Ready --timeout=300s
+    says 'timed out' k -n kube-system exec client -- wget -T 5 -qO- http://web.shop.svc || fail "the application is not isolated"
+    must "a hostPort answers" says client curl -sS --noproxy '*' -m 3 "http://$(k get node w1 -o 'jsonpath={.status.addresses[0].address}'):8081/hostname"
+    k -n kube-system delete pod client
+    settled
+}
+
+upgrade() {
+    use "$lab/$to"
+    under_load "$provision" apply -y
+    [ "$(k get nodes | grep -c " Ready .* v$to")" = 4 ] || fail "$(k get nodes)"
+    settled
+}
+
+# Another manager has changed a field of the release and one of a definition.
+component() {
+    k -n traefik patch deployment traefik --field-manager other -p '{"spec": {"minReadySeconds": 1}}'
+    local before definition=(get crd middlewares.traefik.io -o 'jsonpath={.spec}')
+    before=$(k "${definition[@]}")
+    ln -sfn "$dir/charts/traefik" traefik
+    "$provision" bundle lock --update traefik
+    rm bundle
+    "$provision" bundle build -o bundle
+    PASSWORD=lab "$provision" bundle sign bundle --key "$lab/signer.key" --password-env PASSWORD
+    under_load "$provision" apply -y
+    diff -q "$dir"/{older,charts}/traefik/crds/traefik.io_middlewares.yaml >/dev/null || [ "$before" != "$(k "${definition[@]}")" ] ||
+        fail "the definitions were not upgraded"
+    settled
+    say "other values for Cilium do not announce new keys"
+    sed 's/^name = "cilium"$/&\nencryption = true/' inventory.toml >other.toml
+    "$provision" plan -i other.toml >plan.log
+    grep -q 'changes ConfigMap kube-system/cilium-config' plan.log && ! grep Secret plan.log || fail "$(cat plan.log)"
+}
+
+reboot() {
+    local boot
+    boot=$(on w2 'stat -c %z /proc/1')
+    on w2 'systemctl reboot' || true
+    must "w2 has booted" on w2 "[ \"\$(stat -c %z /proc/1)\" != '$boot' ] && systemctl is-active kubelet"
+    must "the application answers" page "$(door)"
+    must "all checks pass" "$provision" verify
+    settled
+}
+
+remove() {
+    "$provision" node remove w3 --confirm w3
+    awk -v RS= -v ORS='\n\n' '/^\[\[hosts\]\]/ { gone = /name = "w3"/ } /^\[/ && !/^\[+hosts/ { gone = 0 } !gone' inventory.toml >other.toml
+    mv other.toml inventory.toml
+    local left
+    left=$(on w3 'ls /sys/class/net /etc/cni/net.d /etc/sysctl.d /sys/fs/bpf/tc/globals /sys/fs/bpf /run; iptables-save; ip route' 2>/dev/null) || true
+    ! grep -i cilium <<<"$left" || fail "w3 has parts of Cilium"
+    must "the application answers" page "$(door)"
+    settled
+}
+
+restore() {
+    rm -rf backups
+    "$provision" etcd snapshot -o backups
+    k create configmap later
+    on cp1 'rm -rf /var/lib/etcd/member && pkill -KILL -x etcd'
+    "$provision" etcd restore backups/*.age --identity backup.key --allow-unsigned --confirm production
+    says NotFound k get configmap later || fail "the cluster has a later state"
+    must "the application answers" page "$(door)"
+    must "all checks pass" "$provision" verify
+    settled
+}
+
+for step in "${steps[@]}"; do
+    say "-- $step"
+    "$step"
+done
+say passed
