@@ -90,6 +90,9 @@ fn line(entry: &CatalogEntry, all: bool) -> String {
     for (name, setting) in entry.settings.iter().filter(|(_, setting)| all || setting.required) {
         write!(line, ", {name} = {}", as_toml(&setting.example)).unwrap();
     }
+    if let Some(need) = entry.settings.values().find_map(|setting| setting.needs_api.as_ref()) {
+        write!(line, ", api_versions = [\"{}\"]", need.api).unwrap();
+    }
     // Its images are pinned by digest, and a placeholder has another one.
     let pinned = "{ image = { useDigest = false } }";
     if entry.name == "cilium" {
@@ -264,7 +267,8 @@ fn own_catalogue_is_checked_listed_and_replaces_built_in_components() {
     std::fs::write(site.path("own/traefik.toml"), own.replace("@replicas@", "@replica@")).unwrap();
     for args in [&["validate"][..], &["catalog", "check", "own"]] {
         let (code, said) = run(args);
-        assert!(code == 3 && said.contains("own/traefik.toml:23:23"), "{said}");
+        let line = own.lines().position(|line| line.contains("@replicas@")).unwrap() + 1;
+        assert!(code == 3 && said.contains(&format!("own/traefik.toml:{line}:23")), "{said}");
     }
 }
 

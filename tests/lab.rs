@@ -13,6 +13,7 @@ mod endpoint;
 mod etcd;
 mod external;
 mod firewall;
+mod gateway;
 mod harness;
 mod install;
 mod kills;

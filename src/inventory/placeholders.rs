@@ -13,7 +13,7 @@ use crate::core::kubernetes::VERIFY_NAMESPACE;
 pub(super) const MOST_REPLICAS: usize = 3;
 
 /// The placeholders that every component can use: see [`site`].
-pub(super) const FACTS: [&str; 21] = [
+pub(super) const FACTS: [&str; 22] = [
     "cluster",
     "domain",
     "dual-stack",
@@ -23,6 +23,7 @@ pub(super) const FACTS: [&str; 21] = [
     "api-host",
     "api-port",
     "no-kube-proxy",
+    "port-plugin",
     "snapshots",
     "no-mesh",
     "replicas",
@@ -53,6 +54,7 @@ pub(super) fn site(inv: &Inventory, default: bool, nodes: usize) -> BTreeMap<&'s
         ("api-host", json!(inv.api_endpoint().host)),
         ("api-port", json!(inv.api_endpoint().port)),
         ("no-kube-proxy", json!(inv.kubeadm.skips_kube_proxy())),
+        ("port-plugin", json!((!inv.kubeadm.skips_kube_proxy()).then_some("portmap"))),
         ("snapshots", json!(inv.platform.snapshots.is_some())),
         ("no-mesh", json!(inv.platform.mesh.is_none())),
         // Replicas of a component that tolerates the loss of a node, and of one that votes.

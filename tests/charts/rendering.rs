@@ -178,7 +178,7 @@ fn lab_charts_are_locked_with_all_images_and_have_no_external_address() {
     let site = Site::with_helm(&helm("4"), "4.2.3", &more);
     let registry = format!("[sources.registries]\n\"quay.io\" = \"{}\"\n", site.upstream.base);
     site.edit("[sources.registries]\n", &registry);
-    let images = ["alertmanager:v0.25.0", "node-exporter:v1.5.0", "node-exporter:v1.9.0", "prometheus:v2.34.0"];
+    let images = ["alertmanager:v0.25.0", "node-exporter:v1.5.0", "node-exporter:v1.9.0", "prometheus:v3"];
     let images = images.map(|image| format!("prometheus/{image}"));
     for image in images.iter().map(String::as_str).chain(["library/haproxy:2.6"]) {
         site.image(image);
@@ -191,4 +191,48 @@ fn lab_charts_are_locked_with_all_images_and_have_no_external_address() {
     site.ok("c", &["build"]);
     site.edit("node-exporter:v1.5.0", "node-exporter:v1.9.0");
     site.ok("c", &["verify", "bundle", "-i", "inventory.toml", "--egress"]);
+}
+
+/// A site with a component of its own. Its chart reads keys that its values.yaml lacks, as real charts do.
+fn site_with_component(values: &str) -> Site {
+    let site = Site::with_helm(&helm("4"), "4.2.3", "\n[platform]\ncatalog = \"charts\"\nother = { name = \"web\" }\n");
+    let template = "kind: ConfigMap\nmetadata: {name: a}\ndata:\n  key: {{ randAlphaNum 9 }}\n  \
+        config: {{ toJson .Values.config | quote }}\n  spec: {{ toJson .Values.service.spec | quote }}\n  \
+        {{ if .Values.tls.enabled }}mode: {{ .Values.tls.mode }}{{ end }}\n";
+    let known = "service: {port: 80, spec: {}}\nconfig: {level: info}\ntls: {enabled: false}\ngateway: false\n";
+    chart(&site, "web", &[("templates/a.yaml", template), ("values.yaml", known)]);
+    let component = format!(
+        "name = 'web'\nlayer = 'other'\ntitle = 'A server'\nlicence = 'MIT'\nnamespace = 'web'\npod_security = 'restricted'\n\
+         source = {{ path = 'web' }}\n[settings.gateway]\nhelp = 'a switch'\nexample = true\ndefault = false\n\
+         needs_api = {{ api = 'x.example/v1', url = 'https://x.example/crds.yaml' }}\n[values]\ngateway = '@gateway@'\n{values}\n"
+    );
+    std::fs::write(site.path("charts/web.toml"), component).unwrap();
+    site
+}
+
+#[test]
+fn lock_refuses_a_key_of_the_catalogue_that_has_no_effect_on_the_chart() {
+    let site = site_with_component(
+        "service = { spec.type = 'NodePort', type = 'NodePort' }\nconfig.format = 'json'\ntls.mode = 'a'\nreplica = 2",
+    );
+    let said = site.fails(3, "c", &["lock"]);
+    assert!(
+        said.contains("the catalogue sets replica, service.type for release web, and its chart has no such key"),
+        "{said}"
+    );
+    site.edit("name = \"web\" }", "name = \"web\", values = { replica = 2, service.type = \"NodePort\" } }");
+    site.ok("c", &["lock"]);
+}
+
+#[test]
+fn lock_refuses_a_setting_whose_api_nothing_defines() {
+    let site = site_with_component("");
+    site.edit("name = \"web\" }", "name = \"web\", gateway = true }");
+    let said = site.fails(3, "c", &["lock"]);
+    assert!(said.contains("needs the API x.example/v1") && said.contains("https://x.example/crds.yaml"), "{said}");
+    site.edit("gateway = true }", "gateway = true, api_versions = [\"x.example/v1\"] }");
+    site.ok("c", &["lock"]);
+    site.edit(", api_versions = [\"x.example/v1\"] }", " }\n[[manifests]]\nname = \"m\"\npath = \"m.yaml\"");
+    std::fs::write(site.path("m.yaml"), crd("Gateway")).unwrap();
+    site.ok("c", &["lock"]);
 }

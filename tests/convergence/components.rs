@@ -10,6 +10,7 @@ use provision::fake::FakeCluster;
 use provision::inventory::{Inventory, parse, production_sample, read_component};
 use provision::status::{Health, Status, StatusInput, component_probes, html, member_probes, text};
 
+use crate::support::operator::Operator;
 use crate::support::world::{INVENTORY, apply_once, bundle, connect, fresh, plan_ids, read};
 
 const MONITORING: &str = "monitoring = \"kube-prometheus-stack\"";
@@ -221,11 +222,154 @@ fn declaration_that_could_remove_what_belongs_to_others_is_refused() {
     assert!(
         read_component("store", &format!("{file}[leaves]\npaths = [\"/run/store\", \"/etc/store/conf*\"]")).is_ok()
     );
-    let paths =
-        ["/", "/etc", "/var/lib", "/var/lib/*", "/var/lib/../..", "/var/*/store", "var/lib/store", "/run/a /etc"];
-    let others = ["links = [\"e*\"]", "chains = [\"AAA|.\"]", "route_tables = [254]", "route_protocols = [\"kernel\"]"];
+    let paths = [
+        "/var/lib/etcd",
+        "/var/lib/etcd/member",
+        "/var/lib/kube*",
+        "/usr/local/bin",
+        "/etc/cni/net.d",
+        "/",
+        "/etc",
+        "/var/lib",
+        "/var/lib/*",
+        "/var/lib/../..",
+        "/var/*/store",
+        "var/lib/store",
+        "/run/a /etc",
+    ];
+    let others = [
+        "links = [\"e*\"]",
+        "links = [\"eth*\"]",
+        "links = [\"bon*\"]",
+        "chains = [\"AAA|.\"]",
+        "route_tables = [254]",
+        "route_protocols = [\"kernel\"]",
+    ];
     for line in paths.map(|path| format!("paths = [\"{path}\"]")).into_iter().chain(others.map(String::from)) {
         let found = read_component("store", &format!("{file}[leaves]\n{line}")).unwrap_err();
         assert!(found[0].message.contains("is not valid here"), "{line}: {found:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn check_that_failed_is_repeated_until_it_passes_or_is_skipped() {
+    let (inv, bundle) = with(INVENTORY, "ingress = \"traefik\"");
+    let fake = hosts(&inv, &bundle);
+    fake.world().failing_checks.insert("ingress".into());
+    let said = apply_once(&fake, &inv, &bundle).await.unwrap_err().report();
+    assert!(said.contains("an Ingress serves TLS (traefik)") && said.contains("skip_components"), "{said}");
+    assert_eq!(plan_ids(&fake, &inv, &bundle).await.unwrap(), ["verify/cp1/check-traefik"]);
+    let mut skipping = inv.clone();
+    skipping.verify.skip_components.push("traefik".into());
+    assert_eq!(plan_ids(&fake, &skipping, &bundle).await.unwrap(), [""; 0]);
+    fake.world().failing_checks.clear();
+    apply_once(&fake, &inv, &bundle).await.unwrap();
+    assert_eq!(plan_ids(&fake, &inv, &bundle).await.unwrap(), [""; 0]);
+    let (inv, bundle) = with(INVENTORY, "ingress = { name = \"traefik\", values.a = 1 }");
+    assert!(plan_ids(&fake, &inv, &bundle).await.unwrap().ends_with(&["verify/cp1/check-traefik".into()]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn verify_runs_all_checks_although_one_fails() {
+    let platform = "storage = \"local-path\"\nload_balancer = { name = \"metallb\", pools = [\"192.0.2.64/27\"] }";
+    let (fake, inv, _) = installed(INVENTORY, platform).await;
+    fake.world().failing_checks.insert("volume".into());
+    let (operator, mut seen) = (Operator::default(), Vec::new());
+    let env = operator.env(&fake);
+    let error = provision::ops::verify(&env, &inv, &[], |all| seen = all.to_vec()).await.unwrap_err();
+    assert_eq!((error.kind(), error.to_string()), (Kind::Failed, "the checks of local-path failed".into()));
+    let seen: Vec<_> = seen.iter().map(|one| (one.name.as_str(), one.passed)).collect();
+    assert_eq!(seen, [("pod-network", true), ("local-path", false), ("metallb", true)]);
+    provision::ops::verify(&env, &inv, &["metallb".into()], |all| assert_eq!(all.len(), 1)).await.unwrap();
+    let error = provision::ops::verify(&env, &inv, &["traefik".into()], |_| ()).await.unwrap_err();
+    assert!(error.kind() == Kind::Usage && error.report().contains("pod-network, local-path, metallb"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn release_keeps_its_replicas_when_a_worker_leaves_and_gets_more_when_one_joins() {
+    let (inv, bundle) = with(INVENTORY, "ingress = \"traefik\"");
+    let one = INVENTORY.rsplit_once("[[hosts]]").unwrap();
+    let one = format!("{}{}", one.0, one.1.find("\n[").map_or("", |at| &one.1[at..]));
+    let (smaller, _) = with(&one, "ingress = \"traefik\"");
+    assert_ne!(smaller.charts[0].values_texts(), inv.charts[0].values_texts());
+    for (before, after, changes) in [(&inv, &smaller, false), (&smaller, &inv, true)] {
+        let fake = hosts(&inv, &bundle);
+        apply_once(&fake, before, &bundle).await.unwrap();
+        let ids = plan_ids(&fake, after, &bundle).await.unwrap();
+        assert_eq!(ids.iter().any(|id| id.ends_with("traefik")), changes, "{ids:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn definitions_are_a_step_before_each_change_of_a_component() {
+    let (fake, ..) = installed(INVENTORY, "ingress = \"traefik\"").await;
+    let (inv, mut bundle) = with(INVENTORY, "ingress = { name = \"traefik\", values.a = 1 }");
+    bundle.addons.iter_mut().for_each(|addon| addon.apis = vec!["x.example/v1".into()]);
+    let mut ids = plan_ids(&fake, &inv, &bundle).await.unwrap();
+    ids.retain(|id| id.starts_with("addons/"));
+    assert_eq!(ids, ["addons/cp1/definitions-release-traefik.traefik", "addons/cp1/release-traefik.traefik"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn ca_from_files_reaches_only_helm_and_is_needed_only_for_the_cluster() {
+    let dir = tempfile::tempdir().unwrap();
+    let platform =
+        "certificates = { name = \"cert-manager\", ca = \"ca\", ca_cert_file = \"ca.crt\", ca_key_file = \"ca.key\" }";
+    let (_, bundle) = with(INVENTORY, platform);
+    let load = |platform: &str| {
+        let text = "cluster = { name = 't', version = '1.36.2' }\nendpoint.mode = 'haproxy'\n\
+                    hosts = [{ name = 'cp1', address = '192.0.2.1', role = 'both' }]\n[platform]\n";
+        std::fs::write(dir.path().join("i.toml"), format!("{text}{platform}\n")).unwrap();
+        provision::inventory::load(&dir.path().join("i.toml")).map(|loaded| loaded.inventory)
+    };
+    let said = load(&platform.replace(", ca_key_file = \"ca.key\"", "")).unwrap_err().report();
+    assert!(said.contains("set all of `ca`, `ca_cert_file`, `ca_key_file`"), "{said}");
+    std::fs::write(dir.path().join("ca.crt"), "certificate").unwrap();
+    let mut inv = with(INVENTORY, platform).0;
+    inv.charts[1] = load(platform).unwrap().charts.remove(1);
+    let said = plan_ids(&hosts(&inv, &bundle), &inv, &bundle).await.unwrap_err().report();
+    assert!(said.contains("release cert-manager-objects needs the file ca.key"), "{said}");
+    std::fs::write(dir.path().join("ca.key"), "hunter").unwrap();
+    let inv = load(platform).unwrap();
+    let values = inv.charts[1].values_texts().pop().unwrap();
+    assert!(values.contains(r#""tls.key":"aHVudGVy""#) && values.contains("ClusterIssuer"), "{values}");
+    assert!(!format!("{inv:?}{}", serde_json::json!(inv)).contains("aHVudGVy"));
+}
+
+/// The values that a component gives to the release of this name.
+fn values(text: &str, platform: &str, release: &str) -> serde_json::Value {
+    let inv = with(text, platform).0;
+    let chart = inv.charts.iter().find(|chart| chart.name == release).unwrap();
+    serde_json::from_str(&chart.values_texts()[0]).unwrap()
+}
+
+#[test]
+fn prometheus_gets_a_monitor_for_each_component_with_metrics() {
+    let platform = format!("cni = \"cilium\"\ningress = \"traefik\"\npolicy = \"kyverno\"\n{LONGHORN}\n{MONITORING}");
+    let objects = values(INVENTORY, &platform, "kube-prometheus-stack-objects");
+    let monitors = objects["objects"].as_array().unwrap().iter().filter(|object| object["kind"] == "PodMonitor");
+    let mut namespaces: Vec<_> = monitors.map(|object| &object["spec"]["namespaceSelector"]["matchNames"][0]).collect();
+    namespaces.dedup();
+    assert_eq!(namespaces, ["kube-system", "longhorn-system", "traefik", "kyverno"]);
+    assert_eq!(values(INVENTORY, &platform, "cilium")["prometheus"]["enabled"], true);
+    assert_eq!(values(INVENTORY, "cni = \"cilium\"", "cilium")["prometheus"]["enabled"], false);
+}
+
+#[test]
+fn policies_of_kyverno_leave_out_the_pods_of_the_platform() {
+    let platform = format!("{LONGHORN}\npolicy = {{ name = \"kyverno\", allowed_images = \"r.example/*\" }}");
+    let objects = values(INVENTORY, &platform, "kyverno-objects");
+    let excluded = objects["objects"][0]["spec"]["rules"][0]["exclude"]["any"][0]["resources"]["namespaces"].clone();
+    assert_eq!(excluded, serde_json::json!(["kube-system", "kyverno", "longhorn-system", "provision-verify"]));
+}
+
+#[test]
+fn metrics_server_verifies_the_certificates_that_the_cluster_signs() {
+    let mut inv = production_sample();
+    for (line, insecure) in [("[security]\n", true), ("[security]\nkubelet_certificates = \"cluster\"\n", false)] {
+        inv = inv.replace("\n[security]\n", &format!("\n{line}"));
+        let charts = parse(&inv).unwrap().inventory.charts;
+        let values = charts.iter().find(|chart| chart.name == "metrics-server").unwrap().values_texts().concat();
+        assert!(values.contains(&format!("--kubelet-insecure-tls={insecure}")), "{values}");
     }
 }

@@ -22,7 +22,7 @@ fn pod_network_from_a_chart_enforces_policies() {
     let upstream = Upstream::start();
     let more = format!(
         "[security]\npod_security = \"restricted\"\n[platform]\ncatalog = \"{}/tests/lab/platform/catalog\"\n\
-         cni = \"network\"\nother = \"store\"\nisolated_namespaces = [\"shop\"]\n",
+         cni = \"network\"\nother = \"store\"\nstorage = \"replicas\"\nisolated_namespaces = [\"shop\"]\n",
         env!("CARGO_MANIFEST_DIR")
     );
     let lab = Lab::prepare_from("network", 1, 1, &[&["--with", &upstream.helm_and(&more)], &site::HOSTS[..]].concat());
@@ -33,14 +33,21 @@ fn pod_network_from_a_chart_enforces_policies() {
     change(&lab, |all| {
         all["hosts"][1].as_table_mut().unwrap().extend(table("pool = \"db\"\nspare = true\nzone = \"b\""));
         all.extend(table("pools.db.size = 0"));
-        all["platform"].as_table_mut().unwrap().remove("other");
+        all["platform"].as_table_mut().unwrap().retain(|layer, _| !["other", "storage"].contains(&layer));
     });
     assert!(lab.applied().contains("test pod network and policies on 1 nodes"));
     lab.must("w1", "test ! -e /etc/provision");
 
     println!("-- a spare host joins");
-    change(&lab, |all| all["pools"]["db"]["size"] = 1.into());
-    assert!(lab.applied().contains("test pod network and policies on 2 nodes"));
+    change(&lab, |all| {
+        all["pools"]["db"]["size"] = 1.into();
+        all["platform"].as_table_mut().unwrap().extend(table("storage = \"replicas\""));
+    });
+    let said = lab.applied();
+    assert!(
+        said.contains("test pod network and policies on 2 nodes") && said.contains("check that replicas works"),
+        "{said}"
+    );
     assert_eq!(must(&lab, "get nodes -o name -l topology.kubernetes.io/zone=b").trim(), "node/w1");
     namespace_is_isolated(&lab);
     if kms.is_some() {
@@ -150,14 +157,18 @@ fn namespace_is_isolated(lab: &Lab) {
     must(lab, "-n shop delete pod inside");
 }
 
-/// The kubelet has the checkpoint of the policy "none", with which it does not start as "static".
+/// The kubelet has the checkpoint of the policy "none", with which it does not start as "static". The budget of the
+/// worker allows no eviction until its operator sees the cordon.
 fn running_worker_is_tuned(lab: &Lab) {
     println!("-- tuning");
+    let allowed = "-n replicas get poddisruptionbudget instance-w1 -o jsonpath={.status.expectedPods},{.status.disruptionsAllowed}";
+    assert_eq!(must(lab, allowed).trim(), "1,0");
     let tuning = "[tuning]\ncpu_manager = \"static\"\nreserved_cpus = \"0\"\ntopology_manager = \"best-effort\"\n\
                   sysctls = { \"net.ipv4.ip_local_port_range\" = \"33000 60000\" }";
     change(lab, |all| all["pools"]["db"].as_table_mut().unwrap().extend(table(tuning)));
     let said = lab.applied();
     assert!(said.contains("drain w1") && !said.contains("drain cp1"), "{said}");
+    must(lab, "-n replicas delete daemonset operator --wait=false");
     for (node, policy, is_tuned) in [("w1", "static", true), ("cp1", "none", false)] {
         lab.must(node, &format!("grep -q 'policyName\":\"{policy}' /var/lib/kubelet/cpu_manager_state"));
         assert_eq!(lab.exec(node, "grep -q ^33000 /proc/sys/net/ipv4/ip_local_port_range").0, is_tuned, "{node}");

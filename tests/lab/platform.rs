@@ -12,18 +12,19 @@ use provision::inventory::RULES;
 use serde_json::{Value, json};
 
 use super::chart::{Files, Upstream};
-use super::firewall;
 use super::harness::{Lab, stderr, stdout, wait_for};
+use super::{firewall, gateway};
 use crate::support::site::platform_inventory;
 
-/// The images that `platform/images.sh` makes: repository, tag and program.
-const IMAGES: [(&str, &str, &str); 4] = [
-    ("prometheus", "v2.34.0", "prometheus"),
-    ("alertmanager", "v0.25.0", "alertmanager"),
-    ("node-exporter", "v1.5.0", "node_exporter"),
-    ("node-exporter", "v1.9.0", "node_exporter"),
+/// The images that `platform/images.sh` makes: project, repository, tag and program.
+const IMAGES: [(&str, &str, &str, &str); 5] = [
+    ("traefik", "traefik", "v3.7", "traefik"),
+    ("prometheus", "prometheus", "v3", "prometheus"),
+    ("prometheus", "alertmanager", "v0.25.0", "alertmanager"),
+    ("prometheus", "node-exporter", "v1.5.0", "node_exporter"),
+    ("prometheus", "node-exporter", "v1.9.0", "node_exporter"),
 ];
-/// What Prometheus scrapes on a control plane and a worker.
+/// What Prometheus scrapes on a control plane and a worker, besides Traefik.
 const TARGETS: [&str; 8] =
     ["alertmanager", "apiserver", "ingress", "kubelet", "kubelet", "node-exporter", "node-exporter", "prometheus"];
 const POD: &str = "run pod --image=docker.io/library/busybox:1.36 --dry-run=server";
@@ -33,7 +34,12 @@ const POD: &str = "run pod --image=docker.io/library/busybox:1.36 --dry-run=serv
 fn charts_install_upgrade_and_roll_back() {
     let charts = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/lab/platform");
     let upstream = Upstream::with(images(&charts));
-    let (more, _rules) = platform_inventory();
+    let (mut more, _rules) = platform_inventory();
+    // Traefik reads EndpointSlices, which Debian's Kubernetes lacks.
+    let has_gateway = std::env::var_os("PROVISION_LAB_DIST").is_some();
+    if has_gateway {
+        more += &format!("[platform]\ncatalog = \"{}/catalog\"\ningress = \"gateway\"\n", charts.display());
+    }
     let lab = Lab::prepare_with("platform", 1, 1, Some(&upstream.inventory_and(&more)));
     drop(upstream);
     lab.is_cut_off();
@@ -51,6 +57,9 @@ fn charts_install_upgrade_and_roll_back() {
         let (ok, text) = kubectl(&lab, &format!("-n team {POD}"));
         assert!(!ok && text.contains("needs the label owner"), "{text}");
     });
+    if has_gateway {
+        gateway::is_upgraded_and_checked(&lab);
+    }
     one_component_is_upgraded(&lab);
     a_broken_upgrade_is_rolled_back(&lab);
     one_component_is_removed(&lab);
@@ -63,8 +72,8 @@ fn images(scripts: &Path) -> Files {
     let dir = stdout(&out);
     let dir = Path::new(dir.trim());
     let mut files = Files::new();
-    for (name, tag, program) in IMAGES {
-        let base = format!("/v2/prometheus/{name}");
+    for (project, name, tag, program) in IMAGES {
+        let base = format!("/v2/{project}/{name}");
         let mut blob = |body: Vec<u8>| {
             let (digest, size) = (Digest::of(&body).to_string(), body.len());
             files.insert(format!("{base}/blobs/{digest}"), ("application/octet-stream", body));
@@ -144,11 +153,12 @@ fn monitoring(lab: &Lab) {
             let name = labels["app"].as_str().or(labels["job"].as_str().filter(|job| *job != "pods"));
             name.map(str::to_owned)
         };
-        let mut names: Vec<String> = all.iter().filter_map(name).collect();
+        let mut names: Vec<String> = all.iter().filter_map(name).filter(|name| name != "gateway").collect();
         names.sort_unstable();
         if names == TARGETS && all.iter().all(|t| t["health"] == "up") { Ok(()) } else { Err(format!("{all:#?}")) }
     });
     wait_for_value(lab, "count(node_memory_MemTotal_bytes)", "2");
+    wait_for_value(lab, "count(prometheus_build_info%7Bversion=~%223.*%22%7D)", "1");
     wait_for("the alert in Alertmanager", 60, || {
         let alerts = ask(lab, "alertmanager:9093", "v2/alerts")?;
         let named = |alert: &Value| alert["labels"]["alertname"] == "Watchdog" && alert["status"]["state"] == "active";

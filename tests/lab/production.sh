@@ -20,11 +20,16 @@ steps=("$@")
 if [ $# = 0 ]; then
     steps=(hosts install application upgrade component reboot remove restore)
     work=$(mktemp -d)
-    trap '"$provision" lab down --name production >/dev/null 2>&1; rm -rf "$work"' EXIT
+    is_temporary=1
 else
     work=${PROVISION_LAB_WORK:?needs a directory for the lab}
     mkdir -p "$work"
 fi
+end() {
+    [ -z "${server:-}" ] || kill "$server"
+    [ -z "${is_temporary:-}" ] || { "$provision" lab down --name production >/dev/null 2>&1; rm -rf "$work"; }
+}
+trap end EXIT
 root=$PWD lab=$work/production
 export PROVISION_LAB_DIR=$work PROVISION_STATE=$work/state PROVISION_INVENTORY=$work/inventory.toml PROVISION_BUNDLE=$work/bundle
 cd "$work"
@@ -33,8 +38,8 @@ say() { printf '%5d s  %s\n' $SECONDS "$*"; }
 fail() { echo "failed: $*" >&2; exit 1; }
 on() { podman --runtime runc exec -i "provision-production-$1" sh -c "$2"; }
 k() { podman --runtime runc exec -i provision-production-cp1 kubectl --kubeconfig /etc/kubernetes/admin.conf "$@"; }
-must() { # WHAT COMMAND...: must succeed within ten minutes
-    local what=$1 until=$((SECONDS + 600)) out
+must() { # WHAT COMMAND...: must succeed within PROVISION_LAB_WAIT seconds
+    local what=$1 until=$((SECONDS + ${PROVISION_LAB_WAIT:-600})) out
     shift
     until out=$("$@" 2>&1); do
         [ $SECONDS -lt $until ] || fail "not so: $what: $out"
@@ -85,6 +90,15 @@ hosts() {
     sed "s|CHARTS|$dir/charts|; s|WORK|$work|; s|RECIPIENT|$(age-keygen -y backup.key)|; s|NEW_TRAEFIK|$image|" \
         "$root/tests/lab/production/inventory.toml" >with.toml
     [ ! -e "$dir/with.toml" ] || cat "$dir/with.toml" >>with.toml
+    # The download site of helm.
+    local archive=helm-v4.2.3-linux-amd64.tar.gz port
+    mkdir -p www/linux-amd64 && cp "$("$root/tests/charts/helm.sh")" www/linux-amd64/
+    (cd www && tar -c linux-amd64 | gzip -1 >$archive && sha256sum $archive >$archive.sha256sum)
+    python3 -u -m http.server --bind 127.0.0.1 --directory www 0 >www.log 2>&1 &
+    server=$!
+    must "helm is served" grep -q ' port ' www.log
+    port=$(sed -n 's/.* port \([0-9]*\) .*/\1/p' www.log)
+    printf '[tools]\nhelm_version = "4.2.3"\n[sources]\nhelm = "http://127.0.0.1:%s"\n' "$port" >>with.toml
     "$provision" lab down --name production
     "$provision" lab up --name production --os site --control-planes 1 --workers 3 --no-apply --also "$to" --with with.toml --images "$dir/images"
     # systemd does this on a machine, and not in a container. Cilium mounts its file systems for the host.
@@ -117,12 +131,12 @@ application() {
     for metric in cilium_version metallb_k8s_client_updates_total traefik_open_connections gatekeeper_constraints kube_node_info provision_version_info; do
         must "Prometheus has $metric" says '"value"' k get --raw "$query$metric"
     done
-    k delete pod client --ignore-not-found
+    k -n kube-system delete pod client --ignore-not-found
     k run client --image docker.io/library/busybox:1.37.0 --overrides '{"spec": {"nodeName": "w1", "terminationGracePeriodSeconds": 0,
         "containers": [{"name": "web", "image": "docker.io/library/busybox:1.37.0", "command": ["httpd", "-f", "-h", "/etc"],
         "ports": [{"containerPort": 80, "hostPort": 8081}]}]}}' --namespace kube-system
     k -n kube-system wait pod/client --for=condition=Ready --timeout=300s
-    says 'timed out' k -n kube-system exec client -- wget -T 5 -qO- http://web.shop.svc || fail "the application is not isolated"
+    says Terminated k -n kube-system exec client -- sh -c 'timeout 5 wget -qO- http://web.shop.svc; :' || fail "the application is not isolated"
     must "a hostPort answers" says client curl -sS --noproxy '*' -m 3 "http://$(k get node w1 -o 'jsonpath={.status.addresses[0].address}'):8081/hostname"
     k -n kube-system delete pod client
     settled

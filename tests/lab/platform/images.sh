@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Prints a directory with the layers of the images that only the platform of the lab needs: NAME.tar.gz, and NAME.diff
-# with the sha256 of the tar. Prometheus is that of conda-forge, because Debian builds it without the discovery of
-# Kubernetes. The others are Debian's: node-exporter of two suites, to upgrade from one to the other.
+# with the sha256 of the tar. Traefik is that of conda-forge, and the others are Debian's: Prometheus of unstable, which has
+# version 3 with the discovery of Kubernetes, and node-exporter of two suites, to upgrade from one to the other.
 set -euo pipefail
 export LC_ALL=C
 
@@ -43,6 +43,8 @@ conda() { # PACKAGE=VERSION PROGRAM
     MAMBA_ROOT_PREFIX=$work/mamba micromamba create -y -q -p "$work/conda" --override-channels -c conda-forge "$1"
     mkdir -p "$work/root/bin"
     strip -o "$work/root/bin/$2" "$work/conda/bin/$2"
+    # The program needs the dynamic loader and no library.
+    install -D /lib64/ld-linux-x86-64.so.2 "$work/root/lib64/ld-linux-x86-64.so.2"
 }
 
 image() { # NAME COMMAND...: the command fills root/
@@ -59,7 +61,8 @@ image() { # NAME COMMAND...: the command fills root/
     rm -rf "$work/root" "$work/layer.tar"
 }
 
-image prometheus-v2.34.0 conda prometheus=2.34.0 prometheus
+image traefik-v3.7 conda traefik=3.7 traefik
+image prometheus-v3 debian sid prometheus prometheus
 image alertmanager-v0.25.0 debian bookworm prometheus-alertmanager alertmanager
 image node-exporter-v1.5.0 debian bookworm prometheus-node-exporter node_exporter
 image node-exporter-v1.9.0 debian trixie prometheus-node-exporter node_exporter

@@ -1,4 +1,4 @@
-image: quay.io/prometheus/prometheus:v2.34.0
+image: quay.io/prometheus/prometheus:v3
 
 # How often targets are scraped and rules are evaluated.
 interval: 30s

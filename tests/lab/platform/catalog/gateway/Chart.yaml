@@ -1,0 +1,4 @@
+apiVersion: v2
+name: gateway
+version: 0.1.0
+description: Traefik as the controller of Ingresses

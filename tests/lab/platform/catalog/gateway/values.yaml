@@ -1,0 +1,2 @@
+image: quay.io/traefik/traefik:v3.7
+level: ERROR
