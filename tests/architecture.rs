@@ -83,7 +83,7 @@ fn command_line_names_no_lease_journal_or_connector() {
         }
     }
     only_in(&["Journal::create_in"], &["engine/", "ops/recorder.rs", "ops/journal", "report/"]);
-    only_in(&["env.enter("], &["ops/run.rs", "ops/etcd/proof.rs"]);
+    only_in(&["env.enter("], &["ops/run.rs", "ops/exercise.rs"]);
 }
 
 /// The modules from the lowest to the highest. Each may use only those before it, so their graph has no cycle.

@@ -43,6 +43,7 @@ mod registry;
 mod resolve;
 mod sample;
 mod schema;
+mod secret_files;
 mod security;
 mod sources;
 mod spares;

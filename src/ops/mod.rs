@@ -10,6 +10,7 @@ mod content;
 mod encryption;
 mod env;
 pub mod etcd;
+mod exercise;
 mod health;
 pub mod journal;
 mod key_checks;

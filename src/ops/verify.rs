@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 
+use super::exercise::exercise;
 use super::recorder::Recorder;
 use super::{Env, Hosts};
 use crate::core::error::{Error, Kind, Result};
@@ -40,7 +41,7 @@ fn chosen(inv: &Inventory, host: &str, names: &[String]) -> Result<Vec<(String, 
 /// Errors: a check failed; no control plane answers; another operation has the lease (`Refused`).
 pub async fn verify(env: &Env, inv: &Inventory, names: &[String], report: impl FnOnce(&[Verdict])) -> Result<()> {
     chosen(inv, "", names)?;
-    let mut lease = env.lock(inv, COMMAND)?;
+    let lease = env.lock(inv, COMMAND)?;
     let (mut hosts, errors) = env.connect_some(&inv.control_planes()).await;
     errors.iter().for_each(|error| env.warn(error.in_short()));
     let facts = env.gather(inv, &hosts).await?;
@@ -50,23 +51,13 @@ pub async fn verify(env: &Env, inv: &Inventory, names: &[String], report: impl F
         return Err(Error::failed(message).hint("`provision status` shows the state of each host"));
     };
     let steps = chosen(inv, host, names)?;
-    env.enter(&mut lease, inv, &hosts).await?;
-    let checking = async {
-        let recorder = Recorder::begin(env, inv, COMMAND, None)?;
-        let outcome = each(&recorder, inv, &hosts, steps).await.and_then(|all| {
-            report(&all);
-            let failed: Vec<&str> = all.iter().filter(|one| !one.passed).map(|one| one.name.as_str()).collect();
-            if failed.is_empty() {
-                Ok(())
-            } else {
-                Err(Error::failed(format!("the checks of {} failed", failed.join(", "))))
-            }
-        });
-        recorder.end(outcome).await
+    let work = async |recorder: &Recorder<'_>| {
+        let all = each(recorder, inv, &hosts, steps).await?;
+        report(&all);
+        let failed: Vec<&str> = all.iter().filter(|one| !one.passed).map(|one| one.name.as_str()).collect();
+        if failed.is_empty() { Ok(()) } else { Err(Error::failed(format!("the checks of {} failed", failed.join(", ")))) }
     };
-    let result = checking.await;
-    lease.leave().await;
-    result
+    exercise((env, inv, &hosts), (COMMAND, lease), async { Ok(()) }, work).await
 }
 
 async fn each(

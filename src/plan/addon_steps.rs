@@ -86,7 +86,12 @@ pub(super) fn addon_steps(input: &Input<'_>, api_host: &str, after: &[StepId]) -
         let why = format!("chart version {} with the values of the inventory", addon.version);
         add(release_step(&chart.namespace, &chart.name), addon, definitions, action, why);
     }
-    // After all releases, so that a component that is not ready blocks the repair of no other.
+    waits(input, api_host, after, &mut steps);
+    Ok(steps.into_steps())
+}
+
+/// The waits come after all releases, so that a component that is not ready blocks the repair of no other.
+fn waits(input: &Input<'_>, api_host: &str, after: &[StepId], steps: &mut HostSteps<'_>) {
     for entry in input.inv.declared_components().into_iter().filter(|entry| !entry.ready.is_empty()) {
         let releases = component_steps(&entry, api_host);
         let own = input.inv.charts.iter().find(|chart| chart.namespace == entry.namespace && chart.name == entry.name);
@@ -98,7 +103,6 @@ pub(super) fn addon_steps(input: &Input<'_>, api_host: &str, after: &[StepId]) -
         steps.when(When::DriftOrWith(releases));
         steps.after(after.iter().cloned());
     }
-    Ok(steps.into_steps())
 }
 
 fn step_id(api_host: &str, what: &str) -> StepId {

@@ -112,8 +112,6 @@ pub fn desired(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Resul
     // Pods may require the labels. The tests of the cluster do not wait for addons, which may fail for other reasons.
     let labels = cluster.iter().filter(|d| d.phase == PhaseId::Label).map(|d| d.id.clone());
     let addons = addon_steps(&input, &api_host, &lasts.iter().cloned().chain(labels).collect::<Vec<_>>())?;
-    let tests = cluster.iter().filter(|d| d.host == api_host).chain(&addons).map(|d| d.id.clone());
-    let checks = super::check_steps::check_steps(inv, &api_host, &tests.collect::<Vec<_>>());
     let mut all: Vec<Desired> = hosts
         .into_iter()
         .chain(alone)
@@ -122,9 +120,7 @@ pub fn desired(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Resul
         .chain(etcd)
         .chain(dns)
         .chain(upgrades)
-        .chain(cluster)
-        .chain(addons)
-        .chain(checks)
+        .chain(super::check_steps::with_checks(inv, &api_host, [cluster, addons].concat()))
         .collect();
     in_order(&mut all, inv, first, &nodes);
     Ok(all)

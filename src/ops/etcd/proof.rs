@@ -15,6 +15,7 @@ use crate::core::error::{Context as _, Error, Kind, Result};
 use crate::core::node_paths::{DRILL_RESULT, ETCD_SNAPSHOT_DIR, METRICS_DIR};
 use crate::engine::Cancel;
 use crate::inventory::{EtcdMode, Inventory, Node};
+use crate::ops::exercise::exercise;
 use crate::ops::recorder::Recorder;
 use crate::ops::{Env, Hosts};
 
@@ -44,7 +45,7 @@ pub async fn drill_backup(
     of_cluster(&manifest, inv)?;
     env.console
         .message(&format!("{signed}; cluster {}, taken {} on {}", manifest.cluster, manifest.taken_at, manifest.node));
-    let mut lease = env.lock(inv, COMMAND)?;
+    let lease = env.lock(inv, COMMAND)?;
     let facts = env.gather(inv, &hosts).await?;
     hosts.retain(|name, _| facts.hosts.get(name).and_then(|h| h.state.claim.as_ref()) == Some(&inv.cluster.name));
     if dry_run {
@@ -53,17 +54,13 @@ pub async fn drill_backup(
         let plan = super::archive_drill_plan(&ctx, &healthy_node(&ctx).await?.name, &manifest.snapshot);
         return env.console.plan(&plan, true).map(|()| None);
     }
-    env.enter(&mut lease, inv, &hosts).await?;
-    let drilling = async {
-        // Another operation may have ended between the first probes and the lease.
-        may_start(&env.gather(inv, &hosts).await?)?;
-        let operation = Recorder::begin(env, inv, COMMAND, None)?;
-        let result = restored(&operation.context(inv, &hosts, None), &snapshot, &manifest.snapshot, &operation).await;
-        operation.end(result).await
+    // Another operation may have ended between the first probes and the lease.
+    let is_free = async { may_start(&env.gather(inv, &hosts).await?) };
+    let drill = async |operation: &Recorder<'_>| {
+        restored(&operation.context(inv, &hosts, None), &snapshot, &manifest.snapshot, operation).await
     };
-    let result = drilling.await;
-    lease.leave().await;
-    Ok(Some((manifest, result?)))
+    let proved = exercise((env, inv, &hosts), (COMMAND, lease), is_free, drill).await?;
+    Ok(Some((manifest, proved)))
 }
 
 /// Errors (`Refused`): etcd does not run on the control planes, or they lack its program.
