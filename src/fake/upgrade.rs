@@ -282,6 +282,11 @@ impl World {
         if !self.nodes.get(node).is_some_and(|n| n.unschedulable) {
             self.violations.push(format!("{node} was drained before it was cordoned"));
         }
+        let restarted =
+            |plane: &String| plane != node && self.resyncs.get(plane).is_some_and(|(_, to)| self.seconds < to + 60);
+        if self.etcd.len() == 1 && self.etcd.keys().any(restarted) {
+            self.violations.push(format!("{node} was drained before the clients of the only API server watched again"));
+        }
         let free: Vec<String> = self
             .nodes
             .iter()

@@ -25,6 +25,9 @@ pub struct CatalogEntry {
     pub licence: String,
     /// The namespace of the release.
     pub namespace: String,
+    /// Other namespaces in which its operator runs pods. They belong to the platform too.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub other_namespaces: Vec<String>,
     /// The Pod Security Standard that its pods need.
     pub pod_security: PodSecurity,
     /// The first minor version of Kubernetes 1 that it supports.

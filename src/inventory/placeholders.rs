@@ -42,8 +42,13 @@ pub(super) const FACTS: [&str; 22] = [
 pub(super) fn site(inv: &Inventory, default: bool, nodes: usize) -> BTreeMap<&'static str, Value> {
     let pods = |ipv4: bool| inv.network.pods.iter().find(|network| network.addr().is_ipv4() == ipv4);
     let service = if inv.platform.load_balancer.is_some() { "LoadBalancer" } else { "NodePort" };
-    let namespaces: BTreeSet<&str> =
-        inv.platform.entries().map(|e| e.namespace.as_str()).chain([KUBE_SYSTEM, VERIFY_NAMESPACE]).collect();
+    let namespaces: BTreeSet<&str> = inv
+        .platform
+        .entries()
+        .flat_map(|e| e.other_namespaces.iter().chain([&e.namespace]))
+        .map(String::as_str)
+        .chain([KUBE_SYSTEM, VERIFY_NAMESPACE])
+        .collect();
     BTreeMap::from([
         ("cluster", json!(inv.cluster.name)),
         ("domain", json!(inv.network.domain)),

@@ -55,7 +55,11 @@ pub async fn verify(env: &Env, inv: &Inventory, names: &[String], report: impl F
         let all = each(recorder, inv, &hosts, steps).await?;
         report(&all);
         let failed: Vec<&str> = all.iter().filter(|one| !one.passed).map(|one| one.name.as_str()).collect();
-        if failed.is_empty() { Ok(()) } else { Err(Error::failed(format!("the checks of {} failed", failed.join(", ")))) }
+        if failed.is_empty() {
+            Ok(())
+        } else {
+            Err(Error::failed(format!("the checks of {} failed", failed.join(", "))))
+        }
     };
     exercise((env, inv, &hosts), (COMMAND, lease), async { Ok(()) }, work).await
 }

@@ -357,10 +357,13 @@ fn prometheus_gets_a_monitor_for_each_component_with_metrics() {
 
 #[test]
 fn policies_of_kyverno_leave_out_the_pods_of_the_platform() {
-    let platform = format!("{LONGHORN}\npolicy = {{ name = \"kyverno\", allowed_images = \"r.example/*\" }}");
-    let objects = values(INVENTORY, &platform, "kyverno-objects");
+    let platform = "cni = \"calico\"\npolicy = { name = \"kyverno\", allowed_images = \"r.example/*\" }";
+    let objects = values(INVENTORY, platform, "kyverno-objects");
     let excluded = objects["objects"][0]["spec"]["rules"][0]["exclude"]["any"][0]["resources"]["namespaces"].clone();
-    assert_eq!(excluded, serde_json::json!(["kube-system", "kyverno", "longhorn-system", "provision-verify"]));
+    assert_eq!(
+        excluded,
+        serde_json::json!(["calico-system", "kube-system", "kyverno", "provision-verify", "tigera-operator"])
+    );
 }
 
 #[test]

@@ -244,6 +244,19 @@ async fn next_control_plane_is_upgraded_only_after_the_kubelet_restarted_static_
 }
 
 #[tokio::test(start_paused = true)]
+async fn worker_is_drained_only_when_the_clients_of_the_only_api_server_watch_again() {
+    let [old, mut inv] = ["1.35.6", "1.36.3"].map(|version| {
+        let mut inv = with_two_workers(version);
+        inv.hosts.retain(|host| !["cp2", "cp3"].contains(&host.name.as_str()));
+        inv
+    });
+    let (fake, bundle) = to_be_upgraded(&old, &inv, &[("web-1", "w1")]).await;
+    (inv.upgrade.gate_timeout_s, fake.world().static_pods_probe_s) = (300, Some(2));
+    apply_once(&fake, &inv, &bundle).await.unwrap();
+    assert_at(&fake, "v1.36.3", "one control plane");
+}
+
+#[tokio::test(start_paused = true)]
 async fn patch_upgrade_completes_and_the_next_plan_is_empty() {
     let (fake, inv, bundle) = before().await;
     apply_once(&fake, &inv, &bundle).await.unwrap_or_else(|e| panic!("{}", e.report()));

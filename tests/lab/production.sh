@@ -25,8 +25,9 @@ else
     work=${PROVISION_LAB_WORK:?needs a directory for the lab}
     mkdir -p "$work"
 fi
+servers=()
 end() {
-    [ -z "${server:-}" ] || kill "$server"
+    [ ${#servers[@]} = 0 ] || kill "${servers[@]}"
     [ -z "${is_temporary:-}" ] || { "$provision" lab down --name production >/dev/null 2>&1; rm -rf "$work"; }
 }
 trap end EXIT
@@ -95,7 +96,7 @@ hosts() {
     mkdir -p www/linux-amd64 && cp "$("$root/tests/charts/helm.sh")" www/linux-amd64/
     (cd www && tar -c linux-amd64 | gzip -1 >$archive && sha256sum $archive >$archive.sha256sum)
     python3 -u -m http.server --bind 127.0.0.1 --directory www 0 >www.log 2>&1 &
-    server=$!
+    servers+=($!)
     must "helm is served" grep -q ' port ' www.log
     port=$(sed -n 's/.* port \([0-9]*\) .*/\1/p' www.log)
     printf '[tools]\nhelm_version = "4.2.3"\n[sources]\nhelm = "http://127.0.0.1:%s"\n' "$port" >>with.toml
@@ -127,7 +128,7 @@ application() {
         data: {tls.crt: $(base64 -w0 web.crt), tls.key: $(base64 -w0 web.key)}}"
     must "the application answers with TLS" page "$(door)"
     must "kubectl top has all nodes" says w3 k top nodes
-    local query=/api/v1/namespaces/monitoring/services/prometheus-operated:9090/proxy/api/v1/query?query=
+    local query='/api/v1/namespaces/monitoring/services/prometheus-operated:9090/proxy/api/v1/query?query='
     for metric in cilium_version metallb_k8s_client_updates_total traefik_open_connections gatekeeper_constraints kube_node_info provision_version_info; do
         must "Prometheus has $metric" says '"value"' k get --raw "$query$metric"
     done
@@ -155,8 +156,14 @@ component() {
     local before definition=(get crd middlewares.traefik.io -o 'jsonpath={.spec}')
     before=$(k "${definition[@]}")
     ln -sfn "$dir/charts/traefik" traefik
-    "$provision" bundle lock --update traefik
-    rm bundle
+    # The registry of the lab, which `lab up` has stopped.
+    REGISTRY_STORAGE_FILESYSTEM_ROOTDIRECTORY=${XDG_CACHE_HOME:-$HOME/.cache}/provision/lab/registry \
+        REGISTRY_HTTP_ADDR=$(sed -n 's|^"quay.io" = "http://\(.*\)"$|\1|p' inventory.toml) \
+        docker-registry serve <(echo 'version: 0.1') >registry.log 2>&1 &
+    servers+=($!)
+    must "the registry listens" grep -q 'listening on' registry.log
+    "$provision" bundle lock --update charts
+    rm -rf bundle
     "$provision" bundle build -o bundle
     PASSWORD=lab "$provision" bundle sign bundle --key "$lab/signer.key" --password-env PASSWORD
     under_load "$provision" apply -y

@@ -6,13 +6,15 @@ use tokio::time::Instant;
 
 use crate::action::execute::cluster::kubectl;
 use crate::action::execute::context::Context;
-use crate::action::{Drain, Evacuate, network};
+use crate::action::{Drain, Evacuate, Spec as _, WaitStaticPods, network};
 use crate::cluster::state::{movable_pods, pods_probe};
-use crate::core::error::{Error, FailedCommand, Result};
+use crate::core::error::{Error, FailedCommand, Kind, Result};
 use crate::core::kubernetes::VERIFY_NAMESPACE;
 use crate::host::Script;
 use crate::inventory::{LostPods, Unfinished};
 
+/// How long the only API server must have run before a drain, in seconds.
+const WATCHES_RESUME_S: u64 = 90;
 const SHORT: Duration = Duration::from_secs(60);
 /// The time that kubectl may take in addition to the timeout of its drain.
 const SLACK: Duration = Duration::from_secs(60);
@@ -65,6 +67,17 @@ pub(crate) async fn evacuate(ctx: &Context, through: &str, action: &Evacuate) ->
         .hint("run more replicas, allow one disruption in the budget, or reschedule pods without a controller yourself, then run the command again; or set upgrade.drain.unfinished = \"force\""))
 }
 
+/// Waits after a restart of the only API server. Its clients resume their watches up to a minute after it answers again,
+/// and until then an ingress controller sends requests to evicted pods. Static pods that keep restarting delay a drain,
+/// and do not prevent it.
+async fn watches_resume(ctx: &Context, through: &str, node: &str) -> Result<()> {
+    if ctx.inventory.control_planes().len() > 1 || node == through {
+        return Ok(());
+    }
+    let wait = WaitStaticPods { node: through.to_owned(), stable_s: WATCHES_RESUME_S, timeout_s: WATCHES_RESUME_S };
+    wait.execute(ctx, through, &|_| {}).await.or_else(|e| if e.kind() == Kind::Failed { Ok(()) } else { Err(e) })
+}
+
 /// Undoes the cordon of [`evacuate`].
 async fn stay(ctx: &Context, through: &str, node: &str) -> Result<()> {
     ctx.script(through, Script::LeaveUncordon, &[node], SHORT, &format!("uncordon {node}")).await.map(drop)
@@ -80,6 +93,7 @@ async fn empty(
     grace_s: Option<u32>,
     force: bool,
 ) -> Result<Option<Error>> {
+    watches_resume(ctx, through, node).await?;
     // Test pods that an earlier run kept for inspection have no controller, so they would block the drain.
     let own = format!("{VERIFY_NAMESPACE}/");
     if left(ctx, through, node).await.unwrap_or_default().iter().any(|pod| pod.starts_with(&own)) {
