@@ -282,6 +282,10 @@ impl World {
         if !self.nodes.get(node).is_some_and(|n| n.unschedulable) {
             self.violations.push(format!("{node} was drained before it was cordoned"));
         }
+        if let Some(fewer) = self.cut_drains.checked_sub(1) {
+            self.cut_drains = fewer;
+            return broken(1, "cannot delete Get \"https://api/daemonsets/kube-proxy\": EOF");
+        }
         let restarted =
             |plane: &String| plane != node && self.resyncs.get(plane).is_some_and(|(_, to)| self.seconds < to + 60);
         if self.etcd.len() == 1 && self.etcd.keys().any(restarted) {

@@ -131,6 +131,8 @@ pub struct World {
     pub releases: BTreeMap<String, String>,
     /// The records of passed checks, by `namespace/release`.
     pub checked: BTreeMap<String, String>,
+    /// How many of the next drains end at a request without an answer.
+    pub cut_drains: u32,
     /// The kinds of the checks of components that fail.
     pub failing_checks: BTreeSet<String>,
     /// By namespace, the lines of the probe `workloads` besides those of the releases.

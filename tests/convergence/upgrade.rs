@@ -257,6 +257,21 @@ async fn worker_is_drained_only_when_the_clients_of_the_only_api_server_watch_ag
 }
 
 #[tokio::test(start_paused = true)]
+async fn drain_that_the_api_cuts_off_is_repeated_and_forces_no_pod_out() {
+    let (fake, mut inv, bundle) = before().await;
+    (inv.upgrade.drain.timeout_s, inv.upgrade.drain.unfinished) = (60, provision::inventory::Unfinished::Force);
+    fake.world().cut_drains = 8;
+    apply_once(&fake, &inv, &bundle).await.unwrap();
+    assert_upgraded(&fake, "drains that were cut off");
+    let world = fake.world();
+    assert!(
+        world.cut_drains == 0 && !world.log.iter().any(|line| line.contains("--disable-eviction")),
+        "{:#?}",
+        world.log
+    );
+}
+
+#[tokio::test(start_paused = true)]
 async fn patch_upgrade_completes_and_the_next_plan_is_empty() {
     let (fake, inv, bundle) = before().await;
     apply_once(&fake, &inv, &bundle).await.unwrap_or_else(|e| panic!("{}", e.report()));

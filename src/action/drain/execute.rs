@@ -15,6 +15,11 @@ use crate::inventory::{LostPods, Unfinished};
 
 /// How long the only API server must have run before a drain, in seconds.
 const WATCHES_RESUME_S: u64 = 90;
+/// How kubectl reports a request that the API did not answer.
+const NO_ANSWER: [&str; 6] =
+    [": EOF", "connection refused", "connection reset", "handshake timeout", "connection lost", "request timed out"];
+/// The pause before the drain after such a request.
+const AGAIN: Duration = Duration::from_secs(3);
 const SHORT: Duration = Duration::from_secs(60);
 /// The time that kubectl may take in addition to the timeout of its drain.
 const SLACK: Duration = Duration::from_secs(60);
@@ -99,10 +104,9 @@ async fn empty(
     if left(ctx, through, node).await.unwrap_or_default().iter().any(|pod| pod.starts_with(&own)) {
         network::execute::remove(ctx, through).await?;
     }
-    let timeout = format!("--timeout={timeout_s}s");
     let grace = grace_s.map(|s| format!("--grace-period={s}"));
     let policy = &ctx.inventory.upgrade.drain;
-    let mut words = vec!["drain", node, "--ignore-daemonsets", timeout.as_str()];
+    let mut words = vec!["drain", node, "--ignore-daemonsets"];
     words.extend(grace.as_deref());
     if policy.local_data == LostPods::Delete {
         words.push("--delete-emptydir-data");
@@ -110,18 +114,32 @@ async fn empty(
     // Here `--force` only allows the eviction of pods without a controller. Disruption budgets still apply.
     let bare = (policy.bare_pods == LostPods::Delete).then_some("--force");
     let limit = Duration::from_secs(timeout_s) + SLACK;
-    let command = kubectl(words.iter().copied().chain(bare)).timeout(limit);
     let begun = Instant::now();
-    let output = ctx.run(through, &command).await?;
-    if output.ok() {
-        return Ok(None);
-    }
-    let left = left(ctx, through, node).await?;
-    if left.is_empty() {
-        return Ok(None);
-    }
+    let with = |seconds: u64, more: &[&str]| {
+        let timeout = format!("--timeout={seconds}s");
+        kubectl(words.iter().chain(more).copied().chain([timeout.as_str()])).timeout(limit)
+    };
+    let mut command = with(timeout_s, bare.as_slice());
+    let (output, left) = loop {
+        let output = ctx.run(through, &command).await?;
+        if output.ok() {
+            return Ok(None);
+        }
+        let left = left(ctx, through, node).await?;
+        if left.is_empty() {
+            return Ok(None);
+        }
+        // kubectl ends at a request that gets no answer. That says nothing about the pods, and must not force them out.
+        let is_cut = NO_ANSWER.iter().any(|text| String::from_utf8_lossy(&output.stderr).contains(text));
+        let seconds = timeout_s.saturating_sub(begun.elapsed().as_secs() + AGAIN.as_secs());
+        if !is_cut || seconds == 0 {
+            break (output, left);
+        }
+        tokio::time::sleep(AGAIN).await;
+        command = with(seconds, bare.as_slice());
+    };
     if force {
-        let command = kubectl(words.into_iter().chain(["--force", "--disable-eviction"])).timeout(limit);
+        let command = with(timeout_s, &["--force", "--disable-eviction"]);
         let attempted = format!("delete the pods that are left on {node}: {}", left.join(", "));
         return ctx.must(through, command, &attempted).await.map(|_| None);
     }
