@@ -67,9 +67,12 @@ impl World {
         out
     }
 
-    /// Records a violation when etcd has no quorum while kubelets restart static pods.
+    /// Records a violation when etcd has no quorum while kubelets restart static pods. One member cannot keep it.
     pub(super) fn check_static_pods(&mut self) {
-        if self.resyncs.keys().any(|n| self.resyncs_now(n)) && !self.quorum() {
+        if self.machines.keys().filter(|n| self.is_plane(n)).count() > 1
+            && self.resyncs.keys().any(|n| self.resyncs_now(n))
+            && !self.quorum()
+        {
             self.violations.push("etcd lost its quorum while kubelets restarted static pods".into());
         }
     }

@@ -324,7 +324,7 @@ impl World {
     }
 
     /// Whether the machine is a control plane.
-    fn is_plane(&self, name: &str) -> bool {
+    pub(super) fn is_plane(&self, name: &str) -> bool {
         self.machines.get(name).is_some_and(|m| m.has("/etc/kubernetes/manifests/kube-apiserver.yaml"))
     }
 
