@@ -201,8 +201,8 @@ restore() {
     rm -rf backups
     "$provision" etcd snapshot -o backups
     k create configmap later
-    on cp1 'rm -rf /var/lib/etcd/member && pkill -KILL -x etcd'
-    "$provision" etcd restore backups/*.age --identity backup.key --allow-unsigned --confirm production
+    on cp1 'rm -rf /var/lib/etcd/member && pkill -KILL -x etcd' # starts again, empty, and is its own quorum
+    "$provision" etcd restore backups/*.age --identity backup.key --allow-unsigned --force-data-loss --confirm production
     says NotFound k get configmap later || fail "the cluster has a later state"
     must "the application answers" page "$(door)"
     must "all checks pass" "$provision" verify
