@@ -13,6 +13,7 @@ mod endpoint;
 mod etcd;
 mod external;
 mod firewall;
+mod fleet;
 mod gateway;
 mod harness;
 mod install;

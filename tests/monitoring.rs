@@ -214,6 +214,7 @@ fn status() -> Status {
         }),
         certificate: None,
         last_operation: Some(LastOperation {
+            skipped: Default::default(),
             operation: String::new(),
             command: "apply".into(),
             user: String::new(),

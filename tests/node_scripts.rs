@@ -13,6 +13,7 @@ mod reset;
 mod scratch_host;
 mod selinux;
 mod site;
+mod site_files;
 
 use std::process::Command;
 

@@ -156,7 +156,7 @@ fn bash(script: &str, argument: &str) -> String {
 fn bash_completes_commands_and_options() {
     let script = r#"source <("$0" completion bash); COMP_WORDS=($1); COMP_CWORD=$((${#COMP_WORDS[@]} - 1))
         _provision provision "${COMP_WORDS[-1]}" "${COMP_WORDS[-2]}"; echo "${COMPREPLY[*]}""#;
-    assert_eq!(bash(script, "provision node re"), "remove replace\n");
+    assert_eq!(bash(script, "provision node re"), "remove replace reboot\n");
     assert_eq!(bash(script, "provision bundle verify --eg"), "--egress\n");
 }
 

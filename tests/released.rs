@@ -128,6 +128,7 @@ async fn reports(release: &Path) -> Vec<(&'static str, Value, &'static str)> {
     asked.entry("cp1".into()).or_default().push(cluster_status_probe());
     let (answers, any) = (observe(&hosts, &asked, 5).await.unwrap(), String::new);
     let last = LastOperation {
+        skipped: Default::default(),
         operation: any(),
         command: any(),
         user: any(),

@@ -49,6 +49,7 @@ fn node(sshd: &Sshd) -> Node {
             sudo: Sudo { method: SudoMethod::None, env: None, file: None },
             jumps: Vec::new(),
             unusable: None,
+            unresolved: None,
             client: Default::default(),
         },
         labels: Default::default(),

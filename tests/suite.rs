@@ -10,6 +10,7 @@ mod catalog;
 mod certs;
 mod charts;
 mod convergence;
+mod estate;
 mod firewall;
 mod golden_nodes;
 mod hostile_worker;

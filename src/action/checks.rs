@@ -13,6 +13,9 @@ use crate::core::error::Result;
 use crate::host::{Answer, Probe, Query};
 use crate::inventory::ComponentCheck;
 
+/// How a note begins when a check passes without a part of what it shows.
+pub const UNCHECKED: &str = "not checked";
+
 /// Check that a component does its job. The step runs on a control plane, and records a pass at the newest revisions of
 /// the component's releases. So the checks are due after each change of a release, until they have passed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -80,8 +80,8 @@ impl Spec for Drain {
     fn is_optional(&self) -> bool {
         self.unfinished == Unfinished::Skip
     }
-    async fn execute(&self, ctx: &Context, _: &str, _: Notes<'_>) -> Result<()> {
-        execute::drain(ctx, self).await
+    async fn execute(&self, ctx: &Context, _: &str, notes: Notes<'_>) -> Result<()> {
+        execute::drain(ctx, self, notes).await
     }
 }
 
@@ -144,7 +144,7 @@ impl Spec for Evacuate {
     fn is_done(&self, _: &Answer, answers: &[Answer]) -> bool {
         is_evacuated(answers, &self.node)
     }
-    async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        execute::evacuate(ctx, host, self).await
+    async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
+        execute::evacuate(ctx, host, self, notes).await
     }
 }

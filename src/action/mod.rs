@@ -3,6 +3,7 @@
 //! The file of an action holds its data and its pure part, [`Spec`]. The folder of the same name has the code and the
 //! scripts that change hosts. A new action needs a struct that implements [`Spec`], and a line in the table below.
 
+mod absent;
 mod addons;
 pub(crate) mod backup;
 mod certificates;
@@ -25,6 +26,7 @@ mod network;
 mod nodes;
 mod other_runtime;
 mod packages;
+mod reboot;
 mod registry;
 mod renewal;
 mod reset;
@@ -33,6 +35,7 @@ pub mod rotation;
 mod selinux;
 mod serving;
 mod settings;
+mod site;
 mod spec;
 mod system;
 pub mod token_key;
@@ -42,10 +45,11 @@ mod upgrade;
 
 use serde::{Deserialize, Serialize};
 
+pub use absent::{HoldNodes, RollOut};
 pub use addons::{ApplyDefinitions, ApplyManifest, HelmRelease, UninstallRelease, WaitComponent};
 pub use backup::{DrillSnapshot, FetchSnapshot, ReadBackupFiles, SaveSnapshot, SendSnapshot};
 pub use certificates::{CreateKeys, PlaceCertificates, ShareServiceAccounts};
-pub use checks::CheckComponent;
+pub use checks::{CheckComponent, UNCHECKED};
 pub use control_plane::{RestartPods, WaitControlPlane, WaitStaticPods};
 pub use dns::{Replaces, SpreadDns, WriteCorefile};
 pub use drain::{Cordon, Drain, Evacuate, Uncordon};
@@ -61,7 +65,7 @@ pub use files::{
     WriteSecretFile,
 };
 pub use firewall::{FIREWALL_UNIT, LoadFirewall, OpenFirewall, RemoveFirewall};
-pub use gate::Gate;
+pub use gate::{Gate, WaitGates};
 pub use images::ImportImage;
 pub use join::{KubeadmInit, KubeadmJoin};
 pub use leave::{ForgetNode, LeaveEtcd};
@@ -70,18 +74,22 @@ pub(crate) use nodes::same_taint;
 pub use nodes::{NodeMeta, WaitNodeReady};
 pub use other_runtime::SaveOtherRuntime;
 pub use packages::{InstallPackages, LocalFile};
+pub use reboot::Reboot;
 pub use registry::{RegistryIdentity, RegistryTrust};
 pub use renewal::{
     KubeletCertificate, RenewCertificates, RenewKubelet, RestartStaticPods, ServeCertificates, SignKubeletCertificates,
     WaitEtcdLeader,
 };
 pub use reset::{ResetHost, ResetPartial};
-pub use restore::{ClearControlPlane, ForgetLostNodes, PlaceBackup, PublishEndpoint, RestartOlderPods, StageSnapshot};
+pub use restore::{
+    ClearControlPlane, ForgetLostNodes, MISSED_RESTORE, PlaceBackup, PublishEndpoint, RestartOlderPods, StageSnapshot,
+};
 pub use rotation::{CheckControlPlanes, PublishCas, RecordPhase, RemoveOldCa, RestartKubelet, StoreCas, WriteTrust};
 pub use selinux::{RestoreSelinux, SetSelinux};
 pub use serving::ApproveServing;
 pub use settings::{ControlPlaneSettings, KubeletSettings, ProxySettings, RuntimeSettings, UploadSettings};
 pub(crate) use settings::{control_plane_behind, ready_pods, ready_pods_probe};
+pub use site::{FileContent, PlaceFile, RemovePlacedFile, RunHook};
 pub use spec::{Disruption, Notes, Spec};
 pub use system::{LoadModule, SetSysctl, SwapOff};
 pub use token_key::{EndTokenKeyRotation, ReplaceTokens, StoreTokenKey, WriteTokenKeys};
@@ -134,6 +142,11 @@ actions! {
     RemoveFile: Quiet, Repeat;
     RemoveOtherFiles: Quiet, Repeat;
     WriteBlock: Quiet, Repeat;
+    // A file that was rolled back would only be rolled back again.
+    PlaceFile: Quiet, Once;
+    RemovePlacedFile: Quiet, Repeat;
+    RunHook: Quiet, Once;
+    Reboot: Reboots, Once;
     LoadModule: Quiet, Repeat;
     SetSysctl: Quiet, Repeat;
     SwapOff: Quiet, Repeat;
@@ -183,10 +196,13 @@ actions! {
     KubeadmUpgrade: RestartsService, Once;
     UpgradeAddons: RestartsService, Repeat;
     Cordon: Quiet, Repeat;
+    HoldNodes: Quiet, Repeat;
+    RollOut: RestartsService, Repeat;
     Drain: MovesPods, Repeat;
     WaitNodeVersion: None, Repeat;
     Uncordon: Quiet, Repeat;
     Gate: Quiet, Repeat;
+    WaitGates: None, Repeat;
     Evacuate: MovesPods, Repeat;
     LeaveEtcd: Membership, Repeat;
     ForgetNode: Membership, Repeat;

@@ -10,6 +10,9 @@ use super::{Notes, Spec};
 use crate::core::Digest;
 use crate::core::error::Result;
 
+/// The label of a node whose programs may have seen later revisions than the restored etcd has.
+pub const MISSED_RESTORE: &str = "provision.dev/missed-restore";
+
 /// Send the snapshot to a control plane, and create etcd's data from it there. Nothing that runs is changed, so a
 /// snapshot that cannot be restored is detected before the old state is removed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -76,6 +79,9 @@ impl Spec for PlaceBackup {
 pub struct ForgetLostNodes {
     /// The hosts without Kubernetes.
     pub bare: Vec<String>,
+    /// The workers that the restore skips. Their nodes get the label [`MISSED_RESTORE`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missed: Vec<String>,
 }
 
 #[async_trait]

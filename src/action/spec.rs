@@ -90,6 +90,8 @@ pub enum Disruption {
     RestartsService,
     /// The pods of the node are evicted and start on other nodes.
     MovesPods,
+    /// The host reboots.
+    Reboots,
     /// A node or a member of etcd joins or leaves the cluster.
     Membership,
     /// The objects of a Helm release are deleted.
@@ -107,6 +109,7 @@ impl Disruption {
             Self::Quiet => "no service restarts",
             Self::RestartsService => "restarts a service",
             Self::MovesPods => "moves pods to other nodes",
+            Self::Reboots => "reboots the host",
             Self::Membership => "changes the cluster's members",
             Self::RemovesRelease => "REMOVES a release with its objects",
             Self::Destructive => "REMOVES Kubernetes and its data from the host",

@@ -29,7 +29,7 @@ pub fn html(report: &Report, at: &str) -> Result<String> {
         .collect();
     let context = json!({
         "cluster": report.cluster, "kubernetes": report.kubernetes, "benchmark": report.benchmark, "at": at,
-        "words": report.counts().words(), "findings": findings,
+        "words": report.words(), "findings": findings,
         "topics": report.topics.values().collect::<Vec<_>>(), "tool": env!("CARGO_PKG_VERSION"),
     });
     page(include_str!("../../templates/audit.html.tera"), context)

@@ -54,7 +54,7 @@ pub fn oscal(report: &Report, at: &str) -> Value {
         "import-ap": { "href": "#", "remarks": "provision audit reads every item of its list" },
         "results": [{
             "uuid": id("result"), "title": report.benchmark,
-            "description": format!("Kubernetes {}: {}", report.kubernetes, report.counts().words()),
+            "description": format!("Kubernetes {}: {}", report.kubernetes, report.words()),
             "start": at, "end": at,
             "reviewed-controls": { "control-selections": [{ "include-all": {} }] },
             "observations": observations,

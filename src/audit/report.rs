@@ -85,6 +85,9 @@ pub struct Report {
     pub benchmark: String,
     /// The results, in the order of the benchmark.
     pub findings: Vec<Finding>,
+    /// The hosts of which the audit has no evidence, each with the reason.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub skipped: BTreeMap<String, String>,
     /// The topics, with the controls of other frameworks.
     pub topics: BTreeMap<String, Topic>,
 }
@@ -112,6 +115,13 @@ impl Counts {
 }
 
 impl Report {
+    /// The numbers of the results, and the hosts that they do not cover.
+    #[must_use]
+    pub fn words(&self) -> String {
+        let skipped = crate::inventory::skipped_lines(&self.skipped);
+        skipped.iter().fold(self.counts().words(), |words, hosts| format!("{words}; no evidence of {hosts}"))
+    }
+
     /// Counts the items by result.
     #[must_use]
     pub fn counts(&self) -> Counts {
@@ -145,6 +155,6 @@ pub fn text(report: &Report, all: bool) -> String {
             let _ = writeln!(out, "          Hint: {}", finding.remedy);
         }
     }
-    let _ = writeln!(out, "\n{}", report.counts().words());
+    let _ = writeln!(out, "\n{}", report.words());
     out
 }

@@ -64,7 +64,7 @@ impl<'a> Previous<'a> {
     /// Keeps the kind of containerd's archive, static or dynamic, while its version stays.
     pub(super) fn settle_files(self, inv: &Inventory, files: &mut [FileWant]) {
         for want in files {
-            let Some(old) = self.kept(inv, want.name).filter(|old| old.version == want.version) else { continue };
+            let Some(old) = self.kept(inv, &want.name).filter(|old| old.version == want.version) else { continue };
             if let Some(url) = want.preferred.take().filter(|_| old.url.contains(STATIC_CONTAINERD)) {
                 (want.checksum_url, want.url) = (format!("{url}.sha256sum"), url);
             }
@@ -115,7 +115,7 @@ pub fn containerd_glibc(version: &str, url: &str) -> Option<(u32, u32)> {
 pub fn version_warnings(inv: &Inventory, lock: &Lock) -> Result<Vec<String>> {
     let mut all = Vec::new();
     for want in wanted(inv)?.files.iter().filter(|want| inv.cluster.arch.first() == Some(&want.arch)) {
-        let (name, default) = (want.name, &want.version);
+        let (name, default) = (want.name.as_str(), &want.version);
         let Some(locked) = file(lock, name) else { continue };
         if locked.version != *default && want.earlier.contains(&locked.version) {
             all.push(format!(

@@ -139,7 +139,7 @@ async fn lock_file(web: &Web<'_>, want: &FileWant, sink: &dyn Sink) -> Result<Lo
         };
         let locked = LockedFile {
             kind: want.kind,
-            name: want.name.into(),
+            name: want.name.clone(),
             version: want.version.clone(),
             arch: want.arch,
             sha256,

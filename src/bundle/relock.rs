@@ -65,8 +65,8 @@ pub async fn relock(
     let asked = narrowed(inv, &chosen);
     let mut lock = old.clone();
 
-    let wants: Vec<_> = wanted(inv)?.files.into_iter().filter(|want| chosen.files.contains(want.name)).collect();
-    all_requested(&chosen.files, wants.iter().map(|w| w.name.to_owned()))?;
+    let wants: Vec<_> = wanted(inv)?.files.into_iter().filter(|want| chosen.files.contains(&want.name)).collect();
+    all_requested(&chosen.files, wants.iter().map(|w| w.name.clone()))?;
     lock.files.retain(|f| !chosen.files.contains(&f.name));
     lock.files.extend(lock_files(&registries.web, &wants, sink.as_ref()).await?);
 

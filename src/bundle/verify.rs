@@ -126,7 +126,7 @@ pub fn closure(inv: &Inventory, manifest: &BundleManifest) -> Vec<String> {
         Err(error) => return vec![error.to_string()],
     };
     for file in wanted.files {
-        match manifest.find(file.kind, file.name, file.arch) {
+        match manifest.find(file.kind, &file.name, file.arch) {
             Some(found) if found.version == file.version || file.earlier.contains(&found.version) => {
                 missing.extend(lacks_etcdutl(found))
             }

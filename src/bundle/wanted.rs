@@ -16,7 +16,7 @@ pub struct FileWant {
     /// Binary or archive.
     pub kind: ArtifactKind,
     /// Its name, like `kubeadm` or `containerd`.
-    pub name: &'static str,
+    pub name: String,
     /// Its version without a leading `v`.
     pub version: String,
     /// Its architecture.
@@ -55,14 +55,23 @@ pub fn wanted(inv: &Inventory) -> Result<Wanted> {
     let mut files = Vec::new();
     for arch in &inv.cluster.arch {
         let a = arch.as_str();
-        let mut add = |kind, name, version: String, url: String, checksum_url: Option<String>| {
+        let mut add = |kind, name: &str, version: String, url: String, checksum_url: Option<String>| {
             // An empty version in the inventory disables a component.
             if !version.is_empty() {
                 let checksum_url = checksum_url.unwrap_or_else(|| format!("{url}.sha256"));
                 let preferred = (name == "containerd")
                     .then(|| format!("{}/v{version}/{STATIC_CONTAINERD}{version}-linux-{a}.tar.gz", s.containerd));
                 let earlier = if names_version(inv, name) { &[] } else { defaults.earlier(name) };
-                files.push(FileWant { kind, name, version, arch: *arch, url, checksum_url, preferred, earlier });
+                files.push(FileWant {
+                    kind,
+                    name: name.into(),
+                    version,
+                    arch: *arch,
+                    url,
+                    checksum_url,
+                    preferred,
+                    earlier,
+                });
             }
         };
         for name in ["kubeadm", "kubelet", "kubectl"] {
@@ -103,6 +112,10 @@ pub fn wanted(inv: &Inventory) -> Result<Wanted> {
                 |base| format!("{base}/v{v}/provision-linux-{a}"),
             );
             add(ArtifactKind::Binary, "provision", v.to_owned(), url, None);
+        }
+        let of_site = inv.files.iter().filter_map(|file| file.artifact().zip(file.url.as_ref()));
+        for (name, url) in of_site.collect::<BTreeSet<_>>() {
+            add(ArtifactKind::File, &name, "0".into(), url.replace("{arch}", a), None);
         }
         if !inv.charts.is_empty() {
             let v = pick(&inv.tools.helm_version, HELM);

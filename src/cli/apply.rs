@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 
-use super::shared::{ChangeArgs, Global, Inputs, YesArg, content, load};
+use super::shared::{ChangeArgs, Global, Inputs, LimitArg, YesArg, content, load};
 use crate::core::error::Result;
 use crate::ops::{self, Outcome};
 use crate::report::Format;
@@ -15,6 +15,9 @@ pub struct Apply {
     /// Inventory and bundle
     #[command(flatten)]
     inputs: Inputs,
+    /// The hosts
+    #[command(flatten)]
+    hosts: LimitArg,
     /// The confirmation
     #[command(flatten)]
     confirm: YesArg,
@@ -25,6 +28,7 @@ pub struct Apply {
 
 pub(super) async fn apply(args: &Apply, global: &Global) -> Result<ExitCode> {
     let (request, inv) = (args.change.request(args.confirm.given())?, load(&args.inputs.inventory.inventory)?);
+    let request = ops::Request { limit: args.hosts.limit.clone(), ..request };
     let outcome = ops::run(&global.env(), &inv, &request, ops::Apply(content(&args.inputs, &inv)?)).await?;
     match (outcome, global.format) {
         (Outcome::Unchanged | Outcome::Done(0), Format::Text) => println!("no changes"),

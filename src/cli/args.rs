@@ -76,6 +76,8 @@ pub enum Command {
     Catalog(CatalogCommand),
     /// Check an inventory and list every problem
     Validate(InventoryArg),
+    /// Show the inventory with its included files and its ranges, and the origin of each value
+    Inventory(InventoryArg),
     /// Create, verify and inspect bundles
     #[command(subcommand)]
     Bundle(BundleCommand),
@@ -91,10 +93,12 @@ pub enum Command {
     /// Serve a bundle as a read-only OCI registry
     Serve(Serve),
     /// Show the state of the cluster and of its hosts
+    ///
+    /// With several inventories, show one row for each cluster.
     Status {
-        /// The inventory
-        #[command(flatten)]
-        inventory: InventoryArg,
+        /// The inventory; name several for a table of their clusters
+        #[arg(short, long, value_name = "FILE", num_args = 1.., default_value = "inventory.toml", env = "PROVISION_INVENTORY")]
+        inventory: Vec<PathBuf>,
         /// Also write an HTML page with a picture of the cluster
         #[arg(long, value_name = "FILE")]
         html: Option<PathBuf>,
@@ -138,7 +142,7 @@ pub enum Command {
     Kubeconfig(Kubeconfig),
     /// Uninstall Kubernetes from hosts
     Reset(Reset),
-    /// Remove and replace nodes
+    /// Remove, replace and reboot nodes
     #[command(subcommand)]
     Node(NodeCommand),
     /// Remove a chart or a component of the platform

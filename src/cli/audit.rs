@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use chrono::{SecondsFormat, Utc};
 
-use super::shared::{Global, load, write_whole};
+use super::shared::{Global, load, reached, write_whole};
 use crate::audit::{Benchmark, assess, catalogue, html, junit, oscal, questions, text};
 use crate::cluster::facts::{gather, observe};
 use crate::core::error::{Context as _, Error, Result};
@@ -23,7 +23,7 @@ pub(super) struct Files {
 }
 
 pub(super) async fn audit(path: &Path, benchmark: Benchmark, files: &Files, global: &Global) -> Result<ExitCode> {
-    let inv = load(path)?;
+    let mut inv = load(path)?;
     let known = [catalogue(Benchmark::Cis)?.items, catalogue(Benchmark::Stig)?.items].concat();
     let catalogue = catalogue(benchmark)?;
     if let Some(unknown) = inv.security.waivers.iter().find(|w| !known.iter().any(|i| i.id == w.item)) {
@@ -33,7 +33,8 @@ pub(super) async fn audit(path: &Path, benchmark: Benchmark, files: &Files, glob
         ))
         .hint("`provision audit --verbose` lists every item"));
     }
-    let hosts = global.env().connect(&inv.nodes()).await?;
+    let nodes = inv.nodes();
+    let hosts = reached(&mut inv, &nodes, global).await?;
     let facts = gather(&inv, &hosts, global.concurrency).await?;
     let Some(api_host) = &facts.api_host else {
         return Err(Error::failed("no control plane answers, so the audit has no evidence")

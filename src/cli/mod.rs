@@ -28,6 +28,7 @@ mod chart;
 mod etcd;
 mod help;
 mod init;
+mod inventory;
 mod journal;
 mod kubeconfig;
 mod lab;

@@ -5,10 +5,13 @@ mod report;
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
+use serde_json::json;
 
-use super::shared::{ChangeArgs, ConfirmArg, Global, Inputs, content, load};
+use super::shared::{ChangeArgs, ConfirmArg, Global, Inputs, InventoryArg, YesArg, content, load};
 use crate::core::error::Result;
+use crate::core::ranges::compress;
 use crate::ops::{self, Leave, Outcome};
+use crate::report::Format;
 
 /// `provision node`
 #[derive(Debug, Subcommand)]
@@ -51,9 +54,48 @@ pub enum NodeCommand {
         #[command(flatten)]
         args: Leaving,
     },
+    /// Reboot nodes without an outage
+    ///
+    /// Control planes reboot one at a time, then workers in the waves of an upgrade. Each node is drained first, and the
+    /// gates of [upgrade] must pass before the next ones. After an interruption run the same command again: it reboots no
+    /// host twice.
+    Reboot(Reboot),
 }
 
-/// What both commands have.
+/// `provision node reboot`
+#[derive(Debug, Clone, Args)]
+pub struct Reboot {
+    /// Names, ranges like w[01-05], pools, `control-plane` or `worker`
+    #[arg(value_name = "HOSTS", required = true)]
+    hosts: Vec<String>,
+    /// How long a host may take to answer again
+    #[arg(long, value_name = "SECONDS", default_value_t = 1200)]
+    timeout: u64,
+    /// The inventory
+    #[command(flatten)]
+    inventory: InventoryArg,
+    /// The confirmation
+    #[command(flatten)]
+    confirm: YesArg,
+    /// The plan
+    #[command(flatten)]
+    change: ChangeArgs,
+}
+
+async fn reboot(args: &Reboot, global: &Global) -> Result<ExitCode> {
+    let (request, inv) = (args.change.request(args.confirm.given())?, load(&args.inventory.inventory)?);
+    let reboot = ops::Reboot::new(&inv, &args.hosts, args.timeout)?;
+    match (ops::run(&global.env(), &inv, &request, reboot).await?, global.format) {
+        (Outcome::Done(names), Format::Json) => {
+            println!("{:#}", json!({ "cluster": inv.cluster.name, "rebooted": names }))
+        }
+        (Outcome::Done(names), Format::Text) => println!("rebooted: {}", compress(names.iter().map(String::as_str))),
+        _ => {}
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// What `remove` and `replace` have.
 #[derive(Debug, Clone, Args)]
 pub struct Leaving {
     /// Inventory and bundle
@@ -71,6 +113,7 @@ pub(super) async fn node(command: NodeCommand, global: &Global) -> Result<ExitCo
     let (names, joins, args) = match command {
         NodeCommand::Remove { names, args } => (names, None, args),
         NodeCommand::Replace { old, new, args } => (vec![old], Some(new), args),
+        NodeCommand::Reboot(args) => return reboot(&args, global).await,
     };
     let (path, joins) = (&args.inputs.inventory.inventory, joins.as_deref());
     let (request, inv) = (args.change.request(args.confirm.given())?, load(path)?);

@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use clap::{Args, Subcommand};
 
 use self::saved::{Approve, Show};
-use super::shared::{Global, Inputs, Window, content, load};
+use super::shared::{Global, Inputs, LimitArg, Window, content, load};
 use crate::core::error::Result;
 use crate::ops::{self, Apply, Outcome, Request};
 
@@ -24,6 +24,9 @@ pub struct Plan {
     /// Inventory and bundle
     #[command(flatten)]
     inputs: Inputs,
+    /// The hosts
+    #[command(flatten)]
+    hosts: LimitArg,
     /// Save the plan as JSON
     #[arg(long, visible_alias = "save-plan", value_name = "FILE")]
     out: Option<PathBuf>,
@@ -52,8 +55,8 @@ pub(super) async fn plan(args: &Plan, global: &Global) -> Result<ExitCode> {
         Some(PlanCommand::Approve(args)) => return saved::approve(args, global).await,
         None => {}
     }
-    let request =
-        Request { dry_run: true, save: args.out.clone(), change: args.window.change()?, ..Request::default() };
+    let (save, limit) = (args.out.clone(), args.hosts.limit.clone());
+    let request = Request { dry_run: true, save, change: args.window.change()?, limit, ..Request::default() };
     let inv = load(&args.inputs.inventory.inventory)?;
     let outcome = ops::run(&global.env(), &inv, &request, Apply(content(&args.inputs, &inv)?)).await?;
     let mut is_pending = false;

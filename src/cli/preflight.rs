@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use super::shared::{Global, Inputs, bundle_of, load, open_bundle};
+use super::shared::{Global, Inputs, bundle_of, load, open_bundle, reached};
 use crate::bundle::{Bundle, requests};
 use crate::cluster::facts::{
     Between, Facts, Finding, Severity, capacity, gather, glibc_findings, observe, preflight as check, reach,
@@ -15,12 +15,13 @@ use crate::plan::{Step, space_findings, sysctl_findings};
 use crate::report::Format;
 
 pub(super) async fn preflight(inputs: &Inputs, global: &Global) -> Result<ExitCode> {
-    let inv = load(&inputs.inventory.inventory)?;
+    let mut inv = load(&inputs.inventory.inventory)?;
     let bundle = match bundle_of(inputs).and_then(|path| open_bundle(&path, &inv)) {
         Err(error) if inputs.bundle.is_some() => return Err(error),
         found => found,
     };
-    let hosts = global.env().connect(&inv.machines()).await?;
+    let machines = inv.machines();
+    let hosts = reached(&mut inv, &machines, global).await?;
     let facts = gather(&inv, &hosts, global.concurrency).await?;
     let mut findings = check(&inv, &facts);
     findings.extend(bundle.iter().flat_map(|bundle| glibc_findings(&inv, bundle.manifest(), &facts)));
@@ -46,8 +47,8 @@ pub(super) async fn preflight(inputs: &Inputs, global: &Global) -> Result<ExitCo
         Err(error) => eprintln!("the space for the bundle, and drains that would lose pods, are not checked: {error}"),
     }
     if global.format == Format::Json {
-        let report =
-            serde_json::json!({ "checks": CHECKS, "findings": findings, "facts": facts_json(&facts), "capacity": fit });
+        let report = serde_json::json!({ "checks": CHECKS, "findings": findings, "facts": facts_json(&facts), "capacity": fit,
+                "skipped": inv.skipped });
         println!("{report:#}");
     } else {
         for f in &findings {

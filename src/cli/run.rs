@@ -7,8 +7,8 @@ use super::args::{Cli, Command};
 use super::catalog::CatalogCommand;
 use super::chart::ChartCommand;
 use super::{
-    apply, audit, bundle, catalog, certs, chart, etcd, help, init, journal, kubeconfig, lab, lock, node, plan,
-    preflight, reset, serve, status, validate, verify,
+    apply, audit, bundle, catalog, certs, chart, etcd, help, init, inventory, journal, kubeconfig, lab, lock, node,
+    plan, preflight, reset, serve, status, validate, verify,
 };
 use crate::core::error::{Context as _, Result};
 use crate::report::Format;
@@ -33,6 +33,7 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
             Command::Validate(i) => {
                 validate::validate(&i.inventory, global.format == Format::Json).map(|()| ExitCode::SUCCESS)
             }
+            Command::Inventory(i) => inventory::inventory(&i.inventory, global.format).map(|()| ExitCode::SUCCESS),
             Command::Bundle(command) => bundle::bundle(command, &global).await,
             Command::Preflight(inputs) => preflight::preflight(&inputs, &global).await,
             Command::Plan(args) => plan::plan(&args, &global).await,
@@ -40,7 +41,7 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
             Command::Serve(args) => serve::serve(&args).await,
             Command::Status { inventory, html, metrics } => {
                 let files = [html, metrics];
-                status::status(&inventory.inventory, &files, &global).await
+                status::status(&inventory, &files, &global).await
             }
             Command::Audit { inventory, benchmark, html, junit, oscal } => {
                 let files = audit::Files { html, junit, oscal };

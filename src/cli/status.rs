@@ -1,6 +1,6 @@
 //! `provision status`
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use chrono::{SecondsFormat, Utc};
@@ -9,43 +9,24 @@ use super::shared::{Global, load, write_whole};
 use crate::cluster::facts::{Facts, gather_some, observe};
 use crate::cluster::state::{Kubelet, cluster_status_probe, control_plane_probe, serving_probe};
 use crate::core::Event;
-use crate::core::error::{Context as _, Error, Result};
+use crate::core::error::{Context as _, Error, Kind, Result};
 use crate::core::escape::visible;
+use crate::core::refusal::lines_up_to;
 use crate::engine::{list_journals, verify_journal};
 use crate::inventory::Inventory;
 use crate::ops::Hosts;
 use crate::plan::Observations;
 use crate::report::Format;
 use crate::status::{
-    LastOperation, Status, StatusInput, backup_probes, component_probes, html, member_probes, metrics, text,
+    LastOperation, Status, StatusInput, backup_probes, component_probes, estate, html, member_probes, metrics, text,
 };
 
 /// Prints the status of the cluster. Returns exit code 1 when a host cannot be reached, is not a member, is not Ready,
 /// or has a fault, and when a component is broken.
 /// `files` are those of the HTML page and of the metrics.
-pub(super) async fn status(path: &Path, files: &[Option<PathBuf>; 2], global: &Global) -> Result<ExitCode> {
-    let inv = load(path)?;
-    let (hosts, mut errors) = global.env().connect_some(&inv.machines()).await;
-    let (facts, unread) = gather_some(&inv, &hosts, global.concurrency).await;
-    errors.extend(unread);
-    let answers = health(&inv, &hosts, &facts, global.concurrency).await.unwrap_or_else(|e| {
-        errors.push(e);
-        Observations::new()
-    });
-    let last = last_operation(&inv.cluster.name).unwrap_or_else(|e| {
-        // An unreadable journal on the operator's machine does not affect the health of the cluster.
-        eprintln!("Warning: {e}");
-        None
-    });
-    let status = Status::new(StatusInput {
-        inv: &inv,
-        facts: &facts,
-        answers: &answers,
-        errors: errors.iter().map(Error::in_short).collect(),
-        inventory: inv.digest()?.to_string(),
-        last,
-        checked_at: Utc::now().to_rfc3339_opts(SecondsFormat::Secs, true),
-    });
+pub(super) async fn status(paths: &[PathBuf], files: &[Option<PathBuf>; 2], global: &Global) -> Result<ExitCode> {
+    let [path] = paths else { return of_estate(paths, files, global).await };
+    let (status, errors) = of_cluster(&load(path)?, global).await?;
     let [page, numbers] = files;
     if let Some(page) = page {
         write_whole(page, &visible(&html(&status)?))?;
@@ -65,6 +46,56 @@ pub(super) async fn status(path: &Path, files: &[Option<PathBuf>; 2], global: &G
         }
     }
     Ok(if status.healthy { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// Prints a row for each cluster. Returns exit code 1 when one is not healthy.
+async fn of_estate(paths: &[PathBuf], files: &[Option<PathBuf>; 2], global: &Global) -> Result<ExitCode> {
+    if files.iter().any(Option::is_some) {
+        return Err(
+            Error::new(Kind::Usage, "--html and --metrics are for one cluster").hint("run the command for each")
+        );
+    }
+    let inventories = paths.iter().map(|path| load(path)).collect::<Result<Vec<_>>>()?;
+    let all = futures::future::try_join_all(inventories.iter().map(|inv| of_cluster(inv, global))).await?;
+    let all: Vec<Status> = all.into_iter().map(|(status, _)| status).collect();
+    let healthy = all.iter().all(|status| status.healthy);
+    match global.format {
+        Format::Json => println!("{:#}", serde_json::json!({ "healthy": healthy, "clusters": all })),
+        Format::Text => {
+            print!("{}", estate(&all));
+            for Status { cluster, errors, .. } in &all {
+                let shown = lines_up_to(if global.verbose { usize::MAX } else { 3 }, errors.iter().cloned());
+                shown.iter().for_each(|error| eprintln!("Warning: {cluster}: {error}"));
+            }
+        }
+    }
+    Ok(if healthy { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// The status, and the errors of the hosts.
+async fn of_cluster(inv: &Inventory, global: &Global) -> Result<(Status, Vec<Error>)> {
+    let (hosts, mut errors) = global.env().connect_some(&inv.machines()).await;
+    let (facts, unread) = gather_some(inv, &hosts, global.concurrency).await;
+    errors.extend(unread);
+    let answers = health(inv, &hosts, &facts, global.concurrency).await.unwrap_or_else(|e| {
+        errors.push(e);
+        Observations::new()
+    });
+    let last = last_operation(&inv.cluster.name).unwrap_or_else(|e| {
+        // An unreadable journal on the operator's machine does not affect the health of the cluster.
+        eprintln!("Warning: {e}");
+        None
+    });
+    let status = Status::new(StatusInput {
+        inv,
+        facts: &facts,
+        answers: &answers,
+        errors: errors.iter().map(Error::in_short).collect(),
+        inventory: inv.digest()?.to_string(),
+        last,
+        checked_at: Utc::now().to_rfc3339_opts(SecondsFormat::Secs, true),
+    });
+    Ok((status, errors))
 }
 
 /// Probes the members and the health of each control plane, and through one of them also the endpoint and etcd.
@@ -94,6 +125,11 @@ fn last_operation(cluster: &str) -> Result<Option<LastOperation>> {
         Some(Event::Ended { ok, error, .. }) => (Some(*ok), error.clone()),
         _ => (None, None),
     };
+    let skip = |event: &Event| match event {
+        Event::HostSkipped { host, why } => Some((host.clone(), why.clone())),
+        _ => None,
+    };
+    let skipped = journal.entries.iter().filter_map(|entry| skip(&entry.event)).collect();
     let header = journal.header;
     Ok(Some(LastOperation {
         operation: header.operation,
@@ -103,5 +139,6 @@ fn last_operation(cluster: &str) -> Result<Option<LastOperation>> {
         started: header.started,
         ok,
         error,
+        skipped,
     }))
 }

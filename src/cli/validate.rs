@@ -58,7 +58,7 @@ impl From<&Inventory> for InventoryView {
                 version: inventory.cluster.version.clone(),
                 endpoint: inventory.api_endpoint().authority(),
             },
-            nodes: inventory.machines().into_iter().map(Into::into).collect(),
+            nodes: inventory.all_machines().into_iter().map(Into::into).collect(),
         }
     }
 }
@@ -95,7 +95,7 @@ pub fn validate(path: &Path, json: bool) -> Result<()> {
         return print(&(summary(path, &loaded.inventory) + &never_run(&loaded.inventory)));
     }
     let text = inventory::read(path)?;
-    let (diagnostics, inventory) = match inventory::parse(&text).and_then(inventory::Loaded::strict) {
+    let (diagnostics, inventory) = match inventory::parse_at(path, &text).and_then(inventory::Loaded::strict) {
         Ok(loaded) => (loaded.warnings, Some(loaded.inventory)),
         Err(diagnostics) => (diagnostics, None),
     };
@@ -119,14 +119,15 @@ pub fn validate(path: &Path, json: bool) -> Result<()> {
 
 fn summary(path: &Path, inventory: &Inventory) -> String {
     let control_planes = inventory.control_planes().len();
+    let workers = inventory.hosts.iter().filter(|host| host.role.is_worker()).count();
     format!(
         "{} is valid: cluster {}, Kubernetes {}, {control_planes} control plane{}, {} worker{}, API at {}\n",
         path.display(),
         inventory.cluster.name,
         inventory.cluster.version,
         plural(control_planes),
-        inventory.workers().len(),
-        plural(inventory.workers().len()),
+        workers,
+        plural(workers),
         inventory.api_endpoint().authority(),
     )
 }

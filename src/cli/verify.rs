@@ -28,8 +28,8 @@ fn print(all: &[Verdict], format: Format) {
         println!("{:#}", serde_json::json!({ "checks": all }));
         return;
     }
-    for Verdict { name, checks, passed, error } in all {
+    for Verdict { name, checks, passed, error, unchecked } in all {
         println!("{} {name}: {checks}", if *passed { "passed" } else { "FAILED" });
-        error.iter().flat_map(|error| error.lines()).for_each(|line| println!("    {line}"));
+        unchecked.iter().chain(error).flat_map(|text| text.lines()).for_each(|line| println!("    {line}"));
     }
 }

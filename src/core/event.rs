@@ -113,6 +113,13 @@ pub enum Event {
         /// The fingerprint of the user's key, as in the log of sshd. `None` for a login without a key.
         key: Option<String>,
     },
+    /// The operation does not change a host.
+    HostSkipped {
+        /// The host.
+        host: String,
+        /// The reason, like `unreachable`.
+        why: String,
+    },
     /// A stop was requested: the running steps end, and no other step starts.
     Stopping {
         /// How many steps still run.

@@ -17,6 +17,7 @@ mod page;
 pub mod pem;
 mod phase;
 mod private;
+pub mod ranges;
 pub mod refusal;
 pub mod reported;
 pub mod secret;

@@ -160,3 +160,60 @@ pub const PROXY_KEPT: &str = "/var/lib/provision/settings/kube-proxy.yaml";
 pub const KUBELET_KEPT: &str = "/var/lib/provision/settings/kubelet.yaml";
 /// The directory in which the kubelet keeps the logs of containers.
 pub const POD_LOG_DIR: &str = "/var/log/pods";
+/// The directory of the records of the site's files on a host.
+pub const SITE_RECORDS: &str = "/var/lib/provision/site";
+/// The place of the content of a file of the site until it is installed.
+pub const SITE_STAGE: &str = "/run/provision/site-file";
+/// The settings of provision for systemd-timesyncd.
+pub const TIMESYNCD_DROP_IN: &str = "/etc/systemd/timesyncd.conf.d/90-provision.conf";
+/// The file that exists until a host that has to reboot has done so. /run is in memory.
+pub const REBOOT_DUE: &str = "/run/provision/reboot-due";
+/// The file with the state of a host in an unfinished `node reboot`.
+pub const REBOOTING: &str = "/var/lib/provision/rebooting";
+
+/// All files that provision writes to a host outside its own directories.
+pub const INSTALLED_FILES: &[&str] = &[
+    "/etc/systemd/system/containerd.service",
+    "/etc/systemd/system/kubelet.service",
+    "/etc/systemd/system/kubelet.service.d/10-kubeadm.conf",
+    "/etc/systemd/system/provision-pod-routes.service",
+    "/etc/systemd/system/provision-registry.service",
+    "/etc/systemd/system/provision-etcd-snapshot.service",
+    "/etc/systemd/system/provision-etcd-snapshot.timer",
+    METRICS_SERVICE_FILE,
+    METRICS_TIMER_FILE,
+    METRICS_PROGRAM,
+    FIREWALL_UNIT_FILE,
+    PROVISION_PROGRAM,
+    TRUST_FILE,
+    BEFORE_KUBELET,
+    NETWORK_PROGRAM,
+    NETWORK_MANAGER_DROP_IN,
+    NETWORKD_DROP_IN,
+    "/etc/sysctl.d/90-provision.conf",
+    "/etc/modules-load.d/provision.conf",
+    "/etc/apt/sources.list.d/provision.sources",
+    "/etc/yum.repos.d/provision.repo",
+    "/etc/containerd/config.toml",
+    "/etc/cni/net.d/10-provision.conflist",
+    "/etc/kubernetes/manifests/haproxy.yaml",
+    "/etc/kubernetes/manifests/haproxy-next.yaml",
+    "/etc/kubernetes/manifests/keepalived.yaml",
+    "/etc/kubernetes/manifests/kube-vip.yaml",
+    "/usr/local/bin/kubeadm",
+    "/usr/local/bin/kubelet",
+    "/usr/local/bin/kubectl",
+    "/usr/local/bin/crictl",
+    "/etc/systemd/system/provision-etcd.service",
+    "/usr/local/bin/etcd",
+    "/usr/local/bin/etcdctl",
+    "/usr/local/bin/etcdutl",
+    "/usr/local/bin/helm",
+    "/usr/local/bin/containerd",
+    "/usr/local/bin/containerd-shim",
+    "/usr/local/bin/containerd-shim-runc-v1",
+    "/usr/local/bin/containerd-shim-runc-v2",
+    "/usr/local/bin/containerd-stress",
+    "/usr/local/bin/ctr",
+    "/usr/local/sbin/runc",
+];

@@ -70,6 +70,8 @@ pub enum PhaseId {
     RotateEncryptionKey,
     /// Replaces the key that signs the tokens of service accounts, one control plane at a time.
     RotateTokenKey,
+    /// Reboots the control planes one at a time, and the workers in waves.
+    Reboot,
     /// Removes nodes from the cluster, one after the other.
     Leave,
     /// Uninstalls Kubernetes from a host.
@@ -113,6 +115,7 @@ impl PhaseId {
             Self::RotateCa => "rotate-ca",
             Self::RotateEncryptionKey => "rotate-encryption-key",
             Self::RotateTokenKey => "rotate-token-key",
+            Self::Reboot => "reboot",
             Self::Leave => "leave",
             Self::Reset => "reset",
         }
@@ -167,7 +170,7 @@ pub struct PhaseSpec {
 }
 
 /// All phases, in their order.
-pub const PHASES: [PhaseId; 34] = [
+pub const PHASES: [PhaseId; 35] = [
     PhaseId::Preflight,
     PhaseId::Prepare,
     PhaseId::Distribute,
@@ -200,6 +203,7 @@ pub const PHASES: [PhaseId; 34] = [
     PhaseId::RotateCa,
     PhaseId::RotateEncryptionKey,
     PhaseId::RotateTokenKey,
+    PhaseId::Reboot,
     PhaseId::Leave,
     PhaseId::Reset,
 ];
@@ -248,6 +252,8 @@ pub const fn spec(id: PhaseId) -> PhaseSpec {
         PhaseId::RotateCa => ("Rotate a CA", AllHosts, InOrder, false),
         PhaseId::RotateEncryptionKey => ("Rotate the encryption key", ControlPlanes, InOrder, false),
         PhaseId::RotateTokenKey => ("Rotate the key of service accounts", ControlPlanes, InOrder, false),
+        // The steps name their order themselves.
+        PhaseId::Reboot => ("Reboot the nodes", AllHosts, Concurrent, false),
         // Each removal must leave etcd its quorum, and the other nodes need time to take over the pods.
         PhaseId::Leave => ("Remove nodes", AllHosts, InOrder, false),
         PhaseId::Reset => ("Reset the hosts", AllHosts, Concurrent, false),

@@ -20,7 +20,8 @@ pub(super) fn wrong_arguments(script: Script, args: &[&str]) -> Output {
 }
 
 /// Scripts that write nothing to the disk of their machine.
-const WITHOUT_DISK: [Script; 19] = [
+const WITHOUT_DISK: [Script; 20] = [
+    Script::RollOut,
     Script::ApiAnswers,
     Script::CheckComponent,
     Script::Definitions,
@@ -67,6 +68,7 @@ impl World {
                 done("")
             }
             ["mkdir", ..] => done(""),
+            ["systemd-run", .., "reboot"] => self.reboot(name, now),
             ["dd", args @ ..] => self.dd(name, args),
             ["stat", "-c", "%s", "--", path] => {
                 let file = self.machines.get(name).and_then(|m| m.files.get(*path));
@@ -145,6 +147,7 @@ impl World {
             | S::Snapshot
             | S::Keep
             | S::Rollback => self.upgrade_script(name, script, args, now, half),
+            S::Hook | S::PlaceFile | S::RemovePlacedFile => self.site_script(name, script, args, now),
             S::Release => self.release(name, args),
             S::CheckComponent | S::RecordChecks | S::Definitions => self.component_script(name, script, args),
             S::UninstallRelease => self.uninstall_release(name, args),
@@ -152,7 +155,7 @@ impl World {
             S::EtcdMember => self.change_members(args),
             S::EtcdDrillSpace | S::TrustPrograms | S::StopRelease | S::RemoveLeftovers => done(""),
             S::Systemctl if matches!(args, [ETCD_UNIT, _, "run"]) => self.cluster_script(name, script, args, now),
-            S::Clear | S::ApiAnswers | S::TestAccount | S::TestPolicies | S::TestPodNetwork => {
+            S::Clear | S::ApiAnswers | S::RollOut | S::TestAccount | S::TestPolicies | S::TestPodNetwork => {
                 self.cluster_script(name, script, args, now)
             }
             S::StaticPodRestart | S::StaticPodRecreate | S::ServedCertificates | S::PlaceCertificates => {
@@ -186,12 +189,8 @@ impl World {
     fn cluster_script(&mut self, name: &str, script: Script, args: &[&str], now: u64) -> Output {
         match (script, args) {
             (Script::Clear, [dir]) => self.clear(name, dir, now),
-            (Script::ApiAnswers | Script::TestAccount | Script::TestPolicies, _) => {
-                if self.api_answers(name) {
-                    done("")
-                } else {
-                    broken(1, "connection refused")
-                }
+            (Script::ApiAnswers | Script::RollOut | Script::TestAccount | Script::TestPolicies, _) => {
+                if self.api_answers(name) { done("") } else { broken(1, "connection refused") }
             }
             (Script::StaticPodRestart | Script::StaticPodRecreate, [_, ..]) => {
                 self.restart_static_pod(name, script, args, now)

@@ -1,24 +1,34 @@
 //! Imitates kubeadm.
 
+use std::collections::BTreeSet;
+
 use super::effect::{broken, done};
+use super::machine::Machine;
 use super::world::{NodeRecord, World};
 use crate::host::Output;
 
 const CA: &[u8] = include_bytes!("ca.pem");
 
 impl World {
-    pub(super) fn kubeadm(&mut self, name: &str, args: &[&str], stdin: &[u8], now: u64, half: bool) -> Output {
-        let missing: Vec<&String> = self
-            .needed_images
-            .iter()
-            .filter(|(host, images)| {
-                self.machines.get(*host).is_none_or(|m| !images.iter().all(|i| m.images.contains_key(i)))
-            })
-            .map(|(host, _)| host)
-            .collect();
+    /// Records a violation when kubeadm runs on `name` while a machine lacks an image. A worker with a fault does not count.
+    pub(super) fn check_images(&mut self, name: &str) {
+        let is_absent = |host: &String, m: &Machine| {
+            let failed = m.dead || m.disk_full || m.read_only || self.dead.contains(host);
+            host != name && !host.starts_with("cp") && (failed || self.fired.iter().any(|call| call.host == *host))
+        };
+        let lacks = |(host, images): &(&String, &BTreeSet<String>)| {
+            self.machines
+                .get(*host)
+                .is_none_or(|m| !is_absent(host, m) && !images.iter().all(|i| m.images.contains_key(i)))
+        };
+        let missing: Vec<&String> = self.needed_images.iter().filter(lacks).map(|(host, _)| host).collect();
         if !missing.is_empty() {
             self.violations.push(format!("kubeadm on {name} before all images are on {missing:?}"));
         }
+    }
+
+    pub(super) fn kubeadm(&mut self, name: &str, args: &[&str], stdin: &[u8], now: u64, half: bool) -> Output {
+        self.check_images(name);
         if self.machines.get(name).is_some_and(|m| m.read_only) {
             return broken(1, "open /etc/kubernetes/pki: read-only file system");
         }

@@ -22,6 +22,7 @@ mod question;
 mod rotation;
 mod serving;
 mod settings;
+mod site;
 mod static_pods;
 mod tokens;
 mod upgrade;

@@ -121,6 +121,7 @@ impl World {
             Query::NetworkPrograms => Ok(self.network_programs(name)),
             Query::Effects => Ok(self.effects(name, args)),
             Query::FirewallTable => Ok(self.firewall_table(name, arg)),
+            Query::OldPods => self.through_admin(name).map(|()| "end\n".into()),
             Query::TokenPods => self.through_admin(name).map(|()| self.token_pods.clone()),
             Query::Release => self.release_json(name, arg, words.next().unwrap_or_default()),
             Query::Manifest => self.applied(name, arg),

@@ -98,7 +98,7 @@ impl World {
 
     pub(super) fn upgrade_script(&mut self, name: &str, script: Script, args: &[&str], now: u64, half: bool) -> Output {
         match (script, args) {
-            (Script::UpgradeAddons, [_, proxy, dns, _]) => {
+            (Script::UpgradeAddons, [_, proxy, dns, _, _]) => {
                 if let Err(e) = self.through_admin(name) {
                     return broken(1, e);
                 }
@@ -191,17 +191,7 @@ impl World {
     }
 
     fn kubeadm_upgrade(&mut self, name: &str, mode: &str, version: &str, now: u64, half: bool) -> Output {
-        let missing: Vec<String> = self
-            .needed_images
-            .iter()
-            .filter(|(host, images)| {
-                self.machines.get(*host).is_none_or(|m| !images.iter().all(|i| m.images.contains_key(i)))
-            })
-            .map(|(host, _)| host.clone())
-            .collect();
-        if !missing.is_empty() {
-            self.violations.push(format!("upgrade of {name} before all images are on {missing:?}"));
-        }
+        self.check_images(name);
         if self.version_of(name, "/usr/local/bin/kubeadm") != version {
             return broken(1, "kubeadm is of another version");
         }
@@ -334,6 +324,8 @@ impl World {
             self.nodes
                 .iter()
                 .filter(|(_, n)| n.labels.contains_key("node-role.kubernetes.io/control-plane") == plane)
+                // A worker that is off is not away because of the upgrade, and neither is one that returned cordoned.
+                .filter(|(name, _)| plane || !self.dead.contains(*name) && !self.returned.contains(*name))
                 .filter(|(name, n)| n.marks.contains_key("upgrading-to") && (n.unschedulable || !self.ready(name)))
                 .count()
         };

@@ -175,6 +175,8 @@ pub struct World {
     pub restarting: BTreeSet<String>,
     /// Machines without power.
     pub dead: BTreeSet<String>,
+    /// The machines that missed an upgrade.
+    pub returned: BTreeSet<String>,
     /// Machines that no other machine reaches. provision still reaches them.
     pub cut_off: BTreeSet<String>,
     /// Checks the world after every change.

@@ -84,6 +84,7 @@ scripts! {
     FirewallTry "firewall-try": "action/firewall/firewall_previous.sh", "action/firewall/firewall_try.sh";
     FirewallUndo "firewall-undo": "action/firewall/firewall_previous.sh", "action/firewall/firewall_undo.sh";
     Gate "gate": "action/gate/command.sh";
+    Hook "hook": "action/site/hook.sh";
     Import "import":
         "host/remove.sh",
         "host/sha256.sh",
@@ -124,7 +125,13 @@ scripts! {
         "action/packages/packages_pool.sh",
         "action/packages/packages_dnf.sh";
     PlaceCertificates "place-certificates": "cluster/state/place_certificates.sh";
-    ProxySettings "proxy-settings": "action/settings/settings_proxy.sh";
+    PlaceFile "place-file":
+        "host/sha256.sh",
+        "action/files/check_blob.sh",
+        "action/files/trust.sh",
+        "action/site/use.sh",
+        "action/site/place.sh";
+    ProxySettings "proxy-settings": "cluster/state/daemon_pods.sh", "action/absent/roll.sh", "action/settings/settings_proxy.sh";
     RecordChecks "record-checks": "action/checks/record.sh";
     Release "release":
         "host/remove.sh",
@@ -133,10 +140,12 @@ scripts! {
         "action/addons/values.sh",
         "action/addons/release.sh";
     RemoveLeftovers "remove-leftovers": "host/remove.sh", "action/reset/iptables.sh", "action/reset/leftovers.sh";
+    RemovePlacedFile "remove-placed-file": "action/site/use.sh", "action/site/remove.sh";
     RemoveTree "remove-tree": "host/remove.sh", "action/execute/remove_tree.sh";
     ReplaceEndpointPod "replace-endpoint-pod": "action/endpoint/replace_pod.sh";
     ReplaceTokens "replace-tokens": "action/token_key/replace_tokens.sh";
     RestoreRuntime "restore-runtime": "host/remove.sh", "action/other_runtime/restore.sh";
+    RollOut "roll-out": "cluster/state/daemon_pods.sh", "action/absent/roll.sh", "action/absent/roll_out.sh";
     Rollback "rollback": "host/sha256.sh", "action/files/trust.sh", "action/upgrade/rollback.sh";
     RotationKeep "rotation-keep": "action/rotation/execute/keep.sh";
     RotationKubeconfig "rotation-kubeconfig": "action/renewal/kubeconfig.sh";
@@ -177,7 +186,7 @@ scripts! {
         "action/reset/uninstall.sh";
     UninstallRelease "uninstall-release": "action/addons/uninstall_release.sh";
     Unpack "unpack": "host/sha256.sh", "action/files/check_blob.sh", "action/files/trust.sh", "action/files/unpack.sh";
-    UpgradeAddons "upgrade-addons": "action/upgrade/upgrade_addons.sh";
+    UpgradeAddons "upgrade-addons": "cluster/state/daemon_pods.sh", "action/absent/roll.sh", "action/upgrade/upgrade_addons.sh";
     UploadSettings "upload-settings": "action/settings/settings_upload.sh";
     StopRelease "stop-release": "action/addons/stop_release.sh";
     Why "why": "action/execute/why.sh";
@@ -216,6 +225,7 @@ scripts! {
     NodeKeys "node-keys": "cluster/state/node_keys.sh";
     NodeState "node-state": "cluster/state/node_state.sh";
     Nodes "nodes": "cluster/state/nodes.sh";
+    OldPods "old-pods": "cluster/state/daemon_pods.sh", "cluster/state/old_pods.sh";
     PackagesDeb "packages-deb": "cluster/state/packages_deb.sh";
     PackagesRpm "packages-rpm": "cluster/state/packages_rpm.sh";
     PlaceCertificates "place-certificates": "cluster/state/place_certificates.sh";

@@ -19,6 +19,9 @@ pub struct Certificates {
     pub front_proxy_ca: Option<PathBuf>,
     /// With mode "external" and etcd on the control planes: a PEM file that contains only the certificate of etcd's CA.
     pub etcd_ca: Option<PathBuf>,
+    /// When each control plane renews its certificates itself, as `OnCalendar=` of systemd, like "monthly".
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub renew_schedule: Option<String>,
     /// The content of these files, read when the inventory is loaded. It is serialized so that the digest of the
     /// inventory, which a plan records, depends on it.
     #[serde(skip_deserializing, skip_serializing_if = "Authorities::is_empty")]

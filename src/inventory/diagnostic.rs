@@ -1,8 +1,10 @@
 //! The problems of an inventory: place, message and remedy.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::io::IsTerminal;
 use std::ops::Range;
+use std::sync::Arc;
 
 use miette::{GraphicalReportHandler, GraphicalTheme, LabeledSpan, ThemeCharacters, ThemeStyles};
 use serde::Serialize;
@@ -32,6 +34,9 @@ pub enum Severity {
 pub struct Diagnostic {
     /// Whether this is an error or a warning.
     pub severity: Severity,
+    /// The included file that has the problem. `None` for the inventory itself.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub file: Option<Included>,
     /// The line of the problem, from 1.
     pub line: usize,
     /// The column where the problem starts, in characters from 1.
@@ -48,7 +53,27 @@ pub struct Diagnostic {
     pub secret: Option<Range<usize>>,
 }
 
+/// A file that an inventory includes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[serde(into = "String")]
+pub struct Included {
+    /// Its path.
+    pub name: String,
+    pub(super) text: Arc<str>,
+}
+
+impl From<Included> for String {
+    fn from(file: Included) -> Self {
+        file.name
+    }
+}
+
 impl Diagnostic {
+    /// The diagnostic for this file.
+    pub(super) fn inside(self, file: Option<Included>) -> Self {
+        Self { file, ..self }
+    }
+
     /// Creates a diagnostic for `span` of `text`. Any range is allowed: it is shortened to the part on its first line.
     pub fn new(
         severity: Severity,
@@ -73,6 +98,7 @@ impl Diagnostic {
         let end = start + inside.find(['\n', '\r']).unwrap_or(inside.len());
         Self {
             severity,
+            file: None,
             line: 0,
             column: 0,
             message: message.into(),
@@ -162,13 +188,17 @@ fn styled(file: &str, text: &str, diagnostics: &[Diagnostic], styles: ThemeStyle
     if diagnostics.is_empty() {
         return String::new();
     }
-    let shown = printable(text, diagnostics);
+    let (all, mut printed) = (diagnostics, BTreeMap::new());
     let (diagnostics, more) = reported(diagnostics);
     let theme = GraphicalTheme { characters: ThemeCharacters::ascii(), styles };
     let handler = GraphicalReportHandler::new_themed(theme).with_width(110).with_links(false).with_context_lines(1);
     let mut out = String::new();
     for diagnostic in diagnostics {
-        let excerpt = Excerpt::around(file, &shown, diagnostic.span.start, diagnostic.line);
+        let (file, text) = diagnostic.file.as_ref().map_or((file, text), |own| (own.name.as_str(), &*own.text));
+        let name = |d: &Diagnostic| d.file.as_ref().map(|own| own.name.clone());
+        let of_file = all.iter().filter(|other| name(other) == name(diagnostic));
+        let shown = printed.entry(file).or_insert_with(|| printable(text, of_file));
+        let excerpt = Excerpt::around(file, shown, diagnostic.span.start, diagnostic.line);
         let report = excerpt.map(|excerpt| miette::Report::new(diagnostic.clone()).with_source_code(excerpt));
         let level = match diagnostic.severity {
             Severity::Error => "error",
@@ -197,8 +227,8 @@ fn styled(file: &str, text: &str, diagnostics: &[Diagnostic], styles: ThemeStyle
 
 // Overwrites secrets and control characters with the same number of bytes, so that spans remain valid. The newline at
 // the end is the place for a caret after the last character.
-fn printable(text: &str, diagnostics: &[Diagnostic]) -> String {
-    let mut secrets: Vec<Range<usize>> = diagnostics.iter().filter_map(|d| d.secret.clone()).collect();
+fn printable<'a>(text: &str, diagnostics: impl Iterator<Item = &'a Diagnostic>) -> String {
+    let mut secrets: Vec<Range<usize>> = diagnostics.filter_map(|d| d.secret.clone()).collect();
     // The lines around a diagnostic are printed too. A file with a syntax error has no tree, so secrets are found by
     // the keys in the text.
     let mut start = 0;

@@ -27,6 +27,12 @@ pub struct Dns {
     pub search: Option<Vec<String>>,
     /// Replace a Corefile that was edited before provision managed it. The ConfigMap keeps a copy.
     pub overwrite: bool,
+    /// Run a cache of DNS on every node (NodeLocal DNSCache).
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub node_local: bool,
+    /// The image of that cache, when it is not the default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub node_local_image: Option<String>,
 }
 
 impl Dns {

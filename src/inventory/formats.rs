@@ -7,6 +7,9 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 /// The `format` of an IP address in the schema.
 pub(super) const FORMAT_IP: &str = "ip";
 
+/// The `format` of the address of a host in the schema. Its ranges and names are replaced before it is checked.
+pub(super) const FORMAT_HOST: &str = "host-address";
+
 /// The `format` of a network, `address/prefix`, in the schema.
 pub(super) const FORMAT_CIDR: &str = "cidr";
 
@@ -43,6 +46,21 @@ impl JsonSchema for IpText {
     }
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
         json_schema!({ "type": "string", "format": FORMAT_IP })
+    }
+}
+
+/// The type of the address of a host in the schema.
+pub(super) struct HostAddress;
+
+impl JsonSchema for HostAddress {
+    fn inline_schema() -> bool {
+        true
+    }
+    fn schema_name() -> Cow<'static, str> {
+        "HostAddress".into()
+    }
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        json_schema!({ "type": "string", "format": FORMAT_HOST })
     }
 }
 

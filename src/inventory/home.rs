@@ -5,21 +5,13 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::model::Inventory;
+use super::outside::expand_home;
 use super::redact::shown;
 use super::tree::{Finding, Path as Place};
 
 /// The tables and the keys whose files are also found in the working directory.
 const TABLES: [&str; 6] = ["defaults", "pools", "hosts", "registry", "sources", "packages"];
 const KEYS: [&str; 5] = ["key_file", "password_file", "file", "ssh_config", "keyring"];
-
-/// Replaces a leading `~` with the home directory, as a shell does.
-#[must_use]
-pub fn expand_home(path: &Path) -> PathBuf {
-    match (path.strip_prefix("~"), std::env::home_dir()) {
-        (Ok(rest), Some(home)) => home.join(rest),
-        _ => path.to_owned(),
-    }
-}
 
 impl Inventory {
     /// Returns where a file that the inventory names is on this machine.

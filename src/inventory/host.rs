@@ -8,7 +8,10 @@ use std::path::PathBuf;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 
+use super::kubelet::Kubelet;
+use super::runtimes::ContainerRuntime;
 use super::tuning::Tuning;
+use super::upgrade::Share;
 
 /// The label with the zone of a node.
 pub const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
@@ -54,20 +57,24 @@ impl Role {
 #[serde(deny_unknown_fields)]
 pub struct Host {
     /// The node's name in the cluster: a DNS subdomain like "worker-1" or "worker-1.example.internal", at most 63
-    /// characters (253 on a host of role "etcd").
+    /// characters (253 on a host of role "etcd"). A range like "worker-[01-40]" is several hosts.
     pub name: String,
-    /// The address at which nodes and `provision` reach the host.
-    #[schemars(with = "super::formats::IpText")]
+    /// The address at which nodes and `provision` reach the host, or a DNS name that has it. A range of names needs a
+    /// range here, like "192.0.2.[11-50]" or "192.0.2.11-192.0.2.50".
+    #[schemars(with = "super::formats::HostAddress")]
     pub address: IpAddr,
     /// The host's second address, for dual stack: IPv6 when `address` is IPv4, or IPv4 when it is IPv6.
     #[serde(default)]
-    #[schemars(with = "Option<super::formats::IpText>")]
+    #[schemars(with = "Option<super::formats::HostAddress>")]
     pub second_address: Option<IpAddr>,
     /// The host's role.
     pub role: Role,
     /// The pool whose settings apply to the host.
     #[serde(default)]
     pub pool: Option<String>,
+    /// Why no command may contact or change this worker, like "new disk, ticket 4711".
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub maintenance: Option<String>,
     /// Whether this worker joins only when its pool needs it to reach its `size`. Spare hosts are used in the order of
     /// the inventory. No command connects to the unused ones.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -165,6 +172,25 @@ pub struct HostSettings {
     /// `[defaults]` by key.
     #[serde(skip_serializing_if = "Tuning::is_empty")]
     pub tuning: Tuning,
+    /// The NTP servers for chrony or systemd-timesyncd. Those of a pool replace those of `[defaults]`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time_servers: Option<Vec<String>>,
+    /// PEM files, relative to the inventory, with CAs for the trust store of the hosts.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub ca_files: Vec<PathBuf>,
+    /// Further kernel modules of the nodes. A removed one stays loaded until the host reboots.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub kernel_modules: Vec<String>,
+    /// Further runtimes of containerd, by the name of their RuntimeClass.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub runtimes: BTreeMap<String, ContainerRuntime>,
+    /// The settings of the kubelets of a pool, over those of `[kubelet]`.
+    #[serde(skip_serializing_if = "Kubelet::is_empty")]
+    pub kubelet: Kubelet,
+    /// Replaces `upgrade.max_unavailable`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<super::formats::ShareText>")]
+    pub max_unavailable: Option<Share>,
 }
 
 /// How `provision` gets root privileges on a host. The password itself is never in the inventory.

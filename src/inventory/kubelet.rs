@@ -16,6 +16,10 @@ pub struct Kubelet {
 }
 
 impl Kubelet {
+    pub(super) fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
     /// Whether the kubelet may start on cgroup v1 even where it refuses to by default.
     #[must_use]
     pub fn accepts_cgroup_v1(&self) -> bool {

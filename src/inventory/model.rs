@@ -27,16 +27,21 @@ use super::packages::Packages;
 use super::platform::Platform;
 use super::registry::Registry;
 use super::security::Security;
+use super::site::{Hook, Patch, SiteFile, SiteRegistry};
 use super::sources::Sources;
 use super::ssh_config::SshFound;
 use super::trust::Trust;
-use super::upgrade::Upgrade;
+use super::upgrade::{Share, Upgrade};
 use super::verify::Verify;
+use crate::core::secret::SecretText;
 
 /// An inventory file.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Inventory {
+    /// Other inventory files, relative to this one. Each overrides those before it, and this file overrides them all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub include: Vec<PathBuf>,
     /// The cluster itself.
     pub cluster: Cluster,
     /// Pod and service networks.
@@ -146,6 +151,28 @@ pub struct Inventory {
     /// Settings of the hosts of a pool. They override `defaults`, and the host's own settings override them.
     #[serde(default)]
     pub pools: BTreeMap<String, HostSettings>,
+    /// Files of the site on the hosts.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub files: Vec<SiteFile>,
+    /// Commands on a node before and after its join, upgrade and reboot.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub hooks: Vec<Hook>,
+    /// The texts of the operator's files that go to hosts, by their paths in the inventory.
+    #[serde(skip)]
+    #[schemars(skip)]
+    pub site_texts: BTreeMap<PathBuf, SecretText>,
+    /// The workers that the operation leaves alone, each with the reason: see [`Self::skip`].
+    #[serde(skip)]
+    #[schemars(skip)]
+    pub skipped: BTreeMap<String, String>,
+    /// The hosts that `--limit` selects.
+    #[serde(skip)]
+    #[schemars(skip)]
+    pub limited: Option<std::collections::BTreeSet<String>>,
+    /// The first name of a host that this machine does not resolve. Addresses are then placeholders.
+    #[serde(skip)]
+    #[schemars(skip)]
+    pub unresolved: Option<String>,
     /// The hosts.
     #[serde(default)]
     pub hosts: Vec<Host>,
@@ -311,6 +338,9 @@ pub struct Runtime {
     pub containerd_config: BTreeMap<String, serde_json::Value>,
     /// Registry mirrors: registry host to mirror URLs, tried in order.
     pub mirrors: BTreeMap<String, Vec<String>>,
+    /// The CAs and logins of further registries and of mirrors, by their host, like "harbor.example:8443".
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub registries: BTreeMap<String, SiteRegistry>,
     /// Allows hosts with a container runtime that `provision` did not install, like Docker. `apply` replaces containerd
     /// and its configuration. `reset` restores them, and keeps the data of containerd.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -382,6 +412,9 @@ pub struct Kubeadm {
     pub pause_tag: Option<String>,
     /// The tag of the CoreDNS image, when it is not the default of this Kubernetes version.
     pub coredns_tag: Option<String>,
+    /// Changes of the static pods that no other key makes.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub patches: Vec<Patch>,
 }
 
 impl Kubeadm {
@@ -434,6 +467,9 @@ pub struct Preflight {
     pub free_disk_mib: u64,
     /// The maximum clock difference between hosts, in milliseconds.
     pub clock_skew_ms: u64,
+    /// How many workers `--skip-unreachable` may skip: a number, or a share of the workers, rounded down to at least one.
+    #[schemars(with = "super::formats::ShareText")]
+    pub max_unreachable: Share,
 }
 
 impl Default for Preflight {
@@ -444,6 +480,7 @@ impl Default for Preflight {
             worker_memory_mib: 900,
             free_disk_mib: 5120,
             clock_skew_ms: 2000,
+            max_unreachable: Share::Percent(10),
         }
     }
 }

@@ -25,11 +25,21 @@ impl Default for Packages {
 }
 
 impl Packages {
-    /// The packages to install on hosts with this type of packages, without duplicates, in the order of the inventory.
+    /// The packages of this type for all pools, without duplicates, in the order of the inventory.
     #[must_use]
     pub fn names(&self, kind: PackageKind) -> Vec<&str> {
+        self.listed(|repository| repository.kind == kind)
+    }
+
+    /// Those of [`Self::names`] that the hosts of a pool get.
+    #[must_use]
+    pub fn of_pool(&self, kind: PackageKind, pool: Option<&String>) -> Vec<&str> {
+        self.listed(|r| r.kind == kind && (r.pools.is_empty() || pool.is_some_and(|pool| r.pools.contains(pool))))
+    }
+
+    fn listed(&self, counts: impl Fn(&PackageRepository) -> bool) -> Vec<&str> {
         let mut all: Vec<&str> = Vec::new();
-        for name in self.repository.iter().filter(|r| r.kind == kind).flat_map(|r| &r.names) {
+        for name in self.repository.iter().filter(|r| counts(r)).flat_map(|r| &r.names) {
             if !all.contains(&name.as_str()) {
                 all.push(name);
             }
@@ -64,6 +74,9 @@ pub struct PackageRepository {
     /// The packages to install on the hosts, without their dependencies, which are added automatically.
     #[serde(default)]
     pub names: Vec<String>,
+    /// Install `names` only on the hosts of these pools.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pools: Vec<String>,
 }
 
 /// What is signed in a repository.

@@ -9,12 +9,14 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use secrecy::zeroize::Zeroizing;
 use serde::Deserialize;
-use toml::de::DeTable;
 
 use super::component::ComponentFile;
-use super::diagnostic::{Diagnostic, Severity, check_limits, number_lines, render_for_stderr};
-use super::home::expand_home;
+use super::diagnostic::{Diagnostic, Severity, render_for_stderr};
+use super::host_ranges::{expand_hosts, resolve_names};
+use super::include::Texts;
 use super::model::Inventory;
+use super::origins::{Origin, origins};
+use super::outside::{Machine, Nothing, Outside, expand_home};
 use super::platform_charts::install_platform;
 use super::profile::apply_profile;
 use super::registry::RegistryMode;
@@ -28,9 +30,6 @@ use crate::core::Digest;
 use crate::core::error::{Error, Result};
 use crate::core::secret::SecretText;
 use crate::core::{limits, text};
-
-/// The largest text, in bytes, in which the parser continues after an error of syntax. Each error needs memory.
-const LARGEST_RECOVERED: usize = 1 << 20;
 
 /// An inventory without errors.
 #[derive(Debug, Clone)]
@@ -83,7 +82,8 @@ pub fn load(path: &Path) -> Result<Loaded> {
     // A pipe, like /dev/fd/3, has no canonical path.
     let real = |path: &Path| path.canonicalize().ok().or_else(|| path.exists().then(|| path.to_owned()));
     let ssh = OnDisk::default();
-    let mut loaded = diagnose(&text, &dir, &real, &content, &ssh).map_err(|found| invalid(path, &text, &found))?;
+    let mut loaded =
+        diagnose(&text, (&dir, &Machine(path)), &real, &content, &ssh).map_err(|found| invalid(path, &text, &found))?;
     if let Some(error) = ssh.too_large.into_inner() {
         return Err(error);
     }
@@ -143,6 +143,11 @@ fn with_registry_ca(mut loaded: Loaded, inventory: &Path) -> Result<Loaded> {
         }
         registry.ca = Some(text);
     }
+    let mut registries = std::mem::take(&mut loaded.inventory.runtime.registries);
+    for registry in registries.values_mut() {
+        registry.login = registry.auth.as_ref().map(|auth| header(&loaded.inventory, auth));
+    }
+    loaded.inventory.runtime.registries = registries;
     loaded.inventory.registry.login =
         loaded.inventory.registry.auth.as_ref().map(|auth| header(&loaded.inventory, auth));
     Ok(loaded)
@@ -199,9 +204,17 @@ pub fn parse(text: &str) -> Result<Loaded, Vec<Diagnostic>> {
     Ok(loaded)
 }
 
+/// As [`parse`], with the included files and the names of the inventory at `path`.
+///
+/// # Errors
+/// As [`parse`].
+pub fn parse_at(path: &Path, text: &str) -> Result<Loaded, Vec<Diagnostic>> {
+    diagnose(text, (Path::new(""), &Machine(path)), &|path| Some(path.to_owned()), &|_| None, &NoFiles)
+}
+
 /// As [`parse`], with these files of OpenSSH's client configuration.
 pub(super) fn diagnose_with(text: &str, ssh: &dyn Files) -> Result<Loaded, Vec<Diagnostic>> {
-    diagnose(text, Path::new(""), &|path| Some(path.to_owned()), &|_| None, ssh)
+    diagnose(text, (Path::new(""), &Nothing), &|path| Some(path.to_owned()), &|_| None, ssh)
 }
 
 /// The files of this machine.
@@ -262,13 +275,14 @@ fn below(dir: &Path, part: &str) -> Vec<PathBuf> {
 // client configuration.
 fn diagnose(
     text: &str,
-    dir: &Path,
+    (dir, outside): (&Path, &dyn Outside),
     real: &dyn Fn(&Path) -> Option<PathBuf>,
     content: &dyn Fn(&Path) -> Option<std::io::Result<String>>,
     ssh: &dyn Files,
 ) -> Result<Loaded, Vec<Diagnostic>> {
-    let tree = tree(text)?;
-    let mut shape = structure::check(&schema(), tree.root.get_ref());
+    let texts = Texts::read(text, outside)?;
+    let (tree, unresolved, of_names) = tree(&texts, outside)?;
+    let mut shape = structure::check(&schema(), &tree.root);
     let mut findings = shape.findings;
     let mut inventory = match Inventory::deserialize(&shape.json) {
         Ok(inventory) => Some(inventory),
@@ -280,12 +294,13 @@ fn diagnose(
         }
     };
     if let Some(inventory) = &mut inventory {
-        inventory.dir = dir.to_owned();
+        (inventory.dir, inventory.unresolved) = (dir.to_owned(), unresolved);
         findings.extend(inventory.find_in_working_dir(&shape.json, real));
         let beside = &|file: &Path| real(&dir.join(expand_home(file))).is_some();
         let mut authorities = validate::read_authorities(inventory, content);
         authorities.extend(validate::read_oidc_ca(inventory, content));
         authorities.extend(validate::read_image_lists(inventory, content));
+        authorities.extend(validate::read_site_sources(inventory, content));
         let unread = validate::read_own_components(&mut inventory.platform, beside, content);
         shape.poisoned.extend(unread.iter().map(|finding| finding.path.clone()));
         findings.extend(unread);
@@ -309,11 +324,14 @@ fn diagnose(
         let all = all.chain(validate::missing_ca(inventory, beside));
         findings.extend(all.filter(|f| !spoken_of(f)));
     }
-    let mut diagnostics = tree.place(findings);
-    diagnostics.sort_by_key(|d| (d.line, d.column));
+    let mut diagnostics = [tree.place(findings), of_names].concat();
+    diagnostics.sort_by_key(|d| (d.file.as_ref().map(|file| file.name.clone()), d.line, d.column));
+    // The hosts of a range have the same problems.
+    diagnostics.dedup();
     match inventory {
         Some(mut inventory) if diagnostics.iter().all(|d| d.severity == Severity::Warning) => {
             set_spares_aside(&mut inventory);
+            inventory.skip_maintenance();
             apply_profile(&mut inventory);
             install_platform(&mut inventory);
             Ok(Loaded { inventory, warnings: diagnostics, text: text.to_owned() })
@@ -322,26 +340,27 @@ fn diagnose(
     }
 }
 
-/// Parses the TOML. The parser skips text to recover from an error, which validation would report as missing. So there
-/// is no tree after an error.
-fn tree(text: &str) -> Result<Tree<'_>, Vec<Diagnostic>> {
-    check_limits(text)?;
-    let parsed = if text.len() > LARGEST_RECOVERED {
-        DeTable::parse(text).map_err(|first| vec![first])
-    } else {
-        let (root, broken) = DeTable::parse_recoverable(text);
-        if broken.is_empty() { Ok(root) } else { Err(broken) }
-    };
-    let root = parsed.map_err(|broken| number_lines(text, broken.iter().map(|e| syntax(text, e)).collect()))?;
-    Ok(Tree { text, root })
+/// The merged tree with one table for each host, the first name without an address, and the problems of names.
+fn tree<'i>(
+    texts: &'i Texts,
+    outside: &dyn Outside,
+) -> Result<(Tree<'i>, Option<String>, Vec<Diagnostic>), Vec<Diagnostic>> {
+    let mut tree = Tree { texts, root: texts.merged()? };
+    expand_hosts(&mut tree.root, &texts.all).map_err(|wrong| tree.numbered(wrong))?;
+    let (unresolved, of_names) = resolve_names(&mut tree.root, &texts.all, outside);
+    let of_names = tree.numbered(of_names);
+    Ok((tree, unresolved, of_names))
 }
 
-fn syntax(text: &str, error: &toml::de::Error) -> Diagnostic {
-    let help = if error.message().contains("duplicate key") {
-        "a key or table may be set once only; lists of hosts are written [[hosts]]"
-    } else {
-        "the file is not valid TOML here: look for a missing quote, bracket or `=`"
-    };
-    let span = error.span().unwrap_or(0..0);
-    Diagnostic::unnumbered(Severity::Error, text, span, error.message().trim_end(), help)
+/// The values of the inventory at `path` after its files are merged and its ranges are expanded.
+///
+/// # Errors
+/// As [`load`].
+pub fn merged(path: &Path) -> Result<Vec<Origin>> {
+    let (text, outside) = (load(path)?.text, Machine(path));
+    let wrong = |found: Vec<Diagnostic>| invalid(path, &text, &found);
+    let texts = Texts::read(&text, &outside).map_err(wrong)?;
+    let mut tree = Tree { texts: &texts, root: texts.merged().map_err(wrong)? };
+    expand_hosts(&mut tree.root, &texts.all).map_err(wrong)?;
+    Ok(origins(&texts, &tree.root, &structure::plain(&tree.root), &path.display().to_string()))
 }

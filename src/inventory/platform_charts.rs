@@ -14,25 +14,19 @@ use super::isolation::isolation;
 use super::layers::{PlatformComponent, class, is_default};
 use super::model::{CniPlugin, Inventory};
 use super::monitoring::{monitors, rules_and_dashboards};
+use super::node_local_dns::node_local_dns;
 use super::objects_chart::{KUBE_SYSTEM, objects_chart};
 use super::placeholders::{MOST_REPLICAS, fill, lacks, site};
 use super::platform::{Placed, Platform};
+use super::site_settings::runtime_classes;
 use crate::core::nearest::nearest;
 use crate::core::version::KubeVersion;
 
-/// The keys of [`Common`]. No setting can have such a name.
-pub(super) const COMMON_KEYS: [&str; 10] = [
-    "name",
-    "version",
-    "source",
-    "timeout_s",
-    "images",
-    "api_versions",
-    "values",
-    "values_files",
-    "part_values",
-    "default",
-];
+/// The keys of [`Common`] that no setting can have as its name.
+pub(super) const COMMON_KEYS: [&str; 9] =
+    ["name", "version", "source", "timeout_s", "images", "values", "values_files", "part_values", "default"];
+/// A key of [`Common`], unless the component has a setting of this name.
+const API_VERSIONS: &str = "api_versions";
 
 /// The keys that every component has.
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -43,6 +37,7 @@ struct Common {
     source: Option<ChartSource>,
     timeout_s: Option<u64>,
     images: Vec<String>,
+    #[serde(skip)]
     api_versions: Vec<String>,
     values: BTreeMap<String, Value>,
     values_files: Vec<PathBuf>,
@@ -82,7 +77,7 @@ fn workload_nodes(inv: &Inventory) -> usize {
 
 /// The charts of a component in a cluster with this number of nodes for workloads.
 fn charts_for(inv: &Inventory, placed: Placed<'_>, nodes: usize) -> Result<Vec<Chart>, Vec<Wrong>> {
-    let common = common(placed.component)?;
+    let common = common(&inv.platform, placed.component)?;
     let entry = entry(&inv.platform, placed.layer, &common.name)?;
     let minor = inv.cluster.version.parse::<KubeVersion>().map_or(u32::MAX, |version| version.minor);
     if minor < entry.kubernetes_from && common.version.is_none() {
@@ -160,7 +155,7 @@ impl Inventory {
 
 /// The entry of a component, with the placeholders of its declarations filled.
 fn declared(inv: &Inventory, placed: Placed<'_>) -> Result<CatalogEntry, Vec<Wrong>> {
-    let common = common(placed.component)?;
+    let common = common(&inv.platform, placed.component)?;
     let entry = entry(&inv.platform, placed.layer, &common.name)?;
     let mut known = site(inv, is_default(placed.components, placed.index), workload_nodes(inv));
     known.extend(settings(entry, &common.settings)?);
@@ -199,13 +194,17 @@ fn unknown_parts(entry: &CatalogEntry, common: &Common) -> Result<(), Vec<Wrong>
     Err(Wrong::new(Some("part_values"), format!("{} has no other chart `{name}`", entry.name), help))
 }
 
-fn common(component: &PlatformComponent) -> Result<Common, Vec<Wrong>> {
+fn common(platform: &Platform, component: &PlatformComponent) -> Result<Common, Vec<Wrong>> {
     let table = match component {
         PlatformComponent::Name(name) => return Ok(Common { name: name.clone(), ..Common::default() }),
         PlatformComponent::Table(table) => table,
     };
-    let common: Common = serde_json::from_value(json!(table))
-        .map_err(|e| Wrong::new(None, format!("a key has a wrong type: {e}"), "write it as in [[charts]]"))?;
+    let wrong_type = |e| Wrong::new(None, format!("a key has a wrong type: {e}"), "write it as in [[charts]]");
+    let mut common: Common = serde_json::from_value(json!(table)).map_err(wrong_type)?;
+    if platform.entry(&common.name).is_none_or(|entry| !entry.settings.contains_key(API_VERSIONS)) {
+        let given = common.settings.remove(API_VERSIONS).map(serde_json::from_value);
+        common.api_versions = given.transpose().map_err(wrong_type)?.unwrap_or_default();
+    }
     if common.name.is_empty() {
         return Err(Wrong::new(None, "`name` is missing", "add the name of a component, like name = \"metallb\""));
     }
@@ -259,10 +258,11 @@ fn filled(values: &BTreeMap<String, Value>, known: &BTreeMap<&str, Value>) -> BT
     values.iter().filter_map(|(key, value)| Some((key.clone(), fill(value, known)?))).collect()
 }
 
-/// The charts of the platform and of `[[security.access]]`.
+/// The charts of the platform, and those that other keys of the inventory need.
 pub(super) fn platform_charts(inv: &Inventory) -> Vec<Chart> {
     let components = inv.platform.components();
     let mut charts: Vec<Chart> = components.filter_map(|placed| charts_of(inv, placed).ok()).flatten().collect();
+    charts.extend(node_local_dns(inv).into_iter().chain(runtime_classes(inv)));
     charts.extend(access_charts(&inv.security.access));
     charts.extend(inv.platform.isolated_namespaces.iter().map(|namespace| isolation(inv, namespace)));
     charts

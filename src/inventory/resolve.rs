@@ -8,6 +8,7 @@ use super::host::{
     Host, HostSettings, Jump, LoginPassword, RACK_LABEL, Role, SshClient, Sudo, SudoMethod, Written, ZONE_LABEL,
 };
 use super::model::{EndpointMode, Inventory, Network};
+use super::runtimes::RUNTIME_LABEL;
 use super::tuning::Tuning;
 use crate::core::node_paths::ETCD_CLIENT_DIR;
 
@@ -57,6 +58,8 @@ pub struct SshTarget {
     /// Why the host's `ssh_config` cannot be used on this machine. The other fields may then differ from the values
     /// that the host needs, and a connection must not use them.
     pub unusable: Option<String>,
+    /// A name of the inventory without an address on this machine. No host may be contacted then.
+    pub unresolved: Option<String>,
     /// The settings that only `ssh_config` supplies.
     pub client: SshClient,
 }
@@ -117,16 +120,32 @@ impl Inventory {
         format!("v{}", self.cluster.version.trim_start_matches('v'))
     }
 
-    /// The hosts that are nodes of the cluster, with resolved settings, in the order of the inventory.
+    /// The nodes of the cluster that the operation does not skip, with resolved settings, in the order of the inventory.
     #[must_use]
     pub fn nodes(&self) -> Vec<Node> {
+        self.present().filter(|h| h.role != Role::Etcd).map(|host| self.node(host)).collect()
+    }
+
+    /// As [`Self::nodes`], with the hosts that run only etcd.
+    #[must_use]
+    pub fn machines(&self) -> Vec<Node> {
+        self.present().map(|host| self.node(host)).collect()
+    }
+
+    /// As [`Self::nodes`], with the skipped ones. Routes, rules and budgets are for all of them.
+    #[must_use]
+    pub fn all_nodes(&self) -> Vec<Node> {
         self.hosts.iter().filter(|h| h.role != Role::Etcd).map(|host| self.node(host)).collect()
     }
 
-    /// All hosts, including those that run only etcd, with resolved settings, in the order of the inventory.
+    /// As [`Self::machines`], with the skipped ones.
     #[must_use]
-    pub fn machines(&self) -> Vec<Node> {
+    pub fn all_machines(&self) -> Vec<Node> {
         self.hosts.iter().map(|host| self.node(host)).collect()
+    }
+
+    fn present(&self) -> impl Iterator<Item = &Host> {
+        self.hosts.iter().filter(|host| !self.skips(&host.name))
     }
 
     /// The hosts of the external etcd that `provision` builds, in the order of `[etcd] hosts`. Empty with any other
@@ -143,10 +162,10 @@ impl Inventory {
         self.hosts.iter().filter(|h| h.role.is_control_plane()).map(|host| self.node(host)).collect()
     }
 
-    /// The nodes that are not control planes, in the order of the inventory.
+    /// Those of [`Self::nodes`] that are not control planes.
     #[must_use]
     pub fn workers(&self) -> Vec<Node> {
-        self.hosts.iter().filter(|h| h.role.is_worker()).map(|host| self.node(host)).collect()
+        self.present().filter(|h| h.role.is_worker()).map(|host| self.node(host)).collect()
     }
 
     /// How the control planes reach an external etcd: the values of the inventory, or those of the etcd that
@@ -210,6 +229,8 @@ impl Inventory {
             labels.extend(zone.clone().map(|zone| (ZONE_LABEL.to_owned(), zone)));
             labels.extend(rack.clone().map(|rack| (RACK_LABEL.to_owned(), rack)));
         }
+        let runtimes = defaults.runtimes.keys().chain(pool.runtimes.keys());
+        labels.extend(runtimes.map(|name| (format!("{RUNTIME_LABEL}{name}"), "true".to_owned())));
         let mut taints: Vec<String> = Vec::new();
         for taint in defaults.taints.iter().chain(&pool.taints).chain(&host.taints) {
             if !taints.contains(taint) {
@@ -244,6 +265,7 @@ impl Inventory {
                 sudo,
                 jumps: ssh.jumps.unwrap_or_default(),
                 unusable: ssh.unusable,
+                unresolved: self.unresolved.clone(),
                 client: ssh.client,
             },
             labels,

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::charts::Chart;
 use super::declared::SecretFiles;
-use super::home::expand_home;
+use super::outside::expand_home;
 use crate::core::error::{Error, Result};
 
 impl Chart {

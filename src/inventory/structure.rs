@@ -11,7 +11,7 @@ use serde_json::{Map, Value as Json, json};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::formats::{FORMAT_CIDR, FORMAT_IP, FORMAT_ONE_OR_MORE, FORMAT_REPEATED, FORMAT_SHARE};
+use super::formats::{FORMAT_CIDR, FORMAT_HOST, FORMAT_IP, FORMAT_ONE_OR_MORE, FORMAT_REPEATED, FORMAT_SHARE};
 use super::redact::shown;
 use super::tree::{Finding, Path};
 use super::upgrade::Share;
@@ -33,6 +33,11 @@ pub(super) fn check(schema: &Json, root: &DeTable<'_>) -> Shape {
     let mut walk = Walk { schema, path: Vec::new(), findings: Vec::new(), poisoned: Vec::new() };
     let json = walk.table(schema, root);
     Shape { json, findings: walk.findings, poisoned: walk.poisoned }
+}
+
+/// The values of `root`, without a check.
+pub(super) fn plain(root: &DeTable<'_>) -> Json {
+    check(&Json::Bool(true), root).json
 }
 
 struct Walk<'s> {
@@ -217,12 +222,15 @@ impl<'s> Walk<'s> {
 
     fn format(&mut self, format: Option<&str>, text: &str) -> bool {
         let fits = match format {
-            Some(FORMAT_IP) => text.parse::<IpAddr>().is_ok(),
+            Some(FORMAT_IP | FORMAT_HOST) => text.parse::<IpAddr>().is_ok(),
             Some(FORMAT_CIDR) => text.parse::<IpNet>().is_ok(),
             _ => return true,
         };
         if !fits {
             let (what, like) = match format {
+                Some(FORMAT_HOST) => {
+                    ("an IP address", "\"192.168.10.11\" or \"fd00::11\"; `address` may be a DNS name")
+                }
                 Some(FORMAT_IP) => ("an IP address", "\"192.168.10.11\" or \"fd00::11\"; names are not allowed here"),
                 _ => ("a network", "\"10.244.0.0/16\" or \"fd00:10:244::/56\""),
             };
@@ -354,7 +362,7 @@ impl<'s> Walk<'s> {
             Some("integer") => json!(schema.get("minimum").and_then(Json::as_i64).unwrap_or(0)),
             Some("boolean") => json!(false),
             _ => match schema.get("format").and_then(Json::as_str) {
-                Some(FORMAT_IP) => json!("192.0.2.1"),
+                Some(FORMAT_IP | FORMAT_HOST) => json!("192.0.2.1"),
                 Some(FORMAT_CIDR) => json!("192.0.2.0/24"),
                 _ => json!(""),
             },

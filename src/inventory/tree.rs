@@ -7,6 +7,7 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use super::diagnostic::{Diagnostic, Severity, number_lines};
+use super::include::Texts;
 
 /// Keys and list indices, starting at the root, like `["hosts", "2", "name"]`.
 pub(super) type Path = Vec<String>;
@@ -54,16 +55,21 @@ pub(super) fn each(json: &Value, visit: &mut impl FnMut(&Path, &Value) -> bool) 
     below(&mut Path::new(), json, visit);
 }
 
-/// The text of an inventory with its TOML tree.
+/// The texts of an inventory with their merged TOML tree.
 pub(super) struct Tree<'i> {
-    pub text: &'i str,
-    pub root: Spanned<DeTable<'i>>,
+    pub texts: &'i Texts,
+    pub root: DeTable<'i>,
 }
 
 impl Tree<'_> {
     /// Adds the places in the text to findings, and keeps their order.
     pub fn place(&self, findings: Vec<Finding>) -> Vec<Diagnostic> {
-        number_lines(self.text, findings.into_iter().map(|finding| self.with_span(finding)).collect())
+        self.numbered(findings.into_iter().map(|finding| self.with_span(finding)).collect())
+    }
+
+    /// Adds the files and the lines to diagnostics with spans in the text of all files.
+    pub fn numbered(&self, diagnostics: Vec<Diagnostic>) -> Vec<Diagnostic> {
+        number_lines(&self.texts.all, diagnostics).into_iter().map(|d| self.texts.localize(d)).collect()
     }
 
     /// When the path is not in the text (a default or a missing key), the
@@ -71,9 +77,10 @@ impl Tree<'_> {
     fn with_span(&self, finding: Finding) -> Diagnostic {
         let (key, value) = self.spans(&finding.path);
         // For a value of several lines (a table or a list), the caret points at the key.
-        let long = self.text.get(value.clone()).is_none_or(|v| v.contains('\n'));
+        let long = self.texts.all.get(value.clone()).is_none_or(|v| v.contains('\n'));
         let span = if (finding.on_key || long) && !key.is_empty() { key } else { value.clone() };
-        let mut diagnostic = Diagnostic::unnumbered(finding.severity, self.text, span, finding.message, finding.help);
+        let mut diagnostic =
+            Diagnostic::unnumbered(finding.severity, &self.texts.all, span, finding.message, finding.help);
         diagnostic.secret = finding.secret.then_some(value);
         diagnostic
     }
@@ -82,7 +89,7 @@ impl Tree<'_> {
     fn spans(&self, path: &[String]) -> (Range<usize>, Range<usize>) {
         let mut key_span = 0..0;
         let mut value_span = 0..0;
-        let mut table = Some(self.root.get_ref());
+        let mut table = Some(&self.root);
         let mut list: Option<&[Spanned<DeValue<'_>>]> = None;
         for part in path {
             // A list that is written as a single item has no index in the text.

@@ -4,20 +4,24 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 
+use super::catch_up::catch_up;
+use super::converge::SETTLE;
 use super::release_changes::describe_upgrades;
 use super::survey::plan_for;
-use super::{Consent, Content, Env, Hosts, Operation, Run, Site};
+use super::{Consent, Content, Env, Hosts, Need, Operation, Run, Site};
 use crate::cluster::facts::{Facts, gather_settled};
+use crate::cluster::state::Membership;
 use crate::core::error::Result;
-use crate::inventory::Inventory;
-use crate::plan::Plan;
+use crate::inventory::{Inventory, Node, OUTSIDE_LIMIT};
+use crate::plan::{Plan, refuse_missing_files};
 
 /// `provision apply` with this bundle, and `provision plan` as its dry run. Its result is the number of steps.
 pub struct Apply(pub Arc<dyn Content>);
 
 #[async_trait(?Send)]
 impl Operation for Apply {
-    type Planned = ();
+    /// Whether the plan only renews certificates, and the rest is planned afterwards.
+    type Planned = bool;
     type Done = usize;
 
     fn command(&self) -> &'static str {
@@ -33,7 +37,24 @@ impl Operation for Apply {
     }
 
     async fn connect(&self, env: &Env, inv: &Inventory) -> Result<Hosts> {
-        env.connect(&inv.machines()).await
+        refuse_missing_files(inv)?;
+        env.connect_fleet(inv, &inv.machines(), Need::Needed).await
+    }
+
+    fn need(&self, _: &str) -> Need {
+        Need::Needed
+    }
+
+    /// A worker outside the limit gets images only while it serves.
+    fn unfit(&self, inv: &Inventory, facts: &Facts) -> Vec<(String, String)> {
+        // Without an API, a member is the evidence of a cluster that must not be created again.
+        let serves = |node: &Node| {
+            let is_ready = facts.api_host.is_none() || facts.node(&node.name).is_some_and(|object| object.ready);
+            facts.membership(inv, node) == Membership::Member && is_ready
+        };
+        let outside =
+            inv.workers().into_iter().filter(|n| inv.is_outside(&n.name) && inv.may_skip(&n.name) && !serves(n));
+        outside.map(|node| (node.name, OUTSIDE_LIMIT.into())).collect()
     }
 
     async fn gather(&self, env: &Env, inv: &Inventory, hosts: &Hosts) -> Result<Facts> {
@@ -41,19 +62,29 @@ impl Operation for Apply {
         gather_settled(inv, hosts, env.probing.concurrency, env.probing.patience, waits).await
     }
 
-    async fn plan(&self, site: &Site<'_>) -> Result<(Plan, Option<()>)> {
+    async fn plan(&self, site: &Site<'_>) -> Result<(Plan, Option<bool>)> {
+        if let Some(plan) = catch_up(site, self.0.manifest()).await? {
+            let continues = plan.kubernetes.is_some();
+            return Ok((plan, Some(continues)));
+        }
         let mut plan = plan_for(site.inv, self.0.manifest(), site.hosts, site.facts, site.env.probing).await?;
         describe_upgrades(site.inv, &self.0, site.hosts, &mut plan).await;
         // Without steps, the journal still keeps the drift.
         let is_needed = !plan.steps.is_empty() || !plan.drift.is_empty();
-        Ok((plan, is_needed.then_some(())))
+        Ok((plan, is_needed.then_some(false)))
     }
 
-    fn question(&self, _: &Site<'_>, plan: &Plan, (): &()) -> Option<String> {
+    fn question(&self, _: &Site<'_>, plan: &Plan, _: &bool) -> Option<String> {
         (!plan.steps.is_empty()).then(|| format!("Carry out these steps on cluster {}?", plan.cluster))
     }
 
-    async fn execute(self, run: &Run<'_>, plan: &Plan, (): ()) -> Result<usize> {
-        run.execute(plan).await.map(|()| plan.steps.len())
+    async fn execute(self, run: &Run<'_>, plan: &Plan, continues: bool) -> Result<usize> {
+        let (inv, result) = (&mut run.site.inv.clone(), run.execute(plan).await);
+        if continues && result.is_ok() {
+            let rest = run.settled(inv, SETTLE).await?;
+            let result = run.execute_later(inv, &rest).await;
+            return run.converge(inv, Need::Needed, &rest, result).await.map(|()| plan.steps.len() + rest.steps.len());
+        }
+        run.converge(inv, Need::Needed, plan, result).await.map(|()| plan.steps.len())
     }
 }

@@ -12,7 +12,7 @@ use secrecy::SecretString;
 use super::survey::{Hosts, Probing};
 use crate::bundle::SigningKey;
 use crate::cluster::facts::{Facts, Patience, gather};
-use crate::core::error::{Error, Result};
+use crate::core::error::{Error, Kind, Result};
 use crate::core::{Digest, Sink, hash_file};
 use crate::engine::{Cancel, Lease, RetryPolicy};
 use crate::host::Connector;
@@ -59,6 +59,8 @@ pub struct Env {
     pub operator_key: Option<PathBuf>,
     /// The reason for a change without approvals.
     pub without_approval: Option<String>,
+    /// `--skip-unreachable`
+    pub skip_unreachable: bool,
     opened_key: OnceLock<Arc<SigningKey>>,
 }
 
@@ -77,6 +79,7 @@ impl Env {
             retry: RetryPolicy::default(),
             operator_key: None,
             without_approval: None,
+            skip_unreachable: false,
             opened_key: OnceLock::new(),
         }
     }
@@ -168,28 +171,8 @@ impl Env {
 
     /// Connects to all these nodes in parallel. The error lists every node that cannot be reached.
     pub async fn connect(&self, nodes: &[Node]) -> Result<Hosts> {
-        let (hosts, mut errors) = self.connect_some(nodes).await;
-        match errors.len() {
-            0 => Ok(hosts),
-            1 => Err(errors.remove(0)),
-            n => {
-                errors.sort_by(|a, b| a.host().cmp(&b.host()));
-                let all = errors.iter().map(|e| format!("\n  {}", e.in_short())).collect::<String>();
-                let mut error =
-                    Error::new(errors[0].kind(), format!("{n} of {} hosts cannot be used:{all}", nodes.len()));
-                let mut seen = BTreeSet::new();
-                for hint in errors.iter().flat_map(Error::hints).filter(|hint| seen.insert(*hint)) {
-                    let hosts: Vec<&str> =
-                        errors.iter().filter(|e| e.hints().contains(hint)).filter_map(Error::host).collect();
-                    error = error.hint(if hosts.len() == n {
-                        hint.clone()
-                    } else {
-                        format!("{}: {hint}", hosts.join(", "))
-                    });
-                }
-                Err(error)
-            }
-        }
+        let (hosts, errors) = self.connect_some(nodes).await;
+        if errors.is_empty() { Ok(hosts) } else { Err(together(errors, nodes.len())) }
     }
 
     /// Connects to the nodes that can be reached, and warns of the others.
@@ -221,4 +204,22 @@ impl Env {
         }
         (hosts, errors)
     }
+}
+
+/// One error for the hosts that cannot be used, of `total` hosts.
+pub(super) fn together(mut errors: Vec<Error>, total: usize) -> Error {
+    let n = errors.len();
+    if n == 1 {
+        return errors.remove(0);
+    }
+    errors.sort_by(|a, b| a.host().cmp(&b.host()));
+    let all = errors.iter().map(|e| format!("\n  {}", e.in_short())).collect::<String>();
+    let kind = errors.first().map_or(Kind::Unreachable, Error::kind);
+    let mut error = Error::new(kind, format!("{n} of {total} hosts cannot be used:{all}"));
+    let mut seen = BTreeSet::new();
+    for hint in errors.iter().flat_map(Error::hints).filter(|hint| seen.insert(*hint)) {
+        let hosts: Vec<&str> = errors.iter().filter(|e| e.hints().contains(hint)).filter_map(Error::host).collect();
+        error = error.hint(if hosts.len() == n { hint.clone() } else { format!("{}: {hint}", hosts.join(", ")) });
+    }
+    error
 }

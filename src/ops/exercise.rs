@@ -2,7 +2,8 @@
 
 use super::recorder::Recorder;
 use super::{Env, Hosts};
-use crate::core::error::Result;
+use crate::cluster::facts::Facts;
+use crate::core::error::{Error, Result};
 use crate::engine::Lease;
 use crate::inventory::Inventory;
 
@@ -23,4 +24,13 @@ pub(super) async fn exercise<T>(
     let result = recorded.await;
     lease.leave().await;
     result
+}
+
+/// Errors (`Refused`): a restore has started and not ended.
+pub(super) fn refuse_restoring(facts: &Facts) -> Result<()> {
+    facts.hosts.iter().find(|(_, host)| host.state.restoring).map_or(Ok(()), |(name, _)| {
+        Err(Error::refused("a restore of etcd has not ended")
+            .on(name)
+            .hint("run `provision etcd restore` to its end, then run this command again"))
+    })
 }

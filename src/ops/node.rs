@@ -5,8 +5,8 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use serde::Serialize;
 
-use super::reset::refuse_foreign;
-use super::{Consent, Content, Env, Hosts, Operation, Progress, Run, Site, drains, refuse};
+use super::reset::{refuse_foreign, refuse_skipped};
+use super::{Consent, Content, Env, Hosts, Need, Operation, Progress, Run, Site, drains, refuse};
 use crate::cluster::facts::{ClusterState, Finding, cluster_state, observe, preflight};
 use crate::cluster::kubeadm::Member;
 use crate::core::PhaseId;
@@ -56,6 +56,13 @@ impl Leave {
         let once = names.iter().enumerate().filter(|(at, name)| !names[..*at].contains(name));
         let names: Vec<String> = once.map(|(_, name)| name.clone()).collect();
         Ok(Self { rest: without(inv, &names)?, names, joins: joins.map(str::to_owned), bundle: bundle()? })
+    }
+
+    /// The inventory without the nodes that leave, and with the hosts that `inv` skips.
+    fn rest(&self, inv: &Inventory) -> Inventory {
+        let mut rest = self.rest.clone();
+        rest.skipped.clone_from(&inv.skipped);
+        rest
     }
 
     fn nodes(&self, inv: &Inventory) -> Vec<Node> {
@@ -167,8 +174,8 @@ impl Operation for Leave {
 
     /// A host that leaves may be unreachable.
     async fn connect(&self, env: &Env, inv: &Inventory) -> Result<Hosts> {
-        let mut hosts = env.connect(&self.rest.machines()).await.map_err(|e| {
-            e.hint("all other hosts must answer; remove those that are lost for good in one `provision node remove`")
+        let mut hosts = env.connect_fleet(inv, &self.rest(inv).machines(), Need::Needed).await.map_err(|e| {
+            e.hint("the other hosts must answer; remove those that are lost for good in one `provision node remove`")
         })?;
         let (answering, errors) = env.connect_some(&self.nodes(inv)).await;
         errors.iter().for_each(|error| env.warn(format!("{}; provision treats the host as lost", error.in_short())));
@@ -176,8 +183,14 @@ impl Operation for Leave {
         Ok(hosts)
     }
 
+    fn need(&self, worker: &str) -> Need {
+        if self.names.iter().any(|name| name == worker) { Need::Untouched } else { Need::Needed }
+    }
+
     async fn plan(&self, site: &Site<'_>) -> Result<(Plan, Option<Stages>)> {
         let inv = site.inv;
+        let serves = |name: &&String| site.facts.node(name).is_some_and(|object| object.ready);
+        refuse_skipped(inv, self.names.iter().filter(serves).chain(&self.joins))?;
         refuse_foreign(inv, site.facts, &self.nodes(inv))?;
         let state = self.state(site, self.joins.is_some()).await?;
         let replaced = self.names.first().zip(self.joins.as_ref());
@@ -190,7 +203,7 @@ impl Operation for Leave {
             _ => {
                 let by_the_rest = self.rest.hosts.iter().any(|host| host.name == state.api_host);
                 let state = by_the_rest.then_some(state).ok_or_else(|| api_unreachable(true))?;
-                (self.rest.clone(), [self.removal(site, &state).await?, Vec::new()])
+                (self.rest(inv), [self.removal(site, &state).await?, Vec::new()])
             }
         };
         let foreseen = self.foresee(site, &stay).await?;

@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use super::consent::Consent;
 use super::content::Content;
 use super::env::Env;
+use super::fleet::Need;
 use super::site::Site;
 use super::stages::Run;
 use super::survey::Hosts;
@@ -47,6 +48,16 @@ pub trait Operation {
 
     /// Connects to the hosts that the command needs.
     async fn connect(&self, env: &Env, inv: &Inventory) -> Result<Hosts>;
+
+    /// What the command needs of this worker. One that it is about and that is not connected is skipped.
+    fn need(&self, _worker: &str) -> Need {
+        Need::Untouched
+    }
+
+    /// The connected workers that the command skips because of their facts, each with the reason.
+    fn unfit(&self, _inv: &Inventory, _facts: &Facts) -> Vec<(String, String)> {
+        Vec::new()
+    }
 
     /// Gathers the facts of these hosts.
     async fn gather(&self, env: &Env, inv: &Inventory, hosts: &Hosts) -> Result<Facts> {

@@ -1,8 +1,8 @@
 //! The record of an operation on hosts: its journal, its progress report, and the messages to the webhook.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use chrono::{SecondsFormat, Utc};
@@ -13,10 +13,11 @@ use super::content::Content;
 use super::env::Env;
 use super::notify::Webhook;
 use super::survey::Hosts;
+use crate::action::UNCHECKED;
 use crate::action::execute::Context;
 use crate::core::error::{Error, Kind, Result};
 use crate::core::state::user_and_host;
-use crate::core::{Approval, Event, Sink, new_operation_id};
+use crate::core::{Approval, Event, Outcome, Sink, new_operation_id};
 use crate::engine::{Cancel, Journal, Options, execute};
 use crate::host::Identity;
 use crate::inventory::Inventory;
@@ -35,6 +36,7 @@ pub(super) struct Recorder<'a> {
     notice: Notice,
     /// The hosts whose login the journal has.
     logins: Mutex<BTreeSet<String>>,
+    skipped: Mutex<BTreeMap<String, String>>,
 }
 
 impl<'a> Recorder<'a> {
@@ -54,13 +56,14 @@ impl<'a> Recorder<'a> {
         let cancel = Cancel::new();
         env.console.stops(&cancel)?;
         journal.stops(cancel.clone());
-        let sinks = Arc::new(Sinks { shown: env.console.progress(), journal });
+        let sinks = Arc::new(Sinks { shown: env.console.progress(), journal, outcomes: Mutex::default() });
         if let Some(approval) = approval.or(env.without_approval.clone().map(|reason| Approval::Without { reason })) {
             sinks.event(&Event::Approved(approval));
         }
         let notice =
             Notice::begin(webhook, json!({ "cluster": inv.cluster.name, "operation": id, "command": command }));
-        Ok(Self { env, id, command, sinks, cancel, begun: Instant::now(), notice, logins: Mutex::default() })
+        let (logins, skipped) = Default::default();
+        Ok(Self { env, id, command, sinks, cancel, begun: Instant::now(), notice, logins, skipped })
     }
 
     /// The request of a signal to stop.
@@ -76,6 +79,26 @@ impl<'a> Recorder<'a> {
                 self.sinks.event(&Event::LoggedIn { host: name.clone(), user, key });
             }
         }
+    }
+
+    /// Records the hosts that the operation skips.
+    pub(super) fn skips<'s>(&self, skipped: impl IntoIterator<Item = (&'s String, &'s String)>) {
+        let mut recorded = self.skipped.lock().unwrap_or_else(PoisonError::into_inner);
+        for (host, why) in skipped {
+            if recorded.insert(host.clone(), why.clone()).is_none() {
+                self.sinks.event(&Event::HostSkipped { host: host.clone(), why: why.clone() });
+            }
+        }
+    }
+
+    /// The hosts that the operation has skipped, each with the reason.
+    pub(super) fn skipped(&self) -> BTreeMap<String, String> {
+        self.skipped.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// What the steps have reported since the last call.
+    pub(super) fn outcomes(&self) -> Outcomes {
+        std::mem::take(&mut self.sinks.outcomes())
     }
 
     /// Records a fact about work that is not a plan.
@@ -149,10 +172,38 @@ impl<'a> Recorder<'a> {
 struct Sinks {
     shown: Arc<dyn Sink>,
     journal: Journal,
+    outcomes: Mutex<Outcomes>,
+}
+
+/// What steps have reported besides the error of their plan.
+#[derive(Debug, Default)]
+pub(super) struct Outcomes {
+    /// The ids of the steps that failed.
+    pub failed: BTreeSet<String>,
+    /// The ids of the steps that changed their host.
+    pub changed: BTreeSet<String>,
+    /// The parts of checks that could not run.
+    pub unchecked: Vec<String>,
+}
+
+impl Sinks {
+    fn outcomes(&self) -> MutexGuard<'_, Outcomes> {
+        self.outcomes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 impl Sink for Sinks {
     fn event(&self, event: &Event) {
+        match event {
+            Event::StepEnded { step, outcome: Outcome::Failed { .. }, .. } => {
+                _ = self.outcomes().failed.insert(step.clone())
+            }
+            Event::StepEnded { step, outcome: Outcome::Changed, .. } => {
+                _ = self.outcomes().changed.insert(step.clone())
+            }
+            Event::Note { text, .. } if text.starts_with(UNCHECKED) => self.outcomes().unchecked.push(text.clone()),
+            _ => {}
+        }
         if !matches!(event, Event::Ended { .. }) {
             self.shown.event(event);
             self.journal.event(event);

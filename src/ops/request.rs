@@ -17,6 +17,8 @@ pub struct Request {
     /// The ticket and the window.
     pub change: Change,
     pub given: Given,
+    /// The values of `--limit`.
+    pub limit: Vec<String>,
 }
 
 impl Request {

@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 
-use super::{Consent, Env, Hosts, Operation, Run, Site};
+use super::{Consent, Env, Hosts, Need, Operation, Run, Site};
 use crate::cluster::facts::{Facts, gather_some};
 use crate::cluster::state::Membership;
 use crate::core::error::{Error, Kind, Result};
@@ -27,7 +27,12 @@ impl Reset {
             }
             chosen.extend(Some(name).filter(|name| !chosen.contains(name)));
         }
+        refuse_skipped(inv, names.into_iter().flatten())?;
         Ok(Self { names: chosen, all: names.is_none() })
+    }
+
+    fn present(&self, inv: &Inventory) -> Vec<String> {
+        self.names.iter().filter(|name| !inv.skips(name)).cloned().collect()
     }
 
     fn nodes(&self, inv: &Inventory) -> Vec<Node> {
@@ -54,11 +59,17 @@ impl Operation for Reset {
     }
 
     async fn connect(&self, env: &Env, inv: &Inventory) -> Result<Hosts> {
-        let mut hosts = env.connect(&self.nodes(inv)).await?;
+        let nodes = self.nodes(inv);
+        let mut hosts =
+            if self.all { env.connect_fleet(inv, &nodes, Need::Needed).await } else { env.connect(&nodes).await }?;
         // The control planes that stay remove these nodes from the cluster, so provision connects to those that answer.
         let staying: Vec<Node> = inv.control_planes().into_iter().filter(|n| !self.names.contains(&n.name)).collect();
         hosts.extend(env.connect_some(&staying).await.0);
         Ok(hosts)
+    }
+
+    fn need(&self, _: &str) -> Need {
+        if self.all { Need::Needed } else { Need::Untouched }
     }
 
     /// A control plane that stays and cannot be probed does not prevent the reset.
@@ -72,7 +83,7 @@ impl Operation for Reset {
 
     async fn plan(&self, site: &Site<'_>) -> Result<(Plan, Option<()>)> {
         refuse_foreign(site.inv, site.facts, &self.nodes(site.inv))?;
-        let mut plan = reset_plan(site.inv, &self.names);
+        let mut plan = reset_plan(site.inv, &self.present(site.inv));
         for (name, host) in site.facts.hosts.iter().filter(|(name, _)| self.names.contains(name)) {
             let others = host.other_runtimes.keys().cloned().collect::<Vec<_>>().join(", ");
             if !others.is_empty() {
@@ -82,18 +93,26 @@ impl Operation for Reset {
         Ok((plan, Some(())))
     }
 
-    fn question(&self, _: &Site<'_>, _: &Plan, (): &()) -> Option<String> {
-        Some(format!("This removes Kubernetes and everything of provision from {}.", self.names.join(", ")))
+    fn question(&self, site: &Site<'_>, _: &Plan, (): &()) -> Option<String> {
+        Some(format!("This removes Kubernetes and everything of provision from {}.", self.present(site.inv).join(", ")))
     }
 
     async fn execute(self, run: &Run<'_>, plan: &Plan, (): ()) -> Result<Vec<String>> {
-        let mut inv = run.site.inv.clone();
+        let (mut inv, names) = (run.site.inv.clone(), self.present(run.site.inv));
         // With `--all` no control plane stays that could remove the nodes from the cluster, so the steps see none.
         if self.all {
-            inv.hosts.retain(|h| self.names.first() == Some(&h.name));
+            inv.hosts.retain(|h| names.first() == Some(&h.name));
         }
-        run.execute_in(run.context(&inv), plan).await.map(|()| self.names)
+        run.execute_in(run.context(&inv), plan).await.map(|()| names)
     }
+}
+
+/// Refuses a command that names a host which it must not contact.
+pub(super) fn refuse_skipped<'a>(inv: &Inventory, names: impl IntoIterator<Item = &'a String>) -> Result<()> {
+    names.into_iter().find_map(|name| inv.skipped.get_key_value(name)).map_or(Ok(()), |(name, why)| {
+        let hint = "remove `maintenance` from the host in the inventory, and run the command when the host answers";
+        Err(Error::refused(format!("the host is skipped ({why}); nothing was changed")).on(name).hint(hint))
+    })
 }
 
 /// Refuses a node of another cluster. Only that cluster's control planes can remove the node, and they are in another

@@ -1,10 +1,12 @@
 //! The one sequence of every command that changes a cluster: saved plan and approvals, connect, lease, gather, plan, lint,
 //! show, save or compare, confirm, journal, execute.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::approval::{Permit, save};
 use super::env::Env;
+use super::fleet::{Need, skip_absent};
 use super::operation::Operation;
 use super::recorder::Recorder;
 use super::request::Request;
@@ -13,8 +15,8 @@ use super::stages::Run;
 use super::survey::{Hosts, refuse_broken};
 use crate::cluster::facts::{Facts, HostFacts};
 use crate::core::Digest;
-use crate::core::error::Result;
-use crate::inventory::Inventory;
+use crate::core::error::{Kind, Result};
+use crate::inventory::{Inventory, OUTSIDE_LIMIT, skipped_lines};
 use crate::plan::{Change, Plan, PlannedHost, Subject};
 
 /// How a command ended without an error.
@@ -45,7 +47,13 @@ pub async fn run<O: Operation>(
     }
     let has_file = request.save.is_some() || request.saved.is_some();
     let build = if has_file { Some(env.build().await?) } else { None };
-    let (command, arguments) = (operation.command().into(), operation.arguments());
+    let (command, mut arguments) = (operation.command().into(), operation.arguments());
+    arguments.extend(request.limit.iter().map(|hosts| format!("--limit {hosts}")));
+    arguments.extend(env.skip_unreachable.then(|| "--skip-unreachable".into()));
+    let mut own = inv.clone();
+    if !request.limit.is_empty() {
+        own.limit(&request.limit)?;
+    }
     frame.subject = Some(Subject { command, arguments, build, ..Subject::default() });
     frame.change = Some(request.change.clone()).filter(|change| *change != Change::default());
 
@@ -59,11 +67,22 @@ pub async fn run<O: Operation>(
         }
         lease = Some(env.lock(inv, operation.command())?);
     }
-    let hosts = operation.connect(env, inv).await.map_err(|error| permit.closed_window().unwrap_or(error))?;
-    if let Some(lease) = &mut lease {
-        env.enter(lease, inv, &hosts).await?;
+    // The approvers saw no step for these hosts, also when they answer by now.
+    for (name, why) in permit.saved().iter().flat_map(|plan| &plan.skipped).filter(|(_, why)| *why != OUTSIDE_LIMIT) {
+        own.skip([name], why);
     }
-    let result = on_hosts((env, inv, &hosts), request, operation, frame, permit).await;
+    let mut hosts = operation.connect(env, &own).await.map_err(|error| permit.closed_window().unwrap_or(error))?;
+    while let Some(lease) = &mut lease
+        && let Err(error) = env.enter(lease, inv, &hosts).await
+    {
+        let is_optional = |host: &&str| inv.may_skip(host) && operation.need(host) == Need::Optional;
+        if error.kind() == Kind::Refused || error.host().filter(is_optional).and_then(|h| hosts.remove(h)).is_none() {
+            return Err(error);
+        }
+        env.warn(error.in_short());
+    }
+    skip_absent(&mut own, &hosts, |worker| operation.need(worker));
+    let result = on_hosts((env, own, hosts), request, operation, frame, permit).await;
     if let Some(lease) = &mut lease {
         lease.leave().await;
     }
@@ -71,26 +90,36 @@ pub async fn run<O: Operation>(
 }
 
 async fn on_hosts<O: Operation>(
-    (env, inv, hosts): (&Env, &Inventory, &Hosts),
+    (env, mut inv, mut hosts): (&Env, Inventory, Hosts),
     request: &Request,
     operation: O,
     mut frame: Plan,
     mut permit: Permit<'_>,
 ) -> Result<Outcome<O::Done>> {
-    let facts = &operation.gather(env, inv, hosts).await?;
+    let mut facts = operation.gather(env, &inv, &hosts).await?;
+    for (name, why) in operation.unfit(&inv, &facts) {
+        inv.skip([&name], &why);
+        hosts.remove(&name);
+        facts.hosts.remove(&name);
+    }
+    let (inv, hosts, facts) = (&inv, &hosts, &facts);
     frame.subject = frame.subject.map(|subject| with_hosts(subject, inv, facts));
     permit.on_hosts(hosts, facts, &frame).await?;
     let site = &Site { env, inv, hosts, facts, saved: permit.saved(), progress: permit.progress() };
     let (mut plan, planned) = operation.plan(site).await?;
     refuse_broken(inv, facts, &plan.steps)?;
     frame.inputs.hosts = std::mem::take(&mut plan.inputs.hosts);
-    let plan = Plan { subject: frame.subject, inputs: frame.inputs, change: frame.change, ..plan };
+    let outside = inv.hosts.iter().filter(|h| inv.is_outside(&h.name)).map(|h| (h.name.clone(), OUTSIDE_LIMIT.into()));
+    let skipped =
+        outside.chain(inv.skipped.clone()).filter(|(name, _)| operation.need(name) != Need::Untouched).collect();
+    let plan = Plan { subject: frame.subject, inputs: frame.inputs, change: frame.change, skipped, ..plan };
     let plan = permit.compare(plan)?;
     if !request.changes() {
         return show(env, hosts, plan, request.save.as_deref());
     }
     let Some(planned) = planned else {
         permit.complete(hosts, false).await?;
+        remind(env, &plan.skipped);
         return Ok(Outcome::Unchanged);
     };
     env.console.plan(&plan, false)?;
@@ -99,6 +128,7 @@ async fn on_hosts<O: Operation>(
     }
     let recorder = Recorder::begin(env, inv, operation.command(), permit.approval())?;
     permit.notes().into_iter().for_each(|note| recorder.note(note));
+    recorder.skips(&plan.skipped);
     let run = Run { site, recorder: &recorder, permit: &permit, bundle: operation.bundle() };
     let work = async {
         permit.begin(hosts, false).await?;
@@ -106,7 +136,14 @@ async fn on_hosts<O: Operation>(
         permit.complete(hosts, true).await.map(|()| Outcome::Done(done))
     };
     let result = work.await;
-    recorder.end(result).await
+    let skipped = recorder.skipped();
+    recorder.end(result).await.inspect(|_| remind(env, &skipped))
+}
+
+fn remind(env: &Env, skipped: &BTreeMap<String, String>) {
+    for line in skipped_lines(skipped) {
+        env.console.message(&format!("skipped: {line}"));
+    }
 }
 
 /// Adds what identifies the cluster and its machines.

@@ -59,7 +59,7 @@ impl Run<'_> {
     pub(super) async fn survey(&self, inv: &Inventory) -> Result<Plan> {
         let Site { env, hosts, .. } = *self.site;
         let bundle = self.bundle.as_ref().ok_or_else(|| Error::failed("the command has no bundle"))?;
-        let own = hosts.iter().filter(|(name, _)| inv.hosts.iter().any(|host| host.name == **name));
+        let own = hosts.iter().filter(|(name, _)| !inv.skips(name) && inv.hosts.iter().any(|host| host.name == **name));
         let own: Hosts = own.map(|(name, host)| (name.clone(), Arc::clone(host))).collect();
         let planning = survey(inv, bundle.manifest(), &own, env.probing, |reason| env.console.message(reason));
         self.recorder.unless_stopped(planning).await

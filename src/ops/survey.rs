@@ -10,15 +10,15 @@ use crate::cluster::facts::{
     reach,
 };
 use crate::cluster::release::ReleaseName;
-use crate::cluster::state::{Membership, left_over_releases, releases_probe};
+use crate::cluster::state::{Membership, left_over_releases, plain_version, releases_probe};
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
 use crate::host::Host;
 use crate::inventory::Inventory;
 use crate::plan::upgrade::{check_drains, drain_questions};
 use crate::plan::{
-    Observations, Plan, Step, assemble, desired, drift, lint, network_probes, questions, refuse_other_network,
-    space_findings, sysctl_findings,
+    Observations, Plan, Step, Versions, absence_warnings, assemble, desired, drift, limited, lint, network_probes,
+    own_removal, questions, refuse_other_network, space_findings, sysctl_findings,
 };
 
 /// Connected hosts by name.
@@ -37,7 +37,8 @@ pub struct Probing {
 fn refuse_weakened(inv: &Inventory, facts: &Facts) -> Result<()> {
     let runs = inv.nodes().iter().any(|node| facts.membership(inv, node) == Membership::Member);
     let Some(first) = inv.weakened.first().filter(|_| !runs) else { return Ok(()) };
-    let message = format!("the profile \"hardened\" refuses line {} of the inventory: {first}", first.line);
+    let file = first.file.as_ref().map_or("the inventory", |file| &file.name);
+    let message = format!("the profile \"hardened\" refuses line {} of {file}: {first}", first.line);
     Err(Error::refused(format!("{message}; no host was changed")).hint(first.help.clone()))
 }
 
@@ -78,17 +79,28 @@ pub(super) async fn plan_for(
     drains(inv, hosts, &mut steps, probing.concurrency).await?;
     let mut warnings: Vec<String> =
         findings.iter().map(|f| format!("{}: {}: {}", f.host, f.check, f.message)).collect();
-    let releases = facts.api_host.as_ref().and_then(|v| answers.get(v)?.get(&releases_probe()));
-    for left in releases.into_iter().flat_map(|answer| left_over_releases(answer, inv)) {
+    for left in left_over(inv, facts, &answers).into_iter().filter(|release| own_removal("", release).is_none()) {
         // The name comes from a host, and the operator may copy the command into a shell.
         let how = left.parse::<ReleaseName>().map(|name| format!(", and `provision chart remove {name}` removes it"));
         let how = how.unwrap_or_default();
         warnings.push(format!("release {left} of provision is not in the inventory any more; it is not changed{how}"));
     }
+    warnings.extend(absence_warnings(inv, facts, &steps));
     let hosts = host_digests(facts, &steps, &answers)?;
-    let mut plan = Plan { warnings, drift: drift(inv, facts), ..Plan::of(&inv.cluster.name, steps) };
+    let mut running = BTreeMap::new();
+    facts
+        .present(inv)
+        .for_each(|node| *running.entry(plain_version(&node.kubelet_version).to_owned()).or_default() += 1);
+    let kubernetes = Some(Versions { running, wanted: inv.version_name() });
+    let mut plan = Plan { warnings, kubernetes, drift: drift(inv, facts), ..Plan::of(&inv.cluster.name, steps) };
     plan.inputs.hosts = hosts;
     Ok(plan)
+}
+
+/// The releases of provision that the inventory no longer has.
+fn left_over(inv: &Inventory, facts: &Facts, answers: &Observations) -> Vec<String> {
+    let releases = facts.api_host.as_ref().and_then(|host| answers.get(host)?.get(&releases_probe()));
+    releases.map(|answer| left_over_releases(answer, inv)).unwrap_or_default()
 }
 
 /// By host, the digest of its state and of its steps. Only the result of each comparison is part of the digest. The
@@ -126,8 +138,10 @@ pub async fn planned(
     if let Some(of_cluster) = facts.api_host.as_ref().and_then(|host| answers.get(host)) {
         refuse_other_network(inv, of_cluster)?;
     }
-    let steps = assemble(&wanted, &answers);
-    Ok((steps, answers))
+    let mut steps = assemble(&wanted, &answers);
+    let host = facts.api_host.as_deref().unwrap_or_default();
+    steps.extend(left_over(inv, facts, &answers).iter().filter_map(|release| own_removal(host, release)));
+    Ok((limited(inv, facts, steps)?, answers))
 }
 
 /// Refuses steps that break a rule of [`lint`], which is an internal error.

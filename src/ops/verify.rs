@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::exercise::exercise;
+use super::exercise::{exercise, refuse_restoring};
 use super::recorder::Recorder;
 use super::{Env, Hosts};
 use crate::core::error::{Error, Kind, Result};
@@ -21,6 +21,9 @@ pub struct Verdict {
     /// Why they failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
+    /// The parts of the checks that could not run at this site.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unchecked: Vec<String>,
 }
 
 /// The checks with these names, or all.
@@ -50,6 +53,7 @@ pub async fn verify(env: &Env, inv: &Inventory, names: &[String], report: impl F
         let message = format!("no control plane of cluster {} answers; nothing was checked", inv.cluster.name);
         return Err(Error::failed(message).hint("`provision status` shows the state of each host"));
     };
+    refuse_restoring(&facts)?;
     let steps = chosen(inv, host, names)?;
     let work = async |recorder: &Recorder<'_>| {
         let all = each(recorder, inv, &hosts, steps).await?;
@@ -78,7 +82,7 @@ async fn each(
             Err(error) if error.kind() != Kind::Failed => return Err(error),
             result => result.err().map(|error| error.report()),
         };
-        all.push(Verdict { name, checks, passed: error.is_none(), error });
+        all.push(Verdict { name, checks, passed: error.is_none(), error, unchecked: recorder.outcomes().unchecked });
     }
     Ok(all)
 }

@@ -11,7 +11,7 @@ use crate::cluster::state::release_mark;
 use crate::core::PhaseId;
 use crate::core::error::{Error, Result};
 use crate::core::version::KubeVersion;
-use crate::inventory::CatalogEntry;
+use crate::inventory::{CatalogEntry, Inventory};
 
 /// The first minor version with a reliable server-side apply. Older ones refuse, for example, a port without a protocol
 /// (kubernetes/kubernetes#98576).
@@ -55,11 +55,8 @@ pub(super) fn addon_steps(input: &Input<'_>, api_host: &str, after: &[StepId]) -
         add(format!("manifest-{}", manifest.name), addon, None, action, why);
     }
     let larger = input.inv.charts_with_more_workers();
-    for chart in &input.inv.charts {
-        if let Some(file) = &chart.missing_file {
-            let message = format!("release {} needs the file {}; nothing was changed", chart.name, file.display());
-            return Err(Error::invalid(message).hint("copy it beside the inventory: no bundle contains it"));
-        }
+    // A release whose file is missing must not block a restore or the removal of a node.
+    for chart in input.inv.charts.iter().filter(|chart| chart.missing_file.is_none()) {
         let addon = find(input, ArtifactKind::Chart, &chart.namespace, &chart.name)?;
         let mark = release_mark(&addon.digest, chart);
         let same = larger.iter().filter(|other| other.name == chart.name && other.namespace == chart.namespace);
@@ -103,6 +100,21 @@ fn waits(input: &Input<'_>, api_host: &str, after: &[StepId], steps: &mut HostSt
         steps.when(When::DriftOrWith(releases));
         steps.after(after.iter().cloned());
     }
+}
+
+/// Errors (`Invalid`): a file from which a release makes a Secret, or one for the hosts, is not on this machine.
+pub fn refuse_missing_files(inv: &Inventory) -> Result<()> {
+    if let Some(file) = inv.missing_site_file() {
+        let message = format!("the hosts need the file {}; nothing was changed", file.display());
+        return Err(Error::invalid(message).hint("copy it beside the inventory: no bundle contains it"));
+    }
+    inv.charts.iter().find_map(|chart| Some((&chart.name, chart.missing_file.as_ref()?))).map_or(
+        Ok(()),
+        |(name, file)| {
+            let message = format!("release {name} needs the file {}; nothing was changed", file.display());
+            Err(Error::invalid(message).hint("copy it beside the inventory: no bundle contains it"))
+        },
+    )
 }
 
 fn step_id(api_host: &str, what: &str) -> StepId {

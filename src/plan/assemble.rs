@@ -129,7 +129,7 @@ fn drifted(desired: &[Desired], seen: &Observations) -> Vec<bool> {
 }
 
 /// The files that an action writes and that a unit may read when it starts.
-fn writes(action: &Action) -> impl Iterator<Item = Cow<'_, str>> {
+pub(super) fn writes(action: &Action) -> impl Iterator<Item = Cow<'_, str>> {
     let (ours, members) = match action {
         Action::WriteFile(action::WriteFile { path, .. })
         | Action::WriteSecretFile(action::WriteSecretFile { path, .. })
@@ -178,6 +178,13 @@ fn diff_of(action: &Action, answers: &[Answer]) -> Option<String> {
                 let _ = writeln!(diff, "mode {:04o} {}:{} -> {mode:04o} 0:0", f.mode, f.uid, f.gid);
             }
             Some(diff)
+        }
+        Action::PlaceFile(action::PlaceFile { path, content: action::FileContent::Text(new), .. }) => {
+            let old = answers.first().and_then(content).map(|text| without_logins(&text));
+            let is_private = matches!(answers.first(), Some(Answer::File(file)) if file.mode & 0o004 == 0);
+            let old =
+                old.map(|text| if is_private || text.contains("PRIVATE KEY") { "(masked)\n".into() } else { text });
+            Some(file_diff(path, old.as_deref(), new))
         }
         Action::ReplaceEndpointPod(pod) => {
             let changed = pod.files().zip(answers.chunks(1)).map(|(file, old)| (Action::WriteFile(file.clone()), old));

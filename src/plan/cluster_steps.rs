@@ -14,7 +14,7 @@ use crate::action::Action;
 use crate::cluster::state::{Kubelet, Membership};
 use crate::core::PhaseId;
 use crate::core::version::KubeVersion;
-use crate::inventory::{EtcdMode, Inventory, Node, Role};
+use crate::inventory::{EtcdMode, Inventory, Node, RUNTIME_LABEL, Role};
 
 /// The taints with which kubeadm keeps workloads off a control plane, the current name first.
 pub(super) const CONTROL_PLANE_TAINTS: [&str; 2] =
@@ -36,7 +36,7 @@ pub(super) fn cluster_steps(
     let inv = input.inv;
     let timeout_s = inv.verify.timeout_s;
     let mut steps = HostSteps::new(api_host);
-    labels(inv, joined, lasts, &mut steps);
+    labels(input, joined, lasts, &mut steps);
     certificates_of_kubelets(inv, api_host, joined, lasts, &mut steps);
     let (component, pods_run) = (inv.platform.pod_network(), pods_run(inv));
     let releases = component.map(|entry| component_steps(entry, api_host)).unwrap_or_default();
@@ -46,6 +46,15 @@ pub(super) fn cluster_steps(
         steps.first_after(lasts);
         steps.after(releases.iter().cloned());
     };
+    if let Some(roll_out) = super::absent::roll_out(input) {
+        let upgrades = host_ids.values().flatten().filter(|id| id.ends_with("/kubeadm-upgrade")).cloned().collect();
+        add(
+            "kube-proxy".into(),
+            roll_out,
+            "its own rollout stops at a skipped node".into(),
+            When::DriftOrWith(upgrades),
+        );
+    }
     for node in inv.nodes().into_iter().filter(|_| pods_run) {
         let own = host_ids.get(node.name.as_str()).cloned().unwrap_or_default();
         add(
@@ -101,15 +110,21 @@ fn with_join(joined: &BTreeMap<&str, Joined>, name: &str) -> When {
     When::DriftOrWith(joined.get(name).map(|j| j.step.clone()).into_iter().collect())
 }
 
-fn labels(inv: &Inventory, joined: &BTreeMap<&str, Joined>, lasts: &[StepId], steps: &mut HostSteps<'_>) {
-    for node in inv.nodes() {
+fn labels(input: &Input<'_>, joined: &BTreeMap<&str, Joined>, lasts: &[StepId], steps: &mut HostSteps<'_>) {
+    for node in input.inv.nodes() {
         let remove_taints: Vec<String> = if node.role == Role::Both {
             CONTROL_PLANE_TAINTS.iter().map(|t| (*t).to_owned()).filter(|t| !node.taints.contains(t)).collect()
         } else {
             Vec::new()
         };
         let announces = node.role == Role::Both && !node.labels.contains_key(NO_LOAD_BALANCERS);
-        if node.labels.is_empty() && node.taints.is_empty() && remove_taints.is_empty() {
+        let is_over = |key: &&String| {
+            *key == action::MISSED_RESTORE || key.starts_with(RUNTIME_LABEL) && !node.labels.contains_key(*key)
+        };
+        let over = input.facts.node(&node.name).into_iter().flat_map(|object| object.labels.keys()).filter(is_over);
+        let remove_labels: Vec<String> =
+            announces.then(|| NO_LOAD_BALANCERS.into()).into_iter().chain(over.cloned()).collect();
+        if node.labels.is_empty() && node.taints.is_empty() && remove_taints.is_empty() && remove_labels.is_empty() {
             continue;
         }
         steps.add(
@@ -120,7 +135,7 @@ fn labels(inv: &Inventory, joined: &BTreeMap<&str, Joined>, lasts: &[StepId], st
                 labels: node.labels.clone(),
                 taints: node.taints.clone(),
                 remove_taints,
-                remove_labels: announces.then(|| NO_LOAD_BALANCERS.to_owned()).into_iter().collect(),
+                remove_labels,
             }),
             format!("labels and taints of {}", node.name),
         );

@@ -19,6 +19,7 @@ pub struct Coverage<'a> {
     /// Files that list the nodes have another content in each stage of a change of members.
     changes_members: bool,
     moves_pods: bool,
+    upgrades: bool,
     joining: BTreeSet<&'a str>,
     /// The hosts from which Kubernetes is removed.
     cleared: BTreeSet<&'a str>,
@@ -36,6 +37,7 @@ impl<'a> Coverage<'a> {
             approved: steps().map(|step| key(step, changes_members)).collect(),
             changes_members,
             moves_pods: steps().any(|s| s.action.disruption() >= Disruption::MovesPods),
+            upgrades: steps().any(|s| matches!(s.action, Action::KubeadmUpgrade(_))),
             joining: hosts(|s| matches!(s.action, Action::KubeadmInit(_) | Action::KubeadmJoin(_))),
             cleared: hosts(|s| matches!(s.action, Action::ResetHost(_) | Action::ClearControlPlane(_))),
             renewed: hosts(is_renewal),
@@ -51,6 +53,8 @@ impl<'a> Coverage<'a> {
             Action::PutBlob(_) | Action::Gate(_) => true,
             // Evicted pods of CoreDNS may have started on one node.
             Action::SpreadDns(_) => self.moves_pods,
+            // A worker has stopped since the approval.
+            Action::HoldNodes(_) | Action::RollOut(_) if self.upgrades => true,
             // On a member, the last two replace the plain files of a host that has not joined yet.
             Action::ResetPartial(_) | Action::ReplaceEndpointPod(_) | Action::ControlPlaneSettings(_) => {
                 self.joining.contains(host)

@@ -74,6 +74,13 @@ impl<'a> HostSteps<'a> {
         }
     }
 
+    /// Sets what the last action disrupts.
+    pub(super) fn disrupts(&mut self, disruption: Disruption) {
+        if let Some(last) = self.steps.last_mut() {
+            last.disruption = disruption;
+        }
+    }
+
     /// Adds dependencies to the last action.
     pub(super) fn after(&mut self, ids: impl IntoIterator<Item = StepId>) {
         if let Some(last) = self.steps.last_mut() {

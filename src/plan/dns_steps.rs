@@ -95,10 +95,16 @@ fn wanted(input: &Input<'_>) -> Option<action::WriteCorefile> {
     let nodes = inv.nodes();
     let unsuited = |node: &&Node| resolver(input, node).is_some_and(|r| !r.suits_coredns(inv));
     let unsuited: Vec<&Node> = nodes.iter().filter(unsuited).collect();
-    let upstream = match &inv.dns.forwarders {
-        Some(given) => Upstream::Servers(given.iter().filter_map(|server| name_server(server)).collect()),
-        None if unsuited.is_empty() => Upstream::OfNode,
-        None => {
+    // The name servers of a skipped node are unknown, and they may be the reason for the Corefile.
+    let kept = match (&input.facts.coredns, input.facts.absent(inv).next()) {
+        (CoreDns::Installed(now), Some(_)) => now.named_upstream(&inv.network.domain),
+        _ => None,
+    };
+    let upstream = match (&inv.dns.forwarders, kept) {
+        (Some(given), _) => Upstream::Servers(given.iter().filter_map(|server| name_server(server)).collect()),
+        (None, Some(kept)) => kept,
+        (None, None) if unsuited.is_empty() => Upstream::OfNode,
+        (None, None) => {
             let usable = nodes.iter().filter_map(|node| resolver(input, node)).flat_map(|r| r.usable(inv));
             let distinct: std::collections::BTreeSet<_> = usable.collect();
             Upstream::Servers(distinct.into_iter().take(MOST_NAME_SERVERS).map(|a| SocketAddr::new(a, 53)).collect())

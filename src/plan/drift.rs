@@ -22,7 +22,7 @@ const SYSTEM_TAINTS: [&str; 2] = ["node.kubernetes.io/", "node.cloudprovider.kub
 /// All drift of the cluster, sorted by host.
 #[must_use]
 pub fn drift(inv: &Inventory, facts: &Facts) -> Vec<Drift> {
-    let nodes = inv.nodes();
+    let nodes = inv.all_nodes();
     let mut all = Vec::new();
     let known: BTreeSet<&str> = nodes.iter().map(|n| n.name.as_str()).collect();
     for object in facts.nodes.iter().flatten().filter(|n| !known.contains(n.name.as_str())) {
@@ -40,7 +40,7 @@ pub fn drift(inv: &Inventory, facts: &Facts) -> Vec<Drift> {
     }
     // When the inventory sets a label on one host, it manages that label on all hosts.
     let keys: BTreeSet<&String> = nodes.iter().flat_map(|n| n.labels.keys()).collect();
-    for node in &nodes {
+    for node in nodes.iter().filter(|node| !inv.skips(&node.name)) {
         if let Some(host) = facts.hosts.get(&node.name) {
             let membership = facts.membership(inv, node);
             if matches!(membership, Membership::Down(_)) && host.state.node == Some(false) {
@@ -112,7 +112,9 @@ fn unmanaged(inv: &Inventory, node: &Node, host: &HostFacts, all: &mut Vec<Drift
                 .into(),
         });
     }
-    for path in host.unmanaged.drop_ins.iter().filter(|p| !OWN_DROP_INS.contains(&p.as_str())) {
+    for path in
+        host.unmanaged.drop_ins.iter().filter(|p| !OWN_DROP_INS.contains(&p.as_str()) && !host.placed.contains_key(*p))
+    {
         all.push(Drift {
             host: node.name.clone(),
             kind: DriftKind::DropIn,

@@ -14,6 +14,7 @@ use super::package_steps::{component_units, packages};
 use super::registry_steps;
 use super::selinux::selinux;
 use super::serial::record;
+use super::site_steps;
 use super::trust::trust;
 use crate::action;
 use crate::action::{Action, UnpackMember};
@@ -60,6 +61,8 @@ pub(super) fn etcd_alone<'a>(input: &Input<'_>, node: &'a Node) -> Result<HostSt
     steps.add(PhaseId::Prepare, "claim", claim, "records which cluster the host belongs to");
     let installs = etcd_installs(input, node, arch_of(input, node)?)?;
     distribute(&mut steps, &node.name, &installs, &[], &[], |_| PhaseId::Runtime);
+    site_steps::blobs(input, node, &mut steps);
+    site_steps::at_once(input, node, &mut steps);
     firewall(input, node, &mut steps)?;
     trust(input, node, &installs, &mut steps);
     for (artifact, action) in installs {
@@ -117,8 +120,10 @@ pub(super) fn before_join(input: &Input<'_>, node: &Node, steps: &mut HostSteps<
     let in_turn = |a: &Artifact| upgrading && is_kube(a) || new_runtime && is_runtime(a);
     let phase = |a: &Artifact| if in_turn(a) { phase_of(node) } else { PhaseId::Runtime };
     distribute(steps, &node.name, &installs, &images, &served, phase);
+    site_steps::blobs(input, node, steps);
     packages(input, node, arch, steps)?;
     kernel(inv, node, facts, PhaseId::Packages, steps)?;
+    site_steps::at_once(input, node, steps);
     component_units(inv, node, facts, steps);
     firewall(input, node, steps)?;
     trust(input, node, &installs, steps);
@@ -279,7 +284,8 @@ fn unpacked<'a>(artifact: &'a Artifact, dir: &str, only: &[&str]) -> (&'a Artifa
 pub(super) fn containerd_texts(input: &Input<'_>, node: &str) -> Result<(String, String)> {
     let arch = input.facts.hosts.get(node).and_then(HostFacts::arch).unwrap_or(Arch::Amd64);
     let containerd = input.parts.get(ArtifactKind::Archive, "containerd", arch)?;
-    let config = template::containerd_config(input.inv, &containerd.version, &input.images.pause)?;
+    let pool = input.inv.hosts.iter().find(|host| host.name == node).and_then(|host| host.pool.as_deref());
+    let config = template::containerd_config_of(input.inv, pool, &containerd.version, &input.images.pause)?;
     Ok((config, template::containerd_unit()?))
 }
 

@@ -6,6 +6,7 @@ use ipnet::IpNet;
 
 use super::model::StepId;
 use super::parts::Parts;
+use crate::action::PlaceFile;
 use crate::cluster::facts::Facts;
 use crate::cluster::kubeadm::ClusterImages;
 use crate::cluster::state::Membership;
@@ -24,6 +25,17 @@ pub(crate) struct Input<'a> {
     pub upgrading: BTreeSet<String>,
     /// The names of the members whose containerd or runc differs from the bundle's.
     pub new_runtime: BTreeSet<String>,
+    /// The files of the site, by host.
+    pub(super) site_files: BTreeMap<String, Vec<Wanted>>,
+}
+
+/// A file of the site on a host.
+#[derive(Debug, Clone)]
+pub(super) struct Wanted {
+    pub file: PlaceFile,
+    pub why: &'static str,
+    /// Whether its content is not on this machine. The file stays as it is then, so that no repair is blocked.
+    pub is_unknown: bool,
 }
 
 /// The preflight errors that kubeadm ignores: `own` and `more`. kubeadm does not accept `all` together with other

@@ -43,6 +43,12 @@ pub(super) fn kernel(
             Action::LoadModule(action::LoadModule { module: (*module).to_owned() }),
             match inv.platform.entries().find(|entry| entry.hosts.modules.iter().any(|own| own == module)) {
                 Some(_) => "a component of the platform needs this module",
+                None if inv
+                    .levels(node.pool.as_deref())
+                    .any(|of| of.kernel_modules.iter().any(|own| own == module)) =>
+                {
+                    "the inventory lists this module"
+                }
                 None => "containerd and kube-proxy need this module",
             },
         );

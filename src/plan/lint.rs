@@ -108,7 +108,7 @@ fn pool_floor(
     places: &HashMap<&str, usize>,
     found: &mut Vec<Violation>,
 ) {
-    let workers = inv.workers();
+    let workers: Vec<_> = inv.hosts.iter().filter(|host| host.role.is_worker()).collect();
     let pools: BTreeMap<&str, Option<&str>> = workers.iter().map(|w| (w.name.as_str(), w.pool.as_deref())).collect();
     let mut sizes: BTreeMap<Option<&str>, usize> = BTreeMap::new();
     for object in facts.nodes.iter().flatten() {
@@ -138,7 +138,7 @@ fn pool_floor(
             with.pool == absence.pool && !over[absence.begins].has(*other) && !over[with.begins].has(number)
         });
         let together: BTreeSet<&str> = together.map(|(_, with)| with.node).collect();
-        let most = inv.upgrade.max_unavailable.of(sizes.get(&absence.pool).copied().unwrap_or(0));
+        let most = inv.max_unavailable(absence.pool).of(sizes.get(&absence.pool).copied().unwrap_or(0));
         if together.len() > most {
             let text = format_args!("{} workers of one pool are cordoned together, {most} may be", together.len());
             found.push(violation("pool-floor", &steps[absence.begins], text));

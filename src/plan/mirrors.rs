@@ -46,10 +46,35 @@ pub(super) fn hosts_files(
         }
     }
     for (registry, mirrors) in &inv.runtime.mirrors {
-        let mirrors: Vec<Mirror> = mirrors.iter().map(|url| of_the_site(url)).collect();
-        files.insert(registry.clone(), HostsFile::Plain(hosts_toml(registry, &mirrors, true)?));
+        files.insert(registry.clone(), site_file(inv, registry, mirrors)?);
     }
     Ok(files)
+}
+
+/// The `hosts.toml` of a registry with these mirrors, with the CAs and logins of `runtime.registries`.
+pub(super) fn site_file(inv: &Inventory, registry: &str, urls: &[String]) -> Result<HostsFile> {
+    let is_listed = inv.runtime.registries.contains_key(registry);
+    let server = format!("https://{}", if registry == "docker.io" { "registry-1.docker.io" } else { registry });
+    let named = urls.iter().map(|url| (url, url.split('/').nth(2).unwrap_or_default()));
+    let mut mirrors = Vec::new();
+    for (url, name) in named.chain(is_listed.then_some((&server, registry))) {
+        let Some(own) = inv.runtime.registries.get(name) else {
+            mirrors.push(of_the_site(url));
+            continue;
+        };
+        let auth = own.login.clone().transpose().map_err(|why| {
+            Error::failed(format!("failed to read the password for the registry {name}: {why}"))
+                .hint("set the password that its `auth` names (password_env or password_file) before the run")
+        })?;
+        mirrors.push(Mirror { ca: own.ca_file.as_ref().map(|_| site_ca(name)), auth, ..of_the_site(url) });
+    }
+    let text = hosts_toml(registry, &mirrors, !is_listed)?;
+    Ok(if mirrors.iter().any(|m| m.auth.is_some()) { HostsFile::Secret(text.into()) } else { HostsFile::Plain(text) })
+}
+
+/// The path of the CA of a registry of `runtime.registries`.
+pub(super) fn site_ca(registry: &str) -> String {
+    format!("/etc/containerd/certs.d/{registry}/provision-ca.pem")
 }
 
 /// A mirror of `runtime.mirrors`. containerd appends `/v2` to a path that does not end with it, which is wrong for a

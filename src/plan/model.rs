@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use chrono::{DateTime, SecondsFormat, Utc};
 use serde::{Deserialize, Serialize};
 
-use crate::action::{Action, Disruption};
+use crate::action::{Action, Disruption, Gate, WaitGates};
 use crate::core::{Digest, Drift, PhaseId};
 
 /// The version of the plan format that this program writes and reads.
@@ -29,6 +29,12 @@ pub struct Plan {
     /// The steps that may follow. They depend on what `steps` change, so they are planned again then.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub later: Vec<Step>,
+    /// The hosts that the command leaves as they are, each with the reason.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub skipped: BTreeMap<String, String>,
+    /// The versions of Kubernetes, in a plan that makes the hosts match the inventory.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kubernetes: Option<Versions>,
     /// Warnings for the reader that belong to no step.
     pub warnings: Vec<String>,
     /// Differences to the inventory that no step changes. They are reported, and never count as pending changes.
@@ -37,6 +43,16 @@ pub struct Plan {
     /// The change request that the plan belongs to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub change: Option<Change>,
+}
+
+/// The versions of Kubernetes before and after a plan.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Versions {
+    /// By version, the number of nodes that run it.
+    pub running: BTreeMap<String, usize>,
+    /// The version of the inventory.
+    pub wanted: String,
 }
 
 /// The command and the hosts that a plan is for.
@@ -110,6 +126,8 @@ impl Plan {
             inputs,
             steps,
             later: Vec::new(),
+            skipped: BTreeMap::new(),
+            kubernetes: None,
             warnings: Vec::new(),
             drift: Vec::new(),
             change: None,
@@ -220,6 +238,19 @@ impl Step {
     pub fn after(mut self, needs: impl IntoIterator<Item = StepId>) -> Self {
         self.needs.extend(needs);
         self
+    }
+
+    /// The hosts that the step is about: its own, or those whose node objects it reads or changes.
+    #[must_use]
+    pub fn nodes(&self) -> Vec<&str> {
+        match &self.action {
+            Action::NodeMeta(meta) => vec![&meta.node],
+            Action::WaitNodeReady(wait) => vec![&wait.node],
+            Action::Gate(Gate { nodes, .. }) | Action::WaitGates(WaitGates { nodes, .. }) => {
+                nodes.iter().map(String::as_str).collect()
+            }
+            _ => vec![&self.host],
+        }
     }
 
     /// A title of a few words that starts with a verb. It names neither the host nor the phase.

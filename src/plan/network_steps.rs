@@ -147,7 +147,7 @@ pub fn effects_of_members(inv: &Inventory, facts: &Facts) -> BTreeMap<String, Ve
 
 /// The check of each node. It comes after `after`, which are all repairs, so that it blocks none of them.
 pub(super) fn checks(input: &Input<'_>, joined: &BTreeMap<&str, Joined>, after: &[StepId]) -> Vec<Desired> {
-    let (inv, nodes) = (input.inv, input.inv.nodes());
+    let (inv, nodes) = (input.inv, input.inv.all_nodes());
     let check = |node: &Node| {
         let effects = effects(inv, input.facts, &nodes, node, &input.pod_cidrs);
         let check = Action::CheckNode(action::CheckNode { effects, timeout_s: inv.verify.timeout_s });
@@ -162,5 +162,5 @@ pub(super) fn checks(input: &Input<'_>, joined: &BTreeMap<&str, Joined>, after: 
         steps.after(after.iter().cloned());
         steps.into_steps()
     };
-    nodes.iter().flat_map(check).collect()
+    nodes.iter().filter(|node| !inv.skips(&node.name)).flat_map(check).collect()
 }

@@ -17,7 +17,7 @@ use crate::inventory::{Arch, Inventory, Node, PackageKind};
 /// Errors (`Invalid`): the host's distribution is not supported, or the inventory lists no packages of its type.
 pub(super) fn packages(input: &Input<'_>, node: &Node, arch: Arch, steps: &mut HostSteps<'_>) -> Result<()> {
     let wanted = &input.inv.packages;
-    if [PackageKind::Deb, PackageKind::Rpm].iter().all(|k| wanted.names(*k).is_empty()) {
+    if [PackageKind::Deb, PackageKind::Rpm].iter().all(|k| wanted.of_pool(*k, node.pool.as_ref()).is_empty()) {
         return Ok(());
     }
     let os = input.facts.hosts.get(&node.name).map(|f| f.os_id.as_str()).unwrap_or_default();
@@ -26,8 +26,7 @@ pub(super) fn packages(input: &Input<'_>, node: &Node, arch: Arch, steps: &mut H
             .on(&node.name)
             .hint("remove [packages] and install the packages yourself")
     })?;
-    let names = wanted.names(kind);
-    if names.is_empty() {
+    if wanted.names(kind).is_empty() {
         return Err(Error::invalid(format!(
             "the system `{os}` needs {0} packages, and [packages] lists no {0} packages",
             kind.as_str()
@@ -37,6 +36,10 @@ pub(super) fn packages(input: &Input<'_>, node: &Node, arch: Arch, steps: &mut H
             "add a repository with type = \"{}\" to [packages], then lock and build the bundle again",
             kind.as_str()
         )));
+    }
+    let names = wanted.of_pool(kind, node.pool.as_ref());
+    if names.is_empty() {
+        return Ok(());
     }
     let dir = repository_dir(kind);
     let index = input.parts.get(ArtifactKind::Package, index_name(kind), arch)?;

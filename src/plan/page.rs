@@ -2,7 +2,9 @@
 
 use serde_json::json;
 
+use super::groups::{Group, Line, drift, groups, warnings};
 use super::model::Plan;
+use super::summary::{disruptions, facts};
 use crate::action::Disruption;
 use crate::core::Digest;
 use crate::core::error::Result;
@@ -12,24 +14,23 @@ use crate::core::page;
 ///
 /// Errors: none that depend on the plan, because the template is a constant.
 pub fn html(plan: &Plan, digest: &Digest, approvals: &[String]) -> Result<String> {
-    let mut hosts: Vec<(String, Vec<serde_json::Value>)> = Vec::new();
     let steps = || plan.steps.iter().chain(&plan.later);
-    for (at, step) in steps().enumerate() {
-        let when = if at < plan.steps.len() { "" } else { ", afterwards, as far as it still needs it" };
-        let heading = plan.host_label(&step.host) + when;
-        let row = json!({
-            "phase": step.phase.as_str(), "title": step.title(), "reason": step.reason, "diff": step.diff,
-            "changes": step.action.is_change(), "disruption": step.disruption.words(),
-            "strong": step.disruption >= Disruption::RestartsService,
-        });
-        match hosts.iter_mut().find(|(host, _)| *host == heading) {
-            Some((_, rows)) => rows.push(row),
-            None => hosts.push((heading, vec![row])),
+    let row = |line: &Line<'_>| {
+        json!({
+            "phase": line.phase.as_str(), "title": line.title, "reason": line.reason, "diff": line.diff,
+            "created": line.created, "changes": line.is_change, "disruption": line.disruption.words(),
+            "strong": line.disruption >= Disruption::RestartsService,
+        })
+    };
+    let mut hosts = Vec::new();
+    for (steps, when) in [(&plan.steps, ""), (&plan.later, ", afterwards, as far as it still needs it")] {
+        for Group { heading, lines } in groups(plan, steps, false) {
+            hosts.push(json!({ "name": heading + when, "steps": lines.iter().map(row).collect::<Vec<_>>() }));
         }
     }
     let changes = steps().filter(|s| s.action.is_change()).count();
     let most = steps().map(|s| s.disruption).max().unwrap_or(Disruption::None);
-    let mut facts = plan.heading();
+    let mut facts = facts(plan);
     let names: std::collections::BTreeSet<&String> = steps().map(|s| &s.host).collect();
     facts.push(("Changes", format!("{changes} on {} hosts", names.len())));
     facts.push(("Strongest effect", most.words().to_owned()));
@@ -37,8 +38,8 @@ pub fn html(plan: &Plan, digest: &Digest, approvals: &[String]) -> Result<String
     let context = json!({
         "cluster": plan.cluster, "digest": digest.to_string(), "facts": facts, "approvals": approvals,
         "inventory": plan.inputs.inventory.to_string(), "bundle": plan.inputs.bundle.to_string(),
-        "warnings": plan.warnings, "drift": plan.drift,
-        "hosts": hosts.iter().map(|(name, rows)| json!({ "name": name, "steps": rows })).collect::<Vec<_>>(),
+        "warnings": warnings(plan), "drift": drift(plan), "disruptions": disruptions(plan), "hosts": hosts,
+        "skips": !plan.skipped.is_empty(),
     });
     page(include_str!("../../templates/plan.html.tera"), context)
 }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::absent::after_restore;
 use super::addon_steps::addon_steps;
 use super::backup_steps::snapshots;
 use super::certificates::{place, refuse_certificates};
@@ -22,6 +23,8 @@ use super::pod_cidr::allot;
 use super::registry_steps::registry;
 use super::serial::refuse_older;
 use super::settings_steps::{component_files, keep_settings, settings_steps};
+use super::site_files::site_files;
+use super::site_steps::{hooks, refuse_conflicts};
 use super::spares::refuse_running_spares;
 use super::upgrade::refusals::refuse_upgrade;
 use super::upgrade::steps::{upgrade_steps, upgrading, worker_waves};
@@ -34,7 +37,7 @@ use crate::cluster::state::Membership;
 use crate::core::error::{Error, Result};
 use crate::core::escape::plain_word;
 use crate::core::{JOINED_FILE, PhaseId};
-use crate::inventory::{EndpointMode, EtcdMode, Inventory, Node, Role};
+use crate::inventory::{EndpointMode, EtcdMode, HookTime, Inventory, Node, Role};
 
 /// The preflight checks of `kubeadm join` that fail because of the files that [`place`] installs before it.
 const PLACED_BEFORE_JOIN: [&str; 2] =
@@ -54,19 +57,8 @@ pub fn desired(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Resul
     refuse_upgrade(inv, bundle, facts)?;
     refuse_certificates(inv, facts)?;
     refuse_dns(inv, facts)?;
-    let parts = Parts::new(inv, bundle);
-    let mut input = Input {
-        inv,
-        facts,
-        images: parts.cluster_images()?,
-        pod_cidrs: allot(inv, facts)?,
-        planes: inv.control_planes(),
-        parts,
-        upgrading: upgrading(inv, facts),
-        new_runtime: BTreeSet::new(),
-    };
-    input.new_runtime = new_runtime(&input)?;
-    let nodes = inv.nodes();
+    let input = input(inv, bundle, facts)?;
+    let (nodes, routed) = (inv.nodes(), inv.all_nodes());
     let dedicated: Vec<Node> = inv.etcd_nodes().into_iter().filter(|n| n.role == Role::Etcd).collect();
     let mut hosts: Vec<HostSteps<'_>> = Vec::new();
     for node in &nodes {
@@ -75,7 +67,8 @@ pub fn desired(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Resul
         component_files(inv, node, &mut steps)?;
         resolv_conf(&input, node, &mut steps);
         keep_settings(&input, node, &mut steps)?;
-        cni(&input, &nodes, node, &mut steps)?;
+        after_restore(&input, node, &mut steps);
+        cni(&input, &routed, node, &mut steps)?;
         registry(&input, node, &mut steps)?;
         super::host_steps::images(&input, node, &mut steps)?;
         hosts.push(steps);
@@ -122,8 +115,28 @@ pub fn desired(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Resul
         .chain(upgrades)
         .chain(super::check_steps::with_checks(inv, &api_host, [cluster, addons].concat()))
         .collect();
+    refuse_conflicts(&input, &all)?;
     in_order(&mut all, inv, first, &nodes);
     Ok(all)
+}
+
+fn input<'a>(inv: &'a Inventory, bundle: &'a BundleManifest, facts: &'a Facts) -> Result<Input<'a>> {
+    let parts = Parts::new(inv, bundle);
+    let mut input = Input {
+        inv,
+        facts,
+        images: parts.cluster_images()?,
+        pod_cidrs: allot(inv, facts)?,
+        planes: inv.control_planes(),
+        parts,
+        upgrading: upgrading(inv, facts),
+        new_runtime: BTreeSet::new(),
+        site_files: BTreeMap::new(),
+    };
+    input.new_runtime = new_runtime(&input)?;
+    let files = inv.machines().into_iter().map(|node| Ok((node.name.clone(), site_files(&input, &node)?)));
+    input.site_files = files.collect::<Result<_>>()?;
+    Ok(input)
 }
 
 /// Adds the steps with which every host joins: first the control plane that runs init or is already a member, then the
@@ -228,11 +241,7 @@ fn join(
             lines: to.iter().map(|to| format!("{to} {endpoint_name}")).collect(),
         })
     };
-    let mark = |steps: &mut HostSteps<'_>| {
-        let content = format!("{}\n", inv.cluster.name);
-        let action = Action::WriteFile(action::WriteFile { path: JOINED_FILE.into(), content, mode: 0o644 });
-        steps.add(phase, "joined", action, "records that the host has joined the cluster")
-    };
+    let mark = |steps: &mut HostSteps<'_>| mark_joined(inv, node, phase, steps);
     let own_endpoint =
         (|| hosts_block(&["127.0.0.1".into()]), "the name of the API endpoint must resolve to this host");
     if membership == Membership::Member {
@@ -240,7 +249,7 @@ fn join(
         if local_balancer {
             steps.add(phase, "endpoint", own_endpoint.0(), own_endpoint.1);
         }
-        return Ok(Joined { step: step_id, marker: mark(steps) });
+        return Ok(Joined { marker: mark(steps), step: step_id });
     }
     let running = input.facts.hosts.get(&node.name).is_some_and(|h| h.state.running.is_some());
     if let Membership::Partial(why) = &membership
@@ -262,6 +271,7 @@ fn join(
         steps.add(phase, "endpoint", own_endpoint.0(), own_endpoint.1);
     }
     place(inv, node, phase, &format!("{}/{}/clear", phase.as_str(), node.name), previous, steps)?;
+    hooks((inv, node, phase), HookTime::BeforeJoin, (std::slice::from_ref(&step_id), previous), steps);
     let action = kubeadm_action(input, node, init, join_hosts)?;
     let reason = match &membership {
         Membership::Partial(why) if running => format!("{why}; provision waits until it ends"),
@@ -280,6 +290,15 @@ fn join(
     }
     let marker = mark(steps);
     Ok(Joined { step, marker })
+}
+
+/// Adds the record of the join. The hooks after the join come first, so that the next run repeats one that failed.
+fn mark_joined(inv: &Inventory, node: &Node, phase: PhaseId, steps: &mut HostSteps<'_>) -> StepId {
+    let with = ["kubeadm", "joined"].map(|what| format!("{}/{}/{what}", phase.as_str(), node.name));
+    hooks((inv, node, phase), HookTime::AfterJoin, (&with, &[]), steps);
+    let content = format!("{}\n", inv.cluster.name);
+    let action = Action::WriteFile(action::WriteFile { path: JOINED_FILE.into(), content, mode: 0o644 });
+    steps.add(phase, "joined", action, "records that the host has joined the cluster")
 }
 
 /// A joining host reaches the API through the load balancer of a control plane until its own kubelet runs one. Returns

@@ -16,13 +16,13 @@ use crate::inventory::{CniPlugin, Inventory, Node};
 /// Errors: a pod network is too small (`Invalid`); two nodes of the cluster have the same subnet (`Refused`).
 pub fn allot(inv: &Inventory, facts: &Facts) -> Result<BTreeMap<String, Vec<IpNet>>> {
     let mut allotted: BTreeMap<String, Vec<IpNet>> = BTreeMap::new();
-    let nodes = inv.nodes();
+    let nodes = inv.all_nodes();
     // The subnet of a host comes from a file on that host. Hosts with a node object come first, because only they can
     // have pods.
     let in_cluster: BTreeSet<&str> = facts.nodes.iter().flatten().map(|o| o.name.as_str()).collect();
     let routed = |host: &Node| inv.cni.plugin == CniPlugin::Bridge && in_cluster.contains(host.name.as_str());
     let mut claiming: Vec<&Node> = nodes.iter().collect();
-    claiming.sort_by_key(|host| !routed(host));
+    claiming.sort_by_key(|host| (!routed(host), inv.skips(&host.name)));
     for pods in &inv.network.pods {
         let prefix = match pods {
             IpNet::V4(_) => inv.network.node_prefix,
@@ -31,9 +31,11 @@ pub fn allot(inv: &Inventory, facts: &Facts) -> Result<BTreeMap<String, Vec<IpNe
         let mut taken: BTreeMap<IpNet, &str> = BTreeMap::new();
         let mut own: BTreeMap<&str, IpNet> = BTreeMap::new();
         for host in &claiming {
-            let has = facts.hosts.get(&host.name).into_iter().flat_map(|f| &f.pod_cidrs);
-            let kept =
-                has.filter_map(|c| c.parse::<IpNet>().ok()).find(|c| pods.contains(c) && c.prefix_len() == prefix);
+            let kept = subnets(inv, facts, host).into_iter().find(|c| pods.contains(c) && c.prefix_len() == prefix);
+            if kept.is_none() && routed(host) && facts.absent(inv).any(|o| o.name == host.name && o.ready) {
+                return Err(Error::refused(format!("no host that answers has the pod subnet of {}", host.name))
+                    .hint("run `provision apply` once without skipping this node"));
+            }
             // `10.244.1.7/24` is the same subnet as `10.244.1.0/24`.
             let Some(cidr) = kept.map(|c| c.trunc()) else { continue };
             match taken.get(&cidr) {
@@ -41,7 +43,7 @@ pub fn allot(inv: &Inventory, facts: &Facts) -> Result<BTreeMap<String, Vec<IpNe
                     taken.insert(cidr, &host.name);
                     own.insert(&host.name, cidr);
                 }
-                Some(first) if routed(host) => return Err(same(first, &host.name, cidr)),
+                Some(first) if routed(host) && !inv.skips(&host.name) => return Err(same(first, &host.name, cidr)),
                 // A cloned machine, or a host that was away while another one got its subnet. It gets a new subnet.
                 Some(_) => {}
             }
@@ -63,6 +65,17 @@ pub fn allot(inv: &Inventory, facts: &Facts) -> Result<BTreeMap<String, Vec<IpNe
         }
     }
     Ok(allotted)
+}
+
+/// The subnets that a host has. Those of a skipped one are in the routes of the others, of which control planes come first.
+fn subnets(inv: &Inventory, facts: &Facts, node: &Node) -> Vec<IpNet> {
+    if let Some(host) = facts.hosts.get(&node.name) {
+        return host.pod_cidrs.iter().filter_map(|net| net.parse().ok()).collect();
+    }
+    let planes = inv.hosts.iter().filter(|h| h.role.is_control_plane()).filter_map(|h| facts.hosts.get(&h.name));
+    let routes = planes.chain(facts.hosts.values()).flat_map(|host| &host.pod_routes);
+    let own = routes.filter(|(_, via)| node.addresses().any(|address| address == *via));
+    own.map(|(net, _)| *net).take(inv.network.pods.len()).collect()
 }
 
 /// The error for two nodes with the same subnet. One of them would get the traffic to the pods of the other.

@@ -23,8 +23,12 @@ pub(super) fn registry(input: &Input<'_>, node: &Node, steps: &mut HostSteps<'_>
     if inv.registry.mode != RegistryMode::Builtin {
         return Ok(());
     }
-    let peers = inv.registry.hosts.clone();
+    let peers = peers(inv);
     let ca = peers.iter().find_map(|p| input.facts.hosts.get(p)?.registry_ca.clone());
+    // Only skipped hosts may have the CA, and the nodes must not get another one.
+    if peers.is_empty() || ca.is_none() && input.facts.absent(inv).any(|o| inv.registry.is_served_by(&o.name)) {
+        return Ok(());
+    }
     if let Some(place) = peers.iter().position(|p| *p == node.name) {
         serve(input, node, steps, ca.as_ref())?;
         // The first host creates the CA, and the others copy it.
@@ -46,6 +50,10 @@ pub(super) fn registry(input: &Input<'_>, node: &Node, steps: &mut HostSteps<'_>
     Ok(())
 }
 
+fn peers(inv: &Inventory) -> Vec<String> {
+    inv.registry.hosts.iter().filter(|name| !inv.skips(name)).cloned().collect()
+}
+
 fn identity_id(host: &str) -> StepId {
     format!("{}/{host}/identity", PhaseId::Registry.as_str())
 }
@@ -55,7 +63,7 @@ fn serve(input: &Input<'_>, node: &Node, steps: &mut HostSteps<'_>, ca: Option<&
     let phase = PhaseId::Registry;
     let identity = Action::RegistryIdentity(action::RegistryIdentity {
         names: vec![node.name.clone(), node.address.to_string()],
-        peers: inv.registry.hosts.clone(),
+        peers: peers(inv),
         ca: ca.cloned(),
     });
     steps.add(phase, "identity", identity, "the registry needs a certificate for this host");

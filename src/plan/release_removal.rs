@@ -6,7 +6,7 @@ use crate::action::{self, Action};
 use crate::cluster::release::{Objects, ReleaseName};
 use crate::core::PhaseId;
 use crate::core::error::{Error, Result};
-use crate::inventory::{Inventory, catalog};
+use crate::inventory::{Inventory, NODE_LOCAL_DNS, RUNTIME_CLASSES, catalog};
 
 /// How long helm waits until the objects are deleted, in seconds.
 const TIMEOUT_S: u64 = 600;
@@ -62,6 +62,17 @@ pub fn release_removal_plan(
         data
     });
     Ok(Some(Plan::of(&inv.cluster.name, vec![step])))
+}
+
+/// The step that removes a release, as `namespace/name`, which only a key of the inventory installs and which has no data.
+#[must_use]
+pub fn own_removal(host: &str, release: &str) -> Option<Step> {
+    let release: ReleaseName = release.parse().ok()?;
+    let is_own =
+        release.namespace == "kube-system" && [RUNTIME_CLASSES, NODE_LOCAL_DNS].contains(&release.name.as_str());
+    let what = format!("uninstall-{}.{}", release.namespace, release.name);
+    let uninstall = Action::UninstallRelease(action::UninstallRelease { release, timeout_s: TIMEOUT_S });
+    is_own.then(|| Step::new(PhaseId::Addons, host, &what, uninstall, "the inventory no longer has its key"))
 }
 
 /// Only the record names a component of the user's own catalogue that the inventory no longer lists.

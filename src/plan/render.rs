@@ -1,40 +1,46 @@
 //! Plans as text. Pure.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
+use super::groups::{Line, drift, groups, warnings};
 use super::model::{Plan, Step};
-use crate::action::{self, Action, Disruption};
+use super::summary::{disruptions, facts};
+use crate::action::Disruption;
 use crate::core::Drift;
 
-/// The plan as text: the changes of each host with file diffs, their number, and the worst disruption. Blobs and images
-/// are only counted, unless `all` is set.
+/// The plan as text: a summary, the changes of each group of hosts, their number, and the worst disruption. With `all`, it
+/// has every blob and image, every reason, and the content of new files.
 #[must_use]
 pub fn render(plan: &Plan, all: bool) -> String {
     let mut out = String::new();
     let is_empty = plan.steps.is_empty() && plan.later.is_empty();
     let is_saved = plan.subject.as_ref().is_some_and(|subject| subject.saved.is_some());
-    for (name, value) in plan.heading().into_iter().filter(|_| !is_empty || is_saved) {
+    for (name, value) in facts(plan).into_iter().filter(|(name, _)| !is_empty || is_saved || *name == "Skipped") {
         let _ = writeln!(out, "{name}: {value}");
     }
-    for warning in &plan.warnings {
+    for (at, sentence) in disruptions(plan).iter().enumerate() {
+        let _ = writeln!(out, "{}  {}. {sentence}", if at == 0 { "Disrupted, in this order:\n" } else { "" }, at + 1);
+    }
+    for warning in if all { plan.warnings.clone() } else { warnings(plan) } {
         let _ = writeln!(out, "Warning: {warning}");
     }
-    out += &render_drift(&plan.drift);
+    out += &render_drift(&if all { plan.drift.clone() } else { drift(plan) });
     if is_empty {
         let _ = match plan.drift.len() {
             _ if plan.subject.as_ref().is_some_and(|subject| subject.command != "apply") => {
                 writeln!(out, "No changes.")
             }
+            0 if !plan.skipped.is_empty() => writeln!(out, "No changes on the other hosts."),
             0 => writeln!(out, "No changes. Cluster {} matches the inventory.", plan.cluster),
             n => writeln!(out, "\nNo changes. `provision apply` leaves the {n} above as they are."),
         };
         return out;
     }
-    by_host(&mut out, plan, &plan.steps, all);
+    by_group(&mut out, plan, &plan.steps, all);
     if !plan.later.is_empty() {
         let _ = writeln!(out, "\nThen, as far as the hosts still need it:");
-        by_host(&mut out, plan, &plan.later, all);
+        by_group(&mut out, plan, &plan.later, all);
     }
     let steps = || plan.steps.iter().chain(&plan.later);
     let changes = steps().filter(|s| s.action.is_change()).count();
@@ -49,34 +55,18 @@ pub fn render(plan: &Plan, all: bool) -> String {
     out
 }
 
-fn by_host(out: &mut String, plan: &Plan, steps: &[Step], all: bool) {
-    let mut hosts: BTreeMap<&str, Vec<&Step>> = BTreeMap::new();
-    for step in steps {
-        hosts.entry(&step.host).or_default().push(step);
-    }
-    for (host, steps) in &hosts {
-        let _ = writeln!(out, "{}", plan.host_label(host));
-        let mut bulk: BTreeMap<&str, (usize, u64)> = BTreeMap::new();
-        for step in steps {
-            let size = match &step.action {
-                Action::PutBlob(action::PutBlob { size, .. }) => Some(*size),
-                Action::ImportImage(_) => Some(0),
-                _ => None,
-            };
-            if let Some(size) = size.filter(|_| !all) {
-                let entry = bulk.entry(step.phase.as_str()).or_default();
-                *entry = (entry.0 + 1, entry.1 + size);
-                continue;
-            }
-            flush(out, &mut bulk);
-            let mark = if step.action.is_change() { '~' } else { '?' };
-            let _ = writeln!(out, "  {mark} {:<19} {}{}", step.phase.as_str(), step.title(), disturbs(step.disruption));
-            let _ = writeln!(out, "      {}", step.reason);
-            for line in step.diff.iter().flat_map(|d| d.lines()) {
+fn by_group(out: &mut String, plan: &Plan, steps: &[Step], all: bool) {
+    for group in groups(plan, steps, all) {
+        let _ = writeln!(out, "{}", group.heading);
+        for Line { phase, title, is_change, disruption, reason, diff, created } in group.lines {
+            let mark = if is_change { '~' } else { '?' };
+            let new = if created.is_some() && !all { " (new)" } else { "" };
+            let _ = writeln!(out, "  {mark} {:<19} {title}{new}{}", phase.as_str(), disturbs(disruption));
+            let diff = diff.as_deref().or(created.filter(|_| all));
+            for line in reason.into_iter().chain(diff.into_iter().flat_map(str::lines)) {
                 let _ = writeln!(out, "      {line}");
             }
         }
-        flush(out, &mut bulk);
     }
 }
 
@@ -90,16 +80,6 @@ fn render_drift(all: &[Drift]) -> String {
         let _ = writeln!(out, "  ! {drift}\n      Hint: {}", drift.hint);
     }
     out
-}
-
-fn flush(out: &mut String, bulk: &mut BTreeMap<&str, (usize, u64)>) {
-    for (phase, (count, bytes)) in std::mem::take(bulk) {
-        if bytes > 0 {
-            let _ = writeln!(out, "  ~ {phase:<19} {count} blobs, {} MB", bytes.div_ceil(1_000_000));
-        } else {
-            let _ = writeln!(out, "  ~ {phase:<19} {count} images");
-        }
-    }
 }
 
 fn disturbs(disruption: Disruption) -> String {

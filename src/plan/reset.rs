@@ -8,54 +8,8 @@ use super::registry_steps::REGISTRY_UNIT;
 use crate::action::{self, Action};
 use crate::cluster::state::ETCD_UNIT;
 use crate::core::PhaseId;
+use crate::core::node_paths::INSTALLED_FILES;
 use crate::inventory::Inventory;
-
-/// All files that provision writes to a host. Directories that others use too are never removed.
-const FILES: &[&str] = &[
-    "/etc/systemd/system/containerd.service",
-    "/etc/systemd/system/kubelet.service",
-    "/etc/systemd/system/kubelet.service.d/10-kubeadm.conf",
-    "/etc/systemd/system/provision-pod-routes.service",
-    "/etc/systemd/system/provision-registry.service",
-    "/etc/systemd/system/provision-etcd-snapshot.service",
-    "/etc/systemd/system/provision-etcd-snapshot.timer",
-    crate::core::node_paths::METRICS_SERVICE_FILE,
-    crate::core::node_paths::METRICS_TIMER_FILE,
-    crate::core::node_paths::METRICS_PROGRAM,
-    crate::core::node_paths::FIREWALL_UNIT_FILE,
-    crate::core::node_paths::PROVISION_PROGRAM,
-    crate::core::node_paths::TRUST_FILE,
-    crate::core::node_paths::BEFORE_KUBELET,
-    crate::core::node_paths::NETWORK_PROGRAM,
-    crate::core::node_paths::NETWORK_MANAGER_DROP_IN,
-    crate::core::node_paths::NETWORKD_DROP_IN,
-    "/etc/sysctl.d/90-provision.conf",
-    "/etc/modules-load.d/provision.conf",
-    "/etc/apt/sources.list.d/provision.sources",
-    "/etc/yum.repos.d/provision.repo",
-    "/etc/containerd/config.toml",
-    "/etc/cni/net.d/10-provision.conflist",
-    "/etc/kubernetes/manifests/haproxy.yaml",
-    "/etc/kubernetes/manifests/haproxy-next.yaml",
-    "/etc/kubernetes/manifests/keepalived.yaml",
-    "/etc/kubernetes/manifests/kube-vip.yaml",
-    "/usr/local/bin/kubeadm",
-    "/usr/local/bin/kubelet",
-    "/usr/local/bin/kubectl",
-    "/usr/local/bin/crictl",
-    "/etc/systemd/system/provision-etcd.service",
-    "/usr/local/bin/etcd",
-    "/usr/local/bin/etcdctl",
-    "/usr/local/bin/etcdutl",
-    "/usr/local/bin/helm",
-    "/usr/local/bin/containerd",
-    "/usr/local/bin/containerd-shim",
-    "/usr/local/bin/containerd-shim-runc-v1",
-    "/usr/local/bin/containerd-shim-runc-v2",
-    "/usr/local/bin/containerd-stress",
-    "/usr/local/bin/ctr",
-    "/usr/local/sbin/runc",
-];
 
 /// Directories that only provision and its containerd and kubelet use.
 const DIRS: &[&str] = &[
@@ -76,7 +30,7 @@ const DIRS: &[&str] = &[
 
 /// The action that uninstalls Kubernetes from a host.
 pub(super) fn uninstall(inv: &Inventory, name: &str) -> Action {
-    let mut files: Vec<String> = FILES.iter().map(|f| (*f).to_owned()).collect();
+    let mut files: Vec<String> = INSTALLED_FILES.iter().map(|f| (*f).to_owned()).collect();
     files.extend(inv.runtime.mirrors.keys().map(|r| format!("/etc/containerd/certs.d/{r}/hosts.toml")));
     Action::ResetHost(action::ResetHost {
         node: name.to_owned(),

@@ -129,7 +129,8 @@ pub fn restore_steps(restore: &Restore<'_>, before: Vec<Step>, init: Vec<Step>) 
 impl Steps<'_> {
     fn reconnect(&mut self, restore: &Restore<'_>) {
         let (phase, name) = (PhaseId::Reconnect, restore.chosen.name.as_str());
-        let forget = action::ForgetLostNodes { bare: restore.bare.to_vec() };
+        let forget =
+            action::ForgetLostNodes { bare: restore.bare.to_vec(), missed: self.inv.skipped.keys().cloned().collect() };
         let why = "the snapshot contains the nodes of its time";
         self.add(phase, name, "lost-nodes", Action::ForgetLostNodes(forget), why);
         let url = format!("https://{}", self.inv.api_endpoint().authority());

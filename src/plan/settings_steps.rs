@@ -7,9 +7,10 @@ use super::desired::{Desired, HostSteps, When};
 use super::host_steps::containerd_texts;
 use super::input::{Input, has_runtime_turn};
 use super::model::StepId;
+use super::site_steps::{self, FileChange};
 use super::upgrade::steps::{kubeadm_will_upgrade, worker_waves};
 use crate::action;
-use crate::action::Action;
+use crate::action::{Action, Disruption};
 use crate::cluster::kubeadm::{ClusterSettings, ControlPlaneSettings, KubeletSettings, settings_documents};
 use crate::cluster::state::{Kubelet, Membership, is_marked};
 use crate::core::PhaseId;
@@ -92,7 +93,8 @@ pub(super) fn settings_steps(input: &Input<'_>, api_host: &str, previous: &[Step
     let is_healthy = |n: &Node| object(n).is_some_and(|o| o.ready && !is_marked(o));
     let (healthy, ill): (Vec<&Node>, Vec<&Node>) = planes.iter().partition(|n| is_healthy(n));
     for node in ill.into_iter().chain(healthy) {
-        maker.kubelet(node, PhaseId::SettingsControlPlane)?;
+        let changes = maker.kubelet(node, PhaseId::SettingsControlPlane)?;
+        maker.gates(PhaseId::SettingsControlPlane, &format!("gate-{}", node.name), &[node], changes);
     }
     let workers: BTreeMap<String, Node> =
         inv.workers().into_iter().filter(member).map(|n| (n.name.clone(), n)).collect();
@@ -100,10 +102,11 @@ pub(super) fn settings_steps(input: &Input<'_>, api_host: &str, previous: &[Step
         let nodes: Vec<&Node> = wave.nodes.iter().filter_map(|n| workers.get(n)).collect();
         let Some(last) = nodes.last() else { continue };
         let before = maker.previous.clone();
-        let mut lasts = Vec::new();
+        let (mut lasts, mut changes) = (Vec::new(), Vec::new());
         for node in &nodes {
             maker.previous.clone_from(&before);
-            lasts.push(maker.kubelet(node, PhaseId::SettingsWorker)?);
+            changes.extend(maker.kubelet(node, PhaseId::SettingsWorker)?);
+            lasts.append(&mut maker.previous);
         }
         // The next wave waits for this single step, whatever the size of this wave.
         let ready = Action::WaitNodeReady(action::WaitNodeReady {
@@ -111,9 +114,9 @@ pub(super) fn settings_steps(input: &Input<'_>, api_host: &str, previous: &[Step
             timeout_s: inv.upgrade.gate_timeout_s,
             through: None,
         });
-        maker.previous.clone_from(&lasts);
-        lasts.extend(nodes.iter().map(|n| runtime_id(PhaseId::SettingsWorker, n)));
-        maker.wait(api_host, PhaseId::SettingsWorker, &format!("wave-{}", number + 1), ready, lasts);
+        maker.previous = lasts;
+        maker.wait(api_host, PhaseId::SettingsWorker, &format!("wave-{}", number + 1), ready, changes.clone());
+        maker.gates(PhaseId::SettingsWorker, &format!("gate-{}", number + 1), &nodes, changes);
     }
     let skipped = inv.kubeadm.skips_kube_proxy();
     if !skipped {
@@ -159,6 +162,15 @@ impl Maker<'_> {
 
     fn wait(&mut self, host: &str, phase: PhaseId, what: &str, action: Action, with: Vec<StepId>) {
         self.add(host, phase, what, action, "all must be healthy before the next node changes", When::AlwaysWith(with));
+    }
+
+    /// Waits for the gates of the inventory, when one of the changes of these nodes is made.
+    fn gates(&mut self, phase: PhaseId, what: &str, nodes: &[&Node], changes: Vec<StepId>) {
+        let upgrade = &self.input.inv.upgrade;
+        if !upgrade.gates.is_empty() {
+            let wait = action::WaitGates::of(nodes.iter().map(|node| node.name.clone()).collect(), upgrade);
+            self.wait(self.api_host, phase, what, Action::WaitGates(wait), changes);
+        }
     }
 
     fn upload(&mut self, speaker: &Node) -> Result<()> {
@@ -218,11 +230,20 @@ impl Maker<'_> {
 
     /// Drains the node before its kubelet restarts. A new kubelet reports every pod with a readiness probe as not ready
     /// until the first probe (1.20 does so at once), and all pods of a Service may run on this node.
-    fn kubelet(&mut self, node: &Node, phase: PhaseId) -> Result<StepId> {
+    /// Returns the ids of the steps that restart something.
+    fn kubelet(&mut self, node: &Node, phase: PhaseId) -> Result<Vec<StepId>> {
         let inv = self.input.inv;
         let timeout_s = inv.upgrade.gate_timeout_s;
         let (name, through) = (node.name.clone(), self.api_host.to_owned());
-        let with = || When::AlwaysWith(vec![format!("{}/{}/kubelet", phase.as_str(), node.name)]);
+        let files = site_steps::changes(self.input, node, Some(self.api_host));
+        let id = |what: &str| format!("{}/{}/{what}", phase.as_str(), node.name);
+        let ids = |counts: fn(&FileChange) -> bool| files.iter().filter(move |f| counts(f)).map(|f| id(&f.what));
+        let drains: Vec<StepId> = ids(|file| file.restarts_kubelet).chain([id("kubelet")]).collect();
+        let restarts = ids(|file| file.disruption > Disruption::Quiet).chain([id("kubelet"), runtime_id(phase, node)]);
+        let restarts: Vec<StepId> = restarts.collect();
+        let with = || When::AlwaysWith(drains.clone());
+        let (placed, removed): (Vec<_>, Vec<_>) =
+            files.into_iter().partition(|f| matches!(f.action, Action::PlaceFile(_)));
         let version = inv.version_name();
         let cordon = Action::Cordon(action::Cordon { node: name.clone(), version, through: through.clone() });
         self.add(&name, phase, "cordon", cordon, "the node gets no new pods while its kubelet restarts", with());
@@ -234,6 +255,7 @@ impl Maker<'_> {
             unfinished: inv.upgrade.drain.unfinished,
         });
         self.add(&name, phase, "drain", drain, "its pods are evicted as their disruption budgets allow", with());
+        self.files(node, phase, placed);
         self.runtime(node, phase)?;
         let action = Action::KubeletSettings(action::KubeletSettings {
             node: node.name.clone(),
@@ -243,10 +265,10 @@ impl Maker<'_> {
         });
         let why = "arguments or configuration of the kubelet differ from the inventory";
         self.add(&name, phase, "kubelet", action, why, When::Drift);
+        self.files(node, phase, removed);
         if node.role.is_control_plane() {
             let healthy = Action::WaitControlPlane(action::WaitControlPlane::of(node, timeout_s));
-            let either = vec![format!("{}/{}/kubelet", phase.as_str(), node.name), runtime_id(phase, node)];
-            self.wait(&name, phase, "healthy", healthy, either);
+            self.wait(&name, phase, "healthy", healthy, restarts.clone());
         }
         if let Some(kubelet) = Kubelet::of(inv, node) {
             let (kubelets, through) = (vec![kubelet], through.clone());
@@ -255,14 +277,16 @@ impl Maker<'_> {
             self.add(&name, phase, "certificate", approve, why, with());
         }
         let uncordon = Action::Uncordon(action::Uncordon { node: name.clone(), through, ends: true });
-        Ok(self.add(
-            &name,
-            phase,
-            "uncordon",
-            uncordon,
-            "the change is complete; a cordon that provision did not set stays",
-            with(),
-        ))
+        let why = "the change is complete; a cordon that provision did not set stays";
+        self.add(&name, phase, "uncordon", uncordon, why, with());
+        Ok(restarts)
+    }
+
+    fn files(&mut self, node: &Node, phase: PhaseId, files: Vec<FileChange>) {
+        for FileChange { what, action, why, disruption, .. } in files {
+            self.add(&node.name, phase, &what, action, why, When::Drift);
+            self.all.last_mut().into_iter().for_each(|step| step.disruption = disruption);
+        }
     }
 
     /// Containers continue to run while containerd restarts, so this change alone does not drain the node. When the

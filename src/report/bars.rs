@@ -126,6 +126,7 @@ impl State {
             | Event::Command { .. }
             | Event::FileWritten { .. }
             | Event::LoggedIn { .. }
+            | Event::HostSkipped { .. }
             | Event::Unknown => {}
         }
     }

@@ -60,6 +60,7 @@ fn facts(event: &Event) -> Facts {
         Event::Command { host, .. } => of("command", 6, Some(host), None),
         Event::FileWritten { host, .. } => of("file-written", 6, Some(host), None),
         Event::LoggedIn { host, .. } => of("logged-in", 5, Some(host), None),
+        Event::HostSkipped { host, .. } => of("host-skipped", 4, Some(host), None),
         Event::Stopping { .. } => of("stopping", 4, None, None),
         Event::Ended { ok, .. } => of("ended", if *ok { 5 } else { 3 }, None, None),
         Event::Unknown => of("unknown", 6, None, None),

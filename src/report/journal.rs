@@ -54,6 +54,7 @@ pub(super) fn describe(event: &Event) -> String {
             let how = key.as_ref().map_or_else(|| "without a key".to_owned(), |key| format!("with the key {key}"));
             format!("{host}: logged in as {user} {how}")
         }
+        Event::HostSkipped { host, why } => format!("{host}: skipped: {why:?}"),
         Event::Stopping { running } => format!("interrupted with {running} steps running"),
         Event::Ended { ok: true, seconds, .. } => format!("succeeded after {seconds:.1}s"),
         Event::Ended { ok: false, error, seconds } => {

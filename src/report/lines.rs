@@ -1,9 +1,15 @@
 //! Events as lines of text. Pure: the lines depend only on the events.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use crate::core::escape::visible;
-use crate::core::{Event, Outcome, PhaseId, spec};
+use crate::core::ranges::compress;
+use crate::core::{Event, Outcome, PHASES, PhaseId, spec};
+
+/// With more hosts than this, changes are shown by phase and group of hosts.
+const FEW_HOSTS: usize = 8;
+/// The seconds of steps after which their group is shown, although neither its phase nor its wave has ended.
+const GROUP_S: f64 = 600.0;
 
 /// Turns events into lines.
 #[derive(Debug, Default)]
@@ -20,6 +26,16 @@ pub struct Lines {
     phases: Vec<(PhaseId, usize, f64)>,
     phase_steps: HashMap<PhaseId, usize>,
     host_width: usize,
+    hosts: BTreeSet<String>,
+    /// By phase, the changes that are not shown yet.
+    groups: BTreeMap<String, Group>,
+}
+
+#[derive(Debug, Default)]
+struct Group {
+    hosts: BTreeSet<String>,
+    changed: usize,
+    seconds: f64,
 }
 
 #[derive(Debug, Default)]
@@ -66,17 +82,23 @@ impl Lines {
             Event::PhaseEnded { phase, seconds } => {
                 let steps = self.phase_steps.remove(phase).unwrap_or(0);
                 self.phases.push((*phase, steps, *seconds));
-                Vec::new()
+                self.group(phase.as_str())
             }
             Event::StepStarted { step, host, title } => {
                 self.host_width = self.host_width.max(host.len());
+                if PHASES.map(PhaseId::as_str).contains(&phase(step)) {
+                    self.hosts.insert(host.clone());
+                }
                 self.titles.insert(step.clone(), title.clone());
                 if self.announces(step) { vec![self.aside(step, "started")] } else { Vec::new() }
             }
             Event::Note { step, text } if self.verbose || self.announces(step) => vec![self.aside(step, text)],
-            // A release or a check may be awaited for many minutes, and its notes say why.
+            // A release, a check or a drain may be awaited for many minutes, and its notes say why.
             Event::Note { step, text }
-                if [PhaseId::Addons, PhaseId::Verify].map(PhaseId::as_str).contains(&phase(step)) =>
+                if [PhaseId::Addons, PhaseId::Verify].map(PhaseId::as_str).contains(&phase(step))
+                    && self.hosts.len() <= FEW_HOSTS
+                    || phase(step) == PhaseId::Addons.as_str()
+                    || what(step) == "drain" =>
             {
                 vec![self.aside(step, text)]
             }
@@ -96,6 +118,7 @@ impl Lines {
             | Event::Command { .. }
             | Event::FileWritten { .. }
             | Event::LoggedIn { .. }
+            | Event::HostSkipped { .. }
             | Event::Unknown => Vec::new(),
         }
     }
@@ -122,16 +145,37 @@ impl Lines {
             }
         };
         let title = self.titles.remove(step).unwrap_or_else(|| what(step).to_owned());
+        let is_single = matches!(outcome, Outcome::Failed { .. }) || phase(step) == PhaseId::Addons.as_str();
+        if self.hosts.len() > FEW_HOSTS && !self.verbose && !is_single {
+            let ends_wave = what(step).starts_with("gate-") || what(step).starts_with("wave-");
+            let group = self.groups.entry(phase(step).to_owned()).or_default();
+            if notable && !ends_wave {
+                group.hosts.insert(host.to_owned());
+                (group.changed, group.seconds) = (group.changed + 1, group.seconds + seconds);
+            }
+            return if ends_wave || group.seconds > GROUP_S { self.group(phase(step)) } else { Vec::new() };
+        }
         if !notable && !self.verbose {
             return Vec::new();
         }
+        vec![format!("{} {}  {host:<hosts$}  {title}  {how}", self.number(), phase(step), hosts = self.host_width)]
+    }
+
+    /// The line for the changes of a phase that are not shown yet.
+    fn group(&mut self, phase: &str) -> Vec<String> {
+        let Group { hosts, changed, .. } = self.groups.remove(phase).unwrap_or_default();
+        let line =
+            format!("{} {phase}  {}  {changed} changed", self.number(), compress(hosts.iter().map(String::as_str)));
+        (changed > 0).then_some(line).into_iter().collect()
+    }
+
+    fn number(&self) -> String {
         let width = self.steps.to_string().len();
         // When a bundle is locked or built, the number of steps is not known in advance.
-        let number = match self.steps {
+        match self.steps {
             0 => format!("[{}]", self.ended),
             all => format!("[{:>width$}/{all}]", self.ended),
-        };
-        vec![format!("{number} {}  {host:<hosts$}  {title}  {how}", phase(step), hosts = self.host_width)]
+        }
     }
 
     /// Returns a line about a running step, aligned with the columns of the steps that have ended.

@@ -39,6 +39,7 @@ pub fn html(journal: &Verified, inv: Option<&Inventory>) -> Result<String> {
         "header": journal.header, "head": journal.head, "signer": journal.signer.as_ref().map(ToString::to_string),
         "result": end.map(describe), "succeeded": matches!(end, Some(Event::Ended { ok: true, .. })),
         "approvals": texts(|e| matches!(e, Event::Approved(_))),
+        "skipped": texts(|e| matches!(e, Event::HostSkipped { .. })),
         "logins": texts(|e| matches!(e, Event::LoggedIn { .. })),
         "unfinished": titles.iter().map(|(step, title)| format!("{step}: {title}")).collect::<Vec<_>>(),
         "changes": changes, "entries": entries,

@@ -64,7 +64,7 @@ pub fn component_probes(inv: &Inventory) -> Vec<Probe> {
 }
 
 /// The problems, each with whether the subject does not work because of it.
-fn problems(subject: &Subject, answer: &Answer) -> Vec<(bool, String)> {
+fn problems(subject: &Subject, answer: &Answer, absent: u64) -> Vec<(bool, String)> {
     let state = match Workloads::read(answer) {
         Ok(state) => state,
         Err(error) => return vec![(true, format!("unknown: {}", error.in_short()))],
@@ -76,7 +76,11 @@ fn problems(subject: &Subject, answer: &Answer) -> Vec<(bool, String)> {
             Some("deployed") => {}
             Some(status) => all.push((status.starts_with("uninstall"), format!("release {release} is {status}"))),
         }
-        all.extend(state.problems(release).into_iter().map(|(workload, words)| (workload.is_broken(), words)));
+        all.extend(
+            state.problems(release).into_iter().map(|(workload, words)| {
+                (workload.is_broken(if state.has_fault(workload) { 0 } else { absent }), words)
+            }),
+        );
     }
     all.extend(state.unready.into_iter().map(|words| (true, words)));
     all.sort_by_key(|(breaks, _)| !breaks);
@@ -86,8 +90,10 @@ fn problems(subject: &Subject, answer: &Answer) -> Vec<(bool, String)> {
 /// The rows in the order of installation.
 pub(super) fn components(seen: &StatusInput<'_>) -> Vec<ComponentRow> {
     let answers = seen.facts.api_host.as_ref().and_then(|host| seen.answers.get(host));
+    let absent = seen.facts.absent(seen.inv).filter(|object| !object.ready).count() as u64;
     let row = |subject: Subject| {
-        let found = problems(&subject, answers.and_then(|all| all.get(&subject.probe)).unwrap_or(&Answer::Absent));
+        let found =
+            problems(&subject, answers.and_then(|all| all.get(&subject.probe)).unwrap_or(&Answer::Absent), absent);
         let health = match found.first() {
             None => Health::Healthy,
             Some((true, _)) => subject.worst,

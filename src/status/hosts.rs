@@ -53,8 +53,8 @@ pub struct HostRow {
     pub address: String,
     pub role: Role,
     pub pool: Option<String>,
-    /// `member`, `bare`, `unreachable`, `etcd` for a host that runs only a member of etcd, or `partial`, `down` or
-    /// `foreign` with the reason.
+    /// `member`, `bare`, `unreachable`, `etcd` for a host that runs only a member of etcd, or `partial`, `down`,
+    /// `foreign` or `maintenance` with the reason.
     pub state: String,
     /// Whether its node object is Ready; `None` when there is none.
     pub ready: Option<bool>,
@@ -140,7 +140,7 @@ pub(super) fn row(seen: &StatusInput<'_>, node: &Node, drift: &[Drift], leader: 
     // A host that runs only etcd is not a node of Kubernetes.
     let of_etcd = node.role == Role::Etcd && membership == Some(Membership::Absent) && member.is_some();
     let state = match &membership {
-        None => "unreachable".to_owned(),
+        None => inv.skipped.get(&node.name).cloned().unwrap_or_else(|| "unreachable".to_owned()),
         Some(Membership::Absent) if of_etcd => "etcd".to_owned(),
         Some(Membership::Absent) => "bare".to_owned(),
         Some(Membership::Partial(why)) => format!("partial: {why}"),
@@ -177,6 +177,7 @@ pub(super) fn row(seen: &StatusInput<'_>, node: &Node, drift: &[Drift], leader: 
         health: Health::Bad,
     };
     row.health = match &membership {
+        None if inv.skips(&node.name) => Health::Attention,
         Some(Membership::Absent) if of_etcd && !row.unhealthy.is_empty() => Health::Bad,
         Some(Membership::Absent) if of_etcd => {
             if row.drift > 0 || row.etcd == Some("learner") {

@@ -1,5 +1,7 @@
 //! The observations from which the status is computed.
 
+use std::collections::BTreeMap;
+
 use serde::Serialize;
 
 use crate::cluster::facts::Facts;
@@ -41,4 +43,7 @@ pub struct LastOperation {
     pub ok: Option<bool>,
     /// The error with which it ended.
     pub error: Option<String>,
+    /// The hosts that it skipped, each with the reason.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub skipped: BTreeMap<String, String>,
 }

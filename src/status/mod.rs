@@ -2,6 +2,7 @@
 
 mod backups;
 mod components;
+mod estate;
 mod hosts;
 mod html;
 mod input;
@@ -14,6 +15,7 @@ mod text;
 
 pub use backups::{Backups, LastDrill, age, backup_probes};
 pub use components::{ComponentRow, component_probes};
+pub use estate::estate;
 pub use hosts::{Health, HostRow, member_probes};
 pub use html::html;
 pub use input::{LastOperation, StatusInput};

@@ -8,7 +8,7 @@ use super::input::{LastOperation, StatusInput};
 use crate::cluster::kubeadm::days_left;
 use crate::cluster::state::{cluster_status, cluster_status_probe};
 use crate::core::Drift;
-use crate::inventory::Role;
+use crate::inventory::{Role, skipped_lines};
 use crate::plan::drift;
 
 /// The status of a cluster. Programs read it as JSON, so fields may be added, but neither renamed nor removed.
@@ -16,8 +16,8 @@ use crate::plan::drift;
 pub struct Status {
     /// The cluster's name.
     pub cluster: String,
-    /// Whether every host was reached and is a Ready member without faults, or runs its member of etcd if it has
-    /// nothing else, and no component of the platform is broken. `status` exits with 1 when this is false.
+    /// Whether every host that is not in maintenance is a Ready member without faults, or runs its member of etcd if it
+    /// has nothing else, and no component of the platform is broken. `status` exits with 1 when this is false.
     pub healthy: bool,
     /// The same under its first name.
     #[serde(rename = "well")]
@@ -93,7 +93,7 @@ impl Status {
         let reported = facts.api_host.as_ref().and_then(|v| seen.answers.get(v)?.get(&cluster_status_probe()));
         let (endpoint_health, members) = reported.map(cluster_status).unwrap_or_default();
         let leader = members.iter().map(|m| m.leader).find(|id| *id != 0);
-        let mut hosts: Vec<HostRow> = inv.machines().iter().map(|node| row(&seen, node, &drift, leader)).collect();
+        let mut hosts: Vec<HostRow> = inv.all_machines().iter().map(|node| row(&seen, node, &drift, leader)).collect();
         with_serving(&seen, &mut hosts);
         with_faults(&seen, &mut hosts);
         let etcd = facts.etcd.as_ref().map(|all| {
@@ -119,7 +119,8 @@ impl Status {
         let not_in_inventory = facts.nodes.iter().flatten().map(|n| n.name.clone()).filter(|n| !known(n)).collect();
         let as_wanted = |h: &HostRow| match h.role {
             Role::Etcd => h.state == "etcd" && h.unhealthy.is_empty(),
-            _ => h.state == "member" && h.ready == Some(true) && h.faults.is_empty(),
+            _ if inv.skips(&h.name) => true,
+            _ => h.state == "member" && h.ready == Some(true) && h.faults.is_empty() && h.unhealthy.is_empty(),
         };
         let components = components(&seen);
         let works = hosts.iter().all(as_wanted) && components.iter().all(|c| c.health != Health::Bad);
@@ -224,7 +225,8 @@ impl Status {
                     (Some(false), None) => "failed".to_owned(),
                     (None, _) => "the end is not recorded".to_owned(),
                 };
-                format!("{} by {} on {}, {}: {end}", l.command, l.user, l.host, short_time(&l.started))
+                let words = format!("{} by {} on {}, {}: {end}", l.command, l.user, l.host, short_time(&l.started));
+                skipped_lines(&l.skipped).iter().fold(words, |words, hosts| format!("{words}; skipped {hosts}"))
             },
         )
     }

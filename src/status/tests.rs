@@ -102,6 +102,7 @@ fn healthy(inv: Inventory) -> Cluster {
     }
     (facts.nodes, facts.etcd) = (Some(objects), Some(members));
     let last = LastOperation {
+        skipped: Default::default(),
         operation: "20260101T000000Z-1".into(),
         command: "apply".into(),
         user: "release".into(),

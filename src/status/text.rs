@@ -75,17 +75,22 @@ pub fn text(status: &Status, all: bool) -> String {
 
 fn table(out: &mut String, rows: &[&HostRow]) {
     let header = ["host", "address", "role", "ready", "kubelet", "etcd", "days", "state"].map(str::to_owned);
-    let cells: Vec<[String; 8]> = std::iter::once(header).chain(rows.iter().map(|row| cells(row))).collect();
-    let width = |n: usize| cells.iter().map(|row| row[n].chars().count()).max().unwrap_or(0);
-    let widths: Vec<usize> = (0..7).map(width).collect();
-    let marks = std::iter::once(' ').chain(rows.iter().map(|row| mark(row.health)));
-    for (mark, row) in marks.zip(&cells) {
-        let columns: String = row.iter().zip(&widths).map(|(cell, width)| format!("{cell:<width$} ")).collect();
-        let _ = writeln!(out, "{}", format!("{mark} {columns}{}", row[7]).trim_end());
-    }
+    *out += &aligned(header, rows.iter().map(|row| (mark(row.health), cells(row))));
 }
 
-fn mark(health: Health) -> char {
+/// Returns a table, with a mark before each row.
+pub(super) fn aligned<const N: usize>(header: [String; N], rows: impl Iterator<Item = (char, [String; N])>) -> String {
+    let rows: Vec<(char, [String; N])> = std::iter::once((' ', header)).chain(rows).collect();
+    let widths: [usize; N] =
+        std::array::from_fn(|n| rows.iter().map(|(_, row)| row[n].chars().count()).max().unwrap_or(0));
+    let line = |(mark, row): &(char, [String; N])| {
+        let columns: String = row.iter().zip(widths).map(|(cell, width)| format!("{cell:<width$} ")).collect();
+        format!("{mark} {columns}").trim_end().to_owned() + "\n"
+    };
+    rows.iter().map(line).collect()
+}
+
+pub(super) fn mark(health: Health) -> char {
     match health {
         Health::Healthy => ' ',
         Health::Attention => '!',

@@ -151,7 +151,7 @@ async fn restore_deletes_node_objects_of_lost_hosts_and_keeps_running_workers() 
             said.lock().unwrap().push(text);
         }
     };
-    let forget = ForgetLostNodes { bare: vec!["w2".into(), "cp1".into()] };
+    let forget = ForgetLostNodes { bare: vec!["w2".into(), "cp1".into()], missed: Vec::new() };
     forget.execute(&ctx, "cp1", &note).await.unwrap();
     assert_eq!(*said.lock().unwrap(), ["deleting cp3", "deleting old1", "deleting w2"]);
     assert_eq!(cluster.world().nodes.keys().collect::<Vec<_>>(), ["cp1", "w1"]);

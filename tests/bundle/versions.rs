@@ -52,7 +52,7 @@ fn release(site: &Site, minor: u32) {
     }
     etcd(site, listed(minor));
     for file in provision::bundle::wanted(&inventory()).unwrap().files {
-        match (file.kind, file.name) {
+        match (file.kind, file.name.as_str()) {
             (ArtifactKind::Archive, "etcd") => etcd(site, &file.version),
             (ArtifactKind::Archive, "containerd") => containerd(site, "containerd-static", &file.version),
             _ => {}

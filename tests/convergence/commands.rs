@@ -22,7 +22,7 @@ use crate::support::operator::{Command, Operator};
 use crate::support::running_cluster::running_cluster;
 use crate::support::world::{self, bundle, copy, fresh, undisturbed};
 
-const NAMES: [&str; 16] = [
+const NAMES: [&str; 17] = [
     "installation",
     "upgrade",
     "settings",
@@ -32,6 +32,7 @@ const NAMES: [&str; 16] = [
     "removal of two",
     "replacement",
     "replacement of a dead node",
+    "reboot",
     "chart",
     "csr",
     "renewal",
@@ -53,7 +54,7 @@ fn names(names: &[&str]) -> Vec<String> {
     names.iter().map(|name| (*name).to_owned()).collect()
 }
 
-async fn write_backup(file: &Path) {
+pub async fn write_backup(file: &Path) {
     let (_, ctx, _) = running_cluster().await;
     let mut writer = Writer::new(std::fs::File::create(file).unwrap(), &[]).unwrap();
     let (at, options) = (chrono::DateTime::from_timestamp(1_800_000_000, 0).unwrap(), Options::new("t".into(), "t", 1));
@@ -90,6 +91,10 @@ impl Case {
                 fake.world().machines.get_mut("cp1").unwrap().dead = name != "replacement";
                 inv = nodes::inventory("");
                 (fake, Command::Leave(names(&["cp1"]), Some("cp4".into()), parts))
+            }
+            "reboot" => {
+                inv.upgrade.soak_s = 0;
+                (undisturbed(&inv, &parts).await, Command::Reboot("control-plane,worker"))
             }
             "chart" => {
                 let fake = undisturbed(&inv, &parts).await;

@@ -56,11 +56,13 @@ async fn coredns_runs_where_some_or_all_hosts_have_no_usable_name_server() {
         resolv_conf(&fake, "w2", Some(last));
         let corefile = settled(&fake, &inv).await;
         assert!(corefile.contains(&format!("forward . {forward} {{")), "{corefile}");
-        let world = fake.world();
-        for (name, machine) in &world.machines {
+        for (name, machine) in &fake.world().machines {
             let uses_own = machine.text("/var/lib/kubelet/kubeadm-flags.env").contains(OWN_FILE);
             assert_eq!((uses_own, machine.has(OWN_FILE)), (name == "cp1", name == "cp1"), "{name}");
         }
+        let mut without = inv.clone();
+        without.skip(&["w2".to_owned()], "maintenance: disk");
+        assert_eq!(settled(&fake, &without).await, corefile, "a skipped host changes no upstream");
     }
 }
 

@@ -23,7 +23,7 @@ const CA_KEY: &str = "/etc/kubernetes/pki/ca.key";
 const PLANES: [&str; 3] = ["cp1", "cp2", "cp3"];
 
 /// A cluster with kubeadm's certificates, whose machines have the current time.
-async fn whole(inv: &Inventory) -> FakeCluster {
+pub async fn whole(inv: &Inventory) -> FakeCluster {
     let fake = running_cluster(inv).await;
     let mut world = fake.world();
     world.now_s = chrono::Utc::now().timestamp();

@@ -72,18 +72,23 @@ fn older(inv: &Inventory) -> BundleManifest {
     older
 }
 
+/// Makes the machines recognize the programs of a bundle, and need its images.
+pub fn has_bundle(fake: &FakeCluster, inv: &Inventory, bundle: &BundleManifest) {
+    need(fake, inv, bundle);
+    let version = &inv.cluster.version;
+    for name in ["kubeadm", "kubelet", "kubectl"] {
+        let digest = Digest::of(format!("{name} {version}").as_bytes());
+        fake.world().versions.insert(digest.hex().to_owned(), version.clone());
+    }
+}
+
 /// A cluster of `old` with pods on its workers, and the bundle of `inv`, to which the cluster is to be upgraded.
-async fn to_be_upgraded(old: &Inventory, inv: &Inventory, pods: &[(&str, &str)]) -> (FakeCluster, BundleManifest) {
+pub async fn to_be_upgraded(old: &Inventory, inv: &Inventory, pods: &[(&str, &str)]) -> (FakeCluster, BundleManifest) {
     let fake = undisturbed(old, &older(old)).await;
     let new = bundle(inv);
-    need(&fake, inv, &new);
+    has_bundle(&fake, inv, &new);
     {
         let mut world = fake.world();
-        let version = &inv.cluster.version;
-        for name in ["kubeadm", "kubelet", "kubectl"] {
-            let digest = Digest::of(format!("{name} {version}").as_bytes());
-            world.versions.insert(digest.hex().to_owned(), version.clone());
-        }
         world.pods.extend(pods.iter().map(|(pod, node)| ((*pod).to_owned(), (*node).to_owned())));
         world.calls = 0;
         world.log.clear();

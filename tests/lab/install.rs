@@ -87,22 +87,22 @@ fn bad_input_changes_nothing(lab: &Lab) {
     lab.done(&["bundle", "verify", &lab.bundle(), "-i", &lab.inventory()]);
 }
 
-/// A node whose disk is full: the error names the node with the message of its system. The other nodes have their
+/// A control plane whose disk is full: the error names the node with the message of its system. The other nodes have their
 /// blobs, and the next run continues.
 fn full_disk(lab: &Lab) {
     println!("-- full disk");
-    lab.must("w2", "mkdir -p /var/lib/provision && mount -t tmpfs -o size=24m tmpfs /var/lib/provision");
+    lab.must("cp3", "mkdir -p /var/lib/provision && mount -t tmpfs -o size=24m tmpfs /var/lib/provision");
     let out = lab.apply();
-    assert!(out.status.code() == Some(5) && stderr(&out).contains("w2: disk: 24 MiB free"), "{}", stderr(&out));
+    assert!(out.status.code() == Some(5) && stderr(&out).contains("cp3: disk: 24 MiB free"), "{}", stderr(&out));
     // A disk can also fill up after that check.
     let unchecked = lab.edited("unchecked.toml", |t| t.replace("[preflight]\n", "[preflight]\nignore = [\"disk\"]\n"));
     let out = lab.provision(&["apply", "-y", "-i", &unchecked, "-b", &lab.bundle()]);
     assert_eq!(out.status.code(), Some(1), "{}", stderr(&out));
     let said = stderr(&out);
-    assert!(said.contains("w2: no space left for a blob") && said.contains("Hint: free some space"), "{said}");
+    assert!(said.contains("cp3: no space left for a blob") && said.contains("Hint: free some space"), "{said}");
     lab.must("w1", "ls /var/lib/provision/blobs/sha256 | grep -v partial");
-    lab.must("w2", "! ls /var/lib/provision/blobs/sha256 | grep partial");
-    lab.must("w2", "umount /var/lib/provision");
+    lab.must("cp3", "! ls /var/lib/provision/blobs/sha256 | grep partial");
+    lab.must("cp3", "umount /var/lib/provision");
 }
 
 /// `kill -9` during distribute, init and join, and at a place that the commit selects: the next run continues every time.

@@ -29,6 +29,7 @@ pub enum Command {
     Reset(Option<Vec<String>>),
     /// The nodes that leave, and the one that replaces them.
     Leave(Vec<String>, Option<String>, BundleManifest),
+    Reboot(&'static str),
     RemoveChart(&'static str),
     Csr(PathBuf),
     Install(PathBuf),
@@ -128,13 +129,21 @@ pub struct Operator {
     /// The time on the operator's clock. `None` is the real one.
     pub now: Option<DateTime<Utc>>,
     pub without_approval: Option<String>,
+    pub skip_unreachable: bool,
 }
 
 impl Default for Operator {
     fn default() -> Self {
         // Every step flushes the journal. Memory is faster.
         let dir = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
-        Self { dir, shown: Arc::default(), build: Digest::of(b"build"), now: None, without_approval: None }
+        Self {
+            dir,
+            shown: Arc::default(),
+            build: Digest::of(b"build"),
+            now: None,
+            without_approval: None,
+            skip_unreachable: false,
+        }
     }
 }
 
@@ -149,6 +158,7 @@ impl Operator {
         env.program = Some(concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml").into());
         env.probing.patience = Patience { upgrade: Duration::ZERO, answer: Duration::from_secs(2) };
         env.retry = RetryPolicy { pauses: vec![Duration::ZERO; 2] };
+        env.skip_unreachable = self.skip_unreachable;
         env.without_approval.clone_from(&self.without_approval);
         env
     }
@@ -194,6 +204,7 @@ impl Operator {
                 run!(Leave::new(inv, &names, joins.as_deref(), || Ok(content(bundle)))?)
             }
             Command::RemoveChart(release) => run!(RemoveChart(release.parse().unwrap())),
+            Command::Reboot(hosts) => run!(ops::Reboot::new(inv, &[hosts.into()], 5)?),
             Command::Csr(out) => run!(Csr::new(inv, out)?),
             Command::Install(from) => run!(Install::new(inv, from)?),
             Command::Renew => run!(Renew::new(inv)?),

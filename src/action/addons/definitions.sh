@@ -2,8 +2,7 @@
 # are too large for the annotation of a client-side apply. Fields that others have changed are overwritten.
 # shellcheck disable=SC2154 # render.sh sets t.
 mkdir "$t/out" && render --include-crds --output-dir "$t/out" >/dev/null || exit 1
+find "$t/out" -type f -path '*/crds/*' ! -path '*/templates/*' >"$t/found" && sort -o "$t/found" "$t/found" || exit 1
 set --
-while read -r file; do [ -z "$file" ] || set -- "$@" -f "$file"; done <<EOF
-$(find "$t/out" -type f -path '*/crds/*' ! -path '*/templates/*' | sort)
-EOF
+while read -r file; do set -- "$@" -f "$file"; done <"$t/found"
 [ $# = 0 ] || kubectl apply --server-side --force-conflicts --field-manager=provision -o name "$@"

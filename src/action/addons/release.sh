@@ -33,7 +33,10 @@ v3.*) undo=--atomic ;;
 *)
     undo=--rollback-on-failure
     [ "$plain" != true ] || wait=--wait=legacy
-    case $server$(helm get metadata "$release" -n "$ns" -o json 2>/dev/null) in
+    if ! metadata=$(helm get metadata "$release" -n "$ns" -o json 2>"$t/out"); then
+        grep -q 'release: not found' "$t/out" || { tail -n 8 "$t/out" >&2; exit 1; }
+    fi
+    case $server$metadata in
         false*) set -- "$@" --server-side=false ;;
         true | *'"applyMethod":"ssa"'*) set -- "$@" --server-side=true --force-conflicts ;;
     esac ;;

@@ -71,6 +71,8 @@ volume() {
     nodes=$(k get nodes -o 'jsonpath={range .items[*]}{.metadata.name} {.spec.taints[*].effect}{"\n"}{end}') || exit 1
     if [ "$1" = true ] && [ "$(printf '%s\n' "$nodes" | grep -cvw -e NoSchedule -e NoExecute)" -gt 1 ]; then
         second=${third%%@node@*}$node${third#*@node@}
+    elif [ "$1" = true ]; then
+        echo same-node
     fi
     create "$second"
     runs reader

@@ -6,9 +6,10 @@ use std::time::Duration;
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::{CheckComponent, objects};
+use super::{CheckComponent, UNCHECKED, objects};
 use crate::action::Notes;
 use crate::action::execute::context::Context;
+use crate::action::network::execute::keep_to_nodes;
 use crate::action::network::execute::{new_namespace, remove};
 use crate::core::StepNote;
 use crate::core::error::{Error, Result};
@@ -74,7 +75,9 @@ async fn one(
     check: &ComponentCheck,
     notes: Notes<'_>,
 ) -> Result<()> {
-    let (words, objects) = input(action, check)?;
+    let (words, mut objects) = input(action, check)?;
+    let pods = objects.iter_mut().filter_map(|list| list.get_mut("items")?.as_array_mut()).flatten();
+    pods.filter(|pod| pod["spec"]["tolerations"][0]["operator"] == "Exists").for_each(|pod| keep_to_nodes(ctx, pod));
     if !objects.is_empty() {
         new_namespace(ctx, host, action.timeout_s).await?;
     }
@@ -87,6 +90,9 @@ async fn one(
     let mut result = ctx.must(host, command, &attempted).await.map(|output| output.text());
     if let (ComponentCheck::LoadBalancer {}, Ok(said)) = (check, &result) {
         result = from_outside(ctx, host, said, limit, notes).await.map(|()| String::new());
+    }
+    if matches!(check, ComponentCheck::Volume { .. }) && result.as_ref().is_ok_and(|said| said.contains("same-node")) {
+        notes(StepNote::Text(format!("{UNCHECKED} on another node: only one node has no taint")));
     }
     // Also after a failure: the objects hold an address or a volume, and the error has their events.
     let removed = if objects.is_empty() { Ok(()) } else { remove(ctx, host).await };
@@ -123,7 +129,7 @@ async fn from_outside(ctx: &Context, host: &str, said: &str, limit: Duration, no
         }
         if !reaches_nodes && begun.elapsed() >= UNREACHED {
             notes(StepNote::Text(format!(
-                "not checked from outside: this machine reaches neither {address} nor a node port; a pod reaches the address"
+                "{UNCHECKED} from outside: this machine reaches neither {address} nor a node port; a pod reaches the address"
             )));
             return Ok(());
         }

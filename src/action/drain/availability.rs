@@ -42,7 +42,8 @@ pub(crate) async fn cordon(ctx: &Context, through: &str, node: &str, version: &s
     }
     if let Some(away) = missing(&ctx.inventory, &objects, node) {
         return Err(Error::failed(format!("{node} is not cordoned: its pool lacks {away} already"))
-            .hint("repair or uncordon these nodes, then run apply again; upgrade.max_unavailable allows no more, so the upgrade pauses here"));
+            .hint("repair or uncordon these nodes, then run apply again; upgrade.max_unavailable allows no more, so the upgrade pauses here")
+            .hint("to continue without a worker, set `maintenance` for its host, or pass --skip-unreachable"));
     }
     execute::cordon(ctx, through, node, version).await
 }
@@ -64,8 +65,10 @@ fn missing(inv: &Inventory, objects: &[NodeObject], node: &str) -> Option<String
     let mates = inv.hosts.iter().filter(|h| h.pool == host.pool && !h.role.is_control_plane());
     let mates: HashSet<&str> = mates.map(|h| h.name.as_str()).collect();
     let pool: Vec<&NodeObject> = objects.iter().filter(|o| mates.contains(o.name.as_str())).collect();
-    let away: Vec<&str> = pool.iter().filter(|o| !o.ready || o.unschedulable).map(|o| o.name.as_str()).collect();
-    let full = away.len() >= inv.upgrade.max_unavailable.of(pool.len()) && !away.contains(&node);
+    let away = pool.iter().filter(|o| !o.ready || o.unschedulable).map(|o| o.name.as_str());
+    let (skipped, away): (Vec<&str>, Vec<&str>) = away.partition(|name| inv.skips(name) || inv.is_outside(name));
+    let most = inv.max_unavailable(host.pool.as_deref()).of(pool.len()).saturating_sub(skipped.len()).max(1);
+    let full = away.len() >= most && !away.contains(&node);
     full.then(|| away.join(", "))
 }
 

@@ -6,8 +6,9 @@ use tokio::time::Instant;
 
 use crate::action::execute::cluster::kubectl;
 use crate::action::execute::context::Context;
-use crate::action::{Drain, Evacuate, Spec as _, WaitStaticPods, network};
+use crate::action::{Drain, Evacuate, Notes, Spec as _, WaitStaticPods, network};
 use crate::cluster::state::{movable_pods, pods_probe};
+use crate::core::StepNote;
 use crate::core::error::{Error, FailedCommand, Kind, Result};
 use crate::core::kubernetes::VERIFY_NAMESPACE;
 use crate::host::Script;
@@ -40,8 +41,9 @@ pub(crate) async fn uncordon(ctx: &Context, through: &str, node: &str, ends: boo
 /// Evicts the pods of the node as their disruption budgets allow, for at most `timeout_s` seconds of the action.
 ///
 /// Errors: pods are left, and `unfinished` does not force their deletion. Then the cordon of `provision` is removed.
-pub(crate) async fn drain(ctx: &Context, action: &Drain) -> Result<()> {
+pub(crate) async fn drain(ctx: &Context, action: &Drain, notes: Notes<'_>) -> Result<()> {
     let Drain { node, through, timeout_s, grace_s, unfinished } = action;
+    watches_resume(ctx, through, node, notes).await?;
     let force = *unfinished == Unfinished::Force;
     let Some(error) = empty(ctx, through, node, *timeout_s, *grace_s, force).await? else { return Ok(()) };
     // Nothing that runs on the node was changed yet, so the node can serve until the cause is removed.
@@ -60,10 +62,11 @@ pub(crate) async fn drain(ctx: &Context, action: &Drain) -> Result<()> {
 
 /// Evicts the pods of a node that leaves the cluster. If pods are left, the node stays in the cluster, and the
 /// cordon of `provision` is removed.
-pub(crate) async fn evacuate(ctx: &Context, through: &str, action: &Evacuate) -> Result<()> {
+pub(crate) async fn evacuate(ctx: &Context, through: &str, action: &Evacuate, notes: Notes<'_>) -> Result<()> {
     let Evacuate { node, timeout_s, grace_s, unfinished } = action;
     // One patch sets the cordon and records who set it, as for an upgrade. The record of an earlier run is kept.
     ctx.script(through, Script::LeaveCordon, &[node], SHORT, &format!("cordon {node}")).await?;
+    watches_resume(ctx, through, node, notes).await?;
     let force = *unfinished == Unfinished::Force;
     let Some(error) = empty(ctx, through, node, *timeout_s, *grace_s, force).await? else { return Ok(()) };
     stay(ctx, through, node).await.map_err(|e| Error::unreachable("the API does not answer").source(e))?;
@@ -75,10 +78,11 @@ pub(crate) async fn evacuate(ctx: &Context, through: &str, action: &Evacuate) ->
 /// Waits after a restart of the only API server. Its clients resume their watches up to a minute after it answers again,
 /// and until then an ingress controller sends requests to evicted pods. Static pods that keep restarting delay a drain,
 /// and do not prevent it.
-async fn watches_resume(ctx: &Context, through: &str, node: &str) -> Result<()> {
+async fn watches_resume(ctx: &Context, through: &str, node: &str, notes: Notes<'_>) -> Result<()> {
     if ctx.inventory.control_planes().len() > 1 || node == through {
         return Ok(());
     }
+    notes(StepNote::Text(format!("waiting until the only API server has run for {WATCHES_RESUME_S} s")));
     let wait = WaitStaticPods { node: through.to_owned(), stable_s: WATCHES_RESUME_S, timeout_s: WATCHES_RESUME_S };
     wait.execute(ctx, through, &|_| {}).await.or_else(|e| if e.kind() == Kind::Failed { Ok(()) } else { Err(e) })
 }
@@ -98,7 +102,6 @@ async fn empty(
     grace_s: Option<u32>,
     force: bool,
 ) -> Result<Option<Error>> {
-    watches_resume(ctx, through, node).await?;
     // Test pods that an earlier run kept for inspection have no controller, so they would block the drain.
     let own = format!("{VERIFY_NAMESPACE}/");
     if left(ctx, through, node).await.unwrap_or_default().iter().any(|pod| pod.starts_with(&own)) {
@@ -120,7 +123,7 @@ async fn empty(
         kubectl(words.iter().chain(more).copied().chain([timeout.as_str()])).timeout(limit)
     };
     let mut command = with(timeout_s, bare.as_slice());
-    let (output, left) = loop {
+    let (output, left, is_cut) = loop {
         let output = ctx.run(through, &command).await?;
         if output.ok() {
             return Ok(None);
@@ -133,12 +136,12 @@ async fn empty(
         let is_cut = NO_ANSWER.iter().any(|text| String::from_utf8_lossy(&output.stderr).contains(text));
         let seconds = timeout_s.saturating_sub(begun.elapsed().as_secs() + AGAIN.as_secs());
         if !is_cut || seconds == 0 {
-            break (output, left);
+            break (output, left, is_cut);
         }
         tokio::time::sleep(AGAIN).await;
         command = with(seconds, bare.as_slice());
     };
-    if force {
+    if force && !is_cut {
         let command = with(timeout_s, &["--force", "--disable-eviction"]);
         let attempted = format!("delete the pods that are left on {node}: {}", left.join(", "));
         return ctx.must(through, command, &attempted).await.map(|_| None);

@@ -7,8 +7,9 @@ use tokio::time::Instant;
 
 use super::cluster::kubectl;
 use super::context::Context;
-use crate::action::Notes;
+use crate::action::{Notes, absent};
 use crate::cluster::rotation::{Behind, Workloads, behind};
+use crate::cluster::state::{node_objects, nodes_probe};
 use crate::core::StepNote;
 use crate::core::error::{Error, Result};
 use crate::host::Query;
@@ -26,7 +27,15 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// The pods cannot be listed.
 pub(crate) async fn older_pods(ctx: &Context, host: &str, since: &str) -> Result<Vec<Behind>> {
     let answer = ctx.probe(host, Query::TokenPods.probe(&[])).await?;
-    Ok(behind(answer.output().map_err(|e| Error::failed("failed to list the pods").on(host).source(e))?, since))
+    let pods = answer.output().map_err(|e| Error::failed("failed to list the pods").on(host).source(e))?;
+    // The pods of a node that is down never end.
+    let mut down = Vec::new();
+    if !ctx.inventory.skipped.is_empty() {
+        down = node_objects(&ctx.probe(host, nodes_probe()).await?).map_err(|e| e.on(host))?;
+        down.retain(|node| !node.ready && ctx.inventory.skips(&node.name));
+    }
+    let counts = |line: &&str| line.split('|').nth(8).is_none_or(|name| down.iter().all(|node| node.name != name));
+    Ok(behind(&pods.lines().filter(counts).collect::<Vec<_>>().join("\n"), since))
 }
 
 /// Restarts the owners of pods that were created before `since`: in kube-system always, elsewhere with
@@ -76,10 +85,15 @@ pub(crate) async fn restart_owners(
 
 /// Restarts an owner and waits for its rollout. Returns whether the rollout succeeded.
 async fn rollout(ctx: &Context, host: &str, namespace: &str, owner: &str) -> Result<bool> {
-    let timeout = format!("--timeout={}s", ctx.inventory.verify.timeout_s.max(300));
+    let timeout_s = ctx.inventory.verify.timeout_s.max(300);
     if !ctx.run(host, &kubectl(["-n", namespace, "rollout", "restart", owner])).await?.ok() {
         return Ok(false);
     }
-    let status = kubectl(["-n", namespace, "rollout", "status", owner, &timeout]).timeout(ROLLOUT);
+    let status = match owner.strip_prefix("daemonset/") {
+        Some(name) => absent::rollout(namespace, name, &absent::skipped(ctx), timeout_s),
+        None => {
+            kubectl(["-n", namespace, "rollout", "status", owner, &format!("--timeout={timeout_s}s")]).timeout(ROLLOUT)
+        }
+    };
     Ok(ctx.run(host, &status).await?.ok())
 }

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use crate::action::execute::cluster::UPGRADE_PAUSE;
 use crate::action::execute::context::Context;
 use crate::action::nodes::execute::node_object;
-use crate::action::{Gate, drain, kept_path, upgrade};
+use crate::action::{Gate, Notes, WaitGates, drain, kept_path, upgrade};
 use crate::cluster::kubeadm::UPGRADING_TO;
 use crate::cluster::state::{nodes_probe, plain_version};
 use crate::core::StepNote;
@@ -31,19 +31,37 @@ pub(crate) async fn pass(
     let answers = ctx.host(host)?.probe(&[nodes_probe()]).await?;
     let marked = |name: &&String| node_object(&answers, name).is_some_and(|n| n.marks.contains_key(UPGRADING_TO));
     let nodes: Vec<&str> = wave.nodes.iter().filter(marked).map(String::as_str).collect();
+    let (soak_s, timeout_s, gates) = (wave.soak_s, wave.timeout_s, wave.gates.clone());
+    let wait = WaitGates { nodes: nodes.iter().map(|name| (*name).to_owned()).collect(), soak_s, timeout_s, gates };
+    if let Err(error) = soak(ctx, host, &wait, Some(&wave.version), notes).await {
+        return Err(all_back(ctx, host, &nodes, wave, error).await);
+    }
+    for node in nodes {
+        // The upgrade cannot be rolled back any more, and a later change must not roll back to these files.
+        let kept = Command::new(["rm", "-f", "--", &kept_path(&wave.version)]);
+        ctx.must(node, kept, "remove the binaries kept for rollback").await?;
+        drain::execute::uncordon(ctx, host, node, true).await?;
+    }
+    Ok(())
+}
+
+/// Waits until all checks have passed for `soak_s` seconds. With a version, the nodes must have it.
+pub(super) async fn soak(
+    ctx: &Context,
+    host: &str,
+    wait: &WaitGates,
+    version: Option<&str>,
+    notes: Notes<'_>,
+) -> Result<()> {
     let begun = Instant::now();
-    let (limit, soak) = (Duration::from_secs(wave.timeout_s), Duration::from_secs(wave.soak_s));
+    let (limit, soak) = (Duration::from_secs(wait.timeout_s), Duration::from_secs(wait.soak_s));
     let mut healthy_since: Option<Instant> = None;
     let mut reported = String::new();
     loop {
-        match check(ctx, host, &nodes, wave).await {
-            Ok(()) => {
-                let since = *healthy_since.get_or_insert_with(Instant::now);
-                if since.elapsed() >= soak {
-                    break;
-                }
-            }
-            Err(error) if begun.elapsed() >= limit => return Err(all_back(ctx, host, &nodes, wave, error).await),
+        match check(ctx, host, wait, version).await {
+            Ok(()) if healthy_since.get_or_insert_with(Instant::now).elapsed() >= soak => return Ok(()),
+            Ok(()) => {}
+            Err(error) if begun.elapsed() >= limit => return Err(error),
             Err(error) => {
                 healthy_since = None;
                 let why = error.to_string();
@@ -55,13 +73,6 @@ pub(crate) async fn pass(
         }
         tokio::time::sleep(UPGRADE_PAUSE).await;
     }
-    for node in nodes {
-        // The upgrade cannot be rolled back any more, and a later change must not roll back to these files.
-        let kept = Command::new(["rm", "-f", "--", &kept_path(&wave.version)]);
-        ctx.must(node, kept, "remove the binaries kept for rollback").await?;
-        drain::execute::uncordon(ctx, host, node, true).await?;
-    }
-    Ok(())
 }
 
 async fn all_back(ctx: &Context, host: &str, nodes: &[&str], wave: &Gate, error: Error) -> Error {
@@ -75,13 +86,13 @@ async fn all_back(ctx: &Context, host: &str, nodes: &[&str], wave: &Gate, error:
     error
 }
 
-async fn check(ctx: &Context, host: &str, nodes: &[&str], wave: &Gate) -> Result<()> {
+async fn check(ctx: &Context, host: &str, wave: &WaitGates, version: Option<&str>) -> Result<()> {
     let answers = ctx.host(host)?.probe(&[nodes_probe()]).await?;
-    for name in nodes {
-        let healthy =
-            node_object(&answers, name).is_some_and(|n| n.ready && plain_version(&n.kubelet_version) == wave.version);
-        if !healthy {
-            return Err(Error::failed(format!("{name} is not Ready at {}", wave.version)));
+    for name in &wave.nodes {
+        let has_version = |kubelet: &str| version.is_none_or(|version| plain_version(kubelet) == version);
+        if !node_object(&answers, name).is_some_and(|n| n.ready && has_version(&n.kubelet_version)) {
+            let at = version.map(|version| format!(" at {version}")).unwrap_or_default();
+            return Err(Error::failed(format!("{name} is not Ready{at}")));
         }
         system_pods(ctx, host, name).await?;
     }

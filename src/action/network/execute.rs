@@ -40,8 +40,10 @@ pub(crate) async fn test(
     .map_err(|e: Error| e.hint(format!("the pods are kept: run `kubectl -n {VERIFY_NAMESPACE} get pods -o wide`")))?;
     if *policies {
         notes(StepNote::Text("a network policy must block the test pods".into()));
-        let client = pod("policy-client", "provision-client", image, &json!({})).to_string();
-        ctx.must(host, kubectl(["apply", "-f", "-"]).stdin(client), "create the client of the test pods").await?;
+        let mut client = pod("policy-client", "provision-client", image, &json!({}));
+        keep_to_nodes(ctx, &mut client);
+        ctx.must(host, kubectl(["apply", "-f", "-"]).stdin(client.to_string()), "create the client of the test pods")
+            .await?;
         let hint =
             "network policies may have no effect: read the logs of the pod network's agents, then run apply again";
         let policy = isolation.as_ref().map(Value::to_string).unwrap_or_default();
@@ -82,6 +84,15 @@ fn manifest(image: &str, nodes: &[String]) -> String {
     };
     items.extend(nodes.iter().map(on));
     json!({ "apiVersion": "v1", "kind": "List", "items": items }).to_string()
+}
+
+/// A test pod tolerates every taint, so without this it could get a node that is skipped or about to leave.
+pub(crate) fn keep_to_nodes(ctx: &Context, pod: &mut Value) {
+    let nodes: Vec<String> = ctx.inventory.nodes().into_iter().map(|node| node.name).collect();
+    let terms =
+        json!([{ "matchExpressions": [{ "key": "kubernetes.io/hostname", "operator": "In", "values": nodes }] }]);
+    pod["spec"]["affinity"] =
+        json!({ "nodeAffinity": { "requiredDuringSchedulingIgnoredDuringExecution": { "nodeSelectorTerms": terms } } });
 }
 
 /// A pod that serves its /etc on port 8080.

@@ -64,7 +64,12 @@ pub(crate) async fn place(ctx: &Context, host: &str, action: &PlaceBackup) -> Re
 pub(crate) async fn forget_lost(ctx: &Context, host: &str, action: &ForgetLostNodes, notes: Notes<'_>) -> Result<()> {
     let list = kubectl(["get", "nodes", "-o", "json", "--request-timeout=20s"]);
     let listed = ctx.must(host, list, "list the nodes").await?;
-    for name in lost(&crate::cluster::kubeadm::nodes(&listed.text())?, host, &action.bare) {
+    let nodes = crate::cluster::kubeadm::nodes(&listed.text())?;
+    for name in action.missed.iter().filter(|name| nodes.iter().any(|node| node.name == **name)) {
+        let label = kubectl(["label", "node", name, "--overwrite", &format!("{}=true", super::MISSED_RESTORE)]);
+        ctx.must(host, label, &format!("label node {name}")).await?;
+    }
+    for name in lost(&nodes, host, &action.bare) {
         notes(StepNote::Text(format!("deleting {name}")));
         forget(ctx, host, &name).await?;
     }

@@ -266,8 +266,8 @@ pub(crate) async fn proxy(ctx: &Context, host: &str, action: &ProxySettings) -> 
     let ProxySettings { config, wanted, timeout_s, .. } = action;
     let path = stage(ctx, host, config).await?;
     let mark = Digest::of(wanted.as_bytes());
-    let limit = Duration::from_secs(*timeout_s) + SHORT;
-    let args = [path.as_str(), mark.short(), &timeout_s.to_string()];
+    let limit = crate::action::absent::ROLLOUT;
+    let args = [path.as_str(), mark.short(), &timeout_s.to_string(), &crate::action::absent::skipped(ctx)];
     unit(ctx, host, Script::ProxySettings, &args, limit).await.map_err(|e| {
         e.hint("`kubectl -n kube-system get pods -l k8s-app=kube-proxy` shows the pod that does not start")
     })?;

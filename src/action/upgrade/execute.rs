@@ -10,8 +10,8 @@ use crate::action::execute::context::Context;
 use crate::action::execute::left_over::left_over;
 use crate::action::execute::why;
 use crate::action::nodes::execute::node_object;
-use crate::action::{KubeadmUpgrade, Spec as _, UpgradeAddons, WaitNodeVersion, drain, kept_path, settings};
-use crate::cluster::kubeadm::{ImageNames, with_image_names};
+use crate::action::{KubeadmUpgrade, Spec as _, UpgradeAddons, WaitNodeVersion, absent, drain, kept_path, settings};
+use crate::cluster::kubeadm::{Directory, ImageNames, with_image_names};
 use crate::cluster::state::{upgrade_probe, upgrade_state};
 use crate::core::StepNote;
 use crate::core::error::{Context as _, Error, FailedCommand, Kind, Result};
@@ -77,8 +77,10 @@ pub(crate) async fn kubeadm(ctx: &Context, host: &str, action: &KubeadmUpgrade) 
     let ignore = ignore.join(",");
     // kubeadm cannot renew certificates of external CAs.
     let renewal = if ctx.inventory.certificates.is_external() { "no" } else { "" };
-    let command =
-        Command::script(Script::KubeadmUpgrade, &[mode, version, &ignore, renewal]).timeout(KUBEADM_TIMEOUT).unit(UNIT);
+    let patches = Directory::patches(&ctx.inventory).filter(|_| *control_plane).map(|dir| dir.path).unwrap_or_default();
+    let command = Command::script(Script::KubeadmUpgrade, &[mode, version, &ignore, renewal, &patches])
+        .timeout(KUBEADM_TIMEOUT)
+        .unit(UNIT);
     let shown = Command::new(["kubeadm", "upgrade", mode, version.as_str()]);
     // A command of an earlier run may upgrade to another version, or may have failed for a cause that no longer exists.
     left_over(ctx, host, UNIT, KUBEADM_TIMEOUT).await?;
@@ -101,8 +103,8 @@ pub(crate) async fn addons(ctx: &Context, host: &str, action: &UpgradeAddons) ->
     let path = settings::execute::stage(ctx, host, config).await?;
     let word = |wanted: &Option<String>| if wanted.is_some() { "yes" } else { "no" };
     let timeout = timeout_s.to_string();
-    let args = [path.as_str(), word(proxy_tag), word(coredns_tag), timeout.as_str()];
-    let limit = Duration::from_secs(timeout_s.saturating_mul(2)) + COPY_TIMEOUT;
+    let args = [path.as_str(), word(proxy_tag), word(coredns_tag), timeout.as_str(), &absent::skipped(ctx)];
+    let limit = absent::ROLLOUT;
     let hint = "check with `kubectl -n kube-system get pods` which pod does not start, then run apply again";
     ctx.script(host, Script::UpgradeAddons, &args, limit, "upgrade kube-proxy and CoreDNS")
         .await

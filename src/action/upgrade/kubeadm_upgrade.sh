@@ -1,6 +1,7 @@
 # Runs `kubeadm upgrade` and records its success, which nothing else shows on a worker.
-# $1 "apply" or "node", $2 the version, $3 the preflight errors to ignore, $4 "no" to keep the certificates.
-mode=$1 version=$2 ignore=$3 renewal=$4
+# $1 "apply" or "node", $2 the version, $3 the preflight errors to ignore, $4 "no" to keep the certificates,
+# $5 the directory of the patches.
+mode=$1 version=$2 ignore=$3 renewal=$4 patches=$5
 export KUBECONFIG=/etc/kubernetes/admin.conf PATH=$PATH:/usr/local/bin
 if ! command -v crictl >/dev/null; then
     # kubeadm before 1.31 checks images with crictl. When the bundle has none, a replacement queries containerd and
@@ -22,10 +23,17 @@ fi
 set --
 [ -z "$ignore" ] || set -- "--ignore-preflight-errors=$ignore"
 [ "$renewal" != no ] || set -- "$@" --certificate-renewal=false
+[ -z "$patches" ] || set -- "$@" "--patches=$patches"
 case $mode in
 apply) kubeadm upgrade apply "$version" --yes "$@" ;;
 node) kubeadm upgrade node "$@" ;;
 esac || exit
+# A worker that missed upgrades has arguments that only the kubeadm of those versions removes.
+minor=${version#v1.} flags=/var/lib/kubelet/kubeadm-flags.env
+for gone in 24:network-plugin 24:cni-bin-dir 27:container-runtime 35:pod-infra-container-image; do
+    [ "${minor%%.*}" -ge "${gone%:*}" ] && grep -qs -e "--${gone#*:}=" "$flags" || continue
+    text=$(sed "s/ *--${gone#*:}=[^ \"]*//" "$flags") && printf '%s\n' "$text" | put /dev/stdin "$flags" 644 || exit 1
+done
 # The rollback files of an interrupted change of settings belong to the previous version.
 remove_tree /var/lib/provision/settings/before
 m=/var/lib/provision/upgrade/kubeadm

@@ -20,7 +20,8 @@ pub(super) fn print(path: &Path, inv: &Inventory, removed: &[(String, Fate)], jo
     for (name, fate) in removed {
         println!("{name} is removed from cluster {}; {}", inv.cluster.name, words(*fate));
         if *fate != Fate::NotInInventory {
-            let line = line_of(&text, name).map(|n| format!(":{n}")).unwrap_or_default();
+            let elsewhere = || " (`provision inventory` shows its range or file)".to_owned();
+            let line = line_of(&text, name).map_or_else(elsewhere, |n| format!(":{n}"));
             let registry = if inv.registry.hosts.contains(name) { ", and from [registry] hosts" } else { "" };
             let path = path.display();
             println!("  remove its [[hosts]] from {path}{line}{registry}: `provision apply` would join it again");

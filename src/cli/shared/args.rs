@@ -28,6 +28,9 @@ pub struct Global {
     /// Change a cluster without the approvals that its inventory requires; the journal records this reason
     #[arg(long, global = true, value_name = "REASON", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub without_approval: Option<String>,
+    /// Continue without workers that do not answer, as many as preflight.max_unreachable of the inventory allows
+    #[arg(long, global = true)]
+    pub skip_unreachable: bool,
     /// Sign the journal with this secret key; PROVISION_OPERATOR_PASSWORD replaces the prompt for its password
     #[arg(long, global = true, value_name = "FILE", env = "PROVISION_OPERATOR_KEY")]
     pub operator_key: Option<PathBuf>,
@@ -50,6 +53,14 @@ pub struct Inputs {
     /// The bundle: a directory, a tar, or a volume of a split tar [default: `bundle` next to the inventory]
     #[arg(short, long, value_name = "PATH", env = "PROVISION_BUNDLE")]
     pub bundle: Option<PathBuf>,
+}
+
+/// The hosts that a command changes.
+#[derive(Debug, Clone, Args)]
+pub struct LimitArg {
+    /// Change only these hosts: names, ranges like w[01-05], pools, `control-plane` or `worker`, with commas
+    #[arg(long, value_name = "HOSTS")]
+    pub limit: Vec<String>,
 }
 
 /// Source of the password of a secret key; without it, provision prompts for the password.
@@ -115,7 +126,7 @@ pub struct ChangeArgs {
 impl ChangeArgs {
     pub fn request(&self, given: Given) -> Result<Request> {
         let (save, saved) = (self.save_plan.clone(), self.plan.clone());
-        Ok(Request { dry_run: self.dry_run, save, saved, change: self.window.change()?, given })
+        Ok(Request { dry_run: self.dry_run, save, saved, change: self.window.change()?, given, limit: Vec::new() })
     }
 }
 

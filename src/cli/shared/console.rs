@@ -26,9 +26,11 @@ pub(in crate::cli) struct Terminal {
 
 impl Terminal {
     pub(in crate::cli) fn env(self) -> Env {
-        let Global { known_hosts, concurrency, operator_key, without_approval, .. } = self.global.clone();
+        let Global { known_hosts, concurrency, operator_key, without_approval, skip_unreachable, .. } =
+            self.global.clone();
         let mut env = Env::over_ssh(known_hosts, Arc::new(self), concurrency);
         (env.operator_key, env.without_approval) = (operator_key, without_approval);
+        env.skip_unreachable = skip_unreachable;
         env
     }
 }

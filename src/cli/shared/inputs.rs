@@ -3,13 +3,13 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::args::Inputs;
+use super::args::{Global, Inputs};
 use crate::bundle::{Bundle, addon_gaps, closure, known_addons};
 use crate::cli::bundle::trust::trusted;
 use crate::core::error::{Error, Result};
 use crate::inventory;
-use crate::inventory::Inventory;
-use crate::ops::Content;
+use crate::inventory::{Inventory, Node, skipped_lines};
+use crate::ops::{Content, Hosts, Need, skip_absent};
 
 /// Loads an inventory and prints its warnings to stderr.
 pub(in crate::cli) fn load(path: &Path) -> Result<Inventory> {
@@ -20,6 +20,14 @@ pub(in crate::cli) fn load(path: &Path) -> Result<Inventory> {
         std::eprintln!("{}", inventory::render_for_stderr(&path.display().to_string(), &loaded.text, &loaded.warnings));
     }
     Ok(loaded.inventory)
+}
+
+/// Connects to these hosts for a command that only reads. The workers that are skipped are named on stderr.
+pub(in crate::cli) async fn reached(inv: &mut Inventory, nodes: &[Node], global: &Global) -> Result<Hosts> {
+    let hosts = global.env().connect_fleet(inv, nodes, Need::Needed).await?;
+    skip_absent(inv, &hosts, |_| Need::Needed);
+    skipped_lines(&inv.skipped).iter().for_each(|line| eprintln!("skipped: {line}"));
+    Ok(hosts)
 }
 
 /// The path of the bundle: the argument, or the directory `bundle` next to the inventory.

@@ -6,7 +6,7 @@ mod inputs;
 mod output;
 pub(super) mod print;
 
-pub(super) use args::{ChangeArgs, ConfirmArg, Global, Inputs, InventoryArg, PasswordArg, Window, YesArg};
+pub(super) use args::{ChangeArgs, ConfirmArg, Global, Inputs, InventoryArg, LimitArg, PasswordArg, Window, YesArg};
 pub(super) use console::{Terminal, sink};
-pub(super) use inputs::{bundle_of, closed, content, load, open_bundle, open_for};
+pub(super) use inputs::{bundle_of, closed, content, load, open_bundle, open_for, reached};
 pub(super) use output::write_whole;

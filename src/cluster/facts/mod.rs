@@ -34,7 +34,7 @@ pub use finding::{Finding, Severity};
 pub use gather::{Patience, gather, gather_settled, gather_some, observe, observe_answered, reach};
 pub use glibc::glibc_findings;
 pub use kubeconfig::kubeconfig;
-pub use model::{CgroupVersion, Facts, HostCertificates, HostFacts, INOTIFY, RUNTIME_FILES};
+pub use model::{CgroupVersion, Facts, HostCertificates, HostFacts, INOTIFY, RUNTIME_FILES, TIME_UNITS};
 pub use preflight::preflight;
 pub use program_checks::installs_modules;
 pub use reach::{Between, Firewall, needed, reach_findings, reach_questions};

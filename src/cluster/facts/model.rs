@@ -16,7 +16,9 @@ use crate::cluster::state::{
     unmanaged_probe, upgrade_probe,
 };
 use crate::core::Digest;
-use crate::core::node_paths::{CNI_CONF, FIREWALL_UNIT_FILE, METRICS_TIMER_FILE, SELINUX_BEFORE, SNAPSHOT_TIMER_FILE};
+use crate::core::node_paths::{
+    CNI_CONF, FIREWALL_UNIT_FILE, METRICS_TIMER_FILE, NETWORK_CONF, SELINUX_BEFORE, SITE_RECORDS, SNAPSHOT_TIMER_FILE,
+};
 use crate::host::{Probe, Query};
 use crate::inventory::{Arch, EtcdMode, Inventory, Node, SelinuxMode};
 
@@ -33,6 +35,8 @@ pub const INOTIFY: [(&str, u64); 2] = [("max_user_instances", 8192), ("max_user_
 pub const NEEDED_MODULES: &str = "overlay br_netfilter nf_conntrack";
 /// The programs with which a node runs containers.
 pub const RUNTIME_FILES: [&str; 2] = ["/usr/local/bin/containerd", "/usr/local/sbin/runc"];
+/// The units that set the clock: chrony in Debian's family, chrony elsewhere, and that of systemd.
+pub const TIME_UNITS: [&str; 3] = ["chrony.service", "chronyd.service", "systemd-timesyncd.service"];
 pub(super) const RUNTIME_UNIT: &str = "containerd.service";
 
 /// The version of the cgroup hierarchy.
@@ -166,6 +170,15 @@ pub struct HostFacts {
     pub network: NetworkPrograms,
     /// The pod subnets in the CNI configuration that provision wrote on the host.
     pub pod_cidrs: Vec<String>,
+    /// The pod subnets of other nodes that provision wrote on the host, each with the address of its node.
+    #[serde(skip)]
+    pub pod_routes: Vec<(ipnet::IpNet, std::net::IpAddr)>,
+    /// The paths of the site's files that provision has placed.
+    #[serde(skip)]
+    pub placed: BTreeMap<String, crate::cluster::state::placed::Restarts>,
+    /// Those of [`TIME_UNITS`] that the host has, when the inventory names time servers.
+    #[serde(skip)]
+    pub time_units: Vec<String>,
     /// The versions that upgrades have installed.
     pub upgrade: UpgradeState,
     /// The host's own clock in seconds since the epoch; 0 when the host did not report it.
@@ -215,6 +228,11 @@ impl HostFacts {
     pub fn arch(&self) -> Option<Arch> {
         Arch::from_uname(&self.machine)
     }
+    /// Whether the host is neither a node nor a member of etcd yet.
+    #[must_use]
+    pub fn is_new(&self) -> bool {
+        !self.state.joined && self.etcd.as_ref().is_none_or(|etcd| !etcd.data)
+    }
     /// The state of a kernel module.
     #[must_use]
     pub fn module(&self, name: &str) -> ModuleState {
@@ -256,6 +274,22 @@ impl Facts {
         if host.state.claim.is_some() && exists() { Severity::Warning } else { Severity::Error }
     }
 
+    /// The node object of this name.
+    #[must_use]
+    pub fn node(&self, name: &str) -> Option<&NodeObject> {
+        self.nodes.iter().flatten().find(|object| object.name == name)
+    }
+
+    /// The node objects, without those of skipped hosts.
+    pub fn present<'a>(&'a self, inv: &'a Inventory) -> impl Iterator<Item = &'a NodeObject> {
+        self.nodes.iter().flatten().filter(|object| !inv.skips(&object.name))
+    }
+
+    /// The node objects of skipped hosts.
+    pub fn absent<'a>(&'a self, inv: &'a Inventory) -> impl Iterator<Item = &'a NodeObject> {
+        self.nodes.iter().flatten().filter(|object| inv.skips(&object.name))
+    }
+
     /// Returns the state of a host in relation to the inventory's cluster; `Absent` for a host without facts.
     #[must_use]
     pub fn membership(&self, inv: &Inventory, node: &Node) -> Membership {
@@ -279,6 +313,8 @@ pub fn fact_probes(inv: &Inventory, node: &Node) -> Vec<Probe> {
     let components = if node.role.runs_workloads() { inv.declared_components() } else { Vec::new() };
     let (mut commands, mut modules, mut dirs) = (vec![NEEDED_COMMANDS], vec![NEEDED_MODULES], directories(inv, node));
     commands.extend(inv.own_firewall().is_some().then_some("nft"));
+    let levels = inv.levels(node.pool.as_deref()).filter(|_| node.role != crate::inventory::Role::Etcd);
+    modules.extend(levels.flat_map(|level| &level.kernel_modules).map(String::as_str));
     for needs in components.iter().map(|entry| &entry.hosts) {
         commands.extend(needs.packages.iter().map(|package| package.program.as_str()));
         modules.extend(needs.modules.iter().map(String::as_str));
@@ -294,7 +330,11 @@ pub fn fact_probes(inv: &Inventory, node: &Node) -> Vec<Probe> {
         Probe::File(METRICS_TIMER_FILE.into()),
         Probe::File(FIREWALL_UNIT_FILE.into()),
         Probe::File(SELINUX_BEFORE.into()),
+        Probe::Dir(SITE_RECORDS.into()),
     ];
+    if !inv.time_servers(node.pool.as_deref()).is_empty() {
+        probes.extend(TIME_UNITS.map(|unit| Probe::Unit(unit.into())));
+    }
     if node.role.is_control_plane() {
         probes.push(crate::cluster::state::nodes_probe());
         probes.push(crate::cluster::state::etcd_probe());
@@ -302,6 +342,10 @@ pub fn fact_probes(inv: &Inventory, node: &Node) -> Vec<Probe> {
         probes.extend((!inv.kubeadm.skips_coredns()).then(corefile_probe));
     }
     probes.extend((node.role != crate::inventory::Role::Etcd).then(|| resolver_probe(inv)));
+    // Only the other nodes have the pod subnet of a host that is skipped.
+    if node.role.is_control_plane() || !inv.skipped.is_empty() {
+        probes.push(Probe::Content(NETWORK_CONF.into()));
+    }
     if asks_external_etcd(inv, node) {
         probes.push(external_etcd_probe(&inv.etcd));
     }

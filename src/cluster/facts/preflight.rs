@@ -291,7 +291,7 @@ fn selinux(inv: &Inventory, host: &HostFacts, joins: bool, find: &mut impl FnMut
         ),
         (Some(Enforcing), None) | (_, Some(Enforcing)) if joins => (
             Severity::Warning,
-            "SELinux is enforcing, and provision was not tested with it",
+            "the node will run with SELinux enforcing, and provision was not tested with it",
             "install container-selinux and test a cluster first; or set mode = \"permissive\" in [security.selinux]",
         ),
         _ => return,
@@ -402,10 +402,13 @@ fn clocks(inv: &Inventory, facts: &Facts, all: &mut Vec<Finding>) {
         let apart = host.clock_offset_ms.abs_diff(middle.clock_offset_ms);
         let doubt = host.clock_uncertainty_ms + middle.clock_uncertainty_ms;
         if apart.saturating_sub(doubt) > inv.preflight.clock_skew_ms {
+            // Such a host gets its time servers and waits for them before it joins.
+            let pool = inv.hosts.iter().find(|own| own.name == *name).and_then(|own| own.pool.as_deref());
+            let is_set = host.is_new() && !inv.time_servers(pool).is_empty();
             all.push(Finding {
                 check: "clock".into(),
                 host: name.clone(),
-                severity: Severity::Error,
+                severity: if is_set { Severity::Warning } else { Severity::Error },
                 message: format!("its clock differs from that of {base} by {apart} ms (uncertainty {doubt} ms)"),
                 remedy: "run an NTP client (chrony) on every host against the same source".into(),
             });

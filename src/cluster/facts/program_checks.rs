@@ -29,7 +29,7 @@ const NOT_FOR_MEMBERS: [&str; 3] = ["awk", "find", "gzip"];
 /// The packages that `apply` installs on a host. A host that runs only etcd gets none.
 pub(super) fn listed<'a>(inv: &'a Inventory, node: &Node, host: &HostFacts) -> Vec<&'a str> {
     let kind = PackageKind::of_os(&host.os_id).filter(|_| node.role != Role::Etcd);
-    kind.map(|kind| inv.packages.names(kind)).unwrap_or_default()
+    kind.map(|kind| inv.packages.of_pool(kind, node.pool.as_ref())).unwrap_or_default()
 }
 
 fn packages_of(host: &HostFacts, program: &str) -> &'static [&'static str] {

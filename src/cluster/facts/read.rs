@@ -1,16 +1,19 @@
 //! Reads the facts of one host from its answers. Pure.
 
-use super::model::{CgroupVersion, HostCertificates, HostFacts, RUNTIME_FILES, RUNTIME_UNIT};
+use super::model::{CgroupVersion, HostCertificates, HostFacts, RUNTIME_FILES, RUNTIME_UNIT, TIME_UNITS};
 use super::site::Site;
 use crate::cluster::kubeadm::{certificates, strangers};
-use crate::cluster::state::network::NetworkPrograms;
+use crate::cluster::state::network::{NetworkPrograms, pod_routes};
+use crate::cluster::state::placed::placed;
 use crate::cluster::state::{
     Resolver, etcd_host, etcd_identity_probe, external_etcd, node_keys, node_state, registry_ca, registry_probe,
     unmanaged, upgrade_state,
 };
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
-use crate::core::node_paths::{CNI_CONF, FIREWALL_UNIT_FILE, METRICS_TIMER_FILE, SELINUX_BEFORE, SNAPSHOT_TIMER_FILE};
+use crate::core::node_paths::{
+    CNI_CONF, FIREWALL_UNIT_FILE, METRICS_TIMER_FILE, NETWORK_CONF, SELINUX_BEFORE, SITE_RECORDS, SNAPSHOT_TIMER_FILE,
+};
 use crate::host::{Answer, Probe, Query};
 use crate::inventory::SelinuxMode;
 
@@ -50,6 +53,8 @@ pub(super) fn host_facts(all: &Answers, sent_ms: i64, received_ms: i64) -> Resul
     let file = |path: &str| all.to(&Probe::File(path.into()));
     let exists = |path: &str| *file(path) != Answer::Absent;
     let registry = all.probes.contains(&registry_probe()).then(|| registry_ca(all.to(&registry_probe())));
+    let has_unit =
+        |name: &&str| matches!(all.to(&Probe::Unit((*name).into())), Answer::Unit(u) if u.enabled != "masked");
     let mut unreadable = Vec::new();
     let mut note = |error: Error| unreadable.push(error.in_short());
     all.required(Query::Facts, check_numbers).unwrap_or_else(&mut note);
@@ -68,6 +73,8 @@ pub(super) fn host_facts(all: &Answers, sent_ms: i64, received_ms: i64) -> Resul
             .ok()
             .flatten()
             .unwrap_or_default(),
+        placed: placed(all.to(&Probe::Dir(SITE_RECORDS.into()))),
+        time_units: TIME_UNITS.into_iter().filter(has_unit).map(str::to_owned).collect(),
         unreadable,
         certificates: all
             .required(Query::Certs, host_certificates)
@@ -77,6 +84,7 @@ pub(super) fn host_facts(all: &Answers, sent_ms: i64, received_ms: i64) -> Resul
         metrics_timer: exists(METRICS_TIMER_FILE),
         own_firewall: exists(FIREWALL_UNIT_FILE),
         pod_cidrs: conflist_cidrs(all.to(&Probe::Content(CNI_CONF.into()))),
+        pod_routes: pod_routes(all.to(&Probe::Content(NETWORK_CONF.into()))),
         runs_containers: matches!(all.to(&Probe::Unit(RUNTIME_UNIT.into())), Answer::Unit(u) if u.active == "active"),
         runtime: RUNTIME_FILES.iter().filter_map(|path| digest_of(path, file(path))).collect(),
         ..all.required(Query::Facts, |answer| machine(answer, sent_ms, received_ms))?

@@ -5,9 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
+use super::site::Directory;
 use super::wire::{
     Args, BootstrapToken, ClusterConfiguration, Component, Dns, Etcd, ExternalEtcd, HostPathMount, InitConfiguration,
-    JoinConfiguration, JoinControlPlane, LocalApiEndpoint, LocalEtcd, Networking, NodeRegistration, Taint, Timeouts,
+    JoinConfiguration, JoinControlPlane, LocalApiEndpoint, LocalEtcd, Networking, NodeRegistration, Patches, Taint,
+    Timeouts,
 };
 use crate::core::Digest;
 use crate::core::error::{Context as _, Result};
@@ -49,7 +51,12 @@ fn init_configuration(inv: &Inventory, node: &Node, api: KubeadmApi) -> Result<I
         local_api_endpoint: local_endpoint(node),
         node_registration: registration(inv, node, api)?,
         timeouts: None,
+        patches: patches(inv),
     })
+}
+
+fn patches(inv: &Inventory) -> Option<Patches> {
+    Directory::patches(inv).map(|dir| Patches { directory: dir.path })
 }
 
 /// Returns InitConfiguration, ClusterConfiguration, KubeletConfiguration and KubeProxyConfiguration in one YAML stream.
@@ -101,6 +108,7 @@ pub fn join_document(inv: &Inventory, node: &Node, control_plane: bool) -> Resul
         kind: "JoinConfiguration",
         node_registration: registration(inv, node, api)?,
         control_plane: control_plane.then(|| JoinControlPlane { local_api_endpoint: local_endpoint(node) }),
+        patches: patches(inv).filter(|_| control_plane),
     })
 }
 
@@ -160,8 +168,11 @@ pub(super) fn kubelet_args(inv: &Inventory, node: &Node) -> Result<BTreeMap<Stri
         // kubelet's configuration, whatever the inventory specifies, but the argument has precedence.
         args.insert("rotate-certificates".into(), "false".into());
     }
-    args.extend(inv.kubelet.extra_args.clone());
-    args.extend(inv.tuning(node.pool.as_deref()).kubelet_args(&inv.kubelet));
+    let pool = node.pool.as_deref();
+    let kubelet = inv.kubelet_of(pool);
+    args.extend(kubelet.extra_args.clone());
+    args.extend(inv.tuning(pool).kubelet_args(&kubelet));
+    args.extend(Directory::kubelet(inv, pool).map(|dir| ("config-dir".to_owned(), dir.path)));
     Ok(args)
 }
 

@@ -18,6 +18,7 @@ mod requests;
 mod serving;
 mod settings;
 mod signed;
+mod site;
 mod wire;
 
 pub(crate) use authority::authority;
@@ -44,4 +45,5 @@ pub(crate) use requests::{CLUSTER_ADMINS_SINCE, held, purpose, serving_request, 
 pub(crate) use serving::approval;
 pub use settings::{ClusterSettings, ControlPlaneSettings, KubeletSettings, StaticPods, has_all};
 pub use signed::{Signed, signed, signed_for};
+pub use site::Directory;
 pub use wire::HostPathMount;

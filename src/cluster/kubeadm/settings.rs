@@ -19,6 +19,7 @@ use super::config::{
     ClusterImages, api_server_args, controller_manager_args, kubelet_args, kubelet_configuration, mounts,
     proxy_configuration, shared_sans,
 };
+use super::site::patch_digests;
 use super::wire::HostPathMount;
 use crate::core::error::{Context as _, Result};
 use crate::core::escape::{environment_quoted, environment_value, environment_word, environment_words};
@@ -44,6 +45,9 @@ pub struct ControlPlaneSettings {
     pub mounts: BTreeMap<String, Vec<HostPathMount>>,
     /// The tag of etcd's image, where etcd is a static pod.
     pub etcd_tag: Option<String>,
+    /// The digest of the patches, by component.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub patches: BTreeMap<String, String>,
 }
 
 impl ControlPlaneSettings {
@@ -68,7 +72,13 @@ impl ControlPlaneSettings {
             (SCHEDULER, mounts(&inv.scheduler)),
         ];
         let mounts = mounts.into_iter().filter(|(_, all)| !all.is_empty()).map(|(name, all)| (name.to_owned(), all));
-        Self { cert_sans: shared_sans(inv), extra_args, mounts: mounts.collect(), etcd_tag }
+        Self {
+            cert_sans: shared_sans(inv),
+            extra_args,
+            mounts: mounts.collect(),
+            etcd_tag,
+            patches: patch_digests(inv),
+        }
     }
 
     /// Returns the copy that is kept on a host.
@@ -110,10 +120,12 @@ impl ControlPlaneSettings {
     pub fn behind(&self, before: Option<&str>, found: &StaticPods) -> Vec<String> {
         let kept = before.map(Self::read);
         let same = |name: &str| match &kept {
-            None => true,
+            None => !self.patches.contains_key(name),
             Some(None) => false,
             Some(Some(kept)) => {
-                kept.extra_args.get(name) == self.extra_args.get(name) && kept.mounts.get(name) == self.mounts.get(name)
+                kept.extra_args.get(name) == self.extra_args.get(name)
+                    && kept.mounts.get(name) == self.mounts.get(name)
+                    && kept.patches.get(name) == self.patches.get(name)
             }
         };
         let has = |name: &str| {

@@ -8,6 +8,7 @@ const POD: &str = "spec:\n  containers:\n  - command:\n    - kube-apiserver\n   
 fn wanted(args: &[(&str, &str)]) -> ControlPlaneSettings {
     let args = args.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
     ControlPlaneSettings {
+        patches: Default::default(),
         cert_sans: ["localhost".to_owned()].into(),
         extra_args: [(API_SERVER.to_owned(), args)].into(),
         mounts: BTreeMap::new(),

@@ -85,6 +85,14 @@ pub(super) struct InitConfiguration {
     /// From v1beta4 on.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeouts: Option<Timeouts>,
+    /// From v1beta3 on.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub patches: Option<Patches>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub(super) struct Patches {
+    pub directory: String,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -199,4 +207,6 @@ pub(super) struct JoinConfiguration {
     pub node_registration: NodeRegistration,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub control_plane: Option<JoinControlPlane>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub patches: Option<Patches>,
 }

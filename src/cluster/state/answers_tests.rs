@@ -63,6 +63,7 @@ fn case(query: Query) -> (Reader, &'static str) {
         | Query::LeaseObject
         | Query::Manifest
         | Query::Namespace
+        | Query::OldPods
         | Query::PackagesDeb
         | Query::PackagesRpm
         | Query::Reach

@@ -68,7 +68,7 @@ fn ports_of(protocol: &str, numbers: impl IntoIterator<Item = u16>) -> Option<St
 
 /// The addresses of the hosts that `takes` selects.
 fn addresses(inv: &Inventory, takes: impl Fn(&Node) -> bool) -> Vec<IpNet> {
-    inv.machines().iter().filter(|host| takes(host)).flat_map(Node::addresses).map(IpNet::from).collect()
+    inv.all_machines().iter().filter(|host| takes(host)).flat_map(Node::addresses).map(IpNet::from).collect()
 }
 
 /// The rules of a host, in their order. `node_ports` is the range of the NodePorts.

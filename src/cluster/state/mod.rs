@@ -16,6 +16,7 @@ pub mod network;
 pub mod node_metrics;
 pub(crate) mod node_state;
 pub(crate) mod pki;
+pub(crate) mod placed;
 pub(crate) mod registry;
 mod render;
 pub(crate) mod runtimes;

@@ -96,6 +96,16 @@ impl Network {
     }
 }
 
+/// The routes to pods in the answer with the content of [`Network::conf`].
+#[must_use]
+pub fn pod_routes(answer: &Answer) -> Vec<(IpNet, IpAddr)> {
+    let read = |line: &str| {
+        let (to, via) = line.strip_prefix("route ")?.split_once(" via ")?;
+        to.parse().ok().zip(via.parse().ok())
+    };
+    super::file::text(answer).unwrap_or_default().lines().filter_map(read).collect()
+}
+
 /// The unit that runs [`KEEP_NETWORK`].
 pub fn routes_unit() -> Result<String> {
     render("pod-routes.service", json!({ "program": NETWORK_PROGRAM }))

@@ -56,6 +56,8 @@ const TEMPLATES: &[(&str, Kind, &str)] = &[
     template!("provision-node-metrics.service", Unit),
     template!("provision-node-metrics.timer", Unit),
     template!("provision-firewall.service", Unit),
+    template!("provision-renew-certificates.service", Unit),
+    template!("provision-renew-certificates.timer", Unit),
     template!("firewall.nft", Lines),
     template!("sysctl.conf", Lines),
     template!("modules.conf", Words),

@@ -30,7 +30,7 @@ impl SiteFirewall {
     #[must_use]
     pub fn rules(self, inv: &Inventory, host: &Node) -> Vec<String> {
         let pods: &[_] = if host.role == Role::Etcd { &[] } else { &inv.network.pods };
-        let others = inv.machines().into_iter().filter(|other| other.name != host.name);
+        let others = inv.all_machines().into_iter().filter(|other| other.name != host.name);
         let addresses = others.flat_map(|other| other.addresses().map(|a| a.to_string()).collect::<Vec<_>>());
         let sources = pods.iter().map(ToString::to_string).chain(addresses);
         let endpoint = Some(inv.api_endpoint().port).filter(|_| inv.endpoint.mode != EndpointMode::External);

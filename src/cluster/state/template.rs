@@ -16,6 +16,16 @@ use crate::inventory::{CgroupDriver, Inventory, Node};
 
 /// `/etc/containerd/config.toml` for this version of containerd, merged with `runtime.containerd_config`.
 pub fn containerd_config(inv: &Inventory, containerd_version: &str, pause: &str) -> Result<String> {
+    containerd_config_of(inv, None, containerd_version, pause)
+}
+
+/// As [`containerd_config`], with the further runtimes of a pool.
+pub fn containerd_config_of(
+    inv: &Inventory,
+    pool: Option<&str>,
+    containerd_version: &str,
+    pause: &str,
+) -> Result<String> {
     let name = if containerd_version.starts_with("1.") { "containerd-v2.toml" } else { "containerd-v3.toml" };
     let rendered = render(
         name,
@@ -25,11 +35,22 @@ pub fn containerd_config(inv: &Inventory, containerd_version: &str, pause: &str)
             "restrict_oom_score_adj": inv.runtime.restrict_oom_score_adj,
         }),
     )?;
-    if inv.runtime.containerd_config.is_empty() {
+    let runtimes = inv.runtimes(pool);
+    if inv.runtime.containerd_config.is_empty() && runtimes.is_empty() {
         return Ok(rendered);
     }
     let ours: toml::Value = toml::from_str(&rendered).context(|| "failed to read containerd's settings".into())?;
     let mut merged = serde_json::to_value(ours).context(|| "failed to merge containerd's settings".into())?;
+    let plugin =
+        if containerd_version.starts_with("1.") { "io.containerd.grpc.v1.cri" } else { "io.containerd.cri.v1.runtime" };
+    let all = &mut merged["plugins"][plugin]["containerd"]["runtimes"];
+    for (name, runtime) in runtimes {
+        // Only the shim of runc has the options of runc.
+        let mut own = runtime.shim.as_ref().map_or_else(|| all["runc"].clone(), |shim| json!({ "runtime_type": shim }));
+        let binary = runtime.binary.iter().map(|binary| ("BinaryName".to_owned(), json!(binary)));
+        binary.chain(runtime.options.clone()).for_each(|(key, value)| own["options"][key] = value);
+        all[name] = own;
+    }
     merge(&mut merged, inv.runtime.containerd_config.clone().into_iter().collect());
     toml::to_string(&merged).context(|| "failed to write containerd's settings (runtime.containerd_config)".into())
 }
@@ -248,6 +269,17 @@ pub fn snapshot_service(node: &str) -> Result<String> {
 /// The timer of the scheduled backups. `schedule` is a value for `OnCalendar=`.
 pub fn snapshot_timer(schedule: &str) -> Result<String> {
     render("provision-etcd-snapshot.timer", json!({ "schedule": schedule }))
+}
+
+/// The unit that renews the certificates of a control plane after a delay, and restarts these components.
+pub fn renewal_service(program: &str, delay_s: usize, components: &[&str]) -> Result<String> {
+    let values = json!({ "program": program, "delay_s": delay_s.to_string(), "components": components });
+    render("provision-renew-certificates.service", values)
+}
+
+/// The timer of that unit. `schedule` is a value for `OnCalendar=`.
+pub fn renewal_timer(schedule: &str) -> Result<String> {
+    render("provision-renew-certificates.timer", json!({ "schedule": schedule }))
 }
 
 /// `/etc/sysctl.d/90-provision.conf`

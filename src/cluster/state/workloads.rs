@@ -41,10 +41,12 @@ pub struct Workload {
 }
 
 impl Workload {
-    /// Whether no pod can do the job of those that are missing. Each pod of a DaemonSet serves its own node.
+    /// Whether no pod can do the job of those that are missing. Each pod of a DaemonSet serves its own node, of which
+    /// `absent` are down for maintenance.
     #[must_use]
-    pub fn is_broken(&self) -> bool {
-        self.ready < self.wanted && (self.ready == 0 || self.kind == "DaemonSet")
+    pub fn is_broken(&self, absent: u64) -> bool {
+        let is_short = self.kind == "DaemonSet" && self.ready.saturating_add(absent) < self.wanted;
+        is_short || self.ready == 0 && self.wanted > 0
     }
 
     /// Whether this is the name of the workload or of one of its pods.
@@ -110,6 +112,12 @@ impl Workloads {
     #[must_use]
     pub fn status(&self, release: &str) -> Option<&str> {
         self.releases.get(release).map(|(_, status)| status.as_str())
+    }
+
+    /// Whether a pod of the workload has a fault. One on a node that is down has none.
+    #[must_use]
+    pub fn has_fault(&self, workload: &Workload) -> bool {
+        self.faults.keys().any(|pod| workload.has(pod))
     }
 
     fn of<'a>(&'a self, release: &'a str) -> impl Iterator<Item = &'a Workload> {

@@ -394,6 +394,11 @@ impl Host for SshHost {
 #[async_trait]
 impl Connector for Arc<SshConnector> {
     async fn connect(&self, node: &Node) -> Result<Arc<dyn Host>> {
+        if let Some(name) = &node.ssh.unresolved {
+            return Err(Error::unreachable(format!("this machine finds no address of {name}, so it contacts no host"))
+                .on(&node.name)
+                .hint(format!("make {name} resolve here, or write its address in the inventory")));
+        }
         if let Some(why) = &node.ssh.unusable {
             return Err(Error::unreachable(format!("failed to follow the host's ssh_config: {why}"))
                 .on(&node.name)

@@ -27,7 +27,8 @@ pub fn read_component(name: &str, text: &str) -> Result<CatalogEntry, Vec<Diagno
         vec![Diagnostic::new(Severity::Error, text, e.span().unwrap_or(0..0), e.message().trim_end(), help)]
     };
     check_limits(text)?;
-    let tree = Tree { text, root: DeTable::parse(text).map_err(unreadable)? };
+    let texts = &crate::inventory::include::Texts::alone(text);
+    let tree = Tree { texts, root: DeTable::parse(text).map_err(unreadable)?.into_inner() };
     let entry: CatalogEntry = toml::from_str(text).map_err(unreadable)?;
     let mut found = Vec::new();
     if entry.name != name {

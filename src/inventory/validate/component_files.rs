@@ -36,12 +36,12 @@ const OWNED: [&str; 14] = [
 ];
 
 /// Whether `path` is `dir` or is inside it.
-fn is_in(path: &str, dir: &str) -> bool {
+pub(super) fn is_in(path: &str, dir: &str) -> bool {
     path.strip_prefix(dir).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
 /// An absolute path in its shortest form.
-fn is_plain(path: &str) -> bool {
+pub(super) fn is_plain(path: &str) -> bool {
     is_node_path(path) && path.len() <= 256 && path.split('/').skip(1).all(|part| !part.is_empty() && part != ".")
 }
 

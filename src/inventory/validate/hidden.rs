@@ -9,7 +9,11 @@ use crate::inventory::tree::{Finding, Path, each};
 
 /// Places where a string may have several lines: values that are passed on unchanged, and shell commands. `*` matches
 /// one key or index. Everything below such a place is included.
-const SEVERAL_LINES: [&[&str]; 6] = [
+const SEVERAL_LINES: [&[&str]; 10] = [
+    &["files", "*", "content"],
+    &["files", "*", "run"],
+    &["hooks", "*", "command"],
+    &["kubeadm", "patches", "*", "patch"],
     &["charts", "*", "values"],
     &["kube_proxy", "config"],
     &["kubelet", "config"],

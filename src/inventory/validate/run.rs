@@ -2,8 +2,8 @@
 
 use super::{
     arguments, backup, certificates, charts, cluster, component_files, dns, dual_stack, endpoint, firewall, git,
-    hidden, hosts, images, kubernetes, network, packages, platform, pools, registry, runtime, secrets, security,
-    sources, spans, spread, trust, tuning, upgrade, upstream, weak,
+    hidden, hosts, images, kubernetes, network, packages, platform, pools, registry, runtime, secrets, security, site,
+    site_files, sources, spans, spread, trust, tuning, upgrade, upstream, weak,
 };
 use crate::inventory::model::Inventory;
 use crate::inventory::tree::Finding;
@@ -30,6 +30,8 @@ pub(crate) fn validate(inventory: &Inventory, json: &serde_json::Value) -> Vec<F
     pools::check(inventory, &mut found);
     spread::check(inventory, &mut found);
     tuning::check(inventory, &mut found);
+    site::check(inventory, &mut found);
+    site_files::check(inventory, &mut found);
     runtime::check(inventory, &mut found);
     sources::check(inventory, &mut found);
     registry::check(inventory, &mut found);

@@ -7,7 +7,7 @@ use crate::inventory::tree::{Finding, each};
 /// A week, in seconds.
 const LONGEST_S: u64 = 7 * 86_400;
 /// Keys whose values are passed on to other programs. The keys below them belong to those programs.
-const PASSED_ON: [&str; 3] = ["values", "config", "extra_args"];
+const PASSED_ON: [&str; 5] = ["values", "config", "extra_args", "options", "patch"];
 
 /// Refuses longer times under every other key that ends with `_s`.
 pub(super) fn check(json: &Value, found: &mut Vec<Finding>) {

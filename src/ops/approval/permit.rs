@@ -108,6 +108,8 @@ impl<'a> Permit<'a> {
     pub(in crate::ops) fn compare(&self, plan: Plan) -> Result<Plan> {
         let Some(saved) = self.saved() else { return Ok(plan) };
         match self.progress() {
+            // The approval covers `--skip-unreachable`, and a worker may have stopped since.
+            Progress::New if plan.skipped != saved.skipped => self.allows(&plan.steps, "nothing was changed")?,
             Progress::New => refuse_stale(&other_content(saved, &plan))?,
             _ => self.allows(&plan.steps, "nothing more was changed")?,
         }

@@ -11,7 +11,7 @@ use crate::cluster::state::Membership;
 use crate::core::error::{Error, Result};
 use crate::inventory::Inventory;
 use crate::ops::pki::{collect, write_requests};
-use crate::ops::{Consent, Env, Hosts, Operation, Run, Site};
+use crate::ops::{Consent, Env, Hosts, Need, Operation, Run, Site};
 use crate::plan::{Plan, Step, key_steps};
 
 /// `provision certs csr`
@@ -47,7 +47,11 @@ impl Operation for Csr {
     }
 
     async fn connect(&self, env: &Env, inv: &Inventory) -> Result<Hosts> {
-        env.connect(&inv.nodes()).await
+        env.connect_fleet(inv, &inv.nodes(), Need::Needed).await
+    }
+
+    fn need(&self, _: &str) -> Need {
+        Need::Needed
     }
 
     async fn plan(&self, site: &Site<'_>) -> Result<(Plan, Option<()>)> {

@@ -7,7 +7,7 @@ use crate::cluster::rotation::{continue_with, unfinished};
 use crate::core::error::{Error, Result};
 use crate::inventory::Inventory;
 use crate::ops::renewal::{PlannedRenewal, Renewed, renewal};
-use crate::ops::{Consent, Env, Hosts, Operation, Run, Site};
+use crate::ops::{Consent, Env, Hosts, Need, Operation, Run, Site};
 use crate::plan::{Plan, with_how_to_sign};
 
 /// `provision certs renew`
@@ -49,6 +49,10 @@ impl Operation for Renew {
         unreached.iter().for_each(|e| env.warn(format!("{}; its kubelet's certificate is not checked", e.in_short())));
         hosts.extend(workers);
         Ok(hosts)
+    }
+
+    fn need(&self, _: &str) -> Need {
+        Need::Optional
     }
 
     async fn plan(&self, site: &Site<'_>) -> Result<(Plan, Option<PlannedRenewal>)> {

@@ -3,12 +3,13 @@
 use async_trait::async_trait;
 
 use crate::cluster::facts::Facts;
-use crate::cluster::rotation::{ClusterCa, continue_with, unfinished};
+use crate::cluster::rotation::{ClusterCa, RotationPhase, continue_with, unfinished};
 use crate::core::error::{Error, Result};
+use crate::core::ranges::compress;
 use crate::inventory::Inventory;
 use crate::ops::operation::option;
 use crate::ops::rotation::{Done, PlannedRotation, Wish, rotation};
-use crate::ops::{Consent, Env, Hosts, Operation, Run, Site};
+use crate::ops::{Consent, Env, Hosts, Need, Operation, Run, Site};
 use crate::plan::Plan;
 
 /// `provision certs rotate-ca`
@@ -45,7 +46,11 @@ impl Operation for RotateCa {
     }
 
     async fn connect(&self, env: &Env, inv: &Inventory) -> Result<Hosts> {
-        env.connect(&inv.nodes()).await
+        env.connect_fleet(inv, &inv.nodes(), Need::Needed).await
+    }
+
+    fn need(&self, _: &str) -> Need {
+        Need::Needed
     }
 
     async fn plan(&self, site: &Site<'_>) -> Result<(Plan, Option<PlannedRotation>)> {
@@ -53,6 +58,12 @@ impl Operation for RotateCa {
             return Ok(site.unchanged());
         }
         refuse(site.inv, site.facts, self.0.cluster_ca)?;
+        let stranded = compress(site.facts.absent(site.inv).map(|object| object.name.as_str()));
+        if self.0.cluster_ca.on_workers() && self.0.until == RotationPhase::Drop && !stranded.is_empty() {
+            return Err(Error::refused(format!("without the old CA, the skipped {stranded} could not return; nothing was changed"))
+                .hint("pass --until switch, and end the rotation when these hosts are back")
+                .hint("or give such a node up with `kubectl delete node NAME`: its host then needs `provision reset --host NAME`"));
+        }
         let rotation = rotation(&site.probes(), self.0).await?;
         Ok((rotation.plan.clone(), Some(rotation)))
     }
@@ -93,7 +104,7 @@ fn refuse(inv: &Inventory, facts: &Facts, cluster_ca: ClusterCa) -> Result<()> {
     // A node that the inventory does not list would trust only the old CA.
     let objects = facts.nodes.iter().flatten();
     let unknown: Vec<&str> =
-        objects.map(|n| n.name.as_str()).filter(|name| !inv.nodes().iter().any(|n| n.name == *name)).collect();
+        objects.map(|n| n.name.as_str()).filter(|name| !inv.hosts.iter().any(|host| host.name == *name)).collect();
     if !unknown.is_empty() {
         return Err(Error::refused(format!(
             "nodes of the cluster that are not in the inventory: {}",

@@ -15,7 +15,7 @@ use crate::core::error::{Context as _, Error, Kind, Result};
 use crate::core::node_paths::{DRILL_RESULT, ETCD_SNAPSHOT_DIR, METRICS_DIR};
 use crate::engine::Cancel;
 use crate::inventory::{EtcdMode, Inventory, Node};
-use crate::ops::exercise::exercise;
+use crate::ops::exercise::{exercise, refuse_restoring};
 use crate::ops::recorder::Recorder;
 use crate::ops::{Env, Hosts};
 
@@ -49,13 +49,13 @@ pub async fn drill_backup(
     let facts = env.gather(inv, &hosts).await?;
     hosts.retain(|name, _| facts.hosts.get(name).and_then(|h| h.state.claim.as_ref()) == Some(&inv.cluster.name));
     if dry_run {
-        may_start(&facts)?;
+        may_start(inv, &facts)?;
         let ctx = Context::for_probes(&hosts, inv);
         let plan = super::archive_drill_plan(&ctx, &healthy_node(&ctx).await?.name, &manifest.snapshot);
         return env.console.plan(&plan, true).map(|()| None);
     }
     // Another operation may have ended between the first probes and the lease.
-    let is_free = async { may_start(&env.gather(inv, &hosts).await?) };
+    let is_free = async { may_start(inv, &env.gather(inv, &hosts).await?) };
     let drill = async |operation: &Recorder<'_>| {
         restored(&operation.context(inv, &hosts, None), &snapshot, &manifest.snapshot, operation).await
     };
@@ -79,13 +79,9 @@ fn may_drill(inv: &Inventory) -> Result<()> {
 }
 
 /// Errors (`Refused`): a restore or an upgrade has started and not ended.
-fn may_start(facts: &Facts) -> Result<()> {
-    if let Some((name, _)) = facts.hosts.iter().find(|(_, host)| host.state.restoring) {
-        return Err(Error::refused("a restore of etcd has not ended")
-            .on(name)
-            .hint("run `provision etcd restore` to its end, then run this command again"));
-    }
-    if let Some(node) = facts.nodes.iter().flatten().find(|node| node.marks.contains_key(UPGRADING_TO)) {
+fn may_start(inv: &Inventory, facts: &Facts) -> Result<()> {
+    refuse_restoring(facts)?;
+    if let Some(node) = facts.present(inv).find(|node| node.marks.contains_key(UPGRADING_TO)) {
         return Err(Error::refused("an upgrade of this node has not ended")
             .on(&node.name)
             .hint("run `provision apply` to its end, then run this command again"));

@@ -2,29 +2,30 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use async_trait::async_trait;
-use tokio::time::Instant;
 
 use super::backup_file::{OF_HOSTS, Opening, of_cluster, open};
 use super::probe_quorum;
 use super::restoration::{Restoration, restoration};
 use crate::action::Action;
-use crate::action::execute::{RestoreSource, older_workloads};
+use crate::action::execute::{Context, RestoreSource, older_workloads};
 use crate::backup::{BackupManifest, ENCRYPTION_CONFIG};
-use crate::cluster::facts::{Facts, Finding, preflight};
+use crate::cluster::facts::{Facts, Finding, Severity, gather_some, preflight};
 use crate::cluster::kubeadm::Quorum;
 use crate::cluster::state::Membership;
 use crate::core::error::{Context as _, Error, Kind, Result};
 use crate::core::node_paths::{BEFORE_RESTORE, RESTORING};
 use crate::core::{Digest, PhaseId};
 use crate::inventory::{EtcdMode, Inventory, Node};
-use crate::ops::{Consent, Content, Env, Hosts, Operation, Progress, Run, Site, refuse, refuse_other_keys};
+use crate::ops::converge::{FAILED, SETTLE};
+use crate::ops::{Consent, Content, Env, Hosts, Need, Operation, Progress, Run, Site, refuse, refuse_other_keys};
 use crate::plan::{Plan, Step};
 
-/// How long the workers may take to reach the API again.
-const SETTLE: Duration = Duration::from_secs(120);
+/// The checks that fail because the cluster is down. Expired certificates count too: control planes get new ones, and
+/// `certs renew` needs a quorum.
+const OF_A_CLUSTER_THAT_IS_DOWN: [&str; 7] =
+    ["membership", "ports", "ca", "rotation", "restore", "certificates", "probe"];
 
 /// `provision etcd restore`
 pub struct Restore {
@@ -100,7 +101,20 @@ impl Operation for Restore {
     }
 
     async fn connect(&self, env: &Env, inv: &Inventory) -> Result<Hosts> {
-        env.connect(&inv.nodes()).await
+        env.connect_fleet(inv, &inv.nodes(), Need::Optional).await
+    }
+
+    fn need(&self, _: &str) -> Need {
+        Need::Optional
+    }
+
+    async fn gather(&self, env: &Env, inv: &Inventory, hosts: &Hosts) -> Result<Facts> {
+        let (facts, errors) = gather_some(inv, hosts, env.probing.concurrency).await;
+        errors.into_iter().find(|e| e.host().is_none_or(|host| !inv.may_skip(host))).map_or(Ok(facts), Err)
+    }
+
+    fn unfit(&self, inv: &Inventory, facts: &Facts) -> Vec<(String, String)> {
+        unfit(inv, facts, &OF_A_CLUSTER_THAT_IS_DOWN)
     }
 
     async fn plan(&self, site: &Site<'_>) -> Result<(Plan, Option<String>)> {
@@ -135,17 +149,20 @@ impl Operation for Restore {
 
     async fn execute(self, run: &Run<'_>, plan: &Plan, aside: String) -> Result<Restored> {
         let (site, taken_at) = (run.site, self.source.backup.manifest.taken_at.clone());
-        let mut ctx = run.context(site.inv);
+        let inv = &mut site.inv.clone();
+        let mut ctx = run.context(inv);
         ctx.restore = Some(self.source);
-        run.execute_marked(ctx, plan, plan.steps.iter().filter(|step| removes_the_mark(step)).count()).await?;
+        restore(run, inv, ctx, plan).await?;
         // The other control planes join, and the cluster is tested.
-        run.execute_later(site.inv, &settled(run).await?).await?;
+        let rest = settled(run, inv).await?;
+        let joined = run.execute_later(inv, &rest).await;
+        run.converge(inv, Need::Optional, &rest, joined).await?;
         // The first control plane runs the commands for the cluster from now on, and needs the files of the manifests.
         if !site.inv.manifests.is_empty()
             && site.inv.control_planes().first().is_some_and(|n| n.name != self.chosen.name)
         {
-            let rest = settled(run).await?.only(|step| step.phase == PhaseId::Addons);
-            run.execute_later(site.inv, &rest).await?;
+            let rest = settled(run, inv).await?.only(|step| step.phase == PhaseId::Addons);
+            run.execute_later(inv, &rest).await?;
         }
         // Without a worker that kept running, nothing has seen a later state.
         let had_workers =
@@ -154,6 +171,49 @@ impl Operation for Restore {
             if had_workers { older_workloads(&site.probes(), &self.chosen.name, &taken_at).await? } else { Vec::new() };
         Ok(Restored { taken_at, aside, older })
     }
+}
+
+/// Executes the plan. A worker whose kubelet does not restart is skipped from then on.
+async fn restore(run: &Run<'_>, inv: &mut Inventory, ctx: Context, plan: &Plan) -> Result<()> {
+    let closing = plan.steps.iter().filter(|step| removes_the_mark(step)).count();
+    let is_of_worker = |step: &Step| run.site.inv.may_skip(&step.host);
+    let Some(first) = plan.steps.iter().position(is_of_worker) else {
+        return run.execute_marked(ctx, plan, closing).await;
+    };
+    let before: Vec<&String> = plan.steps[..first].iter().map(|step| &step.id).collect();
+    run.execute_in(ctx, &plan.only(|step| before.contains(&&step.id))).await?;
+    let mut failed = Vec::new();
+    if let Err(error) = run.execute(&plan.only(is_of_worker)).await {
+        if !matches!(error.kind(), Kind::Failed | Kind::Unreachable) {
+            return Err(error);
+        }
+        let ids = run.recorder.outcomes().failed;
+        failed.extend(plan.steps.iter().filter(|step| ids.contains(&step.id)).map(|step| step.host.clone()));
+        run.skip(inv, &failed, FAILED);
+    }
+    let labels = |step: &Step| matches!(step.action, Action::ForgetLostNodes(_)) && !failed.is_empty();
+    let mut rest = plan.only(|step| labels(step) || !is_of_worker(step) && !before.contains(&&step.id));
+    for step in &mut rest.steps {
+        if let Action::ForgetLostNodes(forget) = &mut step.action {
+            forget.missed.clone_from(&failed);
+        }
+    }
+    run.execute_marked(run.context(inv), &rest, closing).await
+}
+
+/// The workers that cannot be probed or fail another check than these, each with the reason.
+fn unfit(inv: &Inventory, facts: &Facts, aside: &[&str]) -> Vec<(String, String)> {
+    let findings = preflight(inv, facts);
+    let why = |node: &Node| match facts.membership(inv, node) {
+        _ if !facts.hosts.contains_key(&node.name) => Some("its facts cannot be read".to_owned()),
+        Membership::Foreign(_) => Some("it belongs to another cluster".to_owned()),
+        _ => {
+            let counts =
+                |f: &&Finding| f.host == node.name && f.severity == Severity::Error && !aside.contains(&&*f.check);
+            findings.iter().find(counts).map(|f| format!("it fails the check `{}`", f.check))
+        }
+    };
+    inv.workers().into_iter().filter_map(|node| Some((node.name.clone(), why(&node)?))).collect()
 }
 
 fn removes_the_mark(step: &Step) -> bool {
@@ -227,29 +287,28 @@ fn may_start_over(inv: &Inventory, facts: &Facts) -> Result<()> {
                 .hint("remove the host from the inventory, or run `provision reset --host NAME` to delete its data"));
         }
     }
-    // These checks fail because the cluster is down. Expired certificates count too: control planes get new ones, and
-    // `certs renew` needs a quorum.
-    let aside = ["membership", "ports", "ca", "rotation", "restore", "certificates", "probe"];
-    let findings: Vec<Finding> =
-        preflight(inv, facts).into_iter().filter(|f| !aside.contains(&f.check.as_str())).collect();
+    let mut findings = preflight(inv, facts);
+    findings.retain(|f| !OF_A_CLUSTER_THAT_IS_DOWN.contains(&f.check.as_str()));
     refuse(&findings)
 }
 
 /// The plan for the rest of the cluster. Workers count as down until they reach the API again, so the probes are
-/// repeated.
-async fn settled(run: &Run<'_>) -> Result<Plan> {
-    let until = Instant::now() + SETTLE;
-    loop {
-        match run.survey(run.site.inv).await {
-            Err(error) if error.kind() == Kind::Refused && Instant::now() < until => {}
-            other => {
-                return other.map_err(|e| {
-                    e.hint("the restored control plane runs: repair this, then join the others with `provision apply`")
-                });
-            }
+/// repeated. Those that do not return are skipped.
+async fn settled(run: &Run<'_>, inv: &mut Inventory) -> Result<Plan> {
+    let mut plan = run.settled(inv, SETTLE).await;
+    if plan.as_ref().is_err_and(|error| error.kind() != Kind::Interrupted) {
+        let (facts, _) = gather_some(inv, run.site.hosts, run.site.env.probing.concurrency).await;
+        let unfit = if facts.api_host.is_some() { unfit(inv, &facts, &[]) } else { Vec::new() };
+        for (name, why) in &unfit {
+            run.skip(inv, std::slice::from_ref(name), why);
         }
-        tokio::time::sleep(Duration::from_secs(3)).await;
+        if !unfit.is_empty() {
+            plan = run.survey(inv).await;
+        }
     }
+    plan.map_err(|e| {
+        e.hint("the restored control plane runs: repair this, then join the others with `provision apply`")
+    })
 }
 
 #[cfg(test)]

@@ -7,5 +7,5 @@ mod planes;
 mod run;
 
 pub use placement::placement;
-pub(super) use run::renewal;
 pub use run::{PlannedRenewal, Renewed};
+pub(super) use run::{of_workers, renewal};

@@ -86,6 +86,29 @@ pub(crate) async fn renewal(ctx: &Context, facts: &Facts) -> Result<PlannedRenew
     Ok(PlannedRenewal { plan, done, refused, blocked })
 }
 
+/// The steps that renew only the client certificates of these workers, in a cluster whose API answers.
+///
+/// Errors (`Refused`): one of them has a certificate that the cluster did not sign for it.
+pub(crate) async fn of_workers(ctx: &Context, facts: &Facts, workers: &[&String]) -> Result<Vec<plan::Step>> {
+    let Some(signer) = facts.api_host.as_deref() else { return Ok(Vec::new()) };
+    let mut states = BTreeMap::new();
+    for name in workers {
+        states.insert((*name).clone(), read_node(ctx, name, clock(facts, name)).await?);
+    }
+    let (kubelets, refused) = due(ctx, facts, &states, signer).await?;
+    refused.into_iter().next().map_or(Ok(()), Err)?;
+    renewal_steps(&plan::Renewal {
+        inv: &ctx.inventory,
+        planes: &plan::Planes::default(),
+        certificates: &BTreeMap::new(),
+        kubelets: &kubelets,
+        signer,
+        now_s: clock(facts, signer),
+        api_host: signer,
+        serving: Vec::new(),
+    })
+}
+
 impl PlannedRenewal {
     /// The result, after the plan was executed.
     ///

@@ -13,6 +13,7 @@ use crate::core::Refusal;
 use crate::core::error::{Error, Result};
 use crate::core::version::{KubeVersion, Release};
 use crate::inventory::{EtcdMode, Inventory, Unfinished};
+use crate::plan::absent::without_proxy;
 use crate::plan::parts::Parts;
 use crate::plan::upgrade::refusals;
 
@@ -20,7 +21,7 @@ use crate::plan::upgrade::refusals;
 /// the version of etcd.
 pub(crate) fn refuse_upgrade(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Result<()> {
     let wanted = inv.version_name();
-    let objects: Vec<_> = facts.nodes.iter().flatten().collect();
+    let objects: Vec<_> = facts.present(inv).collect();
     let target: KubeVersion = inv.cluster.version.parse()?;
     let running = running(inv, bundle, facts)?;
     if objects.iter().all(|o| plain_version(&o.kubelet_version) == wanted) {
@@ -34,7 +35,7 @@ pub(crate) fn refuse_upgrade(inv: &Inventory, bundle: &BundleManifest, facts: &F
     for object in objects.iter().filter(|o| !o.ready && !is_marked(o)) {
         add(
             format!("node {} is not Ready", object.name),
-            "repair the node, or remove it from the cluster, before the upgrade",
+            "repair the node, set `maintenance` for its host, or remove it from the cluster, before the upgrade",
         );
     }
     if inv.etcd.is_ours() && facts.etcd.is_none() {
@@ -61,8 +62,9 @@ pub(crate) fn refuse_upgrade(inv: &Inventory, bundle: &BundleManifest, facts: &F
     let mut violations = refusals(&running, target, inv);
     violations.extend(oldest.map(|from| dropped(from, target, &InUse::of(inv))).transpose()?.unwrap_or_default());
     violations.extend(dns(inv, bundle, facts, &wanted)?);
-    let behind = upgrading(inv, facts);
-    violations.extend(over_budget(&in_pools(&inv.workers(), facts), &inv.upgrade, &behind));
+    violations.extend(without_proxy(inv, facts));
+    let behind = upgrading(inv, facts).into_iter().filter(|name| !inv.is_outside(name)).collect();
+    violations.extend(over_budget(&in_pools(inv, facts), &inv.upgrade, &behind));
     match &facts.budgets {
         // With `force`, the drain deletes the remaining pods in spite of their budgets.
         Some(budgets) if inv.upgrade.drain.unfinished != Unfinished::Force => {
@@ -136,7 +138,8 @@ fn running(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Result<Ru
         kubelets: objects().filter_map(|o| Some((o.name.clone(), version(&o.kubelet_version)?))).collect(),
         etcd,
         next_etcd,
-        containerd: objects()
+        containerd: facts
+            .present(inv)
             .filter_map(|o| Some((o.name.clone(), brought.or_else(|| o.runtime.parse().ok())?)))
             .collect(),
         cgroups: hosts().map(|(name, h)| (name.clone(), h.cgroup)).collect(),

@@ -132,8 +132,10 @@ fn kubelets(current: &Running, target: KubeVersion, inv: &Inventory, found: &mut
     // The API server supports older kubelets, but these kubelets are upgraded too, and only by one minor version at a
     // time: <https://kubernetes.io/releases/version-skew-policy/#kubelet-1>.
     let own: BTreeSet<&str> = inv.hosts.iter().map(|h| h.name.as_str()).collect();
+    // A worker that missed upgrades has no other way: it is drained, and takes its configuration from the cluster.
+    let missed = |name: &str| inv.skips(name) || inv.may_skip(name) && newest.is_some_and(|n| *n == target);
     let skips = |(name, v): &(&String, &KubeVersion)| {
-        own.contains(name.as_str()) && **v < target && !too_old(v) && !v.may_upgrade_to(target)
+        own.contains(name.as_str()) && !missed(name) && **v < target && !too_old(v) && !v.may_upgrade_to(target)
     };
     of_nodes(current.kubelets.iter().filter(skips).map(|(n, v)| (n, *v)), found, |version, nodes| {
         Refusal::new(

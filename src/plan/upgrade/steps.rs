@@ -10,11 +10,13 @@ use crate::cluster::kubeadm::{ImageNames, NodeObject, settings_documents};
 use crate::cluster::state::{Membership, is_marked, plain_version};
 use crate::core::PhaseId;
 use crate::core::error::Result;
-use crate::inventory::{Inventory, Node};
+use crate::inventory::{HookTime, Inventory, Node};
+use crate::plan::absent::hold;
 use crate::plan::desired::{Desired, HostSteps, When};
 use crate::plan::host_steps::{containerd_service, kube_installs, kubelet_unit, phase_of, runtime_installs};
 use crate::plan::input::{Input, ignored_checks};
 use crate::plan::model::StepId;
+use crate::plan::site_steps::hooks;
 
 /// The programs that [`runtime_installs`] installs.
 const RUNTIME: [&str; 2] = ["containerd", "runc"];
@@ -46,25 +48,26 @@ pub(crate) fn upgrading(inv: &Inventory, facts: &Facts) -> BTreeSet<String> {
 }
 
 /// The workers that are in the cluster, each with whether it serves.
-pub(crate) fn in_pools<'a>(workers: &'a [Node], facts: &Facts) -> Vec<Worker<'a>> {
+pub(crate) fn in_pools<'a>(inv: &'a Inventory, facts: &Facts) -> Vec<Worker<'a>> {
     let objects: HashMap<&str, &NodeObject> = facts.nodes.iter().flatten().map(|o| (o.name.as_str(), o)).collect();
     let presence = |o: &NodeObject| match (o.ready && !o.unschedulable, is_marked(o)) {
+        (serves, _) if inv.skips(&o.name) || inv.is_outside(&o.name) => Presence::Skipped { serves },
         (true, _) => Presence::Serves,
         (false, true) => Presence::Begun,
         (false, false) => Presence::Away,
     };
+    let workers = inv.hosts.iter().filter(|host| host.role.is_worker());
     workers
-        .iter()
         .filter_map(|w| {
-            let object = objects.get(w.name.as_str())?;
-            Some(Worker { name: &w.name, pool: w.pool.as_deref(), presence: presence(object) })
+            let (object, pool) = (objects.get(w.name.as_str())?, w.pool.as_deref());
+            Some(Worker { name: &w.name, pool, presence: presence(object), limit: Some(inv.max_unavailable(pool)) })
         })
         .collect()
 }
 
 /// The waves of the workers that are in the cluster.
 pub(crate) fn worker_waves(inv: &Inventory, facts: &Facts) -> Vec<Wave> {
-    waves(&in_pools(&inv.workers(), facts), &inv.upgrade)
+    waves(&in_pools(inv, facts), &inv.upgrade)
 }
 
 /// The steps of all members that are behind, in order. Every later step of the plan comes after the last one.
@@ -92,6 +95,10 @@ pub(crate) fn upgrade_steps(input: &Input<'_>, api_host: &str, barrier: &[StepId
         snapshot.when(When::OnlyWith(uses.collect()));
         all.extend(snapshot.into_steps());
         previous = vec![id];
+    }
+    if let Some(hold) = hold(input, api_host, &behind, &previous) {
+        previous = vec![hold.id.clone()];
+        all.push(hold);
     }
     // All API servers are upgraded before the first kubelet, because a kubelet may use any API server and must not be
     // newer than it.
@@ -370,7 +377,8 @@ impl Maker<'_> {
         });
         steps.add(phase, "drain", drain, "its pods are evicted as their disruption budgets allow");
         // Pods may have moved to this node since the plan was made.
-        steps.when(When::AlwaysWith(moves));
+        steps.when(When::AlwaysWith(moves.clone()));
+        hooks((inv, node, phase), HookTime::BeforeUpgrade, (&moves, &[]), steps);
         if !runtime.is_empty() {
             for (what, action, why) in runtime {
                 steps.add(phase, &what, action, why);
@@ -403,6 +411,8 @@ impl Maker<'_> {
     }
 
     fn uncordon(&self, node: &Node, ends: bool, cordon: StepId, steps: &mut HostSteps<'_>) {
+        let with = [format!("{}/{}/uncordon", phase_of(node).as_str(), node.name)];
+        hooks((self.input.inv, node, phase_of(node)), HookTime::AfterUpgrade, (&with, &[]), steps);
         let action =
             Action::Uncordon(action::Uncordon { node: node.name.clone(), through: self.api_host.to_owned(), ends });
         steps.add(phase_of(node), "uncordon", action, "the node is healthy; a cordon that provision did not set stays");

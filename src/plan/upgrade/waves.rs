@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use crate::core::refusal::{Refusal, listed};
-use crate::inventory::Upgrade;
+use crate::inventory::{Share, Upgrade};
 
 /// Whether a worker is available to its pool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -15,6 +15,8 @@ pub enum Presence {
     Begun,
     /// The worker is unavailable for another reason.
     Away,
+    /// The operation skips the worker, which is available or not.
+    Skipped { serves: bool },
 }
 
 /// A worker, with what its place in the order depends on.
@@ -26,6 +28,8 @@ pub struct Worker<'a> {
     pub pool: Option<&'a str>,
     /// Whether the worker is available now.
     pub presence: Presence,
+    /// The `max_unavailable` of its pool.
+    pub limit: Option<Share>,
 }
 
 /// Workers of one pool that are upgraded at the same time.
@@ -55,8 +59,9 @@ pub fn waves(workers: &[Worker<'_>], policy: &Upgrade) -> Vec<Wave> {
     let mut all = Vec::new();
     for (pool, members) in pools(workers) {
         let away = members.iter().filter(|w| w.presence == Presence::Away).count();
-        let most = policy.max_unavailable.of(members.len()).saturating_sub(away).max(1);
-        let (begun, others): (Vec<_>, Vec<_>) = members.into_iter().partition(|w| w.presence == Presence::Begun);
+        let most = budget(&members, policy).saturating_sub(away).max(1);
+        let members = members.into_iter().filter(|w| !matches!(w.presence, Presence::Skipped { .. }));
+        let (begun, others): (Vec<_>, Vec<_>) = members.partition(|w| w.presence == Presence::Begun);
         let names: Vec<&str> = begun.into_iter().chain(others).map(|w| w.name).collect();
         let (first, rest) = names.split_at(canaries.min(names.len()));
         let of = |canary: bool| {
@@ -77,7 +82,7 @@ pub fn waves(workers: &[Worker<'_>], policy: &Upgrade) -> Vec<Wave> {
 pub fn over_budget(workers: &[Worker<'_>], policy: &Upgrade, behind: &BTreeSet<String>) -> Vec<Refusal> {
     let mut found = Vec::new();
     for (pool, members) in pools(workers) {
-        let most = policy.max_unavailable.of(members.len());
+        let most = budget(&members, policy);
         let away: Vec<&str> = members.iter().filter(|w| w.presence == Presence::Away).map(|w| w.name).collect();
         let taken = members.iter().any(|w| w.presence == Presence::Serves && behind.contains(w.name));
         if away.len() >= most && taken {
@@ -89,11 +94,18 @@ pub fn over_budget(workers: &[Worker<'_>], policy: &Upgrade, behind: &BTreeSet<S
                     members.len(),
                     listed(away.iter().copied())
                 ),
-                "repair or uncordon these nodes, remove them from the cluster, or increase upgrade.max_unavailable",
+                "repair or uncordon these nodes, set `maintenance` for them, or increase upgrade.max_unavailable",
             ));
         }
     }
     found
+}
+
+/// How many workers of a pool may be unavailable besides the skipped ones. These reduce the limit, but not below one.
+fn budget(members: &[Worker<'_>], policy: &Upgrade) -> usize {
+    let limit = members.first().and_then(|w| w.limit).unwrap_or(policy.max_unavailable);
+    let down = members.iter().filter(|w| w.presence == Presence::Skipped { serves: false }).count();
+    limit.of(members.len()).saturating_sub(down).max(1)
 }
 
 /// The workers by pool. The pools come in the order of their first workers.
@@ -117,7 +129,6 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::inventory::Share;
 
     fn policy(canary: u32, max_unavailable: Share) -> Upgrade {
         Upgrade { canary, max_unavailable, ..Upgrade::default() }
@@ -134,7 +145,7 @@ mod tests {
     #[test]
     fn upgrade_waves_of_each_pool_start_with_its_canary() {
         let pool = |pool: Option<&'static str>, names: &[&'static str]| -> Vec<Worker<'static>> {
-            names.iter().map(|name| Worker { name, pool, presence: Presence::Serves }).collect()
+            names.iter().map(|name| Worker { name, pool, presence: Presence::Serves, limit: None }).collect()
         };
         let mut workers = pool(Some("web"), &["w1", "w2", "w3"]);
         workers.extend(pool(None, &["x1"]));
@@ -157,7 +168,7 @@ mod tests {
 
     #[test]
     fn unavailable_workers_count_towards_limit_and_started_ones_come_first() {
-        let worker = |name, presence| Worker { name, pool: None, presence };
+        let worker = |name, presence| Worker { name, pool: None, presence, limit: None };
         let mut workers: Vec<Worker<'_>> = ["w1", "w2", "w3", "w4", "w5"].map(|n| worker(n, Presence::Serves)).into();
         let two = policy(1, Share::Count(2));
         workers[3].presence = Presence::Begun;
@@ -169,6 +180,12 @@ mod tests {
         let said = over_budget(&workers, &policy(1, Share::Percent(20)), &all);
         assert!(said[0].reason.contains("1 of 5 nodes are cordoned or not Ready (w4)") && said.len() == 1, "{said:?}");
         assert_eq!(over_budget(&workers, &policy(1, Share::Percent(20)), &["w4".to_owned()].into()), []);
+        workers[3].presence = Presence::Skipped { serves: false };
+        assert_eq!(over_budget(&workers, &policy(1, Share::Count(1)), &all), []);
+        assert_eq!(shown(&waves(&workers, &policy(0, Share::Count(3)))), ["-: w1 w2", "-: w3 w5"]);
+        workers[3].presence = Presence::Skipped { serves: true };
+        workers[0].limit = Some(Share::Count(3));
+        assert_eq!(shown(&waves(&workers, &policy(0, Share::Count(1)))), ["-: w1 w2 w3", "-: w5"]);
     }
 
     fn any_share() -> impl Strategy<Value = Share> {
@@ -183,7 +200,7 @@ mod tests {
             let named: Vec<(String, Option<String>)> = pools.iter().enumerate()
                 .map(|(n, p)| (format!("n{n}"), (*p > 0).then(|| format!("p{p}")))).collect();
             let workers: Vec<Worker<'_>> =
-                named.iter().map(|(name, pool)| Worker { name, pool: pool.as_deref(), presence: Presence::Serves })
+                named.iter().map(|(name, pool)| Worker { name, pool: pool.as_deref(), presence: Presence::Serves, limit: None })
                 .collect();
             let policy = policy(canary, share);
             let all = waves(&workers, &policy);

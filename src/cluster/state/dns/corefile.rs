@@ -84,6 +84,15 @@ impl Installed {
         self.map["data"]["Corefile"].as_str().unwrap_or_default()
     }
 
+    /// The servers of the root zone, where provision's Corefile names them.
+    pub(crate) fn named_upstream(&self, domain: &str) -> Option<Upstream> {
+        let forward =
+            self.corefile().lines().find_map(|line| line.trim().strip_prefix("forward . ")?.strip_suffix(" {"));
+        let servers: Vec<SocketAddr> = forward?.split(' ').map(name_server).collect::<Option<_>>()?;
+        let outside = servers.into_iter().filter(|server| !server.ip().is_loopback()).collect();
+        (self.author(domain) == Author::Provision).then_some(Upstream::Servers(outside))
+    }
+
     /// Whether pods may still run with an earlier Corefile.
     pub(crate) fn is_rolling(&self) -> bool {
         self.map["metadata"]["annotations"][ROLLOUT_MARK].is_string()

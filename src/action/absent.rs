@@ -1,0 +1,87 @@
+//! What the cluster needs while workers are skipped.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use serde::{Deserialize, Serialize};
+
+use super::execute::Context;
+use super::{Notes, Spec, drain};
+use crate::cluster::state::cluster::nodes_probe;
+use crate::cluster::state::upgrade::is_cordoned;
+use crate::core::error::Result;
+use crate::core::ranges::compress;
+use crate::host::{Answer, Command, Probe, Query, Script};
+
+/// The time limit of a rollout that makes progress.
+pub(crate) const ROLLOUT: Duration = Duration::from_secs(6 * 3600);
+
+/// Cordon nodes that miss an upgrade, so that they get no pods when they return without the new images. Their own upgrade
+/// uncordons them. The step runs on a control plane.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct HoldNodes {
+    /// The names of the node objects.
+    pub nodes: Vec<String>,
+    /// The version to which they will be upgraded.
+    pub version: String,
+}
+
+#[async_trait]
+impl Spec for HoldNodes {
+    fn title(&self) -> String {
+        format!("cordon the skipped {}", compress(self.nodes.iter().map(String::as_str)))
+    }
+    fn probes(&self) -> Vec<Probe> {
+        vec![nodes_probe()]
+    }
+    fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
+        self.nodes.iter().all(|node| is_cordoned(first, node, &self.version))
+    }
+    async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
+        for node in &self.nodes {
+            drain::execute::cordon(ctx, host, node, &self.version).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Replace the old pods of a DaemonSet of kube-system, whose own rollout stops at a node that is down.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RollOut {
+    /// The name of the DaemonSet.
+    pub name: String,
+    /// The nodes whose pods do not count, besides those that are not Ready.
+    pub skipped: Vec<String>,
+    /// How long one pod may take, in seconds.
+    pub timeout_s: u64,
+}
+
+#[async_trait]
+impl Spec for RollOut {
+    fn title(&self) -> String {
+        format!("replace the old pods of {}", self.name)
+    }
+    fn probes(&self) -> Vec<Probe> {
+        vec![Query::OldPods.probe(&["kube-system", &self.name, &self.skipped.join(" ")])]
+    }
+    fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
+        first.output().is_ok_and(|pods| pods.ends_with("end\n") && !pods.lines().any(|line| line.starts_with("old ")))
+    }
+    async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
+        let command = rollout("kube-system", &self.name, &self.skipped.join(" "), self.timeout_s);
+        let hint = "`kubectl -n kube-system get pods -o wide` shows the pod that does not start; then run apply again";
+        ctx.must(host, command, &self.title()).await.map(drop).map_err(|e| e.hint(hint))
+    }
+}
+
+/// The command that completes the rollout of a DaemonSet.
+pub(crate) fn rollout(namespace: &str, name: &str, skipped: &str, timeout_s: u64) -> Command {
+    Command::script(Script::RollOut, &[namespace, name, skipped, &timeout_s.to_string()]).timeout(ROLLOUT)
+}
+
+/// The names of the skipped hosts, as a script reads them.
+pub(crate) fn skipped(ctx: &Context) -> String {
+    ctx.inventory.skipped.keys().map(String::as_str).collect::<Vec<_>>().join(" ")
+}

@@ -1,0 +1,26 @@
+# Writes a file of the site. $3 the unit, $4 the command, $5 the new content, $6 its sha256 when it is a blob, $7 the
+# owner, $8 the mode.
+unit=$3 run=$4 from=$5 owner=$7 new=
+if [ -n "$6" ]; then check "$from" "$6"; trap 'rm -f -- "$new"' EXIT; else trap 'rm -f -- "$new" "$from"' EXIT; fi
+[ ! -d "$path" ] || { echo "$path is a directory" >&2; exit 1; }
+umask 022
+mkdir -p -- "${path%/*}/" "${record%/*}" && chmod 700 "${record%/*}" || exit 1
+new=$(beside "$path") && cp -- "$from" "$new" && chown -- "$owner" "$new" && chmod "$8" "$new" || exit 1
+write_record() { printf '%s\n' "$1" "$owner" "$unit" "$run" | put /dev/stdin "$record" 600; }
+keep() { if is_there "$path"; then copy "$path" "$1"; else rm -f -- "$1"; fi; }
+[ -e "$record" ] || keep "$record,before" || exit 1
+# After an interruption, the file may be the one that failed.
+grep -qsx unfinished "$record" || keep "$record,previous" || exit 1
+if [ -n "$unit" ]; then : >"$record,restarts"; else rm -f -- "$record,restarts"; fi
+if [ "$unit" = kubelet.service ]; then : >"$record,kubelet"; else rm -f -- "$record,kubelet"; fi
+write_record unfinished && put "$new" "$path" && trust "$path" || exit 1
+! command -v restorecon >/dev/null || restorecon -- "$path" 2>/dev/null
+if use restart; then
+    write_record "$(stat -c %u:%g -- "$path")" && rm -f -- "$record,previous"
+elif restore "$record,previous" && use try-restart; then
+    echo "the command or the unit failed with the new $path; the previous state is back" >&2
+    exit 1
+else
+    echo "the command or the unit failed with the new $path, and with the previous state too" >&2
+    exit 1
+fi

@@ -1,0 +1,36 @@
+# What the scripts for a file of the site share. $1 the path, $2 its record.
+export PATH=$PATH:/usr/local/sbin:/usr/local/bin
+path=$1 record=$2
+is_there() { [ -e "$1" ] || [ -L "$1" ]; }
+# copy FROM TO: copies a file or a link atomically, with its owner and mode.
+copy() {
+    remove_partial "$2"
+    _copy=$(beside "$2") && rm -f -- "$_copy" && cp -a -- "$1" "$_copy" && sync -- "${2%/*}/" && mv -fT -- "$_copy" "$2"
+}
+# restore COPY: replaces the file by COPY, or removes it when there is no such copy.
+restore() {
+    if is_there "$1"; then copy "$1" "$path"; return; fi
+    [ "$path" != "/etc/systemd/system/$unit" ] || systemctl -q disable --now "$unit"
+    rm -f -- "$path"
+}
+# use VERB: runs the command $run, and restarts the unit $unit with this verb of systemctl.
+use() {
+    [ -z "$run" ] || sh -c "$run" </dev/null || return 1
+    case $path in /etc/systemd/*) systemctl daemon-reload || return 1 ;; esac
+    [ -n "$unit" ] || return 0
+    # provision starts these two when a host joins.
+    case $1:$unit in try-restart:* | *:kubelet.service | *:containerd.service)
+        systemctl -q is-active "$unit" || systemctl -q is-failed "$unit" || [ -n "${broken:-}" ] || return 0
+        [ "$unit" != kubelet.service ] || [ -e /var/lib/kubelet/config.yaml ] || return 0 ;;
+    esac
+    if [ "$path" = "/etc/systemd/system/$unit" ]; then
+        is_there "$path" || return 0
+        systemctl -q enable "$unit" || return 1
+    fi
+    systemctl reset-failed "$unit" 2>/dev/null
+    # A service that dies right after its start is not started.
+    systemctl restart "$unit" && sleep 1 && case $(systemctl is-active "$unit") in active | inactive) return 0 ;; esac
+    journalctl --no-pager -q -n 8 -o cat -u "$unit" 2>/dev/null | cut -c1-300 >&2
+    broken=yes
+    return 1
+}

@@ -1,0 +1,57 @@
+//! The steps for workers that missed a renewal of certificates, or phases of the rotation of a CA.
+
+use super::Site;
+use super::renewal::of_workers;
+use super::survey::plan_for;
+use crate::action::rotation::execute::{nodes_of, read_state};
+use crate::bundle::BundleManifest;
+use crate::cluster::facts::{HostCertificates, HostFacts};
+use crate::cluster::kubeadm::Expired;
+use crate::cluster::rotation::{ClusterCa, RotationPhase, Workloads, continue_with, unfinished};
+use crate::core::error::Result;
+use crate::plan::{Plan, Rotation, rotation_steps};
+
+/// The plan of `apply` when workers need new certificates before anything else. Its later steps are the usual ones.
+pub(super) async fn catch_up(site: &Site<'_>, bundle: &BundleManifest) -> Result<Option<Plan>> {
+    let Site { inv, facts, .. } = *site;
+    let Some(first) = facts.api_host.as_ref().and_then(|name| facts.hosts.get(name)) else { return Ok(None) };
+    if first.state.rotation.as_deref() == Some(ClusterCa::Kubernetes.name()) {
+        return rotation(site).await;
+    }
+    let is_due = |name: &String, host: &HostFacts| {
+        let is_ours = inv.may_skip(name) && !inv.is_outside(name) && host.state.claim == first.state.claim;
+        is_ours && (host.state.renewing || host.expired().iter().any(Expired::is_of_kubelet))
+    };
+    let due: Vec<&String> =
+        facts.hosts.iter().filter(|(name, host)| is_due(name, host)).map(|(name, _)| name).collect();
+    if due.is_empty() || inv.certificates.is_external() {
+        return Ok(None);
+    }
+    let mut renewed = facts.clone();
+    for (name, host) in renewed.hosts.iter_mut().filter(|(name, _)| due.contains(name)) {
+        (host.certificates, host.state.node) = (HostCertificates::default(), Some(true));
+        let object = renewed.nodes.iter_mut().flatten().filter(|object| object.name == *name);
+        object.for_each(|object| object.ready = true);
+    }
+    let then = plan_for(inv, bundle, site.hosts, &renewed, site.env.probing).await?;
+    let steps = of_workers(&site.probes(), facts, &due).await?;
+    Ok((!steps.is_empty()).then(|| Plan { later: then.steps.clone(), steps, ..then }))
+}
+
+/// The steps of the workers up to the last phase that the cluster has completed.
+async fn rotation(site: &Site<'_>) -> Result<Option<Plan>> {
+    let (inv, cluster_ca) = (site.inv, ClusterCa::Kubernetes);
+    if inv.nodes().iter().any(|node| !site.facts.hosts.get(&node.name).is_some_and(|host| host.state.joined)) {
+        return Ok(None);
+    }
+    let seen = &read_state(&site.probes(), cluster_ca, site.env.probing.concurrency).await?;
+    let nodes = &nodes_of(inv, cluster_ca).0;
+    let reached = nodes.first().and_then(|first| seen.get(&first.name)?.cluster);
+    let Some(until) = reached.filter(|phase| *phase < RotationPhase::Drop) else { return Ok(None) };
+    let steps = rotation_steps(&Rotation { inv, cluster_ca, until, workloads: Workloads::Wait, nodes, seen })?;
+    let mut plan =
+        Plan::of(&inv.cluster.name, steps).only(|step| inv.may_skip(&step.host) && !inv.is_outside(&step.host));
+    let name = cluster_ca.name();
+    plan.warnings.push(format!("{}, so nothing else changes; `{}` ends it", unfinished(name), continue_with(name)));
+    Ok((!plan.steps.is_empty()).then_some(plan))
+}

@@ -1,0 +1,122 @@
+//! Reboots nodes without an outage.
+
+use std::collections::BTreeSet;
+
+use async_trait::async_trait;
+
+use super::exercise::refuse_restoring;
+use super::{Consent, Env, Hosts, Need, Operation, Progress, Run, Site, drains};
+use crate::cluster::facts::observe;
+use crate::cluster::state::plain_version;
+use crate::core::error::{Error, Result};
+use crate::core::node_paths::{REBOOT_DUE, REBOOTING};
+use crate::core::ranges::compress;
+use crate::host::{Answer, Probe};
+use crate::inventory::{Inventory, Role};
+use crate::plan::{Plan, Reboots, reboot_steps};
+
+/// How long the mark of an interrupted run counts, in seconds. Later, the user wants another reboot.
+const CONTINUES_S: u64 = 24 * 3600;
+
+/// `provision node reboot`. Its result is the names of the nodes.
+pub struct Reboot {
+    names: BTreeSet<String>,
+    timeout_s: u64,
+}
+
+impl Reboot {
+    /// The reboot of the nodes that these words select.
+    ///
+    /// Errors (`Invalid`): they select no node.
+    pub fn new(inv: &Inventory, words: &[String], timeout_s: u64) -> Result<Self> {
+        let mut names = inv.select(words)?;
+        names.retain(|name| inv.hosts.iter().any(|host| host.name == *name && host.role != Role::Etcd));
+        if names.is_empty() {
+            return Err(Error::invalid("a host that runs only etcd is no node; nothing was changed").hint(
+                "reboot such hosts yourself, one at a time, while `provision status` shows that etcd is healthy",
+            ));
+        }
+        Ok(Self { names, timeout_s })
+    }
+
+    fn present(&self, inv: &Inventory) -> Vec<String> {
+        self.names.iter().filter(|name| !inv.skips(name)).cloned().collect()
+    }
+}
+
+#[async_trait(?Send)]
+impl Operation for Reboot {
+    type Planned = ();
+    type Done = Vec<String>;
+
+    fn command(&self) -> &'static str {
+        "node reboot"
+    }
+
+    fn arguments(&self) -> Vec<String> {
+        vec![
+            compress(self.names.iter().map(String::as_str)).replace(", ", " "),
+            format!("--timeout {}", self.timeout_s),
+        ]
+    }
+
+    fn consent(&self, _: &Inventory) -> Consent {
+        Consent::yes("reboots hosts")
+    }
+
+    async fn connect(&self, env: &Env, inv: &Inventory) -> Result<Hosts> {
+        let mut nodes = inv.nodes();
+        nodes.retain(|node| node.role.is_control_plane() || self.names.contains(&node.name));
+        env.connect_fleet(inv, &nodes, Need::Needed).await
+    }
+
+    fn need(&self, worker: &str) -> Need {
+        if self.names.contains(worker) { Need::Needed } else { Need::Untouched }
+    }
+
+    async fn plan(&self, site: &Site<'_>) -> Result<(Plan, Option<()>)> {
+        let Site { env, inv, facts, hosts, .. } = *site;
+        let concurrency = env.probing.concurrency;
+        refuse_restoring(facts)?;
+        let status = "`provision status` shows the state of each host";
+        let api_host = facts.api_host.as_deref();
+        let api_host =
+            api_host.ok_or_else(|| Error::refused("no control plane answers; nothing was changed").hint(status))?;
+        let names = self.present(inv);
+        for name in &names {
+            let is_ours = facts.hosts.get(name).is_some_and(|h| h.state.claim.as_ref() == Some(&inv.cluster.name));
+            if !is_ours
+                || facts.node(name).is_none_or(|node| plain_version(&node.kubelet_version) != inv.version_name())
+            {
+                let message = "the host is not a node with the version of the inventory; nothing was changed";
+                return Err(Error::refused(message).on(name).hint("run `provision apply` first"));
+            }
+        }
+        let probes = [REBOOTING, REBOOT_DUE].map(|path| Probe::File(path.into()));
+        let answers =
+            observe(hosts, &names.iter().map(|name| (name.clone(), probes.to_vec())).collect(), concurrency).await?;
+        let has = |name: &String, at: usize| {
+            let Some(Answer::File(mark)) = answers.get(name).and_then(|of| of.get(&probes[at])) else { return false };
+            let now_s = facts.hosts.get(name).and_then(|host| u64::try_from(host.now_s).ok()).unwrap_or(0);
+            at == 1 || now_s.saturating_sub(mark.mtime_us / 1_000_000) < CONTINUES_S
+        };
+        let is_over = site.progress == Progress::Closing;
+        let begun: &BTreeSet<String> = &names.iter().filter(|name| is_over || has(name, 0)).cloned().collect();
+        let rebooted = &begun.iter().filter(|name| !has(name, 1)).cloned().collect();
+        let mut own = inv.clone();
+        own.limited = Some(self.names.clone());
+        let inv = &own;
+        let mut steps = reboot_steps(&Reboots { inv, facts, api_host, begun, rebooted, timeout_s: self.timeout_s });
+        drains(inv, hosts, &mut steps, concurrency).await?;
+        Ok((Plan::of(&inv.cluster.name, steps), (!names.is_empty()).then_some(())))
+    }
+
+    fn question(&self, _: &Site<'_>, plan: &Plan, (): &()) -> Option<String> {
+        Some(format!("Reboot these nodes of cluster {}?", plan.cluster))
+    }
+
+    async fn execute(self, run: &Run<'_>, plan: &Plan, (): ()) -> Result<Vec<String>> {
+        let names = self.present(run.site.inv);
+        run.execute_marked(run.context(run.site.inv), plan, names.len()).await.map(|()| names)
+    }
+}

@@ -1,0 +1,94 @@
+//! What skipped workers mean for a plan, and what they need when they are back. Pure.
+
+use super::desired::{Desired, HostSteps, When};
+use super::input::Input;
+use super::model::{Step, StepId};
+use crate::action::{self, Action, MISSED_RESTORE};
+use crate::cluster::facts::Facts;
+use crate::cluster::kubeadm::NodeObject;
+use crate::core::ranges::compress;
+use crate::core::{PhaseId, Refusal};
+use crate::inventory::{Inventory, Node, RegistryMode};
+
+fn names<'a>(objects: impl Iterator<Item = &'a NodeObject>) -> Option<String> {
+    Some(compress(objects.map(|object| object.name.as_str()))).filter(|all| !all.is_empty())
+}
+
+/// The upgrade of the control planes replaces kube-proxy on every node, and only a host that provision changes gets its
+/// image.
+pub(super) fn without_proxy(inv: &Inventory, facts: &Facts) -> Option<Refusal> {
+    let running = facts.hosts.get(facts.api_host.as_ref()?)?.upgrade.proxy.as_ref()?;
+    let is_lost = *running != inv.version_name() && inv.registry.mode == RegistryMode::Preload;
+    let is_upgraded = inv.control_planes().iter().any(|node| !inv.is_outside(&node.name));
+    let nodes = names(facts.absent(inv).filter(|o| is_lost && is_upgraded && o.ready && !o.unschedulable))?;
+    Some(Refusal::new(
+        format!("the skipped {nodes} would serve pods without the image of the new kube-proxy"),
+        "drain such a node first with `kubectl drain`; a host that has just stopped is not Ready after a minute",
+    ))
+}
+
+/// The step that cordons the skipped nodes, before kubeadm upgrades the control planes `behind`.
+pub(super) fn hold(input: &Input<'_>, api_host: &str, behind: &[&Node], previous: &[StepId]) -> Option<Desired> {
+    let (inv, phase) = (input.inv, PhaseId::UpgradeControlPlane);
+    let nodes: Vec<String> = input.facts.absent(inv).filter(|o| !o.ready).map(|o| o.name.clone()).collect();
+    if nodes.is_empty() {
+        return None;
+    }
+    let mut steps = HostSteps::new(api_host);
+    let hold = Action::HoldNodes(action::HoldNodes { nodes, version: inv.version_name() });
+    steps.add(phase, "hold", hold, "they get no pods until a later apply has upgraded them");
+    steps.after(previous.iter().cloned());
+    steps.when(When::OnlyWith(
+        behind.iter().map(|n| format!("{}/{}/kubeadm-upgrade", phase.as_str(), n.name)).collect(),
+    ));
+    steps.into_steps().pop()
+}
+
+/// The action that completes the rollout of kube-proxy, when a skipped node may stop it.
+pub(super) fn roll_out(input: &Input<'_>) -> Option<Action> {
+    let inv = input.inv;
+    let skipped: Vec<String> = input.facts.absent(inv).map(|object| object.name.clone()).collect();
+    (!skipped.is_empty() && !inv.kubeadm.skips_kube_proxy()).then(|| {
+        Action::RollOut(action::RollOut { name: "kube-proxy".into(), skipped, timeout_s: inv.upgrade.gate_timeout_s })
+    })
+}
+
+/// Restarts the clients of the API on a worker that a restore skipped. The phase `label` removes its label.
+pub(super) fn after_restore(input: &Input<'_>, node: &Node, steps: &mut HostSteps<'_>) {
+    let missed = input.facts.node(&node.name).is_some_and(|object| object.labels.contains_key(MISSED_RESTORE));
+    if !missed || !input.facts.hosts.get(&node.name).is_some_and(|host| host.state.joined) {
+        return;
+    }
+    let why = "it missed a restore, and may have seen later revisions than etcd has now";
+    let kubelet = Action::RenewKubelet(action::RenewKubelet { paths: Vec::new() });
+    steps.add(PhaseId::Runtime, "restored-kubelet", kubelet, why);
+    if !input.inv.kubeadm.skips_kube_proxy() {
+        let proxy = Action::RestartPods(action::RestartPods { components: vec!["kube-proxy".into()] });
+        steps.add(PhaseId::Runtime, "restored-proxy", proxy, why);
+    }
+}
+
+/// Whether a step gives a member the routes or the rules for hosts that join.
+pub(super) fn admits_hosts(facts: &Facts, step: &Step) -> bool {
+    let is_about_hosts = step.id.ends_with("/routes-file") || step.phase == PhaseId::Firewall;
+    is_about_hosts && facts.node(&step.host).is_some()
+}
+
+/// What these steps cannot do for the skipped nodes.
+#[must_use]
+pub fn absence_warnings(inv: &Inventory, facts: &Facts, steps: &[Step]) -> Vec<String> {
+    let serving = names(facts.absent(inv).filter(|o| o.ready)).filter(|_| steps.iter().any(|s| admits_hosts(facts, s)));
+    let has_release = steps.iter().any(|step| matches!(step.action, Action::HelmRelease(_)));
+    let down = names(facts.absent(inv).filter(|o| !o.ready)).filter(|_| has_release);
+    let hosts = &inv.registry.hosts;
+    let has_no_registry = inv.registry.mode == RegistryMode::Builtin && hosts.iter().all(|name| inv.skips(name));
+    let all = [
+        has_no_registry
+            .then(|| "all hosts of the built-in registry are skipped, so new hosts do not get its CA".into()),
+        serving.map(|nodes| format!("the skipped {nodes} may not reach new hosts and their pods until the next apply")),
+        down.map(|nodes| {
+            format!("helm waits in vain for a changed DaemonSet with a pod on {nodes}; `kubectl delete node` ends that")
+        }),
+    ];
+    all.into_iter().flatten().collect()
+}
