@@ -2,6 +2,7 @@
 
 use std::io::Write as _;
 
+use super::chart::Upstream;
 use super::etcd::Keys;
 use super::harness::{Lab, patience, stderr};
 use super::load::kubectl;
@@ -83,9 +84,11 @@ fn absent_workers_catch_up_and_site_settings_hold() {
     let hook =
         |when| format!("[[hooks]]\nname = \"{when}\"\nwhen = \"{when}\"\ncommand = \"echo {when} >>/root/hooks\"\n");
     let upgrade = format!("[upgrade]\nsoak_s = 2\ngate_timeout_s = {}\n", patience(120).as_secs());
-    append(&keys.inventory(), &[SITE, if is_new { NEWER } else { "" }, &HOOKS.map(hook).concat(), &upgrade].concat());
-    let more = [release::upgrade_args(), vec!["--with".into(), keys.inventory()]].concat();
+    let (upstream, backup) = (Upstream::start(), std::fs::read_to_string(keys.inventory()).unwrap());
+    let with = [backup.as_str(), SITE, if is_new { NEWER } else { "" }, &HOOKS.map(hook).concat(), &upgrade].concat();
+    let more = [release::upgrade_args(), vec!["--with".into(), upstream.helm_and(&with)]].concat();
     let lab = &Lab::prepare_from("fleet", 1, 3, &more.iter().map(String::as_str).collect::<Vec<_>>());
+    drop(upstream);
     let new = Upgraded {
         lab,
         inventory: lab.file(&format!("{to}/inventory.toml")),
