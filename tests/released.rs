@@ -231,7 +231,9 @@ fn released_plans_are_shown_whole() {
                 lines.for_each(|line| assert!(shown.contains(line), "{file}: {line}"));
                 assert!(html.contains(step["phase"].as_str().unwrap()), "{file}: {step}");
             }
-            assert!(html.matches("<tr").count() >= steps.len(), "{file}");
+            let brief = done(&release, &["plan", "show", &file]);
+            let lines = brief.lines().filter(|l| l.starts_with("  ~ ") || l.starts_with("  ? ")).count();
+            assert!(lines > 0 && html.matches("<tr").count() >= lines, "{file}");
         }
     }
     let [_, release] = releases();

@@ -57,9 +57,9 @@ fn addresses(first: IpAddr, last: IpAddr) -> Result<Vec<String>, &'static str> {
     Ok((from..=to).map(text).collect())
 }
 
-/// The text before the last number in the first label of a name, the digits, and the rest.
+/// The text before the last number in the first label of a name or in an address, the digits, and the rest.
 fn around_number(name: &str) -> (&str, &str, &str) {
-    let label = name.split('.').next().unwrap_or(name);
+    let label = name.split('.').next().filter(|_| name.parse::<std::net::Ipv4Addr>().is_err()).unwrap_or(name);
     let (head, after) = name.split_at(label.trim_end_matches(|c: char| !c.is_ascii_digit()).len());
     let (before, digits) = head.split_at(head.trim_end_matches(|c: char| c.is_ascii_digit()).len());
     (before, digits, after)

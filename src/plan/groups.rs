@@ -7,8 +7,8 @@ use crate::action::{Action, Disruption};
 use crate::core::ranges::compress;
 use crate::core::{Drift, PhaseId};
 
-/// The most hosts that a heading lists with their addresses.
-const WITH_ADDRESS: usize = 3;
+/// The most hosts that a heading lists one by one.
+const SINGLY: usize = 3;
 
 /// One step of several hosts. Its texts are those of the first one.
 #[derive(Debug, Clone)]
@@ -101,16 +101,16 @@ fn lines<'a>(steps: &'a [Step], all: bool) -> Vec<(Vec<&'a str>, Line<'a>)> {
     found
 }
 
-/// The groups in the order of their first steps. With `all`, new files with other content are not the same step.
+/// The groups in the order of their first steps. With `all`, hosts share no line.
 pub(super) fn groups<'a>(plan: &Plan, steps: &'a [Step], all: bool) -> Vec<Group<'a>> {
     let mut shared: Vec<(BTreeSet<&str>, Line<'a>)> = Vec::new();
     let mut places: HashMap<_, Vec<usize>> = HashMap::new();
     for (hosts, line) in lines(steps, all) {
         let first = hosts.first().copied().unwrap_or_default();
         let title = of_any(plan, first, &line.title.replacen(&hosts.join(", "), first, 1));
-        let diff = line.diff.as_deref().or(line.created.filter(|_| all)).map(changed_lines);
+        let diff = line.diff.as_deref().map(changed_lines);
         let texts = [line.reason, diff.as_deref()].map(|text| text.map(|text| of_any(plan, first, text)));
-        let same = places.entry((line.phase, title.clone(), texts)).or_default();
+        let same = places.entry((all.then_some(first), line.phase, title.clone(), texts)).or_default();
         // A host may have the same step twice.
         match same.iter().find(|at| !shared[**at].0.contains(first)) {
             Some(at) => {
@@ -135,8 +135,14 @@ pub(super) fn groups<'a>(plan: &Plan, steps: &'a [Step], all: bool) -> Vec<Group
 }
 
 fn heading(plan: &Plan, hosts: &BTreeSet<&str>) -> String {
-    if hosts.len() > WITH_ADDRESS {
-        return format!("{} hosts: {}", hosts.len(), compress(hosts.iter().copied()));
+    if hosts.len() > SINGLY {
+        let known = hosts.iter().filter_map(|name| plan.subject.as_ref()?.hosts.get(*name));
+        let addresses: Vec<String> = known.map(|host| host.address.to_string()).collect();
+        let at = match addresses.is_empty() {
+            true => String::new(),
+            false => format!(" ({})", compress(addresses.iter().map(String::as_str))),
+        };
+        return format!("{} hosts: {}{at}", hosts.len(), compress(hosts.iter().copied()));
     }
     hosts.iter().map(|host| plan.host_label(host)).collect::<Vec<_>>().join(", ")
 }

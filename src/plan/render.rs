@@ -10,7 +10,7 @@ use crate::action::Disruption;
 use crate::core::Drift;
 
 /// The plan as text: a summary, the changes of each group of hosts, their number, and the worst disruption. With `all`, it
-/// has every blob and image, every reason, and the content of new files.
+/// has every step of every host, with its reason and the content of new files.
 #[must_use]
 pub fn render(plan: &Plan, all: bool) -> String {
     let mut out = String::new();

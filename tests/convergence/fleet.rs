@@ -301,7 +301,8 @@ async fn plans_that_install_and_upgrade_200_hosts_fit_in_150_lines() {
     let (old, new) = (at("1.35.2"), at("1.36.2"));
     let (text, plan) = shown(&fresh(&old, &bundle(&old)), &old).await;
     assert!(
-        text.contains("200 hosts: cp[1-3], gpu[01-20], n[001-175], w1, w2") && !text.contains("SystemdCgroup"),
+        text.contains("200 hosts: cp[1-3], gpu[01-20], n[001-175], w1, w2 (192.168.10.[11-13,21-22,31-205,211-230])")
+            && !text.contains("SystemdCgroup"),
         "{text}"
     );
     assert!(render(&plan.only(|step| step.host == "w1"), true).contains("+SystemdCgroup"));
