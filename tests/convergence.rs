@@ -196,9 +196,9 @@ async fn full_disk_is_reported_and_the_other_hosts_complete_the_phase() {
     let bundle = bundle(&inv);
     let wanted = snapshot(&undisturbed(&inv, &bundle).await);
     let fake = fresh(&inv, &bundle);
-    fake.world().machines.get_mut("w1").unwrap().disk_full = true;
+    fake.world().machines.get_mut("cp3").unwrap().disk_full = true;
     let error = apply_once(&fake, &inv, &bundle).await.unwrap_err();
-    assert_eq!(error.host(), Some("w1"));
+    assert_eq!(error.host(), Some("cp3"));
     assert!(error.hints().iter().any(|h| h.contains("space")), "{:?}", error.hints());
     {
         let world = fake.world();
@@ -207,7 +207,7 @@ async fn full_disk_is_reported_and_the_other_hosts_complete_the_phase() {
         assert!(other.has("/etc/sysctl.d/90-provision.conf") && !other.swap);
         assert!(world.nodes.is_empty(), "nobody joins before every host is ready");
     }
-    fake.world().machines.get_mut("w1").unwrap().disk_full = false;
+    fake.world().machines.get_mut("cp3").unwrap().disk_full = false;
     converge(&fake, &inv, &bundle, 1).await.unwrap();
     assert_sound(&fake, "full disk");
     assert_eq!(snapshot(&fake), wanted);

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use provision::action::Action;
 use provision::bundle::{Addon, BundleManifest};
-use provision::cluster::facts::{gather, observe};
 use provision::core::error::Kind;
 use provision::fake::FakeCluster;
 use provision::inventory::{Inventory, parse, production_sample, read_component};
-use provision::status::{Health, Status, StatusInput, component_probes, html, member_probes, text};
+use provision::status::{Health, html, text};
 
+use super::drift::status;
 use crate::support::operator::Operator;
-use crate::support::world::{INVENTORY, apply_once, bundle, connect, fresh, plan_ids, read};
+use crate::support::world::{INVENTORY, apply_once, bundle, fresh, plan_ids, read};
 
 const MONITORING: &str = "monitoring = \"kube-prometheus-stack\"";
 const LONGHORN: &str = "storage = \"longhorn\"";
@@ -41,24 +41,6 @@ async fn installed(text: &str, platform: &str) -> (FakeCluster, Inventory, Bundl
     let fake = hosts(&inv, &bundle);
     apply_once(&fake, &inv, &bundle).await.unwrap();
     (fake, inv, bundle)
-}
-
-async fn status(fake: &FakeCluster, inv: &Inventory) -> Status {
-    let hosts = connect(fake, inv).await.unwrap();
-    let facts = gather(inv, &hosts, 5).await.unwrap();
-    let mut asked = member_probes(inv, &facts);
-    asked.entry("cp1".into()).or_default().extend(component_probes(inv));
-    let answers = observe(&hosts, &asked, 5).await.unwrap();
-    let (inventory, checked_at) = (String::new(), String::new());
-    Status::new(StatusInput {
-        inv,
-        facts: &facts,
-        answers: &answers,
-        errors: Vec::new(),
-        inventory,
-        last: None,
-        checked_at,
-    })
 }
 
 #[tokio::test(start_paused = true)]
@@ -327,7 +309,7 @@ async fn ca_from_files_reaches_only_helm_and_is_needed_only_for_the_cluster() {
     std::fs::write(dir.path().join("ca.crt"), "certificate").unwrap();
     let mut inv = with(INVENTORY, platform).0;
     inv.charts[1] = load(platform).unwrap().charts.remove(1);
-    let said = plan_ids(&hosts(&inv, &bundle), &inv, &bundle).await.unwrap_err().report();
+    let said = apply_once(&hosts(&inv, &bundle), &inv, &bundle).await.unwrap_err().report();
     assert!(said.contains("release cert-manager-objects needs the file ca.key"), "{said}");
     std::fs::write(dir.path().join("ca.key"), "hunter").unwrap();
     let inv = load(platform).unwrap();

@@ -247,7 +247,7 @@ async fn expired_certificate_and_certificate_of_another_ca_are_reported() {
     assert!(all.iter().any(|d| d.host == "cp1" && d.found.contains("failed to read")), "{all:?}");
 }
 
-async fn status(fake: &FakeCluster, inv: &Inventory) -> Status {
+pub(super) async fn status(fake: &FakeCluster, inv: &Inventory) -> Status {
     let hosts = connect(fake, inv).await.unwrap();
     let facts = gather(inv, &hosts, 5).await.unwrap();
     let mut asked = provision::status::member_probes(inv, &facts);

@@ -87,7 +87,7 @@ fn bad_input_changes_nothing(lab: &Lab) {
     lab.done(&["bundle", "verify", &lab.bundle(), "-i", &lab.inventory()]);
 }
 
-/// A control plane whose disk is full: the error names the node with the message of its system. The other nodes have their
+/// A control plane whose disk is full: the error names it with the message of its system. The other nodes have their
 /// blobs, and the next run continues.
 fn full_disk(lab: &Lab) {
     println!("-- full disk");
