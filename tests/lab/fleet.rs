@@ -83,7 +83,8 @@ fn absent_workers_catch_up_and_site_settings_hold() {
     let is_new = from.as_str() >= "1.30";
     let hook =
         |when| format!("[[hooks]]\nname = \"{when}\"\nwhen = \"{when}\"\ncommand = \"echo {when} >>/root/hooks\"\n");
-    let upgrade = format!("[upgrade]\nsoak_s = 2\ngate_timeout_s = {}\n", patience(120).as_secs());
+    let [gate, drain] = [120, 30].map(|seconds| patience(seconds).as_secs());
+    let upgrade = format!("[upgrade]\nsoak_s = 2\ngate_timeout_s = {gate}\ndrain.timeout_s = {drain}\n");
     let (upstream, backup) = (Upstream::start(), std::fs::read_to_string(keys.inventory()).unwrap());
     let with = [backup.as_str(), SITE, if is_new { NEWER } else { "" }, &HOOKS.map(hook).concat(), &upgrade].concat();
     let more = [release::upgrade_args(), vec!["--with".into(), upstream.helm_and(&with)]].concat();
