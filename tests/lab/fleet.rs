@@ -136,7 +136,15 @@ fn upgrade_with_absent_workers(new: &Upgraded<'_>, from: &str, to: &str) {
 fn settings_hold(new: &Upgraded<'_>, is_new: bool) {
     println!("-- the site's settings survive the upgrade and a reboot");
     let lab = new.lab;
-    lab.done(&["node", "reboot", "gpu", "-y", "-i", &new.inventory]);
+    std::thread::scope(|scope| {
+        let rebooting = scope.spawn(|| lab.done(&["node", "reboot", "gpu", "-y", "-i", &new.inventory]));
+        // A container that reboots only stops.
+        while lab.runs("w3") {
+            assert!(!rebooting.is_finished(), "w3 did not reboot");
+            std::thread::sleep(std::time::Duration::from_secs(1));
+        }
+        lab.power_on("w3");
+    });
     assert_eq!(lab.exec("w3", "cat /root/hooks").1.lines().collect::<Vec<_>>(), HOOKS);
     lab.must("w3", "systemctl is-active site.service && [ \"$(stat -c '%U %a' /etc/site.conf)\" = 'daemon 640' ]");
     if is_new {

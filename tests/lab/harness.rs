@@ -249,6 +249,10 @@ impl Lab {
         })
     }
 
+    pub fn runs(&self, node: &str) -> bool {
+        stdout(&podman(&["inspect", "-f", "{{.State.Status}}", &self.container(node)])).trim() != "exited"
+    }
+
     pub fn power_off(&self, node: &str) {
         let out = podman(&["stop", "-t", "0", &self.container(node)]);
         assert!(out.status.success(), "{}", stderr(&out));
