@@ -30,11 +30,14 @@ faults:
     CARGO_PROFILE_DEV_OPT_LEVEL=2 cargo test --test suite -- convergence:: backup::restore:: certs::renew:: ssh:: node_scripts::kills::
     tests/faults/table.sh
 
-# The lab against a baseline script with kubeadm, the bundle against other tools, planning of 5,000 nodes
+# Installation, a run without changes and an upgrade, against a baseline script and KubeMarine
 bench:
+    tests/lab/bench.sh tests/lab/peers/kubemarine.sh
+
+# The other benchmarks: large fleets, a slow link, small changes, and the bundle against other tools
+bench-more:
     tests/plan/bench.sh
-    tests/lab/bench.sh
-    tests/lab/bench_upgrade.sh
+    tests/lab/bench_fleet.sh
     tests/lab/bench_changes.sh
     tests/bundle/bench.sh
 

@@ -2,9 +2,10 @@
 # The baseline of the benchmark: the lab's cluster created by a plain shell script with kubeadm:
 # without checks, plan and journal, and with everything sent to all nodes in parallel. It uses the same parts and the
 # same file contents (from the bundle and a saved plan), so that only the method differs.
-# Usage: floor.sh LAB_DIR PLAN.json     Prints seconds per stage; the last line is the total.
+# FILES has the secret files of the plan in its order, each as a line of base64.
+# Usage: floor.sh LAB_DIR PLAN.json FILES     Prints seconds per stage; the last line is the total.
 set -euo pipefail
-lab=$1 plan=$2 bundle=$1/bundle
+lab=$1 plan=$2 secrets=$3 bundle=$1/bundle
 ssh_() { ssh -q -i "$lab/id_ed25519" -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null -o LogLevel=ERROR "admin@$1" "${@:2}"; }
 hosts=$(awk -F'"' '/^\[\[hosts/ {h=1} h && /^name/ {n=$2} h && /^address/ {print n "=" $2}' "$lab/inventory.toml")
 address() { sed -n "s/^$1=//p" <<<"$hosts"; }
@@ -25,6 +26,8 @@ stage send
 files() { # the files of a host, as a shell script
     jq -r --arg h "$1" '.steps[] | select(.host == $h and .action.do == "write-file" and (.action.path | test("joined|cluster$") | not)) |
         "mkdir -p \"$(dirname \(.action.path))\"; echo \(.action.content | @base64) | base64 -d >\(.action.path)"' "$plan"
+    jq -r --arg h "$1" --rawfile texts "$secrets" '[.steps[] | select(.host == $h and .action.do == "write-secret-file") | .action.path] | to_entries[] |
+        "mkdir -p \"$(dirname \(.value))\"; echo \(($texts | split("\n"))[.key]) | base64 -d >\(.value)"' "$plan"
 }
 parts=$(jq -r '.artifacts[] | select(.kind == "binary") | "install -m 755 $b/\(.digest[7:]) /usr/local/bin/\(.name)"' "$bundle/bundle.json")
 archives=$(jq -r '.artifacts[] | select(.kind == "archive") |
@@ -60,7 +63,8 @@ left_out() { # ACTION
     jq -r --arg what "$1" '[.steps[] | select(.action.do == $what)][0].action | "--skip-phases=\(.skip_phases | join(",")) --ignore-preflight-errors=\(.ignore_preflight_errors | join(","))"' "$plan" |
         sed 's/--[a-z-]*=\( \|$\)//g'
 }
-ssh_ "$(address "$first")" "sudo kubeadm init --config /root/init.yaml $(left_out kubeadm-init)" >/dev/null 2>&1
+logged() { local said; said=$("$@" 2>&1) || { tail -n 20 <<<"$said" >&2; return 1; }; }
+logged ssh_ "$(address "$first")" "sudo kubeadm init --config /root/init.yaml --skip-token-print $(left_out kubeadm-init)"
 stage init
 
 hash=$(ssh_ "$(address "$first")" "sudo cat /etc/kubernetes/pki/ca.crt" | openssl x509 -pubkey -noout | openssl pkey -pubin -outform der | sha256sum | cut -d' ' -f1)
@@ -71,7 +75,7 @@ join() { # HOST
     config=$(jq -r --arg h "$1" '.steps[] | select(.host == $h and .action.do == "kubeadm-join") | .action.config' "$plan")
     config+=$'\n'"discovery: {bootstrapToken: {apiServerEndpoint: \"$(address "$first"):6443\", token: \"$token\", caCertHashes: [\"sha256:$hash\"]}}"
     config=${config/controlPlane:/controlPlane:$'\n'  certificateKey: $key}
-    ssh_ "$(address "$1")" "sudo sed -i 's/^127.0.0.1 api/$(address "$first") api/' /etc/hosts; sudo tee /root/join.yaml >/dev/null; sudo kubeadm join --config /root/join.yaml $(left_out kubeadm-join) >/dev/null 2>&1 && sudo sed -i 's/^$(address "$first") api/127.0.0.1 api/' /etc/hosts" <<<"$config"
+    logged ssh_ "$(address "$1")" "sudo sed -i 's/^127.0.0.1 api/$(address "$first") api/' /etc/hosts; sudo tee /root/join.yaml >/dev/null; sudo kubeadm join --config /root/join.yaml $(left_out kubeadm-join) && sudo sed -i 's/^$(address "$first") api/127.0.0.1 api/' /etc/hosts" <<<"$config"
 }
 for h in $(tail -n +2 <<<"$planes"); do join "$h"; done
 stage join-planes
