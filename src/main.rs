@@ -8,6 +8,10 @@ fn main() -> ExitCode {
     // The memory of this process contains keys and passwords of the cluster, which a core dump would write to disk.
     let none = rustix::process::Rlimit { current: Some(0), maximum: Some(0) };
     let _ = rustix::process::setrlimit(rustix::process::Resource::Core, none);
+    // Each host needs one or two connections, and the usual soft limit is 1024 files.
+    let most = rustix::process::getrlimit(rustix::process::Resource::Nofile).maximum;
+    let files = rustix::process::Rlimit { current: most, maximum: most };
+    let _ = rustix::process::setrlimit(rustix::process::Resource::Nofile, files);
     let cli = match Cli::from_arguments() {
         Ok(cli) => cli,
         Err(error) => {

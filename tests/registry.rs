@@ -6,6 +6,7 @@ mod faulty;
 mod made;
 mod pinned;
 mod push;
+mod relay;
 mod running;
 mod serve;
 mod tools;

@@ -311,6 +311,46 @@ async fn memory_use_does_not_grow_with_the_size_of_an_uploaded_blob() {
     assert!(peak < 95, "{peak} MiB");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn programs_are_compressed_for_a_slow_link() {
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    let sshd = Sshd::start();
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let (mut slow, port, on_wire) = (node(&sshd), sshd.port, Arc::new(std::sync::atomic::AtomicUsize::new(0)));
+    slow.ssh.port = listener.local_addr().unwrap().port();
+    let counted = Arc::clone(&on_wire);
+    // At most 400 kB/s.
+    tokio::spawn(async move {
+        while let Ok((client, _)) = listener.accept().await {
+            let (mut from, mut back) = client.into_split();
+            let (mut answers, mut to) = tokio::net::TcpStream::connect(("127.0.0.1", port)).await.unwrap().into_split();
+            tokio::spawn(async move { tokio::io::copy(&mut answers, &mut back).await });
+            let counted = Arc::clone(&counted);
+            tokio::spawn(async move {
+                let mut bytes = [0; 8000];
+                while let Ok(read @ 1..) = from.read(&mut bytes).await {
+                    counted.fetch_add(read, std::sync::atomic::Ordering::Relaxed);
+                    to.write_all(&bytes[..read]).await.unwrap();
+                    tokio::time::sleep(Duration::from_millis(20)).await;
+                }
+            });
+        }
+    });
+    let host = connect(&slow).await.unwrap();
+    for (number, most) in [(0, 1_500_000), (1, 200_000)] {
+        let content = format!("{number} {port} is a program\n").repeat(60_000);
+        let (local, digest) = (sshd.file("program"), Digest::of(content.as_bytes()));
+        std::fs::write(&local, &content).unwrap();
+        on_wire.store(0, std::sync::atomic::Ordering::Relaxed);
+        host.put_blob(&Blob::of_file(&local).unwrap(), &digest, content.len() as u64, &|_| {}).await.unwrap();
+        let stored = PathBuf::from(provision::core::node_paths::NODE_BLOB_DIR).join(digest.hex());
+        assert!(std::fs::read(&stored).unwrap() == content.as_bytes());
+        std::fs::remove_file(stored).unwrap();
+        let sent = on_wire.load(std::sync::atomic::Ordering::Relaxed);
+        assert!(sent < most, "upload {number}: {sent} bytes");
+    }
+}
+
 /// Sets `p` to the sshd process of the connection, an ancestor of the shell.
 const SERVER: &str =
     "p=$$; while [ \"$(cat /proc/$p/comm)\" != sshd ]; do p=$(sed 's/.*) . \\([0-9]*\\) .*/\\1/' /proc/$p/stat); done";

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::execute::Context;
 use super::{Notes, Spec};
-use crate::cluster::state::cluster::nodes_probe;
+use crate::cluster::state::cluster::{node_probe, nodes_probe};
 use crate::cluster::state::leave::is_evacuated;
 use crate::cluster::state::upgrade::{is_cordoned, is_released, movable_pods, pods_probe};
 use crate::core::error::Result;
@@ -33,7 +33,10 @@ impl Spec for Cordon {
         format!("cordon {}", self.node)
     }
     fn probes(&self) -> Vec<Probe> {
-        vec![nodes_probe()]
+        vec![node_probe(&self.node)]
+    }
+    fn node(&self) -> Option<&str> {
+        Some(&self.node)
     }
     fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
         is_cordoned(first, &self.node, &self.version)
@@ -104,7 +107,10 @@ impl Spec for Uncordon {
         format!("uncordon {}", self.node)
     }
     fn probes(&self) -> Vec<Probe> {
-        vec![nodes_probe()]
+        vec![node_probe(&self.node)]
+    }
+    fn node(&self) -> Option<&str> {
+        Some(&self.node)
     }
     fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
         is_released(first, &self.node, self.ends)

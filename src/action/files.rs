@@ -211,7 +211,7 @@ impl Spec for PutBlob {
         false
     }
     async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
-        execute::put_blob(ctx, host, self, notes).await
+        execute::upload(ctx, host, self, notes).await
     }
 }
 

@@ -28,6 +28,7 @@ mod other_runtime;
 mod packages;
 mod reboot;
 mod registry;
+pub(crate) mod relay;
 mod renewal;
 mod reset;
 mod restore;

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::execute::{Context, cluster};
 use super::{Notes, Spec};
 use crate::cluster::kubeadm::NodeObject;
-use crate::cluster::state::cluster::nodes_probe;
+use crate::cluster::state::cluster::node_probe;
 use crate::cluster::state::node_object;
 use crate::core::error::Result;
 use crate::host::{Answer, Probe};
@@ -53,7 +53,10 @@ impl Spec for NodeMeta {
         format!("set labels and taints of {}", self.node)
     }
     fn probes(&self) -> Vec<Probe> {
-        vec![nodes_probe()]
+        vec![node_probe(&self.node)]
+    }
+    fn node(&self) -> Option<&str> {
+        Some(&self.node)
     }
     fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
         node_object(first, &self.node).is_some_and(|node| self.differences(&node).is_empty())
@@ -86,7 +89,10 @@ impl Spec for WaitNodeReady {
         format!("wait until {} is Ready", self.node)
     }
     fn probes(&self) -> Vec<Probe> {
-        vec![nodes_probe()]
+        vec![node_probe(&self.node)]
+    }
+    fn node(&self) -> Option<&str> {
+        Some(&self.node)
     }
     fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
         node_object(first, &self.node).is_some_and(|n| n.is_ready_for_pods())

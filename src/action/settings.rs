@@ -133,7 +133,7 @@ impl Spec for ControlPlaneSettings {
     }
     async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
         encryption::execute::refuse_lost_key(ctx, host).await?;
-        execute::control_plane(ctx, host, self, notes).await
+        execute::control_plane(ctx, host, self, None, notes).await
     }
 }
 

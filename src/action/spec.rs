@@ -57,6 +57,11 @@ pub trait Spec: Send + Sync {
         None
     }
 
+    /// The node, when the only probe is for its node object. A plan reads all nodes at once in place of these probes.
+    fn node(&self) -> Option<&str> {
+        None
+    }
+
     /// Whether the probes read only the state of the step's own host.
     fn reads_one_host(&self) -> bool {
         false

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::execute::Context;
 use super::{Notes, Spec};
 use crate::cluster::kubeadm::ImageNames;
-use crate::cluster::state::cluster::nodes_probe;
+use crate::cluster::state::cluster::node_probe;
 use crate::cluster::state::upgrade::{is_at_version, is_upgraded, upgrade_probe, upgrade_state};
 use crate::core::error::Result;
 use crate::host::{Answer, Probe};
@@ -65,6 +65,10 @@ pub struct KubeadmUpgrade {
     /// control plane has them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub images: Option<ImageNames>,
+    /// The static pods of the new version with the settings of the inventory. They restart together before kubeadm runs, so
+    /// that it finds nothing to restart. Without them, kubeadm restarts one after the other.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub static_pods: Option<Box<super::ControlPlaneSettings>>,
 }
 
 #[async_trait]
@@ -79,11 +83,11 @@ impl Spec for KubeadmUpgrade {
     fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
         is_upgraded(first, &self.version, self.first, self.control_plane)
     }
-    async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
+    async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
         if let Some(images) = &self.images {
             execute::images(ctx, host, images).await?;
         }
-        execute::kubeadm(ctx, host, self).await
+        execute::kubeadm(ctx, host, self, notes).await
     }
 }
 
@@ -142,7 +146,10 @@ impl Spec for WaitNodeVersion {
         format!("wait until {} is Ready at {}", self.node, self.version)
     }
     fn probes(&self) -> Vec<Probe> {
-        vec![nodes_probe()]
+        vec![node_probe(&self.node)]
+    }
+    fn node(&self) -> Option<&str> {
+        Some(&self.node)
     }
     fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
         is_at_version(first, &self.node, &self.version)

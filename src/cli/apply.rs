@@ -29,7 +29,7 @@ pub struct Apply {
 pub(super) async fn apply(args: &Apply, global: &Global) -> Result<ExitCode> {
     let (request, inv) = (args.change.request(args.confirm.given())?, load(&args.inputs.inventory.inventory)?);
     let request = ops::Request { limit: args.hosts.limit.clone(), ..request };
-    let outcome = ops::run(&global.env(), &inv, &request, ops::Apply(content(&args.inputs, &inv)?)).await?;
+    let outcome = ops::run(&global.env(&inv), &inv, &request, ops::Apply(content(&args.inputs, &inv)?)).await?;
     match (outcome, global.format) {
         (Outcome::Unchanged | Outcome::Done(0), Format::Text) => println!("no changes"),
         (Outcome::Unchanged | Outcome::Done(0), Format::Json) => eprintln!("no changes"),

@@ -17,6 +17,7 @@ use super::lab::args::LabCommand;
 use super::lock::LockCommand;
 use super::node::NodeCommand;
 use super::plan::Plan;
+use super::relay::RelayCommand;
 use super::reset::Reset;
 use super::serve::Serve;
 use super::shared::{Global, Inputs, InventoryArg};
@@ -92,6 +93,9 @@ pub enum Command {
     Apply(Apply),
     /// Serve a bundle as a read-only OCI registry
     Serve(Serve),
+    /// On a host: pass blobs between the hosts
+    #[command(subcommand, hide = true)]
+    Relay(RelayCommand),
     /// Show the state of the cluster and of its hosts
     ///
     /// With several inventories, show one row for each cluster.

@@ -35,12 +35,12 @@ pub(super) async fn audit(path: &Path, benchmark: Benchmark, files: &Files, glob
     }
     let nodes = inv.nodes();
     let hosts = reached(&mut inv, &nodes, global).await?;
-    let facts = gather(&inv, &hosts, global.concurrency).await?;
+    let facts = gather(&inv, &hosts, global.hosts_at_once(&inv)).await?;
     let Some(api_host) = &facts.api_host else {
         return Err(Error::failed("no control plane answers, so the audit has no evidence")
             .hint("`provision status` shows the state of each host"));
     };
-    let answers = observe(&hosts, &questions(&catalogue, &inv, api_host), global.concurrency).await?;
+    let answers = observe(&hosts, &questions(&catalogue, &inv, api_host), global.hosts_at_once(&inv)).await?;
     let now = Utc::now();
     let report = assess(&catalogue, &inv, api_host, &answers, &now.format("%Y-%m-%d").to_string());
     let at = now.to_rfc3339_opts(SecondsFormat::Secs, true);

@@ -33,7 +33,7 @@ pub(super) async fn bundle(command: BundleCommand, global: &Global) -> Result<Ex
             bundle::keep_program(&locked).await?;
             let out = pack::output(&out)?;
             let maker = Maker { sources: &inv.sources, builder: &builder };
-            let made = bundle::build(&locked, &maker, &out, global.concurrency, sink(global)).await?;
+            let made = bundle::build(&locked, &maker, &out, global.transfers_at_once(), sink(global)).await?;
             let mut missing = closure(&inv, &made);
             missing.extend(addon_gaps(&inv, &made, &made.addons));
             if !missing.is_empty() {

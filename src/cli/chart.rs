@@ -40,7 +40,7 @@ pub struct Remove {
 pub(super) async fn remove(args: &Remove, global: &Global) -> Result<ExitCode> {
     let (request, inv) = (args.change.request(args.confirm.given())?, load(&args.inventory.inventory)?);
     let release = &args.release;
-    match ops::run(&global.env(), &inv, &request, RemoveChart(release.clone())).await? {
+    match ops::run(&global.env(&inv), &inv, &request, RemoveChart(release.clone())).await? {
         Outcome::Planned { plan, .. } if plan.steps.is_empty() => {
             eprintln!("cluster {} has no release {release}", plan.cluster)
         }

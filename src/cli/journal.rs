@@ -119,7 +119,7 @@ async fn export(args: &Export) -> Result<()> {
 async fn verify(args: &VerifyJournal, global: &Global) -> Result<()> {
     let inv = args.inventory.as_deref().map(load).transpose()?;
     let heads = match &inv {
-        Some(inv) if !args.offline => Some(Heads::read(&global.env().connect_any(&inv.machines()).await?).await?),
+        Some(inv) if !args.offline => Some(Heads::read(&global.env(inv).connect_any(&inv.machines()).await?).await?),
         _ => None,
     };
     let check = |file: &Path| -> Result<String> {

@@ -39,7 +39,8 @@ pub(super) async fn kubeconfig(args: &Kubeconfig, global: &Global) -> crate::cor
         (Some(user), Some(group)) => Holder::Person { user, group, ttl: args.ttl },
         _ => Holder::Administrator,
     };
-    let text = kubeconfig::kubeconfig(&global.env(), &load(&args.inventory.inventory)?, holder).await?;
+    let inv = load(&args.inventory.inventory)?;
+    let text = kubeconfig::kubeconfig(&global.env(&inv), &inv, holder).await?;
     if args.out.as_os_str() == "-" {
         print!("{text}");
         return Ok(ExitCode::SUCCESS);

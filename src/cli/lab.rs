@@ -49,7 +49,7 @@ async fn make_bundle(inv: &Inventory, to: &LabState, signer: &LabState, global: 
     std::fs::write(to.lock(), lock.to_toml()?).context(|| "failed to write the lab's lock".into())?;
     let maker = Maker { sources: &inv.sources, builder: "lab" };
     let out = Output { place: to.bundle(), form: Form::Directory };
-    bundle::build(&lock, &maker, &out, global.concurrency, sink(global)).await?;
+    bundle::build(&lock, &maker, &out, global.transfers_at_once(), sink(global)).await?;
     Bundle::open(&to.bundle())?.verify(sink(global).as_ref()).await?;
     lab::sign(signer, &to.bundle())
 }
@@ -90,7 +90,7 @@ async fn lab_up(up: &LabUp, global: &Global) -> Result<ExitCode> {
     keep_kubectl(&state)?;
     eprintln!("lab: bundle built, verified and signed after {:.0} s", begun.elapsed().as_secs_f64());
     if !up.no_apply {
-        let env = Terminal { global: global.clone(), shows_plans: global.verbose }.env();
+        let env = Terminal { global: global.clone(), shows_plans: global.verbose }.env(&inv);
         let request = Request { given: Given { yes: true, name: None }, ..Request::default() };
         ops::run(&env, &inv, &request, Apply(Arc::new(open_bundle(&state.bundle(), &inv)?))).await?;
         let text = ops::kubeconfig::of_lab(&env, &inv).await?;

@@ -34,7 +34,7 @@ pub(super) async fn lock(command: LockCommand, global: &Global) -> Result<ExitCo
         LockCommand::Show(inventory) => show(&load(&inventory.inventory)?, global).await,
         LockCommand::Break { inventory, confirm } => {
             let inv = load(&inventory.inventory)?;
-            let ended = lock::end(&global.env(), &inv, confirm).await?;
+            let ended = lock::end(&global.env(&inv), &inv, confirm).await?;
             println!("the lock on cluster {} has ended on {}", inv.cluster.name, ended.join(", "));
             Ok(ExitCode::SUCCESS)
         }
@@ -42,7 +42,7 @@ pub(super) async fn lock(command: LockCommand, global: &Global) -> Result<ExitCo
 }
 
 async fn show(inv: &Inventory, global: &Global) -> Result<ExitCode> {
-    let (mut shown, object) = lock::show(&global.env(), inv).await?;
+    let (mut shown, object) = lock::show(&global.env(inv), inv).await?;
     if global.format == Format::Json {
         let report = serde_json::json!({ "cluster": inv.cluster.name, "hosts": shown, "lease_object": object });
         println!("{report:#}");

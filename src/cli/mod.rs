@@ -36,6 +36,7 @@ mod lock;
 mod node;
 mod plan;
 mod preflight;
+mod relay;
 mod reset;
 mod run;
 mod serve;

@@ -85,7 +85,7 @@ pub struct Reboot {
 async fn reboot(args: &Reboot, global: &Global) -> Result<ExitCode> {
     let (request, inv) = (args.change.request(args.confirm.given())?, load(&args.inventory.inventory)?);
     let reboot = ops::Reboot::new(&inv, &args.hosts, args.timeout)?;
-    match (ops::run(&global.env(), &inv, &request, reboot).await?, global.format) {
+    match (ops::run(&global.env(&inv), &inv, &request, reboot).await?, global.format) {
         (Outcome::Done(names), Format::Json) => {
             println!("{:#}", json!({ "cluster": inv.cluster.name, "rebooted": names }))
         }
@@ -118,7 +118,7 @@ pub(super) async fn node(command: NodeCommand, global: &Global) -> Result<ExitCo
     let (path, joins) = (&args.inputs.inventory.inventory, joins.as_deref());
     let (request, inv) = (args.change.request(args.confirm.given())?, load(path)?);
     let leave = Leave::new(&inv, &names, joins, || content(&args.inputs, &inv))?;
-    if let Outcome::Done(removed) = ops::run(&global.env(), &inv, &request, leave).await? {
+    if let Outcome::Done(removed) = ops::run(&global.env(&inv), &inv, &request, leave).await? {
         report::print(path, &inv, &removed, joins, global.format);
     }
     Ok(ExitCode::SUCCESS)

@@ -58,7 +58,7 @@ pub(super) async fn plan(args: &Plan, global: &Global) -> Result<ExitCode> {
     let (save, limit) = (args.out.clone(), args.hosts.limit.clone());
     let request = Request { dry_run: true, save, change: args.window.change()?, limit, ..Request::default() };
     let inv = load(&args.inputs.inventory.inventory)?;
-    let outcome = ops::run(&global.env(), &inv, &request, Apply(content(&args.inputs, &inv)?)).await?;
+    let outcome = ops::run(&global.env(&inv), &inv, &request, Apply(content(&args.inputs, &inv)?)).await?;
     let mut is_pending = false;
     if let Outcome::Planned { plan, round_trips } = outcome {
         round_trips

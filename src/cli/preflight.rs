@@ -22,10 +22,10 @@ pub(super) async fn preflight(inputs: &Inputs, global: &Global) -> Result<ExitCo
     };
     let machines = inv.machines();
     let hosts = reached(&mut inv, &machines, global).await?;
-    let facts = gather(&inv, &hosts, global.concurrency).await?;
+    let facts = gather(&inv, &hosts, global.hosts_at_once(&inv)).await?;
     let mut findings = check(&inv, &facts);
     findings.extend(bundle.iter().flat_map(|bundle| glibc_findings(&inv, bundle.manifest(), &facts)));
-    findings.extend(reach(&inv, &facts, Between::All, &hosts, global.concurrency).await?);
+    findings.extend(reach(&inv, &facts, Between::All, &hosts, global.hosts_at_once(&inv)).await?);
     findings.extend(sysctl_findings(&inv, &facts));
     let mut fit = None;
     match bundle.as_ref().ok().map(|bundle| requests(&inv, bundle)) {
@@ -78,9 +78,9 @@ async fn of_plan(
     facts: &Facts,
     global: &Global,
 ) -> Result<Vec<Finding>> {
-    let (mut steps, _) = planned(inv, bundle.manifest(), hosts, facts, global.env().probing).await?;
+    let (mut steps, _) = planned(inv, bundle.manifest(), hosts, facts, global.env(inv).probing).await?;
     let mut findings = space_findings(inv, bundle.manifest(), facts, &steps);
-    findings.extend(lost_pods(inv, hosts, &mut steps, global.concurrency).await?);
+    findings.extend(lost_pods(inv, hosts, &mut steps, global.hosts_at_once(inv)).await?);
     Ok(findings)
 }
 

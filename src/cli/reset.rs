@@ -31,7 +31,7 @@ pub struct Reset {
 pub(super) async fn reset(args: &Reset, global: &Global) -> Result<ExitCode> {
     let (request, inv) = (args.change.request(args.confirm.given())?, load(&args.inventory.inventory)?);
     let reset = ops::Reset::new(&inv, (!args.all).then_some(&args.hosts[..]))?;
-    if let Outcome::Done(names) = ops::run(&global.env(), &inv, &request, reset).await? {
+    if let Outcome::Done(names) = ops::run(&global.env(&inv), &inv, &request, reset).await? {
         println!("{}: reset", names.join(", "));
     }
     Ok(ExitCode::SUCCESS)

@@ -8,7 +8,7 @@ use super::catalog::CatalogCommand;
 use super::chart::ChartCommand;
 use super::{
     apply, audit, bundle, catalog, certs, chart, etcd, help, init, inventory, journal, kubeconfig, lab, lock, node,
-    plan, preflight, reset, serve, status, validate, verify,
+    plan, preflight, relay, reset, serve, status, validate, verify,
 };
 use crate::core::error::{Context as _, Result};
 use crate::report::Format;
@@ -39,6 +39,7 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
             Command::Plan(args) => plan::plan(&args, &global).await,
             Command::Apply(args) => apply::apply(&args, &global).await,
             Command::Serve(args) => serve::serve(&args).await,
+            Command::Relay(command) => relay::relay(command).await,
             Command::Status { inventory, html, metrics } => {
                 let files = [html, metrics];
                 status::status(&inventory, &files, &global).await

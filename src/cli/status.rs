@@ -74,10 +74,10 @@ async fn of_estate(paths: &[PathBuf], files: &[Option<PathBuf>; 2], global: &Glo
 
 /// The status, and the errors of the hosts.
 async fn of_cluster(inv: &Inventory, global: &Global) -> Result<(Status, Vec<Error>)> {
-    let (hosts, mut errors) = global.env().connect_some(&inv.machines()).await;
-    let (facts, unread) = gather_some(inv, &hosts, global.concurrency).await;
+    let (hosts, mut errors) = global.env(inv).connect_some(&inv.machines()).await;
+    let (facts, unread) = gather_some(inv, &hosts, global.hosts_at_once(inv)).await;
     errors.extend(unread);
-    let answers = health(inv, &hosts, &facts, global.concurrency).await.unwrap_or_else(|e| {
+    let answers = health(inv, &hosts, &facts, global.hosts_at_once(inv)).await.unwrap_or_else(|e| {
         errors.push(e);
         Observations::new()
     });

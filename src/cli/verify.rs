@@ -20,7 +20,7 @@ pub struct Verify {
 
 pub(super) async fn verify(args: &Verify, global: &Global) -> Result<()> {
     let inv = load(&args.inventory.inventory)?;
-    ops::verify(&global.env(), &inv, &args.names, |all| print(all, global.format)).await
+    ops::verify(&global.env(&inv), &inv, &args.names, |all| print(all, global.format)).await
 }
 
 fn print(all: &[Verdict], format: Format) {

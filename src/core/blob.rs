@@ -93,16 +93,20 @@ impl Blob {
         // Opens the first file now, so that a missing file is an error of this call and not of the first read.
         let reader =
             blocking(move || reader.ready().map(|()| reader)).await.context(|| format!("failed to read {self}"))?;
-        let pieces = futures::stream::try_unfold(reader, |mut reader| {
-            blocking(move || {
-                let mut bytes = vec![0; STRIDE];
-                let read = reader.read(&mut bytes)?;
-                bytes.truncate(read);
-                Ok((read > 0).then(|| (io::Cursor::new(bytes), reader)))
-            })
-        });
-        Ok(Box::new(StreamReader::new(Box::pin(pieces))))
+        Ok(streamed(reader))
     }
+}
+
+/// Reads from a blocking reader on other threads.
+pub(crate) fn streamed(reader: impl Read + Send + 'static) -> Box<dyn AsyncRead + Send + Unpin> {
+    let pieces = futures::stream::try_unfold(reader, |mut reader| {
+        blocking(move || {
+            let mut bytes = Vec::with_capacity(STRIDE);
+            let read = reader.by_ref().take(STRIDE as u64).read_to_end(&mut bytes)?;
+            Ok((read > 0).then(|| (io::Cursor::new(bytes), reader)))
+        })
+    });
+    Box::new(StreamReader::new(Box::pin(pieces)))
 }
 
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send + 'static) -> io::Result<T> {

@@ -6,7 +6,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use async_trait::async_trait;
 
 use super::{Cancel, Options, Runner, Summary, run};
+use crate::action::Action;
 use crate::action::execute::Context;
+use crate::action::relay::execute::Relays;
 use crate::core::StepNote;
 use crate::core::error::Result;
 use crate::host::{Answer, Probe};
@@ -18,7 +20,14 @@ const UPLOADS_AHEAD: usize = 64;
 /// Executes a plan on the hosts of `context`. See [`run()`].
 pub async fn execute(context: Context, plan: &Plan, options: &Options, cancel: Cancel) -> Result<Summary> {
     let sink = Arc::clone(&context.sink);
-    run(plan, Arc::new(HostRunner::new(context, &plan.steps)), options, sink, cancel).await
+    let runner = Arc::new(HostRunner::new(context, &plan.steps));
+    let result = run(plan, Arc::clone(&runner) as Arc<dyn Runner>, options, sink, cancel.clone()).await;
+    tokio::select! {
+        biased;
+        () = cancel.at_once() => {}
+        () = runner.end_relays() => {}
+    }
+    result
 }
 
 /// Executes steps on real (or fake) hosts.
@@ -28,6 +37,8 @@ pub async fn execute(context: Context, plan: &Plan, options: &Options, cancel: C
 /// host. They are discarded then.
 pub struct HostRunner {
     context: Context,
+    /// `None`: all blobs go over SSH.
+    relays: Option<Relays>,
     /// The steps of each host in their order, and the index of each step there.
     by_host: BTreeMap<String, Vec<Step>>,
     place: HashMap<String, usize>,
@@ -38,6 +49,8 @@ pub struct HostRunner {
 struct State {
     /// The steps that were applied in this run.
     applied: BTreeSet<String>,
+    /// The uploads that are not complete.
+    uploads: BTreeSet<String>,
     /// Answers that were requested in advance, by host and step.
     ahead: HashMap<String, HashMap<String, Vec<Answer>>>,
 }
@@ -46,6 +59,12 @@ impl HostRunner {
     /// Creates a runner for these steps.
     #[must_use]
     pub fn new(context: Context, steps: &[Step]) -> Self {
+        let blobs = steps.iter().filter_map(|step| match &step.action {
+            Action::PutBlob(blob) => Some((step.host.as_str(), blob)),
+            _ => None,
+        });
+        let relays = Relays::of(&context.inventory, blobs);
+        let uploads = steps.iter().filter(|step| step.action.is_upload()).map(|step| step.id.clone()).collect();
         let mut by_host: BTreeMap<String, Vec<Step>> = BTreeMap::new();
         let mut place = HashMap::new();
         for step in steps {
@@ -53,7 +72,13 @@ impl HostRunner {
             place.insert(step.id.clone(), own.len());
             own.push(step.clone());
         }
-        Self { context, by_host, place, state: Mutex::default() }
+        Self { context, relays, by_host, place, state: Mutex::new(State { uploads, ..State::default() }) }
+    }
+
+    async fn end_relays(&self) {
+        if let Some(relays) = &self.relays {
+            relays.end(&self.context).await;
+        }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -76,11 +101,8 @@ impl HostRunner {
             probes_again && rest.first().is_some_and(|s| s.phase == step.phase && s.action.spec().reads_one_host());
         &rest[..usize::from(next)]
     }
-}
 
-#[async_trait]
-impl Runner for HostRunner {
-    async fn satisfied(&self, step: &Step) -> Result<bool> {
+    async fn probe(&self, step: &Step) -> Result<bool> {
         let (applied, answers) = {
             let mut state = self.state();
             let applied = state.applied.contains(&step.id);
@@ -118,12 +140,30 @@ impl Runner for HostRunner {
         }
         Ok(action.satisfied(&of(&asked[0].1)))
     }
+}
+
+#[async_trait]
+impl Runner for HostRunner {
+    async fn satisfied(&self, step: &Step) -> Result<bool> {
+        let is_satisfied = self.probe(step).await?;
+        let was_last_upload = is_satisfied && {
+            let uploads = &mut self.state().uploads;
+            uploads.remove(&step.id) && uploads.is_empty()
+        };
+        if was_last_upload {
+            self.end_relays().await;
+        }
+        Ok(is_satisfied)
+    }
 
     async fn apply(&self, step: &Step, notes: &(dyn Fn(StepNote) + Send + Sync)) -> Result<()> {
         if !step.action.is_upload() {
             self.state().ahead.remove(&step.host);
         }
-        step.action.spec().execute(&self.context, &step.host, notes).await?;
+        match (&step.action, &self.relays) {
+            (Action::PutBlob(blob), Some(relays)) => relays.put(&self.context, &step.host, blob, notes).await?,
+            (action, _) => action.spec().execute(&self.context, &step.host, notes).await?,
+        }
         self.state().applied.insert(step.id.clone());
         Ok(())
     }

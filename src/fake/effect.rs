@@ -148,6 +148,7 @@ impl World {
             | S::Keep
             | S::Rollback => self.upgrade_script(name, script, args, now, half),
             S::Hook | S::PlaceFile | S::RemovePlacedFile => self.site_script(name, script, args, now),
+            S::RelayStart | S::RelayFetch | S::RelayEnd => self.relay_script(name, script, args, stdin),
             S::Release => self.release(name, args),
             S::CheckComponent | S::RecordChecks | S::Definitions => self.component_script(name, script, args),
             S::UninstallRelease => self.uninstall_release(name, args),

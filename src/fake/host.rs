@@ -292,6 +292,7 @@ impl Host for FakeHost {
             self.stores(world, digest.short())?;
             if let Some(machine) = world.machines.get_mut(&self.name) {
                 machine.blobs.insert(digest.clone(), size);
+                machine.relay.uploaded += size;
             }
             sent(size);
             Ok(())

@@ -34,7 +34,7 @@ impl World {
             ["-n", "kube-system", "patch", "deployment", "coredns", ..] => self.restart_dns(),
             ["-n", "kube-system", "rollout", "status", "deployment/coredns", ..] => self.dns_status(),
             ["-n", "kube-system", "logs", "-l", "k8s-app=kube-dns", ..] => done("[FATAL] plugin/loop: Loop detected\n"),
-            ["get", "nodes", "-o", "json", ..] => done(self.nodes_json()),
+            ["get", "nodes", "-o", "json", ..] => done(self.nodes_json("")),
             ["delete", "pods", "--all-namespaces", "--field-selector", field, ..] => {
                 let node = field.trim_start_matches("spec.nodeName=");
                 self.pods.retain(|_, on| on != node);

@@ -55,6 +55,7 @@ pub struct Machine {
     /// The digest of the kubelet that was started last.
     pub kubelet: Option<Digest>,
     pub lease: super::lease::MachineLease,
+    pub relay: super::relay::FakeRelay,
     pub firewall: super::firewall::FakeFirewall,
     /// No space is left, so writes fail.
     pub disk_full: bool,
@@ -196,6 +197,7 @@ impl Machine {
 
     /// Restarts the machine: only what is on disk remains, and enabled units start.
     pub fn reboot(&mut self, now: u64) {
+        self.relay.runs = false;
         self.fresh_kernel();
         self.remove_below("/run/");
         for module in self.text("/etc/modules-load.d/provision.conf").lines().filter(|l| !l.starts_with('#')) {

@@ -19,6 +19,7 @@ mod lease;
 mod machine;
 mod print;
 mod question;
+mod relay;
 mod rotation;
 mod serving;
 mod settings;

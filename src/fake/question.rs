@@ -103,7 +103,7 @@ impl World {
             Query::Resolver => Ok(self.resolver(name, arg)),
             Query::Dns => self.through_admin(name).map(|()| self.dns_json()),
             Query::Serving => self.serving(name, &std::iter::once(arg).chain(words).collect::<Vec<_>>()),
-            Query::Nodes => self.through_admin(name).map(|()| self.nodes_json()),
+            Query::Nodes => self.through_admin(name).map(|()| self.nodes_json(arg)),
             Query::StaticPods => Ok(self.static_pods(name)),
             Query::ControlPlane => Ok(self.control_plane(name)),
             Query::Etcd => self.etcd_json(name),
@@ -268,10 +268,11 @@ impl World {
         })
     }
 
-    pub(super) fn nodes_json(&self) -> String {
+    pub(super) fn nodes_json(&self, only: &str) -> String {
         let items: Vec<serde_json::Value> = self
             .nodes
             .iter()
+            .filter(|(name, _)| only.is_empty() || *name == only)
             .map(|(name, n)| {
                 let taints: Vec<serde_json::Value> = n
                     .taints

@@ -154,20 +154,25 @@ impl World {
     pub(super) fn settings_script(&mut self, name: &str, script: Script, args: &[&str], now: u64) -> Output {
         let read = |path: &str| self.machines.get(name).map(|m| m.text(path)).unwrap_or_default();
         match (script, args) {
-            (Script::UploadSettings, [path, dns]) => {
+            (Script::UploadSettings, [path, dns, which]) => {
                 let text = read(path);
                 if let Err(e) = self.through_admin(name) {
                     return broken(1, e);
                 }
-                for kind in ["ClusterConfiguration", "KubeletConfiguration"] {
+                for kind in
+                    ["ClusterConfiguration"].into_iter().chain((*which == "all").then_some("KubeletConfiguration"))
+                {
                     self.settings
                         .insert(kind.into(), yaml_serde::to_string(&document(&text, kind)).unwrap_or_default());
                 }
                 self.upgrade_addons(|addon| addon == "coredns" && *dns == "yes");
                 done("")
             }
-            (Script::ControlPlaneSettings, [path, certificate, components, kept]) => {
+            (Script::ControlPlaneSettings, [path, certificate, components, kept, upgrade]) => {
                 let text = read(path);
+                if !upgrade.is_empty() {
+                    self.check_upgrade_of_plane(name);
+                }
                 self.new_pods(name, &text, *certificate == "yes", components, kept, now)
             }
             (Script::SettingsBack, [before]) => {

@@ -109,7 +109,9 @@ impl World {
             }
             (Script::Cordon, [node, version]) => self.cordon(name, node, version),
             (Script::Uncordon, [node, ends]) => self.uncordon(name, node, *ends == "ends"),
-            (Script::KubeadmUpgrade, [mode, version, ..]) => self.kubeadm_upgrade(name, mode, version, now, half),
+            (Script::KubeadmUpgrade, [mode, version, .., phases]) => {
+                self.kubeadm_upgrade(name, [mode, version, phases], now, half)
+            }
             (Script::SystemPods, _) => self.through_admin(name).map_or_else(|e| broken(1, e), |()| done("")),
             (Script::Gate, _) if self.gate_closed => broken(1, "the gate is closed"),
             (Script::Gate, _) => done(""),
@@ -190,7 +192,16 @@ impl World {
         done("")
     }
 
-    fn kubeadm_upgrade(&mut self, name: &str, mode: &str, version: &str, now: u64, half: bool) -> Output {
+    pub(super) fn check_upgrade_of_plane(&mut self, name: &str) {
+        if self.machines.keys().filter(|m| *m != name).any(|m| self.is_plane(m) && !self.api_up(m)) {
+            self.violations.push(format!("{name} is upgraded while another control plane is down"));
+        }
+        if !self.machines.values().any(|m| m.files.keys().any(|f| f.starts_with("/var/lib/provision/snapshots/"))) {
+            self.violations.push(format!("{name} is upgraded before a snapshot was taken"));
+        }
+    }
+
+    fn kubeadm_upgrade(&mut self, name: &str, [mode, version, phases]: [&str; 3], now: u64, half: bool) -> Output {
         self.check_images(name);
         if self.version_of(name, "/usr/local/bin/kubeadm") != version {
             return broken(1, "kubeadm is of another version");
@@ -210,13 +221,11 @@ impl World {
         if plane && !self.ready(name) {
             return broken(1, "timed out waiting for the kubelet to restart the static pods");
         }
+        if phases == "preflight" {
+            return done("");
+        }
         if plane {
-            if self.machines.keys().filter(|m| *m != name).any(|m| self.is_plane(m) && !self.api_up(m)) {
-                self.violations.push(format!("{name} is upgraded while another control plane is down"));
-            }
-            if !self.machines.values().any(|m| m.files.keys().any(|f| f.starts_with("/var/lib/provision/snapshots/"))) {
-                self.violations.push(format!("{name} is upgraded before a snapshot was taken"));
-            }
+            self.check_upgrade_of_plane(name);
             self.write_components(name, version, now);
             if self.etcd.contains_key(name) && !self.etcd_is_apart() {
                 self.write_etcd(name, now);

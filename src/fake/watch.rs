@@ -77,7 +77,8 @@ impl World {
     pub(super) fn restarts(&self, name: &str, command: &Command) -> bool {
         let Some((script, args)) = command.as_script() else { return false };
         let down = match (script, args.as_slice()) {
-            (Script::KubeadmUpgrade, _) => true,
+            (Script::KubeadmUpgrade, [.., phases]) => *phases == "all",
+            (Script::ControlPlaneSettings, [.., upgrade]) => !upgrade.is_empty(),
             (Script::StaticPodRestart, [component, ..]) => matches!(*component, "etcd" | "kube-apiserver"),
             _ => false,
         };

@@ -69,6 +69,10 @@ pub struct World {
     pub settings: BTreeMap<String, String>,
     /// The configuration with which the pods of kube-proxy started last.
     pub proxy: String,
+    /// Omits the invariants, whose check after each call reads every machine.
+    pub is_unchecked: bool,
+    /// The URLs of the blobs in the registry of the site.
+    pub site_blobs: BTreeSet<String>,
     /// Arguments with which an API server does not start.
     pub broken_arguments: BTreeSet<String>,
     /// Kubelets do not start with a configuration that contains this text.
@@ -271,6 +275,9 @@ impl World {
     /// Records violations of the invariants.
     pub(super) fn check_invariants(&mut self) {
         self.schedule_dns();
+        if self.is_unchecked {
+            return;
+        }
         self.request_certificates();
         self.check_etcd();
         if self.etcd.len() > self.control_planes && !self.etcd_is_apart() {

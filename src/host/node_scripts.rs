@@ -133,6 +133,9 @@ scripts! {
         "action/site/place.sh";
     ProxySettings "proxy-settings": "cluster/state/daemon_pods.sh", "action/absent/roll.sh", "action/settings/settings_proxy.sh";
     RecordChecks "record-checks": "action/checks/record.sh";
+    RelayEnd "relay-end": "action/relay/stop.sh", "action/relay/end.sh";
+    RelayFetch "relay-fetch": "action/relay/stop.sh", "action/relay/fetch.sh";
+    RelayStart "relay-start": "host/sha256.sh", "action/relay/stop.sh", "action/relay/start.sh";
     Release "release":
         "host/remove.sh",
         "host/sha256.sh",

@@ -5,10 +5,15 @@ up=0.00
 # In memory, so that a host whose disk is full or read-only still answers.
 t=$(mktemp -d -p /run 2>/dev/null || mktemp -d) || exit 1
 trap 'rm -rf "$t"' EXIT
-# meta PATH: sets s to its mode, owner, group, size and time, and size, changed and key. Only %y and %z have fractions
-# of a second in all of GNU, uutils and BusyBox.
+# Only %y and %z have fractions of a second in all of GNU, uutils and BusyBox.
+fields='%a %u %g %s %Y %y %d-%i %Z %z'
+# stats PATH...: reads the metadata with one process, in the order in which `meta` gets these paths.
+stats() { stat -c "$fields|%n" -- "$@" >"$t/s" 2>/dev/null; [ ! -r "$t/s" ] || { exec 6<"$t/s" && next_stat; }; }
+next_stat() { IFS='|' read -r ahead ahead_of <&6 || ahead_of=''; }
+ahead_of=''
+# meta PATH: sets s to its mode, owner, group, size and time, and size, changed and key.
 meta() {
-    s=$(stat -c '%a %u %g %s %Y %y %d-%i %Z %z' -- "$1") || return 1
+    if [ "$1" = "$ahead_of" ]; then s=$ahead && next_stat; else s=$(stat -c "$fields" -- "$1") || return 1; fi
     # shellcheck disable=SC2086 # The fields of stat.
     set -- $s
     s="$1 $2 $3 $4 $5.${7#*.}" size=$4 changed=${10} key=$9-$4-$5.${7#*.}-${10}.${12#*.}
@@ -22,15 +27,14 @@ boot_us=$((now_us - ${up%.*} * 1000000 - 1${up#*.} * 10000 + 1000000))
 digests=/run/provision/digests period=$((now_us / 600000000))
 for d in "$digests"/*; do [ "$d" = "$digests/$period" ] || [ ! -e "$d" ] || rm -rf -- "$d"; done
 b64() { base64 -w0; }
-# digest FILE SIZE KEY CHANGED: the digest of a file that was changed at this time. A file that was changed just now may
-# change again without another time, so its digest is not kept.
+# digest FILE SIZE KEY CHANGED: sets h to the digest of a file that was changed at this time. A file that was changed just
+# now may change again without another time, so its digest is not kept.
 digest() {
-    if [ "$2" -le 1000000 ]; then sha256 "$1" "$2"; return; fi
+    if [ "$2" -le 1000000 ]; then h=$(sha256sum <"$1") h=${h%% *}; return; fi
     k=$digests/$period/$3
-    if [ -s "$k" ] && read -r h <"$k" && [ ${#h} = 64 ]; then echo "$h"; return; fi
+    if [ -s "$k" ] && read -r h <"$k" && [ ${#h} = 64 ]; then return; fi
     h=$(sha256 "$1" "$2")
     if [ "$4" -lt $((now_us / 1000000 - 2)) ]; then (umask 077 && mkdir -p -- "${k%/*}" && echo "$h" >"$k") 2>/dev/null; fi
-    echo "$h"
 }
 # file NUMBER PATH CONTENT: with CONTENT 1 also at most 1 MiB of a regular file. Its digest is left to the reader when that
 # is all of it.
@@ -38,8 +42,9 @@ file() {
     if { [ ! -L "$2" ] && [ ! -e "$2" ]; } || ! meta "$2"; then echo "$1 absent"
     elif [ -L "$2" ]; then echo "$1 link $s $(readlink -- "$2" | b64)"
     elif [ -f "$2" ]; then
-        if [ "$3" = 1 ] && [ "$size" -le 1048576 ]; then echo "$1 file $s - +$(b64 <"$2")"; return; fi
-        s="$s $(digest "$2" "$size" "$key" "$changed")"
+        if [ "$3" = 1 ] && [ "$size" -le 1048576 ]; then printf %s "$1 file $s - +"; b64 <"$2"; echo; return; fi
+        digest "$2" "$size" "$key" "$changed"
+        s="$s $h"
         if [ "$3" = 1 ]; then echo "$1 file $s +$(head -c 1048576 -- "$2" | b64)"; else echo "$1 file $s -"; fi
     elif [ -d "$2" ]; then echo "$1 dir $s"
     else echo "$1 other $s"; fi
@@ -58,7 +63,7 @@ EOF
     [ "$m" = 0 ] && s=0 || s=$((boot_us + m))
     echo "$1 unit $a ${e:--} $r $s"
 }
-sysctl_() { if [ -r "$2" ]; then echo "$1 sysctl $(tr -s '\t\n ' '   ' <"$2" | sed 's/ *$//' | b64)"; else echo "$1 absent"; fi; }
+sysctl_() { if [ -r "$2" ]; then printf %s "$1 sysctl "; b64 <"$2"; echo; else echo "$1 absent"; fi; }
 dir() { if [ -d "$2" ]; then echo "$1 names $(ls -1A -- "$2" | b64)"; else echo "$1 absent"; fi; }
 # blobs NUMBER HEX...: the sizes of those blobs that the store has. The number is that of the first probe for a blob.
 blobs() { n=$1; shift; echo "$n blobs $(cd "$store" 2>/dev/null && stat -c '%n %s' -- "$@" 2>/dev/null | b64)"; }
@@ -78,5 +83,5 @@ shell() {
     if [ -e /sys/fs/selinux/enforce ]; then timeout 60 sh -c "$piped" sh "$2"; else timeout 60 sh -c "$2"; fi >"$t/o" 2>"$t/e" </dev/null
     c=$? e=
     [ ! -s "$t/e" ] || e=$(tail -c 4096 "$t/e" | b64)
-    echo "$1 shell $c +$(b64 <"$t/o") +$e"
+    printf %s "$1 shell $c +"; b64 <"$t/o"; echo " +$e"
 }

@@ -24,6 +24,14 @@ const PRELUDE: &str = concat!(include_str!("sha256.sh"), include_str!("probe.sh"
 #[must_use]
 pub fn render(probes: &[Probe]) -> String {
     let mut script = String::from(PRELUDE);
+    let files = probes.iter().filter_map(|probe| match probe {
+        Probe::File(path) | Probe::Content(path) => Some(format!(" {}", shell_quote(path))),
+        _ => None,
+    });
+    let paths: String = files.collect();
+    if !paths.is_empty() {
+        let _ = writeln!(script, "stats{paths}");
+    }
     // One command answers all probes for blobs.
     let mut blobs = String::new();
     for (n, probe) in probes.iter().enumerate() {
@@ -109,7 +117,9 @@ fn answer(fields: &[&str]) -> Option<Answer> {
             needs_reload: *reload == "yes",
             started_us: started.parse().ok()?,
         }),
-        ["sysctl", value] => Answer::Sysctl(text(value)?),
+        ["sysctl", value] => Answer::Sysctl(
+            String::from_utf8_lossy(&decode(value)?).split_whitespace().map(visible).collect::<Vec<_>>().join(" "),
+        ),
         ["names", names] => {
             let mut all: Vec<String> = text(names)?.lines().map(str::to_owned).collect();
             all.sort();

@@ -39,6 +39,9 @@ pub struct CatalogEntry {
     /// Whether this pod network enforces network policies. `apply` tests that it does.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub network_policies: bool,
+    /// The port at which it serves images on every node. containerd tries it first for content by digest.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mirror_port: Option<u16>,
     /// Where its chart comes from.
     pub source: ChartSource,
     /// The version of its chart. May be empty when the source is a path.
@@ -255,7 +258,7 @@ fn default_timeout() -> u64 {
 }
 
 /// The first component of a layer is the default one.
-const FILES: [&str; 37] = [
+const FILES: [&str; 38] = [
     include_str!("../../bundles/catalog/cilium.toml"),
     include_str!("../../bundles/catalog/calico.toml"),
     include_str!("../../bundles/catalog/flannel.toml"),
@@ -291,6 +294,7 @@ const FILES: [&str; 37] = [
     include_str!("../../bundles/catalog/keycloak.toml"),
     include_str!("../../bundles/catalog/velero.toml"),
     include_str!("../../bundles/catalog/harbor.toml"),
+    include_str!("../../bundles/catalog/spegel.toml"),
     include_str!("../../bundles/catalog/argo-cd.toml"),
     include_str!("../../bundles/catalog/flux.toml"),
 ];

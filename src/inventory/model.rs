@@ -15,6 +15,7 @@ use super::certificates::Certificates;
 use super::charts::{Chart, RawManifest, Tools};
 use super::component::Component;
 use super::diagnostic::Diagnostic;
+use super::distribution::Distribution;
 use super::dns::Dns;
 use super::etcd::Etcd;
 use super::git::GitRepository;
@@ -97,6 +98,9 @@ pub struct Inventory {
     /// Where the nodes pull images from.
     #[serde(default)]
     pub registry: Registry,
+    /// How the files of the bundle reach the hosts.
+    #[serde(default, skip_serializing_if = "Distribution::is_default")]
+    pub distribution: Distribution,
     /// Programs that only some inventories need.
     #[serde(default)]
     pub tools: Tools,

@@ -72,7 +72,7 @@ pub struct Platform {
     /// Backups of objects and volumes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backup: Option<Components>,
-    /// Stores the images of applications.
+    /// Stores the images of applications, or passes them between nodes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub registry: Option<Components>,
     /// Installs applications from git repositories.

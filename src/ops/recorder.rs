@@ -109,12 +109,14 @@ impl<'a> Recorder<'a> {
     /// A context for changes that belong to this operation.
     pub(super) fn context(&self, inv: &Inventory, hosts: &Hosts, bundle: Option<Arc<dyn Content>>) -> Context {
         self.uses(hosts);
+        let repositories = bundle.as_ref().map(|bundle| crate::registry::repositories(bundle.manifest()));
         let blob = move |digest: &_| match &bundle {
             Some(bundle) => bundle.blob(digest),
             None => Err(Error::failed(format!("the step needs the blob {digest}, and there is no bundle"))),
         };
         let sink = Arc::clone(&self.sinks) as Arc<dyn Sink>;
         let mut ctx = Context::new(hosts.clone(), Box::new(blob), Arc::new(inv.clone()), sink);
+        ctx.repositories = repositories.unwrap_or_default();
         ctx.program.clone_from(&self.env.program);
         ctx
     }

@@ -7,6 +7,7 @@ use super::desired::{Desired, When};
 use super::model::{Step, StepId};
 use super::textdiff::file_diff;
 use crate::action::{self, Action};
+use crate::cluster::state::cluster::{answers_by_node, nodes_probe};
 use crate::cluster::state::file::is_file_except_comments;
 use crate::core::PhaseId;
 use crate::core::node_paths::{CONTAINERD_CONFIG, CONTAINERD_UNIT, ETCD_DIR, FIREWALL_RULES, REGISTRY_DIR, UNIT_DIR};
@@ -22,7 +23,9 @@ pub fn questions(desired: &[Desired]) -> BTreeMap<String, Vec<Probe>> {
     let mut all: BTreeMap<String, BTreeSet<Probe>> = BTreeMap::new();
     // The state of the host does not matter for an action that runs only together with another step.
     for wanted in desired.iter().filter(|d| !matches!(d.when, When::AlwaysWith(_))) {
-        all.entry(asked(wanted).to_owned()).or_default().extend(wanted.action.spec().probes());
+        let action = wanted.action.spec();
+        let probes = if action.node().is_some() { vec![nodes_probe()] } else { action.probes() };
+        all.entry(asked(wanted).to_owned()).or_default().extend(probes);
     }
     all.into_iter().map(|(host, set)| (host, set.into_iter().collect())).collect()
 }
@@ -32,15 +35,29 @@ fn asked(wanted: &Desired) -> &str {
     wanted.action.spec().through().unwrap_or(&wanted.host)
 }
 
-fn answers(wanted: &Desired, seen: &Observations) -> Vec<Answer> {
-    let host = seen.get(asked(wanted));
-    wanted
-        .action
-        .spec()
-        .probes()
-        .iter()
-        .map(|p| host.and_then(|h| h.get(p)).cloned().unwrap_or(Answer::Absent))
-        .collect()
+/// The answers of the hosts, with the list of nodes of each host divided by node.
+struct Seen<'a> {
+    hosts: &'a Observations,
+    nodes: HashMap<&'a str, HashMap<String, Answer>>,
+}
+
+impl<'a> Seen<'a> {
+    fn new(hosts: &'a Observations) -> Self {
+        let lists =
+            hosts.iter().filter_map(|(host, of)| Some((host.as_str(), answers_by_node(of.get(&nodes_probe())?))));
+        Self { hosts, nodes: lists.collect() }
+    }
+}
+
+fn answers(wanted: &Desired, seen: &Seen<'_>) -> Vec<Answer> {
+    let (action, host) = (wanted.action.spec(), seen.hosts.get(asked(wanted)));
+    let of = |probe: &Probe| host.and_then(|of| of.get(probe));
+    let found = match action.node() {
+        // The whole list shows whether the node is missing, or the API did not answer.
+        Some(node) => vec![seen.nodes.get(asked(wanted)).and_then(|all| all.get(node)).or_else(|| of(&nodes_probe()))],
+        None => action.probes().iter().map(of).collect(),
+    };
+    found.into_iter().map(|answer| answer.cloned().unwrap_or(Answer::Absent)).collect()
 }
 
 /// Selects the desired actions that become steps, and sets their dependencies. A step that depends on an action without
@@ -48,6 +65,7 @@ fn answers(wanted: &Desired, seen: &Observations) -> Vec<Answer> {
 #[must_use]
 pub fn assemble(desired: &[Desired], seen: &Observations) -> Vec<Step> {
     let places: HashMap<&str, usize> = desired.iter().enumerate().map(|(at, d)| (d.id.as_str(), at)).collect();
+    let seen = &Seen::new(seen);
     let drifted = drifted(desired, seen);
     let mut chosen = vec![false; desired.len()];
     // The files that the selected steps write, with the phase. A unit that was started before such a file is written
@@ -109,7 +127,7 @@ pub fn assemble(desired: &[Desired], seen: &Observations) -> Vec<Step> {
 
 /// For each action, whether its host differs from it. The file of a running unit keeps other comments, because writing
 /// it would restart the unit.
-fn drifted(desired: &[Desired], seen: &Observations) -> Vec<bool> {
+fn drifted(desired: &[Desired], seen: &Seen<'_>) -> Vec<bool> {
     let differs: Vec<bool> = desired.iter().map(|d| !d.action.spec().satisfied(&answers(d, seen))).collect();
     let mut running: HashMap<&str, Vec<&action::Unit>> = HashMap::new();
     for (wanted, differs) in desired.iter().zip(&differs) {

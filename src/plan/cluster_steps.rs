@@ -40,11 +40,12 @@ pub(super) fn cluster_steps(
     certificates_of_kubelets(inv, api_host, joined, lasts, &mut steps);
     let (component, pods_run) = (inv.platform.pod_network(), pods_run(inv));
     let releases = component.map(|entry| component_steps(entry, api_host)).unwrap_or_default();
+    let mut unmet = releases.clone();
     let mut add = |what: String, action: Action, why: String, when: When| {
         steps.add(PhaseId::Verify, &what, action, why);
         steps.when(when);
         steps.first_after(lasts);
-        steps.after(releases.iter().cloned());
+        steps.after(std::mem::take(&mut unmet));
     };
     if let Some(roll_out) = super::absent::roll_out(input) {
         let upgrades = host_ids.values().flatten().filter(|id| id.ends_with("/kubeadm-upgrade")).cloned().collect();
@@ -74,8 +75,7 @@ pub(super) fn cluster_steps(
             When::DriftOrWith(joined.values().map(|j| j.step.clone()).collect()),
         );
     }
-    let skipped = inv.kubeadm.skips_coredns();
-    if !skipped && inv.nodes().len() > 1 {
+    if !inv.kubeadm.skips_coredns() && inv.nodes().len() > 1 {
         let moves = |id: &&StepId| id.ends_with("/kubeadm") || id.ends_with("/uncordon") || id.ends_with("/corefile");
         let moved: Vec<StepId> = host_ids.values().flatten().filter(moves).cloned().collect();
         add(
@@ -97,12 +97,23 @@ pub(super) fn cluster_steps(
         add(POD_NETWORK.into(), test_pods(inv), PODS_CONNECT.into(), When::DriftOrWith(network));
         steps.after(renewed.iter().map(|d| d.id.clone()));
     }
+    let own = steps.into_steps();
+    let before: Vec<StepId> = renewed.iter().map(|d| d.id.clone()).chain(repaired(&own, lasts, releases)).collect();
     let mut all = renewed;
-    all.extend(steps.into_steps());
+    all.extend(own);
     all.extend(inv.control_planes().iter().flat_map(|node| health(node, timeout_s, joined, lasts)));
-    let repairs: Vec<StepId> = all.iter().filter(|d| d.action.is_change()).map(|d| d.id.clone()).collect();
-    all.extend(checks(input, joined, &[lasts, &releases, &repairs].concat()));
+    all.extend(checks(input, joined, &before));
     all
+}
+
+/// What ends after `lasts`, `releases` and all changes of `own`. Naming all of them for each node would make the plan grow with
+/// the square of the nodes.
+fn repaired(own: &[Desired], lasts: &[StepId], releases: Vec<StepId>) -> Vec<StepId> {
+    match own.iter().rfind(|d| d.action.is_change()) {
+        Some(last) if last.phase == PhaseId::Verify => vec![last.id.clone()],
+        Some(last) => [vec![last.id.clone()], releases].concat(),
+        None => [lasts, &releases].concat(),
+    }
 }
 
 /// The state differs, or the host joins in the same run.

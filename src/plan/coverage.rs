@@ -20,6 +20,8 @@ pub struct Coverage<'a> {
     changes_members: bool,
     moves_pods: bool,
     upgrades: bool,
+    /// The control planes whose upgrade includes their settings.
+    with_settings: BTreeSet<&'a str>,
     joining: BTreeSet<&'a str>,
     /// The hosts from which Kubernetes is removed.
     cleared: BTreeSet<&'a str>,
@@ -38,6 +40,7 @@ impl<'a> Coverage<'a> {
             changes_members,
             moves_pods: steps().any(|s| s.action.disruption() >= Disruption::MovesPods),
             upgrades: steps().any(|s| matches!(s.action, Action::KubeadmUpgrade(_))),
+            with_settings: hosts(|s| matches!(&s.action, Action::KubeadmUpgrade(u) if u.static_pods.is_some())),
             joining: hosts(|s| matches!(s.action, Action::KubeadmInit(_) | Action::KubeadmJoin(_))),
             cleared: hosts(|s| matches!(s.action, Action::ResetHost(_) | Action::ClearControlPlane(_))),
             renewed: hosts(is_renewal),
@@ -55,6 +58,7 @@ impl<'a> Coverage<'a> {
             Action::SpreadDns(_) => self.moves_pods,
             // A worker has stopped since the approval.
             Action::HoldNodes(_) | Action::RollOut(_) if self.upgrades => true,
+            Action::ControlPlaneSettings(_) if self.with_settings.contains(host) => true,
             // On a member, the last two replace the plain files of a host that has not joined yet.
             Action::ResetPartial(_) | Action::ReplaceEndpointPod(_) | Action::ControlPlaneSettings(_) => {
                 self.joining.contains(host)

@@ -6,10 +6,12 @@ use ipnet::IpNet;
 
 use super::model::StepId;
 use super::parts::Parts;
+use crate::action;
 use crate::action::PlaceFile;
 use crate::cluster::facts::Facts;
-use crate::cluster::kubeadm::ClusterImages;
+use crate::cluster::kubeadm::{ClusterImages, ControlPlaneSettings, settings_documents};
 use crate::cluster::state::Membership;
+use crate::core::error::Result;
 use crate::inventory::{Inventory, Node};
 
 /// The input for planning the steps of a host.
@@ -62,4 +64,22 @@ pub(super) fn has_runtime_turn(input: &Input<'_>, node: &Node) -> bool {
     input.facts.hosts.get(&node.name).is_some_and(|h| h.runs_containers)
         && input.facts.api_host.as_ref().is_some_and(speaks)
         && member(node)
+}
+
+/// The change of a control plane to these settings, while the others of `planes` are healthy.
+pub(super) fn control_plane_settings(
+    input: &Input<'_>,
+    node: &Node,
+    planes: &[Node],
+    wanted: &ControlPlaneSettings,
+) -> Result<action::ControlPlaneSettings> {
+    let others = planes.iter().filter(|n| n.name != node.name);
+    Ok(action::ControlPlaneSettings {
+        node: node.name.clone(),
+        address: node.address.to_string(),
+        others: others.map(|n| (n.name.clone(), n.address.to_string())).collect(),
+        config: settings_documents(input.inv, node, &input.images)?,
+        wanted: wanted.text()?,
+        timeout_s: input.inv.upgrade.gate_timeout_s,
+    })
 }

@@ -314,6 +314,7 @@ mod tests {
             control_plane: true,
             ignore_preflight_errors: Vec::new(),
             images: None,
+            static_pods: None,
         })
     }
 

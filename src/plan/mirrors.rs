@@ -1,9 +1,10 @@
 //! The registries from which containerd pulls images in place of the upstream registries. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 
 use super::registry_steps;
-use crate::cluster::state::template::{Mirror, hosts_toml};
+use crate::cluster::state::template::{Mirror, OTHER_REGISTRIES, hosts_toml};
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::REGISTRY_CA;
 use crate::core::secret::SecretText;
@@ -27,6 +28,11 @@ pub(super) fn hosts_files(
     node: &str,
 ) -> Result<BTreeMap<String, HostsFile>> {
     let mut files = BTreeMap::new();
+    let of_nodes = of_nodes(inv, node);
+    if let Some(mirror) = &of_nodes {
+        let text = hosts_toml(OTHER_REGISTRIES, std::slice::from_ref(mirror), true)?;
+        files.insert(OTHER_REGISTRIES.into(), HostsFile::Plain(text));
+    }
     if inv.registry.mode != RegistryMode::Preload {
         let builtin = inv.registry.mode == RegistryMode::Builtin;
         let urls = if builtin { registry_steps::urls(inv)? } else { inv.registry.urls.clone() };
@@ -40,23 +46,32 @@ pub(super) fn hosts_files(
             let index = inv.hosts.iter().position(|h| h.name == node).unwrap_or(0);
             let turn = index % mirrors.len().max(1);
             mirrors.rotate_left(turn);
+            mirrors.splice(..0, of_nodes.clone());
             let text = hosts_toml(registry, &mirrors, false)?;
             let file = if login.is_some() { HostsFile::Secret(text.into()) } else { HostsFile::Plain(text) };
             files.insert(registry.clone(), file);
         }
     }
     for (registry, mirrors) in &inv.runtime.mirrors {
-        files.insert(registry.clone(), site_file(inv, registry, mirrors)?);
+        files.insert(registry.clone(), site_file(inv, registry, mirrors, of_nodes.as_ref())?);
     }
     Ok(files)
 }
 
-/// The `hosts.toml` of a registry with these mirrors, with the CAs and logins of `runtime.registries`.
-pub(super) fn site_file(inv: &Inventory, registry: &str, urls: &[String]) -> Result<HostsFile> {
+/// The mirror on this node of a component that passes images between nodes.
+pub(super) fn of_nodes(inv: &Inventory, node: &str) -> Option<Mirror> {
+    let port = inv.platform.entries().find_map(|entry| entry.mirror_port)?;
+    let address = SocketAddr::new(inv.hosts.iter().find(|host| host.name == node)?.address, port);
+    Some(Mirror { of_nodes: true, ..Mirror::plain(&format!("http://{address}")) })
+}
+
+/// The `hosts.toml` of a registry with these mirrors, with the CAs and logins of `runtime.registries`. `first`
+/// comes before them.
+pub(super) fn site_file(inv: &Inventory, registry: &str, urls: &[String], first: Option<&Mirror>) -> Result<HostsFile> {
     let is_listed = inv.runtime.registries.contains_key(registry);
     let server = format!("https://{}", if registry == "docker.io" { "registry-1.docker.io" } else { registry });
     let named = urls.iter().map(|url| (url, url.split('/').nth(2).unwrap_or_default()));
-    let mut mirrors = Vec::new();
+    let mut mirrors: Vec<Mirror> = first.cloned().into_iter().collect();
     for (url, name) in named.chain(is_listed.then_some((&server, registry))) {
         let Some(own) = inv.runtime.registries.get(name) else {
             mirrors.push(of_the_site(url));
@@ -111,6 +126,7 @@ fn ours(inv: &Inventory, url: &str, registry: &str, trusts: bool) -> Mirror {
         ca: trusts.then(|| REGISTRY_CA.to_owned()),
         whole_path: true,
         auth: None,
+        of_nodes: false,
     }
 }
 

@@ -81,8 +81,9 @@ pub(super) fn cni(input: &Input<'_>, nodes: &[Node], node: &Node, steps: &mut Ho
         started_after.push(write("network-manager", NETWORK_MANAGER_DROP_IN, NETWORK_MANAGER_CONF.into(), 0o644, why));
     }
     let (conf, unit) = (network(inv, nodes, node, &input.pod_cidrs).conf()?, format!("{UNIT_DIR}/{ROUTES_UNIT}"));
+    // The program reads this file again when it changes.
+    write("routes-file", NETWORK_CONF, conf, 0o644, "routes to the pods of the other nodes and to Services");
     started_after.extend([
-        write("routes-file", NETWORK_CONF, conf, 0o644, "routes to the pods of the other nodes and to Services"),
         write("routes-program", NETWORK_PROGRAM, KEEP_NETWORK.into(), 0o755, "program that keeps the routes"),
         write("routes-unit", &unit, routes_unit()?, 0o644, "unit that keeps the routes"),
     ]);
@@ -157,7 +158,9 @@ pub(super) fn checks(input: &Input<'_>, joined: &BTreeMap<&str, Joined>, after: 
             Some(join) if input.facts.membership(inv, node) != Membership::Member => {
                 When::AlwaysWith(vec![join.step.clone()])
             }
-            _ => When::DriftOrWith(vec![format!("{}/{}/routes", PhaseId::Cni.as_str(), node.name)]),
+            _ => When::DriftOrWith(
+                ["routes", "routes-file"].map(|what| format!("{}/{}/{what}", PhaseId::Cni.as_str(), node.name)).into(),
+            ),
         });
         steps.after(after.iter().cloned());
         steps.into_steps()

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::desired::{Desired, HostSteps, When};
 use super::host_steps::containerd_texts;
-use super::input::{Input, has_runtime_turn};
+use super::input::{Input, control_plane_settings, has_runtime_turn};
 use super::model::StepId;
 use super::site_steps::{self, FileChange};
 use super::upgrade::steps::{kubeadm_will_upgrade, worker_waves};
@@ -199,15 +199,8 @@ impl Maker<'_> {
     fn control_plane(&mut self, node: &Node) -> Result<()> {
         let inv = self.input.inv;
         let timeout_s = inv.upgrade.gate_timeout_s;
-        let others = self.planes.iter().filter(|n| n.name != node.name);
-        let action = Action::ControlPlaneSettings(action::ControlPlaneSettings {
-            node: node.name.clone(),
-            address: node.address.to_string(),
-            others: others.map(|n| (n.name.clone(), n.address.to_string())).collect(),
-            config: settings_documents(inv, node, &self.input.images)?,
-            wanted: self.wanted(kubeadm_will_upgrade(self.input, &node.name)).text()?,
-            timeout_s,
-        });
+        let wanted = self.wanted(kubeadm_will_upgrade(self.input, &node.name));
+        let action = Action::ControlPlaneSettings(control_plane_settings(self.input, node, self.planes, &wanted)?);
         let phase = PhaseId::SettingsControlPlane;
         let why = "arguments, files, names of its certificate or the image of etcd differ from the inventory";
         let id = self.add(&node.name, phase, "control-plane", action, why, When::Drift);

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::path::PathBuf;
 
 use super::input::{Input, Wanted};
-use super::mirrors::{HostsFile, site_ca, site_file};
+use super::mirrors::{HostsFile, of_nodes, site_ca, site_file};
 use super::renewal::READ_ONCE;
 use crate::action::{FileContent, PlaceFile};
 use crate::bundle::ArtifactKind;
@@ -46,7 +46,7 @@ pub(super) fn site_files(input: &Input<'_>, node: &Node) -> Result<Vec<Wanted>> 
     let mut all: Vec<Wanted> = time(inv, node, host)?.into_iter().chain(trust_store(inv, node, host)).collect();
     let mut directories = Vec::new();
     if node.role != Role::Etcd {
-        all.extend(registries(input)?);
+        all.extend(registries(input, node)?);
         directories.push((Directory::kubelet(inv, node.pool.as_deref()), "configuration of the pool's kubelets"));
     }
     if node.role.is_control_plane() {
@@ -129,7 +129,7 @@ fn trust_store(inv: &Inventory, node: &Node, host: &HostFacts) -> Option<Wanted>
     (!files.is_empty()).then(|| file.restarts(Some(update.into()), "containerd.service"))
 }
 
-fn registries(input: &Input<'_>) -> Result<Vec<Wanted>> {
+fn registries(input: &Input<'_>, node: &Node) -> Result<Vec<Wanted>> {
     let (inv, mut all) = (input.inv, Vec::new());
     for (name, registry) in &inv.runtime.registries {
         let why = "containerd verifies the registry with this CA";
@@ -140,7 +140,7 @@ fn registries(input: &Input<'_>) -> Result<Vec<Wanted>> {
         }
         let path = format!("/etc/containerd/certs.d/{name}/hosts.toml");
         let mut own = Wanted::new(path, Some(String::new()), "containerd's settings for this registry");
-        (own.file.content, own.file.mode) = match site_file(inv, name, &[])? {
+        (own.file.content, own.file.mode) = match site_file(inv, name, &[], of_nodes(inv, &node.name).as_ref())? {
             HostsFile::Plain(text) => (FileContent::Text(text), 0o644),
             HostsFile::Secret(text) => (FileContent::Secret(text), 0o600),
         };

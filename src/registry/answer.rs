@@ -27,12 +27,16 @@ pub(super) struct Answerer {
     proving: Arc<Semaphore>,
 }
 
-type Answer = Response<Bytestream>;
+pub(super) type Answer = Response<Bytestream>;
 
 impl Answerer {
     pub(super) fn new(catalog: Catalog) -> Self {
         let proofs = catalog.blobs.keys().map(|d| (d.clone(), Arc::default())).collect();
         Self { catalog, proofs, proving: Arc::new(Semaphore::new(1)) }
+    }
+
+    pub(super) fn catalog(&self) -> &Catalog {
+        &self.catalog
     }
 
     /// The body of a request is never read. A request with a body closes its connection after the answer.
@@ -237,7 +241,7 @@ fn set(answer: &mut Answer, name: hyper::header::HeaderName, value: &str) {
     }
 }
 
-fn sized(body: Bytestream, size: u64, digest: &Digest) -> Answer {
+pub(super) fn sized(body: Bytestream, size: u64, digest: &Digest) -> Answer {
     let mut answer = Response::new(body);
     answer.headers_mut().insert(CONTENT_LENGTH, size.into());
     set(&mut answer, hyper::header::HeaderName::from_static("docker-content-digest"), &digest.to_string());
@@ -253,7 +257,7 @@ fn json_answer(value: &serde_json::Value) -> Answer {
     answer
 }
 
-fn refused(refusal: &Refusal) -> Answer {
+pub(super) fn refused(refusal: &Refusal) -> Answer {
     let text = refusal.json();
     let size = text.len();
     let mut answer = Response::new(full(text));

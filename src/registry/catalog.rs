@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use serde_json::json;
 use tokio::io::AsyncReadExt as _;
 
-use super::names::{Place, place};
+use super::names::{Place, is_published, place};
 use super::routes::order;
 use crate::bundle::{Artifact, ArtifactKind, BlobRef, Bundle, OCI_MANIFEST, listed};
 use crate::core::error::{Context as _, Error, Result};
@@ -83,8 +83,7 @@ impl Catalog {
     pub async fn read(bundle: &Bundle, raw: bool) -> Result<Self> {
         let mut this = Self { repositories: BTreeMap::new(), blobs: HashMap::new(), by_upstream: HashMap::new() };
         let mut tagged: BTreeMap<(String, String), Vec<&Artifact>> = BTreeMap::new();
-        let published = |a: &&Artifact| a.kind != ArtifactKind::Git && (raw || a.kind != ArtifactKind::Manifest);
-        for artifact in bundle.manifest().artifacts.iter().filter(published) {
+        for artifact in bundle.manifest().artifacts.iter().filter(|a| is_published(a, raw)) {
             let place = place(artifact)?;
             this.add(bundle, artifact, &place).await.context(|| format!("failed to serve {}", artifact.name))?;
             if let Some((host, repository)) = place.upstream {

@@ -1,4 +1,5 @@
-//! A bundle as an OCI registry: served read-only, or pushed into an existing registry.
+//! A bundle as an OCI registry: served read-only, or pushed into an existing registry. Hosts pass blobs to each
+//! other with the same protocol.
 //!
 //! This module uses hyper without a web framework. The names of repositories contain slashes, so a router for path
 //! segments does not fit. Without a router, one function from request to response is enough.
@@ -7,8 +8,10 @@ mod activity;
 mod answer;
 mod body;
 mod catalog;
+mod fetch;
 mod names;
 mod push;
+mod relay;
 mod routes;
 mod server;
 mod tls;
@@ -16,6 +19,8 @@ mod upload;
 
 pub use activity::Pace;
 pub use catalog::{Catalog, Manifest, Repository};
-pub use names::{Place, image_path, place};
+pub use fetch::{Fetch, Server};
+pub use names::{Place, image_path, place, repositories};
 pub use push::{PushOptions, Pushed, push};
+pub use relay::Relay;
 pub use server::{ServeOptions, serve};

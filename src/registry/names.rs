@@ -2,7 +2,9 @@
 //!
 //! `provision serve`, `bundle push` and the nodes' `hosts.toml` use the same names.
 
-use crate::bundle::{Artifact, ArtifactKind, is_of_image};
+use std::collections::BTreeMap;
+
+use crate::bundle::{Artifact, ArtifactKind, BundleManifest, is_of_image};
 use crate::core::Digest;
 use crate::core::error::Result;
 use crate::oci::pull::ImageName;
@@ -51,6 +53,24 @@ pub fn place(artifact: &Artifact) -> Result<Place> {
         ArtifactKind::Git | ArtifactKind::File => ours("files/", versioned()),
         ArtifactKind::Binary | ArtifactKind::Archive => ours("", versioned()),
     })
+}
+
+/// A repository for each blob that a registry has after `bundle push` with its defaults. Manifests are not among its blobs.
+#[must_use]
+pub fn repositories(bundle: &BundleManifest) -> BTreeMap<Digest, String> {
+    let mut all = BTreeMap::new();
+    for artifact in bundle.artifacts.iter().filter(|a| is_published(a, false)) {
+        let Ok(Place { repository, .. }) = place(artifact) else { continue };
+        let manifests = [Some(&artifact.manifest), artifact.index().map(|index| &index.digest)];
+        let blobs = artifact.blobs.iter().map(|blob| &blob.digest).filter(|blob| !manifests.contains(&Some(blob)));
+        all.extend(blobs.map(|digest| (digest.clone(), repository.clone())));
+    }
+    all
+}
+
+/// Whether a registry gets the artifact. Raw manifests may contain Secrets, so it gets them only with `raw`.
+pub(super) fn is_published(artifact: &Artifact, raw: bool) -> bool {
+    artifact.kind != ArtifactKind::Git && (raw || artifact.kind != ArtifactKind::Manifest)
 }
 
 /// The path component for an upstream registry: its name, changed where it is not valid (like the colon before a port).

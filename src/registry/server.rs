@@ -22,6 +22,7 @@ use super::activity::{Activity, Pace, Places};
 use super::answer::Answerer;
 use super::body::{Logged, say};
 use super::catalog::Catalog;
+use super::relay::Relay;
 use super::tls::acceptor;
 use crate::bundle::Bundle;
 use crate::core::error::{Context as _, Error, Kind, Result};
@@ -35,6 +36,8 @@ const PER_ADDRESS: usize = 256;
 const HEAD_TIMEOUT: Duration = Duration::from_secs(20);
 /// The time limit for a TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The first byte of a connection with TLS.
+const TLS_HANDSHAKE: u8 = 0x16;
 /// How long a client may read nothing of a response.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The maximum size of a request's head, in bytes.
@@ -78,15 +81,32 @@ pub async fn serve(
     ready: impl FnOnce(&str, &Catalog),
 ) -> Result<()> {
     let tls = options.tls.as_ref().map(|(cert, key)| acceptor(cert, key)).transpose()?;
-    let catalog = Catalog::read(bundle, options.manifests).await?;
+    let answerer = Arc::new(Answerer::new(Catalog::read(bundle, options.manifests).await?));
+    listen(Service::Bundle(Arc::clone(&answerer)), tls, options, stop, |url| ready(url, answerer.catalog())).await
+}
+
+/// What a server sends.
+pub(super) enum Service {
+    Bundle(Arc<Answerer>),
+    Store(Relay),
+}
+
+/// As [`serve`], for any service.
+pub(super) async fn listen(
+    service: Service,
+    tls: Option<TlsAcceptor>,
+    options: &ServeOptions,
+    stop: impl Future<Output = ()>,
+    ready: impl FnOnce(&str),
+) -> Result<()> {
     let listening = || format!("failed to listen on {}", options.listen);
     let listener = TcpListener::bind(options.listen).await.map_err(|e| {
         Error::new(Kind::Failed, listening()).source(e).hint("use a free port and an address of this host")
     })?;
     let scheme = if tls.is_some() { "https" } else { "http" };
     let address = listener.local_addr().context(listening)?;
-    ready(&format!("{scheme}://{address}"), &catalog);
-    let answerer = Arc::new(Answerer::new(catalog));
+    ready(&format!("{scheme}://{address}"));
+    let service = Arc::new(service);
     let places = Places::new(connections());
     let turns = Turns::default();
     let graceful = GracefulShutdown::new();
@@ -120,7 +140,7 @@ pub async fn serve(
         };
         let activity = Activity::new(&places);
         let connection =
-            Connection { answerer: Arc::clone(&answerer), peer, quiet: options.quiet, pace: options.pace, activity };
+            Connection { service: Arc::clone(&service), peer, quiet: options.quiet, pace: options.pace, activity };
         let (tls, watcher) = (tls.clone(), graceful.watcher());
         tokio::spawn(async move {
             // An error concerns only the client of this connection. Its requests are in the access log.
@@ -174,7 +194,7 @@ impl Drop for Turn {
 }
 
 struct Connection {
-    answerer: Arc<Answerer>,
+    service: Arc<Service>,
     peer: SocketAddr,
     quiet: bool,
     pace: Pace,
@@ -194,6 +214,14 @@ impl Connection {
     ) -> Result<()> {
         let attempted = || format!("failed to serve {}", self.peer);
         stream.set_nodelay(true).context(attempted)?;
+        // A host that does not have this program yet fetches it from a relay without TLS.
+        let mut first = [TLS_HANDSHAKE];
+        if matches!(*self.service, Service::Store(_)) {
+            let peeked = tokio::time::timeout(HANDSHAKE_TIMEOUT, stream.peek(&mut first)).await;
+            peeked.context(attempted)?.context(attempted)?;
+        }
+        let tls = tls.filter(|_| first == [TLS_HANDSHAKE]);
+        let is_encrypted = tls.is_some();
         let mut stream = TimeoutWriter::new(stream);
         stream.set_timeout(Some(WRITE_TIMEOUT));
         let stream = self.activity.count(stream);
@@ -216,7 +244,10 @@ impl Connection {
                 let now = chrono::Utc::now().to_rfc3339_opts(chrono::SecondsFormat::Millis, true);
                 format!("{now} {} {} {}", this.peer.ip(), request.method(), request.uri())
             });
-            let answer = this.answerer.answer(&request).await;
+            let answer = match &*this.service {
+                Service::Bundle(answerer) => answerer.answer(&request).await,
+                Service::Store(relay) => relay.answer(&request, is_encrypted).await,
+            };
             this.activity.sends();
             let line = line.map(|l| format!("{l} {}", answer.status().as_u16()));
             Ok::<_, std::convert::Infallible>(

@@ -25,9 +25,21 @@ pub(super) fn acceptor(cert: &Path, key: &Path) -> Result<TlsAcceptor> {
     let chain = chain.map_err(|e| no_chain().source(e))?;
     let secret = text::read(key).map(Zeroizing::new).map_err(|e| no_key().source(e))?;
     let secret = PrivateKeyDer::from_pem_slice(secret.as_bytes()).map_err(|e| no_key().source(e))?;
-    let mut config = ServerConfig::builder().with_no_client_auth().with_single_cert(chain, secret).map_err(|e| {
-        Error::invalid(format!("{} and {} do not fit together", cert.display(), key.display())).source(e)
-    })?;
+    of_chain(chain, secret)
+        .map_err(|e| Error::invalid(format!("{} and {} do not fit together", cert.display(), key.display())).source(e))
+}
+
+/// As [`acceptor`], for one certificate and its key in PEM.
+pub(super) fn acceptor_of(cert: &str, key: &str) -> Result<TlsAcceptor> {
+    crate::oci::tls_init();
+    let pair =
+        CertificateDer::from_pem_slice(cert.as_bytes()).ok().zip(PrivateKeyDer::from_pem_slice(key.as_bytes()).ok());
+    let made = pair.and_then(|(cert, key)| of_chain(vec![cert], key).ok());
+    made.ok_or_else(|| Error::invalid("failed to read the certificate of the server and its key"))
+}
+
+fn of_chain(chain: Vec<CertificateDer<'static>>, key: PrivateKeyDer<'static>) -> Result<TlsAcceptor, rustls::Error> {
+    let mut config = ServerConfig::builder().with_no_client_auth().with_single_cert(chain, key)?;
     // HTTP/2 is not offered: pulls are few and large, and HTTP/1.1 has fewer features to abuse.
     config.alpn_protocols = vec![b"http/1.1".to_vec()];
     Ok(TlsAcceptor::from(Arc::new(config)))

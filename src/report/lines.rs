@@ -92,6 +92,7 @@ impl Lines {
                 self.titles.insert(step.clone(), title.clone());
                 if self.announces(step) { vec![self.aside(step, "started")] } else { Vec::new() }
             }
+            Event::Note { step, text } if step == PhaseId::Distribute.as_str() => vec![format!("{step}: {text}")],
             Event::Note { step, text } if self.verbose || self.announces(step) => vec![self.aside(step, text)],
             // A release, a check or a drain may be awaited for many minutes, and its notes say why.
             Event::Note { step, text }

@@ -79,3 +79,17 @@ async fn huge_pages_are_set_before_the_kubelets_of_only_their_pool_restart() {
     apply_once(&fake, &tuned, &bundle).await.unwrap();
     assert_eq!(plan_ids(&fake, &tuned, &bundle).await.unwrap(), [""; 0]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn nodes_try_spegel_first_for_content_but_not_for_tags() {
+    let more = "[platform]\nregistry = 'spegel'\n[registry]\nmode = 'external'\nurls = ['https://site.example']\n";
+    let (inv, mut bundle) = (read(&format!("{INVENTORY}{more}")), with_charts());
+    bundle.addons.push(Addon { name: "spegel".into(), namespace: "spegel".into(), ..bundle.addons[1].clone() });
+    let fake = undisturbed(&inv, &bundle).await;
+    let hosts =
+        |registry: &str| fake.world().machines["w1"].text(&format!("/etc/containerd/certs.d/{registry}/hosts.toml"));
+    let first = "\n[host.\"http://192.168.10.21:30020\"]\ncapabilities = [\"pull\"]\n";
+    assert!(hosts("_default").contains(first) && !hosts("_default").contains("server ="), "{}", hosts("_default"));
+    let docker = hosts("docker.io");
+    assert!(docker.contains(first) && docker.contains("server = \"https://site.example/v2/docker.io\""), "{docker}");
+}

@@ -141,8 +141,8 @@ fn upgrades(fake: &FakeCluster) -> Vec<String> {
     fake.world()
         .log
         .iter()
-        .filter(|l| l.contains("kubeadm-upgrade") && !l.contains("left-over"))
-        .map(|l| l.trim_end().to_owned())
+        .filter(|l| l.contains("kubeadm-upgrade") && !l.contains("left-over") && !l.ends_with(" preflight"))
+        .map(|l| l.split(' ').take(4).collect::<Vec<_>>().join(" "))
         .collect()
 }
 
@@ -179,7 +179,9 @@ async fn outdated_addons_are_upgraded_in_a_separate_step() {
 async fn addons_are_upgraded_after_a_reboot_during_any_control_plane_upgrade() {
     let (start, inv, bundle) = minor("1.35.6", "1.36.3").await;
     let sweep = Sweep::new("minor upgrade", &start, &[Fault::Reboot], apply(&inv, &bundle)).await;
-    let mut sweep = sweep.only(|call| call.restarted).unsampled();
+    let log = sweep.reference.world().log.clone();
+    let runs_kubeadm = |logged: usize| log.get(logged).is_some_and(|line| line.ends_with(" rest"));
+    let mut sweep = sweep.only(|call| call.restarted || runs_kubeadm(call.logged)).unsampled();
     let mut repeated = std::collections::BTreeSet::new();
     while let Some(Faulted { fake, what, .. }) = sweep.next_fault().await {
         converge(&fake, &inv, &bundle, 2).await.unwrap_or_else(|e| panic!("{what}: {e}"));
@@ -189,6 +191,21 @@ async fn addons_are_upgraded_after_a_reboot_during_any_control_plane_upgrade() {
         repeated.extend(["cp1", "cp2", "cp3"].into_iter().filter(is_repeated));
     }
     assert_eq!(repeated.len(), 3, "faults met only the upgrades of {repeated:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn cordoned_control_plane_is_first_when_an_interrupted_upgrade_gets_another_version() {
+    let (start, inv, bundle) = minor("1.35.6", "1.36.2").await;
+    let sweep = Sweep::new("minor upgrade", &start, &[Fault::KillAfterEffect], apply(&inv, &bundle)).await;
+    let log = sweep.reference.world().log.clone();
+    let cordons = |logged: usize| log.get(logged).is_some_and(|line| line.contains(": cordon cp2 "));
+    let mut sweep = sweep.only(|call| call.changed && cordons(call.logged)).unsampled();
+    let Faulted { fake, .. } = sweep.next_fault().await.unwrap();
+    assert!(fake.world().nodes["cp2"].unschedulable);
+    let (_, inv, bundle) = minor("1.35.6", "1.36.3").await;
+    let ids = plan_ids(&fake, &inv, &bundle).await.unwrap();
+    let at = |step: &str| ids.iter().position(|id| *id == format!("upgrade-control-plane/{step}")).unwrap();
+    assert!(at("cp2/uncordon") < at("cp1/cordon"), "{ids:?}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -373,6 +390,24 @@ async fn worker_whose_new_kubelet_does_not_start_is_rolled_back() {
     fake.world().broken_kubelets.clear();
     converge(&fake, &inv, &bundle, 1).await.unwrap();
     assert_upgraded(&fake, "repaired kubelet");
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_settings_start_with_the_new_version_and_broken_ones_are_rolled_back() {
+    let (fake, mut inv, bundle) = minor("1.35.6", "1.36.3").await;
+    inv.apiserver.extra_args.insert("v".into(), "4".into());
+    let api_server = || fake.world().machines["cp1"].text("/etc/kubernetes/manifests/kube-apiserver.yaml");
+    let before = api_server();
+    fake.world().broken_arguments.insert("v=4".into());
+    let said = apply_once(&fake, &inv, &bundle).await.unwrap_err().report();
+    assert!(said.contains("cp1 runs the previous Kubernetes with the previous settings again"), "{said}");
+    assert_eq!(api_server(), before);
+    fake.world().broken_arguments.clear();
+    fake.world().log.clear();
+    converge(&fake, &inv, &bundle, 1).await.unwrap();
+    assert!(api_server().contains("--v=4") && api_server().contains(":v1.36.3"));
+    assert_eq!(fake.world().log.iter().filter(|line| line.contains(": control-plane-settings ")).count(), 3);
+    assert_at(&fake, "v1.36.3", "with new settings");
 }
 
 #[tokio::test(start_paused = true)]

@@ -125,6 +125,9 @@ fn whole(lab: &Lab) {
         serde_json::from_str(&lab.done(&["status", "--format", "json", "-i", &lab.inventory()])).unwrap();
     let hosts = status["hosts"].as_array().unwrap();
     assert_eq!(hosts.len(), 5);
+    let journals: String = lab.journals().iter().map(|path| std::fs::read_to_string(path).unwrap()).collect();
+    let fetched = |line: &str| line.contains("\"relay-fetch ") && line.contains("\"exit 0\"");
+    assert!(journals.lines().any(fetched), "no host fetched a blob from another one");
     assert!(hosts.iter().all(|h| h["ready"] == true), "{status:#}");
     assert_eq!(hosts.iter().filter(|h| h["etcd"] == "member").count(), 3, "{status:#}");
     let out = lab.apply();
@@ -133,6 +136,7 @@ fn whole(lab: &Lab) {
     for node in lab.nodes() {
         let (_, left) = lab.exec(&node, "ls /run/provision/*.in /run/provision/*.yaml 2>/dev/null");
         assert_eq!(left.trim(), "", "{node} keeps the input of its join");
+        lab.must(&node, "! systemctl -q is-active provision-relay && ! ls -A /usr/local/bin | grep relay");
         // Neither a token nor a certificate key is left.
         lab.must(
             &node,

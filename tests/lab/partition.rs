@@ -123,7 +123,8 @@ fn during_an_upgrade(lab: &Lab) {
     let cause = format!("cp3 at {} does not answer", lab.address("cp3"));
     stops(lab, &both, "upgrade-control-plane/cp1/kubeadm-upgrade", &cause, |pid| {
         let is_active = "systemctl is-active provision-kubeadm-upgrade";
-        lab.until("cp1", "the start of kubeadm", 60, is_active);
+        let last_phases = "tail -n 1 /run/provision/provision-kubeadm-upgrade.run | grep -qE ' (rest|all)$'";
+        lab.until("cp1", "the last phases of kubeadm", 200, &format!("{last_phases} && {is_active}"));
         signal("STOP", pid);
         lab.until("cp1", "the end of kubeadm", 400, &format!("! {is_active}"));
     });

@@ -137,6 +137,7 @@ fn upgrade_is_rolled_back_after_any_kill() {
         control_plane: false,
         ignore_preflight_errors: Vec::new(),
         images: None,
+        static_pods: None,
     };
     assert!(node.is_done(&kubeadm));
     // The next run keeps the backup, and runs kubeadm again.

@@ -18,7 +18,7 @@ case $verb in
 is-system-running) echo running ;;
 is-*) for u; do [ ! -e "/run/units/$verb/${u%.service}" ] || { echo "${verb#is-}"; exit 0; }; done; exit 3 ;;
 start) touch "/run/units/is-active/$1" ;;
-enable) touch "/run/units/is-enabled/$1" ;;
+enable) touch "/run/units/is-enabled/$1" && mkdir -p /etc/systemd/system/default.target.wants && ln -sf "/lib/systemd/system/$1" /etc/systemd/system/default.target.wants/ ;;
 esac
 END
 chmod +x /usr/local/bin/systemctl

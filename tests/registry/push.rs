@@ -12,8 +12,10 @@ use super::tools::{same_as_bundle, skopeo};
 use crate::support::tls::Signed;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use provision::bundle::Bundle;
 use provision::cluster::state::template::{Mirror, hosts_toml};
 use provision::core::secret::SecretText;
+use provision::registry::{Fetch, Server, repositories};
 
 const PASSWORD: &str = "s3cret words";
 
@@ -139,8 +141,26 @@ fn push_to_a_registry_with_tls_and_login_requires_valid_credentials() {
     let credentials = format!("me:{PASSWORD}");
     check_pushed(&made, &target, dir.path(), &["--src-cert-dir", &path("trust"), "--src-creds", &credentials]);
     containerd_logs_in(dir.path(), &target, &ca);
+    host_fetches_every_blob(&made, &target, &ca);
     assert!(fails(64, &made, "user:pw@x", &[]).contains("is not a registry"));
     assert!(fails(64, &made, "x/UPPER", &[]).contains("is not a registry"));
+}
+
+fn host_fetches_every_blob(made: &Made, address: &str, ca: &str) {
+    let (bundle, store) = (Bundle::open(&made.path()).unwrap(), tempfile::tempdir().unwrap());
+    let (all, runtime) = (repositories(bundle.manifest()), tokio::runtime::Runtime::new().unwrap());
+    for (digest, repository) in &all {
+        for password in ["wrong", PASSWORD] {
+            let login = Some(format!("Basic {}", STANDARD.encode(format!("me:{password}"))));
+            let server = Server::Registry { ca: std::fs::read_to_string(ca).ok(), login };
+            let (url, size) =
+                (format!("https://{address}/v2/{repository}/blobs/{digest}"), bundle.blob(digest).unwrap().size());
+            let fetched =
+                runtime.block_on(Fetch { url, digest: digest.clone(), size, store: store.path().into(), server }.run());
+            assert_eq!(fetched.is_ok(), password == PASSWORD, "{repository} {digest}: {fetched:?}");
+        }
+    }
+    assert!(all.len() > 4 && std::fs::read_dir(store.path()).unwrap().count() == all.len());
 }
 
 /// Pulls with the real containerd, with and without the login in a node's `hosts.toml`, from one mirror and from the
@@ -156,6 +176,7 @@ fn containerd_logs_in(dir: &Path, address: &str, ca: &str) {
         ca: Some(ca.to_owned()),
         whole_path: true,
         auth: auth.map(|a| SecretText::from(a.to_owned())),
+        of_nodes: false,
     };
     let wrong = format!("Basic {}", STANDARD.encode("me:wrong words"));
     for (auth, gone, works) in [

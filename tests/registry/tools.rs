@@ -132,6 +132,7 @@ fn containerd_pulls_from_the_second_mirror_when_the_first_is_down() {
         ca: Some(path("ca.crt")),
         whole_path: false,
         auth: None,
+        of_nodes: false,
     });
     for registry in ["registry.k8s.io", "docker.io", "quay.io"] {
         let certs = dir.path().join("certs.d").join(registry);

@@ -18,7 +18,7 @@ use provision::ops::rotation::Wish;
 use provision::ops::{
     self, Apply, Console, Content, Env, Given, Leave, Operation, Outcome, RemoveChart, Request, Reset,
 };
-use provision::plan::{Plan, render};
+use provision::plan::{Plan, Step, render};
 use secrecy::SecretString;
 
 /// A command that changes a cluster, with its arguments.
@@ -83,6 +83,11 @@ impl Shown {
     /// A user who asks every operation to stop as soon as it begins.
     pub fn interrupting() -> Self {
         Self { interrupts: true, ..Self::default() }
+    }
+
+    /// The steps of the last plan.
+    pub fn steps(&self) -> Vec<Step> {
+        self.plan.lock().unwrap().iter().flat_map(|plan| plan.steps.clone()).collect()
     }
 }
 

@@ -16,16 +16,33 @@ use crate::inventory::{CniPlugin, EtcdMode, Inventory, Node};
 
 /// How long a cordon waits for the list of nodes, in seconds.
 const ANSWER_S: u64 = 60;
+/// How long a list of nodes is used for further cordons.
+const SHARED_FOR: Duration = Duration::from_secs(5);
 
 /// Cordons a node for its upgrade, unless its pool would have too few workers then. This is checked again here, because
 /// workers may have failed since the plan was created.
 pub(crate) async fn cordon(ctx: &Context, through: &str, node: &str, version: &str) -> Result<()> {
-    let _turn = ctx.cordoning.lock().await;
+    let arrived = Instant::now();
+    let mut turn = ctx.cordoning.lock().await;
+    // The nodes of a wave arrive together, and share a list that was requested after their arrival.
+    let shared = turn.take().filter(|(requested, _)| *requested > arrived && requested.elapsed() < SHARED_FOR);
+    let (requested, mut objects) = match shared {
+        Some(shared) => shared,
+        None => (Instant::now(), list(ctx, through, node).await?),
+    };
+    may_go(ctx, &objects, node)?;
+    execute::cordon(ctx, through, node, version).await?;
+    objects.iter_mut().filter(|object| object.name == node).for_each(|object| object.unschedulable = true);
+    *turn = Some((requested, objects));
+    Ok(())
+}
+
+async fn list(ctx: &Context, through: &str, node: &str) -> Result<Vec<NodeObject>> {
     // The API may be away for a moment after the restart of a control plane.
     let until = Instant::now() + Duration::from_secs(ctx.inventory.verify.timeout_s.min(ANSWER_S));
-    let objects = loop {
+    loop {
         match node_objects(&ctx.probe(through, nodes_probe()).await?) {
-            Ok(objects) => break objects,
+            Ok(objects) => return Ok(objects),
             Err(_) if Instant::now() < until => tokio::time::sleep(UPGRADE_PAUSE).await,
             Err(cause) => {
                 return Err(Error::failed(format!("{node} is not cordoned: failed to list the other nodes"))
@@ -34,18 +51,21 @@ pub(crate) async fn cordon(ctx: &Context, through: &str, node: &str, version: &s
                     .hint("run apply again when `provision status` shows that the API answers: it continues here"));
             }
         }
-    };
-    if let Some(other) = other_plane_away(&ctx.inventory, &objects, node) {
+    }
+}
+
+fn may_go(ctx: &Context, objects: &[NodeObject], node: &str) -> Result<()> {
+    if let Some(other) = other_plane_away(&ctx.inventory, objects, node) {
         return Err(Error::refused(format!("{node} is not drained: the control plane {other} is not Ready"))
             .on(node)
             .hint(format!("repair {other} first, then run apply again: it continues here")));
     }
-    if let Some(away) = missing(&ctx.inventory, &objects, node) {
+    if let Some(away) = missing(&ctx.inventory, objects, node) {
         return Err(Error::failed(format!("{node} is not cordoned: its pool lacks {away} already"))
             .hint("repair or uncordon these nodes, then run apply again; upgrade.max_unavailable allows no more, so the upgrade pauses here")
             .hint("to continue without a worker, set `maintenance` for its host, or pass --skip-unreachable"));
     }
-    execute::cordon(ctx, through, node, version).await
+    Ok(())
 }
 
 /// Another control plane that is not Ready. Without a CNI plugin of `provision` nodes may not

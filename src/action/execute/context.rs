@@ -10,6 +10,7 @@ use tokio::time::Instant;
 
 use super::backup_data::BackupData;
 use crate::backup::Backup;
+use crate::cluster::kubeadm::NodeObject;
 use crate::core::error::{Error, Result};
 use crate::core::{Blob, Digest, Event, NullSink, Sink};
 use crate::host::{Answer, Command, FileSpec, Host, Output, Probe, Script};
@@ -34,8 +35,11 @@ pub struct Context {
     pub restore: Option<RestoreSource>,
     /// The data of the steps of a backup or a drill.
     pub(crate) backup: Arc<BackupData>,
-    /// Held from the check of a pool until its node is cordoned, so that two steps cannot both take the last node.
-    pub(crate) cordoning: tokio::sync::Mutex<()>,
+    /// Held from the check of a pool until its node is cordoned, so that two steps cannot both take the last node. It
+    /// has the nodes after the last cordon, and when their list was requested.
+    pub(crate) cordoning: tokio::sync::Mutex<Option<(Instant, Vec<NodeObject>)>>,
+    /// The repository in which `bundle push` puts each blob.
+    pub(crate) repositories: BTreeMap<Digest, String>,
     signed: Mutex<Signed>,
 }
 
@@ -60,6 +64,7 @@ impl Context {
             restore: None,
             backup: Arc::default(),
             cordoning: Default::default(),
+            repositories: BTreeMap::new(),
             signed: Mutex::default(),
         }
     }

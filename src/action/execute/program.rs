@@ -11,6 +11,7 @@ use crate::action::blob_path;
 use crate::bundle::ProgramCopy;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::node_paths::NODE_KEYS;
+use crate::core::{Blob, Digest};
 use crate::host::{Answer, Command, Probe, Script};
 use crate::inventory::Arch;
 
@@ -53,6 +54,11 @@ impl Program {
     /// Errors: the file cannot be read.
     fn of_file(path: &Path) -> Result<Self> {
         Ok(Self { copy: ProgramCopy::of_file(path)? })
+    }
+
+    /// The bytes of the program and their digest.
+    pub(crate) fn content(&self) -> (&Blob, &Digest) {
+        (&self.copy.blob, &self.copy.digest)
     }
 
     /// Checks that this program runs on a host with this machine type, as printed by `uname -m`.

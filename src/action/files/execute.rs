@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use crate::action::execute::context::Context;
-use crate::action::{InstallBlob, PutBlob, RemoveOtherFiles, UnpackBlob, WriteBlock, blob_path};
+use crate::action::{InstallBlob, Notes, PutBlob, RemoveOtherFiles, UnpackBlob, WriteBlock, blob_path};
 use crate::cluster::state::with_block;
 use crate::core::StepNote;
 use crate::core::error::{Error, Result};
@@ -46,12 +46,8 @@ pub(crate) async fn write_block(ctx: &Context, host: &str, action: &WriteBlock) 
     write(ctx, host, path, &with_block(&old, marker, lines), mode).await
 }
 
-pub(crate) async fn put_blob(
-    ctx: &Context,
-    host: &str,
-    action: &PutBlob,
-    notes: &(dyn Fn(StepNote) + Send + Sync),
-) -> Result<()> {
+/// Sends a blob over SSH.
+pub(crate) async fn upload(ctx: &Context, host: &str, action: &PutBlob, notes: Notes<'_>) -> Result<()> {
     let PutBlob { digest, size, .. } = action;
     let done = AtomicU64::new(0);
     let sent = |bytes: u64| {

@@ -1,15 +1,16 @@
 //! Checks a wave of upgraded workers before the next wave starts.
 
+use std::collections::HashMap;
 use std::time::Duration;
 
+use futures::future::join_all;
 use tokio::time::Instant;
 
 use crate::action::execute::cluster::UPGRADE_PAUSE;
 use crate::action::execute::context::Context;
-use crate::action::nodes::execute::node_object;
 use crate::action::{Gate, Notes, WaitGates, drain, kept_path, upgrade};
-use crate::cluster::kubeadm::UPGRADING_TO;
-use crate::cluster::state::{nodes_probe, plain_version};
+use crate::cluster::kubeadm::{NodeObject, UPGRADING_TO};
+use crate::cluster::state::{node_objects, nodes_probe, plain_version};
 use crate::core::StepNote;
 use crate::core::error::{Context as _, Error, FailedCommand, Result};
 use crate::host::{Command, Script};
@@ -28,21 +29,31 @@ pub(crate) async fn pass(
     notes: &(dyn Fn(StepNote) + Send + Sync),
 ) -> Result<()> {
     // A node that was excluded from the wave no longer has the mark.
-    let answers = ctx.host(host)?.probe(&[nodes_probe()]).await?;
-    let marked = |name: &&String| node_object(&answers, name).is_some_and(|n| n.marks.contains_key(UPGRADING_TO));
+    let objects = objects(ctx, host).await?;
+    let marked = |name: &&String| objects.get(*name).is_some_and(|n| n.marks.contains_key(UPGRADING_TO));
     let nodes: Vec<&str> = wave.nodes.iter().filter(marked).map(String::as_str).collect();
     let (soak_s, timeout_s, gates) = (wave.soak_s, wave.timeout_s, wave.gates.clone());
     let wait = WaitGates { nodes: nodes.iter().map(|name| (*name).to_owned()).collect(), soak_s, timeout_s, gates };
     if let Err(error) = soak(ctx, host, &wait, Some(&wave.version), notes).await {
         return Err(all_back(ctx, host, &nodes, wave, error).await);
     }
-    for node in nodes {
+    let ends = nodes.into_iter().map(|node| async move {
         // The upgrade cannot be rolled back any more, and a later change must not roll back to these files.
         let kept = Command::new(["rm", "-f", "--", &kept_path(&wave.version)]);
         ctx.must(node, kept, "remove the binaries kept for rollback").await?;
-        drain::execute::uncordon(ctx, host, node, true).await?;
-    }
-    Ok(())
+        drain::execute::uncordon(ctx, host, node, true).await
+    });
+    // The connection to a host limits how many commands run there.
+    join_all(ends).await.into_iter().collect()
+}
+
+/// The node objects by name.
+///
+/// Errors: the API does not list them.
+async fn objects(ctx: &Context, host: &str) -> Result<HashMap<String, NodeObject>> {
+    let all = node_objects(&ctx.probe(host, nodes_probe()).await?);
+    let all = all.map_err(|e| Error::unreachable("failed to list the nodes").on(host).source(e))?;
+    Ok(all.into_iter().map(|object| (object.name.clone(), object)).collect())
 }
 
 /// Waits until all checks have passed for `soak_s` seconds. With a version, the nodes must have it.
@@ -87,15 +98,15 @@ async fn all_back(ctx: &Context, host: &str, nodes: &[&str], wave: &Gate, error:
 }
 
 async fn check(ctx: &Context, host: &str, wave: &WaitGates, version: Option<&str>) -> Result<()> {
-    let answers = ctx.host(host)?.probe(&[nodes_probe()]).await?;
+    let objects = objects(ctx, host).await?;
     for name in &wave.nodes {
         let has_version = |kubelet: &str| version.is_none_or(|version| plain_version(kubelet) == version);
-        if !node_object(&answers, name).is_some_and(|n| n.ready && has_version(&n.kubelet_version)) {
+        if !objects.get(name).is_some_and(|n| n.ready && has_version(&n.kubelet_version)) {
             let at = version.map(|version| format!(" at {version}")).unwrap_or_default();
             return Err(Error::failed(format!("{name} is not Ready{at}")));
         }
-        system_pods(ctx, host, name).await?;
     }
+    join_all(wave.nodes.iter().map(|name| system_pods(ctx, host, name))).await.into_iter().collect::<Result<()>>()?;
     for gate in &wave.gates {
         let named = |e: Error| Error::failed(format!("gate {} did not pass", gate.name)).source(e);
         match gate.check() {

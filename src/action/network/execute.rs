@@ -1,4 +1,4 @@
-//! Tests the pod network: a test pod on every node connects to all test pods, directly and through a Service.
+//! Tests the pod network: a test pod on every node connects to other test pods, directly and through a Service.
 
 use std::time::Duration;
 

@@ -15,6 +15,7 @@ use crate::action::{
 };
 use crate::cluster::kubeadm;
 use crate::cluster::state::starts::{failing, starts, starts_probe};
+use crate::cluster::state::{etcd_probe, members_of_etcd};
 use crate::core::error::{Error, FailedCommand, Kind, Result};
 use crate::core::node_paths::{CONTROL_PLANE_KEPT, KUBELET_KEPT, PROXY_KEPT, SETTINGS_DIR, SETTINGS_STAGE};
 use crate::core::{Digest, StepNote};
@@ -38,8 +39,18 @@ pub(crate) async fn stage(ctx: &Context, host: &str, config: &str) -> Result<Str
 
 /// Runs a script as a systemd unit, which continues when the connection is lost.
 pub(crate) async fn unit(ctx: &Context, host: &str, script: Script, args: &[&str], limit: Duration) -> Result<()> {
+    unit_named(ctx, (host, None), script, args, limit).await
+}
+
+async fn unit_named(
+    ctx: &Context,
+    (host, unit): (&str, Option<&str>),
+    script: Script,
+    args: &[&str],
+    limit: Duration,
+) -> Result<()> {
     let name = script.name();
-    let unit = format!("provision-{name}");
+    let unit = unit.map_or_else(|| format!("provision-{name}"), str::to_owned);
     let command = Command::script(script, args).timeout(limit).unit(&unit);
     // A command of an earlier run may use older settings.
     left_over(ctx, host, &unit, limit).await?;
@@ -52,7 +63,7 @@ pub(crate) async fn upload(ctx: &Context, host: &str, action: &UploadSettings) -
     let path = stage(ctx, host, config).await?;
     let seen = ctx.host(host)?.probe(&action.probes()).await?;
     let dns = coredns_tag.is_some() && !seen.first().is_some_and(|a| action.has_uploaded(a));
-    let args = [path.as_str(), if dns { "yes" } else { "no" }];
+    let args = [path.as_str(), if dns { "yes" } else { "no" }, "all"];
     ctx.script(host, Script::UploadSettings, &args, SHORT, "write the cluster's configuration").await?;
     let seen = ctx.host(host)?.probe(&action.probes()).await?;
     if seen.first().is_some_and(|a| action.has_uploaded(a)) {
@@ -63,10 +74,13 @@ pub(crate) async fn upload(ctx: &Context, host: &str, action: &UploadSettings) -
         .hint("check the names in the extra_args and config tables of the inventory: kubeadm drops unknown ones"))
 }
 
+/// Restarts the static pods that lack the settings, and restores them when they do not become healthy. `upgrade` is the unit of
+/// an upgrade: then all of them restart, with the version of the action and with renewed certificates.
 pub(crate) async fn control_plane(
     ctx: &Context,
     host: &str,
     action: &ControlPlaneSettings,
+    upgrade: Option<&str>,
     notes: &(dyn Fn(StepNote) + Send + Sync),
 ) -> Result<()> {
     let ControlPlaneSettings { node, address, others, config, wanted, timeout_s } = action;
@@ -89,16 +103,21 @@ pub(crate) async fn control_plane(
         return Err(Error::failed("the plan's settings cannot be read").on(host));
     };
     // A certificate of an external CA is already on the host. Otherwise this step is not planned.
-    let certificate = certificate && !ctx.inventory.certificates.is_external();
+    let is_external = ctx.inventory.certificates.is_external();
+    let certificate = certificate && !is_external;
+    if let Some(all) = upgrade.and_then(|_| kubeadm::ControlPlaneSettings::read(wanted)) {
+        components = all.components().map(str::to_owned).collect();
+    }
     if certificate && !components.iter().any(|c| c == "kube-apiserver") {
         components.push("kube-apiserver".into());
     }
     let path = stage(ctx, host, config).await?;
     let all = components.join(" ");
-    let args = [path.as_str(), if certificate { "yes" } else { "no" }, &all, SETTINGS_DIR];
+    let mode = upgrade.map_or("", |_| if is_external { "upgrade" } else { "renew" });
+    let args = [path.as_str(), if certificate { "yes" } else { "no" }, &all, SETTINGS_DIR, mode];
     let own = health_check(node, address);
     let done = async {
-        unit(ctx, host, Script::ControlPlaneSettings, &args, PODS_TIMEOUT).await?;
+        unit_named(ctx, (host, upgrade), Script::ControlPlaneSettings, &args, PODS_TIMEOUT).await?;
         let healthy = tokio::select! {
             healthy = own.execute(ctx, host, notes) => healthy,
             error = keeps_failing(ctx, host, &components) => Err(error),
@@ -116,7 +135,7 @@ pub(crate) async fn control_plane(
         if error.kind() == Kind::Unreachable {
             return Err(error);
         }
-        return Err(back(ctx, host, &own, error, notes).await);
+        return Err(back(ctx, host, (&own, upgrade.is_some()), error, notes).await);
     }
     forget_before(ctx, host).await?;
     files::execute::write(ctx, host, CONTROL_PLANE_KEPT, wanted, 0o600).await
@@ -152,17 +171,24 @@ async fn forget_before(ctx: &Context, host: &str) -> Result<()> {
 async fn back(
     ctx: &Context,
     host: &str,
-    own: &WaitControlPlane,
+    (own, is_upgrade): (&WaitControlPlane, bool),
     error: Error,
     notes: &(dyn Fn(StepNote) + Send + Sync),
 ) -> Error {
     let before = format!("{SETTINGS_DIR}/before");
     let again = async {
+        // A newer etcd that serves may have changed the format of its data.
+        if is_upgrade && members_of_etcd(&ctx.probe(host, etcd_probe()).await?).is_ok() {
+            files::execute::remove(ctx, host, &format!("{before}/etcd.yaml")).await?;
+        }
         ctx.script(host, Script::SettingsBack, &[&before], PODS_TIMEOUT, "restore the previous settings").await?;
         own.execute(ctx, host, notes).await?;
         forget_before(ctx, host).await
     };
     match again.await {
+        Ok(()) if is_upgrade => error.hint(format!(
+            "{host} runs the previous Kubernetes with the previous settings again and is healthy; no further control plane was changed; correct the cause and run apply again"
+        )),
         Ok(()) => error.hint(format!(
             "{host} was rolled back to the previous settings and is healthy; no further control plane was changed; correct the inventory and run apply again"
         )),

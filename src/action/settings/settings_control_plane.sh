@@ -1,8 +1,9 @@
 # Creates static pods of a control plane again, and waits until the kubelet runs them.
 # $1 the kubeadm configuration, $2 "yes" for a new certificate of the API server, $3 the components, $4 a directory:
-# $4/before has the files for a rollback.
+# $4/before has the files for a rollback. With $5 = upgrade all these components restart, and with "renew" their
+# certificates are renewed too.
 export PATH=$PATH:/usr/local/bin
-config=$1 certificate=$2 components=$3 kept=$4
+config=$1 certificate=$2 components=$3 kept=$4 upgrade=$5
 pki=/etc/kubernetes/pki manifests=/etc/kubernetes/manifests
 umask 077
 mkdir -p "$kept/before" || exit 1
@@ -20,6 +21,7 @@ if [ "$certificate" = yes ]; then
     put "$new/apiserver.key" "$pki/apiserver.key" && put "$new/apiserver.crt" "$pki/apiserver.crt" && chmod 644 "$pki/apiserver.crt" || exit 1
     remove_tree "$new" "$config.pki"
 fi
+[ "$upgrade" != renew ] || kubeadm certs renew all --config "$config" || exit 1
 # The kubelet is stopped meanwhile. It would wait 34 s for its unavailable API server, and 10 to 15 s more before it
 # starts a changed pod. Pods keep running without it. It is started at the end, also after a failure.
 trap 'systemctl start kubelet' EXIT
@@ -36,7 +38,7 @@ for c in $components; do
     # An interrupted run may have written the manifest, while the previous container still runs and is healthy. The API
     # server may have the same manifest, but another certificate.
     now=$(sha256sum <"$manifests/$c.yaml")
-    [ "$now" != "$sum" ] || [ "$now" != "$(sha256sum <"$kept/before/$c.yaml")" ] || [ "$c$certificate" = kube-apiserveryes ] || continue
+    [ -n "$upgrade" ] || [ "$now" != "$sum" ] || [ "$now" != "$(sha256sum <"$kept/before/$c.yaml")" ] || [ "$c$certificate" = kube-apiserveryes ] || continue
     changed="$changed $c"
 done
 own=$(sed -n 's/^ *- --advertise-address=//p' "$manifests/kube-apiserver.yaml")
@@ -45,7 +47,7 @@ case " $changed " in
 *" etcd "*)
     # A kubelet that uses the local API server (always from 1.35 on) would wait for it, while that server waits for
     # etcd. So the API server completes its requests and stops first.
-    ! grep -q "server: https://$own:" /etc/kubernetes/kubelet.conf || end kube-apiserver 10
+    if [ -n "$upgrade" ] || grep -q "server: https://$own:" /etc/kubernetes/kubelet.conf; then end kube-apiserver 10; fi
     ;;
 esac
 # The grace period of the kubelet is 30 s.

@@ -10,7 +10,9 @@ use crate::action::execute::context::Context;
 use crate::action::execute::left_over::left_over;
 use crate::action::execute::why;
 use crate::action::nodes::execute::node_object;
-use crate::action::{KubeadmUpgrade, Spec as _, UpgradeAddons, WaitNodeVersion, absent, drain, kept_path, settings};
+use crate::action::{
+    KubeadmUpgrade, Notes, Spec as _, UpgradeAddons, WaitNodeVersion, absent, drain, encryption, kept_path, settings,
+};
 use crate::cluster::kubeadm::{Directory, ImageNames, with_image_names};
 use crate::cluster::state::{upgrade_probe, upgrade_state};
 use crate::core::StepNote;
@@ -68,24 +70,48 @@ pub(crate) async fn store_configuration(ctx: &Context, host: &str, text: &str, a
     ctx.must(host, patch, attempted).await.map(drop)
 }
 
-pub(crate) async fn kubeadm(ctx: &Context, host: &str, action: &KubeadmUpgrade) -> Result<()> {
-    let KubeadmUpgrade { version, first, control_plane, ignore_preflight_errors: ignore, images: _ } = action;
-    if *control_plane {
+pub(crate) async fn kubeadm(ctx: &Context, host: &str, action: &KubeadmUpgrade, notes: Notes<'_>) -> Result<()> {
+    if action.control_plane {
         availability::others_are_healthy(ctx, host).await?;
     }
+    let Some(pods) = &action.static_pods else { return phases(ctx, host, action, "all").await };
+    phases(ctx, host, action, "preflight").await?;
+    encryption::execute::refuse_lost_key(ctx, host).await?;
+    // These checks may have taken minutes.
+    availability::others_are_healthy(ctx, host).await?;
+    settings::execute::control_plane(ctx, host, pods, Some(UNIT), notes).await?;
+    // kubeadm must create the same manifests from the configuration of the cluster.
+    let path = settings::execute::stage(ctx, host, &pods.config).await?;
+    ctx.script(
+        host,
+        Script::UploadSettings,
+        &[&path, "no", "kubeadm"],
+        COPY_TIMEOUT,
+        "write the cluster's configuration",
+    )
+    .await?;
+    phases(ctx, host, action, "rest").await
+}
+
+/// Runs these phases of `kubeadm upgrade`: `all`, `preflight`, or the `rest`.
+async fn phases(ctx: &Context, host: &str, action: &KubeadmUpgrade, phases: &str) -> Result<()> {
+    let KubeadmUpgrade { version, first, control_plane, ignore_preflight_errors: ignore, .. } = action;
     let mode = if *first { "apply" } else { "node" };
     let ignore = ignore.join(",");
     // kubeadm cannot renew certificates of external CAs.
     let renewal = if ctx.inventory.certificates.is_external() { "no" } else { "" };
     let patches = Directory::patches(&ctx.inventory).filter(|_| *control_plane).map(|dir| dir.path).unwrap_or_default();
-    let command = Command::script(Script::KubeadmUpgrade, &[mode, version, &ignore, renewal, &patches])
+    let command = Command::script(Script::KubeadmUpgrade, &[mode, version, &ignore, renewal, &patches, phases])
         .timeout(KUBEADM_TIMEOUT)
         .unit(UNIT);
-    let shown = Command::new(["kubeadm", "upgrade", mode, version.as_str()]);
+    let only = if phases == "preflight" { &["phase", phases][..] } else { &[] };
+    let shown = Command::new([&["kubeadm", "upgrade", mode], only, &[version.as_str()]].concat());
     // A command of an earlier run may upgrade to another version, or may have failed for a cause that no longer exists.
     left_over(ctx, host, UNIT, KUBEADM_TIMEOUT).await?;
     let output = ctx.run_shown(host, &command, &shown).await?;
-    let forward = if *control_plane {
+    let forward = if phases == "preflight" {
+        "repair the cause and run apply again: it continues here; this check restarted nothing"
+    } else if *control_plane {
         "repair the cause and run apply again: it continues here; a control plane is never rolled back, but kubeadm itself restores a static pod that does not start"
     } else {
         "repair the cause and run apply again: it continues here; the kubelet still runs the previous version"

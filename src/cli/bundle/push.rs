@@ -84,7 +84,7 @@ pub(super) async fn push(args: &Push, global: &Global) -> Result<ExitCode> {
         login,
         overwrite_tags: args.overwrite_tags,
         manifests: args.manifests,
-        concurrency: global.concurrency,
+        concurrency: global.transfers_at_once(),
     };
     let done = registry::push(&bundle, &options, sink(global)).await?;
     println!(

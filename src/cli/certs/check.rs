@@ -19,9 +19,9 @@ const TOO_FEW_DAYS: u8 = 2;
 
 pub(super) async fn check(path: &Path, days: u32, global: &Global) -> Result<ExitCode> {
     let inv = load(path)?;
-    let (hosts, mut errors) = global.env().connect_some(&inv.machines()).await;
+    let (hosts, mut errors) = global.env(&inv).connect_some(&inv.machines()).await;
     let mut rows: Vec<(String, Certificate)> = Vec::new();
-    for (host, found) in gather_certificates(&inv, &hosts, global.concurrency).await {
+    for (host, found) in gather_certificates(&inv, &hosts, global.hosts_at_once(&inv)).await {
         match found {
             Ok(found) => rows.extend(found.into_iter().map(|c| (host.clone(), c))),
             Err(error) => errors.push(error),

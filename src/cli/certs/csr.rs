@@ -26,7 +26,7 @@ pub struct Csr {
 
 pub(super) async fn csr(args: &Csr, global: &Global) -> Result<()> {
     let (request, inv) = (args.change.request(Given::default())?, load(&args.inventory.inventory)?);
-    let outcome = ops::run(&global.env(), &inv, &request, certs::Csr::new(&inv, args.out.clone())?).await?;
+    let outcome = ops::run(&global.env(&inv), &inv, &request, certs::Csr::new(&inv, args.out.clone())?).await?;
     let Outcome::Done(certs::Requested { requests, keys_made }) = outcome else { return Ok(()) };
     let (out, nodes) = (&args.out, inv.nodes().len());
     if global.format == Format::Json {

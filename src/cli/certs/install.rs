@@ -34,7 +34,7 @@ pub struct Install {
 pub(super) async fn install(args: &Install, global: &Global) -> Result<()> {
     let (request, inv) = (args.change.request(args.confirm.given())?, load(&args.inventory.inventory)?);
     let install = certs::Install::new(&inv, args.from.clone())?;
-    if let Outcome::Done((done, living)) = ops::run(&global.env(), &inv, &request, install).await? {
+    if let Outcome::Done((done, living)) = ops::run(&global.env(&inv), &inv, &request, install).await? {
         print_result(&inv, &done, living, global);
     }
     Ok(())

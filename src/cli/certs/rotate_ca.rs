@@ -36,9 +36,13 @@ pub struct RotateCa {
 
 pub(super) async fn rotate(args: &RotateCa, global: &Global) -> Result<()> {
     let (request, inv) = (args.change.request(args.confirm.given())?, load(&args.inventory.inventory)?);
-    let wish =
-        Wish { cluster_ca: args.ca, until: args.until, workloads: args.workloads, concurrency: global.concurrency };
-    match ops::run(&global.env(), &inv, &request, certs::RotateCa::new(&inv, wish)?).await? {
+    let wish = Wish {
+        cluster_ca: args.ca,
+        until: args.until,
+        workloads: args.workloads,
+        concurrency: global.hosts_at_once(&inv),
+    };
+    match ops::run(&global.env(&inv), &inv, &request, certs::RotateCa::new(&inv, wish)?).await? {
         Outcome::Planned { .. } => {}
         Outcome::Unchanged => eprintln!("no changes: the rotation of this plan is complete"),
         Outcome::Done(done) => print_result(&inv, args, &done, global.format),

@@ -46,7 +46,7 @@ pub struct ServiceAccounts {
 pub(super) async fn encryption(args: &Encryption, global: &Global) -> Result<()> {
     let (request, inv) = (args.change.request(args.confirm.given())?, load(&args.inventory.inventory)?);
     if let Outcome::Done(()) | Outcome::Unchanged =
-        ops::run(&global.env(), &inv, &request, RotateKey::Encryption).await?
+        ops::run(&global.env(&inv), &inv, &request, RotateKey::Encryption).await?
     {
         let file = inv.encryption_file().map(|file| inv.source_of(file).display().to_string()).unwrap_or_default();
         println!("the new key encrypts all Secrets in etcd, and the old key is removed");
@@ -60,7 +60,7 @@ pub(super) async fn encryption(args: &Encryption, global: &Global) -> Result<()>
 pub(super) async fn service_accounts(args: &ServiceAccounts, global: &Global) -> Result<()> {
     let (request, inv) = (args.change.request(args.confirm.given())?, load(&args.inventory.inventory)?);
     let rotation = RotateKey::ServiceAccounts { until: args.until, workloads: args.workloads };
-    if let Outcome::Planned { .. } = ops::run(&global.env(), &inv, &request, rotation).await? {
+    if let Outcome::Planned { .. } = ops::run(&global.env(&inv), &inv, &request, rotation).await? {
         return Ok(());
     }
     if args.until == RotationPhase::Drop {

@@ -35,7 +35,7 @@ pub struct Drill {
 pub(super) async fn drill(args: &Drill, global: &Global) -> Result<()> {
     let inv = load(&args.inventory.inventory)?;
     let opening = Opening::new(args.identity.as_deref(), args.allow_unsigned, &inv);
-    let proved = drill_backup((&global.env(), &inv), args.backup.as_deref(), &opening, args.dry_run).await?;
+    let proved = drill_backup((&global.env(&inv), &inv), args.backup.as_deref(), &opening, args.dry_run).await?;
     proved.iter().for_each(|(manifest, done)| print(manifest, done, global));
     Ok(())
 }

@@ -40,7 +40,7 @@ pub struct Restore {
 
 pub(super) async fn restore(args: &Restore, global: &Global) -> Result<()> {
     let (request, inv) = (args.change.request(args.confirm.given())?, load(&args.inputs.inventory.inventory)?);
-    let (env, opening) = (global.env(), Opening::new(args.identity.as_deref(), args.allow_unsigned, &inv));
+    let (env, opening) = (global.env(&inv), Opening::new(args.identity.as_deref(), args.allow_unsigned, &inv));
     let (backup, bundle) = ((&*args.snapshot, &opening), || content(&args.inputs, &inv));
     let restore = etcd::Restore::new((&env, &inv), backup, args.on.as_deref(), args.force_data_loss, bundle)?;
     let outcome = ops::run(&env, &inv, &request, restore).await?;

@@ -20,7 +20,8 @@ pub(super) fn signing_key() -> Result<()> {
 
 /// Prints the public keys of all control planes as tables for the inventory.
 pub(super) async fn signers(path: &Path, global: &Global) -> Result<()> {
-    let found = etcd::signers(&global.env(), &load(path)?).await?;
+    let inv = load(path)?;
+    let found = etcd::signers(&global.env(&inv), &inv).await?;
     if global.format == Format::Json {
         let of = |(name, key): &(String, PublicKey)| json!({ "name": name, "key": key.to_string() });
         println!("{:#}", json!({ "signers": found.iter().map(of).collect::<Vec<_>>() }));

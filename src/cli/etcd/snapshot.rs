@@ -53,7 +53,7 @@ pub(super) async fn snapshot(args: &Snapshot, global: &Global) -> Result<ExitCod
             (None, None) => Ok(None),
         }
     };
-    let written = back_up((&global.env(), &inv), out, here, key, args.dry_run).await?;
+    let written = back_up((&global.env(&inv), &inv), out, here, key, args.dry_run).await?;
     let Some(Written { file, size, manifest, key, removed, drilled }) = written else { return Ok(ExitCode::SUCCESS) };
     if global.format == Format::Json {
         let report = json!({ "file": file, "size": size, "encrypted": !inv.backup.recipients.is_empty(), "signed_by": key.as_ref().map(|k| k.public().id()), "manifest": manifest, "removed": removed });

@@ -6,6 +6,7 @@ use chrono::{DateTime, Utc};
 use clap::Args;
 
 use crate::core::error::{Error, Kind, Result};
+use crate::inventory::{Inventory, Node};
 use crate::ops::{Given, Request};
 use crate::plan::Change;
 use crate::report::Format;
@@ -16,9 +17,10 @@ pub struct Global {
     /// text for people, json for programs: data on stdout, progress on stderr
     #[arg(long, global = true, value_enum, default_value = "text")]
     pub format: Format,
-    /// The number of hosts or downloads to process at the same time
-    #[arg(long, global = true, default_value_t = 10, value_name = "N")]
-    pub concurrency: usize,
+    /// The number of hosts or downloads to process at the same time [default: the number of hosts, from 10 to 64; at most 32
+    /// behind a jump host]
+    #[arg(long, global = true, value_name = "N")]
+    pub concurrency: Option<usize>,
     /// Show more details
     #[arg(short, long, global = true)]
     pub verbose: bool,
@@ -34,6 +36,26 @@ pub struct Global {
     /// Sign the journal with this secret key; PROVISION_OPERATOR_PASSWORD replaces the prompt for its password
     #[arg(long, global = true, value_name = "FILE", env = "PROVISION_OPERATOR_KEY")]
     pub operator_key: Option<PathBuf>,
+}
+
+/// The number of downloads, and the least number of hosts, that are processed at the same time by default.
+const FEW: usize = 10;
+
+impl Global {
+    /// How many hosts of this inventory are processed at the same time. The API servers admit the joins of 64 nodes without
+    /// delay, and a jump host encrypts the traffic of all hosts.
+    pub(in crate::cli) fn hosts_at_once(&self, inv: &Inventory) -> usize {
+        self.concurrency.unwrap_or_else(|| {
+            let is_shared = |node: &Node| !node.ssh.jumps.is_empty() || node.ssh.client.proxy_command.is_some();
+            let hosts = inv.machines();
+            hosts.len().clamp(FEW, if hosts.iter().any(is_shared) { 32 } else { 64 })
+        })
+    }
+
+    /// How many downloads or uploads run at the same time.
+    pub(in crate::cli) fn transfers_at_once(&self) -> usize {
+        self.concurrency.unwrap_or(FEW)
+    }
 }
 
 /// The inventory.

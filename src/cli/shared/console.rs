@@ -10,6 +10,7 @@ use super::args::Global;
 use crate::core::Sink;
 use crate::core::error::{Context as _, Error, Result};
 use crate::engine::Cancel;
+use crate::inventory::Inventory;
 use crate::ops::{Console, Env};
 use crate::plan::{Plan, render};
 use crate::report::{Format, reporter};
@@ -25,9 +26,9 @@ pub(in crate::cli) struct Terminal {
 }
 
 impl Terminal {
-    pub(in crate::cli) fn env(self) -> Env {
-        let Global { known_hosts, concurrency, operator_key, without_approval, skip_unreachable, .. } =
-            self.global.clone();
+    pub(in crate::cli) fn env(self, inv: &Inventory) -> Env {
+        let concurrency = self.global.hosts_at_once(inv);
+        let Global { known_hosts, operator_key, without_approval, skip_unreachable, .. } = self.global.clone();
         let mut env = Env::over_ssh(known_hosts, Arc::new(self), concurrency);
         (env.operator_key, env.without_approval) = (operator_key, without_approval);
         env.skip_unreachable = skip_unreachable;
@@ -37,8 +38,8 @@ impl Terminal {
 
 impl Global {
     /// The environment of an operation with these settings.
-    pub(in crate::cli) fn env(&self) -> Env {
-        Terminal { global: self.clone(), shows_plans: true }.env()
+    pub(in crate::cli) fn env(&self, inv: &Inventory) -> Env {
+        Terminal { global: self.clone(), shows_plans: true }.env(inv)
     }
 }
 

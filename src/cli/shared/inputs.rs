@@ -24,7 +24,7 @@ pub(in crate::cli) fn load(path: &Path) -> Result<Inventory> {
 
 /// Connects to these hosts for a command that only reads. The workers that are skipped are named on stderr.
 pub(in crate::cli) async fn reached(inv: &mut Inventory, nodes: &[Node], global: &Global) -> Result<Hosts> {
-    let hosts = global.env().connect_fleet(inv, nodes, Need::Needed).await?;
+    let hosts = global.env(inv).connect_fleet(inv, nodes, Need::Needed).await?;
     skip_absent(inv, &hosts, |_| Need::Needed);
     skipped_lines(&inv.skipped).iter().for_each(|line| eprintln!("skipped: {line}"));
     Ok(hosts)

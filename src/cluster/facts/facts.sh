@@ -1,9 +1,12 @@
 # Prints the facts of a host for the planner as key=value lines. Read-only; coreutils, systemd and iproute2 only.
 # A name server that does not answer delays every program that resolves a name. The answer itself does not matter.
 (timeout 5 getent -s dns hosts "$3" >/dev/null 2>&1; case $? in 124 | 143) echo name_server=silent ;; esac) &
+# Each process costs time on every host in every plan.
+first_line() { line='' && { read -r line <"$2"; } 2>/dev/null; echo "$1=$line"; } # KEY FILE
+release=$(uname -r)
 echo "hostname=$(uname -n)"
 echo "machine=$(uname -m)"
-echo "kernel=$(uname -r)"
+echo "kernel=$release"
 echo "glibc=$(getconf GNU_LIBC_VERSION 2>/dev/null)"
 [ ! -r /etc/os-release ] || . /etc/os-release
 echo "os_id=${ID:-unknown}"
@@ -15,8 +18,8 @@ case $now in
 *) echo "now_ms=${now%%.*}500" && echo clock_step_ms=1000 ;;
 esac
 echo "boot_id=$(cat /proc/sys/kernel/random/boot_id)"
-echo "machine_id=$(cat /etc/machine-id 2>/dev/null)"
-echo "product_uuid=$(cat /sys/class/dmi/id/product_uuid 2>/dev/null)"
+first_line machine_id /etc/machine-id
+first_line product_uuid /sys/class/dmi/id/product_uuid
 echo "macs=$(for i in /sys/class/net/*; do
     case ${i##*/} in lo | veth* | cni* | cali* | lxc* | docker* | kube-*) continue ;; esac
     case $(readlink "$i") in */virtual/*) ;; *) cat "$i/address" 2>/dev/null ;; esac
@@ -45,7 +48,7 @@ missing=
 for f in $5; do [ -e "$f" ] || missing="$missing$f,"; done
 echo "missing_files=$missing"
 # The files and options of the kernel configuration that SystemVerification of kubeadm checks.
-config='' options='' release=$(uname -r)
+config='' options=''
 for f in /proc/config.gz "/boot/config-$release" "/usr/src/linux-$release/.config" /usr/src/linux/.config \
     "/usr/lib/modules/$release/config" "/usr/lib/ostree-boot/config-$release" "/usr/lib/kernel/config-$release" \
     "/usr/src/linux-headers-$release/.config" "/lib/modules/$release/build/.config"; do
@@ -58,7 +61,8 @@ case $config in
 esac
 [ -n "$options" ] || [ "$config" = loadable ] || config=${config:+unread}
 echo "kernel_config=${config:-none}"
-echo "kernel_options=$(for o in $6; do printf '%s\n' "$options" | grep -qE "^CONFIG_$o=" && printf '%s,' "$o"; done)"
+echo "kernel_options=$(printf '%s\n' "$options" | awk -F= -v all="$6" '{ set[$1] }
+    END { n = split(all, name, " "); for (i = 1; i <= n; i++) if (("CONFIG_" name[i]) in set) printf "%s,", name[i] }')"
 if [ -e /sys/fs/cgroup/cgroup.controllers ]; then
     echo "controllers=$(tr ' ' ',' </sys/fs/cgroup/cgroup.controllers)"
 else

@@ -8,7 +8,7 @@ use futures::StreamExt as _;
 use tokio::time::Instant;
 
 use super::finding::{Finding, SLOW_HOST};
-use super::model::{Facts, budgets_probe, fact_probes};
+use super::model::{Facts, HostFacts, budgets_probe, fact_probes};
 use super::reach::{Between, reach_findings, reach_questions};
 use super::read::{Answers, host_facts};
 use crate::cluster::state::dns::{CoreDns, corefile_probe};
@@ -37,27 +37,52 @@ pub async fn gather_some(
     concurrency: usize,
 ) -> (Facts, Vec<Error>) {
     let nodes: Vec<Node> = inv.machines().into_iter().filter(|n| hosts.contains_key(&n.name)).collect();
-    let asked = nodes.into_iter().map(|node| {
-        let host = Arc::clone(&hosts[&node.name]);
-        let probes = fact_probes(inv, &node);
-        async move {
-            let sent = now_ms();
-            let all = Answers { answers: host.probe(&probes).await?, probes };
-            let facts = host_facts(&all, sent, now_ms()).map_err(|e| e.on(&node.name).hint(SLOW_HOST))?;
-            Ok::<_, Error>((node.name, facts, all))
-        }
-    });
-    let results: Vec<_> = futures::stream::iter(asked).buffer_unordered(concurrency.max(1)).collect().await;
-    let (mut facts, mut errors, mut answers) = (Facts::default(), Vec::new(), BTreeMap::new());
-    for result in results {
-        match result {
-            Ok((name, host, all)) => {
-                answers.insert(name.clone(), all);
-                facts.hosts.insert(name, host);
-            }
-            Err(error) => errors.push(error),
-        }
+    let planes: Vec<Node> = inv.control_planes().into_iter().filter(|n| hosts.contains_key(&n.name)).collect();
+    let ask = async |node: &Node, of_cluster: bool| {
+        let (probes, sent) = (fact_probes(inv, node, of_cluster), now_ms());
+        let all = Answers { answers: hosts[&node.name].probe(&probes).await?, probes };
+        let facts = host_facts(&all, sent, now_ms()).map_err(|e| e.on(&node.name).hint(SLOW_HOST))?;
+        Ok::<_, Error>((node.name.clone(), facts, all))
+    };
+    let first = planes.first().map(|node| &node.name);
+    let asked: Vec<_> = nodes.iter().map(|node| ask(node, Some(&node.name) == first)).collect();
+    let mut found = Found::default();
+    found.add(inv, futures::stream::iter(asked).buffer_unordered(concurrency.max(1)).collect().await);
+    // The other control planes read the cluster only when the first one cannot.
+    if found.facts.api_host.is_none() {
+        let has_api = |node: &&Node| found.facts.hosts.get(&node.name).is_some_and(|host| host.state.admin_conf);
+        let others: Vec<_> = planes.iter().skip(1).filter(has_api).map(|node| ask(node, true)).collect();
+        found.add(inv, futures::future::join_all(others).await);
     }
+    (found.facts, found.errors)
+}
+
+#[derive(Default)]
+struct Found {
+    facts: Facts,
+    errors: Vec<Error>,
+}
+
+impl Found {
+    fn add(&mut self, inv: &Inventory, results: Vec<Result<(String, HostFacts, Answers)>>) {
+        let mut answers = BTreeMap::new();
+        for result in results {
+            match result {
+                Ok((name, host, all)) => {
+                    answers.insert(name.clone(), all);
+                    self.facts.hosts.insert(name, host);
+                }
+                Err(error) => {
+                    error.host().and_then(|name| self.facts.hosts.remove(name));
+                    self.errors.push(error);
+                }
+            }
+        }
+        read_cluster(inv, &mut self.facts, &answers);
+    }
+}
+
+fn read_cluster(inv: &Inventory, facts: &mut Facts, answers: &BTreeMap<String, Answers>) {
     // The state of the cluster is that of the first control plane in the inventory that answers and belongs to this
     // cluster.
     for node in inv.control_planes() {
@@ -78,7 +103,6 @@ pub async fn gather_some(
         facts.api_host = Some(node.name);
         break;
     }
-    (facts, errors)
 }
 
 /// How long [`gather_settled`] waits for an API server.

@@ -306,9 +306,10 @@ impl Facts {
     }
 }
 
-/// Returns the probes for the facts of one host. [`super::read::host_facts`] reads the answers.
+/// Returns the probes for the facts of one host. [`super::read::host_facts`] reads the answers. With `of_cluster`, a control plane
+/// also reads the state of the cluster.
 #[must_use]
-pub fn fact_probes(inv: &Inventory, node: &Node) -> Vec<Probe> {
+pub fn fact_probes(inv: &Inventory, node: &Node, of_cluster: bool) -> Vec<Probe> {
     let files: Vec<&str> = external_files(inv, node).into_iter().filter(|f| !f.contains(char::is_whitespace)).collect();
     let components = if node.role.runs_workloads() { inv.declared_components() } else { Vec::new() };
     let (mut commands, mut modules, mut dirs) = (vec![NEEDED_COMMANDS], vec![NEEDED_MODULES], directories(inv, node));
@@ -335,7 +336,7 @@ pub fn fact_probes(inv: &Inventory, node: &Node) -> Vec<Probe> {
     if !inv.time_servers(node.pool.as_deref()).is_empty() {
         probes.extend(TIME_UNITS.map(|unit| Probe::Unit(unit.into())));
     }
-    if node.role.is_control_plane() {
+    if node.role.is_control_plane() && of_cluster {
         probes.push(crate::cluster::state::nodes_probe());
         probes.push(crate::cluster::state::etcd_probe());
         probes.push(budgets_probe(inv));
@@ -359,7 +360,7 @@ pub fn fact_probes(inv: &Inventory, node: &Node) -> Vec<Probe> {
         probes.push(node_keys_probe());
     }
     probes.push(NetworkPrograms::probe(&inv.network.pods));
-    probes.push(upgrade_probe());
+    probes.push(if of_cluster { upgrade_probe() } else { Query::Upgrade.probe(&["own"]) });
     probes.push(unmanaged_probe());
     probes.push(certs_probe(&[]));
     probes.extend(RUNTIME_FILES.map(|path| Probe::File(path.into())));

@@ -22,7 +22,7 @@ site() {
             /var/lib/cloud/instance/cloud-config.txt | tail -n 1 | grep -iE ': *.?(true|yes|on|template)' | sed 's/:.*//; s/^/site.cloud_init_hosts=/'
     if starts nm-cloud-setup.timer || starts nm-cloud-setup; then echo site.cloud_setup=yes; fi
 }
-starts() { systemctl -q is-active "$1" 2>/dev/null || [ "$(systemctl is-enabled "$1" 2>/dev/null)" = enabled ]; }
+starts() { systemctl -q is-active "$1" 2>/dev/null || is_enabled "$1"; }
 # place DIRECTORY: the file system that has the directory, or will have it: device, free MiB, options and mount point.
 place() {
     at=$1

@@ -1,5 +1,9 @@
 //! Probes that only a control plane can answer.
 
+use std::collections::HashMap;
+
+use serde_json::Value;
+
 use crate::cluster::kubeadm::{self, EtcdHealth, EtcdStatus, Members, NodeObject, etcd_status};
 use crate::core::error::{Error, Result};
 use crate::host::{Answer, Probe, Query};
@@ -11,6 +15,21 @@ pub(super) const COMPONENTS: [&str; 3] = ["kube-apiserver", "kube-controller-man
 #[must_use]
 pub fn nodes_probe() -> Probe {
     Query::Nodes.probe(&[])
+}
+
+/// As [`nodes_probe`], for a list with at most the node of this name.
+pub(crate) fn node_probe(name: &str) -> Probe {
+    Query::Nodes.probe(&[name])
+}
+
+/// The answers to [`node_probe`] of each node, made of one answer to [`nodes_probe`].
+pub(crate) fn answers_by_node(answer: &Answer) -> HashMap<String, Answer> {
+    let list = answer.output().ok().and_then(|json| serde_json::from_str::<Value>(json).ok()).unwrap_or_default();
+    let alone = |item: &Value| {
+        let stdout = serde_json::json!({ "items": [item] }).to_string();
+        Some((item["metadata"]["name"].as_str()?.to_owned(), Answer::printed(stdout)))
+    };
+    list["items"].as_array().into_iter().flatten().filter_map(alone).collect()
 }
 
 /// Reads the answer to [`nodes_probe`].

@@ -1,10 +1,13 @@
 # The cluster's own settings, as this control plane reads them: key=BASE64. $1 names the map with the kubelet's.
 export PATH=$PATH:/usr/local/bin
-k="kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=10s -n kube-system get configmap --ignore-not-found"
-say() { # KEY MAP FIELD
-    v=$($k "$2" -o "jsonpath={.data.$3}") || exit 1
-    echo "$1=$(printf %s "$v" | base64 | tr -d '\n')"
+# No line of YAML begins with @.
+all=$(kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=10s -n kube-system get configmap kubeadm-config "$1" kube-proxy \
+    --ignore-not-found -o 'jsonpath={range .items[*]}{"\n@"}{.metadata.name}{"\n"}{.data.ClusterConfiguration}{.data.kubelet}{.data.config\.conf}{end}') || exit 1
+say() { # KEY MAP
+    printf %s= "$1"
+    printf '%s\n' "$all" | awk -v map="@$2" '/^@/ { own = $0 == map; next } own' | base64 -w0
+    echo
 }
-say cluster kubeadm-config ClusterConfiguration
-say kubelet "$1" kubelet
-say proxy kube-proxy 'config\.conf'
+say cluster kubeadm-config
+say kubelet "$1"
+say proxy kube-proxy

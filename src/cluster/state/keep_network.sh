@@ -1,10 +1,12 @@
 # Keeps what /etc/provision/network.conf lists, because other programs remove it: the kernel deletes routes when a link
 # goes down, firewalls flush rules, and cloud-init writes /etc/hosts. $1 is "once", "watch", "hosts" or "remove".
+# "watch" follows changes of the file, so a node that joins or leaves restarts nothing on the others.
 export LC_ALL=C PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 set -f
 # The number that marks our routes, and the name of our chain.
 proto=113 chain=PROVISION-PODS
 routes='' count=0 services='' sysctls='' name='' families='' rules_4='' rules_6='' reported=''
+known=$(sha256sum </etc/provision/network.conf)
 while read -r what a b c _; do
     case $what$b in
     routevia) routes="$routes $a=$c" count=$((count + 1)) ;;
@@ -105,10 +107,15 @@ watch)
     # An error repeats while a link is down, so the journal gets only the first.
     errors=/run/provision-network/errors turn=0
     while :; do
+        sum=$(sha256sum </etc/provision/network.conf) || exit 1
+        [ "$sum" = "$known" ] || exec sh "$0" watch changed
         {
             forwarding; pod_routes; service_routes; endpoint
             # iptables is slow on a node with many Services.
-            if [ $((turn % 5)) = 0 ]; then
+            if [ "$turn$2" = 0changed ]; then
+                masquerade iptables $rules_4
+                masquerade ip6tables $rules_6
+            elif [ $((turn % 5)) = 0 ]; then
                 [ -z "$rules_4" ] || has_rules iptables || masquerade iptables $rules_4
                 [ -z "$rules_6" ] || has_rules ip6tables || masquerade ip6tables $rules_6
             fi

@@ -29,6 +29,15 @@ other_runtime() {
         done
     done
     for _unit in $_units; do
-        if [ "$(systemctl is-enabled "$_unit" 2>/dev/null)" = enabled ]; then echo "runtime.$_name=it starts at boot"; return; fi
+        if is_enabled "$_unit"; then echo "runtime.$_name=it starts at boot"; return; fi
     done
+}
+# is_enabled UNIT: systemctl reads all directories of units, so it runs only for a unit that has a link in one of them.
+is_enabled() {
+    for _link in /etc/systemd/system/*.wants/"$1"* /etc/systemd/system/*.requires/"$1"*; do
+        [ -L "$_link" ] || continue
+        [ "$(systemctl is-enabled "$1" 2>/dev/null)" = enabled ]
+        return
+    done
+    return 1
 }

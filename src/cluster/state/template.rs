@@ -66,15 +66,20 @@ pub struct Mirror {
     pub whole_path: bool,
     /// The value of the header with which nodes log in.
     pub auth: Option<SecretText>,
+    /// Whether other nodes provide its content. They may not resolve tags, and may be missing.
+    pub of_nodes: bool,
 }
 
 impl Mirror {
     /// A mirror with this URL, without a CA or a login.
     #[must_use]
     pub fn plain(url: &str) -> Self {
-        Self { url: url.to_owned(), ca: None, whole_path: false, auth: None }
+        Self { url: url.to_owned(), ca: None, whole_path: false, auth: None, of_nodes: false }
     }
 }
+
+/// The directory in `certs.d` for all registries without their own.
+pub const OTHER_REGISTRIES: &str = "_default";
 
 /// `/etc/containerd/certs.d/<registry>/hosts.toml`. containerd tries the mirrors in order. With `upstream` it tries the
 /// upstream registry last.
@@ -82,7 +87,7 @@ pub fn hosts_toml(registry: &str, mirrors: &[Mirror], upstream: bool) -> Result<
     let auth = |m: &Mirror| m.auth.as_ref().map(|a| a.expose().to_owned());
     let mirrors: Vec<_> = mirrors
         .iter()
-        .map(|m| json!({ "url": m.url, "ca": m.ca, "whole_path": m.whole_path, "auth": auth(m) }))
+        .map(|m| json!({ "url": m.url, "ca": m.ca, "whole_path": m.whole_path, "auth": auth(m), "of_nodes": m.of_nodes }))
         .collect();
     // containerd tries `server` last, and uses the upstream registry if there is no `server`. So the last mirror
     // becomes `server`.
@@ -93,7 +98,7 @@ pub fn hosts_toml(registry: &str, mirrors: &[Mirror], upstream: bool) -> Result<
         Some((last, hosts)) if !upstream => (hosts.to_vec(), last.clone()),
         _ => (mirrors, serde_json::Value::Null),
     };
-    let own = json!(format!("https://{registry}"));
+    let own = json!((registry != OTHER_REGISTRIES).then(|| format!("https://{registry}")));
     let server = last.get("url").unwrap_or(&own);
     render("hosts.toml", json!({ "registry": registry, "server": server, "hosts": hosts, "last": last }))
 }

@@ -18,6 +18,7 @@ use tokio_util::sync::DropGuard;
 use super::algorithms::{none_in_common, preferred};
 use super::auth::login;
 use super::deadline::{Cuttable, Deadline, silent};
+use super::link::Link;
 use super::login::Login;
 use super::password::sources::Passwords;
 use super::proxy::Proxy;
@@ -94,6 +95,7 @@ pub struct SshConnector {
     pub(super) options: SshOptions,
     starts: Semaphore,
     pub(super) passwords: Passwords,
+    pub(super) link: Link,
 }
 
 /// An authenticated connection to a verified host. It keeps the connections to its jump hosts open.
@@ -139,7 +141,12 @@ type Hop<'a> = (&'a Handle<Verifier>, &'a str);
 impl SshConnector {
     #[must_use]
     pub fn new(options: SshOptions) -> Arc<Self> {
-        Arc::new(Self { options, starts: Semaphore::new(MAX_STARTS), passwords: Passwords::default() })
+        Arc::new(Self {
+            options,
+            starts: Semaphore::new(MAX_STARTS),
+            passwords: Passwords::default(),
+            link: Link::default(),
+        })
     }
 
     /// Connects to a host, verifies its key and logs in. This takes at most the login timeout for the host and for each

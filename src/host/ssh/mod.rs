@@ -9,6 +9,7 @@ mod exec;
 mod key_file;
 mod known_hosts;
 mod limit;
+mod link;
 mod login;
 mod login_password;
 mod password;

@@ -13,11 +13,13 @@ use super::connect::{Session, SshConnector};
 use super::deadline::silent;
 use super::exec::{Broken, Limits, Ran, exec};
 use super::limit::limited;
+use super::link::{LARGE, gzip};
 use super::password::Verdict;
 use super::shell::Stage;
 use super::sudo::{Root, Wrapped};
 use super::upload::{PUT_BLOB, WRITE_FILE, WRONG_CONTENT, not_stored};
 use super::{sudo, transient};
+use crate::core::blob::streamed;
 use crate::core::error::{Context as _, Error, FailedCommand, Result};
 use crate::core::escape::shell_line;
 use crate::core::node_paths::NODE_BLOB_DIR;
@@ -47,7 +49,7 @@ const CONNECT_FOR: Duration = Duration::from_secs(15);
 /// minutes. After this time the unit continues, and the next run follows it.
 const RECONNECT_FOR: Duration = Duration::from_secs(300);
 
-/// A machine that is reached over SSH. Commands and blobs use one connection each, and more when the server allows fewer
+/// A machine that is reached over SSH. Commands and large blobs use one connection each, and more when the server allows fewer
 /// sessions on each. A broken connection is opened again.
 pub struct SshHost {
     connector: Arc<SshConnector>,
@@ -249,6 +251,27 @@ impl SshHost {
         self.root_line(&self.control, &line, shown, stdin, !stdin.is_empty(), DEFAULT_TIMEOUT, true, &|_| {}).await
     }
 
+    /// Sends a blob. `sent` gets no bytes of a compressed one.
+    async fn upload(
+        &self,
+        (local, digest, size): (&Blob, &Digest, u64),
+        is_compressed: bool,
+        sent: &(dyn Fn(u64) + Send + Sync),
+    ) -> Result<Output> {
+        let content = if is_compressed { streamed(gzip(local)) } else { local.read(0, size).await? };
+        let format = if is_compressed { "gzip" } else { "plain" };
+        let line = shell_line(&["sh", "-c", PUT_BLOB, "sh", NODE_BLOB_DIR, digest.hex(), &size.to_string(), format]);
+        let timeout = Duration::from_secs(60 + size / SLOWEST_BYTES_PER_S);
+        // A small blob does not delay other commands, so it needs no second connection.
+        let upload = (size >= LARGE).then(|| self.connector.link.upload());
+        let slot = if upload.is_some() { &self.bulk } else { &self.control };
+        let count = |bytes| {
+            upload.iter().for_each(|upload| upload.sent(bytes));
+            sent(if is_compressed { 0 } else { bytes });
+        };
+        self.root_line(slot, &line, &shown_blob(digest), content, size > 0, timeout, true, &count).await
+    }
+
     /// Runs a command as a unit and follows it until it ends, over as many connections as necessary.
     async fn run_unit(&self, command: &Command, unit: &str) -> Result<Output> {
         let id = transient::new_id();
@@ -275,6 +298,10 @@ impl SshHost {
             tokio::time::sleep(RECONNECT_PAUSE).await;
         }
     }
+}
+
+fn shown_blob(digest: &Digest) -> String {
+    format!("put blob {}", digest.short())
 }
 
 #[async_trait]
@@ -353,12 +380,11 @@ impl Host for SshHost {
         size: u64,
         sent: &(dyn Fn(u64) + Send + Sync),
     ) -> Result<()> {
-        let content = local.read(0, size).await?;
-        let words = ["sh", "-c", PUT_BLOB, "sh", NODE_BLOB_DIR, digest.hex(), &size.to_string()];
-        let line = shell_line(&words);
-        let shown = format!("put blob {}", digest.short());
-        let timeout = Duration::from_secs(60 + size / SLOWEST_BYTES_PER_S);
-        let output = self.root_line(&self.bulk, &line, &shown, content, size > 0, timeout, true, sent).await?;
+        let is_compressed = self.connector.link.is_faster_with_gzip(local).await;
+        let output = self.upload((local, digest, size), is_compressed, sent).await?;
+        if is_compressed && output.ok() {
+            sent(size);
+        }
         if let Some(error) = not_stored(&format!("a blob of {size} bytes"), &output) {
             return Err(error.on(&self.name));
         }
@@ -374,7 +400,9 @@ impl Host for SshHost {
                 };
                 Err(error.on(&self.name))
             }
-            _ => output.check(&self.name, &Command::new([shown]), "put a blob into the node's store").map(drop),
+            _ => output
+                .check(&self.name, &Command::new([shown_blob(digest)]), "put a blob into the node's store")
+                .map(drop),
         }
     }
 

@@ -16,8 +16,8 @@ chown -- 0:0 "$p" && chmod -- "$2" "$p" && sync -- "$p" && mv -fT -- "$p" "$1" |
 "#
 );
 
-/// Stores a blob. `$1` directory, `$2` SHA-256 in hex, `$3` size in bytes; the content is on standard input. The exit
-/// status is [`WRONG_CONTENT`], [`NOT_WRITTEN`] or another one.
+/// Stores a blob. `$1` directory, `$2` SHA-256 in hex, `$3` size in bytes, `$4` `gzip` when the content on standard input is
+/// compressed. The exit status is [`WRONG_CONTENT`], [`NOT_WRITTEN`] or another one.
 ///
 /// The blob is not synced to disk, because it is hashed again before every use. A blob that a power failure damaged is
 /// then removed and sent again.
@@ -31,7 +31,7 @@ find "$d" -maxdepth 1 -type f -name '.*.provision-??????' -mmin +60 -exec rm -f 
 free=$(($(df -Pk -- "$d" | tail -n 1 | tr -s ' ' | cut -d' ' -f4) * 1024))
 if [ "$free" -lt "$3" ]; then echo "No space left on device: $free bytes are free in $d, $3 are needed" >&2; exit 28; fi
 p=$(beside "$d/$2") || exit 1
-cat >"$p" || { rm -f -- "$p"; exit 28; }
+if [ "$4" = gzip ]; then gzip -dc; else cat; fi >"$p" || { rm -f -- "$p"; exit 28; }
 [ "$(sha256 "$p")" = "$2" ] || { rm -f -- "$p"; exit 65; }
 chmod -- 0444 "$p" && mv -fT -- "$p" "$d/$2" || { rm -f -- "$p"; exit 1; }
 "#

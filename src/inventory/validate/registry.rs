@@ -13,6 +13,11 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
         RegistryMode::External => external(registry, found),
         RegistryMode::Builtin => builtin(inventory, found),
     }
+    let port = inventory.distribution.port;
+    if port < 1024 || registry.mode == RegistryMode::Builtin && port == registry.port {
+        let what = format!("the relays of the hosts cannot use the port {port}");
+        found.push(Finding::error(at(["distribution", "port"]), what, "use a free port from 1024 on"));
+    }
     if registry.mode != RegistryMode::Builtin && !registry.hosts.is_empty() {
         found.push(Finding::warning(
             at(["registry", "hosts"]),

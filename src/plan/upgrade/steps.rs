@@ -6,15 +6,16 @@ use super::{Presence, Wave, Worker, waves};
 use crate::action;
 use crate::action::{Action, kept_path};
 use crate::cluster::facts::Facts;
-use crate::cluster::kubeadm::{ImageNames, NodeObject, settings_documents};
+use crate::cluster::kubeadm::{ControlPlaneSettings, ImageNames, NodeObject, settings_documents};
 use crate::cluster::state::{Membership, is_marked, plain_version};
 use crate::core::PhaseId;
 use crate::core::error::Result;
+use crate::core::version::KubeVersion;
 use crate::inventory::{HookTime, Inventory, Node};
 use crate::plan::absent::hold;
 use crate::plan::desired::{Desired, HostSteps, When};
 use crate::plan::host_steps::{containerd_service, kube_installs, kubelet_unit, phase_of, runtime_installs};
-use crate::plan::input::{Input, ignored_checks};
+use crate::plan::input::{Input, control_plane_settings, ignored_checks};
 use crate::plan::model::StepId;
 use crate::plan::site_steps::hooks;
 
@@ -23,6 +24,9 @@ const RUNTIME: [&str; 2] = ["containerd", "runc"];
 
 /// How long the static pods of a control plane must have run under a new kubelet before the next step, in seconds.
 const STABLE_S: u64 = 15;
+
+/// The first minor version whose `kubeadm upgrade` can run its preflight checks alone.
+const PHASES_SINCE: u32 = 33;
 
 /// The names of the members that are not completely upgraded to the version of the inventory.
 pub(crate) fn upgrading(inv: &Inventory, facts: &Facts) -> BTreeSet<String> {
@@ -111,7 +115,7 @@ pub(crate) fn upgrade_steps(input: &Input<'_>, api_host: &str, barrier: &[StepId
     let addons = maker.addons(&previous)?;
     previous = addons.last().map(|s| vec![s.id.clone()]).unwrap_or(previous);
     all.extend(addons);
-    for node in planes.iter().filter(|n| in_turn.contains(&n.name)) {
+    for node in begun_first(input.facts, planes.iter().filter(|n| in_turn.contains(&n.name))) {
         let steps = maker.control_plane_node(node, &previous)?;
         previous = steps.last().map(|s| vec![s.id.clone()]).unwrap_or(previous);
         all.extend(steps);
@@ -145,6 +149,13 @@ pub(crate) fn upgrade_steps(input: &Input<'_>, api_host: &str, barrier: &[StepId
         previous = vec![id];
     }
     Ok(all)
+}
+
+/// A control plane that an interrupted run has cordoned must return before another one is cordoned.
+fn begun_first<'a>(facts: &Facts, planes: impl Iterator<Item = &'a Node>) -> Vec<&'a Node> {
+    let mut planes: Vec<&Node> = planes.collect();
+    planes.sort_by_key(|plane| !facts.nodes.iter().flatten().any(|o| o.name == plane.name && is_marked(o)));
+    planes
 }
 
 /// Whether the upgrade of the node includes that of kubeadm, which may already be complete. It does not when the node
@@ -339,6 +350,7 @@ impl Maker<'_> {
             control_plane: node.role.is_control_plane(),
             ignore_preflight_errors: self.ignored(),
             images: first.then(|| self.images()),
+            static_pods: self.static_pods(node)?,
         });
         let why = match (first, node.role.is_control_plane()) {
             (true, _) => "upgrades the first control plane and the configuration of the cluster",
@@ -346,6 +358,18 @@ impl Maker<'_> {
             _ => "upgrades the configuration of the kubelet",
         };
         Ok(steps.add(phase, "kubeadm-upgrade", action, why))
+    }
+
+    /// The static pods that restart together. That needs a restart of the kubelet before the drain, after which it reports its
+    /// pods as not ready for a moment. So a control plane that runs workloads has none.
+    fn static_pods(&self, node: &Node) -> Result<Option<Box<action::ControlPlaneSettings>>> {
+        let has_phases = self.input.inv.cluster.version.parse::<KubeVersion>()?.minor >= PHASES_SINCE;
+        if !has_phases || node.role.runs_workloads() {
+            return Ok(None);
+        }
+        let wanted = ControlPlaneSettings::wanted(self.input.inv, &self.input.images);
+        // The upgrade itself checks the other control planes.
+        control_plane_settings(self.input, node, &[], &wanted).map(|settings| Some(Box::new(settings)))
     }
 
     /// Drains the node and installs its kubelet. Returns the ids of the steps that cordon the node and start the

@@ -91,7 +91,7 @@ pub(crate) async fn use_keys(ctx: &Context, host: &str, keys: Keys, notes: Notes
         wanted: kubeadm::ControlPlaneSettings::wanted(&inv, &images).text()?,
         timeout_s: inv.upgrade.gate_timeout_s,
     };
-    settings::execute::control_plane(ctx, host, &change, notes).await
+    settings::execute::control_plane(ctx, host, &change, None, notes).await
 }
 
 /// Checks that every API server can read what one with `keys` writes, and everything that is stored.
