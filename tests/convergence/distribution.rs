@@ -1,7 +1,7 @@
 //! Hosts pass large blobs to each other, and every failure of that ends in SSH.
 
-use provision::bundle::{Addon, BundleManifest};
-use provision::core::Event;
+use provision::bundle::{Addon, ArtifactKind, BundleManifest};
+use provision::core::{Digest, Event};
 use provision::fake::{Call, FakeCluster, Fault};
 use provision::inventory::{Inventory, RegistryMode};
 use provision::registry::repositories;
@@ -21,8 +21,11 @@ pub fn large(inv: &Inventory) -> BundleManifest {
         ..like.clone()
     }));
     for artifact in &mut parts.artifacts {
-        artifact.size = SIZE;
-        artifact.blobs.iter_mut().for_each(|blob| blob.size = SIZE);
+        // As in a real bundle, a file is a layer below its own manifest, and manifests are small.
+        if artifact.kind != ArtifactKind::Image {
+            (artifact.size, artifact.manifest) = (SIZE, Digest::of(artifact.digest.hex().as_bytes()));
+        }
+        artifact.blobs.iter_mut().filter(|blob| blob.digest != artifact.manifest).for_each(|blob| blob.size = SIZE);
     }
     parts
 }
