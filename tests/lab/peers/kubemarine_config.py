@@ -79,7 +79,8 @@ CRI = 'plugins."io.containerd.grpc.v1.cri"'
 pause = next(part["name"] for part in read(lab / "bundle/bundle.json")["artifacts"] if "/pause:" in part["name"])
 # The default is a poll every 5 seconds.
 poll = {"timeout": 1, "retries": 300}
-*mirrors, last = registries.values()
+# containerd 1.7 ignores a hosts.toml without a host, so the server is listed as a host too.
+mirrors = list(registries.values())
 write(work / "cluster.yaml", {
     # Without a balancer, this name is the first control plane on every host. KubeMarine installs no HAProxy and no keepalived.
     "cluster_name": f"api.{inventory['cluster']['name']}.internal",
@@ -113,7 +114,7 @@ write(work / "cluster.yaml", {
                 f"{CRI}.cni": {"bin_dir": "/opt/cni/bin"},
             },
             "containerdRegistriesConfig": {
-                name: {"server": last, **{f'host."{url}"': {"capabilities": ["pull", "resolve"]} for url in mirrors}}
+                name: {"server": mirrors[-1], **{f'host."{url}"': {"capabilities": ["pull", "resolve"]} for url in mirrors}}
                 for name in ("registry.k8s.io", "docker.io")
             },
         },
