@@ -1,5 +1,6 @@
 //! The real planner and engine with machines in memory: after any failure, the next runs of apply converge.
 mod backups;
+mod chain;
 mod commands;
 mod components;
 mod corefile;
@@ -19,6 +20,7 @@ mod monitoring;
 mod names;
 mod nodes;
 mod other_runtime;
+mod patch;
 mod platform;
 mod recorded;
 mod rotation;

@@ -5,6 +5,7 @@
 
 mod approver;
 mod audit;
+mod chain;
 mod chart;
 mod component;
 mod dns;
@@ -25,6 +26,7 @@ mod nodes;
 mod operators;
 mod pages;
 mod partition;
+mod patch;
 mod pki;
 mod platform;
 mod record;
@@ -131,6 +133,20 @@ fn upgrade_under_load_fails_no_request() {
     let more: Vec<&str> = more.iter().map(String::as_str).chain(site::HOSTS).collect();
     let lab = Lab::prepare_from("upgrade", 3, 2, &more);
     upgrade::lives(&lab);
+}
+
+/// One saved plan upgrades by two minor versions under load, although its command is killed.
+#[test]
+#[ignore = "needs root and podman; run by tests/run"]
+fn chain_of_two_minor_versions_drains_each_worker_once() {
+    chain::drains_each_worker_once();
+}
+
+/// An update of the kernel's package reboots all nodes under load, although its command is killed.
+#[test]
+#[ignore = "needs root and podman; run by tests/run"]
+fn package_update_reboots_every_node_without_outage() {
+    patch::reboots_every_node_once();
 }
 
 /// A worker joins and leaves, the first control plane is destroyed and replaced, and then another one.

@@ -1,9 +1,10 @@
 //! Packages of the operating system: from real repositories with real signatures, installed by the real apt and dnf
 //! without a network.
 
-mod repository;
+pub mod repository;
 mod root;
 mod signed;
+mod updates;
 
 use std::cmp::Ordering;
 use std::process::Command;

@@ -8,6 +8,7 @@ mod backup;
 mod bundle;
 mod catalog;
 mod certs;
+mod chain;
 mod charts;
 mod convergence;
 mod estate;

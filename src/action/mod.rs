@@ -74,7 +74,7 @@ pub use network::TestPodNetwork;
 pub(crate) use nodes::same_taint;
 pub use nodes::{NodeMeta, WaitNodeReady};
 pub use other_runtime::SaveOtherRuntime;
-pub use packages::{InstallPackages, LocalFile};
+pub use packages::{InstallPackages, LocalFile, UpdatePackages};
 pub use reboot::Reboot;
 pub use registry::{RegistryIdentity, RegistryTrust};
 pub use renewal::{
@@ -160,6 +160,7 @@ actions! {
     TrustPrograms: Quiet, Repeat;
     // The package manager may still run on the host and hold its lock.
     InstallPackages: Quiet, Once;
+    UpdatePackages: RestartsService, Repeat;
     Unit: RestartsService, Repeat;
     LoadFirewall: Quiet, Repeat;
     RemoveFirewall: Quiet, Repeat;

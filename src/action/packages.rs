@@ -2,7 +2,7 @@
 
 pub(super) mod execute;
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
@@ -10,10 +10,12 @@ use serde::{Deserialize, Serialize};
 use super::execute::Context;
 use super::{Notes, Spec};
 use crate::bundle::os_packages::compare;
+use crate::cluster::state::packages::{installed, packages_probe};
 use crate::core::Digest;
 use crate::core::error::Result;
-use crate::host::{Answer, Probe, Query};
-use crate::inventory::PackageKind;
+use crate::core::node_paths::PACKAGE_UPDATE;
+use crate::host::{Answer, Probe};
+use crate::inventory::{PackageKind, PackageReboot};
 
 /// Install packages of the operating system from the local repository of the node, and from no other source.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,9 +25,12 @@ pub struct InstallPackages {
     pub manager: PackageKind,
     /// The packages that must be installed.
     pub names: Vec<String>,
-    /// All packages of the bundle for this host: `names` and their dependencies. An installed package must not be
-    /// older than its version here.
+    /// The packages of the bundle that this host may need: `names`, their dependencies, and updates. An installed package
+    /// must not be older than its version here.
     pub set: Vec<LocalFile>,
+    /// Whether installed packages stay as they are, unless a missing one needs their update.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub only_missing: bool,
 }
 
 /// A package in the local repository of a node.
@@ -45,39 +50,63 @@ pub struct LocalFile {
 #[async_trait]
 impl Spec for InstallPackages {
     fn title(&self) -> String {
-        format!("install packages {}", self.names.join(", "))
+        match self.names.as_slice() {
+            [] => "install updates of packages".to_owned(),
+            names => format!("install packages {}", names.join(", ")),
+        }
     }
     fn probes(&self) -> Vec<Probe> {
-        let names: Vec<&str> = self.set.iter().map(|p| p.name.as_str()).collect();
-        vec![match self.manager {
-            PackageKind::Deb => Query::PackagesDeb.probe(&names),
-            PackageKind::Rpm => Query::PackagesRpm.probe(&names),
-        }]
+        let names: BTreeSet<&str> = self.set.iter().map(|p| &p.name).chain(&self.names).map(String::as_str).collect();
+        vec![packages_probe(self.manager, &Vec::from_iter(names))]
     }
     fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
-        packages_are_there(first, self.manager, &self.names, &self.set)
+        packages_are_there(first, self.manager, &self.names, if self.only_missing { &[] } else { &self.set })
     }
     fn reads_one_host(&self) -> bool {
         true
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        execute::install(ctx, host, self).await
+        execute::install(ctx, host, self, None).await
+    }
+}
+
+/// Update the packages of a drained node, and record whether it must reboot.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct UpdatePackages {
+    /// The packages.
+    pub packages: InstallPackages,
+    /// When a reboot is due afterwards.
+    pub reboot: PackageReboot,
+}
+
+#[async_trait]
+impl Spec for UpdatePackages {
+    // An approval covers the title, and a run that continues has fewer packages.
+    fn title(&self) -> String {
+        "update packages".to_owned()
+    }
+    fn probes(&self) -> Vec<Probe> {
+        [self.packages.probes(), vec![Probe::Content(PACKAGE_UPDATE.into())]].concat()
+    }
+    fn is_done(&self, first: &Answer, answers: &[Answer]) -> bool {
+        let Some(Answer::File(record)) = answers.get(1) else { return false };
+        record.content.as_ref().is_some_and(|text| text.ends_with(b".\n")) && self.packages.is_done(first, answers)
+    }
+    fn reads_one_host(&self) -> bool {
+        true
+    }
+    async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
+        execute::install(ctx, host, &self.packages, Some(self.reboot)).await
     }
 }
 
 /// Whether all of `names` are installed, and no installed package is older than in `set`.
-pub(crate) fn packages_are_there(answer: &Answer, manager: PackageKind, names: &[String], set: &[LocalFile]) -> bool {
+fn packages_are_there(answer: &Answer, manager: PackageKind, names: &[String], set: &[LocalFile]) -> bool {
     let Ok(stdout) = answer.output() else {
         return false;
     };
-    let mut installed: BTreeMap<&str, &str> = BTreeMap::new();
-    for (name, version) in stdout.lines().filter_map(|l| l.split_once(' ')) {
-        // A package may be installed for two architectures or in two versions. The newest one counts.
-        let newest = installed.entry(name).or_insert(version);
-        if compare(manager, version, newest).is_gt() {
-            *newest = version;
-        }
-    }
+    let installed = installed(manager, stdout);
     names.iter().all(|n| installed.contains_key(n.as_str()))
         && set.iter().all(|p| installed.get(p.name.as_str()).is_none_or(|v| compare(manager, v, &p.version).is_ge()))
 }

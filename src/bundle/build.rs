@@ -76,6 +76,7 @@ pub async fn build(
         artifacts,
         addons: addons(lock),
         git: lock.git.clone(),
+        chain: lock.chain.clone(),
     };
     let canonical = manifest.to_canonical_json();
     manifest = serde_json::from_str(&canonical).context(|| "failed to read bundle.json back".into())?;

@@ -113,7 +113,7 @@ pub fn containerd_glibc(version: &str, url: &str) -> Option<(u32, u32)> {
 
 /// Warnings about the versions in a new lock, each with its remedy.
 pub fn version_warnings(inv: &Inventory, lock: &Lock) -> Result<Vec<String>> {
-    let mut all = Vec::new();
+    let (mut all, lock) = (Vec::new(), &lock.at(&lock.kubernetes));
     for want in wanted(inv)?.files.iter().filter(|want| inv.cluster.arch.first() == Some(&want.arch)) {
         let (name, default) = (want.name.as_str(), &want.version);
         let Some(locked) = file(lock, name) else { continue };

@@ -73,7 +73,7 @@ static TABLE: LazyLock<std::result::Result<Vec<Program>, toml::de::Error>> =
 fn program(artifact: &Artifact) -> Option<&'static Program> {
     let name = match artifact.kind {
         ArtifactKind::Image => repository(&artifact.name).rsplit('/').next()?,
-        ArtifactKind::Binary | ArtifactKind::Archive => &artifact.name,
+        ArtifactKind::Binary | ArtifactKind::Archive => super::chain::program(&artifact.name),
         _ => return None,
     };
     TABLE.as_ref().ok()?.iter().find(|p| p.name == name)

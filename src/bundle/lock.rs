@@ -6,12 +6,13 @@ use std::sync::Arc;
 
 use futures::{StreamExt as _, TryStreamExt as _};
 
+use super::chain::PROGRAMS;
 use super::charts::{Selection, lock_addons};
 use super::checksum::find_checksum;
 use super::fetch::fetch;
 use super::git::lock_git;
 use super::kept::{Previous, is_etcd_image};
-use super::lockfile::{LOCK_FORMAT, Lock, LockedFile, LockedImage};
+use super::lockfile::{Lock, LockedFile, LockedImage};
 use super::manifest::ArtifactKind;
 use super::program::{PROGRAM, lock_program};
 use super::progress::reported;
@@ -23,7 +24,7 @@ use crate::core::error::{Context as _, Error, FailedCommand, Result};
 use crate::core::limits;
 use crate::core::version::KubeVersion;
 use crate::core::{Digest, Outcome, Sink};
-use crate::inventory::{Arch, Inventory};
+use crate::inventory::{Arch, EtcdMode, Inventory};
 use crate::oci::http::Web;
 use crate::oci::pull::{INDEX_TYPES, ImageName, MANIFEST_TYPES, Registries};
 
@@ -38,11 +39,16 @@ pub async fn lock(inv: &Inventory, sink: Arc<dyn Sink>) -> Result<Lock> {
 /// Like [`lock`], for the cluster that runs the lock `old`: where the inventory names no version, that of `old` stays
 /// or gets an upgrade that is supported.
 pub async fn lock_after(inv: &Inventory, old: Option<&Lock>, sink: Arc<dyn Sink>) -> Result<Lock> {
-    let previous = Previous { lock: old, updated: &[] };
+    let registries = Registries::new(&inv.sources)?;
+    let steps = lock_steps(inv, old, &registries, sink.as_ref()).await?;
+    let old = old.map(|old| old.at(&old.kubernetes));
+    // Only a stacked etcd changes in the steps.
+    let is_same = old.as_ref().is_some_and(|old| old.kubernetes == inv.cluster.version.trim_start_matches('v'));
+    let last = steps.last().filter(|_| !is_same && inv.etcd.mode == EtcdMode::Stacked);
+    let previous = Previous { lock: last.or(old.as_ref()), updated: &[] };
     let inv = &previous.settle(inv)?;
     let mut wanted = wanted(inv)?;
     previous.settle_files(inv, &mut wanted.files);
-    let registries = Registries::new(&inv.sources)?;
     let files = lock_files(&registries.web, &wanted.files, sink.as_ref()).await?;
     let mut names: BTreeSet<String> = wanted.images.into_iter().collect();
     names.extend(kubeadm_images(inv, &registries, &files, sink.as_ref()).await?);
@@ -54,19 +60,37 @@ pub async fn lock_after(inv: &Inventory, old: Option<&Lock>, sink: Arc<dyn Sink>
     let mut images = lock_images(inv, &registries, &names, &certain, sink.as_ref()).await?;
     images.extend(lock_possible(inv, &registries, &possible, sink.as_ref()).await?);
     let mut lock = Lock {
-        format_version: LOCK_FORMAT,
-        kubernetes: inv.cluster.version.trim_start_matches('v').into(),
-        serial: 0,
-        files,
-        images,
         charts: addons.charts,
         manifests: addons.manifests,
         git: lock_git(&inv.git, sink.as_ref()).await?,
-        packages: Vec::new(),
-        signatures: Vec::new(),
+        ..Lock::of(&inv.cluster.version, files, images)
     };
+    lock.add_steps(steps);
     lock.sort();
     Ok(lock)
+}
+
+/// Locks each version of `upgrade.through` for the cluster of the version before. `old` is the previous lock.
+async fn lock_steps(
+    inv: &Inventory,
+    old: Option<&Lock>,
+    registries: &Registries<'_>,
+    sink: &dyn Sink,
+) -> Result<Vec<Lock>> {
+    let mut all: Vec<Lock> = Vec::new();
+    for step in inv.chain() {
+        let version = step.cluster.version.trim_start_matches('v');
+        let old = old.map(|old| old.at(version));
+        let previous = old.as_ref().filter(|old| old.kubernetes == version).or(all.last()).or(old.as_ref());
+        let settled = &Previous { lock: previous, updated: &[] }.settle(&step)?;
+        let mut wants = wanted(settled)?.files;
+        wants.retain(|want| PROGRAMS.contains(&want.name.as_str()));
+        let files = lock_files(&registries.web, &wants, sink).await?;
+        let names = kubeadm_images(settled, registries, &files, sink).await?.into_iter().collect();
+        let images = lock_images(settled, registries, &names, &Default::default(), sink).await?;
+        all.push(Lock::of(version, files, images));
+    }
+    Ok(all)
 }
 
 /// Locks these files.

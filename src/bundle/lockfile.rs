@@ -7,7 +7,7 @@ use std::path::Path;
 use chrono::{Datelike as _, NaiveDate};
 use serde::{Deserialize, Serialize};
 
-use super::manifest::{ArtifactKind, LockedGit, NamedImage, is_zero};
+use super::manifest::{ArtifactKind, ChainStep, LockedGit, NamedImage, is_zero};
 use super::os_packages::LockedPackage;
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
@@ -49,6 +49,9 @@ pub struct Lock {
     /// Signatures by the upstream projects of files and images. They were verified when they were locked.
     #[serde(rename = "signature", default, skip_serializing_if = "Vec::is_empty")]
     pub signatures: Vec<LockedSignature>,
+    /// The versions of Kubernetes that an upgrade passes through, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub chain: Vec<ChainStep>,
 }
 
 /// A locked signature by an upstream project.
@@ -181,6 +184,25 @@ impl LockedImage {
 }
 
 impl Lock {
+    /// A lock of these files and images alone.
+    pub(super) fn of(kubernetes: &str, files: Vec<LockedFile>, images: Vec<LockedImage>) -> Self {
+        let (charts, manifests, git, packages, signatures, chain) = Default::default();
+        let (format_version, kubernetes) = (LOCK_FORMAT, kubernetes.trim_start_matches('v').to_owned());
+        Self {
+            format_version,
+            kubernetes,
+            serial: 0,
+            files,
+            images,
+            charts,
+            manifests,
+            git,
+            packages,
+            signatures,
+            chain,
+        }
+    }
+
     /// Sets the serial number: that of `old` when nothing else differs, and otherwise a higher one. It starts with the
     /// date, like 2027013100, so it also increases when the old lock is lost.
     pub fn number(&mut self, old: Option<&Self>, today: NaiveDate) {

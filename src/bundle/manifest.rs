@@ -33,6 +33,9 @@ pub struct BundleManifest {
     /// The git repositories with their commits, sorted by name.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub git: Vec<LockedGit>,
+    /// The versions of Kubernetes that an upgrade passes through, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub chain: Vec<ChainStep>,
 }
 
 /// A chart or raw manifest of the inventory to install on the cluster.
@@ -60,6 +63,18 @@ pub struct Addon {
     /// What refers to each image, sorted. Bundles of earlier versions do not have it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub named: Vec<NamedImage>,
+}
+
+/// A version of Kubernetes that an upgrade passes through. Its programs have names like `kubeadm-v1.35.6`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ChainStep {
+    /// The version without a leading `v`.
+    pub kubernetes: String,
+    /// The full names of its images that the bundle's own version does not need.
+    pub images: Vec<String>,
+    /// Those of its other images.
+    pub shared: Vec<String>,
 }
 
 /// A locked git repository.

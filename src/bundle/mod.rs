@@ -3,6 +3,7 @@
 mod archive;
 mod build;
 mod cache;
+mod chain;
 mod charts;
 mod checksum;
 mod chosen;
@@ -48,6 +49,7 @@ mod wanted;
 pub use archive::archive_members;
 pub use build::build;
 pub use cache::cache_dir;
+pub use chain::missing_steps;
 pub use charts::{
     ByRelease, Copies, Naming, Outside, Pods, Resources, Toleration, Why, addon_gaps, addon_inputs, chart_warnings,
     differences_of, egress, failing_pulls, keep_local, known_addons, naming, quantity, release_changes, requests, why,
@@ -70,8 +72,8 @@ pub use licences::{Labels, Licence, LicenceBasis, NO_ASSERTION, licence};
 pub use lock::{lock, lock_after};
 pub use lockfile::{LOCK_FORMAT, Lock, LockedChart, LockedFile, LockedImage, LockedManifest, LockedSignature};
 pub use manifest::{
-    Addon, Artifact, ArtifactKind, BUNDLE_FORMAT, BlobRef, BundleManifest, LockedGit, Member, NamedBy, NamedImage,
-    Verified,
+    Addon, Artifact, ArtifactKind, BUNDLE_FORMAT, BlobRef, BundleManifest, ChainStep, LockedGit, Member, NamedBy,
+    NamedImage, Verified,
 };
 pub use pack::pack;
 pub use program::{ProgramCopy, keep_program};

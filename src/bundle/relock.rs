@@ -49,6 +49,7 @@ pub async fn relock(
         ))
         .hint(LOCK_AGAIN));
     }
+    let (steps, old) = (old.steps(), &old.at(version));
     let registries = Registries::new(&inv.sources)?;
     let Wanted { files, images } = wanted(inv)?;
     let mut known = Parts::of_lock(old).with(Parts::of_inventory(inv, &files, &images));
@@ -100,6 +101,7 @@ pub async fn relock(
     all_requested(&kinds, asked.packages.repository.iter().map(|r| r.kind.as_str().to_owned()))?;
     lock.packages.retain(|p| !chosen.packages.contains(&p.kind));
     lock.packages.extend(lock_packages(&asked, allow_expired, Arc::clone(&sink)).await?);
+    lock.add_steps(steps);
     lock_signatures(inv, &mut lock, sink).await?;
     // Upstream may have signed the same bytes again. The locked signature is still valid, so it is kept.
     let kept = |new: &LockedSignature| {

@@ -41,6 +41,7 @@ pub(super) fn manifest() -> BundleManifest {
         lock: Digest::of(b"lock"),
         serial: 0,
         git: Vec::new(),
+        chain: Vec::new(),
         artifacts: artifacts.map(|(kind, name, version)| artifact(kind, name, version)).into(),
         addons: Vec::new(),
     }

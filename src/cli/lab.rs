@@ -45,6 +45,7 @@ pub(super) async fn lab(command: LabCommand, global: &Global) -> Result<ExitCode
 /// Locks, builds, verifies and signs a bundle in `to`, with the key of `signer`.
 async fn make_bundle(inv: &Inventory, to: &LabState, signer: &LabState, global: &Global) -> Result<()> {
     let mut lock = bundle::lock(inv, sink(global)).await?;
+    lock.packages = bundle::os_packages::lock_packages(inv, false, sink(global)).await?;
     lock.number(None, Utc::now().date_naive());
     std::fs::write(to.lock(), lock.to_toml()?).context(|| "failed to write the lab's lock".into())?;
     let maker = Maker { sources: &inv.sources, builder: "lab" };
@@ -60,7 +61,7 @@ async fn lab_up(up: &LabUp, global: &Global) -> Result<ExitCode> {
         name: up.name.clone(),
         control_planes: up.control_planes.unwrap_or(if up.vm { 1 } else { 3 }),
         workers: up.workers.unwrap_or(if up.vm { 0 } else { 2 }),
-        source: match &up.also {
+        source: match up.also.first() {
             Some(also) => lab::Source::before(up.source.as_deref(), also).await?,
             None => up.source.clone(),
         },
@@ -80,8 +81,9 @@ async fn lab_up(up: &LabUp, global: &Global) -> Result<ExitCode> {
     if let Some(upstream) = upstream {
         upstream.stop().await?;
     }
-    if let Some(version) = &up.also {
-        let (other, upstream) = lab::another(&options, &state, &made, version, ports, sink(global).as_ref()).await?;
+    for (at, version) in up.also.iter().enumerate() {
+        let versions = (version.as_str(), &up.also[..at]);
+        let (other, upstream) = lab::another(&options, &state, &made, versions, ports, sink(global).as_ref()).await?;
         make_bundle(&load(&other.inventory())?, &other, &state, global).await?;
         if let Some(upstream) = upstream {
             upstream.stop().await?;

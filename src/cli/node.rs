@@ -1,5 +1,6 @@
 //! `provision node`
 
+mod packages;
 mod report;
 
 use std::process::ExitCode;
@@ -60,6 +61,10 @@ pub enum NodeCommand {
     /// gates of [upgrade] must pass before the next ones. After an interruption run the same command again: it reboots no
     /// host twice.
     Reboot(Reboot),
+    /// List the packages that the nodes have, for `updates` of a package repository
+    ///
+    /// The list has the name and the oldest version of each package, and no names or addresses of hosts. Nothing is changed.
+    Packages(packages::Packages),
 }
 
 /// `provision node reboot`
@@ -114,6 +119,7 @@ pub(super) async fn node(command: NodeCommand, global: &Global) -> Result<ExitCo
         NodeCommand::Remove { names, args } => (names, None, args),
         NodeCommand::Replace { old, new, args } => (vec![old], Some(new), args),
         NodeCommand::Reboot(args) => return reboot(&args, global).await,
+        NodeCommand::Packages(args) => return packages::packages(&args, global).await,
     };
     let (path, joins) = (&args.inputs.inventory.inventory, joins.as_deref());
     let (request, inv) = (args.change.request(args.confirm.given())?, load(path)?);

@@ -168,6 +168,8 @@ pub const SITE_STAGE: &str = "/run/provision/site-file";
 pub const TIMESYNCD_DROP_IN: &str = "/etc/systemd/timesyncd.conf.d/90-provision.conf";
 /// The file that exists until a host that has to reboot has done so. /run is in memory.
 pub const REBOOT_DUE: &str = "/run/provision/reboot-due";
+/// The record of an unfinished update of packages: their names, and the line `.` when they are installed.
+pub const PACKAGE_UPDATE: &str = "/var/lib/provision/package-update";
 /// The file with the state of a host in an unfinished `node reboot`.
 pub const REBOOTING: &str = "/var/lib/provision/rebooting";
 

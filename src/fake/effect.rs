@@ -277,7 +277,7 @@ impl World {
                 done("")
             }
             (Script::RemoveTree | Script::Uninstall, _) => removal(m, script, args),
-            (Script::PackagesDeb, [_, _, _, files @ ..]) => packages(m, files),
+            (Script::PackagesDeb, [_, _, names, mode, ..]) => super::packages::install(m, names, mode, now),
             (Script::Sysctl, [key, value]) => {
                 if !m.sysctls.contains_key(*key) {
                     return broken(1, "no such key");
@@ -379,20 +379,6 @@ fn set_selinux(m: &mut Machine, mode: Option<&&str>, now: u64) -> Output {
 }
 
 /// Whether the machine has this blob.
-fn stored(m: &Machine, hex: &str) -> bool {
+pub(super) fn stored(m: &Machine, hex: &str) -> bool {
     hex.parse::<Digest>().is_ok_and(|digest| m.blobs.contains_key(&digest))
-}
-
-/// Installs packages from the repository of the machine.
-fn packages(m: &mut Machine, files: &[&str]) -> Output {
-    if !m.has("/etc/apt/sources.list.d/provision.sources") || !m.has("/var/lib/provision/repo/deb/Packages") {
-        return broken(100, "there is no repository");
-    }
-    for file in files.chunks_exact(4) {
-        if !stored(m, file[1]) {
-            return broken(65, "blob is damaged or missing");
-        }
-        m.packages.insert(file[2].to_owned(), file[3].to_owned());
-    }
-    done("")
 }

@@ -17,6 +17,7 @@ mod kubeadm;
 mod kubectl;
 mod lease;
 mod machine;
+mod packages;
 mod print;
 mod question;
 mod relay;

@@ -80,8 +80,8 @@ impl World {
             Query::Swap if self.machines.get(name).is_some_and(|m| m.swap) => Ok("/dev/sda2 partition 1 0 -2\n".into()),
             Query::Swap => Ok(String::new()),
             Query::PackagesDeb => {
-                let have = |n: &str| self.machines.get(name)?.packages.get(n).map(|v| format!("{n} {v}\n"));
-                Ok(std::iter::once(arg).chain(words).filter_map(have).collect())
+                let names: Vec<&str> = std::iter::once(arg).chain(words).filter(|name| !name.is_empty()).collect();
+                Ok(self.machines.get(name).map(|m| super::packages::list(m, &names)).unwrap_or_default())
             }
             Query::Budgets => self.through_admin(name).map(|()| format!("{}\n{}\n", self.budgets, self.pods_json)),
             Query::Upgrade => Ok(self.upgrade_text(name)),

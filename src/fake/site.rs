@@ -47,6 +47,7 @@ impl World {
         }
         self.log.push(format!("{name}: reboot"));
         self.machines.get_mut(name).into_iter().for_each(|machine| machine.reboot(now));
+        self.dead.extend(self.stay_off.get(name).cloned());
         done("")
     }
 }

@@ -110,6 +110,8 @@ pub struct World {
     pub pods_json: String,
     /// The command of a gate fails.
     pub gate_closed: bool,
+    /// The machines that do not start again when they are rebooted.
+    pub stay_off: BTreeSet<String>,
     /// How many workers may be unavailable for an upgrade at the same time.
     pub most_away: usize,
     /// The values that are encrypted in etcd.

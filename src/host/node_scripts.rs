@@ -116,14 +116,16 @@ scripts! {
         "action/files/check_blob.sh",
         "action/packages/older_deb.sh",
         "action/packages/packages_pool.sh",
-        "action/packages/packages_apt.sh";
+        "action/packages/packages_apt.sh",
+        "action/packages/reboot_due.sh";
     PackagesRpm "packages-rpm":
         "host/remove.sh",
         "host/sha256.sh",
         "action/files/check_blob.sh",
         "action/packages/older_rpm.sh",
         "action/packages/packages_pool.sh",
-        "action/packages/packages_dnf.sh";
+        "action/packages/packages_dnf.sh",
+        "action/packages/reboot_due.sh";
     PlaceCertificates "place-certificates": "cluster/state/place_certificates.sh";
     PlaceFile "place-file":
         "host/sha256.sh",

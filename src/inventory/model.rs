@@ -169,6 +169,10 @@ pub struct Inventory {
     #[serde(skip)]
     #[schemars(skip)]
     pub skipped: BTreeMap<String, String>,
+    /// The settings at the versions of `upgrade.through`: see [`Self::chain`].
+    #[serde(skip)]
+    #[schemars(skip)]
+    pub(super) steps: Vec<Inventory>,
     /// The hosts that `--limit` selects.
     #[serde(skip)]
     #[schemars(skip)]

@@ -13,6 +13,12 @@ pub struct Packages {
     /// Priority required, systemd and apt, with all their dependencies; for rpm systemd and dnf with all their
     /// dependencies. With `false`, the bundle contains them all.
     pub exclude_installed_base: bool,
+    /// Whether a node reboots after an update of its packages.
+    #[serde(skip_serializing_if = "PackageReboot::is_needed")]
+    pub reboot: PackageReboot,
+    /// How long a host may take to answer again after that reboot, in seconds. The default is 1200.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reboot_timeout_s: Option<std::num::NonZeroU32>,
     /// The repositories. Repositories of one type are searched together, as apt and dnf do: the highest version is
     /// used.
     pub repository: Vec<PackageRepository>,
@@ -20,7 +26,12 @@ pub struct Packages {
 
 impl Default for Packages {
     fn default() -> Self {
-        Self { exclude_installed_base: true, repository: Vec::new() }
+        Self {
+            exclude_installed_base: true,
+            reboot: PackageReboot::Needed,
+            reboot_timeout_s: None,
+            repository: Vec::new(),
+        }
     }
 }
 
@@ -35,6 +46,12 @@ impl Packages {
     #[must_use]
     pub fn of_pool(&self, kind: PackageKind, pool: Option<&String>) -> Vec<&str> {
         self.listed(|r| r.kind == kind && (r.pools.is_empty() || pool.is_some_and(|pool| r.pools.contains(pool))))
+    }
+
+    /// Whether a repository of this type has `updates`. All nodes get them, whatever their pool is.
+    #[must_use]
+    pub fn has_updates(&self, kind: PackageKind) -> bool {
+        self.repository.iter().any(|r| r.kind == kind && r.updates.is_some())
     }
 
     fn listed(&self, counts: impl Fn(&PackageRepository) -> bool) -> Vec<&str> {
@@ -77,6 +94,39 @@ pub struct PackageRepository {
     /// Install `names` only on the hosts of these pools.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pools: Vec<String>,
+    /// A file that `provision node packages` has written. `bundle lock` adds each package of it of which this
+    /// repository has a newer version. Only hosts that have such a package get the update.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub updates: Option<PathBuf>,
+}
+
+/// When a node reboots after an update of its packages.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum PackageReboot {
+    /// After an update of the kernel, of firmware or microcode, when the system asks for it, and when a process still
+    /// uses a replaced program or library.
+    Needed,
+    /// After every update.
+    Always,
+    /// Never. Processes use the replaced programs and libraries until you restart them.
+    Never,
+}
+
+impl PackageReboot {
+    fn is_needed(&self) -> bool {
+        *self == Self::Needed
+    }
+
+    /// The name in the inventory.
+    #[must_use]
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Needed => "needed",
+            Self::Always => "always",
+            Self::Never => "never",
+        }
+    }
 }
 
 /// What is signed in a repository.
@@ -111,6 +161,9 @@ pub enum PackageKind {
 }
 
 impl PackageKind {
+    /// All types.
+    pub const ALL: [Self; 2] = [Self::Deb, Self::Rpm];
+
     /// The name in the inventory.
     #[must_use]
     pub fn as_str(self) -> &'static str {

@@ -17,8 +17,6 @@ use super::include::Texts;
 use super::model::Inventory;
 use super::origins::{Origin, origins};
 use super::outside::{Machine, Nothing, Outside, expand_home};
-use super::platform_charts::install_platform;
-use super::profile::apply_profile;
 use super::registry::RegistryMode;
 use super::schema::schema;
 use super::sources::RegistryAuth;
@@ -332,8 +330,7 @@ fn diagnose(
         Some(mut inventory) if diagnostics.iter().all(|d| d.severity == Severity::Warning) => {
             set_spares_aside(&mut inventory);
             inventory.skip_maintenance();
-            apply_profile(&mut inventory);
-            install_platform(&mut inventory);
+            super::chain::complete(&mut inventory);
             Ok(Loaded { inventory, warnings: diagnostics, text: text.to_owned() })
         }
         _ => Err(diagnostics),

@@ -24,6 +24,10 @@ pub struct Upgrade {
     pub drain: Drain,
     /// The checks that must pass before the next wave, in addition to healthy nodes.
     pub gates: Vec<Gate>,
+    /// A release of each minor version between the one that runs and `cluster.version`, oldest first, like
+    /// ["1.34.3", "1.35.6"]. The bundle contains them, and `apply` upgrades through those that the cluster has not passed.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub through: Vec<String>,
 }
 
 impl Default for Upgrade {
@@ -35,6 +39,7 @@ impl Default for Upgrade {
             gate_timeout_s: 300,
             drain: Drain::default(),
             gates: Vec::new(),
+            through: Vec::new(),
         }
     }
 }

@@ -84,7 +84,7 @@ pub async fn prepare(options: &LabOptions, sink: &dyn Sink) -> Result<LabFiles> 
         crate::bundle::cache_dir().display()
     );
     let parts = source.parts(&version, sink).await?;
-    let upstream = serve(options, parts.as_ref(), None, sink).await?;
+    let upstream = serve(options, parts.as_ref(), &[], None, sink).await?;
     let state = LabState::create(&options.name)?;
     let key = state.key().to_string_lossy().into_owned();
     if !state.key().exists() {
@@ -123,7 +123,7 @@ pub async fn prepare(options: &LabOptions, sink: &dyn Sink) -> Result<LabFiles> 
     let path = state.known_hosts();
     std::fs::write(&path, known).context(|| format!("failed to write {}", path.display()))?;
     let local = parts.as_ref().zip(upstream.as_ref());
-    write_inventory(&state, options, &version, &made, local)?;
+    write_inventory(&state, options, (&version, &[]), &made, local)?;
     Ok(LabFiles { made, state, upstream })
 }
 
@@ -171,6 +171,7 @@ impl Hosts {
 async fn serve(
     options: &LabOptions,
     parts: Option<&Parts>,
+    earlier: &[Parts],
     ports: Option<(u16, u16)>,
     sink: &dyn Sink,
 ) -> Result<Option<Upstream>> {
@@ -180,7 +181,7 @@ async fn serve(
     }
     let Some(parts) = parts else { return Ok(None) };
     let title = "start a download site and a registry on this machine, and fill them";
-    part(sink, "-", title, Upstream::start(parts, options.images.as_deref(), ports)).await.map(Some)
+    part(sink, "-", title, Upstream::start(parts, earlier, options.images.as_deref(), ports)).await.map(Some)
 }
 
 /// Text such as "3 control planes and 2 workers".
@@ -195,11 +196,14 @@ fn count(options: &LabOptions) -> String {
 fn write_inventory(
     state: &LabState,
     options: &LabOptions,
-    version: &str,
+    (version, through): (&str, &[String]),
     made: &Made,
     local: Option<(&Parts, &Upstream)>,
 ) -> Result<()> {
     let mut text = inventory(options, version, made, local);
+    if !through.is_empty() {
+        text += &format!("\n[upgrade]\nthrough = {}\n", toml::Value::from(through.to_vec()));
+    }
     if let Some(path) = &options.with {
         text = super::overlay::overlay(&text, &crate::inventory::read(path)?, path)?;
     }
@@ -211,13 +215,14 @@ fn write_inventory(
     std::fs::write(&to, text).context(|| format!("failed to write the lab's inventory {}", to.display()))
 }
 
-/// Starts the upstream for another version of Kubernetes and writes an inventory for it. `ports` must be free again if
+/// Starts the upstream for another version of Kubernetes and those on the way to it, and writes an inventory.
+/// `ports` must be free again if
 /// they are those of the first upstream. The upstream is `None` when the source is on the internet.
 pub async fn another(
     options: &LabOptions,
     state: &LabState,
     made: &Made,
-    version: &str,
+    (version, through): (&str, &[String]),
     ports: Option<(u16, u16)>,
     sink: &dyn Sink,
 ) -> Result<(LabState, Option<Upstream>)> {
@@ -231,8 +236,12 @@ pub async fn another(
             .hint("put the binaries that the lab starts with into a directory next to it, named v and their version"));
     }
     let parts = source.parts(version, sink).await?;
-    let upstream = serve(options, parts.as_ref(), ports, sink).await?;
+    let mut earlier = Vec::new();
+    for step in through {
+        earlier.extend(source.parts(step, sink).await?);
+    }
+    let upstream = serve(options, parts.as_ref(), &earlier, ports, sink).await?;
     let other = state.of_version(version)?;
-    write_inventory(&other, options, version, made, parts.as_ref().zip(upstream.as_ref()))?;
+    write_inventory(&other, options, (version, through), made, parts.as_ref().zip(upstream.as_ref()))?;
     Ok((other, upstream))
 }

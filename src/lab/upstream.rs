@@ -37,15 +37,21 @@ fn free_ports() -> std::io::Result<(u16, u16)> {
 }
 
 impl Upstream {
-    /// Starts the HTTP server and the registry, and pushes the lab's images and those of the layout `more` to it.
-    pub(super) async fn start(parts: &Parts, more: Option<&Path>, ports: Option<(u16, u16)>) -> Result<Self> {
+    /// Starts the HTTP server and the registry, and pushes the lab's images and those of the layout `more` to it. The
+    /// server also has the files of the `earlier` versions, whose images the registry has kept.
+    pub(super) async fn start(
+        parts: &Parts,
+        earlier: &[Parts],
+        more: Option<&Path>,
+        ports: Option<(u16, u16)>,
+    ) -> Result<Self> {
         let (http, registry) = match ports {
             Some(ports) => ports,
             None => free_ports().context(|| "failed to find free ports".into())?,
         };
         let dir = tempfile::tempdir().context(|| "failed to create a directory for the upstream".into())?;
         let nginx = dir.path().join("nginx.conf");
-        write(&nginx, &nginx_conf(dir.path(), parts.www(), http))?;
+        write(&nginx, &nginx_conf(dir.path(), parts.www(), earlier, http))?;
         let store = cache_dir().join("lab/registry");
         let config = dir.path().join("registry.yml");
         write(&config, &registry_conf(&store, registry))?;
@@ -165,7 +171,11 @@ fn write(path: &Path, text: &str) -> Result<()> {
     std::fs::write(path, text).context(|| format!("failed to write {}", path.display()))
 }
 
-fn nginx_conf(dir: &Path, www: &Path, port: u16) -> String {
+fn nginx_conf(dir: &Path, www: &Path, earlier: &[Parts], port: u16) -> String {
+    let location = |parts: &Parts| {
+        format!("location /k8s/release/v{}/ {{ root {}; }} ", parts.get("kubernetes"), parts.www().display())
+    };
+    let earlier: String = earlier.iter().map(location).collect();
     let (dir, www) = (dir.display(), www.display());
     // One process only: a worker would survive when the master is killed, and continue to serve. It runs as the current
     // user, because other users may not be able to read the directory.
@@ -173,7 +183,7 @@ fn nginx_conf(dir: &Path, www: &Path, port: u16) -> String {
         "daemon off;\nmaster_process off;\npid {dir}/nginx.pid;\nerror_log {dir}/error.log;\n\
          events {{}}\nhttp {{\n  access_log off;\n  sendfile on;\n  default_type application/octet-stream;\n  \
          client_body_temp_path {dir}/t1; proxy_temp_path {dir}/t2; fastcgi_temp_path {dir}/t3; uwsgi_temp_path {dir}/t4; scgi_temp_path {dir}/t5;\n  \
-         server {{ listen 127.0.0.1:{port}; root {www}; autoindex on; }}\n}}\n"
+         server {{ listen 127.0.0.1:{port}; root {www}; autoindex on; {earlier}}}\n}}\n"
     )
 }
 

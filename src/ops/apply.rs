@@ -1,17 +1,18 @@
 //! Changes the hosts to match the inventory.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use async_trait::async_trait;
 
 use super::catch_up::catch_up;
+use super::chain::{joined, stages};
 use super::converge::SETTLE;
 use super::release_changes::describe_upgrades;
-use super::survey::plan_for;
 use super::{Consent, Content, Env, Hosts, Need, Operation, Run, Site};
 use crate::cluster::facts::{Facts, gather_settled};
 use crate::cluster::state::Membership;
-use crate::core::error::Result;
+use crate::core::error::{Error, Result};
 use crate::inventory::{Inventory, Node, OUTSIDE_LIMIT};
 use crate::plan::{Plan, refuse_missing_files};
 
@@ -20,7 +21,7 @@ pub struct Apply(pub Arc<dyn Content>);
 
 #[async_trait(?Send)]
 impl Operation for Apply {
-    /// Whether the plan only renews certificates, and the rest is planned afterwards.
+    /// Whether the plan is only the first stage, and the rest is planned afterwards.
     type Planned = bool;
     type Done = usize;
 
@@ -67,11 +68,14 @@ impl Operation for Apply {
             let continues = plan.kubernetes.is_some();
             return Ok((plan, Some(continues)));
         }
-        let mut plan = plan_for(site.inv, self.0.manifest(), site.hosts, site.facts, site.env.probing).await?;
-        describe_upgrades(site.inv, &self.0, site.hosts, &mut plan).await;
+        let mut all = stages(site.inv, self.0.manifest(), site.hosts, site.facts, site.env.probing).await?;
+        if let Some(last) = all.last_mut() {
+            describe_upgrades(site.inv, &self.0, site.hosts, last).await;
+        }
+        let (continues, plan) = (all.len() > 1, joined(all));
         // Without steps, the journal still keeps the drift.
-        let is_needed = !plan.steps.is_empty() || !plan.drift.is_empty();
-        Ok((plan, is_needed.then_some(false)))
+        let is_needed = continues || !plan.steps.is_empty() || !plan.drift.is_empty();
+        Ok((plan, is_needed.then_some(continues)))
     }
 
     fn question(&self, _: &Site<'_>, plan: &Plan, _: &bool) -> Option<String> {
@@ -79,12 +83,24 @@ impl Operation for Apply {
     }
 
     async fn execute(self, run: &Run<'_>, plan: &Plan, continues: bool) -> Result<usize> {
-        let (inv, result) = (&mut run.site.inv.clone(), run.execute(plan).await);
-        if continues && result.is_ok() {
-            let rest = run.settled(inv, SETTLE).await?;
-            let result = run.execute_later(inv, &rest).await;
-            return run.converge(inv, Need::Needed, &rest, result).await.map(|()| plan.steps.len() + rest.steps.len());
+        let (inv, mut result) = (&mut run.site.inv.clone(), run.execute(plan).await);
+        let (mut plan, mut continues, mut count) = (Cow::Borrowed(plan), continues, 0);
+        // Certificates, each version on the way, and the last one.
+        for _ in 0..inv.upgrade.through.len() + 2 {
+            run.converge(inv, Need::Needed, &plan, result).await?;
+            count += plan.steps.len();
+            if !continues {
+                return Ok(count);
+            }
+            plan = Cow::Owned(run.settled(inv, SETTLE).await?);
+            (continues, result) = (!plan.later.is_empty(), run.execute_later(inv, &plan).await);
         }
-        run.converge(inv, Need::Needed, plan, result).await.map(|()| plan.steps.len())
+        result?;
+        Err(Error::failed("a node stays at a version that is too old for the next one of upgrade.through")
+            .hint("`provision plan` names the node; let its pods be evicted, then run apply again: it continues here"))
+    }
+
+    fn has_stages(&self) -> bool {
+        true
     }
 }

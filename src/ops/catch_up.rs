@@ -1,8 +1,8 @@
 //! The steps for workers that missed a renewal of certificates, or phases of the rotation of a CA.
 
 use super::Site;
+use super::chain::{joined, stages};
 use super::renewal::of_workers;
-use super::survey::plan_for;
 use crate::action::rotation::execute::{nodes_of, read_state};
 use crate::bundle::BundleManifest;
 use crate::cluster::facts::{HostCertificates, HostFacts};
@@ -33,9 +33,9 @@ pub(super) async fn catch_up(site: &Site<'_>, bundle: &BundleManifest) -> Result
         let object = renewed.nodes.iter_mut().flatten().filter(|object| object.name == *name);
         object.for_each(|object| object.ready = true);
     }
-    let then = plan_for(inv, bundle, site.hosts, &renewed, site.env.probing).await?;
+    let then = joined(stages(inv, bundle, site.hosts, &renewed, site.env.probing).await?);
     let steps = of_workers(&site.probes(), facts, &due).await?;
-    Ok((!steps.is_empty()).then(|| Plan { later: then.steps.clone(), steps, ..then }))
+    Ok((!steps.is_empty()).then(|| Plan { later: [then.steps.clone(), then.later.clone()].concat(), steps, ..then }))
 }
 
 /// The steps of the workers up to the last phase that the cluster has completed.

@@ -127,7 +127,8 @@ impl Run<'_> {
 fn may_cut_off(step: &Step) -> bool {
     let is_setting =
         matches!(step.action, Action::KubeletSettings(_) | Action::RuntimeSettings(_) | Action::LoadFirewall(_));
-    is_setting || matches!(step.action, Action::PlaceFile(_) | Action::RemovePlacedFile(_))
+    let is_update = matches!(step.action, Action::UpdatePackages(_) | Action::Reboot(_));
+    is_setting || is_update || matches!(step.action, Action::PlaceFile(_) | Action::RemovePlacedFile(_))
 }
 
 /// Whether a step can fail because another node is down. The next plan has it again.

@@ -5,6 +5,7 @@ mod apply;
 mod approval;
 mod catch_up;
 pub mod certs;
+mod chain;
 mod chart;
 mod consent;
 mod content;

@@ -70,6 +70,11 @@ pub trait Operation {
     /// The text before the confirmation. `None` when this plan needs no confirmation.
     fn question(&self, site: &Site<'_>, plan: &Plan, planned: &Self::Planned) -> Option<String>;
 
+    /// Whether the command upgrades through the versions of `upgrade.through`. Other commands refuse to skip them.
+    fn has_stages(&self) -> bool {
+        false
+    }
+
     /// Executes the plan, and what follows from it.
     async fn execute(self, run: &Run<'_>, plan: &Plan, planned: Self::Planned) -> Result<Self::Done>;
 }

@@ -129,7 +129,13 @@ async fn on_hosts<O: Operation>(
     let recorder = Recorder::begin(env, inv, operation.command(), permit.approval())?;
     permit.notes().into_iter().for_each(|note| recorder.note(note));
     recorder.skips(&plan.skipped);
-    let run = Run { site, recorder: &recorder, permit: &permit, bundle: operation.bundle() };
+    let run = Run {
+        site,
+        recorder: &recorder,
+        permit: &permit,
+        bundle: operation.bundle(),
+        has_stages: operation.has_stages(),
+    };
     let work = async {
         permit.begin(hosts, false).await?;
         let done = operation.execute(&run, &plan, planned).await?;

@@ -4,11 +4,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::approval::Permit;
+use super::chain::{joined, stages};
 use super::content::Content;
 use super::recorder::Recorder;
 use super::site::Site;
-use super::survey::{Hosts, survey};
+use super::survey::{Hosts, refuse_broken, survey};
 use crate::action::execute::Context;
+use crate::cluster::facts::gather_settled;
 use crate::core::PhaseId;
 use crate::core::error::{Error, Result};
 use crate::inventory::Inventory;
@@ -24,6 +26,8 @@ pub struct Run<'a> {
     pub(super) recorder: &'a Recorder<'a>,
     pub(super) permit: &'a Permit<'a>,
     pub(super) bundle: Option<Arc<dyn Content>>,
+    /// See [`super::Operation::has_stages`].
+    pub(super) has_stages: bool,
 }
 
 impl Run<'_> {
@@ -61,7 +65,15 @@ impl Run<'_> {
         let bundle = self.bundle.as_ref().ok_or_else(|| Error::failed("the command has no bundle"))?;
         let own = hosts.iter().filter(|(name, _)| !inv.skips(name) && inv.hosts.iter().any(|host| host.name == **name));
         let own: Hosts = own.map(|(name, host)| (name.clone(), Arc::clone(host))).collect();
-        let planning = survey(inv, bundle.manifest(), &own, env.probing, |reason| env.console.message(reason));
+        let waits = |reason: &str| env.console.message(reason);
+        let planning = async {
+            if !self.has_stages {
+                return survey(inv, bundle.manifest(), &own, env.probing, waits).await;
+            }
+            let facts = gather_settled(inv, &own, env.probing.concurrency, env.probing.patience, waits).await?;
+            let plan = joined(stages(inv, bundle.manifest(), &own, &facts, env.probing).await?);
+            refuse_broken(inv, &facts, &plan.steps).map(|()| plan)
+        };
         self.recorder.unless_stopped(planning).await
     }
 

@@ -67,6 +67,7 @@ pub(super) async fn plan_for(
     facts: &Facts,
     probing: Probing,
 ) -> Result<Plan> {
+    let bundle = &*bundle.at(&inv.cluster.version);
     refuse_weakened(inv, facts)?;
     let mut findings = preflight(inv, facts);
     findings.extend(glibc_findings(inv, bundle, facts));
@@ -127,7 +128,7 @@ pub async fn planned(
     facts: &Facts,
     probing: Probing,
 ) -> Result<(Vec<Step>, Observations)> {
-    let wanted = desired(inv, bundle, facts)?;
+    let wanted = desired(inv, &bundle.at(&inv.cluster.version), facts)?;
     let mut asked = questions(&wanted);
     if let Some(api_host) = &facts.api_host {
         asked.entry(api_host.clone()).or_default().extend(network_probes().into_iter().chain([releases_probe()]));

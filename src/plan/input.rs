@@ -27,8 +27,16 @@ pub(crate) struct Input<'a> {
     pub upgrading: BTreeSet<String>,
     /// The names of the members whose containerd or runc differs from the bundle's.
     pub new_runtime: BTreeSet<String>,
+    /// By name, the members whose packages are updated.
+    pub updates: BTreeMap<String, Update>,
     /// The files of the site, by host.
     pub(super) site_files: BTreeMap<String, Vec<Wanted>>,
+}
+
+/// The update of the packages of a member.
+pub(crate) struct Update {
+    pub packages: action::InstallPackages,
+    pub why: String,
 }
 
 /// A file of the site on a host.

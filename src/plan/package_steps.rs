@@ -1,32 +1,41 @@
 //! The steps that install packages of the operating system: the local repository, its source entry, the installation.
 //! Pure.
 
+use std::collections::BTreeMap;
+
 use super::desired::{HostSteps, When};
-use super::input::Input;
+use super::input::{Input, Update};
 use crate::action;
-use crate::action::{Action, LocalFile};
+use crate::action::{Action, InstallPackages, LocalFile};
 use crate::bundle::ArtifactKind;
-use crate::bundle::os_packages::{index_name, index_path, local_release, local_source, pool_path, repository_dir};
+use crate::bundle::os_packages::{
+    compare, index_name, index_path, local_release, local_source, pool_path, repository_dir,
+};
 use crate::cluster::facts::{HostFacts, lacking_packages};
+use crate::cluster::state::Membership;
+use crate::cluster::state::packages::installed;
 use crate::core::PhaseId;
 use crate::core::error::{Error, Result};
+use crate::core::refusal::listed;
 use crate::inventory::{Arch, Inventory, Node, PackageKind};
 
-/// The steps of one host. None when the inventory lists no packages.
+/// What a host must have of `[packages]`, without the files of packages that it has. `None` when it gets no packages.
 ///
 /// Errors (`Invalid`): the host's distribution is not supported, or the inventory lists no packages of its type.
-pub(super) fn packages(input: &Input<'_>, node: &Node, arch: Arch, steps: &mut HostSteps<'_>) -> Result<()> {
+fn wanted(input: &Input<'_>, node: &Node, arch: Arch) -> Result<Option<InstallPackages>> {
     let wanted = &input.inv.packages;
-    if [PackageKind::Deb, PackageKind::Rpm].iter().all(|k| wanted.of_pool(*k, node.pool.as_ref()).is_empty()) {
-        return Ok(());
+    let gets = |kind: &PackageKind| !wanted.of_pool(*kind, node.pool.as_ref()).is_empty() || wanted.has_updates(*kind);
+    if !PackageKind::ALL.iter().any(gets) {
+        return Ok(None);
     }
-    let os = input.facts.hosts.get(&node.name).map(|f| f.os_id.as_str()).unwrap_or_default();
+    let host = input.facts.hosts.get(&node.name);
+    let os = host.map(|f| f.os_id.as_str()).unwrap_or_default();
     let kind = PackageKind::of_os(os).ok_or_else(|| {
         Error::invalid(format!("[packages] lists packages, but provision cannot install packages on the system `{os}`"))
             .on(&node.name)
             .hint("remove [packages] and install the packages yourself")
     })?;
-    if wanted.names(kind).is_empty() {
+    if wanted.names(kind).is_empty() && !wanted.has_updates(kind) {
         return Err(Error::invalid(format!(
             "the system `{os}` needs {0} packages, and [packages] lists no {0} packages",
             kind.as_str()
@@ -37,16 +46,55 @@ pub(super) fn packages(input: &Input<'_>, node: &Node, arch: Arch, steps: &mut H
             kind.as_str()
         )));
     }
-    let names = wanted.of_pool(kind, node.pool.as_ref());
-    if names.is_empty() {
-        return Ok(());
-    }
-    let dir = repository_dir(kind);
-    let index = input.parts.get(ArtifactKind::Package, index_name(kind), arch)?;
+    let names: Vec<String> = wanted.of_pool(kind, node.pool.as_ref()).into_iter().map(str::to_owned).collect();
     let all = input.parts.packages(kind, arch);
-    let id = |what: &str| format!("{}/{}/{what}", PhaseId::Packages.as_str(), node.name);
-    let blobs = std::iter::once((index, "index")).chain(all.iter().map(|a| (*a, "install")));
-    for (artifact, consumer) in blobs {
+    if !gets(&kind) || names.is_empty() && all.is_empty() {
+        return Ok(None);
+    }
+    let has = installed(kind, host.map_or("", |host| &host.packages));
+    let file = |a: &&crate::bundle::Artifact| {
+        let (_, name) = a.name.split_once('/')?;
+        has.get(name).is_none_or(|version| compare(kind, version, &a.version).is_lt()).then(|| LocalFile {
+            name: name.to_owned(),
+            version: a.version.clone(),
+            digest: a.digest.clone(),
+            path: pool_path(kind, name, &a.version, arch),
+        })
+    };
+    Ok(Some(InstallPackages { manager: kind, names, set: all.iter().filter_map(file).collect(), only_missing: false }))
+}
+
+/// By name, the members that have older packages than the bundle, or whose update was interrupted.
+pub(super) fn updates(input: &Input<'_>) -> Result<BTreeMap<String, Update>> {
+    let mut all = BTreeMap::new();
+    for node in input.inv.nodes().iter().filter(|n| input.facts.membership(input.inv, n) == Membership::Member) {
+        let Some((host, arch)) = input.facts.hosts.get(&node.name).and_then(|h| Some((h, h.arch()?))) else { continue };
+        let Some(packages) = wanted(input, node, arch)? else { continue };
+        let has = installed(packages.manager, &host.packages);
+        let older = packages.set.iter().filter(|p| has.contains_key(p.name.as_str()));
+        let older: Vec<String> = older.map(|p| format!("{} {}", p.name, p.version)).collect();
+        let why = match older.as_slice() {
+            [] if host.updates_packages => "an earlier update did not finish".to_owned(),
+            [] => continue,
+            older => format!("the bundle has newer ones: {}", listed(older.iter().map(String::as_str))),
+        };
+        all.insert(node.name.clone(), Update { packages, why });
+    }
+    Ok(all)
+}
+
+/// The steps of one host. A member gets only its missing packages here, and updates when it is drained.
+pub(super) fn packages(input: &Input<'_>, node: &Node, arch: Arch, steps: &mut HostSteps<'_>) -> Result<()> {
+    let Some(mut install) = wanted(input, node, arch)? else { return Ok(()) };
+    install.only_missing = input.updates.contains_key(&node.name);
+    let (kind, dir) = (install.manager, repository_dir(install.manager));
+    let index = input.parts.get(ArtifactKind::Package, index_name(kind), arch)?;
+    let id = |phase: PhaseId, what: &str| format!("{}/{}/{what}", phase.as_str(), node.name);
+    let all = input.parts.packages(kind, arch).into_iter().filter(|a| install.set.iter().any(|p| p.digest == a.digest));
+    let turns = [PhaseId::UpgradeControlPlane, PhaseId::UpgradeWorker].map(|phase| id(phase, "packages"));
+    let users: Vec<String> = turns.into_iter().chain([id(PhaseId::Packages, "install")]).collect();
+    let blobs = std::iter::once((index, vec![id(PhaseId::Packages, "index")])).chain(all.map(|a| (a, users.clone())));
+    for (artifact, users) in blobs {
         let (digest, size) = (artifact.digest.clone(), artifact.size);
         steps.add(
             PhaseId::Distribute,
@@ -54,7 +102,7 @@ pub(super) fn packages(input: &Input<'_>, node: &Node, arch: Arch, steps: &mut H
             Action::PutBlob(action::PutBlob { digest: digest.clone(), size, artifact: artifact.name.clone() }),
             format!("the node lacks {} {}", artifact.name, artifact.version),
         );
-        steps.when(When::OnlyWith(vec![id(consumer)]));
+        steps.when(When::OnlyWith(users));
     }
     let (source, content) = local_source(kind);
     let source = Action::WriteFile(action::WriteFile { path: source.into(), content, mode: 0o644 });
@@ -65,25 +113,11 @@ pub(super) fn packages(input: &Input<'_>, node: &Node, arch: Arch, steps: &mut H
     steps.add(PhaseId::Packages, "index", index_file, "index of the local repository");
     steps.add(PhaseId::Packages, "release", release, "pins the digest of that index");
     steps.add(PhaseId::Packages, "source", source, "the package manager must use the local repository");
-    let set = all
-        .iter()
-        .filter_map(|a| {
-            let (_, name) = a.name.split_once('/')?;
-            Some(LocalFile {
-                name: name.to_owned(),
-                version: a.version.clone(),
-                digest: a.digest.clone(),
-                path: pool_path(kind, name, &a.version, arch),
-            })
-        })
-        .collect();
-    let names = names.into_iter().map(str::to_owned).collect();
-    steps.add(
-        PhaseId::Packages,
-        "install",
-        Action::InstallPackages(action::InstallPackages { manager: kind, names, set }),
-        "packages of the inventory are missing, or older than in the bundle",
-    );
+    // The update of an interrupted run may still be running, and a package counts as missing while it is unpacked.
+    if !(install.only_missing && input.facts.hosts.get(&node.name).is_some_and(|host| host.updates_packages)) {
+        let why = "packages of the inventory are missing, or older than in the bundle";
+        steps.add(PhaseId::Packages, "install", Action::InstallPackages(install), why);
+    }
     Ok(())
 }
 

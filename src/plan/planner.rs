@@ -131,9 +131,11 @@ fn input<'a>(inv: &'a Inventory, bundle: &'a BundleManifest, facts: &'a Facts) -
         parts,
         upgrading: upgrading(inv, facts),
         new_runtime: BTreeSet::new(),
+        updates: BTreeMap::new(),
         site_files: BTreeMap::new(),
     };
     input.new_runtime = new_runtime(&input)?;
+    input.updates = super::package_steps::updates(&input)?;
     let files = inv.machines().into_iter().map(|node| Ok((node.name.clone(), site_files(&input, &node)?)));
     input.site_files = files.collect::<Result<_>>()?;
     Ok(input)

@@ -54,7 +54,7 @@ pub fn at(version: &str) -> Inventory {
     read(&(INVENTORY.replace("1.36.2", version) + MORE))
 }
 
-fn with_two_workers(version: &str) -> Inventory {
+pub fn with_two_workers(version: &str) -> Inventory {
     read(&(INVENTORY.replace("1.36.2", version) + FEWER))
 }
 

@@ -210,7 +210,7 @@ impl Lab {
 
     /// Starts an apply and calls `then` during a step. `more` is how many earlier steps that contain `step` are
     /// skipped.
-    fn apply_disturbed(&self, step: &str, more: usize, then: impl FnOnce(&mut Child)) -> (i32, String) {
+    pub fn apply_disturbed(&self, step: &str, more: usize, then: impl FnOnce(&mut Child)) -> (i32, String) {
         self.disturbed(&["-i", &self.inventory(), "-b", &self.bundle()], step, more, then)
     }
 

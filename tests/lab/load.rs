@@ -29,12 +29,20 @@ pub struct Reader {
 
 impl Reader {
     pub fn start(nodes: Vec<SocketAddr>) -> Self {
+        Self::through(nodes, |_| true)
+    }
+
+    /// The same like a load balancer that omits nodes while they are out of service.
+    pub fn through(nodes: Vec<SocketAddr>, serves: impl Fn(&SocketAddr) -> bool + Send + 'static) -> Self {
         let this = Self { stop: Arc::default(), succeeded: Arc::default(), failed: Arc::default() };
         let (stop, succeeded, failed) = (Arc::clone(&this.stop), Arc::clone(&this.succeeded), Arc::clone(&this.failed));
         std::thread::spawn(move || {
             for node in nodes.iter().cycle() {
                 if stop.load(Ordering::Relaxed) {
                     break;
+                }
+                if !serves(node) {
+                    continue;
                 }
                 match ask(*node) {
                     Ok(()) => succeeded.fetch_add(1, Ordering::Relaxed),

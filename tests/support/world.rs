@@ -161,6 +161,7 @@ pub fn bundle(inv: &Inventory) -> BundleManifest {
         lock: Digest::of(b"lock"),
         serial: 2_027_013_100,
         git: Vec::new(),
+        chain: Vec::new(),
         artifacts,
         addons: addons.map(|(kind, namespace, name)| addon(kind, namespace, name)).into(),
     }

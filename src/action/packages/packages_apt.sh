@@ -12,4 +12,4 @@ apt() {
         -o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold "$@" </dev/null
 }
 # apt says on stdout which dependencies are not met; an error shows stderr.
-{ dpkg --configure -a </dev/null && apt update && apt install -y --no-install-recommends --no-remove $install; } >&2
+{ dpkg --configure -a </dev/null && apt update && apt install -y --no-install-recommends --no-remove $install $update; } >&2 || exit

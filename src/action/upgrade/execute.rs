@@ -18,7 +18,7 @@ use crate::cluster::state::{upgrade_probe, upgrade_state};
 use crate::core::StepNote;
 use crate::core::error::{Context as _, Error, FailedCommand, Kind, Result};
 use crate::core::node_paths::NODE_BLOB_DIR;
-use crate::host::{Command, Script};
+use crate::host::{Answer, Command, Probe, Script};
 
 /// kubeadm waits up to 5 minutes for each static pod.
 const KUBEADM_TIMEOUT: Duration = Duration::from_secs(1800);
@@ -190,6 +190,15 @@ pub(crate) async fn wait(
 
 /// Rolls a worker back to the previous version, and adds the result to the error.
 pub(crate) async fn back(ctx: &Context, through: &str, node: &str, version: &str, error: Error) -> Error {
+    if ctx.probe(node, Probe::File(kept_path(version))).await.is_ok_and(|list| list == Answer::Absent) {
+        let state = match drain::execute::cordon(ctx, through, node, version).await {
+            Ok(()) => "it is cordoned".to_owned(),
+            Err(failed) => failed.in_short(),
+        };
+        return error
+            .hint(format!("{node} has no previous programs to restore, and packages are never rolled back; {state}"))
+            .hint("repair the cause and run apply again: it continues with this node");
+    }
     match try_back(ctx, through, node, version).await {
         Ok(before) => error
             .hint(format!(

@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use super::model::LockedPackage;
 use super::origin::Origin;
+use super::resolve::resolve_updates;
+use super::site_list::SiteList;
 use super::{Keyring, PackageIndex, deb, resolve, rpm, signed};
 use crate::bundle::progress::reported;
 use crate::core::error::{Context as _, Error, Result};
@@ -22,7 +24,7 @@ pub async fn lock_packages(inv: &Inventory, allow_expired: bool, sink: Arc<dyn S
     let mut all = Vec::new();
     for kind in [PackageKind::Deb, PackageKind::Rpm] {
         let names = inv.packages.names(kind);
-        if names.is_empty() {
+        if names.is_empty() && !inv.packages.has_updates(kind) {
             continue;
         }
         for arch in &inv.cluster.arch {
@@ -63,7 +65,13 @@ async fn lock_one(
         catalog = filled;
         origins.insert(index, (origin, keyring));
     }
-    let chosen = resolve(&catalog, names, inv.packages.exclude_installed_base)?;
+    let mut chosen = resolve(&catalog, names, inv.packages.exclude_installed_base)?;
+    for place in updates(inv, &catalog)? {
+        if chosen.iter().all(|other| catalog.get(*other).name != catalog.get(place).name) {
+            chosen.push(place);
+        }
+    }
+    chosen.sort_by_key(|place| &catalog.get(*place).name);
     let mut locked = Vec::new();
     for place in chosen {
         let own = catalog.get(place);
@@ -93,6 +101,24 @@ async fn lock_one(
         });
     }
     Ok(locked)
+}
+
+/// The places of the updates that the repositories have for the lists in their `updates`, with their dependencies.
+fn updates(inv: &Inventory, catalog: &PackageIndex) -> Result<Vec<usize>> {
+    let mut all = Vec::new();
+    for (index, repository) in inv.packages.repository.iter().enumerate().filter(|(_, r)| r.kind == catalog.kind()) {
+        let Some(path) = repository.updates.as_ref().map(|file| inv.locate(file)) else { continue };
+        let shown = path.display().to_string();
+        let text = limits::read(&path, limits::LOCK).and_then(crate::core::text::decode).map_err(|e| {
+            Error::invalid(format!("failed to read {shown}, the `updates` of the repository {}", repository.name))
+                .source(e)
+                .hint("write it at the site with `provision node packages --out FILE`")
+        })?;
+        let list = SiteList::parse(&text, &shown, catalog.kind())?;
+        let names: Vec<&str> = list.updates(catalog, index).collect();
+        all.extend(resolve_updates(catalog, &names, &list.present(catalog))?);
+    }
+    Ok(all)
 }
 
 /// Adds the name of the repository to an error, and keeps its text and hints.

@@ -23,6 +23,7 @@ mod rpm_index;
 mod rpm_local;
 mod rpm_version;
 mod signed;
+mod site_list;
 mod stanza;
 
 pub(super) use build::{add_packages, missing_packages};
@@ -39,4 +40,5 @@ pub use release::{ReleaseFile, parse_release};
 pub use resolve::resolve;
 pub use rpm_file::{SignedRpm, check_rpm};
 pub use rpm_index::{Index, Repomd, parse_repomd, read_primary};
+pub use site_list::SiteList;
 pub use stanza::{Stanza, each_stanza, render};

@@ -37,6 +37,15 @@ pub fn resolve(catalog: &PackageIndex, names: &[&str], base: bool) -> Result<Vec
     Ok(chosen.into_values().collect())
 }
 
+/// Resolves the updates `names` with the dependencies that are not `present` on every host. They may conflict with each
+/// other, because a host gets only the updates of its own packages.
+///
+/// Errors (`Invalid`): as [`resolve`].
+pub(super) fn resolve_updates(catalog: &PackageIndex, names: &[&str], present: &BTreeSet<usize>) -> Result<Vec<usize>> {
+    let roots: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
+    Ok(closed(catalog, &roots, present, true)?.into_values().collect())
+}
+
 /// The packages of every minimal host: the distribution's core, the package manager and systemd, which `provision`
 /// needs.
 fn base_of(catalog: &PackageIndex) -> Result<BTreeSet<usize>> {

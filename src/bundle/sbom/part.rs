@@ -2,6 +2,7 @@
 
 use packageurl::PackageUrl;
 
+use crate::bundle::chain::program;
 use crate::bundle::licences::{Labels, Licence, cpe, licence, repository};
 use crate::bundle::manifest::{Artifact, ArtifactKind, BundleManifest, Verified};
 use crate::core::Digest;
@@ -28,7 +29,7 @@ pub(super) struct Part<'a> {
 pub(super) fn parts<'a>(manifest: &'a BundleManifest, labels: &Labels) -> Vec<Part<'a>> {
     let part = |artifact: &'a Artifact| Part {
         artifact,
-        name: if artifact.kind == ArtifactKind::Image { repository(&artifact.name) } else { &artifact.name },
+        name: if artifact.kind == ArtifactKind::Image { repository(&artifact.name) } else { program(&artifact.name) },
         purl: purl(artifact),
         cpe: cpe(artifact),
         licence: licence(artifact, labels),
@@ -74,7 +75,7 @@ fn purl(artifact: &Artifact) -> Option<String> {
         }
         Some(purl.to_string())
     };
-    let (name, version) = (artifact.name.as_str(), artifact.version.as_str());
+    let (name, version) = (program(&artifact.name), artifact.version.as_str());
     let arch = artifact.arch.map_or("", Arch::as_str);
     let (checksum, source) = (artifact.digest.to_string(), artifact.source.as_str());
     let generic =

@@ -1,6 +1,7 @@
 //! The entries of `[[trust.upstream]]` with their keys.
 
 use super::cosign::{CosignKey, cosign_keys};
+use crate::bundle::chain::program;
 use crate::bundle::manifest::ArtifactKind;
 use crate::bundle::os_packages::Keyring;
 use crate::core::error::{Error, Result};
@@ -53,7 +54,7 @@ impl Rules {
 
     /// The key for an artifact, from the first matching entry; `None` when no entry matches.
     pub(super) fn of(&self, kind: ArtifactKind, name: &str) -> Option<&Key> {
-        self.0.iter().find(|(signer, key)| is_for(key, kind) && signer.matches(name)).map(|(_, key)| key)
+        self.0.iter().find(|(signer, key)| is_for(key, kind) && signer.matches(program(name))).map(|(_, key)| key)
     }
 
     /// Returns an error when an entry matches none of these artifacts. Its author would expect a verification that does

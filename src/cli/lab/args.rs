@@ -56,7 +56,7 @@ pub struct LabUp {
     /// Also write an inventory and a bundle of this Kubernetes version, to upgrade to, in a directory of its name. With
     /// conda-forge the lab starts with the minor version before it; with
     /// Debian's source this is the same program under another version; with dir:PATH, PATH needs one directory a
-    /// version
-    #[arg(long, value_name = "VERSION")]
-    pub also: Option<String>,
+    /// version. Of several versions, each upgrades through those before it
+    #[arg(long, value_name = "VERSION", value_delimiter = ',')]
+    pub also: Vec<String>,
 }

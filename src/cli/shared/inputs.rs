@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::args::{Global, Inputs};
-use crate::bundle::{Bundle, addon_gaps, closure, known_addons};
+use crate::bundle::{Bundle, addon_gaps, closure, known_addons, missing_steps};
 use crate::cli::bundle::trust::trusted;
 use crate::core::error::{Error, Result};
 use crate::inventory;
@@ -62,6 +62,7 @@ pub(in crate::cli) fn open_for(path: &Path, inventory: Option<&Path>) -> Result<
 /// Checks that a bundle contains everything that the inventory needs.
 pub(in crate::cli) fn closed(bundle: &Bundle, path: &Path, inv: &Inventory) -> Result<()> {
     let mut missing = closure(inv, bundle.manifest());
+    missing.extend(missing_steps(inv, bundle.manifest()));
     missing.extend(addon_gaps(inv, bundle.manifest(), &known_addons(inv, bundle)?));
     if missing.is_empty() {
         return Ok(());

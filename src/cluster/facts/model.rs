@@ -10,6 +10,7 @@ use crate::cluster::Budget;
 use crate::cluster::kubeadm::{Certificate, EtcdMember, Members, NodeObject, Stranger};
 use crate::cluster::state::dns::{CoreDns, Resolver, corefile_probe, resolver_probe};
 use crate::cluster::state::network::NetworkPrograms;
+use crate::cluster::state::packages::packages_probe;
 use crate::cluster::state::{
     EtcdHost, Membership, ModuleState, NodeKeys, NodeState, Unmanaged, UpgradeState, certs_probe, etcd_host_probe,
     etcd_identity_probe, external_etcd_probe, membership, node_keys_probe, node_state_probe, registry_probe,
@@ -17,10 +18,11 @@ use crate::cluster::state::{
 };
 use crate::core::Digest;
 use crate::core::node_paths::{
-    CNI_CONF, FIREWALL_UNIT_FILE, METRICS_TIMER_FILE, NETWORK_CONF, SELINUX_BEFORE, SITE_RECORDS, SNAPSHOT_TIMER_FILE,
+    CNI_CONF, FIREWALL_UNIT_FILE, METRICS_TIMER_FILE, NETWORK_CONF, PACKAGE_UPDATE, SELINUX_BEFORE, SITE_RECORDS,
+    SNAPSHOT_TIMER_FILE,
 };
 use crate::host::{Probe, Query};
-use crate::inventory::{Arch, EtcdMode, Inventory, Node, SelinuxMode};
+use crate::inventory::{Arch, EtcdMode, Inventory, Node, PackageKind, SelinuxMode};
 
 /// Commands that a host must have before provision changes it.
 pub const NEEDED_COMMANDS: &str =
@@ -179,6 +181,12 @@ pub struct HostFacts {
     /// Those of [`TIME_UNITS`] that the host has, when the inventory names time servers.
     #[serde(skip)]
     pub time_units: Vec<String>,
+    /// The installed packages, as the host lists them. Empty when the inventory has no repository of their type.
+    #[serde(skip)]
+    pub packages: String,
+    /// Whether an update of its packages has begun and not ended.
+    #[serde(skip)]
+    pub updates_packages: bool,
     /// The versions that upgrades have installed.
     pub upgrade: UpgradeState,
     /// The host's own clock in seconds since the epoch; 0 when the host did not report it.
@@ -355,6 +363,10 @@ pub fn fact_probes(inv: &Inventory, node: &Node, of_cluster: bool) -> Vec<Probe>
     }
     if inv.etcd.runs_on(&node.name) {
         probes.extend([etcd_host_probe(), etcd_identity_probe()]);
+    }
+    let has_repository = |kind: &PackageKind| inv.packages.repository.iter().any(|r| r.kind == *kind);
+    for kind in PackageKind::ALL.into_iter().filter(has_repository) {
+        probes.extend([packages_probe(kind, &[]), Probe::File(PACKAGE_UPDATE.into())]);
     }
     if inv.certificates.is_external() {
         probes.push(node_keys_probe());

@@ -4,6 +4,7 @@ use super::model::{CgroupVersion, HostCertificates, HostFacts, RUNTIME_FILES, RU
 use super::site::Site;
 use crate::cluster::kubeadm::{certificates, strangers};
 use crate::cluster::state::network::{NetworkPrograms, pod_routes};
+use crate::cluster::state::packages::packages_probe;
 use crate::cluster::state::placed::placed;
 use crate::cluster::state::{
     Resolver, etcd_host, etcd_identity_probe, external_etcd, node_keys, node_state, registry_ca, registry_probe,
@@ -12,10 +13,11 @@ use crate::cluster::state::{
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::node_paths::{
-    CNI_CONF, FIREWALL_UNIT_FILE, METRICS_TIMER_FILE, NETWORK_CONF, SELINUX_BEFORE, SITE_RECORDS, SNAPSHOT_TIMER_FILE,
+    CNI_CONF, FIREWALL_UNIT_FILE, METRICS_TIMER_FILE, NETWORK_CONF, PACKAGE_UPDATE, SELINUX_BEFORE, SITE_RECORDS,
+    SNAPSHOT_TIMER_FILE,
 };
 use crate::host::{Answer, Probe, Query};
-use crate::inventory::SelinuxMode;
+use crate::inventory::{PackageKind, SelinuxMode};
 
 /// The probes for the facts of a host, and their answers.
 pub(super) struct Answers {
@@ -58,7 +60,10 @@ pub(super) fn host_facts(all: &Answers, sent_ms: i64, received_ms: i64) -> Resul
     let mut unreadable = Vec::new();
     let mut note = |error: Error| unreadable.push(error.in_short());
     all.required(Query::Facts, check_numbers).unwrap_or_else(&mut note);
+    let machine = all.required(Query::Facts, |answer| machine(answer, sent_ms, received_ms))?;
     Ok(HostFacts {
+        packages: packages(all, &machine.os_id).map_err(&mut note).unwrap_or_default(),
+        updates_packages: exists(PACKAGE_UPDATE),
         state: all.required(Query::NodeState, node_state)?,
         upgrade: all.required(Query::Upgrade, upgrade_state)?,
         etcd: all.read(Query::EtcdHost, |host| etcd_host(host, all.to(&etcd_identity_probe())))?,
@@ -87,8 +92,17 @@ pub(super) fn host_facts(all: &Answers, sent_ms: i64, received_ms: i64) -> Resul
         pod_routes: pod_routes(all.to(&Probe::Content(NETWORK_CONF.into()))),
         runs_containers: matches!(all.to(&Probe::Unit(RUNTIME_UNIT.into())), Answer::Unit(u) if u.active == "active"),
         runtime: RUNTIME_FILES.iter().filter_map(|path| digest_of(path, file(path))).collect(),
-        ..all.required(Query::Facts, |answer| machine(answer, sent_ms, received_ms))?
+        ..machine
     })
+}
+
+/// Errors: the package manager lists nothing. The packages of the inventory would count as missing, and be installed
+/// without a drain.
+fn packages(all: &Answers, os_id: &str) -> Result<String> {
+    let probe = PackageKind::of_os(os_id).map(|kind| packages_probe(kind, &[]));
+    let Some(probe) = probe.filter(|probe| all.probes.contains(probe)) else { return Ok(String::new()) };
+    let listed = all.to(&probe).output().ok().filter(|text| text.lines().any(|line| line.contains(' ')));
+    listed.map(str::to_owned).ok_or_else(|| Error::failed("failed to list the installed packages"))
 }
 
 /// Errors: a number of the answer to [`Query::Facts`] is none.

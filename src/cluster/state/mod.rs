@@ -15,6 +15,7 @@ pub(crate) mod leave;
 pub mod network;
 pub mod node_metrics;
 pub(crate) mod node_state;
+pub(crate) mod packages;
 pub(crate) mod pki;
 pub(crate) mod placed;
 pub(crate) mod registry;

@@ -5,6 +5,7 @@ mod arguments;
 mod backup;
 mod calendar;
 mod certificates;
+mod chain;
 mod charts;
 mod cluster;
 mod component;

@@ -19,7 +19,7 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
             ));
         }
     }
-    if !all.is_empty() && all.iter().all(|r| r.names.is_empty()) {
+    if !all.is_empty() && all.iter().all(|r| r.names.is_empty() && r.updates.is_none()) {
         found.push(Finding::warning(
             at(["packages", "repository"]),
             "no package is named: the repositories have no effect",

@@ -1,7 +1,7 @@
 //! Runs all rules.
 
 use super::{
-    arguments, backup, certificates, charts, cluster, component_files, dns, dual_stack, endpoint, firewall, git,
+    arguments, backup, certificates, chain, charts, cluster, component_files, dns, dual_stack, endpoint, firewall, git,
     hidden, hosts, images, kubernetes, network, packages, platform, pools, registry, runtime, secrets, security, site,
     site_files, sources, spans, spread, trust, tuning, upgrade, upstream, weak,
 };
@@ -44,6 +44,7 @@ pub(crate) fn validate(inventory: &Inventory, json: &serde_json::Value) -> Vec<F
     upgrade::check(inventory, &mut found);
     backup::check(inventory, &mut found);
     certificates::check(inventory, &mut found);
+    chain::check(inventory, &mut found);
     secrets::check(json, &mut found);
     spans::check(json, &mut found);
     // This rule must be the last one, because it skips places where another rule reports an error.

@@ -1,11 +1,15 @@
 //! Rolling upgrades: what forbids them, and the order of the workers. Pure: no I/O and no clock.
 
+mod between;
+pub mod chain;
 mod dns;
 mod drains;
+mod patch;
 pub mod refusals;
 mod removals;
 mod skew;
 pub mod steps;
+mod turn;
 mod waves;
 
 pub use dns::dns_refusal;

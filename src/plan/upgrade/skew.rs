@@ -93,7 +93,7 @@ fn control_planes(current: &Running, target: KubeVersion, found: &mut Vec<Refusa
             format!("the upgrade from {oldest} to {target} skips {}", skipped.join(", ")),
             format!(
                 "upgrade one minor version at a time: set cluster.version to a release of 1.{step} first, with a \
-                 bundle for it"
+                 bundle for it; or list a release of each in upgrade.through, and lock and build the bundle again"
             ),
         ));
     }
@@ -133,7 +133,10 @@ fn kubelets(current: &Running, target: KubeVersion, inv: &Inventory, found: &mut
     // time: <https://kubernetes.io/releases/version-skew-policy/#kubelet-1>.
     let own: BTreeSet<&str> = inv.hosts.iter().map(|h| h.name.as_str()).collect();
     // A worker that missed upgrades has no other way: it is drained, and takes its configuration from the cluster.
-    let missed = |name: &str| inv.skips(name) || inv.may_skip(name) && newest.is_some_and(|n| *n == target);
+    // So does one that has waited for the control planes in `upgrade.through`.
+    let has_waited = !inv.upgrade.through.is_empty() || newest.is_some_and(|n| *n == target);
+    let is_worker = |name: &str| inv.hosts.iter().any(|host| host.name == name && host.role.is_worker());
+    let missed = |name: &str| inv.skips(name) || has_waited && is_worker(name);
     let skips = |(name, v): &(&String, &KubeVersion)| {
         own.contains(name.as_str()) && !missed(name) && **v < target && !too_old(v) && !v.may_upgrade_to(target)
     };

@@ -1,0 +1,99 @@
+//! The list of the packages that the hosts of a site have, and the updates that a repository has for them. Pure.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use super::catalog::PackageIndex;
+use super::relation::compare;
+use crate::core::error::{Error, Result};
+use crate::inventory::PackageKind;
+
+const HEADER: &str = "# provision node packages: type, name, oldest version, and whether `all` or `some` hosts have it";
+
+/// The packages of a site, by type and name.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct SiteList(BTreeMap<(PackageKind, String), Listed>);
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Listed {
+    oldest: String,
+    /// Whether every host with this type of packages has it.
+    everywhere: bool,
+}
+
+/// A host may answer with any text, and the list leaves the site.
+fn is_word(text: &str) -> bool {
+    (1..=200).contains(&text.len()) && text.bytes().all(|b| b.is_ascii_alphanumeric() || b"+-._~:^".contains(&b))
+}
+
+impl SiteList {
+    /// The list of these hosts, each with its versions by name.
+    #[must_use]
+    pub fn of_hosts(hosts: &[(PackageKind, BTreeMap<&str, &str>)]) -> Self {
+        let mut all = Self::default();
+        for (kind, own) in hosts {
+            for (name, version) in own.iter().filter(|(name, version)| is_word(name) && is_word(version)) {
+                let everywhere = || hosts.iter().all(|(other, of)| other != kind || of.contains_key(name));
+                let new = || Listed { oldest: (*version).to_owned(), everywhere: everywhere() };
+                let listed = all.0.entry((*kind, (*name).to_owned())).or_insert_with(new);
+                if compare(*kind, version, &listed.oldest).is_lt() {
+                    (*version).clone_into(&mut listed.oldest);
+                }
+            }
+        }
+        all
+    }
+
+    /// Reads the text of a list; `shown` names it in errors.
+    ///
+    /// Errors (`Invalid`): a line has another form, or there is no package of this type.
+    pub(super) fn parse(text: &str, shown: &str, kind: PackageKind) -> Result<Self> {
+        let invalid = |why: String| {
+            Error::invalid(format!("{shown} {why}"))
+                .hint("write it at the site with `provision node packages --out FILE`")
+        };
+        let mut all = Self::default();
+        for (at, line) in text.lines().enumerate().filter(|(_, l)| !l.trim().is_empty() && !l.starts_with('#')) {
+            let words: Vec<&str> = line.split_whitespace().collect();
+            let of = PackageKind::ALL.into_iter().find(|kind| words.first() == Some(&kind.as_str()));
+            let (Some(of), [_, name, version, hosts @ ("all" | "some")]) = (of, words.as_slice()) else {
+                return Err(invalid(format!("is not a list of packages: see line {}", at + 1)));
+            };
+            if of == kind {
+                let listed = Listed { oldest: (*version).to_owned(), everywhere: *hosts == "all" };
+                all.0.insert((kind, (*name).to_owned()), listed);
+            }
+        }
+        if all.0.is_empty() { Err(invalid(format!("lists no {} package", kind.as_str()))) } else { Ok(all) }
+    }
+
+    /// The names of the packages of which the repository with this number has a newer version.
+    pub(super) fn updates<'a>(&'a self, catalog: &'a PackageIndex, repository: usize) -> impl Iterator<Item = &'a str> {
+        self.0.iter().filter_map(move |((kind, name), listed)| {
+            let mut offers = catalog.named(name).into_iter().map(|place| catalog.get(place));
+            let is_newer = |version: &str| compare(*kind, version, &listed.oldest).is_gt();
+            offers.any(|offer| offer.repository == repository && is_newer(&offer.version)).then_some(name.as_str())
+        })
+    }
+
+    /// The places in the catalog of the packages that every host has in that version, or a newer one.
+    pub(super) fn present(&self, catalog: &PackageIndex) -> BTreeSet<usize> {
+        let of = |((kind, name), listed): (&(PackageKind, String), &Listed)| {
+            let mut places = catalog.named(name);
+            places.retain(|place| {
+                listed.everywhere && compare(*kind, &catalog.get(*place).version, &listed.oldest).is_le()
+            });
+            places
+        };
+        self.0.iter().flat_map(of).collect()
+    }
+}
+
+impl fmt::Display for SiteList {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "{HEADER}")?;
+        self.0.iter().try_for_each(|((kind, name), Listed { oldest, everywhere })| {
+            writeln!(f, "{} {name} {oldest} {}", kind.as_str(), if *everywhere { "all" } else { "some" })
+        })
+    }
+}

@@ -1,0 +1,43 @@
+//! The packages of a machine.
+
+use super::effect::{broken, done, stored};
+use super::machine::Machine;
+use crate::core::node_paths::{PACKAGE_UPDATE, REBOOT_DUE};
+use crate::host::Output;
+
+/// The output of the probe for these packages, or for all.
+pub(super) fn list(m: &Machine, names: &[&str]) -> String {
+    // A package manager without a version is broken.
+    if m.packages.get("dpkg").is_some_and(String::is_empty) {
+        return String::new();
+    }
+    let all = m.packages.iter().map(|(name, version)| (name.as_str(), version.as_str())).chain([("dpkg", "1.21")]);
+    all.filter(|(name, _)| names.is_empty() || names.contains(name)).map(|(n, v)| format!("{n} {v}\n")).collect()
+}
+
+/// Installs packages from the repository of the machine. The names of libraries begin with `lib`: every package needs
+/// them, and their update needs a reboot.
+pub(super) fn install(m: &mut Machine, names: &str, mode: &str, now: u64) -> Output {
+    if !m.has("/etc/apt/sources.list.d/provision.sources") || !m.has("/var/lib/provision/repo/deb/Packages") {
+        return broken(100, "there is no repository");
+    }
+    let mut needs_reboot = false;
+    for line in m.text("/var/lib/provision/repo/deb/list").lines() {
+        let [_, hex, name, version] = line.split(' ').collect::<Vec<_>>()[..] else { return broken(1, "bad list") };
+        if !stored(m, hex) {
+            return broken(65, "blob is damaged or missing");
+        }
+        let (has, is_library) = (m.packages.contains_key(name), name.starts_with("lib"));
+        if if has { mode != "missing" } else { is_library || names.split(' ').any(|n| n == name) } {
+            let before = m.packages.insert(name.to_owned(), version.to_owned());
+            needs_reboot |= is_library && before.is_some_and(|before| before != version);
+        }
+    }
+    if mode == "always" || mode == "needed" && needs_reboot {
+        m.write(REBOOT_DUE, b"packages\n", 0o644, now);
+    }
+    if !matches!(mode, "missing" | "all") {
+        m.write(PACKAGE_UPDATE, b".\n", 0o644, now);
+    }
+    done("")
+}

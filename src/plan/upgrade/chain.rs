@@ -1,0 +1,98 @@
+//! An upgrade through several minor versions: its stages, and the state of the cluster after each. Pure.
+
+use std::collections::BTreeSet;
+
+use super::between::{api_servers, version};
+use crate::bundle::{ArtifactKind, BundleManifest};
+use crate::cluster::facts::Facts;
+use crate::cluster::kubeadm::UPGRADING_TO;
+use crate::cluster::state::{Membership, is_marked};
+use crate::core::PhaseId;
+use crate::core::error::{Error, Result};
+use crate::core::version::{KubeVersion, Release};
+use crate::inventory::Inventory;
+use crate::plan::model::Step;
+use crate::plan::parts::Parts;
+
+/// The first minor version whose kubeadm accepts kubelets that are three minor versions older, and not only one:
+/// `MaximumAllowedMinorVersionKubeletSkew` in cmd/kubeadm/app/phases/upgrade/policy.go of kubernetes/kubernetes.
+const WIDE_SKEW_SINCE: u32 = 29;
+/// The first minor version whose kubelet has the only version of the CRI that containerd 2 has.
+const CRI_V1_SINCE: u32 = 23;
+
+/// The inventory of a stage, limited to the control planes and to the workers that would be too old for the next version.
+/// `None` when the cluster has passed that stage, or does not exist.
+///
+/// Errors (`Refused`): the stage is not possible with this bundle, or within `--limit`.
+pub fn stage(mut step: Inventory, bundle: &BundleManifest, facts: &Facts) -> Result<Option<Inventory>> {
+    let target: KubeVersion = step.cluster.version.parse()?;
+    if api_servers(&step, facts).last().is_none_or(|newest| *newest > target) {
+        return Ok(None);
+    }
+    let skew = if target.minor + 1 >= WIDE_SKEW_SINCE { 3 } else { 1 };
+    let is_due = |name: &String| {
+        let Some(node) = facts.node(name) else { return false };
+        let is_begun = node.marks.get(UPGRADING_TO) == Some(&step.version_name());
+        is_begun || version(&node.kubelet_version).is_some_and(|own| own.minor + skew <= target.minor)
+    };
+    let is_worker = |name: &String| step.hosts.iter().any(|host| host.name == *name && host.role.is_worker());
+    let names = step.hosts.iter().map(|host| host.name.clone());
+    let chosen: BTreeSet<String> = names.filter(|n| !step.is_outside(n) && (!is_worker(n) || is_due(n))).collect();
+    let mut behind = super::steps::upgrading(&step, facts);
+    behind.retain(|name| !step.skips(name) && (!is_worker(name) || is_due(name)));
+    let state = facts.api_host.as_ref().and_then(|name| facts.hosts.get(name)).map(|host| &host.upgrade);
+    let has_old_proxy = state.and_then(|s| version(s.proxy.as_ref()?)).is_some_and(|proxy| proxy < target);
+    // A node with the mark of the next version has passed this one.
+    behind
+        .retain(|name| facts.node(name).and_then(|n| version(n.marks.get(UPGRADING_TO)?)).is_none_or(|v| v <= target));
+    if behind.is_empty() && (!has_old_proxy || step.kubeadm.skips_kube_proxy()) {
+        return Ok(None);
+    }
+    if let Some(name) = behind.iter().find(|name| !chosen.contains(*name)) {
+        return Err(Error::refused(format!("the upgrade through {target} must change {name}; nothing was changed"))
+            .hint("add it to --limit, or run the command without --limit"));
+    }
+    let containerd = step.cluster.arch.first().and_then(|arch| bundle.find(ArtifactKind::Archive, "containerd", *arch));
+    let containerd = containerd.and_then(|archive| archive.version.parse::<Release>().ok());
+    if let Some(release) = containerd.filter(|release| release.major() >= 2 && target.minor < CRI_V1_SINCE) {
+        let message = format!("the kubelet {target} does not work with the bundle's containerd {release}");
+        return Err(Error::refused(format!("{message}; nothing was changed"))
+            .hint(format!("upgrade to 1.{CRI_V1_SINCE} with a bundle of its own first")));
+    }
+    step.limited = Some(chosen);
+    Ok(Some(step))
+}
+
+/// Whether a step of the plan for a stage runs in it. Settings, joins and charts wait for the last version.
+#[must_use]
+pub fn is_in_stage(inv: &Inventory, facts: &Facts, step: &Step) -> bool {
+    let joins = inv.may_skip(&step.host) && facts.node(&step.host).is_none();
+    step.phase <= PhaseId::UpgradeWorker && !joins
+}
+
+/// The facts that the cluster will have after a stage.
+///
+/// Errors (`Invalid`): the bundle lacks an image of the stage.
+pub fn after(stage: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Result<Facts> {
+    let (mut then, name) = (facts.clone(), stage.version_name());
+    let images = Parts::new(stage, &bundle.at(&stage.cluster.version)).cluster_images()?;
+    for node in stage.nodes().iter().filter(|node| facts.membership(stage, node) == Membership::Member) {
+        let Some(state) = then.hosts.get_mut(&node.name).map(|host| &mut host.upgrade) else { continue };
+        if stage.is_outside(&node.name) {
+            continue;
+        }
+        let own = [&mut state.configured, &mut state.proxy].into_iter().flatten();
+        own.chain(state.components.values_mut()).for_each(|version| version.clone_from(&name));
+        state.mark = Some(name.clone());
+        for (tag, new) in [(&mut state.etcd, &images.etcd_tag), (&mut state.coredns, &images.coredns_tag)] {
+            *tag = tag.take().map(|old| new.clone().unwrap_or(old));
+        }
+        for object in then.nodes.iter_mut().flatten().filter(|object| object.name == node.name) {
+            if is_marked(object) {
+                (object.ready, object.unschedulable, object.marks) = (true, false, Default::default());
+            }
+            object.kubelet_version.clone_from(&name);
+        }
+    }
+    Ok(then)
+}
