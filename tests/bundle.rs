@@ -6,6 +6,7 @@ mod full;
 mod git;
 mod once;
 mod sbom;
+mod scan;
 mod sign;
 mod sources;
 mod upstream;

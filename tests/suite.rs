@@ -31,3 +31,4 @@ mod released;
 mod report_golden;
 mod ssh;
 mod support;
+mod support_bundle;

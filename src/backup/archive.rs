@@ -25,14 +25,49 @@ pub fn identities(text: &str) -> Result<Vec<x25519::Identity>> {
     })
 }
 
-enum Out<W: Write> {
+/// A writer that encrypts with age when it has recipients.
+pub enum Encrypting<W: Write> {
     Plain(W),
     Age(age::stream::StreamWriter<W>),
 }
 
+impl<W: Write> Encrypting<W> {
+    pub fn new(out: W, recipients: &[x25519::Recipient]) -> Result<Self> {
+        if recipients.is_empty() {
+            return Ok(Self::Plain(out));
+        }
+        let named = recipients.iter().map(|r| r as &dyn age::Recipient);
+        let encryptor = age::Encryptor::with_recipients(named).context(encrypting)?;
+        Ok(Self::Age(encryptor.wrap_output(out).context(encrypting)?))
+    }
+
+    /// Writes the last block, without which age cannot read the file.
+    pub fn finish(self) -> std::io::Result<W> {
+        match self {
+            Self::Plain(out) => Ok(out),
+            Self::Age(out) => out.finish(),
+        }
+    }
+}
+
+impl<W: Write> Write for Encrypting<W> {
+    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+        match self {
+            Self::Plain(out) => out.write(bytes),
+            Self::Age(out) => out.write(bytes),
+        }
+    }
+    fn flush(&mut self) -> std::io::Result<()> {
+        match self {
+            Self::Plain(out) => out.flush(),
+            Self::Age(out) => out.flush(),
+        }
+    }
+}
+
 /// Writes a backup entry by entry.
 pub struct Writer<W: Write> {
-    out: Out<W>,
+    out: Encrypting<W>,
     left: u64,
     padding: usize,
 }
@@ -40,14 +75,7 @@ pub struct Writer<W: Write> {
 impl<W: Write> Writer<W> {
     /// Starts a backup. Without recipients it is a plain tar.
     pub fn new(out: W, recipients: &[x25519::Recipient]) -> Result<Self> {
-        let out = if recipients.is_empty() {
-            Out::Plain(out)
-        } else {
-            let named = recipients.iter().map(|r| r as &dyn age::Recipient);
-            let encryptor = age::Encryptor::with_recipients(named).context(encrypting)?;
-            Out::Age(encryptor.wrap_output(out).context(encrypting)?)
-        };
-        Ok(Self { out, left: 0, padding: 0 })
+        Ok(Self { out: Encrypting::new(out, recipients)?, left: 0, padding: 0 })
     }
 
     /// Starts an entry of `size` bytes. Its content follows with [`Self::data`].
@@ -90,10 +118,7 @@ impl<W: Write> Writer<W> {
     pub fn finish(mut self) -> Result<W> {
         self.end_entry()?;
         self.raw(&[0; 2 * BLOCK])?;
-        match self.out {
-            Out::Plain(out) => Ok(out),
-            Out::Age(out) => out.finish().context(writing),
-        }
+        self.out.finish().context(writing)
     }
 
     fn end_entry(&mut self) -> Result<()> {
@@ -105,11 +130,7 @@ impl<W: Write> Writer<W> {
     }
 
     fn raw(&mut self, bytes: &[u8]) -> Result<()> {
-        match &mut self.out {
-            Out::Plain(out) => out.write_all(bytes),
-            Out::Age(out) => out.write_all(bytes),
-        }
-        .context(writing)
+        self.out.write_all(bytes).context(writing)
     }
 }
 
@@ -118,7 +139,7 @@ fn writing() -> String {
 }
 
 fn encrypting() -> String {
-    "failed to encrypt the backup".into()
+    "failed to encrypt the archive".into()
 }
 
 /// The content of a backup without the snapshot. The files are wiped from memory when this value is dropped.

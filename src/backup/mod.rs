@@ -7,7 +7,7 @@ mod manifest;
 mod name;
 mod signature;
 
-pub use archive::{Backup, Writer, identities, read};
+pub use archive::{Backup, Encrypting, Writer, identities, read};
 pub use drill::{DrillRecord, Drilled};
 pub use manifest::{
     BACKUP_FORMAT, BackupManifest, ENCRYPTION_CONFIG, KUBEADM_CONFIG, Kept, PKI_FILES, SNAPSHOT, Snapshot, entry_name,

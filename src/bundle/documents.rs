@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::io::AsyncReadExt as _;
 
+use super::form::Item;
 use super::full::Writing as _;
 use super::licences::Labels;
 use super::manifest::ArtifactKind;
@@ -13,7 +14,7 @@ use super::provenance::{Provenance, provenance, provenance_problems};
 use super::sbom::{cyclonedx, same_facts, spdx};
 use super::store::Bundle;
 use crate::core::Digest;
-use crate::core::error::Result;
+use crate::core::error::{Context as _, Result};
 use crate::inventory::Sources;
 
 const CYCLONEDX: &str = "sbom.cdx.json";
@@ -82,6 +83,21 @@ pub async fn write_documents(dir: &Path, maker: &Maker<'_>) -> Result<()> {
         sources: maker.sources,
     });
     write(dir, PROVENANCE, &statement).await
+}
+
+/// Replaces the documents of a bundle in memory whose artifacts have changed. The provenance keeps its builder and sources.
+pub(super) async fn renew_documents(bundle: &mut Bundle) -> Result<()> {
+    let labels = image_labels(bundle).await;
+    for (name, make) in [(CYCLONEDX, cyclonedx as fn(&_, &_) -> String), (SPDX, spdx)] {
+        bundle.contents.files.insert(name.into(), Item::Made(make(&bundle.manifest, &labels).into()));
+    }
+    let reading = || format!("failed to read {PROVENANCE}");
+    let mut statement: serde_json::Map<String, Value> =
+        serde_json::from_slice(&bundle.file(PROVENANCE)?.unwrap_or_default()).context(reading)?;
+    let subject = |(name, digest): (&str, Digest)| json!({ "name": name, "digest": { "sha256": digest.hex() } });
+    statement.insert("subject".into(), subjects(bundle).into_iter().map(subject).collect());
+    bundle.contents.files.insert(PROVENANCE.into(), Item::Made(format!("{:#}\n", Value::from(statement)).into()));
+    Ok(())
 }
 
 async fn write(dir: &Path, name: &str, text: &str) -> Result<()> {

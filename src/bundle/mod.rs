@@ -37,6 +37,7 @@ mod remote_digest;
 #[cfg(test)]
 mod sample;
 mod sbom;
+pub mod scan;
 mod sign;
 mod signature_files;
 mod store;

@@ -21,6 +21,7 @@ use super::relay::RelayCommand;
 use super::reset::Reset;
 use super::serve::Serve;
 use super::shared::{Global, Inputs, InventoryArg};
+use super::support_bundle::SupportBundle;
 use super::verify::Verify;
 
 /// Build offline bundles, and install highly available kubeadm clusters on Linux hosts over SSH.
@@ -135,6 +136,11 @@ pub enum Command {
         #[arg(long, value_name = "FILE")]
         oscal: Option<PathBuf>,
     },
+    /// Collect facts, logs, events and journals into one archive without secrets
+    ///
+    /// Changes nothing, and also works while the API is down. Exits with 2 when a host or the API did not answer; the
+    /// archive is written, and lists what is missing.
+    SupportBundle(SupportBundle),
     /// Fetch an administrator's kubeconfig
     ///
     /// The kubeconfig uses the cluster's endpoint. With endpoint.mode "haproxy" this endpoint answers on the nodes

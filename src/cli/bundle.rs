@@ -7,6 +7,7 @@ mod inspect;
 mod lock;
 mod pack;
 mod push;
+mod scan;
 pub(super) mod sign;
 pub(super) mod trust;
 mod verify;
@@ -58,16 +59,18 @@ pub(super) async fn bundle(command: BundleCommand, global: &Global) -> Result<Ex
             let asked = Requirements { inventory: inventory.as_deref(), strict, egress, keys: &keys };
             verify::verify(&bundle, &asked, global).await?;
         }
+        BundleCommand::Scan(args) => return scan::scan(&args, global).await,
         BundleCommand::Keygen { out, password } => sign::keygen(&out, &password).await?,
         BundleCommand::Sign { bundle, key, password, expires } => {
             sign::sign(&bundle, &key, &password, expires, global).await?;
         }
         BundleCommand::Push(args) => return push::push(&args, global).await,
         BundleCommand::PushGit(args) => push::push_git(&args).await?,
-        BundleCommand::Inspect { bundle, why: Some(image), html: _ } => {
+        BundleCommand::Inspect { bundle, scan: true, .. } => scan::show(&bundle, global)?,
+        BundleCommand::Inspect { bundle, why: Some(image), .. } => {
             inspect::why(&bundle, &image, global.format)?;
         }
-        BundleCommand::Inspect { bundle, why: None, html } => {
+        BundleCommand::Inspect { bundle, why: None, html, .. } => {
             inspect::inspect(&bundle, html.as_deref(), global.format).await?;
         }
         BundleCommand::Sbom { bundle, form, out } => inspect::sbom(&bundle, form, out.as_deref()).await?,

@@ -42,6 +42,7 @@ mod run;
 mod serve;
 mod shared;
 mod status;
+mod support_bundle;
 mod validate;
 mod verify;
 

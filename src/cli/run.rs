@@ -8,7 +8,7 @@ use super::catalog::CatalogCommand;
 use super::chart::ChartCommand;
 use super::{
     apply, audit, bundle, catalog, certs, chart, etcd, help, init, inventory, journal, kubeconfig, lab, lock, node,
-    plan, preflight, relay, reset, serve, status, validate, verify,
+    plan, preflight, relay, reset, serve, status, support_bundle, validate, verify,
 };
 use crate::core::error::{Context as _, Result};
 use crate::report::Format;
@@ -49,6 +49,7 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
                 audit::audit(&inventory.inventory, benchmark, &files, &global).await
             }
             Command::Verify(args) => verify::verify(&args, &global).await.map(|()| ExitCode::SUCCESS),
+            Command::SupportBundle(args) => support_bundle::support_bundle(&args, &global).await,
             Command::Kubeconfig(args) => kubeconfig::kubeconfig(&args, &global).await,
             Command::Reset(args) => reset::reset(&args, &global).await,
             Command::Node(command) => node::node(command, &global).await,

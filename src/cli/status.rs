@@ -77,7 +77,18 @@ async fn of_cluster(inv: &Inventory, global: &Global) -> Result<(Status, Vec<Err
     let (hosts, mut errors) = global.env(inv).connect_some(&inv.machines()).await;
     let (facts, unread) = gather_some(inv, &hosts, global.hosts_at_once(inv)).await;
     errors.extend(unread);
-    let answers = health(inv, &hosts, &facts, global.hosts_at_once(inv)).await.unwrap_or_else(|e| {
+    of_facts(inv, &hosts, &facts, errors, global).await
+}
+
+/// As [`of_cluster`], for hosts whose facts are gathered.
+pub(super) async fn of_facts(
+    inv: &Inventory,
+    hosts: &Hosts,
+    facts: &Facts,
+    mut errors: Vec<Error>,
+    global: &Global,
+) -> Result<(Status, Vec<Error>)> {
+    let answers = health(inv, hosts, facts, global.hosts_at_once(inv)).await.unwrap_or_else(|e| {
         errors.push(e);
         Observations::new()
     });
@@ -88,7 +99,7 @@ async fn of_cluster(inv: &Inventory, global: &Global) -> Result<(Status, Vec<Err
     });
     let status = Status::new(StatusInput {
         inv,
-        facts: &facts,
+        facts,
         answers: &answers,
         errors: errors.iter().map(Error::in_short).collect(),
         inventory: inv.digest()?.to_string(),

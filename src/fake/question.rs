@@ -137,6 +137,7 @@ impl World {
             // The machines have no firewall of the site, no rpm, no client for an unmanaged etcd, and no logs of pods.
             Query::SiteFirewall if arg.is_empty() => Ok("end\n".into()),
             Query::Firewall | Query::PackagesRpm | Query::ExternalEtcd | Query::Starts => Ok(String::new()),
+            Query::Bounded => Err("the machines in memory have no logs".into()),
             Query::SiteFirewall | Query::Audit | Query::Configz => Err("the machines in memory lack this".into()),
         };
         result.map_or_else(|stderr| Answer::exited(1, stderr), Answer::printed)

@@ -202,6 +202,7 @@ scripts! {
     /// A script that runs as a probe, and only reads.
     Query;
     Audit "audit": "cluster/state/api_flags.sh", "cluster/state/audit.sh";
+    Bounded "bounded": "cluster/state/etcd_access.sh", "ops/support/bounded.sh";
     Budgets "budgets": "cluster/state/budgets.sh";
     Certs "certs": "cluster/state/kubeconfigs.sh", "cluster/state/certs.sh";
     Checked "checked": "cluster/state/checked.sh";

@@ -114,7 +114,7 @@ pub use site_settings::selects;
 pub use skipped::{OUTSIDE_LIMIT, UNREACHABLE, skipped_lines};
 pub use sources::{ClientCertificate, RegistryAuth, Sources};
 pub(crate) use trust::key_id;
-pub use trust::{PublicKey, Signer, Trust, UnsignedBundle};
+pub use trust::{PublicKey, ScanPolicy, ScanWaiver, Signer, Trust, UnsignedBundle, VulnerabilitySeverity};
 pub use tuning::{ManagerPolicy, TopologyPolicy, Tuning};
 pub use upgrade::{Drain, Gate, GateCheck, LostPods, Share, Unfinished, Upgrade};
 pub use upstream::{SignatureScheme, UpstreamSigner};

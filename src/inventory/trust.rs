@@ -34,6 +34,75 @@ pub struct Trust {
     /// The people who operate the cluster. When there are any, every journal must be signed with one of their keys.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub operators: Vec<Signer>,
+    /// Requires a report of `provision bundle scan` in the bundle, and limits its findings.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub scan: Option<ScanPolicy>,
+}
+
+/// `[trust.scan]`: the known vulnerabilities for which a bundle is refused. A bundle is also refused when it has no report,
+/// or when the report lacks one of its images or programs.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ScanPolicy {
+    /// The lowest severity that is refused.
+    pub refuse: VulnerabilitySeverity,
+    /// The severity of a vulnerability that the database has not rated.
+    #[serde(default = "high")]
+    pub unrated: VulnerabilitySeverity,
+    /// Refuses only vulnerabilities for which a fixed version exists.
+    #[serde(default)]
+    pub only_fixed: bool,
+    /// The most days between the build of the scan's database and the use of the bundle. Default: no limit.
+    #[serde(default)]
+    pub max_database_age_days: Option<u32>,
+    /// The vulnerabilities that the site accepts.
+    #[serde(default)]
+    pub waivers: Vec<ScanWaiver>,
+}
+
+fn high() -> VulnerabilitySeverity {
+    VulnerabilitySeverity::High
+}
+
+/// `[[trust.scan.waivers]]`: an accepted vulnerability.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ScanWaiver {
+    /// Its id in the report, like "CVE-2024-21626".
+    pub id: String,
+    /// The image, with or without its tag, or the program for which it is accepted. Default: all.
+    #[serde(default)]
+    pub artifact: Option<String>,
+    /// Why the site accepts it.
+    pub reason: String,
+    /// Who decided it.
+    pub owner: String,
+    /// The last day (UTC) on which the waiver is valid, like "2027-06-30".
+    pub until: String,
+}
+
+/// The severity of a vulnerability.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum VulnerabilitySeverity {
+    Negligible,
+    Low,
+    Medium,
+    High,
+    Critical,
+}
+
+impl VulnerabilitySeverity {
+    #[must_use]
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Negligible => "negligible",
+            Self::Low => "low",
+            Self::Medium => "medium",
+            Self::High => "high",
+            Self::Critical => "critical",
+        }
+    }
 }
 
 impl Trust {
@@ -55,6 +124,7 @@ impl Default for Trust {
             approvals: 0,
             approvers: Vec::new(),
             operators: Vec::new(),
+            scan: None,
         }
     }
 }

@@ -37,6 +37,7 @@ mod send;
 mod serving;
 mod site;
 mod stages;
+pub mod support;
 mod survey;
 mod token_key;
 mod verify;

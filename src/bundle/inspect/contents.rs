@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use crate::bundle::licences::{Labels, LicenceBasis, licence};
 use crate::bundle::manifest::{Artifact, ArtifactKind, BundleManifest, Verified};
+use crate::bundle::scan::is_of_scan;
 use crate::core::Digest;
 use crate::inventory::Arch;
 
@@ -103,7 +104,7 @@ pub fn contents(manifest: &BundleManifest, labels: &Labels) -> Contents {
             licence: licence.or_no_assertion().to_owned(),
             licence_basis: licence.basis,
             licence_said: licence.said,
-            verified_how: how(&a.verified),
+            verified_how: if is_of_scan(a) { "added by the scan".into() } else { how(&a.verified) },
             verified: a.verified.clone(),
             members: a.members.len(),
         }

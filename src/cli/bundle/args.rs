@@ -127,6 +127,11 @@ pub enum BundleCommand {
         #[arg(long)]
         detailed_exitcode: bool,
     },
+    /// Scan the images and programs of a bundle for known vulnerabilities, with grype
+    ///
+    /// Contacts nothing. With --out, the report becomes a part of the bundle that its signatures cover, so scan before you
+    /// sign.
+    Scan(Scan),
     /// Create a key pair that signs bundles
     Keygen {
         /// Write the secret key to NAME.key and the public key to NAME.pub
@@ -185,6 +190,9 @@ pub enum BundleCommand {
         /// Write one HTML page that works offline, instead of the table
         #[arg(long, value_name = "FILE")]
         html: Option<PathBuf>,
+        /// Show the report of `provision bundle scan` instead; with -v also each finding
+        #[arg(long, conflicts_with_all = ["why", "html"])]
+        scan: bool,
     },
     /// Write the SBOM of a bundle, generated from bundle.json
     Sbom {
@@ -207,4 +215,27 @@ pub enum SbomForm {
     Cyclonedx,
     /// SPDX 2.3, JSON
     Spdx,
+}
+
+/// The arguments of `bundle scan`.
+#[derive(Debug, Args)]
+pub struct Scan {
+    /// The bundle
+    #[arg(value_name = "BUNDLE")]
+    pub bundle: PathBuf,
+    /// The database of grype: the archive that `grype db list` names [default: the one that the bundle carries]
+    #[arg(long, value_name = "FILE")]
+    pub database: Option<PathBuf>,
+    /// Write the bundle with the report and without signatures; PATH may be BUNDLE, and is a tar when it ends in .tar
+    #[arg(short, long, value_name = "PATH")]
+    pub out: Option<PathBuf>,
+    /// Also put the database into the bundle, so that the scan can be repeated in the isolated network
+    #[arg(long, requires = "out")]
+    pub carry_database: bool,
+    /// Compare the findings with `[trust.scan]` of this inventory, and exit with 2 when it would refuse the bundle
+    #[arg(short, long, value_name = "FILE")]
+    pub inventory: Option<PathBuf>,
+    /// The scanner
+    #[arg(long, value_name = "PATH", default_value = "grype")]
+    pub grype: PathBuf,
 }

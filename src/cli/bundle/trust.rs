@@ -1,20 +1,46 @@
-//! Checks and reports the signatures of a bundle.
+//! Checks and reports the signatures and the scan of a bundle.
 
 use std::path::Path;
 
 use chrono::Utc;
 
+use crate::bundle::scan::{Assessment, Report, assess};
 use crate::bundle::{
     Bundle, CheckedSignature, Policy, SignatureStatus, Verdict, absent, check_signatures, count, decide,
 };
 use crate::core::error::{Error, Result};
+use crate::core::refusal::lines_up_to;
 use crate::inventory::Inventory;
 
-/// Refuses a bundle without the signatures that the inventory requires, before any host is contacted. Prints a warning
+/// Refuses a bundle without the signatures or the scan that the inventory requires, before any host is contacted. Prints a warning
 /// each time when the inventory allows an unsigned bundle.
 pub(in crate::cli) fn trusted(bundle: &Bundle, dir: &Path, inv: &Inventory) -> Result<()> {
     let policy = Policy::of(&inv.trust)?;
-    insist(dir, &signatures_of(bundle, &policy)?, &policy)
+    insist(dir, &signatures_of(bundle, &policy)?, &policy)?;
+    scan_passes(bundle, inv).map(drop)
+}
+
+/// Refuses a bundle whose report does not meet `[trust.scan]`. Returns the findings that are waived.
+pub(super) fn scan_passes(bundle: &Bundle, inv: &Inventory) -> Result<Option<Vec<String>>> {
+    let Some(policy) = &inv.trust.scan else { return Ok(None) };
+    let shown = bundle.place().display();
+    let refused = format!("[trust.scan] refuses the bundle {shown}; nothing was changed");
+    let report = report_of(bundle).map_err(|e| Error::invalid(&refused).source(e))?;
+    let Assessment { problems, waived } = assess(&report, bundle.manifest(), policy, Utc::now().date_naive());
+    if problems.is_empty() {
+        return Ok(Some(waived));
+    }
+    Err(Error::invalid(format!("{refused}:\n  {}", lines_up_to(30, problems.into_iter()).join("\n  ")))
+        .hint("use a bundle with fixed versions and a new scan, or accept a vulnerability in [[trust.scan.waivers]]")
+        .hint(format!("`provision bundle inspect {shown} --scan -v` lists all findings")))
+}
+
+pub(super) fn report_of(bundle: &Bundle) -> Result<Report> {
+    let shown = bundle.place().display();
+    Report::of(bundle)?.ok_or_else(|| {
+        Error::invalid(format!("the bundle {shown} has no scan report"))
+            .hint(format!("run `provision bundle scan {shown} --database FILE --out PATH`, and sign the result"))
+    })
 }
 
 pub(super) fn insist(dir: &Path, seen: &[CheckedSignature], policy: &Policy) -> Result<()> {

@@ -8,7 +8,8 @@ use super::trust::insist;
 use super::trust::line;
 use super::trust::printable;
 use super::trust::refused;
-use super::trust::signatures_of;
+use super::trust::{scan_passes, signatures_of};
+use crate::bundle::scan::is_of_scan;
 use crate::bundle::{
     Bundle, BundleManifest, Outside, Policy, UpstreamChecks, Verdict, Verified, check_upstream, decide, egress,
 };
@@ -41,9 +42,11 @@ pub(super) async fn verify(dir: &Path, asked: &Requirements<'_>, global: &Global
             println!("signature {}{comment}", line(signature));
         }
     }
+    let mut waived = None;
     match &inv {
         Some(inv) => {
             insist(dir, &seen, &policy)?;
+            waived = scan_passes(&bundle, inv)?;
             closed(&bundle, dir, inv)?;
             if asked.egress {
                 stays_inside(&bundle, inv)?;
@@ -57,12 +60,7 @@ pub(super) async fn verify(dir: &Path, asked: &Requirements<'_>, global: &Global
     }
     bundle.verify(sink(global).as_ref()).await?;
     if let Some(inv) = &inv {
-        match crate::bundle::failing_pulls(inv, &bundle) {
-            Ok(found) => {
-                found.iter().for_each(|pulls| eprintln!("warning: {pulls}\nHint: {}", pulls.hints().join("; ")))
-            }
-            Err(error) => eprintln!("warning: failed to check the pull policies of pods: {}", error.in_short()),
-        }
+        warn_of_pulls(inv, &bundle);
     }
     let upstream = match &inv {
         Some(inv) => check_upstream(inv, &bundle)?,
@@ -77,6 +75,7 @@ pub(super) async fn verify(dir: &Path, asked: &Requirements<'_>, global: &Global
         let mut said = json!({
             "bundle": bundle.digest(), "intact": true, "whole": true, "signatures": seen, "trust": trust,
             "lock_only": lock_only, "by_the_lock_alone": lock_only, "upstream_signatures": upstream,
+            "scan": waived.map(|waived| json!({ "waived": waived })),
         });
         // The first name of `status`.
         for signature in said["signatures"].as_array_mut().into_iter().flatten() {
@@ -84,6 +83,10 @@ pub(super) async fn verify(dir: &Path, asked: &Requirements<'_>, global: &Global
         }
         println!("{said}");
         return Ok(());
+    }
+    if let Some(waived) = waived {
+        waived.iter().for_each(|line| println!("waived: {line}"));
+        println!("the scan report meets [trust.scan]");
     }
     let alone = by_the_lock_alone(bundle.manifest()).len();
     if alone > 0 {
@@ -102,6 +105,13 @@ pub(super) async fn verify(dir: &Path, asked: &Requirements<'_>, global: &Global
     let all = asked.inventory.map_or(String::new(), |i| format!(", with everything that {} specifies", i.display()));
     println!("{}: complete{all}", dir.display());
     Ok(())
+}
+
+fn warn_of_pulls(inv: &Inventory, bundle: &Bundle) {
+    match crate::bundle::failing_pulls(inv, bundle) {
+        Ok(found) => found.iter().for_each(|pulls| eprintln!("warning: {pulls}\nHint: {}", pulls.hints().join("; "))),
+        Err(error) => eprintln!("warning: failed to check the pull policies of pods: {}", error.in_short()),
+    }
 }
 
 /// The policy that requires a signature of each key. Without a key, the only possible check is whether the files are
@@ -131,7 +141,7 @@ fn read_key(given: &str) -> Result<PublicKey> {
 
 /// The artifacts that were not verified against anything from upstream.
 fn by_the_lock_alone(manifest: &BundleManifest) -> Vec<String> {
-    let alone = manifest.artifacts.iter().filter(|a| a.verified == Verified::LockOnly);
+    let alone = manifest.artifacts.iter().filter(|a| a.verified == Verified::LockOnly && !is_of_scan(a));
     alone.map(|a| format!("{} {} for {}", a.name, a.version, a.arch_name())).collect()
 }
 

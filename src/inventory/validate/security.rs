@@ -3,10 +3,10 @@
 use std::io;
 use std::path::Path;
 
-use chrono::NaiveDate;
 use serde_json::Value;
 
 use super::syntax::{is_base_url, is_dns_label, is_env_name};
+use super::trust::check_waiver;
 use crate::inventory::model::Inventory;
 use crate::inventory::redact::shown;
 use crate::inventory::tree::{Finding, at, under};
@@ -165,23 +165,7 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
     check_access(&security.access, found);
     for (index, waiver) in security.waivers.iter().enumerate() {
         let place = under(&at(["security", "waivers"]), index);
-        let written = waiver.until.len() == 10 && NaiveDate::parse_from_str(&waiver.until, "%Y-%m-%d").is_ok();
-        if !written {
-            found.push(Finding::error(
-                under(&place, "until"),
-                format!("\"{}\" is not a date", shown(&waiver.until)),
-                "write it like \"2027-06-30\": year, month, day",
-            ));
-        }
-        for (name, text) in [("reason", &waiver.reason), ("owner", &waiver.owner)] {
-            if text.trim().is_empty() {
-                found.push(Finding::error(
-                    under(&place, name),
-                    format!("the {name} of a waiver is empty"),
-                    "an auditor reads it: write who accepted the failure, and why",
-                ));
-            }
-        }
+        check_waiver(&place, &waiver.until, &[("reason", &waiver.reason), ("owner", &waiver.owner)], found);
     }
 }
 

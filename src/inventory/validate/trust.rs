@@ -1,5 +1,7 @@
 //! Validates `[trust]` and lists of signers.
 
+use chrono::NaiveDate;
+
 use crate::inventory::model::Inventory;
 use crate::inventory::redact::shown;
 use crate::inventory::tree::{Finding, Path, at, under};
@@ -13,6 +15,15 @@ pub(super) fn check(inventory: &Inventory, json: &serde_json::Value, found: &mut
     check_signers(&trust.signers, &at(["trust", "signers"]), found);
     check_signers(&trust.operators, &at(["trust", "operators"]), found);
     check_approvers(trust, found);
+    for (index, waiver) in trust.scan.iter().flat_map(|scan| &scan.waivers).enumerate() {
+        let place = under(&at(["trust", "scan", "waivers"]), index);
+        check_waiver(
+            &place,
+            &waiver.until,
+            &[("id", &waiver.id), ("reason", &waiver.reason), ("owner", &waiver.owner)],
+            found,
+        );
+    }
     let count = u32::try_from(trust.signers.len()).unwrap_or(u32::MAX);
     if trust.threshold == 0 {
         found.push(Finding::error(
@@ -32,6 +43,27 @@ pub(super) fn check(inventory: &Inventory, json: &serde_json::Value, found: &mut
             "no signer is trusted, so no bundle can be used",
             "add [[trust.signers]] with name and key",
         ));
+    }
+}
+
+/// Validates the last day of a waiver, and its texts by their keys.
+pub(super) fn check_waiver(place: &Path, until: &str, texts: &[(&str, &String)], found: &mut Vec<Finding>) {
+    let written = until.len() == 10 && NaiveDate::parse_from_str(until, "%Y-%m-%d").is_ok();
+    if !written {
+        found.push(Finding::error(
+            under(place, "until"),
+            format!("\"{}\" is not a date", shown(until)),
+            "write it like \"2027-06-30\": year, month, day",
+        ));
+    }
+    for (name, text) in texts {
+        if text.trim().is_empty() {
+            found.push(Finding::error(
+                under(place, *name),
+                format!("the {name} of a waiver is empty"),
+                "an auditor reads it: write who accepted the failure, and why",
+            ));
+        }
     }
 }
 
