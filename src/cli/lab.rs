@@ -191,6 +191,7 @@ mod tests {
             lock: digest.clone(),
             serial: 0,
             git: Vec::new(),
+            chain: Vec::new(),
             artifacts: vec![kubectl],
             addons: Vec::new(),
         };

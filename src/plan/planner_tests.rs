@@ -55,6 +55,7 @@ pub(super) fn bundle() -> BundleManifest {
         lock: Digest::of(b""),
         serial: 0,
         git: Vec::new(),
+        chain: Vec::new(),
         artifacts: binaries.into_iter().chain(archives).chain(images).collect(),
         addons: Vec::new(),
     }

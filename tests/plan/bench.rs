@@ -189,6 +189,7 @@ fn bundle() -> BundleManifest {
         lock: Digest::of(b""),
         serial: 0,
         git: Vec::new(),
+        chain: Vec::new(),
         artifacts: binaries.into_iter().chain(archives).chain(images).map(made).collect(),
         addons: Vec::new(),
     }

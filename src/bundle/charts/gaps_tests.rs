@@ -56,6 +56,7 @@ fn site(dir: &Path, helm: &[u8]) -> (Inventory, Bundle) {
         lock: Digest::of(b""),
         serial: 0,
         git: Vec::new(),
+        chain: Vec::new(),
         artifacts: vec![artifact],
         addons: vec![addon],
     };

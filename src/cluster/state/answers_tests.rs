@@ -64,6 +64,7 @@ fn case(query: Query) -> (Reader, &'static str) {
         | Query::Manifest
         | Query::Namespace
         | Query::OldPods
+        | Query::Bounded
         | Query::PackagesDeb
         | Query::PackagesRpm
         | Query::Reach
