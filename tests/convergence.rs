@@ -174,9 +174,13 @@ async fn newer_package_of_the_bundle_is_installed_only_where_it_is_older_or_miss
     let wanted: Vec<String> = ["cp1", "cp2", "cp3", "w1"]
         .iter()
         .map(|h| format!("distribute/{h}/{}", blob.short()))
-        .chain(["cp1", "cp2", "cp3", "w1"].iter().map(|h| format!("packages/{h}/install")))
+        .chain(["packages/cp3/install".into()])
+        .chain(["cp1", "cp2", "cp3"].map(|h| format!("upgrade-control-plane/{h}/packages")))
+        .chain(["upgrade-worker/w1/packages".into()])
         .collect();
-    let changes: Vec<String> = ids.into_iter().filter(|i| !i.starts_with("verify/")).collect();
+    assert!(ids.iter().all(|i| !i.starts_with("upgrade-worker/w2/")), "{ids:?}");
+    let is_of_turn = |id: &String| id.starts_with("upgrade-") && !id.ends_with("/packages");
+    let changes: Vec<String> = ids.into_iter().filter(|i| !i.starts_with("verify/") && !is_of_turn(i)).collect();
     assert_eq!(changes, wanted);
     converge(&fake, &inv, &bundle, 1).await.unwrap();
 }
