@@ -39,7 +39,9 @@ impl Host for Scratch {
 }
 
 async fn facts(inv: &Inventory, commands: String) -> HostFacts {
-    let host: Arc<dyn Host> = Arc::new(Scratch(commands));
+    // The scratch host has an empty /var/lib, and a host whose package manager lists nothing is reported.
+    let status = "Package: dpkg\nStatus: install ok installed\nVersion: 1.21\nArchitecture: all\n";
+    let host: Arc<dyn Host> = Arc::new(Scratch(format!("write /var/lib/dpkg/status '{status}'\n{commands}")));
     let all = gather(inv, &[("cp1".to_owned(), host)].into(), 1).await;
     all.unwrap_or_else(|e| panic!("{}", e.report())).hosts.remove("cp1").unwrap()
 }
