@@ -33,7 +33,7 @@ pub fn stage(mut step: Inventory, bundle: &BundleManifest, facts: &Facts) -> Res
     let is_due = |name: &String| {
         let Some(node) = facts.node(name) else { return false };
         let is_begun = node.marks.get(UPGRADING_TO) == Some(&step.version_name());
-        is_begun || version(&node.kubelet_version).is_some_and(|own| own.minor + skew <= target.minor)
+        is_begun || version(&node.kubelet_version).is_some_and(|own| own.minor.saturating_add(skew) <= target.minor)
     };
     let is_worker = |name: &String| step.hosts.iter().any(|host| host.name == *name && host.role.is_worker());
     let names = step.hosts.iter().map(|host| host.name.clone());
