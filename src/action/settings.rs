@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
 use super::execute::Context;
-use super::{Notes, Spec, encryption};
+use super::{Notes, Spec, WriteFile, encryption};
 use crate::cluster::kubeadm;
 use crate::cluster::kubeadm::{ClusterSettings, StaticPods, has_all};
 use crate::cluster::state::file::{is_file_except_comments, text};
@@ -150,20 +150,27 @@ pub struct KubeletSettings {
     pub wanted: String,
     /// The timeout in seconds.
     pub timeout_s: u64,
+    /// In an adoption: the files of the unit, which change and are rolled back together with the settings.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub units: Vec<WriteFile>,
 }
 
 #[async_trait]
 impl Spec for KubeletSettings {
     fn title(&self) -> String {
-        "change settings of the kubelet".to_owned()
+        if self.units.is_empty() { "change settings of the kubelet" } else { "restart the kubelet with its new unit" }
+            .into()
     }
     fn probes(&self) -> Vec<Probe> {
-        [KUBELET_KEPT, "/var/lib/kubelet/config.yaml", "/var/lib/kubelet/kubeadm-flags.env"].map(content).into()
+        let own = [KUBELET_KEPT, "/var/lib/kubelet/config.yaml", "/var/lib/kubelet/kubeadm-flags.env"];
+        own.into_iter().chain(self.units.iter().map(|file| file.path.as_str())).map(content).collect()
     }
     fn is_done(&self, first: &Answer, answers: &[Answer]) -> bool {
         let of = |at: usize| answers.get(at).and_then(text).unwrap_or_default();
         let wanted = kubeadm::KubeletSettings::read(&self.wanted);
-        agrees(Some(first), &self.wanted) && wanted.is_some_and(|w| w.is_on(&of(1), &of(2)))
+        agrees(Some(first), &self.wanted)
+            && wanted.is_some_and(|w| w.is_on(&of(1), &of(2)))
+            && self.units.iter().enumerate().all(|(at, file)| of(at + 3) == file.content)
     }
     async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
         execute::kubelet(ctx, host, self, notes).await

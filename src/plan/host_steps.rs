@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::adoption::{self, adopts};
 use super::approvals::approvals;
 use super::backup_steps::drills;
 use super::desired::{HostSteps, When};
@@ -33,10 +34,8 @@ fn file(path: impl Into<String>, content: String) -> Action {
     Action::WriteFile(action::WriteFile { path: path.into(), content, mode: 0o644 })
 }
 
-/// A file that only programs of root read. With the hardened profile, other users cannot read it.
-fn own_file(inv: &Inventory, path: impl Into<String>, content: String) -> Action {
-    let mode = if inv.security.profile == Profile::Hardened { 0o600 } else { 0o644 };
-    Action::WriteFile(action::WriteFile { path: path.into(), content, mode })
+fn step_id(phase: PhaseId, node: &Node, what: &str) -> StepId {
+    format!("{}/{}/{what}", phase.as_str(), node.name)
 }
 
 fn refuses_swap(inv: &Inventory) -> bool {
@@ -60,7 +59,7 @@ pub(super) fn etcd_alone<'a>(input: &Input<'_>, node: &'a Node) -> Result<HostSt
     let claim = file(CLAIM_FILE, format!("{}\n", input.inv.cluster.name));
     steps.add(PhaseId::Prepare, "claim", claim, "records which cluster the host belongs to");
     let installs = etcd_installs(input, node, arch_of(input, node)?)?;
-    distribute(&mut steps, &node.name, &installs, &[], &[], |_| PhaseId::Runtime);
+    distribute(&mut steps, &node.name, &installs, &[], &[], |a| step_id(PhaseId::Runtime, node, &a.name));
     site_steps::blobs(input, node, &mut steps);
     site_steps::at_once(input, node, &mut steps);
     firewall(input, node, &mut steps)?;
@@ -85,6 +84,7 @@ pub(super) fn before_join(input: &Input<'_>, node: &Node, steps: &mut HostSteps<
     let unknown = HostFacts::default();
     let facts = input.facts.hosts.get(&node.name).unwrap_or(&unknown);
     let arch = arch_of(input, node)?;
+    adoption::begin(input, node, steps);
     let mut prepare = |what: &str, action: Action, why: &str| steps.add(PhaseId::Prepare, what, action, why);
     // Before the claim: from then on, the data of containerd counts as that of provision.
     if facts.state.claim.is_none() && !facts.other_runtimes.is_empty() {
@@ -118,8 +118,13 @@ pub(super) fn before_join(input: &Input<'_>, node: &Node, steps: &mut HostSteps<
     let upgrading = input.upgrading.contains(&node.name);
     let new_runtime = input.new_runtime.contains(&node.name);
     let in_turn = |a: &Artifact| upgrading && is_kube(a) || new_runtime && is_runtime(a);
-    let phase = |a: &Artifact| if in_turn(a) { phase_of(node) } else { PhaseId::Runtime };
-    distribute(steps, &node.name, &installs, &images, &served, phase);
+    let is_adopted = |a: &Artifact| adopts(input.facts, node) && is_service(a);
+    let installer = |a: &Artifact| match (is_adopted(a), in_turn(a)) {
+        (true, _) => step_id(settings_phase(node), node, &program_step(a)),
+        (_, true) => step_id(phase_of(node), node, &a.name),
+        _ => step_id(PhaseId::Runtime, node, &a.name),
+    };
+    distribute(steps, &node.name, &installs, &images, &served, installer);
     site_steps::blobs(input, node, steps);
     packages(input, node, arch, steps)?;
     kernel(inv, node, facts, PhaseId::Packages, steps)?;
@@ -127,7 +132,7 @@ pub(super) fn before_join(input: &Input<'_>, node: &Node, steps: &mut HostSteps<
     component_units(inv, node, facts, steps);
     firewall(input, node, steps)?;
     trust(input, node, &installs, steps);
-    for (artifact, action) in installs.into_iter().filter(|(a, _)| phase(a) == PhaseId::Runtime) {
+    for (artifact, action) in installs.into_iter().filter(|(a, _)| !in_turn(a) && !is_adopted(a)) {
         steps.add(PhaseId::Runtime, &artifact.name, action, format!("{} {}", artifact.name, artifact.version));
     }
     runtime(input, node, steps)
@@ -140,11 +145,11 @@ fn distribute(
     installs: &[(&Artifact, Action)],
     images: &[&Artifact],
     served: &[&Artifact],
-    phase: impl Fn(&Artifact) -> PhaseId,
+    installer: impl Fn(&Artifact) -> StepId,
 ) {
     let mut wanted: BTreeMap<Digest, (u64, String, Vec<StepId>)> = BTreeMap::new();
     for (artifact, _) in installs {
-        let id = format!("{}/{host}/{}", phase(artifact).as_str(), artifact.name);
+        let id = installer(artifact);
         let title = format!("{} {}", artifact.name, artifact.version);
         wanted.entry(artifact.digest.clone()).or_insert((artifact.size, title, Vec::new())).2.push(id);
     }
@@ -177,6 +182,20 @@ fn is_runtime(artifact: &Artifact) -> bool {
     matches!(artifact.name.as_str(), "containerd" | "runc")
 }
 
+fn is_service(artifact: &Artifact) -> bool {
+    is_runtime(artifact) || artifact.name == "kubelet"
+}
+
+fn program_step(artifact: &Artifact) -> String {
+    format!("program-{}", artifact.name)
+}
+
+/// The programs that an adopted node gets in its turn, each with the name and the reason of its step.
+pub(super) fn adopted_installs(input: &Input<'_>, node: &Node) -> Result<Vec<(String, Action, String)>> {
+    let installs = installs(input, node, arch_of(input, node)?)?.into_iter().filter(|(a, _)| is_service(a));
+    Ok(installs.map(|(a, action)| (program_step(a), action, format!("{} {}", a.name, a.version))).collect())
+}
+
 /// containerd and runc on a host, with the configuration and the unit of containerd.
 pub(super) fn runtime_installs<'a>(input: &Input<'a>, node: &Node) -> Result<Vec<(String, Action, String)>> {
     let arch =
@@ -193,7 +212,7 @@ pub(super) fn runtime_installs<'a>(input: &Input<'a>, node: &Node) -> Result<Vec
 /// The names of the members whose containerd or runc differs from the bundle's.
 pub(super) fn new_runtime(input: &Input<'_>) -> Result<BTreeSet<String>> {
     let mut all = BTreeSet::new();
-    for node in input.inv.nodes() {
+    for node in input.inv.nodes().into_iter().filter(|node| !adopts(input.facts, node)) {
         let Some(facts) = input.facts.hosts.get(&node.name) else { continue };
         let Some(arch) = facts.arch().filter(|_| input.facts.membership(input.inv, &node) == Membership::Member) else {
             continue;
@@ -241,7 +260,10 @@ fn installs<'a>(input: &Input<'a>, node: &Node, arch: Arch) -> Result<Vec<(&'a A
         ));
     }
     all.push(unpacked(input.parts.get(ArtifactKind::Archive, "containerd", arch)?, "/usr/local/bin", &[]));
-    all.push(unpacked(input.parts.get(ArtifactKind::Archive, "cni-plugins", arch)?, "/opt/cni/bin", &[]));
+    // The pod network of an adopted node owns its plugins.
+    if !input.inv.adopt.contains_key(&node.name) || input.facts.membership(input.inv, node) != Membership::Member {
+        all.push(unpacked(input.parts.get(ArtifactKind::Archive, "cni-plugins", arch)?, "/opt/cni/bin", &[]));
+    }
     all.extend(etcd_installs(input, node, arch)?);
     if node.role.is_control_plane() && !input.inv.charts.is_empty() {
         all.push(unpacked(input.parts.get(ArtifactKind::Archive, "helm", arch)?, "/usr/local/bin", &["helm"]));
@@ -306,6 +328,26 @@ pub(super) fn containerd_service() -> Action {
     })
 }
 
+/// The kubelet's unit and its drop-ins, each with the name and the reason of its step.
+pub(super) fn kubelet_files(inv: &Inventory) -> Result<[(&'static str, action::WriteFile, &'static str); 3]> {
+    // Only programs of root read them.
+    let private = inv.security.profile == Profile::Hardened;
+    let file = |path: String, content| action::WriteFile { path, content, mode: if private { 0o600 } else { 0o644 } };
+    Ok([
+        ("kubelet-unit", file(format!("{UNIT_DIR}/kubelet.service"), template::kubelet_unit()?), "the kubelet's unit"),
+        (
+            "kubelet-dropin",
+            file(format!("{UNIT_DIR}/kubelet.service.d/10-kubeadm.conf"), template::kubelet_dropin(private)?),
+            "the kubelet reads its flags from the files of kubeadm",
+        ),
+        (
+            "kubelet-before",
+            file(BEFORE_KUBELET.into(), before_kubelet(refuses_swap(inv))?),
+            "the kernel settings, swap and /etc/hosts must be right at each start of the kubelet",
+        ),
+    ])
+}
+
 fn runtime(input: &Input<'_>, node: &Node, steps: &mut HostSteps<'_>) -> Result<()> {
     let inv = input.inv;
     let mut add = |what: &str, action: Action, why: &str| steps.add(PhaseId::Runtime, what, action, why);
@@ -332,20 +374,12 @@ fn runtime(input: &Input<'_>, node: &Node, steps: &mut HostSteps<'_>) -> Result<
         add(unit.0, unit.1, unit.2);
         add("containerd-service", containerd_service(), "containerd must run with the installed files");
     }
-    let (unit, dropin) =
-        (format!("{UNIT_DIR}/kubelet.service"), format!("{UNIT_DIR}/kubelet.service.d/10-kubeadm.conf"));
-    let private = input.inv.security.profile == Profile::Hardened;
-    add("kubelet-unit", own_file(input.inv, unit, template::kubelet_unit()?), "the kubelet's unit");
-    add(
-        "kubelet-dropin",
-        own_file(input.inv, dropin, template::kubelet_dropin(private)?),
-        "the kubelet reads its flags from the files of kubeadm",
-    );
-    add(
-        "kubelet-before",
-        own_file(inv, BEFORE_KUBELET, before_kubelet(refuses_swap(inv))?),
-        "the kernel settings, swap and /etc/hosts must be right at each start of the kubelet",
-    );
+    if adopts(input.facts, node) {
+        return Ok(());
+    }
+    for (what, file, why) in kubelet_files(inv)? {
+        add(what, Action::WriteFile(file), why);
+    }
     super::endpoint_steps::before_start(input, node, &mut add)?;
     // On a host that joins, kubeadm starts the kubelet. On a member, provision keeps it running.
     let member = input.facts.membership(inv, node) == Membership::Member;
@@ -383,6 +417,11 @@ pub(super) fn images(input: &Input<'_>, node: &Node, steps: &mut HostSteps<'_>) 
         );
     }
     Ok(())
+}
+
+/// The phase in which a host in this role gets other settings.
+pub(super) fn settings_phase(node: &Node) -> PhaseId {
+    if node.role.is_control_plane() { PhaseId::SettingsControlPlane } else { PhaseId::SettingsWorker }
 }
 
 /// The phase in which a host in this role is upgraded.

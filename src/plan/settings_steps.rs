@@ -3,14 +3,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::adoption::adopts;
 use super::desired::{Desired, HostSteps, When};
-use super::host_steps::containerd_texts;
+use super::host_steps::{adopted_installs, containerd_texts, kubelet_files, settings_phase};
 use super::input::{Input, control_plane_settings, has_runtime_turn};
 use super::model::StepId;
 use super::site_steps::{self, FileChange};
 use super::upgrade::steps::{kubeadm_will_upgrade, worker_waves};
 use crate::action;
 use crate::action::{Action, Disruption};
+use crate::cluster::facts::ADOPTING_FILE;
 use crate::cluster::kubeadm::{ClusterSettings, ControlPlaneSettings, KubeletSettings, settings_documents};
 use crate::cluster::state::{Kubelet, Membership, is_marked};
 use crate::core::PhaseId;
@@ -83,21 +85,30 @@ pub(super) fn settings_steps(input: &Input<'_>, api_host: &str, previous: &[Step
         all: Vec::new(),
         kubelet_map: kubelet_map(inv),
     };
+    maker.before_adoption(speaker);
     maker.upload(speaker)?;
     for node in &planes {
         maker.control_plane(node)?;
+    }
+    let is_adopted = |n: &Node| adopts(input.facts, n);
+    for node in planes.iter().filter(|n| is_adopted(n)) {
+        maker.take_over(node)?;
     }
     // Nodes that are not Ready, or whose change was interrupted, come first: the change may repair them, and no healthy
     // node is drained meanwhile.
     let object = |n: &Node| input.facts.nodes.iter().flatten().find(|o| o.name == n.name);
     let is_healthy = |n: &Node| object(n).is_some_and(|o| o.ready && !is_marked(o));
-    let (healthy, ill): (Vec<&Node>, Vec<&Node>) = planes.iter().partition(|n| is_healthy(n));
+    let (healthy, ill): (Vec<&Node>, Vec<&Node>) =
+        planes.iter().filter(|n| !is_adopted(n)).partition(|n| is_healthy(n));
     for node in ill.into_iter().chain(healthy) {
         let changes = maker.kubelet(node, PhaseId::SettingsControlPlane)?;
         maker.gates(PhaseId::SettingsControlPlane, &format!("gate-{}", node.name), &[node], changes);
     }
-    let workers: BTreeMap<String, Node> =
-        inv.workers().into_iter().filter(member).map(|n| (n.name.clone(), n)).collect();
+    let (adopted, workers): (Vec<Node>, Vec<Node>) = inv.workers().into_iter().filter(member).partition(is_adopted);
+    for node in &adopted {
+        maker.take_over(node)?;
+    }
+    let workers: BTreeMap<String, Node> = workers.into_iter().map(|n| (n.name.clone(), n)).collect();
     for (number, wave) in worker_waves(inv, input.facts).into_iter().enumerate() {
         let nodes: Vec<&Node> = wave.nodes.iter().filter_map(|n| workers.get(n)).collect();
         let Some(last) = nodes.last() else { continue };
@@ -175,7 +186,8 @@ impl Maker<'_> {
 
     fn upload(&mut self, speaker: &Node) -> Result<()> {
         let inv = self.input.inv;
-        let dns = !inv.kubeadm.skips_coredns();
+        // kubeadm would replace the Deployment of CoreDNS, which an adoption does not change.
+        let dns = !inv.kubeadm.skips_coredns() && !adopts(self.input.facts, speaker);
         // The upgrade of the first control plane writes the image names before it does anything else.
         let first = self.planes.first().is_some_and(|n| kubeadm_will_upgrade(self.input, &n.name));
         let action = Action::UploadSettings(action::UploadSettings {
@@ -198,27 +210,97 @@ impl Maker<'_> {
 
     fn control_plane(&mut self, node: &Node) -> Result<()> {
         let inv = self.input.inv;
-        let timeout_s = inv.upgrade.gate_timeout_s;
         let wanted = self.wanted(kubeadm_will_upgrade(self.input, &node.name));
         let action = Action::ControlPlaneSettings(control_plane_settings(self.input, node, self.planes, &wanted)?);
         let phase = PhaseId::SettingsControlPlane;
         let why = "arguments, files, names of its certificate or the image of etcd differ from the inventory";
         let id = self.add(&node.name, phase, "control-plane", action, why, When::Drift);
         if inv.etcd.mode == EtcdMode::Stacked {
-            let members = self.input.facts.etcd.iter().flatten().map(|m| m.name.clone()).collect();
-            self.wait(
-                &node.name,
-                phase,
-                "etcd",
-                Action::WaitEtcdMembers(action::WaitEtcdMembers { members, timeout_s }),
-                vec![id],
-            );
+            self.wait(&node.name, phase, "etcd", self.etcd_members(), vec![id]);
         }
         // A rollback of the control plane needs the previous files, and none can follow from here on.
         let keep = all_files(inv).map(|(_, file)| file.id()).collect();
         let others = Action::RemoveOtherFiles(action::RemoveOtherFiles { dir: COMPONENT_FILES.into(), keep });
         self.add(&node.name, phase, "old-files", others, "no component reads them any more", When::Drift);
         Ok(())
+    }
+
+    fn etcd_members(&self) -> Action {
+        let members = match &self.input.facts.etcd {
+            Some(members) => members.iter().map(|m| m.name.clone()).collect(),
+            // A control plane has no etcdctl before its adoption.
+            None => self.planes.iter().map(|n| n.name.clone()).collect(),
+        };
+        Action::WaitEtcdMembers(action::WaitEtcdMembers { members, timeout_s: self.input.inv.upgrade.gate_timeout_s })
+    }
+
+    /// Checks and saves etcd before an adoption restarts anything.
+    fn before_adoption(&mut self, speaker: &Node) {
+        if self.input.inv.etcd.mode != EtcdMode::Stacked || !adopts(self.input.facts, speaker) {
+            return;
+        }
+        let (host, phase) = (self.api_host, PhaseId::SettingsControlPlane);
+        self.add(
+            host,
+            phase,
+            "etcd-before",
+            self.etcd_members(),
+            "etcd must be healthy before the adoption",
+            When::Drift,
+        );
+        let snapshot = action::EtcdSnapshot { path: "/var/lib/provision/snapshots/before-adoption.db".into() };
+        let why = "the data of etcd can be restored from this snapshot";
+        self.add(host, phase, "snapshot", Action::EtcdSnapshot(snapshot), why, When::Drift);
+    }
+
+    /// The turn of a node that provision did not install. Its programs keep their versions and its settings their values, so
+    /// its pods continue to run. Without a drain, no two nodes may have their turn at the same time.
+    fn take_over(&mut self, node: &Node) -> Result<()> {
+        let (inv, name, phase) = (self.input.inv, &node.name, settings_phase(node));
+        let id = |what: &str| format!("{}/{name}/{what}", phase.as_str());
+        for (what, action, why) in adopted_installs(self.input, node)? {
+            self.add(name, phase, &what, action, &why, When::Drift);
+        }
+        self.files(node, phase, site_steps::changes(self.input, node, Some(self.api_host)));
+        self.runtime(node, phase)?;
+        let units = kubelet_files(inv)?.map(|(_, file, _)| file).into();
+        let kubelet = Action::KubeletSettings(action::KubeletSettings { units, ..self.kubelet_settings(node)? });
+        self.add(name, phase, "kubelet", kubelet, "the kubelet must run with the unit of provision", When::Drift);
+        if node.role.is_control_plane() {
+            let healthy = Action::WaitControlPlane(action::WaitControlPlane::of(node, inv.upgrade.gate_timeout_s));
+            self.wait(name, phase, "healthy", healthy, vec![id("adopted")]);
+            let records = [
+                ("record-control-plane", CONTROL_PLANE_KEPT, self.wanted(false).text()?),
+                ("record-kube-proxy", PROXY_KEPT, ClusterSettings::proxy_text(inv)?),
+            ];
+            for (what, path, content) in records {
+                let action = Action::WriteFile(action::WriteFile { path: path.into(), content, mode: 0o600 });
+                self.add(
+                    name,
+                    phase,
+                    what,
+                    action,
+                    "record of the current settings, to detect later changes",
+                    When::Drift,
+                );
+            }
+        }
+        let gate = Action::WaitGates(action::WaitGates::of(vec![name.clone()], &inv.upgrade));
+        self.wait(self.api_host, phase, &format!("adoption-of-{name}"), gate, vec![id("adopted")]);
+        let end = Action::RemoveFile(action::RemoveFile { path: ADOPTING_FILE.into() });
+        let begun = When::DriftOrWith(vec![format!("{}/{name}/adopting", PhaseId::Prepare.as_str())]);
+        self.add(name, phase, "adopted", end, "the node is adopted", begun);
+        Ok(())
+    }
+
+    fn kubelet_settings(&self, node: &Node) -> Result<action::KubeletSettings> {
+        Ok(action::KubeletSettings {
+            node: node.name.clone(),
+            through: self.api_host.to_owned(),
+            wanted: KubeletSettings::wanted(self.input.inv, node)?.text()?,
+            timeout_s: self.input.inv.upgrade.gate_timeout_s,
+            units: Vec::new(),
+        })
     }
 
     /// Drains the node before its kubelet restarts. A new kubelet reports every pod with a readiness probe as not ready
@@ -250,12 +332,7 @@ impl Maker<'_> {
         self.add(&name, phase, "drain", drain, "its pods are evicted as their disruption budgets allow", with());
         self.files(node, phase, placed);
         self.runtime(node, phase)?;
-        let action = Action::KubeletSettings(action::KubeletSettings {
-            node: node.name.clone(),
-            through: through.clone(),
-            wanted: KubeletSettings::wanted(inv, node)?.text()?,
-            timeout_s,
-        });
+        let action = Action::KubeletSettings(self.kubelet_settings(node)?);
         let why = "arguments or configuration of the kubelet differ from the inventory";
         self.add(&name, phase, "kubelet", action, why, When::Drift);
         self.files(node, phase, removed);

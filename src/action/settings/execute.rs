@@ -204,7 +204,7 @@ pub(crate) async fn kubelet(
     action: &KubeletSettings,
     notes: &(dyn Fn(StepNote) + Send + Sync),
 ) -> Result<()> {
-    let KubeletSettings { node, through, wanted, timeout_s } = action;
+    let KubeletSettings { node, through, wanted, timeout_s, units } = action;
     let settings = kubeadm::KubeletSettings::read(wanted)
         .ok_or_else(|| Error::failed("the plan's settings cannot be read").on(host))?;
     let mut served = ready(ctx, through, node).await?;
@@ -220,7 +220,13 @@ pub(crate) async fn kubelet(
     let path = format!("{SETTINGS_STAGE}/kubeadm-flags.env");
     files::execute::write(ctx, host, &path, &settings.flags(&flags), 0o600).await?;
     let requests = if settings.config["serverTLSBootstrap"] == true { "requests" } else { "" };
-    unit(ctx, host, Script::KubeletSettings, &[node, &path, SETTINGS_DIR, requests], KUBELET_TIMEOUT)
+    let mut args = vec![node.as_str(), &path, SETTINGS_DIR, requests];
+    for file in units {
+        let staged = format!("{SETTINGS_STAGE}/{}", file.path.rsplit('/').next().unwrap_or_default());
+        files::execute::write(ctx, host, &staged, &file.content, file.mode).await?;
+        args.push(&file.path);
+    }
+    unit(ctx, host, Script::KubeletSettings, &args, KUBELET_TIMEOUT)
         .await
         .map_err(|e| e.hint("correct the inventory and run apply again; no further node was changed"))?;
     // After its start a kubelet reports every pod as not ready until it has probed the pod.

@@ -51,7 +51,8 @@ try)
     ;;
 back)
     for f in "$config" "$unit"; do
-        [ ! -e "$kept/${f##*/}" ] || put "$kept/${f##*/}" "$f" 644 || exit 1
+        # Before its adoption, a node may have had only the unit of a package.
+        if [ -e "$kept/${f##*/}" ]; then put "$kept/${f##*/}" "$f" 644; elif [ -d "$kept" ]; then rm -f "$f"; fi || exit 1
     done
     up || { echo "containerd does not answer with the previous settings either" >&2; exit 1; }
     ;;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::adoption::Adoption;
 use super::certificate_checks::{expired_certificates, remedy_of_silence};
 use super::disk_checks::{free_space, mount_options};
 use super::endpoint_checks::interface;
@@ -108,7 +109,7 @@ fn one_host(inv: &Inventory, facts: &Facts, node: &Node, host: &HostFacts, all: 
     if node.role != Role::Etcd {
         for_kubernetes(inv, host, joins, &mut find);
         modules(inv, node, host, &mut find);
-        other_runtimes(inv, host, &mut find);
+        other_runtimes(inv, node, host, &mut find);
         interface(inv, node, host, new, &mut find);
         super::dns_checks::name_servers(inv, facts, host, joins, &mut find);
         if joins {
@@ -234,6 +235,19 @@ fn of_cluster(
         find("certificates", Severity::Error, message, remedy);
     }
     match facts.membership(inv, node) {
+        Membership::Foreign(_) if host.adoption == Adoption::Changed => find(
+            "membership",
+            Severity::Error,
+            "its CA, static pods, kubelet or containerd differ from what `provision adopt` read".into(),
+            "run `provision adopt` again, and review its inventory: this one would drop the change",
+        ),
+        Membership::Foreign(why) if host.state.claim.is_none() && host.state.node == Some(true) => find(
+            "membership",
+            Severity::Error,
+            why,
+            "take its cluster over with `provision adopt`; or remove the host from the inventory, or run `provision \
+             reset --host NAME` if nothing on it is needed",
+        ),
         Membership::Foreign(why) => find(
             "membership",
             Severity::Error,

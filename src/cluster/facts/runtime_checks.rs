@@ -2,10 +2,15 @@
 
 use super::finding::Severity;
 use super::model::HostFacts;
-use crate::inventory::Inventory;
+use crate::inventory::{Inventory, Node};
 
 /// Reports each other runtime. It is an error until provision has changed the host, unless the inventory accepts it.
-pub(super) fn other_runtimes(inv: &Inventory, host: &HostFacts, find: &mut impl FnMut(&str, Severity, String, &str)) {
+pub(super) fn other_runtimes(
+    inv: &Inventory,
+    node: &Node,
+    host: &HostFacts,
+    find: &mut impl FnMut(&str, Severity, String, &str),
+) {
     let (severity, remedy) = match (inv.runtime.allow_other_runtime.is_some(), host.state.claim.is_some()) {
         (true, true) => return,
         (true, false) => (
@@ -18,7 +23,8 @@ pub(super) fn other_runtimes(inv: &Inventory, host: &HostFacts, find: &mut impl 
              in [runtime]",
         ),
     };
-    for (name, evidence) in &host.other_runtimes {
+    let is_adopted = inv.adopt.contains_key(&node.name) && host.state.kubelet_conf;
+    for (name, evidence) in host.other_runtimes.iter().filter(|(name, _)| !is_adopted || *name != "containerd") {
         find("runtime", severity, format!("it has {name}, which provision did not install: {evidence}"), remedy);
     }
 }

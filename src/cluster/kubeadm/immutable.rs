@@ -5,6 +5,7 @@ use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::config::API_PORT;
 use crate::core::limits::yaml;
 use crate::inventory::{EtcdMode, Inventory};
 
@@ -23,6 +24,15 @@ pub struct ImmutableSettings {
     pub domain: Option<String>,
     /// Whether etcd runs as static pods of the control planes, or is external.
     pub etcd: Option<EtcdMode>,
+}
+
+/// kubeadm uses the port of the API servers for an endpoint without one.
+fn with_port(endpoint: String) -> String {
+    match endpoint.parse::<std::net::IpAddr>() {
+        Ok(address) => std::net::SocketAddr::new(address, API_PORT).to_string(),
+        Err(_) if endpoint.contains(':') => endpoint,
+        Err(_) => format!("{endpoint}:{API_PORT}"),
+    }
 }
 
 impl ImmutableSettings {
@@ -55,7 +65,7 @@ impl ImmutableSettings {
         };
         let networking = &all["networking"];
         all.is_object().then(|| Self {
-            endpoint: text(&all["controlPlaneEndpoint"]),
+            endpoint: text(&all["controlPlaneEndpoint"]).map(with_port),
             pods: networks(&networking["podSubnet"]),
             services: networks(&networking["serviceSubnet"]),
             domain: text(&networking["dnsDomain"]),

@@ -44,6 +44,7 @@ pub use requests::{Authority, KubeConfig, Placed, Request, Usage, placed, reques
 pub(crate) use requests::{CLUSTER_ADMINS_SINCE, held, purpose, serving_request, subject};
 pub(crate) use serving::approval;
 pub use settings::{ClusterSettings, ControlPlaneSettings, KubeletSettings, StaticPods, has_all};
+pub(crate) use settings::{KUBEADM_FLAGS, sans, words as kubelet_flags};
 pub use signed::{Signed, signed, signed_for};
 pub use site::Directory;
 pub use wire::HostPathMount;

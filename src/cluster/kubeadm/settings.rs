@@ -244,7 +244,8 @@ impl StaticPods {
     }
 }
 
-fn sans(pem: &[u8]) -> Option<BTreeSet<String>> {
+/// The names and addresses in a certificate.
+pub(crate) fn sans(pem: &[u8]) -> Option<BTreeSet<String>> {
     let block = Pem::iter_from_buffer(pem).next()?.ok()?;
     let certificate = block.parse_x509().ok()?;
     let names = &certificate.subject_alternative_name().ok()??.value.general_names;
@@ -273,7 +274,7 @@ pub struct KubeletSettings {
 const FLAGS_VARIABLE: &str = "KUBELET_KUBEADM_ARGS";
 
 /// The arguments that kubeadm itself writes into kubeadm-flags.env, from 1.20 on.
-const KUBEADM_FLAGS: [&str; 9] = [
+pub(crate) const KUBEADM_FLAGS: [&str; 9] = [
     "cgroup-driver",
     "cni-bin-dir",
     "container-runtime",
@@ -327,7 +328,8 @@ impl KubeletSettings {
     }
 }
 
-fn words(flags: &str) -> Vec<String> {
+/// The arguments in a kubeadm-flags.env.
+pub(crate) fn words(flags: &str) -> Vec<String> {
     environment_words(&environment_value(flags, FLAGS_VARIABLE).unwrap_or_default())
 }
 

@@ -5,7 +5,7 @@ use crate::core::kubernetes::CONTAINERD_2_FROM;
 use crate::core::nearest::nearest;
 use crate::core::version::{KubeVersion, NEWEST_MINOR, OLDEST_MINOR};
 use crate::inventory::CHECKS;
-use crate::inventory::model::Inventory;
+use crate::inventory::model::{CniPlugin, Inventory};
 use crate::inventory::redact::shown;
 use crate::inventory::tree::{Finding, Path, at, under};
 
@@ -59,6 +59,13 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
                 },
             ));
         }
+    }
+    if !inventory.adopt.is_empty() && inventory.cni.plugin != CniPlugin::None {
+        found.push(Finding::error(
+            at(["adopt"]),
+            "an adopted cluster keeps its pod network",
+            "set plugin = \"none\" in [cni]",
+        ));
     }
     versions(inventory, found);
     super::etcd::check(inventory, found);
