@@ -3,6 +3,7 @@
 //!
 //! The lab needs root and podman's packages; `tests/run` runs it. It never skips a test: what cannot run fails.
 
+mod adopt;
 mod approver;
 mod audit;
 mod chain;
@@ -147,6 +148,19 @@ fn chain_of_two_minor_versions_drains_each_worker_once() {
 #[ignore = "needs root and podman; run by tests/run"]
 fn package_update_reboots_every_node_without_outage() {
     patch::reboots_every_node_once();
+}
+
+/// A cluster that plain kubeadm built with settings of its own is adopted under load, and then upgraded.
+#[test]
+#[ignore = "needs root and podman; run by tests/run"]
+fn kubeadm_cluster_is_adopted_and_upgraded_under_load() {
+    let more = release::upgrade_args();
+    adopt::adopted_and_upgraded(&Lab::prepare_from(
+        "adopt",
+        3,
+        2,
+        &more.iter().map(String::as_str).collect::<Vec<_>>(),
+    ));
 }
 
 /// A worker joins and leaves, the first control plane is destroyed and replaced, and then another one.

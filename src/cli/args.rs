@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Parser, Subcommand};
 
+use super::adopt::Adopt;
 use super::apply::Apply;
 use super::bundle::args::BundleCommand;
 use super::catalog::CatalogCommand;
@@ -73,6 +74,11 @@ pub enum Command {
         #[arg(long, value_enum, default_value = "cluster")]
         profile: InitProfile,
     },
+    /// Write the inventory of a kubeadm cluster that another tool installed
+    ///
+    /// Reads the cluster and changes nothing. Reports every difference to a cluster of provision: kept, changed by the first
+    /// `apply`, or a reason to refuse. Exits with 5 when the cluster cannot be adopted.
+    Adopt(Adopt),
     /// Show the components that `[platform]` of the inventory can install
     #[command(subcommand)]
     Catalog(CatalogCommand),

@@ -18,6 +18,7 @@ macro_rules! eprint {
     ($($text:tt)*) => { $crate::cli::shared::print::print(true, format_args!($($text)*)) };
 }
 
+mod adopt;
 mod apply;
 pub mod args;
 mod audit;

@@ -26,6 +26,7 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
     let result = runtime.block_on(async move {
         match cli.command {
             Command::Init { dir, profile } => init::init(&dir, profile).map(|()| ExitCode::SUCCESS),
+            Command::Adopt(args) => super::adopt::adopt(&args, &global).await,
             Command::Catalog(CatalogCommand::List(own)) => catalog::list(&own, &global),
             Command::Catalog(CatalogCommand::Show { name, own }) => catalog::show(&name, &own, &global),
             Command::Catalog(CatalogCommand::Check { dir }) => catalog::check(&dir),

@@ -1,5 +1,6 @@
 //! What is known about hosts and the cluster: facts, the configuration of kubeadm, and the state of every part.
 
+pub mod adoption;
 mod budgets;
 pub mod encryption;
 pub mod facts;

@@ -111,6 +111,7 @@ impl World {
             Query::Identity => Ok(self.identity(name, arg, &words.collect::<Vec<_>>())),
             Query::EtcdHost => Ok(self.etcd_host(name)),
             Query::ClusterStatus => Ok(self.cluster_status(name)),
+            Query::AdoptCluster | Query::AdoptManifests | Query::AdoptNode => Err("the fake has no kubeadm".into()),
             Query::Unmanaged => Ok(self.unmanaged(name)),
             Query::Certs => Ok(self.certificates(name) + &self.client_certificates(name)),
             Query::Rotation => Ok(self.rotation(name, arg, words.next().unwrap_or_default())),
@@ -292,7 +293,7 @@ impl World {
                     "status": {
                         "addresses": self.machines.get(name).map(|m| [serde_json::json!({"type": "InternalIP", "address": m.address})]),
                         "conditions": [{"type": "Ready", "status": if self.ready(name) { "True" } else { "False" }}],
-                        "nodeInfo": {"kubeletVersion": self.kubelet_version(name), "containerRuntimeVersion": "containerd://2"},
+                        "nodeInfo": {"kubeletVersion": self.kubelet_version(name), "containerRuntimeVersion": "containerd://2.2.1"},
                     },
                 })
             })

@@ -189,10 +189,13 @@ impl World {
                 }
                 done("")
             }
-            (Script::KubeletSettings, [_, flags, kept, requests]) => {
+            (Script::KubeletSettings, [_, flags, kept, requests, units @ ..]) => {
+                let stage = flags.rsplit_once('/').unwrap_or_default().0;
+                let staged = |path: &str| read(&format!("{stage}/{}", path.rsplit('/').next().unwrap_or(path)));
+                let units: Vec<(&str, String)> = units.iter().map(|path| (*path, staged(path))).collect();
                 let flags = read(flags);
                 self.keep_serving(name, !requests.is_empty(), now);
-                self.new_kubelet(name, &flags, kept, now)
+                self.new_kubelet(name, &flags, kept, &units, now)
             }
             (Script::RuntimeSettings, [mode, kept, rest @ ..]) => self.new_containerd(name, mode, kept, rest, now),
             (Script::ProxySettings, [path, ..]) => {
@@ -245,7 +248,7 @@ impl World {
         done("")
     }
 
-    fn new_kubelet(&mut self, name: &str, flags: &str, kept: &str, now: u64) -> Output {
+    fn new_kubelet(&mut self, name: &str, flags: &str, kept: &str, units: &[(&str, String)], now: u64) -> Output {
         if !self.api_answers(name) {
             return broken(1, "connection refused");
         }
@@ -258,6 +261,10 @@ impl World {
         }
         m.write("/var/lib/kubelet/config.yaml", config.as_bytes(), 0o644, now);
         m.write("/var/lib/kubelet/kubeadm-flags.env", flags.as_bytes(), 0o644, now);
+        for (path, text) in units {
+            m.write(path, text.as_bytes(), 0o644, now);
+            m.reloaded = now;
+        }
         m.start("kubelet.service", now);
         done("")
     }

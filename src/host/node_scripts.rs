@@ -201,6 +201,9 @@ scripts! {
 scripts! {
     /// A script that runs as a probe, and only reads.
     Query;
+    AdoptCluster "adopt-cluster": "cluster/adoption/say.sh", "cluster/adoption/cluster.sh";
+    AdoptManifests "adopt-manifests": "cluster/adoption/manifests.sh";
+    AdoptNode "adopt-node": "cluster/adoption/say.sh", "cluster/adoption/node.sh";
     Audit "audit": "cluster/state/api_flags.sh", "cluster/state/audit.sh";
     Bounded "bounded": "cluster/state/etcd_access.sh", "ops/support/bounded.sh";
     Budgets "budgets": "cluster/state/budgets.sh";

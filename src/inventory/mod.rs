@@ -101,6 +101,7 @@ pub use packages::{PackageKind, PackageReboot, PackageRepository, Packages, Sign
 pub use parse::{Loaded, invalid, load, merged, parse, parse_at, read};
 pub use platform::Platform;
 pub use pod_security::PodSecurity;
+pub(crate) use redact::is_secret_key;
 pub use registry::{Registry, RegistryMode};
 pub use resolve::{ApiEndpoint, EtcdAccess, Node, SshTarget};
 pub use runtimes::{ContainerRuntime, RUNTIME_CLASSES, RUNTIME_LABEL};

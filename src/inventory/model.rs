@@ -181,6 +181,10 @@ pub struct Inventory {
     #[serde(skip)]
     #[schemars(skip)]
     pub unresolved: Option<String>,
+    /// The nodes of a kubeadm cluster that `apply` may take over, each with the digest of the files that `provision adopt`
+    /// read on it. Keep the table afterwards: the CNI plugins of these nodes are not changed.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub adopt: BTreeMap<String, String>,
     /// The hosts.
     #[serde(default)]
     pub hosts: Vec<Host>,

@@ -1,6 +1,7 @@
 //! What the commands do. Each command that changes a cluster is an [`Operation`], and [`run`] is their one sequence.
 
 pub mod access;
+mod adopt;
 mod apply;
 mod approval;
 mod catch_up;
@@ -42,6 +43,7 @@ mod survey;
 mod token_key;
 mod verify;
 
+pub use adopt::Adopt;
 pub use apply::Apply;
 pub use approval::{Progress, SavedPlan};
 pub use chart::RemoveChart;

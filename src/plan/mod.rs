@@ -2,6 +2,7 @@
 
 mod absent;
 mod addon_steps;
+mod adoption;
 mod approvals;
 mod assemble;
 mod backup_steps;

@@ -54,6 +54,7 @@ pub fn desired(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Resul
     refuse_immutable(inv, facts)?;
     refuse_running_spares(inv, facts)?;
     refuse_older(inv, bundle, facts)?;
+    super::adoption::refuse_adoption(inv, bundle, facts)?;
     refuse_upgrade(inv, bundle, facts)?;
     refuse_certificates(inv, facts)?;
     refuse_dns(inv, facts)?;

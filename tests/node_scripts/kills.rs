@@ -71,7 +71,10 @@ fn change_kubelet(sweep: &Sweep<'_>, value: &str) -> (State, State) {
         files $PWD/cpu_manager_state $PWD/pki/kubelet.crt $PWD/pki/kubelet.key"
     ));
     let wanted = format!("{{args: {{v: {value}}}, config: {{{}}}}}", config.replace('\n', ", "));
-    sweep.run(&node, &KubeletSettings { node: "cp1".into(), through: "cp1".into(), wanted, timeout_s: 0 })
+    sweep.run(
+        &node,
+        &KubeletSettings { node: "cp1".into(), through: "cp1".into(), wanted, timeout_s: 0, units: Vec::new() },
+    )
 }
 
 #[test]
@@ -94,6 +97,35 @@ fn kubelet_with_broken_settings_is_rolled_back_after_any_kill() {
     let (start, end) = change_kubelet(&sweep, "broken");
     let paths = ["/run/node/", "/var/lib/kubelet/config.yaml", "/var/lib/kubelet/kubeadm-flags.env"];
     assert_eq!(below(&end, &paths), below(&start, &paths));
+}
+
+/// Changes the settings of the kubelet together with its unit, and adds a drop-in.
+fn adopt_kubelet(sweep: &Sweep<'_>, value: &str) -> (State, State) {
+    let node = Node::new(&format!(
+        "worker; write /data/cluster 'cpuManagerPolicy: static' '# {value}'; files /var/lib/kubelet/cpu_manager_state
+        mkdir -p /etc/systemd/system/kubelet.service.d"
+    ));
+    let units = ["kubelet.service", "kubelet.service.d/10-kubeadm.conf"].map(|name| provision::action::WriteFile {
+        path: format!("/etc/systemd/system/{name}"),
+        content: format!("ours, {value}\n"),
+        mode: 0o644,
+    });
+    let (wanted, units) = (format!("{{args: {{v: {value}}}, config: {{}}}}"), units.into());
+    sweep.run(&node, &KubeletSettings { node: "cp1".into(), through: "cp1".into(), wanted, timeout_s: 0, units })
+}
+
+#[test]
+fn adopted_kubelet_gets_its_unit_and_keeps_its_checkpoints_after_any_kill() {
+    let (_, end) = adopt_kubelet(&Sweep::of("adoption of a kubelet"), "new");
+    assert!(end["/run/node/units"].1.contains("ours") && end["/run/node/active/kubelet"].1.contains("--v=new"));
+    assert!(end.contains_key("/var/lib/kubelet/cpu_manager_state"));
+}
+
+#[test]
+fn adopted_kubelet_that_does_not_start_gets_its_previous_unit_after_any_kill() {
+    let sweep = Sweep { rolls_back: true, ..Sweep::of("adoption of a kubelet, rolled back") };
+    let (start, end) = adopt_kubelet(&sweep, "broken");
+    assert_eq!(below(&end, &["/run/node/", "/etc/"]), below(&start, &["/run/node/", "/etc/"]));
 }
 
 fn change_runtime(sweep: Sweep<'_>, text: &str) -> (State, State) {

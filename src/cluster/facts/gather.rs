@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use futures::StreamExt as _;
 use tokio::time::Instant;
 
+use super::adoption::Adoption;
 use super::finding::{Finding, SLOW_HOST};
 use super::model::{Facts, HostFacts, budgets_probe, fact_probes};
 use super::reach::{Between, reach_findings, reach_questions};
@@ -41,7 +42,8 @@ pub async fn gather_some(
     let ask = async |node: &Node, of_cluster: bool| {
         let (probes, sent) = (fact_probes(inv, node, of_cluster), now_ms());
         let all = Answers { answers: hosts[&node.name].probe(&probes).await?, probes };
-        let facts = host_facts(&all, sent, now_ms()).map_err(|e| e.on(&node.name).hint(SLOW_HOST))?;
+        let mut facts = host_facts(&all, sent, now_ms()).map_err(|e| e.on(&node.name).hint(SLOW_HOST))?;
+        facts.adoption = Adoption::read(inv.adopt.get(&node.name), &facts.state, |probe| all.to(probe));
         Ok::<_, Error>((node.name.clone(), facts, all))
     };
     let first = planes.first().map(|node| &node.name);
@@ -86,7 +88,9 @@ fn read_cluster(inv: &Inventory, facts: &mut Facts, answers: &BTreeMap<String, A
     // The state of the cluster is that of the first control plane in the inventory that answers and belongs to this
     // cluster.
     for node in inv.control_planes() {
-        let host = facts.hosts.get_mut(&node.name).filter(|h| h.state.claim.as_ref() == Some(&inv.cluster.name));
+        let is_ours =
+            |h: &HostFacts| h.state.claim.as_ref() == Some(&inv.cluster.name) || h.adoption == Adoption::Reviewed;
+        let host = facts.hosts.get_mut(&node.name).filter(|h| is_ours(h));
         let Some((host, all)) = host.zip(answers.get(&node.name)) else { continue };
         let Ok(objects) = node_objects(all.to(&nodes_probe())) else { continue };
         let etcd = all.to(&etcd_probe());

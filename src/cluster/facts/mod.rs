@@ -1,5 +1,6 @@
 //! The facts of hosts and of the cluster: a pure model with checks, and the read-only code that gathers it.
 
+mod adoption;
 mod capacity;
 mod certificate_checks;
 mod certificates;
@@ -25,6 +26,7 @@ mod runtime_checks;
 mod site;
 mod site_checks;
 
+pub use adoption::{ADOPTING_FILE, Adoption, fingerprint, fingerprint_probes};
 pub use capacity::{Capacity, capacity};
 pub use certificates::gather_certificates;
 pub use cluster_state::{ClusterState, cluster_state};

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::adoption::{Adoption, adoption_probes};
 use super::finding::Severity;
 use super::site::{Site, directories};
 use crate::cluster::Budget;
@@ -152,6 +153,9 @@ pub struct HostFacts {
     pub external_etcd: BTreeMap<String, String>,
     /// The state of a cluster on the host.
     pub state: NodeState,
+    /// Whether `apply` takes the host over from a cluster that provision did not install.
+    #[serde(skip)]
+    pub adoption: Adoption,
     /// The digest of the built-in registry's CA, on a host of the registry that can sign with this CA.
     #[serde(default)]
     pub registry_ca: Option<Digest>,
@@ -279,7 +283,8 @@ impl Facts {
     /// host that provision has not changed yet, and for all hosts until the cluster exists.
     pub(super) fn for_new_hosts(&self, host: &HostFacts) -> Severity {
         let exists = || self.api_host.is_some() || self.hosts.values().any(|h| h.state.joined || h.state.restoring);
-        if host.state.claim.is_some() && exists() { Severity::Warning } else { Severity::Error }
+        let is_ours = host.state.claim.is_some() || host.adoption == Adoption::Reviewed;
+        if is_ours && exists() { Severity::Warning } else { Severity::Error }
     }
 
     /// The node object of this name.
@@ -303,7 +308,7 @@ impl Facts {
     pub fn membership(&self, inv: &Inventory, node: &Node) -> Membership {
         self.hosts.get(&node.name).map_or(Membership::Absent, |facts| {
             let stacked = inv.etcd.mode == crate::inventory::EtcdMode::Stacked;
-            let mut state = facts.state.clone();
+            let mut state = facts.adoption.state(&facts.state, &inv.cluster.name);
             // A host that has just booted cannot reach the API yet, but a control plane may have returned its node
             // object.
             if state.joined && state.node.is_none() && self.nodes.iter().flatten().any(|n| n.name == node.name) {
@@ -374,6 +379,7 @@ pub fn fact_probes(inv: &Inventory, node: &Node, of_cluster: bool) -> Vec<Probe>
     probes.push(NetworkPrograms::probe(&inv.network.pods));
     probes.push(if of_cluster { upgrade_probe() } else { Query::Upgrade.probe(&["own"]) });
     probes.push(unmanaged_probe());
+    probes.extend(adoption_probes(inv, node));
     probes.push(certs_probe(&[]));
     probes.extend(RUNTIME_FILES.map(|path| Probe::File(path.into())));
     probes.push(Probe::Unit(RUNTIME_UNIT.into()));
