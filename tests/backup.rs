@@ -182,7 +182,12 @@ fn backup_manifest_with_an_unsafe_path_or_a_missing_file_is_refused() {
     let mut less = good.clone();
     less.files.remove(1);
     assert!(parse(&less).unwrap_err().to_string().contains("/etc/kubernetes/pki/ca.key"));
-    assert!(parse(&BackupManifest { format_version: 2, ..good }).is_err());
+    // The second format is for clusters without the keys of CAs, and still needs that of service accounts.
+    less.format_version = 2;
+    assert!(parse(&less).unwrap().has_pki_of(&crate::support::world::inventory()).is_err());
+    less.files.retain(|file| !file.path.ends_with("sa.key"));
+    assert!(parse(&less).unwrap_err().to_string().contains("/etc/kubernetes/pki/sa.key"));
+    assert!(parse(&BackupManifest { format_version: 3, ..good }).is_err());
 }
 
 fn options() -> Options {

@@ -1,6 +1,7 @@
 //! The real planner and engine with machines in memory: after any failure, the next runs of apply converge.
 mod adoption;
 mod backups;
+mod care;
 mod chain;
 mod commands;
 mod components;
@@ -23,6 +24,7 @@ mod nodes;
 mod other_runtime;
 mod patch;
 mod platform;
+mod prune;
 mod recorded;
 mod rotation;
 mod runtime;

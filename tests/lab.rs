@@ -6,6 +6,7 @@
 mod adopt;
 mod approver;
 mod audit;
+mod care;
 mod chain;
 mod chart;
 mod component;
@@ -113,6 +114,7 @@ fn first_node_endpoint_serves_the_api() {
     assert_eq!(ready.lines().filter(|l| l.contains(" Ready ")).count(), 2, "{ready}");
     pki::certificates_are_renewed(&lab, &bank, &plain);
     pki::keys_stay_where_they_are(&lab, &bank);
+    etcd::restored_with_external_cas(&lab, &bank, &plain, &volume);
     operators::exclude_each_other(&lab, &plain, &volume);
     settings::a_wrong_file_is_rolled_back(&lab, &plain, &volume);
     let out = lab.provision(&[&["plan", "--detailed-exitcode"][..], &both].concat());

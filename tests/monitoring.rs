@@ -212,6 +212,8 @@ fn status() -> Status {
             version: None,
             db_bytes: Some(20_480),
         }),
+        etcd_space: None,
+        stopped: false,
         certificate: None,
         last_operation: Some(LastOperation {
             skipped: Default::default(),

@@ -9,6 +9,7 @@ mod kills;
 mod other_runtime;
 mod portable;
 mod power_loss;
+mod prune;
 mod reset;
 mod scratch_host;
 mod selinux;

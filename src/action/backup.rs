@@ -1,4 +1,4 @@
-//! Backups of a stacked etcd, and drills with them. The data passes through the [`Context`], because a plan contains no
+//! Backups of etcd, and drills with them. The data passes through the [`Context`], because a plan contains no
 //! secrets.
 
 pub(crate) mod execute;
@@ -11,7 +11,7 @@ use super::{Notes, Spec};
 use crate::core::Digest;
 use crate::core::error::Result;
 
-/// Save a snapshot of the host's etcd member on the host, and verify it.
+/// Save a snapshot of etcd on a control plane, and verify it. It is that of the host's own member, if it has one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SaveSnapshot {}

@@ -15,6 +15,7 @@ mod effects;
 pub mod encryption;
 mod endpoint;
 mod etcd;
+mod etcd_space;
 pub mod execute;
 mod files;
 mod firewall;
@@ -26,6 +27,8 @@ mod network;
 mod nodes;
 mod other_runtime;
 mod packages;
+mod power;
+pub mod prune;
 mod reboot;
 mod registry;
 pub(crate) mod relay;
@@ -60,6 +63,7 @@ pub use encryption::{
 };
 pub use endpoint::{ReplaceEndpointPod, StandbyPod};
 pub use etcd::{EtcdClient, EtcdEnter, EtcdIdentity, EtcdSnapshot, WaitEtcdMembers};
+pub use etcd_space::{CompactEtcd, DefragmentEtcd, DisarmEtcd, WaitEtcdQuorum};
 pub(crate) use files::blob_path;
 pub use files::{
     InstallBlob, PutBlob, RemoveFile, RemoveOtherFiles, UnpackBlob, UnpackMember, WriteBlock, WriteFile,
@@ -75,6 +79,8 @@ pub(crate) use nodes::same_taint;
 pub use nodes::{NodeMeta, WaitNodeReady};
 pub use other_runtime::SaveOtherRuntime;
 pub use packages::{InstallPackages, LocalFile, UpdatePackages};
+pub use power::{POWER_OFF_DELAY_S, Pods, PowerOff, StopContainers, WaitKubelet};
+pub use prune::Prune;
 pub use reboot::Reboot;
 pub use registry::{RegistryIdentity, RegistryTrust};
 pub use renewal::{
@@ -83,7 +89,8 @@ pub use renewal::{
 };
 pub use reset::{ResetHost, ResetPartial};
 pub use restore::{
-    ClearControlPlane, ForgetLostNodes, MISSED_RESTORE, PlaceBackup, PublishEndpoint, RestartOlderPods, StageSnapshot,
+    ClearControlPlane, ForgetLostNodes, InitialCluster, MISSED_RESTORE, PlaceBackup, PlaceMember, PublishEndpoint,
+    RestartOlderPods, RestoreTokenKey, StageSnapshot,
 };
 pub use rotation::{CheckControlPlanes, PublishCas, RecordPhase, RemoveOldCa, RestartKubelet, StoreCas, WriteTrust};
 pub use selinux::{RestoreSelinux, SetSelinux};
@@ -250,9 +257,19 @@ actions! {
     // Another attempt would find only a part of the data that the first one moved.
     ClearControlPlane: Destructive, Once;
     PlaceBackup: Quiet, Once;
+    PlaceMember: Destructive, Once;
+    RestoreTokenKey: Quiet, Repeat;
     ForgetLostNodes: Membership, Repeat;
     PublishEndpoint: Quiet, Repeat;
     RestartOlderPods: RestartsService, Repeat;
+    CompactEtcd: Quiet, Repeat;
+    DefragmentEtcd: RestartsService, Repeat;
+    DisarmEtcd: Quiet, Repeat;
+    WaitEtcdQuorum: None, Repeat;
+    StopContainers: StopsPods, Repeat;
+    PowerOff: StopsPods, Repeat;
+    WaitKubelet: None, Repeat;
+    Prune: Quiet, Repeat;
     ResetHost: Destructive, Once;
 }
 

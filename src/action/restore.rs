@@ -13,7 +13,7 @@ use crate::core::error::Result;
 /// The label of a node whose programs may have seen later revisions than the restored etcd has.
 pub const MISSED_RESTORE: &str = "provision.dev/missed-restore";
 
-/// Send the snapshot to a control plane, and create etcd's data from it there. Nothing that runs is changed, so a
+/// Send the snapshot to the host of a member, and create etcd's data from it there. Nothing that runs is changed, so a
 /// snapshot that cannot be restored is detected before the old state is removed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -22,6 +22,19 @@ pub struct StageSnapshot {
     pub snapshot: Digest,
     /// The URL at which the new member of etcd accepts other members.
     pub peer: String,
+    /// The etcd of which the member is a part. `None` when it is the only one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster: Option<InitialCluster>,
+}
+
+/// The members that are restored together.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct InitialCluster {
+    /// Each member as `NAME=PEER_URL`.
+    pub members: Vec<String>,
+    /// etcd derives the id of the cluster from it, so members of the previous etcd are not accepted.
+    pub token: String,
 }
 
 #[async_trait]
@@ -53,6 +66,7 @@ impl Spec for ClearControlPlane {
 }
 
 /// Put the data that [`StageSnapshot`] created and the files of the backup into place. `kubeadm init` may run afterwards.
+/// On the hosts of etcd, [`PlaceMember`] puts the data into place.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PlaceBackup {
@@ -67,6 +81,40 @@ impl Spec for PlaceBackup {
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
         execute::place(ctx, host, self).await
+    }
+}
+
+/// Stop the member that runs as a unit, move its data to another directory, and put the data that [`StageSnapshot`]
+/// created into place.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct PlaceMember {
+    /// The directory that keeps the previous data.
+    pub aside: String,
+}
+
+#[async_trait]
+impl Spec for PlaceMember {
+    fn title(&self) -> String {
+        "stop etcd and replace its data".to_owned()
+    }
+    async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
+        execute::place_member(ctx, host, self).await
+    }
+}
+
+/// With external CAs: replace the key for service account tokens among the node's own keys with that of the backup.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RestoreTokenKey {}
+
+#[async_trait]
+impl Spec for RestoreTokenKey {
+    fn title(&self) -> String {
+        "restore the key for service account tokens".to_owned()
+    }
+    async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
+        execute::token_key(ctx, host).await
     }
 }
 

@@ -97,6 +97,8 @@ pub enum Disruption {
     MovesPods,
     /// The host reboots.
     Reboots,
+    /// The pods of the node stop, and do not start on other nodes.
+    StopsPods,
     /// A node or a member of etcd joins or leaves the cluster.
     Membership,
     /// The objects of a Helm release are deleted.
@@ -115,6 +117,7 @@ impl Disruption {
             Self::RestartsService => "restarts a service",
             Self::MovesPods => "moves pods to other nodes",
             Self::Reboots => "reboots the host",
+            Self::StopsPods => "STOPS the pods of the host",
             Self::Membership => "changes the cluster's members",
             Self::RemovesRelease => "REMOVES a release with its objects",
             Self::Destructive => "REMOVES Kubernetes and its data from the host",

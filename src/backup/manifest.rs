@@ -4,9 +4,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::core::Digest;
 use crate::core::error::{Error, Result};
+use crate::inventory::{EtcdMode, Inventory};
 
-/// The version of the format that this program writes and reads.
+/// The version of the format of a backup with all [`PKI_FILES`].
 pub const BACKUP_FORMAT: u32 = 1;
+/// The version of the format of a backup with a part of them: see [`pki_files`]. Nothing else differs.
+const PARTIAL_PKI_FORMAT: u32 = 2;
 /// The entry of the snapshot.
 pub const SNAPSHOT: &str = "etcd/snapshot.db";
 /// The entry of the ConfigMap kubeadm-config.
@@ -29,11 +32,35 @@ pub const PKI_FILES: [&str; 8] = [
     "/etc/kubernetes/pki/etcd/ca.key",
 ];
 
+/// Those of [`PKI_FILES`] that the control planes of this cluster have. They have no key of an external CA. An etcd on
+/// its own hosts has its CA there, and a restore creates another one when all these hosts are lost.
+#[must_use]
+pub fn pki_files(inv: &Inventory) -> Vec<&'static str> {
+    let has = |path: &&str| {
+        !(inv.certificates.is_external() && is_ca_key(path) || inv.etcd.mode == EtcdMode::External && is_of_etcd(path))
+    };
+    PKI_FILES.into_iter().filter(has).collect()
+}
+
+fn is_ca_key(path: &str) -> bool {
+    path.ends_with("ca.key")
+}
+
+fn is_of_etcd(path: &str) -> bool {
+    path.contains("/etcd/")
+}
+
+/// The version of the format of this cluster's backups. It is the oldest possible one, which earlier releases read.
+#[must_use]
+pub fn backup_format(inv: &Inventory) -> u32 {
+    if pki_files(inv).len() == PKI_FILES.len() { BACKUP_FORMAT } else { PARTIAL_PKI_FORMAT }
+}
+
 /// The description of a backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct BackupManifest {
-    /// The version of the format: see [`BACKUP_FORMAT`].
+    /// The version of the format: see [`backup_format`].
     pub format_version: u32,
     /// The cluster's name.
     pub cluster: String,
@@ -80,11 +107,13 @@ impl BackupManifest {
         crate::core::limits::check_json(text).map_err(|e| Error::beyond("the backup's manifest", e))?;
         let manifest: Self =
             serde_json::from_slice(text).map_err(|e| Error::invalid("the backup's manifest is broken").source(e))?;
-        if manifest.format_version != BACKUP_FORMAT {
+        if ![BACKUP_FORMAT, PARTIAL_PKI_FORMAT].contains(&manifest.format_version) {
             return Err(Error::invalid(format!("the backup has format {}", manifest.format_version))
                 .hint("restore it with the version of provision that created it"));
         }
-        if let Some(missing) = PKI_FILES.iter().find(|p| !manifest.files.iter().any(|f| f.path == **p)) {
+        let is_required =
+            |path: &str| manifest.format_version == BACKUP_FORMAT || !is_ca_key(path) && !is_of_etcd(path);
+        if let Some(missing) = PKI_FILES.iter().find(|path| is_required(path) && !manifest.has(path)) {
             return Err(Error::invalid(format!("the backup has no {missing}")));
         }
         let strange =
@@ -93,6 +122,22 @@ impl BackupManifest {
             return Err(Error::invalid(format!("the backup would write {:?}", file.path)));
         }
         Ok(manifest)
+    }
+
+    fn has(&self, path: &str) -> bool {
+        self.files.iter().any(|file| file.path == path)
+    }
+
+    /// Refuses the backup of a cluster that had its CAs or its etcd in another place than this one.
+    ///
+    /// Errors: `Refused`, with a file that shows it.
+    pub fn has_pki_of(&self, inv: &Inventory) -> Result<()> {
+        let wanted = pki_files(inv);
+        PKI_FILES.iter().find(|path| self.has(path) != wanted.contains(path)).map_or(Ok(()), |path| {
+            let has = if self.has(path) { "has" } else { "lacks" };
+            Err(Error::refused(format!("the backup {has} {path}, unlike the inventory's cluster; nothing was changed"))
+                .hint("set `mode` in [etcd] and in [certificates] as it was when the backup was taken"))
+        })
     }
 
     /// Refuses a backup with files other than [`PKI_FILES`] and the API server's `encryption_config`, if the inventory

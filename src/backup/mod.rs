@@ -10,8 +10,8 @@ mod signature;
 pub use archive::{Backup, Encrypting, Writer, identities, read};
 pub use drill::{DrillRecord, Drilled};
 pub use manifest::{
-    BACKUP_FORMAT, BackupManifest, ENCRYPTION_CONFIG, KUBEADM_CONFIG, Kept, PKI_FILES, SNAPSHOT, Snapshot, entry_name,
-    is_key,
+    BACKUP_FORMAT, BackupManifest, ENCRYPTION_CONFIG, KUBEADM_CONFIG, Kept, PKI_FILES, SNAPSHOT, Snapshot,
+    backup_format, entry_name, is_key, pki_files,
 };
 pub use name::{file_name, surplus, time_of};
 pub use signature::{Signed, verify_signature};

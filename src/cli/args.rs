@@ -10,6 +10,7 @@ use super::bundle::args::BundleCommand;
 use super::catalog::CatalogCommand;
 use super::certs::CertsCommand;
 use super::chart::ChartCommand;
+use super::cluster::ClusterCommand;
 use super::etcd::EtcdCommand;
 use super::init::InitProfile;
 use super::journal::JournalCommand;
@@ -164,7 +165,10 @@ pub enum Command {
     /// Remove a chart or a component of the platform
     #[command(subcommand)]
     Chart(ChartCommand),
-    /// Back up and restore the cluster's state
+    /// Stop and start the whole cluster
+    #[command(subcommand)]
+    Cluster(ClusterCommand),
+    /// Back up, restore and defragment the cluster's state
     #[command(subcommand)]
     Etcd(EtcdCommand),
     /// Check, renew and rotate the cluster's certificates

@@ -1,5 +1,6 @@
 //! `provision etcd`
 
+mod defrag;
 mod drill;
 mod restore;
 mod signers;
@@ -24,6 +25,11 @@ pub enum EtcdCommand {
     Drill(drill::Drill),
     /// Restore the control planes from a backup after etcd has lost its majority
     Restore(restore::Restore),
+    /// Defragment etcd one member at a time, and repair a full quota
+    ///
+    /// The leader comes last, and all members must serve before the next one begins. When etcd has the alarm NOSPACE, the
+    /// command also compacts its history and disarms the alarm.
+    Defrag(defrag::Defrag),
     /// Print the public keys of the control planes for scheduled backups, for [[backup.signers]] of the inventory
     Signers {
         /// The inventory, with `[backup]` schedule
@@ -40,6 +46,7 @@ pub(super) async fn etcd(command: EtcdCommand, global: &Global) -> Result<ExitCo
         EtcdCommand::Snapshot(args) => return snapshot::snapshot(&args, global).await,
         EtcdCommand::Drill(args) => drill::drill(&args, global).await,
         EtcdCommand::Restore(args) => restore::restore(&args, global).await,
+        EtcdCommand::Defrag(args) => defrag::defrag(&args, global).await,
         EtcdCommand::Signers { inventory } => signers::signers(&inventory.inventory, global).await,
         EtcdCommand::SigningKey => signers::signing_key(),
     };

@@ -26,6 +26,7 @@ mod bundle;
 mod catalog;
 mod certs;
 mod chart;
+mod cluster;
 mod etcd;
 mod help;
 mod init;

@@ -7,8 +7,8 @@ use super::args::{Cli, Command};
 use super::catalog::CatalogCommand;
 use super::chart::ChartCommand;
 use super::{
-    apply, audit, bundle, catalog, certs, chart, etcd, help, init, inventory, journal, kubeconfig, lab, lock, node,
-    plan, preflight, relay, reset, serve, status, support_bundle, validate, verify,
+    apply, audit, bundle, catalog, certs, chart, cluster, etcd, help, init, inventory, journal, kubeconfig, lab, lock,
+    node, plan, preflight, relay, reset, serve, status, support_bundle, validate, verify,
 };
 use crate::core::error::{Context as _, Result};
 use crate::report::Format;
@@ -55,6 +55,7 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
             Command::Reset(args) => reset::reset(&args, &global).await,
             Command::Node(command) => node::node(command, &global).await,
             Command::Chart(ChartCommand::Remove(args)) => chart::remove(&args, &global).await,
+            Command::Cluster(command) => cluster::cluster(command, &global).await,
             Command::Etcd(command) => etcd::etcd(command, &global).await,
             Command::Certs(command) => certs::certs(command, &global).await,
             Command::Lock(command) => lock::lock(command, &global).await,

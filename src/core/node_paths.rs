@@ -84,6 +84,10 @@ pub const RENEWING: &str = "/etc/provision/renewing";
 /// The file that records that a restore of etcd has started on this control plane. Until the restore has ended, only it
 /// may install a control plane here.
 pub const RESTORING: &str = "/etc/provision/restoring";
+/// The file that exists on control planes and hosts of etcd from `cluster stop` until `cluster start`.
+pub const STOPPED: &str = "/etc/provision/stopped";
+/// The directory of the snapshots of etcd from before upgrades and stops.
+pub const SNAPSHOT_DIR: &str = "/var/lib/provision/snapshots";
 /// The directory of the units that provision writes.
 pub const UNIT_DIR: &str = "/etc/systemd/system";
 /// The path of containerd's unit.

@@ -56,14 +56,22 @@ pub enum PhaseId {
     Addons,
     /// Tests the cluster.
     Verify,
+    /// Removes what earlier bundles have left on the hosts.
+    Prune,
     /// Installs signed certificates beside the keys of the nodes.
     Certificates,
+    /// Starts etcd and the control planes of a stopped cluster.
+    Start,
     /// Gives new certificates to control planes that do not serve because theirs expired.
     Recover,
+    /// Starts the workers of a stopped cluster.
+    StartWorker,
     /// Gives new certificates to workers.
     RenewWorker,
     /// Gives new certificates to control planes that serve, one at a time.
     RenewControlPlane,
+    /// Waits until a cluster that was stopped works.
+    Resume,
     /// Replaces a CA, one node at a time.
     RotateCa,
     /// Replaces the key that encrypts Secrets in etcd, one control plane at a time.
@@ -72,6 +80,10 @@ pub enum PhaseId {
     RotateTokenKey,
     /// Reboots the control planes one at a time, and the workers in waves.
     Reboot,
+    /// Defragments the members of etcd, one at a time.
+    Defragment,
+    /// Stops all containers of a cluster, and etcd.
+    Stop,
     /// Removes nodes from the cluster, one after the other.
     Leave,
     /// Uninstalls Kubernetes from a host.
@@ -108,14 +120,20 @@ impl PhaseId {
             Self::Label => "label",
             Self::Addons => "addons",
             Self::Verify => "verify",
+            Self::Prune => "prune",
             Self::Certificates => "certificates",
+            Self::Start => "start",
             Self::Recover => "recover",
+            Self::StartWorker => "start-worker",
             Self::RenewWorker => "renew-worker",
             Self::RenewControlPlane => "renew-control-plane",
+            Self::Resume => "resume",
             Self::RotateCa => "rotate-ca",
             Self::RotateEncryptionKey => "rotate-encryption-key",
             Self::RotateTokenKey => "rotate-token-key",
             Self::Reboot => "reboot",
+            Self::Defragment => "defragment",
+            Self::Stop => "stop",
             Self::Leave => "leave",
             Self::Reset => "reset",
         }
@@ -170,7 +188,7 @@ pub struct PhaseSpec {
 }
 
 /// All phases, in their order.
-pub const PHASES: [PhaseId; 35] = [
+pub const PHASES: [PhaseId; 41] = [
     PhaseId::Preflight,
     PhaseId::Prepare,
     PhaseId::Distribute,
@@ -196,14 +214,20 @@ pub const PHASES: [PhaseId; 35] = [
     PhaseId::Label,
     PhaseId::Addons,
     PhaseId::Verify,
+    PhaseId::Prune,
     PhaseId::Certificates,
+    PhaseId::Start,
     PhaseId::Recover,
+    PhaseId::StartWorker,
     PhaseId::RenewWorker,
     PhaseId::RenewControlPlane,
+    PhaseId::Resume,
     PhaseId::RotateCa,
     PhaseId::RotateEncryptionKey,
     PhaseId::RotateTokenKey,
     PhaseId::Reboot,
+    PhaseId::Defragment,
+    PhaseId::Stop,
     PhaseId::Leave,
     PhaseId::Reset,
 ];
@@ -245,21 +269,27 @@ pub const fn spec(id: PhaseId) -> PhaseSpec {
         // The order of the inventory, because a chart may depend on an earlier one.
         PhaseId::Addons => ("Apply manifests and charts", Cluster, InOrder, true),
         PhaseId::Verify => ("Verify the cluster", Cluster, Concurrent, false),
+        PhaseId::Prune => ("Remove old files and images", AllHosts, Concurrent, false),
         PhaseId::Certificates => ("Install certificates", AllHosts, Concurrent, false),
+        PhaseId::Start => ("Start the control planes", AllHosts, Concurrent, false),
         PhaseId::Recover => ("Recover control planes with expired certificates", ControlPlanes, InOrder, false),
+        PhaseId::StartWorker => ("Start the workers", Workers, Concurrent, false),
         PhaseId::RenewWorker => ("Renew certificates of the workers", Workers, Concurrent, false),
         PhaseId::RenewControlPlane => ("Renew certificates of the control planes", ControlPlanes, InOrder, false),
+        PhaseId::Resume => ("Wait for the cluster", AllHosts, Concurrent, false),
         PhaseId::RotateCa => ("Rotate a CA", AllHosts, InOrder, false),
         PhaseId::RotateEncryptionKey => ("Rotate the encryption key", ControlPlanes, InOrder, false),
         PhaseId::RotateTokenKey => ("Rotate the key of service accounts", ControlPlanes, InOrder, false),
         // The steps name their order themselves.
         PhaseId::Reboot => ("Reboot the nodes", AllHosts, Concurrent, false),
+        PhaseId::Defragment => ("Defragment etcd", EtcdHosts, InOrder, false),
+        PhaseId::Stop => ("Stop the cluster", AllHosts, Concurrent, false),
         // Each removal must leave etcd its quorum, and the other nodes need time to take over the pods.
         PhaseId::Leave => ("Remove nodes", AllHosts, InOrder, false),
         PhaseId::Reset => ("Reset the hosts", AllHosts, Concurrent, false),
     };
     // A worker that gets no certificate must not keep the control planes from theirs.
-    let isolated = matches!(id, PhaseId::RenewWorker);
+    let isolated = matches!(id, PhaseId::StartWorker | PhaseId::RenewWorker);
     PhaseSpec { id, title, scope, concurrency, after_images, isolated }
 }
 

@@ -69,6 +69,7 @@ impl World {
             }
             ["mkdir", ..] => done(""),
             ["systemd-run", .., "reboot"] => self.reboot(name, now),
+            ["systemd-run", .., "poweroff"] => self.power_off(name, now),
             ["dd", args @ ..] => self.dd(name, args),
             ["stat", "-c", "%s", "--", path] => {
                 let file = self.machines.get(name).and_then(|m| m.files.get(*path));
@@ -125,7 +126,7 @@ impl World {
             S::ReplaceEndpointPod => self.replace_endpoint_pod(name, args, stdin, now, half),
             S::Kubeadm => self.kubeadm(name, args, stdin, now, half),
             S::ApproveCertificates => self.approve_certificates(name, stdin, now),
-            S::SignCertificates => self.sign_certificates(name, stdin),
+            S::SignCertificates => self.after_removing_program(name, args).sign_certificates(name, stdin),
             _ if !WITHOUT_DISK.contains(&script) && self.refuses_write(name) => {
                 return broken(1, "Read-only file system");
             }
@@ -149,6 +150,8 @@ impl World {
             | S::Rollback => self.upgrade_script(name, script, args, now, half),
             S::Hook | S::PlaceFile | S::RemovePlacedFile => self.site_script(name, script, args, now),
             S::RelayStart | S::RelayFetch | S::RelayEnd => self.relay_script(name, script, args, stdin),
+            S::EtcdMaintain | S::StopContainers | S::Prune => self.care_script(name, script, args, stdin),
+            S::EtcdMemberPlace => self.place_member(name, args, now),
             S::Release => self.release(name, args),
             S::CheckComponent | S::RecordChecks | S::Definitions => self.component_script(name, script, args),
             S::UninstallRelease => self.uninstall_release(name, args),
@@ -206,7 +209,7 @@ impl World {
             (Script::StoredResources, []) => done("configmaps\nsecrets\n"),
             (Script::EncryptedObjects, [_, prefix, mode]) => self.encrypted_objects(name, prefix, mode),
             (Script::PlaceCertificates, ["place", dir, words @ ..]) => self.place_certificates(name, dir, words, now),
-            (Script::EtcdStage, [dir, member, _, hex]) => self.stage(name, dir, member, hex, now),
+            (Script::EtcdStage, [dir, member, _, hex, ..]) => self.stage(name, dir, member, hex, now),
             (Script::EtcdPlace, [dir]) => self.place_etcd(name, dir, now),
             (Script::EtcdSnapshot, [dir]) => self.snapshot(name, dir, now),
             (Script::EtcdDrill, [_, path, hex]) => self.drill(name, path, hex),

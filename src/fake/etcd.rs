@@ -11,7 +11,7 @@ const SNAPSHOT_SIZE: usize = (16 << 20) + 4711;
 impl World {
     /// Imitates the script that creates a snapshot.
     pub(super) fn snapshot(&mut self, name: &str, dir: &str, now: u64) -> Output {
-        if !self.etcd_up(name) || !self.quorum() {
+        if !self.reaches_etcd(name) || !self.quorum() {
             return broken(1, "context deadline exceeded");
         }
         let nodes = self.nodes.keys().cloned().collect::<Vec<_>>().join(" ");

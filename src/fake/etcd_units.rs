@@ -53,8 +53,25 @@ impl World {
         }
         self.etcd_started.insert(name.to_owned());
         let Some(m) = self.machines.get_mut(name) else { return broken(255, "no machine") };
-        m.write(DATA, b"", 0o700, now);
+        if !m.has(DATA) {
+            m.write(DATA, b"", 0o700, now);
+        }
         m.start(ETCD_UNIT, now);
+        done("")
+    }
+
+    /// Imitates the script that replaces the data of a member.
+    pub(super) fn place_member(&mut self, name: &str, args: &[&str], now: u64) -> Output {
+        let (&[dir, aside], Some(m)) = (args, self.machines.get_mut(name)) else { return broken(2, "bad arguments") };
+        let Some(data) = m.files.get(&format!("{dir}/data/member")).cloned() else { return broken(1, "no data") };
+        m.units.entry(ETCD_UNIT.into()).or_default().active = false;
+        if let Some(old) = m.files.remove(DATA) {
+            m.files.entry(format!("{aside}/etcd/member")).or_insert(old);
+        }
+        m.write(DATA, &data.content, 0o700, now);
+        m.remove_below(dir);
+        let id = self.next_serial();
+        self.etcd.insert(name.to_owned(), id);
         done("")
     }
 
@@ -117,7 +134,10 @@ impl World {
 
     /// Records a violation when an external etcd that was complete once has no quorum.
     pub(super) fn check_etcd(&mut self) {
-        if self.machines.values().any(|m| m.has(ETCD_FORMED)) && !self.quorum() {
+        // No API server needs it during a stop or a restore.
+        let serves = |name: &String| self.is_plane(name) && !self.is_stopped(name, "api");
+        let is_idle = !self.nodes.is_empty() && !self.machines.keys().any(serves);
+        if self.machines.values().any(|m| m.has(ETCD_FORMED)) && !self.quorum() && !is_idle {
             self.violations.push("etcd lost its quorum".into());
         }
     }

@@ -28,6 +28,9 @@ impl World {
 
     /// Replaces the Lease object if the request has its current version.
     pub(super) fn write_lease_object(&mut self, name: &str, body: &[u8]) -> Output {
+        if !self.database.alarms.is_empty() {
+            return broken(1, "etcdserver: mvcc: database space exceeded");
+        }
         let mut new: Value = serde_json::from_slice(body).unwrap_or_default();
         let version = |object: &Value| object["metadata"]["resourceVersion"].clone();
         if self.through_admin(name).is_err()

@@ -50,6 +50,7 @@ pub struct Machine {
     pub blobs: BTreeMap<Digest, u64>,
     /// Images: name to digest.
     pub images: BTreeMap<String, String>,
+    pub containers: super::care::Containers,
     /// Installed packages: name to version.
     pub packages: BTreeMap<String, String>,
     /// The digest of the kubelet that was started last.
@@ -122,6 +123,7 @@ impl Machine {
     /// Starts or restarts a unit.
     pub fn start(&mut self, unit: &str, now: u64) {
         if unit == "kubelet.service" {
+            self.containers.stopped.clear();
             self.kubelet = self.files.get("/usr/local/bin/kubelet").map(|f| f.digest.clone());
         }
         let unit = self.units.entry(unit.to_owned()).or_default();
@@ -221,5 +223,7 @@ impl Machine {
                 self.kubelet = self.files.get("/usr/local/bin/kubelet").map(|f| f.digest.clone());
             }
         }
+        let has_kubelet = self.runs("kubelet.service");
+        self.containers.boot(has_kubelet);
     }
 }

@@ -3,6 +3,7 @@
 mod addons;
 mod apart;
 mod call;
+mod care;
 mod certificates;
 mod dns;
 mod effect;
@@ -32,6 +33,7 @@ mod watch;
 mod world;
 
 pub use call::Call;
+pub use care::{Containers, Database};
 pub use dns::Dns;
 pub use encryption::{SecretKey, Values};
 pub use faults::FaultRow;

@@ -5,7 +5,7 @@ use super::print;
 use super::world::World;
 use crate::cluster::state::NodeState;
 use crate::cluster::state::network::NetworkPrograms;
-use crate::core::node_paths::{BUNDLE_FILE, RENEWING, ROTATIONS, SELINUX_BEFORE};
+use crate::core::node_paths::{BUNDLE_FILE, NODE_BLOB_DIR, RENEWING, ROTATIONS, SELINUX_BEFORE, STOPPED};
 use crate::host::{Answer, FileKind, FileState, Probe, Query, UnitState};
 
 impl World {
@@ -44,6 +44,7 @@ impl World {
                 })
             }
             Probe::Sysctl(key) => m.sysctls.get(key).cloned().map_or(Answer::Absent, Answer::Sysctl),
+            Probe::Dir(path) if path == NODE_BLOB_DIR => self.store(name),
             Probe::Dir(path) => {
                 let prefix = format!("{path}/");
                 let mut names: Vec<String> = m
@@ -107,6 +108,7 @@ impl World {
             Query::StaticPods => Ok(self.static_pods(name)),
             Query::ControlPlane => Ok(self.control_plane(name)),
             Query::Etcd => self.etcd_json(name),
+            Query::EtcdSpace | Query::Containers | Query::Stored => Ok(self.care_query(name, query, args)),
             Query::EtcdQuorum => Ok(self.etcd_quorum(name)),
             Query::Identity => Ok(self.identity(name, arg, &words.collect::<Vec<_>>())),
             Query::EtcdHost => Ok(self.etcd_host(name)),
@@ -235,6 +237,7 @@ impl World {
                 .map(str::to_owned),
             restoring: m.has("/etc/provision/restoring"),
             renewing: m.has(RENEWING),
+            stopped: m.has(STOPPED),
             claim: line("/etc/provision/cluster"),
             bundle: line(BUNDLE_FILE).and_then(|serial| serial.parse().ok()).unwrap_or(0),
             joined: m.has("/etc/provision/joined"),

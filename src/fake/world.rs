@@ -124,6 +124,7 @@ pub struct World {
     pub nodes: BTreeMap<String, NodeRecord>,
     /// The ids of the members of etcd, by name.
     pub etcd: BTreeMap<String, u64>,
+    pub database: super::care::Database,
     /// Members of an external etcd that have started at least once.
     pub etcd_started: BTreeSet<String>,
     /// Members of a stacked etcd that start, and the second in which they have started. `kubeadm join` continues when
@@ -218,6 +219,7 @@ impl World {
                 .machines
                 .get(name)
                 .is_some_and(|m| m.has("/etc/kubernetes/manifests/kube-apiserver.yaml") && m.runs("containerd.service"))
+            && !self.is_stopped(name, "api")
             && !self.argument_is_broken(name)
             && self.api_server_is_accepted(name)
             && self.quorum()
@@ -232,7 +234,9 @@ impl World {
             && !self.etcd_starts(name)
             && self.etcd_is_accepted(name)
             && self.machines.get(name).is_some_and(|m| {
-                m.has("/etc/kubernetes/manifests/etcd.yaml") && m.runs("containerd.service")
+                m.has("/etc/kubernetes/manifests/etcd.yaml")
+                    && m.runs("containerd.service")
+                    && !self.is_stopped(name, "etcd")
                     || m.runs(crate::cluster::state::ETCD_UNIT)
             })
     }

@@ -75,9 +75,15 @@ scripts! {
         "action/execute/etcd_util.sh",
         "action/backup/drill.sh";
     EtcdDrillSpace "etcd-drill-space": "action/backup/drill_space.sh";
+    EtcdMaintain "etcd-maintain": "cluster/state/etcd_access.sh", "action/etcd_space/maintain.sh";
     EtcdMember "etcd-member": "cluster/state/etcd_access.sh", "action/etcd/etcd_member.sh";
+    EtcdMemberPlace "etcd-member-place": "host/remove.sh", "action/execute/copy_tree.sh", "action/restore/member_place.sh";
     EtcdPlace "etcd-place": "host/remove.sh", "action/execute/copy_tree.sh", "action/restore/etcd_place.sh";
-    EtcdSnapshot "etcd-snapshot": "host/remove.sh", "action/execute/etcd_util.sh", "action/backup/snapshot.sh";
+    EtcdSnapshot "etcd-snapshot":
+        "host/remove.sh",
+        "cluster/state/etcd_access.sh",
+        "action/execute/etcd_util.sh",
+        "action/backup/snapshot.sh";
     EtcdStage "etcd-stage": "host/remove.sh", "action/execute/etcd_util.sh", "action/restore/etcd_stage.sh";
     FirewallConfirm "firewall-confirm": "action/firewall/firewall_previous.sh", "action/firewall/firewall_confirm.sh";
     FirewallRemove "firewall-remove": "action/firewall/firewall_previous.sh", "action/firewall/firewall_remove.sh";
@@ -134,6 +140,7 @@ scripts! {
         "action/site/use.sh",
         "action/site/place.sh";
     ProxySettings "proxy-settings": "cluster/state/daemon_pods.sh", "action/absent/roll.sh", "action/settings/settings_proxy.sh";
+    Prune "prune": "action/prune/prune.sh";
     RecordChecks "record-checks": "action/checks/record.sh";
     RelayEnd "relay-end": "action/relay/stop.sh", "action/relay/end.sh";
     RelayFetch "relay-fetch": "action/relay/stop.sh", "action/relay/fetch.sh";
@@ -170,6 +177,7 @@ scripts! {
     Snapshot "snapshot": "host/remove.sh", "cluster/state/etcd_access.sh", "action/upgrade/snapshot.sh";
     StaticPodRecreate "static-pod-recreate": "host/remove.sh", "action/renewal/recreate_static_pod.sh";
     StaticPodRestart "static-pod-restart": "action/execute/restart.sh";
+    StopContainers "stop-containers": "action/power/select.sh", "action/power/stop.sh";
     StoredResources "stored-resources": "action/encryption/execute/resources.sh";
     Swapoff "swapoff": "action/system/swapoff.sh";
     Sysctl "sysctl": "action/system/sysctl.sh";
@@ -212,6 +220,7 @@ scripts! {
     ClusterSettings "cluster-settings": "cluster/state/cluster_settings.sh";
     ClusterStatus "cluster-status": "cluster/state/etcd_access.sh", "cluster/state/status.sh";
     Configz "configz": "cluster/state/configz.sh";
+    Containers "containers": "action/power/select.sh", "action/power/containers.sh";
     ControlPlane "control-plane": "cluster/state/control_plane.sh";
     Corefile "corefile": "cluster/state/dns/corefile.sh";
     Dns "dns": "cluster/state/dns.sh";
@@ -219,6 +228,7 @@ scripts! {
     Etcd "etcd": "cluster/state/etcd_access.sh", "cluster/state/etcd.sh";
     EtcdHost "etcd-host": "cluster/state/etcd_host.sh";
     EtcdQuorum "etcd-quorum": "cluster/state/etcd_access.sh", "cluster/state/etcd_quorum.sh";
+    EtcdSpace "etcd-space": "cluster/state/etcd_access.sh", "cluster/state/etcd_space.sh";
     ExternalEtcd "external-etcd": "cluster/state/external_etcd.sh";
     Facts "facts": "cluster/state/module_state.sh", "cluster/state/other_runtimes.sh", "cluster/facts/site.sh", "cluster/facts/facts.sh";
     Firewall "firewall": "cluster/state/firewall.sh";
@@ -253,6 +263,7 @@ scripts! {
     Snapshot "snapshot": "cluster/state/snapshot.sh";
     Starts "starts": "cluster/state/starts.sh";
     StaticPods "static-pods": "cluster/state/static_pods.sh";
+    Stored "stored": "cluster/state/stored.sh";
     Swap "swap": "cluster/state/swap.sh";
     TokenPods "token-pods": "cluster/state/token_pods.sh";
     Unmanaged "unmanaged": "cluster/state/unmanaged.sh";

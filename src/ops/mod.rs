@@ -8,6 +8,7 @@ mod catch_up;
 pub mod certs;
 mod chain;
 mod chart;
+pub mod cluster;
 mod consent;
 mod content;
 mod converge;

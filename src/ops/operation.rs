@@ -46,6 +46,11 @@ pub trait Operation {
     /// How the user confirms the plan.
     fn consent(&self, inv: &Inventory) -> Consent;
 
+    /// Whether the command runs on a cluster that `cluster stop` has stopped.
+    fn runs_while_stopped(&self) -> bool {
+        false
+    }
+
     /// Connects to the hosts that the command needs.
     async fn connect(&self, env: &Env, inv: &Inventory) -> Result<Hosts>;
 

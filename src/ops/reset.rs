@@ -58,6 +58,10 @@ impl Operation for Reset {
         Consent { always: true, ..Consent::typed(name) }
     }
 
+    fn runs_while_stopped(&self) -> bool {
+        true
+    }
+
     async fn connect(&self, env: &Env, inv: &Inventory) -> Result<Hosts> {
         let nodes = self.nodes(inv);
         let mut hosts =

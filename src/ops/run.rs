@@ -97,6 +97,9 @@ async fn on_hosts<O: Operation>(
     mut permit: Permit<'_>,
 ) -> Result<Outcome<O::Done>> {
     let mut facts = operation.gather(env, &inv, &hosts).await?;
+    if !operation.runs_while_stopped() {
+        facts.refuse_stopped(&inv)?;
+    }
     for (name, why) in operation.unfit(&inv, &facts) {
         inv.skip([&name], &why);
         hosts.remove(&name);

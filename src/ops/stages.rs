@@ -17,8 +17,8 @@ use crate::inventory::Inventory;
 use crate::plan::{Coverage, Plan};
 
 /// The phases that no other phase depends on. A later `apply` can run them.
-const DEFERRABLE: [PhaseId; 4] =
-    [PhaseId::Dns, PhaseId::SettingsControlPlane, PhaseId::SettingsWorker, PhaseId::Addons];
+const DEFERRABLE: [PhaseId; 5] =
+    [PhaseId::Dns, PhaseId::SettingsControlPlane, PhaseId::SettingsWorker, PhaseId::Addons, PhaseId::Prune];
 
 /// The only way in which an operation executes steps.
 pub struct Run<'a> {

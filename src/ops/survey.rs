@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::action::Prune;
 use crate::bundle::BundleManifest;
 use crate::cluster::facts::{
     Between, Facts, Finding, Patience, Severity, gather_settled, glibc_findings, observe, observe_answered, preflight,
@@ -18,7 +19,7 @@ use crate::inventory::Inventory;
 use crate::plan::upgrade::{check_drains, drain_questions};
 use crate::plan::{
     Observations, Plan, Step, Versions, absence_warnings, assemble, desired, drift, limited, lint, network_probes,
-    own_removal, questions, refuse_other_network, space_findings, sysctl_findings,
+    own_removal, prune_steps, questions, refuse_other_network, space_findings, sysctl_findings,
 };
 
 /// Connected hosts by name.
@@ -130,6 +131,7 @@ pub async fn planned(
 ) -> Result<(Vec<Step>, Observations)> {
     let wanted = desired(inv, &bundle.at(&inv.cluster.version), facts)?;
     let mut asked = questions(&wanted);
+    asked.values_mut().for_each(|probes| probes.push(Prune::store_probe()));
     if let Some(api_host) = &facts.api_host {
         asked.entry(api_host.clone()).or_default().extend(network_probes().into_iter().chain([releases_probe()]));
     }
@@ -142,6 +144,7 @@ pub async fn planned(
     let mut steps = assemble(&wanted, &answers);
     let host = facts.api_host.as_deref().unwrap_or_default();
     steps.extend(left_over(inv, facts, &answers).iter().filter_map(|release| own_removal(host, release)));
+    steps.extend(prune_steps((inv, bundle, facts), &wanted, &answers, &steps));
     Ok((limited(inv, facts, steps)?, answers))
 }
 

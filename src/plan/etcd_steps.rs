@@ -7,9 +7,9 @@ use super::model::StepId;
 use crate::action;
 use crate::action::Action;
 use crate::cluster::state::{ETCD_UNIT, EtcdHost, template};
-use crate::core::PhaseId;
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::{ETCD_CLIENT_DIR, ETCD_DIR, ETCD_FORMED, ETCD_INITIAL, ETCD_PROGRAM};
+use crate::core::{Digest, PhaseId};
 use crate::inventory::Node;
 
 /// Steps that run one after the other on all hosts, so that two members never change at the same time.
@@ -49,9 +49,7 @@ pub(super) fn etcd_steps(input: &Input<'_>, barrier: &[StepId]) -> Result<Vec<De
     let mut chain = Chain { steps: Vec::new(), barrier: barrier.to_vec() };
     let mut identities = Vec::new();
     for node in &nodes {
-        let names =
-            vec![node.name.clone(), node.address.to_string(), "localhost".into(), "127.0.0.1".into(), "::1".into()];
-        let identity = Action::EtcdIdentity(action::EtcdIdentity { names, peers: peers.clone(), ca: ca.clone() });
+        let identity = identity(node, &peers, ca.as_ref());
         identities.push(chain.add(&node.name, "identity", identity, "the etcd member needs certificates", When::Drift));
     }
     let urls: Vec<(String, String)> = nodes.iter().map(|n| (n.name.clone(), peer_url(n))).collect();
@@ -93,7 +91,7 @@ pub(super) fn etcd_steps(input: &Input<'_>, barrier: &[StepId]) -> Result<Vec<De
     let access = inv.etcd_access();
     for node in inv.control_planes() {
         let when = if ca.is_some() { When::Drift } else { When::AlwaysWith(identities.clone()) };
-        let client = Action::EtcdClient(action::EtcdClient { peers: peers.clone(), ca: ca.clone() });
+        let client = client(&peers, ca.as_ref());
         chain.add(&node.name, "client", client, "the API server needs a client certificate for etcd", when);
         let endpoints = file(&format!("{ETCD_CLIENT_DIR}/endpoints"), format!("{}\n", access.endpoints.join(",")));
         chain.add(&node.name, "endpoints", endpoints, "endpoints of etcd", When::Drift);
@@ -176,7 +174,18 @@ fn health(members: Vec<String>, input: &Input<'_>) -> Action {
     Action::WaitEtcdMembers(action::WaitEtcdMembers { members, timeout_s: input.inv.verify.timeout_s })
 }
 
-fn service() -> Action {
+/// The certificates of a member, from the CA with this digest on one of `peers`.
+pub(super) fn identity(node: &Node, peers: &[String], ca: Option<&Digest>) -> Action {
+    let names = vec![node.name.clone(), node.address.to_string(), "localhost".into(), "127.0.0.1".into(), "::1".into()];
+    Action::EtcdIdentity(action::EtcdIdentity { names, peers: peers.to_vec(), ca: ca.cloned() })
+}
+
+/// The client certificate of a control plane, from the same CA.
+pub(super) fn client(peers: &[String], ca: Option<&Digest>) -> Action {
+    Action::EtcdClient(action::EtcdClient { peers: peers.to_vec(), ca: ca.cloned() })
+}
+
+pub(super) fn service() -> Action {
     Action::Unit(action::Unit {
         name: ETCD_UNIT.into(),
         enabled: true,
@@ -198,6 +207,6 @@ fn file(path: &str, content: String) -> Action {
     Action::WriteFile(action::WriteFile { path: path.into(), content, mode: 0o644 })
 }
 
-fn peer_url(node: &Node) -> String {
+pub(super) fn peer_url(node: &Node) -> String {
     format!("https://{}", std::net::SocketAddr::new(node.address, 2380))
 }

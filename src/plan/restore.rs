@@ -1,9 +1,9 @@
 //! The steps that create a control plane from a snapshot of etcd. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
 
 use super::assemble::Observations;
+use super::etcd_steps::peer_url;
 use super::input::ignored_checks;
 use super::model::Step;
 use super::steps::Steps;
@@ -89,19 +89,18 @@ pub struct Restore<'a> {
 }
 
 /// The steps that restore one control plane from a backup, and connect the workers to it. `before` are the steps of an
-/// installation that the host needs first, `init` those that run kubeadm.
+/// installation that the host and the hosts of etcd need first, `init` those that run kubeadm. Those of `before` that set
+/// up etcd run when its data is in place.
 #[must_use]
 pub fn restore_steps(restore: &Restore<'_>, before: Vec<Step>, init: Vec<Step>) -> Vec<Step> {
     let Restore { inv, chosen, backup, .. } = restore;
     let (name, planes) = (chosen.name.as_str(), inv.control_planes());
     let mut steps = Steps::new(inv);
+    let (etcd, before): (Vec<Step>, Vec<Step>) = before.into_iter().partition(|step| step.phase == PhaseId::Etcd);
     steps.previous = before.iter().map(|s| s.id.clone()).collect();
     steps.all = before;
     let phase = PhaseId::Restore;
-    let peer = format!("https://{}", SocketAddr::new(chosen.address, 2380));
-    let stage = action::StageSnapshot { snapshot: backup.snapshot.digest.clone(), peer };
-    let why = "a snapshot that cannot be restored is detected before the old data is moved";
-    steps.add(phase, name, "snapshot", Action::StageSnapshot(stage), why);
+    steps.stage(restore);
     // The chosen host is the last one: if another control plane fails, it is still unchanged.
     let others = planes.iter().filter(|n| n.name != name);
     for node in others.chain([*chosen]) {
@@ -111,6 +110,18 @@ pub fn restore_steps(restore: &Restore<'_>, before: Vec<Step>, init: Vec<Step>) 
     }
     let place = Action::PlaceBackup(action::PlaceBackup { taken_at: backup.taken_at.clone() });
     steps.add(phase, name, "data", place, &format!("the backup was taken at {}", backup.taken_at));
+    for node in planes.iter().filter(|_| inv.certificates.is_external()) {
+        let why = "the tokens in the snapshot are signed with it";
+        steps.add(phase, &node.name, "token-key", Action::RestoreTokenKey(action::RestoreTokenKey {}), why);
+    }
+    for node in inv.etcd_nodes() {
+        let place = Action::PlaceMember(action::PlaceMember { aside: restore.aside.to_owned() });
+        steps.add(phase, &node.name, "member", place, &format!("the previous data is kept in {}", restore.aside));
+    }
+    for step in etcd {
+        let what = format!("etcd-{}", step.id.rsplit('/').next().unwrap_or_default());
+        steps.add(phase, &step.host, &what, step.action, &step.reason);
+    }
     let ids = init.iter().map(|s| s.id.clone()).collect();
     for mut step in init {
         step.needs.extend(steps.previous.iter().cloned());
@@ -127,6 +138,21 @@ pub fn restore_steps(restore: &Restore<'_>, before: Vec<Step>, init: Vec<Step>) 
 }
 
 impl Steps<'_> {
+    /// Creates the data of the first member on the chosen control plane, or that of all members on the hosts of etcd.
+    fn stage(&mut self, restore: &Restore<'_>) {
+        let apart = self.inv.etcd_nodes();
+        let cluster = (!apart.is_empty()).then(|| action::InitialCluster {
+            members: apart.iter().map(|node| format!("{}={}", node.name, peer_url(node))).collect(),
+            token: restore.aside.rsplit('/').next().unwrap_or_default().to_owned(),
+        });
+        for node in apart.iter().chain(apart.is_empty().then_some(restore.chosen)) {
+            let snapshot = restore.backup.snapshot.digest.clone();
+            let stage = action::StageSnapshot { snapshot, peer: peer_url(node), cluster: cluster.clone() };
+            let why = "a snapshot that cannot be restored is detected before the old data is moved";
+            self.add(PhaseId::Restore, &node.name, "snapshot", Action::StageSnapshot(stage), why);
+        }
+    }
+
     fn reconnect(&mut self, restore: &Restore<'_>) {
         let (phase, name) = (PhaseId::Reconnect, restore.chosen.name.as_str());
         let forget =

@@ -14,6 +14,7 @@ pub fn estate(all: &[Status]) -> String {
 
 fn cells(status: &Status) -> [String; 7] {
     let health = match status.health() {
+        _ if status.stopped => "STOPPED",
         Health::Healthy => "healthy",
         Health::Attention => "attention",
         Health::Bare | Health::Bad => "NOT HEALTHY",

@@ -53,8 +53,8 @@ pub struct HostRow {
     pub address: String,
     pub role: Role,
     pub pool: Option<String>,
-    /// `member`, `bare`, `unreachable`, `etcd` for a host that runs only a member of etcd, or `partial`, `down`,
-    /// `foreign` or `maintenance` with the reason.
+    /// `member`, `bare`, `unreachable`, `stopped`, `etcd` for a host that runs only a member of etcd, or `partial`,
+    /// `down`, `foreign` or `maintenance` with the reason.
     pub state: String,
     /// Whether its node object is Ready; `None` when there is none.
     pub ready: Option<bool>,
@@ -141,6 +141,8 @@ pub(super) fn row(seen: &StatusInput<'_>, node: &Node, drift: &[Drift], leader: 
     let of_etcd = node.role == Role::Etcd && membership == Some(Membership::Absent) && member.is_some();
     let state = match &membership {
         None => inv.skipped.get(&node.name).cloned().unwrap_or_else(|| "unreachable".to_owned()),
+        Some(Membership::Absent) if host.is_some_and(|h| h.state.stopped) => "stopped".to_owned(),
+        Some(Membership::Down(_)) if facts.stopped(inv).is_some() => "stopped".to_owned(),
         Some(Membership::Absent) if of_etcd => "etcd".to_owned(),
         Some(Membership::Absent) => "bare".to_owned(),
         Some(Membership::Partial(why)) => format!("partial: {why}"),
@@ -186,7 +188,7 @@ pub(super) fn row(seen: &StatusInput<'_>, node: &Node, drift: &[Drift], leader: 
                 Health::Healthy
             }
         }
-        Some(Membership::Absent) => Health::Bare,
+        Some(Membership::Absent) if row.state != "stopped" => Health::Bare,
         Some(Membership::Member) if row.ready == Some(true) && row.unhealthy.is_empty() => {
             let changing = row.cordoned == Some(true) || row.upgrading_to.is_some();
             if row.skew || changing || row.drift > 0 || row.has_unproved_backup() {

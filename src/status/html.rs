@@ -28,16 +28,15 @@ pub fn html(status: &Status) -> Result<String> {
     let component = |c: &ComponentRow| json!({ "name": c.name, "namespace": c.namespace, "health": c.health.word(), "problems": c.problems });
     let components: Vec<_> = status.components.iter().map(component).collect();
     let (health, words) = match status.health() {
+        _ if status.stopped => (Health::Bad, "The cluster is stopped"),
         Health::Healthy => (Health::Healthy, "The cluster is healthy"),
         Health::Attention => (Health::Attention, "The cluster is healthy and needs attention"),
         Health::Bare | Health::Bad => (Health::Bad, "The cluster is not healthy"),
     };
-    let mut facts = vec![
-        ("API", status.api_words()),
-        ("Kubernetes", status.version_words()),
-        ("etcd", status.etcd_words()),
-        ("Certificates", status.certificate_words()),
-    ];
+    let mut facts =
+        vec![("API", status.api_words()), ("Kubernetes", status.version_words()), ("etcd", status.etcd_words())];
+    facts.extend(status.etcd_space.iter().map(|space| ("etcd space", space.words())));
+    facts.push(("Certificates", status.certificate_words()));
     facts.extend(status.backup_words().into_iter().map(|words| ("Backup", words)));
     facts.push(("Last operation", status.last_words()));
     let context = json!({

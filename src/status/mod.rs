@@ -9,6 +9,7 @@ mod input;
 mod metrics;
 mod model;
 mod picture;
+mod space;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -21,4 +22,5 @@ pub use html::html;
 pub use input::{LastOperation, StatusInput};
 pub use metrics::metrics;
 pub use model::{Etcd, LeastCertificate, Status};
+pub use space::Space;
 pub use text::text;

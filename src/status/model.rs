@@ -5,6 +5,7 @@ use serde::Serialize;
 use super::components::{ComponentRow, components};
 use super::hosts::{Health, HostRow, row, with_faults, with_serving};
 use super::input::{LastOperation, StatusInput};
+use super::space::{Space, space};
 use crate::cluster::kubeadm::days_left;
 use crate::cluster::state::{cluster_status, cluster_status_probe};
 use crate::core::Drift;
@@ -17,7 +18,8 @@ pub struct Status {
     /// The cluster's name.
     pub cluster: String,
     /// Whether every host that is not in maintenance is a Ready member without faults, or runs its member of etcd if it
-    /// has nothing else, and no component of the platform is broken. `status` exits with 1 when this is false.
+    /// has nothing else, no component of the platform is broken, and etcd has no alarm. `status` exits with 1 when
+    /// this is false.
     pub healthy: bool,
     /// The same under its first name.
     #[serde(rename = "well")]
@@ -38,6 +40,10 @@ pub struct Status {
     pub answers: Option<String>,
     /// The state of etcd, if a control plane could report it.
     pub etcd: Option<Etcd>,
+    /// The space and the alarms of etcd, if a member could report them.
+    pub etcd_space: Option<Space>,
+    /// Whether `provision cluster stop` has stopped the cluster, or begun to.
+    pub stopped: bool,
     /// The certificate that expires first.
     pub certificate: Option<LeastCertificate>,
     /// The last operation for which the operator's machine has a journal.
@@ -124,7 +130,9 @@ impl Status {
         };
         let components = components(&seen);
         let works = hosts.iter().all(as_wanted) && components.iter().all(|c| c.health != Health::Bad);
-        let healthy = seen.errors.is_empty() && facts.api_host.is_some() && works;
+        let (etcd_space, stopped) = (space(&seen), facts.stopped(inv).is_some());
+        let accepts_writes = !stopped && etcd_space.as_ref().is_none_or(|space| space.alarms.is_empty());
+        let healthy = seen.errors.is_empty() && facts.api_host.is_some() && works && accepts_writes;
         Self {
             cluster: inv.cluster.name.clone(),
             healthy,
@@ -137,6 +145,8 @@ impl Status {
             api_host: facts.api_host.clone(),
             answers: facts.api_host.clone(),
             etcd,
+            etcd_space,
+            stopped,
             certificate,
             last_operation: seen.last,
             hosts,
@@ -151,7 +161,8 @@ impl Status {
     #[must_use]
     pub fn health(&self) -> Health {
         let api = self.endpoint_health.as_deref() == Some("ok");
-        let etcd = self.etcd.as_ref().is_none_or(|e| e.answering == e.voters && e.learners == 0);
+        let etcd = self.etcd.as_ref().is_none_or(|e| e.answering == e.voters && e.learners == 0)
+            && !self.etcd_space.as_ref().is_some_and(Space::is_tight);
         let mut parts = self.hosts.iter().map(|h| h.health).chain(self.components.iter().map(|c| c.health));
         if !self.healthy || self.hosts.iter().any(|h| h.health == Health::Bad) {
             Health::Bad
@@ -164,6 +175,7 @@ impl Status {
 
     pub(super) fn api_words(&self) -> String {
         match (self.endpoint_health.as_deref(), &self.answers) {
+            _ if self.stopped => "the cluster is stopped: run `provision cluster start`".to_owned(),
             (Some("ok"), _) => format!("{} answers", self.endpoint),
             (Some(other), _) => format!("{} does not answer: {other}", self.endpoint),
             (None, Some(_)) => format!("{}, not checked", self.endpoint),

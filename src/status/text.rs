@@ -19,6 +19,7 @@ pub fn text(status: &Status, all: bool) -> String {
         let _ = writeln!(out, "{key:<11} {words}");
     };
     let word = match status.health() {
+        _ if status.stopped => "STOPPED",
         Health::Healthy => "HEALTHY",
         Health::Attention => "HEALTHY, needs attention",
         Health::Bare | Health::Bad => "NOT HEALTHY",
@@ -27,6 +28,9 @@ pub fn text(status: &Status, all: bool) -> String {
     line(&mut out, "API", &status.api_words());
     line(&mut out, "Kubernetes", &status.version_words());
     line(&mut out, "etcd", &status.etcd_words());
+    if let Some(space) = &status.etcd_space {
+        line(&mut out, "etcd space", &space.words());
+    }
     line(&mut out, "certificate", &status.certificate_words());
     for (key, words) in std::iter::once("backup").chain(std::iter::repeat("")).zip(status.backup_words()) {
         line(&mut out, key, &words);

@@ -17,12 +17,12 @@ use provision::ops::certs::RotateKey;
 use provision::ops::rotation::Wish;
 use provision::ops::{Request, SavedPlan, etcd};
 
-use super::{encryption, nodes, rotation, settings, token_key, upgrade};
+use super::{care, encryption, nodes, rotation, settings, token_key, upgrade};
 use crate::support::operator::{Command, Operator};
 use crate::support::running_cluster::running_cluster;
 use crate::support::world::{self, bundle, copy, fresh, undisturbed};
 
-const NAMES: [&str; 17] = [
+const NAMES: [&str; 20] = [
     "installation",
     "upgrade",
     "settings",
@@ -33,6 +33,9 @@ const NAMES: [&str; 17] = [
     "replacement",
     "replacement of a dead node",
     "reboot",
+    "defrag",
+    "stop",
+    "start",
     "chart",
     "csr",
     "renewal",
@@ -95,6 +98,17 @@ impl Case {
             "reboot" => {
                 inv.upgrade.soak_s = 0;
                 (undisturbed(&inv, &parts).await, Command::Reboot("control-plane,worker"))
+            }
+            "defrag" => {
+                let fake = undisturbed(&inv, &parts).await;
+                fake.world().database = care::full(10);
+                (fake, Command::Defrag)
+            }
+            "stop" => (undisturbed(&inv, &parts).await, care::STOP),
+            "start" => {
+                let fake = undisturbed(&inv, &parts).await;
+                Operator::default().run(&fake, &inv, &care::STOP).await.unwrap();
+                (fake, Command::Start)
             }
             "chart" => {
                 let fake = undisturbed(&inv, &parts).await;

@@ -328,3 +328,38 @@ pub fn no_secret_was_recorded(lab: &Lab) {
         assert!(!secrets.iter().any(|s| text.contains(s)), "{}", path.display());
     }
 }
+
+/// Writes a backup of the cluster of this inventory, and returns its file.
+pub fn backup_of(lab: &Lab, keys: &Keys, inventory: &str) -> String {
+    let table = std::fs::read_to_string(keys.inventory()).unwrap();
+    let table: Vec<&str> = table.lines().take(2).collect();
+    let (path, dir) = (lab.file("with-backup.toml"), lab.file("backups"));
+    std::fs::write(&path, format!("{}\n{}\n", std::fs::read_to_string(inventory).unwrap(), table.join("\n"))).unwrap();
+    lab.done(&["etcd", "snapshot", "-i", &path, "-o", &dir]);
+    std::fs::read_dir(dir).unwrap().next().unwrap().unwrap().path().to_string_lossy().into_owned()
+}
+
+/// The only control plane loses its data and all its keys. With new certificates of the bank, the backup restores the
+/// cluster with the key of its service accounts.
+pub fn restored_with_external_cas(lab: &Lab, bank: &super::pki::Bank, inventory: &str, bundle: &str) {
+    println!("-- etcd restore with external CAs");
+    let keys = Keys::make();
+    super::load::kubectl(lab, "create configmap saved");
+    let backup = backup_of(lab, &keys, inventory);
+    let listed = keys.list(&backup);
+    assert!(listed.contains("pki/sa.key") && !listed.contains("ca.key"), "{listed}");
+    super::load::kubectl(lab, "delete configmap saved");
+    let token_key = || lab.exec("cp1", "cat /etc/kubernetes/pki/sa.pub");
+    let before = token_key();
+    lab.must("cp1", "systemctl stop kubelet; pkill -KILL -x etcd; rm -r /var/lib/etcd/member /var/lib/provision/pki");
+    let (secret, dir) = (keys.secret(), lab.file("requests-after-loss"));
+    let restore = ["etcd", "restore", "-i", inventory, "-b", bundle, &backup, "--identity", &secret];
+    let restore = [&restore[..], &["--allow-unsigned", "--confirm", lab.name()]].concat();
+    super::approver::assert_refused(&lab.provision(&restore), "provision certs csr");
+    lab.done(&["certs", "csr", "-i", inventory, "--out", &dir]);
+    bank.sign(&dir);
+    lab.done(&["certs", "install", "-y", "-i", inventory, "--from", &dir]);
+    lab.done(&restore);
+    super::load::kubectl(lab, "get configmap saved");
+    assert_eq!(token_key(), before);
+}

@@ -12,6 +12,8 @@ pub fn lives(lab: &Lab) {
     lost_disk(lab);
     refused(lab);
     reset_and_back(lab);
+    defragmented_stopped_and_started(lab);
+    restored(lab);
 }
 
 /// Changes the lab's workers to hosts of etcd.
@@ -115,4 +117,33 @@ fn reset_and_back(lab: &Lab) {
     lab.must("w3", "! ls /etc/provision /var/lib/provision /var/lib/private/provision-etcd /var/lib/provision-etcd /usr/local/bin/etcd");
     lab.must("cp1", &format!("{KUBECTL} get configmap before"));
     applied(lab);
+}
+
+fn defragmented_stopped_and_started(lab: &Lab) {
+    println!("-- defrag, stop and start");
+    let inventory = lab.inventory();
+    assert_eq!(lab.done(&["etcd", "defrag", "-y", "-i", &inventory]).matches(" before, ").count(), 3);
+    lab.done(&["cluster", "stop", "--confirm", lab.name(), "-i", &inventory]);
+    lab.must("w1", &format!("! systemctl is-enabled {UNIT} && ! pgrep -x etcd"));
+    lab.must("cp1", "! pgrep -x kube-apiserver && ! pgrep -x coredns");
+    lab.done(&["cluster", "start", "-y", "-i", &inventory]);
+    lab.must("cp1", &format!("{KUBECTL} get configmap before"));
+}
+
+/// Two of three members are lost, one of them with its host.
+fn restored(lab: &Lab) {
+    println!("-- restored");
+    let (keys, inventory, bundle) = (super::etcd::Keys::make(), lab.inventory(), lab.bundle());
+    let (backup, secret) = (super::etcd::backup_of(lab, &keys, &inventory), keys.secret());
+    lab.must("cp1", &format!("{KUBECTL} delete configmap before"));
+    let restore = ["etcd", "restore", "-i", &inventory, "-b", &bundle, &backup, "--identity", &secret];
+    let restore = [&restore[..], &["--allow-unsigned", "--confirm", lab.name()]].concat();
+    super::approver::assert_refused(&lab.provision(&restore), "etcd has a quorum");
+    lab.must("w2", &format!("systemctl stop {UNIT}; rm -r /var/lib/private/provision-etcd/member"));
+    lab.destroy("w1");
+    lab.rebuild("w1");
+    lab.done(&restore);
+    lab.must("cp1", &format!("{KUBECTL} get configmap before"));
+    lab.must("w3", "test -s /var/lib/provision/before-restore-*/etcd/member/snap/db");
+    assert_eq!(lab.plan(), (0, vec![]));
 }

@@ -30,6 +30,9 @@ pub enum Command {
     /// The nodes that leave, and the one that replaces them.
     Leave(Vec<String>, Option<String>, BundleManifest),
     Reboot(&'static str),
+    Defrag,
+    Stop(provision::plan::Stopping),
+    Start,
     RemoveChart(&'static str),
     Csr(PathBuf),
     Install(PathBuf),
@@ -210,6 +213,9 @@ impl Operator {
             }
             Command::RemoveChart(release) => run!(RemoveChart(release.parse().unwrap())),
             Command::Reboot(hosts) => run!(ops::Reboot::new(inv, &[hosts.into()], 5)?),
+            Command::Defrag => run!(ops::etcd::Defrag::new(inv)?),
+            Command::Stop(stopping) => run!(ops::cluster::Stop(stopping)),
+            Command::Start => run!(ops::cluster::Start),
             Command::Csr(out) => run!(Csr::new(inv, out)?),
             Command::Install(from) => run!(Install::new(inv, from)?),
             Command::Renew => run!(Renew::new(inv)?),

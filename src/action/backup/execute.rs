@@ -10,7 +10,7 @@ use crate::action::Notes;
 use crate::action::encryption::execute::mounted;
 use crate::action::execute::backup_data::Part;
 use crate::action::execute::{Context, fetch, kubectl, send, snapshot_script};
-use crate::backup::{Drilled, ENCRYPTION_CONFIG, PKI_FILES, Snapshot};
+use crate::backup::{Drilled, ENCRYPTION_CONFIG, Snapshot, pki_files};
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::{ETCD_DRILL_DIR, ETCD_SNAPSHOT_DIR};
 use crate::core::{Digest, StepNote};
@@ -30,7 +30,8 @@ pub(super) async fn save(ctx: &Context, host: &str) -> Result<()> {
 
 pub(super) async fn read_files(ctx: &Context, host: &str) -> Result<()> {
     let snapshot = ctx.backup.saved.get().ok_or_else(misplaced)?.clone();
-    let mut paths: Vec<(String, String)> = PKI_FILES.map(|p| (p.to_owned(), p.to_owned())).into();
+    let mut paths: Vec<(String, String)> =
+        pki_files(&ctx.inventory).into_iter().map(|p| (p.to_owned(), p.to_owned())).collect();
     if let Some(path) = ctx.inventory.apiserver.extra_args.get(ENCRYPTION_CONFIG) {
         paths.push((path.clone(), mounted(ctx, host, path).await?));
     }
@@ -99,7 +100,7 @@ async fn files(ctx: &Context, node: &str, paths: &[(String, String)]) -> Result<
         let Answer::File(file) = answer else {
             return Err(Error::failed(format!("there is no {path}"))
                 .on(node)
-                .hint("a cluster whose CA keys are kept elsewhere cannot be rebuilt from a backup alone"));
+                .hint("copy it from another control plane: a restore needs it"));
         };
         let content = file.content.unwrap_or_default();
         if file.digest != Some(Digest::of(&content)) {

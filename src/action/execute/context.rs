@@ -38,6 +38,8 @@ pub struct Context {
     /// Held from the check of a pool until its node is cordoned, so that two steps cannot both take the last node. It
     /// has the nodes after the last cordon, and when their list was requested.
     pub(crate) cordoning: tokio::sync::Mutex<Option<(Instant, Vec<NodeObject>)>>,
+    /// A node whose upgrade has not ended, as read before the first host is pruned.
+    pub(crate) behind: tokio::sync::OnceCell<Option<String>>,
     /// The repository in which `bundle push` puts each blob.
     pub(crate) repositories: BTreeMap<Digest, String>,
     signed: Mutex<Signed>,
@@ -64,6 +66,7 @@ impl Context {
             restore: None,
             backup: Arc::default(),
             cordoning: Default::default(),
+            behind: Default::default(),
             repositories: BTreeMap::new(),
             signed: Mutex::default(),
         }

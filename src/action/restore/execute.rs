@@ -1,4 +1,4 @@
-//! Creates a new etcd with one member from the snapshot of a backup, and connects the remaining nodes to it.
+//! Creates a new etcd from the snapshot of a backup, and connects the remaining nodes to it.
 //!
 //! Clients of the API that kept running have seen later revisions than etcd has now. A watch from such a revision receives
 //! no events until etcd reaches it again: kubelets would start no pod, and kube-proxy would receive no new addresses.
@@ -15,15 +15,18 @@ use crate::action::files::execute::write;
 use crate::action::leave::execute::forget;
 use crate::action::reset::execute::clear;
 use crate::action::{
-    ClearControlPlane, ForgetLostNodes, Notes, PlaceBackup, PublishEndpoint, RestartOlderPods, Spec as _, StageSnapshot,
+    ClearControlPlane, ForgetLostNodes, Notes, PlaceBackup, PlaceMember, PublishEndpoint, RestartOlderPods, Spec as _,
+    StageSnapshot,
 };
 use crate::backup::{ENCRYPTION_CONFIG, is_key};
 use crate::cluster::kubeadm::NodeObject;
 use crate::cluster::rotation::Behind;
+use crate::cluster::state::SERVICE_ACCOUNTS;
 use crate::core::StepNote;
 use crate::core::error::{Error, Result};
-use crate::core::node_paths::{ETCD_RESTORE_DIR, RESTORING};
+use crate::core::node_paths::{ETCD_RESTORE_DIR, NODE_KEYS, RESTORING, TOKEN_KEY, TOKEN_PUBLIC_KEYS};
 use crate::host::{Command, Script};
+use crate::inventory::EtcdMode;
 
 const TIMEOUT: Duration = Duration::from_secs(600);
 
@@ -39,7 +42,9 @@ pub(crate) async fn stage(ctx: &Context, host: &str, action: &StageSnapshot, not
     ctx.must(host, make, "create a directory for the snapshot").await?;
     let path = format!("{ETCD_RESTORE_DIR}/snapshot.db");
     send(ctx, host, &path, snapshot, notes).await?;
-    let args = [ETCD_RESTORE_DIR, host, &action.peer, action.snapshot.hex()];
+    let cluster = action.cluster.as_ref().map(|cluster| [cluster.members.join(","), cluster.token.clone()]);
+    let mut args = vec![ETCD_RESTORE_DIR, host, &action.peer, action.snapshot.hex()];
+    args.extend(cluster.iter().flatten().map(String::as_str));
     snapshot_script(ctx, host, Script::EtcdStage, &args, TIMEOUT, "restore the snapshot").await.map(drop)
 }
 
@@ -57,8 +62,24 @@ pub(crate) async fn place(ctx: &Context, host: &str, action: &PlaceBackup) -> Re
             ctx.write(host, path, content, 0o644).await?;
         }
     }
-    let attempted = "put etcd's data into place";
-    ctx.script(host, Script::EtcdPlace, &[ETCD_RESTORE_DIR], TIMEOUT, attempted).await.map(drop)
+    if ctx.inventory.etcd.mode == EtcdMode::Stacked {
+        ctx.script(host, Script::EtcdPlace, &[ETCD_RESTORE_DIR], TIMEOUT, "put etcd's data into place").await?;
+    }
+    Ok(())
+}
+
+pub(crate) async fn place_member(ctx: &Context, host: &str, action: &PlaceMember) -> Result<()> {
+    let args = [ETCD_RESTORE_DIR, &action.aside];
+    ctx.script(host, Script::EtcdMemberPlace, &args, TIMEOUT, &action.title()).await.map(drop)
+}
+
+pub(crate) async fn token_key(ctx: &Context, host: &str) -> Result<()> {
+    for (from, ending) in [(TOKEN_KEY, "key"), (TOKEN_PUBLIC_KEYS, "pub")] {
+        let file = source(ctx)?.backup.files.iter().find(|(path, _)| path == from);
+        let (_, content) = file.ok_or_else(|| Error::invalid(format!("the backup has no {from}")))?;
+        ctx.write_secret(host, &format!("{NODE_KEYS}/{SERVICE_ACCOUNTS}.{ending}"), content, 0o600).await?;
+    }
+    Ok(())
 }
 
 pub(crate) async fn forget_lost(ctx: &Context, host: &str, action: &ForgetLostNodes, notes: Notes<'_>) -> Result<()> {

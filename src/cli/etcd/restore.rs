@@ -46,8 +46,9 @@ pub(super) async fn restore(args: &Restore, global: &Global) -> Result<()> {
     let outcome = ops::run(&env, &inv, &request, restore).await?;
     let Outcome::Done(Restored { taken_at, aside, older }) = outcome else { return Ok(()) };
     println!(
-        "cluster {} is restored to its state of {taken_at}; the previous data of each control plane is there in {aside}",
-        inv.cluster.name
+        "cluster {} is restored to its state of {taken_at}; the previous data of each control plane{} is there in {aside}",
+        inv.cluster.name,
+        if inv.etcd.hosts.is_empty() { "" } else { " and host of etcd" }
     );
     if !older.is_empty() {
         println!(

@@ -141,7 +141,7 @@ pub async fn gather_settled(
             .iter()
             .flatten()
             .any(|o| o.kubelet_version.split(['+', '-']).next() != version.split(['+', '-']).next());
-        if answers && !(is_upgrade && inv.etcd.is_ours() && facts.etcd.is_none()) {
+        if answers && !(is_upgrade && inv.etcd.is_ours() && facts.etcd.is_none()) || facts.stopped(inv).is_some() {
             return Ok(facts);
         }
         let upgrading = facts.hosts.iter().find(|(_, host)| host.state.upgrading).map(|(name, _)| name);

@@ -25,6 +25,7 @@ mod read;
 mod runtime_checks;
 mod site;
 mod site_checks;
+mod stopped;
 
 pub use adoption::{ADOPTING_FILE, Adoption, fingerprint, fingerprint_probes};
 pub use capacity::{Capacity, capacity};

@@ -24,6 +24,8 @@ fn case(query: Query) -> (Reader, &'static str) {
             (|a| etcd_host(a, &Answer::printed("now=1")).is_ok(), "data=no\nformed=no\nunit=no\nactive=no")
         }
         Query::EtcdQuorum => (|a| a.output().is_ok_and(|o| member_state(o) != MemberState::Unknown), "running=no"),
+        Query::EtcdSpace => (|a| super::etcd_space::EtcdSpace::read(a).is_ok(), "end=yes"),
+        Query::Stored => (|a| super::stored::Stored::read(a).is_ok(), "end"),
         Query::ExternalEtcd => (|a| external_etcd(a).is_ok(), ""),
         Query::FirewallTable => (|a| firewall::loaded(a).is_ok(), ""),
         Query::Identity => (|a| registry_ca(a).is_ok(), "now=1"),
@@ -58,6 +60,7 @@ fn case(query: Query) -> (Reader, &'static str) {
         Query::Budgets
         | Query::Checked
         | Query::ClusterSettings
+        | Query::Containers
         | Query::Firewall
         | Query::Kubelet
         | Query::LeaseObject

@@ -33,6 +33,9 @@ pub struct NodeState {
     /// The renewal of expired certificates has started here, and not all components of the node use the new ones yet.
     #[serde(default)]
     pub renewing: bool,
+    /// `cluster stop` has stopped the cluster, or begun to.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stopped: bool,
     /// The name of the cluster to which `provision` assigned this host.
     pub claim: Option<String>,
     /// The serial number of the newest bundle that the cluster has used; 0 when the host records none.
@@ -70,6 +73,7 @@ pub fn node_state(answer: &Answer) -> Result<NodeState> {
         rotation: fields.optional("rotation"),
         restoring: fields.has("restoring", "yes"),
         renewing: fields.has("renewing", "yes"),
+        stopped: fields.has("stopped", "yes"),
         claim: fields.optional("claim"),
         bundle: fields.parsed("bundle").unwrap_or(0),
         joined: fields.flag("joined")?,

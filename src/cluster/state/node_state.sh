@@ -16,6 +16,7 @@ for d in /etc/kubernetes/pki/rotation-*; do
 done
 if [ -e /etc/provision/restoring ]; then echo restoring=yes; fi
 if [ -e /etc/provision/renewing ]; then echo renewing=yes; fi
+if [ -e /etc/provision/stopped ]; then echo stopped=yes; fi
 [ -s /etc/provision/cluster ] && echo "claim=$(cat /etc/provision/cluster)"
 [ -s /etc/provision/bundle ] && echo "bundle=$(cat /etc/provision/bundle)"
 echo "joined=$(yes_no test -s /etc/provision/joined)"

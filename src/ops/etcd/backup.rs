@@ -9,15 +9,16 @@ use std::time::Duration;
 
 use sha2::{Digest as _, Sha256};
 
-use super::backup_file::{OF_HOSTS, signature_of};
+use super::backup_file::signature_of;
 use super::proof::prove;
+use super::quorum::refuse_foreign;
 use crate::action::execute::Context;
 use crate::backup::{BackupManifest, Drilled, Writer, file_name, surplus};
 use crate::bundle::{SIGNATURE_SUFFIX, SigningKey, write_new};
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::{Digest, hash_file};
 use crate::host::{Host, LocalHost};
-use crate::inventory::{EtcdMode, Inventory, recipient};
+use crate::inventory::{Inventory, recipient};
 use crate::ops::recorder::Recorder;
 use crate::ops::{Env, Hosts};
 
@@ -62,6 +63,7 @@ pub async fn back_up(
     errors.iter().for_each(|error| env.warn(error.in_short()));
     // A backup must not come from another cluster's control plane.
     let facts = env.gather(inv, &hosts).await?;
+    facts.refuse_stopped(inv)?;
     hosts.retain(|name, _| facts.hosts.get(name).and_then(|h| h.state.claim.as_ref()) == Some(&inv.cluster.name));
     if dry_run {
         let ctx = Context::for_probes(&hosts, inv);
@@ -96,21 +98,10 @@ pub async fn back_up(
 
 /// The recipients that can decrypt the backup.
 ///
-/// Errors (`Refused`): the inventory has no recipients and does not allow unencrypted backups, or etcd or the CAs are
-/// external.
+/// Errors (`Refused`): the inventory has no recipients and does not allow unencrypted backups, or provision did not
+/// build etcd.
 fn may_write(env: &Env, inv: &Inventory) -> Result<Vec<age::x25519::Recipient>> {
-    if inv.etcd.mode == EtcdMode::External {
-        return Err(Error::refused(
-            "etcd does not run on this cluster's control planes: create its snapshots where it runs",
-        )
-        .hint(OF_HOSTS));
-    }
-    if inv.certificates.is_external() {
-        return Err(Error::refused(
-            "a backup contains the keys of the cluster's CAs, which a restore needs, and the cluster has external CAs",
-        )
-        .hint("on a control plane `etcdctl snapshot save` works with --endpoints https://127.0.0.1:2379 and the certificates of /etc/kubernetes/pki/etcd (--cacert ca.crt --cert healthcheck-client.crt --key healthcheck-client.key)"));
-    }
+    refuse_foreign(inv)?;
     if inv.backup.recipients.is_empty() {
         if inv.backup.allow_unencrypted.is_none() {
             return Err(Error::refused(
@@ -130,7 +121,7 @@ fn may_write(env: &Env, inv: &Inventory) -> Result<Vec<age::x25519::Recipient>> 
 /// The control plane on which the snapshot is taken.
 async fn source(env: &Env, ctx: &Context) -> Result<String> {
     let Some((node, ill)) = super::healthy_member(ctx, &ctx.inventory.control_planes()).await? else {
-        return Err(Error::failed("failed to create a snapshot: no control plane has a healthy etcd member")
+        return Err(Error::failed("failed to create a snapshot: no control plane reaches a healthy etcd member")
             .hint("run `provision status`, or restore an earlier backup with `provision etcd restore`"));
     };
     for endpoint in ill {

@@ -10,9 +10,6 @@ use crate::core::error::{Context as _, Error, Result};
 use crate::core::limits;
 use crate::inventory::{Inventory, Signer, expand_home};
 
-/// The hint for an etcd that does not run on the control planes.
-pub(super) const OF_HOSTS: &str = "`provision etcd` is for etcd on the control planes. On a host of [etcd] hosts, `etcdctl snapshot save` works with --endpoints https://127.0.0.1:2379 and the certificates of /etc/provision/etcd (--cacert ca.crt --cert server.crt --key server.key); for another external etcd, contact its operator";
-
 /// The path of a backup's signature.
 pub(super) fn signature_of(backup: &Path) -> PathBuf {
     let mut name = backup.file_name().unwrap_or_default().to_owned();

@@ -1,7 +1,8 @@
-//! Backups of etcd, drills with them, and their restore.
+//! Backups of etcd, drills with them, their restore, and the defragmentation.
 
 mod backup;
 mod backup_file;
+mod defrag;
 mod drill;
 mod newest;
 mod proof;
@@ -13,6 +14,7 @@ mod snapshot;
 
 pub use backup::{Written, back_up};
 pub use backup_file::Opening;
+pub use defrag::{Defrag, Defragmented, MemberSizes};
 pub use drill::{archive_drill_plan, drill, drill_with, record_drill};
 pub use newest::fetch_newest;
 pub use proof::{Proved, drill_backup};

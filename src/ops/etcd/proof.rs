@@ -5,7 +5,7 @@ use std::path::Path;
 
 use chrono::Utc;
 
-use super::backup_file::{OF_HOSTS, Opening, of_cluster, open};
+use super::backup_file::{Opening, of_cluster, open};
 use crate::action::execute::Context;
 use crate::backup::{BackupManifest, DrillRecord, Drilled, Snapshot};
 use crate::cluster::facts::Facts;
@@ -66,10 +66,8 @@ pub async fn drill_backup(
 /// Errors (`Refused`): etcd does not run on the control planes, or they lack its program.
 fn may_drill(inv: &Inventory) -> Result<()> {
     if inv.etcd.mode == EtcdMode::External {
-        return Err(Error::refused(
-            "etcd does not run on this cluster's control planes: test the restore where it runs",
-        )
-        .hint(OF_HOSTS));
+        return Err(Error::refused("etcd does not run on this cluster's control planes, so they cannot test a backup")
+            .hint("test it with `provision etcd restore` on spare hosts"));
     }
     if !inv.backup.drills() {
         return Err(Error::refused("the control planes have no program to start an etcd for a drill")
@@ -80,6 +78,7 @@ fn may_drill(inv: &Inventory) -> Result<()> {
 
 /// Errors (`Refused`): a restore or an upgrade has started and not ended.
 fn may_start(inv: &Inventory, facts: &Facts) -> Result<()> {
+    facts.refuse_stopped(inv)?;
     refuse_restoring(facts)?;
     if let Some(node) = facts.present(inv).find(|node| node.marks.contains_key(UPGRADING_TO)) {
         return Err(Error::refused("an upgrade of this node has not ended")

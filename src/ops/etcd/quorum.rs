@@ -1,21 +1,30 @@
-//! Finds out whether the etcd members of the control planes have a quorum.
+//! Finds out whether the members of etcd have a quorum.
 
 use std::collections::BTreeMap;
 
 use crate::action::execute::Context;
 use crate::cluster::kubeadm::{MemberState, Quorum, member_state, quorum, voters};
 use crate::cluster::state::etcd_quorum_probe;
-use crate::core::error::Result;
+use crate::core::error::{Error, Result};
 use crate::host::Answer;
-use crate::inventory::Node;
+use crate::inventory::{Inventory, Node};
 
-/// Whether the etcd of these control planes has a quorum.
+/// Errors (`Refused`): provision did not build the etcd of the cluster.
+pub(super) fn refuse_foreign(inv: &Inventory) -> Result<()> {
+    if inv.etcd.is_ours() {
+        return Ok(());
+    }
+    Err(Error::refused("provision did not build the etcd of this cluster; nothing was changed")
+        .hint("contact the operator of that etcd"))
+}
+
+/// Whether the etcd on these hosts has a quorum.
 ///
 /// Errors: a host does not answer.
-pub async fn probe_quorum(ctx: &Context, control_planes: &[Node]) -> Result<Quorum> {
-    let asked = control_planes.iter().map(|node| async {
+pub async fn probe_quorum(ctx: &Context, members: &[Node]) -> Result<Quorum> {
+    let asked = members.iter().map(|node| async {
         let (state, voters) = member(&ctx.probe(&node.name, etcd_quorum_probe()).await?);
-        Ok::<_, crate::core::error::Error>((node.name.clone(), state, voters))
+        Ok::<_, Error>((node.name.clone(), state, voters))
     });
     let found = futures::future::try_join_all(asked).await?;
     // A member that was down may have an old list. With the shortest list a quorum is least

@@ -13,8 +13,8 @@ use crate::host::Probe;
 use crate::inventory::{Inventory, Node};
 use crate::ops::Hosts;
 use crate::plan::{
-    Desired, Plan, Restore, after_clearing, assemble, desired, led_by, of_host, questions, restore_steps,
-    without_control_planes,
+    Desired, Observations, Plan, Restore, Step, after_clearing, assemble, desired, led_by, of_host, questions,
+    restore_steps, without_control_planes,
 };
 
 /// What to restore, and where.
@@ -52,14 +52,27 @@ pub(super) async fn restoration(
         .iter_mut()
         .filter(|(name, _)| remaining.contains(name))
         .for_each(|(_, host)| host.state.node = Some(true));
+    // The members of an etcd on its own hosts start together, like new ones.
+    later.hosts.values_mut().filter_map(|host| host.etcd.as_mut()).for_each(|etcd| etcd.formed = false);
+    // An interrupted restore may have replaced the key for tokens on only some control planes.
+    let token_key = later.hosts.get(name).and_then(|host| host.keys.service_accounts.clone());
+    for host in later.hosts.values_mut().filter(|host| host.keys.service_accounts.is_some()) {
+        host.keys.service_accounts.clone_from(&token_key);
+    }
     let (own, leading) = (desired(inv, bundle, &later)?, desired(&led_by(inv, name), bundle, &later)?);
     let answers = observe(hosts, &without_api(&[&own[..], &leading].concat()), concurrency).await?;
-    let before = of_host(assemble(&own, &answers), name, |p| p < PhaseId::Init);
+    let prepares = |step: &Step| step.phase < PhaseId::Init && (step.host == name || inv.etcd.runs_on(&step.host));
+    let before = Plan::of("", assemble(&own, &answers)).only(|step| prepares(step) && step.phase != PhaseId::Etcd);
+    // The restore stops the members, so their present state does not count.
+    let etcd = assemble(&own, &Observations::new()).into_iter().filter(|step| step.phase == PhaseId::Etcd);
+    let before = before.steps.into_iter().chain(etcd).collect();
     let init = of_host(assemble(&leading, &after_clearing(&answers)), name, |p| p == PhaseId::Init);
     let Restoration { chosen, backup, aside, .. } = wish;
     let restore = Restore { inv, chosen, backup, aside, bare: &names(bare), remaining: &remaining };
     let all = Plan::of(&inv.cluster.name, assemble(&leading, &answers));
-    let later = all.only(|step| step.host != name || step.phase > PhaseId::Init).steps;
+    let later = all
+        .only(|step| step.phase > PhaseId::Init || step.host != name && !prepares(step) && step.phase != PhaseId::Etcd)
+        .steps;
     Ok(Plan { later, ..Plan::of(&inv.cluster.name, restore_steps(&restore, before, init)) })
 }
 

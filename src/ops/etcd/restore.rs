@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 
-use super::backup_file::{OF_HOSTS, Opening, of_cluster, open};
-use super::probe_quorum;
+use super::backup_file::{Opening, of_cluster, open};
+use super::quorum::{probe_quorum, refuse_foreign};
 use super::restoration::{Restoration, restoration};
 use crate::action::Action;
 use crate::action::execute::{Context, RestoreSource, older_workloads};
@@ -14,10 +14,11 @@ use crate::backup::{BackupManifest, ENCRYPTION_CONFIG};
 use crate::cluster::facts::{Facts, Finding, Severity, gather_some, preflight};
 use crate::cluster::kubeadm::Quorum;
 use crate::cluster::state::Membership;
+use crate::cluster::state::etcd_space::member_hosts;
 use crate::core::error::{Context as _, Error, Kind, Result};
 use crate::core::node_paths::{BEFORE_RESTORE, RESTORING};
 use crate::core::{Digest, PhaseId};
-use crate::inventory::{EtcdMode, Inventory, Node};
+use crate::inventory::{Inventory, Node};
 use crate::ops::converge::{FAILED, SETTLE};
 use crate::ops::{Consent, Content, Env, Hosts, Need, Operation, Progress, Run, Site, refuse, refuse_other_keys};
 use crate::plan::{Plan, Step};
@@ -59,11 +60,7 @@ impl Restore {
         force_data_loss: bool,
         bundle: impl FnOnce() -> Result<Arc<dyn Content>>,
     ) -> Result<Self> {
-        if inv.certificates.is_external() {
-            return Err(Error::refused("a restore needs the CAs in the backup, and the cluster has external CAs")
-                .hint("reinstall single control planes with `provision certs install`, then `provision apply`"));
-        }
-
+        refuse_foreign(inv)?;
         let chosen = chosen(inv, on)?;
         let (backup, snapshot, signed) = open(file, opening)?;
         fits(&backup.manifest, inv)?;
@@ -101,7 +98,7 @@ impl Operation for Restore {
     }
 
     async fn connect(&self, env: &Env, inv: &Inventory) -> Result<Hosts> {
-        env.connect_fleet(inv, &inv.nodes(), Need::Optional).await
+        env.connect_fleet(inv, &inv.machines(), Need::Optional).await
     }
 
     fn need(&self, _: &str) -> Need {
@@ -126,7 +123,7 @@ impl Operation for Restore {
         let continues =
             inv.control_planes().iter().any(|n| facts.hosts.get(&n.name).is_some_and(|h| h.state.restoring));
         if !self.force_data_loss && !continues && !is_restored {
-            may_discard(&probe_quorum(&site.probes(), &inv.control_planes()).await?, &backup.taken_at)?;
+            may_discard(&probe_quorum(&site.probes(), &member_hosts(inv)).await?, &backup.taken_at)?;
         }
         let (aside, concurrency) = (aside(site), site.env.probing.concurrency);
         let plan = match site.saved.filter(|_| is_restored) {
@@ -253,12 +250,17 @@ fn may_discard(quorum: &Quorum, taken_at: &str) -> Result<()> {
 }
 
 fn chosen(inv: &Inventory, on: Option<&str>) -> Result<Node> {
-    if inv.etcd.mode == EtcdMode::External {
-        return Err(Error::refused("etcd does not run on this cluster's control planes: it is restored where it runs")
-            .hint(OF_HOSTS));
-    }
     let planes = inv.control_planes();
     let found = planes.iter().find(|n| on.is_none_or(|on| n.name == on)).cloned();
+    // Only that one has requested the certificate that `kubeadm init` needs.
+    if inv.certificates.is_external() && found.is_some() && found.as_ref() != planes.first() {
+        return Err(Error::refused(
+            "with external CAs, a restore begins on the first control plane; nothing was changed",
+        )
+        .hint(
+            "omit --on; or list that host first in the inventory, and run `provision certs csr` and `certs install`",
+        ));
+    }
     found.ok_or_else(|| {
         Error::new(Kind::Usage, format!("{} is not a control plane of the inventory", on.unwrap_or("the first host")))
     })
@@ -267,6 +269,7 @@ fn chosen(inv: &Inventory, on: Option<&str>) -> Result<Node> {
 fn fits(manifest: &BackupManifest, inv: &Inventory) -> Result<()> {
     of_cluster(manifest, inv)?;
     manifest.holds_only_known_files(inv.apiserver.extra_args.get(ENCRYPTION_CONFIG).map(String::as_str))?;
+    manifest.has_pki_of(inv)?;
     let plain = |v: &str| v.trim_start_matches('v').to_owned();
     if plain(&manifest.kubernetes) != plain(&inv.cluster.version) {
         return Err(Error::refused(format!(
@@ -280,7 +283,7 @@ fn fits(manifest: &BackupManifest, inv: &Inventory) -> Result<()> {
 
 /// Refuses hosts of other clusters, and failed checks whose cause is not that the cluster is down.
 fn may_start_over(inv: &Inventory, facts: &Facts) -> Result<()> {
-    for node in inv.nodes() {
+    for node in inv.machines() {
         if let Membership::Foreign(why) = facts.membership(inv, &node) {
             return Err(Error::refused(format!("the host cannot be restored: {why}"))
                 .on(node.name)

@@ -1,4 +1,4 @@
-//! Writes a backup: a snapshot of a stacked etcd, and the other files of the node that are needed to restore a cluster.
+//! Writes a backup: a snapshot of etcd, and the files of a control plane that are needed to restore a cluster.
 
 use std::io::Write;
 use std::sync::Arc;
@@ -9,9 +9,10 @@ use tokio::sync::mpsc;
 use crate::action::backup::execute::misplaced;
 use crate::action::execute::Context;
 use crate::action::execute::backup_data::{BackupData, Part};
-use crate::backup::{BACKUP_FORMAT, BackupManifest, KUBEADM_CONFIG, Kept, SNAPSHOT, Writer, entry_name};
+use crate::backup::{BackupManifest, KUBEADM_CONFIG, Kept, SNAPSHOT, Writer, backup_format, entry_name};
 use crate::cluster::rotation::{ENCRYPTION_KEY, continue_with, unfinished};
 use crate::cluster::state::etcd_probe;
+use crate::cluster::state::etcd_space::{Alarm, EtcdSpace, client_url};
 use crate::cluster::state::health_of_etcd;
 use crate::core::Digest;
 use crate::core::error::{Error, Result};
@@ -21,18 +22,21 @@ use crate::host::{Answer, Command, Probe, Script};
 use crate::inventory::Node;
 use crate::plan::{Plan, backup_plan};
 
-/// The first of these control planes whose etcd member is healthy, and the endpoints of the members that are not.
-/// `None` when no member is healthy.
+/// The first of these control planes with a healthy member of etcd, and the endpoints of the members that are not healthy.
+/// The member is its own one, or one on the hosts of etcd. `None` when no member is healthy.
 pub async fn healthy_member(ctx: &Context, control_planes: &[Node]) -> Result<Option<(Node, Vec<String>)>> {
-    for node in control_planes {
-        if !ctx.hosts.contains_key(&node.name) {
-            continue;
-        }
+    let apart: Vec<String> = ctx.inventory.etcd_nodes().iter().map(client_url).collect();
+    for node in control_planes.iter().filter(|node| ctx.hosts.contains_key(&node.name)) {
+        let urls = if apart.is_empty() { vec![client_url(node)] } else { apart.clone() };
         let Ok(health) = health_of_etcd(&ctx.probe(&node.name, etcd_probe()).await?) else { continue };
-        let own = std::net::SocketAddr::new(node.address, 2379).to_string();
-        if health.iter().any(|h| h.healthy && h.endpoint.ends_with(&format!("//{own}"))) {
+        if health.iter().any(|h| h.healthy && urls.contains(&h.endpoint)) {
             let ill = health.into_iter().filter(|h| !h.healthy).map(|h| h.endpoint).collect();
             return Ok(Some((node.clone(), ill)));
+        }
+        // With a full quota no member counts as healthy, but the data is intact.
+        let space = EtcdSpace::read(&ctx.probe(&node.name, EtcdSpace::probe(&urls)).await?).unwrap_or_default();
+        if space.alarms == [Alarm::Nospace].into() && urls.iter().any(|url| space.fault(url).is_none()) {
+            return Ok(Some((node.clone(), Vec::new())));
         }
     }
     Ok(None)
@@ -114,7 +118,7 @@ async fn write<W: Write>(
 ) -> Result<Option<BackupManifest>> {
     let Some(Part::Head { snapshot, files, kubeadm_config }) = parts.recv().await else { return Ok(None) };
     let manifest = BackupManifest {
-        format_version: BACKUP_FORMAT,
+        format_version: backup_format(&ctx.inventory),
         cluster: ctx.inventory.cluster.name.clone(),
         kubernetes: ctx.inventory.cluster.version.clone(),
         taken_at: at.to_rfc3339_opts(SecondsFormat::Secs, true),

@@ -86,6 +86,9 @@ tests! {
     killed_removal_of_two_nodes_continues_under_its_plan: "removal of two", 2;
     killed_replacement_continues_under_its_plan: "replacement", 2;
     killed_replacement_of_a_dead_node_continues_under_its_plan: "replacement of a dead node", 2;
+    killed_defragmentation_continues_under_its_plan: "defrag", 1;
+    killed_stop_continues_under_its_plan: "stop", 1;
+    killed_start_continues_under_its_plan: "start", 1;
     killed_renewal_continues_under_its_plan: "renewal", 1;
     killed_rotation_of_the_ca_continues_under_its_plan: "ca", 3;
     killed_rotation_of_the_encryption_key_continues_under_its_plan: "encryption key", 2;
