@@ -12,7 +12,7 @@ use crate::support::site::text;
 use crate::support::sshd::Sshd;
 
 /// The files of an archive by their paths, as tar reads them.
-fn unpacked(archive: impl AsRef<Path>) -> BTreeMap<String, String> {
+pub fn unpacked(archive: impl AsRef<Path>) -> BTreeMap<String, String> {
     let dir = tempfile::tempdir().unwrap();
     let out = Command::new("tar").arg("-xzf").arg(archive.as_ref()).arg("-C").arg(dir.path()).output().unwrap();
     assert!(out.status.success(), "{}", text(&out));
@@ -33,7 +33,7 @@ fn unpacked(archive: impl AsRef<Path>) -> BTreeMap<String, String> {
 }
 
 /// The state of an item, and the reason for it.
-fn state(files: &BTreeMap<String, String>, path: &str) -> String {
+pub fn state(files: &BTreeMap<String, String>, path: &str) -> String {
     let index: Value = serde_json::from_str(&files["index.json"]).unwrap();
     let item = index["items"].as_array().unwrap().iter().find(|item| item["path"] == path);
     let item = item.unwrap_or_else(|| panic!("the index lacks {path}: {:?}", files.keys()));
@@ -41,7 +41,7 @@ fn state(files: &BTreeMap<String, String>, path: &str) -> String {
 }
 
 /// Asserts that no name or content of a file has one of these texts.
-fn assert_lacks(files: &BTreeMap<String, String>, texts: &[impl AsRef<str>]) {
+pub fn assert_lacks(files: &BTreeMap<String, String>, texts: &[impl AsRef<str>]) {
     for (path, content) in files {
         for wrong in texts.iter().map(AsRef::as_ref) {
             assert!(!path.contains(wrong), "{path}");
@@ -51,13 +51,13 @@ fn assert_lacks(files: &BTreeMap<String, String>, texts: &[impl AsRef<str>]) {
 }
 
 /// Creates a key of age in this file, and returns its public key.
-fn age_key(file: impl AsRef<Path>) -> String {
+pub fn age_key(file: impl AsRef<Path>) -> String {
     let out = Command::new("age-keygen").arg("-o").arg(file.as_ref()).output().expect("install age");
     text(&out).trim().strip_prefix("Public key: ").unwrap().to_owned()
 }
 
 /// As [`unpacked`], after age has decrypted the archive.
-fn decrypted(archive: impl AsRef<Path>, key: impl AsRef<Path>) -> BTreeMap<String, String> {
+pub fn decrypted(archive: impl AsRef<Path>, key: impl AsRef<Path>) -> BTreeMap<String, String> {
     let plain = tempfile::NamedTempFile::new().unwrap();
     let mut age = Command::new("age");
     let out =

@@ -1,6 +1,7 @@
 //! A cluster is installed, audited and gets another key for service accounts. Every secret input has a known value, and
-//! none of them is in what provision prints, stores or sends.
+//! none of them is in what provision prints, stores or sends, or in a support bundle.
 
+use std::collections::BTreeMap;
 use std::io::{Read as _, Write as _};
 use std::net::TcpListener;
 use std::process::Command;
@@ -11,6 +12,7 @@ use serde_json::Value;
 
 use super::harness::{Lab, stderr, stdout};
 use super::{audit, tokens};
+use crate::support_bundle::{age_key, assert_lacks, decrypted, state, unpacked};
 
 /// The environment variables with secrets, and their values.
 const SECRETS: [(&str, &str); 4] = [
@@ -60,6 +62,96 @@ fn no_secret_appears_in_output_or_logs() {
     lab.nodes().iter().for_each(|node| assert_eq!(stored(node, "canary-of-"), "", "{node}"));
     assert!(stored("w1", &encryption).is_empty() && !stored("cp1", &encryption).is_empty());
     println!("   {} secrets, {} bytes", secrets.len(), all.iter().map(|(_, text)| text.len()).sum::<usize>());
+    support_bundle_has_no_secret(&lab, secrets);
+}
+
+/// A pod that has secrets in its arguments, its environment and a Secret, and prints them. IMAGE has a shell.
+const LEAKING_POD: &str = r#"{"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "leak", "namespace": "kube-system"},
+"spec": {"nodeName": "w1", "containers": [{"name": "leak", "image": "IMAGE", "imagePullPolicy": "Never",
+"command": ["busybox", "sh", "-c", "echo started with $1 $DB_PASSWORD $STORED; busybox sleep 600", "--api-key", "canary-of-an-argument"],
+"env": [{"name": "MODE", "value": "canary-of-any-name"}, {"name": "DB_PASSWORD", "value": "canary-of-a-variable"},
+{"name": "STORED", "valueFrom": {"secretKeyRef": {"name": "leak", "key": "word"}}}]}]}}"#;
+
+/// `support-bundle` with the API, and then without it and without a worker. The cluster is broken afterwards.
+fn support_bundle_has_no_secret(lab: &Lab, mut secrets: Vec<String>) {
+    println!("-- support bundle");
+    let (begun, kubectl) =
+        (std::time::Instant::now(), "kubectl --kubeconfig /etc/kubernetes/admin.conf -n kube-system");
+    let image = lab.exec("w1", "ctr -n k8s.io images ls -q | grep -m 1 busybox").1;
+    lab.must("cp1", &format!("{kubectl} create secret generic leak --from-literal=word=canary-of-a-secret"));
+    lab.must("cp1", &format!("echo '{}' | {kubectl} create -f -", LEAKING_POD.replace("IMAGE", image.trim())));
+    let token = lab.exec("cp1", &format!("{kubectl} create token default")).1.trim().to_owned();
+    let key = lab.exec("cp1", "sed -n 3p /etc/kubernetes/pki/ca.key").1.trim().to_owned();
+    let line = format!(
+        "leaked {} {} {token}",
+        SECRETS[0].1,
+        secrets.iter().rev().take(6).cloned().collect::<Vec<_>>().join(" ")
+    );
+    lab.must("cp2", &format!("(echo {line}; cat /etc/kubernetes/pki/ca.key) | systemd-cat -p warning"));
+    let drop_in = "/etc/systemd/system/containerd.service.d";
+    lab.must(
+        "cp2",
+        &format!("mkdir -p {drop_in}; echo '#HTTP_PROXY=http://a:canary-of-a-file@proxy' >{drop_in}/proxy.conf"),
+    );
+    let printed =
+        "grep -h 'canary-of-an-argument canary-of-a-variable canary-of-a-secret' /var/log/pods/*leak*/*/*.log";
+    lab.until("w1", "the log of the pod", 60, printed);
+    assert!(token.starts_with("eyJ") && key.len() == 64, "the secrets were not read");
+    secrets.extend(["canary-of-".into(), token, key]);
+
+    let (archive, journals) = (lab.file("support.tar.gz"), lab.journals());
+    lab.done(&["support-bundle", "-v", "-i", &lab.inventory(), "-o", &archive]);
+    assert_eq!(lab.journals(), journals, "a command that only reads has no journal");
+    let files = unpacked(&archive);
+    assert_lacks(&files, &secrets);
+    let has = |files: &BTreeMap<String, String>, path: &str, text: &str| {
+        assert!(files.iter().any(|(name, all)| name.contains(path) && all.contains(text)), "no {path} has {text}");
+    };
+    for (path, text) in [
+        ("hosts/w1/files/var/log/pods/kube-system_leak_", "started with (secret) (secret) (secret)"),
+        ("hosts/cp2/journal/warnings.log", "leaked (secret)"),
+        ("hosts/cp2/files/etc/systemd/system/containerd.service.d/proxy.conf", "http://(secret)@proxy"),
+        ("hosts/cp3/files/etc/kubernetes/manifests/kube-apiserver.yaml", "--etcd-servers="),
+        ("hosts/cp1/etcd-members.txt", "cp3"),
+        ("hosts/cp1/readyz.txt", "etcd ok"),
+        ("hosts/w1/journal/kubelet.log", "kubelet["),
+        ("hosts/w1/facts.json", "kernel"),
+        ("cluster/pods/kube-system.yaml", "name: DB_PASSWORD"),
+        ("cluster/events.txt", "pod/leak"),
+        ("journals/", "kubeadm"),
+        ("status.txt", "Ready"),
+    ] {
+        has(&files, path, text);
+    }
+    assert!(!files["index.json"].contains("known-secrets"), "a source of secrets was not read");
+
+    for node in ["cp1", "cp2", "cp3"] {
+        lab.must(node, "mv /etc/kubernetes/manifests/kube-apiserver.yaml /root; pkill -9 -x kube-apiserver");
+    }
+    let (addresses, identity) =
+        (lab.nodes().iter().map(|node| lab.address(node)).collect::<Vec<_>>(), lab.file("age.key"));
+    lab.power_off("w1");
+    let (key, map) = (age_key(&identity), lab.file("aliases.json"));
+    let out = lab.provision(&[
+        "support-bundle",
+        "-i",
+        &lab.inventory(),
+        "-o",
+        &archive,
+        "--recipient",
+        &key,
+        "--anonymize",
+        &map,
+    ]);
+    assert_eq!(out.status.code(), Some(2), "{}", stderr(&out));
+    let files = decrypted(&archive, &identity);
+    assert_lacks(&files, &[secrets, addresses, vec!["cp2".into()]].concat());
+    assert!(state(&files, "cluster").starts_with("missing: no API server answers"));
+    assert!(state(&files, "hosts/host-4").starts_with("missing: host-4"));
+    has(&files, "hosts/host-2/files/var/log/pods/kube-system_etcd-host-2_", "https://240.0.");
+    has(&files, "hosts/host-1/etcd-members.txt", "host-3");
+    has(&files, "hosts/host-3/facts.json", "kernel");
+    println!("   {} s", begun.elapsed().as_secs());
 }
 
 /// Starts a server, and returns its URL and all that it receives.

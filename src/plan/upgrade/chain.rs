@@ -1,6 +1,6 @@
 //! An upgrade through several minor versions: its stages, and the state of the cluster after each. Pure.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::between::{api_servers, version};
 use crate::bundle::{ArtifactKind, BundleManifest};
@@ -30,12 +30,14 @@ pub fn stage(mut step: Inventory, bundle: &BundleManifest, facts: &Facts) -> Res
         return Ok(None);
     }
     let skew = if target.minor + 1 >= WIDE_SKEW_SINCE { 3 } else { 1 };
+    let objects: BTreeMap<&String, _> = facts.nodes.iter().flatten().map(|node| (&node.name, node)).collect();
     let is_due = |name: &String| {
-        let Some(node) = facts.node(name) else { return false };
+        let Some(node) = objects.get(name) else { return false };
         let is_begun = node.marks.get(UPGRADING_TO) == Some(&step.version_name());
         is_begun || version(&node.kubelet_version).is_some_and(|own| own.minor.saturating_add(skew) <= target.minor)
     };
-    let is_worker = |name: &String| step.hosts.iter().any(|host| host.name == *name && host.role.is_worker());
+    let workers: BTreeSet<&String> = step.hosts.iter().filter(|h| h.role.is_worker()).map(|h| &h.name).collect();
+    let is_worker = |name: &String| workers.contains(name);
     let names = step.hosts.iter().map(|host| host.name.clone());
     let chosen: BTreeSet<String> = names.filter(|n| !step.is_outside(n) && (!is_worker(n) || is_due(n))).collect();
     let mut behind = super::steps::upgrading(&step, facts);
@@ -44,7 +46,7 @@ pub fn stage(mut step: Inventory, bundle: &BundleManifest, facts: &Facts) -> Res
     let has_old_proxy = state.and_then(|s| version(s.proxy.as_ref()?)).is_some_and(|proxy| proxy < target);
     // A node with the mark of the next version has passed this one.
     behind
-        .retain(|name| facts.node(name).and_then(|n| version(n.marks.get(UPGRADING_TO)?)).is_none_or(|v| v <= target));
+        .retain(|name| objects.get(name).and_then(|n| version(n.marks.get(UPGRADING_TO)?)).is_none_or(|v| v <= target));
     if behind.is_empty() && (!has_old_proxy || step.kubeadm.skips_kube_proxy()) {
         return Ok(None);
     }
