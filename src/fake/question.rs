@@ -91,10 +91,8 @@ impl World {
                 self.through_admin(name).map(|()| format!("node {}\n", if self.ready(arg) { "True" } else { "False" }))
             }
             Query::Pods => self.through_admin(name).map(|()| self.pods_text(arg)),
-            Query::Snapshot => {
-                let has = self.machines.get(name).is_some_and(|m| m.has(arg));
-                if has { Ok(String::new()) } else { Err("no snapshot".into()) }
-            }
+            Query::Snapshot if self.machines.get(name).is_some_and(|m| m.has(arg)) => Ok(String::new()),
+            Query::Snapshot => Err("no snapshot".into()),
             Query::Kubelet => match self.ready(arg) {
                 true => self.through_admin(name).map(|()| "ok".into()),
                 false => Err("dial tcp: no route to host".into()),

@@ -61,7 +61,14 @@ fn wanted(input: &Input<'_>, node: &Node, arch: Arch) -> Result<Option<InstallPa
             path: pool_path(kind, name, &a.version, arch),
         })
     };
-    Ok(Some(InstallPackages { manager: kind, names, set: all.iter().filter_map(file).collect(), only_missing: false }))
+    let set: Vec<LocalFile> = all.iter().filter_map(file).collect();
+    // The list of a node's repository separates its fields with white space.
+    let is_word = |text: &String| !text.is_empty() && !text.contains(char::is_whitespace);
+    if let Some(LocalFile { name, version, .. }) = set.iter().find(|f| !is_word(&f.name) || !is_word(&f.version)) {
+        let message = format!("the bundle's package {name:?} {version:?} has white space; nothing was changed");
+        return Err(Error::invalid(message).hint("correct the index of its repository, then lock and build again"));
+    }
+    Ok(Some(InstallPackages { manager: kind, names, set, only_missing: false }))
 }
 
 /// By name, the members that have older packages than the bundle, or whose update was interrupted.

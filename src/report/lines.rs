@@ -94,11 +94,12 @@ impl Lines {
             }
             Event::Note { step, text } if step == PhaseId::Distribute.as_str() => vec![format!("{step}: {text}")],
             Event::Note { step, text } if self.verbose || self.announces(step) => vec![self.aside(step, text)],
-            // A release, a check or a drain may be awaited for many minutes, and its notes say why.
+            // A release, a check or a drain may be awaited for many minutes, and its notes say why. Those of a stop name
+            // the pods that were killed.
             Event::Note { step, text }
                 if [PhaseId::Addons, PhaseId::Verify].map(PhaseId::as_str).contains(&phase(step))
                     && self.hosts.len() <= FEW_HOSTS
-                    || phase(step) == PhaseId::Addons.as_str()
+                    || [PhaseId::Addons, PhaseId::Stop].map(PhaseId::as_str).contains(&phase(step))
                     || what(step) == "drain" =>
             {
                 vec![self.aside(step, text)]

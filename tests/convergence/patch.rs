@@ -175,3 +175,13 @@ async fn update_converges_after_a_lost_reply_or_a_power_loss() {
         assert_sound(&fake, &what);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn package_whose_version_would_add_a_line_to_the_list_of_a_node_is_refused() {
+    let (fake, inv) = running().await;
+    let mut new = newer(&inv, "socat");
+    new.artifacts.iter_mut().filter(|a| a.name == "deb/socat").for_each(|a| a.version = "9\n../x 0 x 1".into());
+    let error = apply_once(&fake, &inv, &new).await.unwrap_err();
+    assert!(error.kind() == Kind::Invalid && error.report().contains("white space"), "{}", error.report());
+    assert_eq!(changes(&fake), [""; 0]);
+}
