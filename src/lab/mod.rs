@@ -18,7 +18,7 @@ mod upstream;
 mod vm;
 
 pub use model::{LabOptions, Made};
-pub use node::{NODE_LABEL, NewNode, Os, destroy, list, remove, start};
+pub use node::{NODE_LABEL, NewNode, Os, destroy, list, reach, remove, start};
 pub use source::Source;
 pub use state::{LabState, lab_dir};
 pub use up::{LabFiles, another, prepare, sign};

@@ -158,7 +158,7 @@ pub(super) async fn network(lab: &str) -> Result<String> {
 
 /// Assigns this machine its address on the lab's network. podman does not do that for an internal network without DNS.
 /// The address exists as long as one of the nodes runs.
-pub(super) async fn reach(lab: &str, prefix: &str) -> Result<()> {
+pub async fn reach(lab: &str, prefix: &str) -> Result<()> {
     let name = format!("provision-{lab}");
     let bridge =
         podman(&["network", "inspect", "-f", "{{.NetworkInterface}}", &name], "", "find the lab's bridge").await?;

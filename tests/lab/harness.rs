@@ -262,6 +262,8 @@ impl Lab {
     pub fn power_on(&self, node: &str) {
         let out = podman(&["start", &self.container(node)]);
         assert!(out.status.success(), "{}", stderr(&out));
+        // The bridge is new when all nodes were off.
+        block_on(provision::lab::reach(self.name, self.address(node).rsplit_once('.').unwrap().0)).unwrap();
         self.answers(node);
     }
 

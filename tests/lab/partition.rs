@@ -16,11 +16,18 @@ const STOPS_S: u64 = 660;
 #[test]
 #[ignore = "needs root and podman; run by tests/run"]
 fn apply_continues_after_a_partition() {
-    let more = release::upgrade_args();
-    let lab = Lab::prepare_from("partition", 3, 1, &more.iter().map(String::as_str).collect::<Vec<_>>());
+    let lab = Lab::prepare("partition", 3, 1);
     during_a_join(&lab);
-    during_an_upgrade(&lab);
     between_operators(&lab);
+}
+
+#[test]
+#[ignore = "needs root and podman; run by tests/run"]
+fn upgrade_continues_after_a_partition() {
+    let more = release::upgrade_args();
+    let lab = Lab::prepare_from("cut", 3, 1, &more.iter().map(String::as_str).collect::<Vec<_>>());
+    lab.applied();
+    during_an_upgrade(&lab);
 }
 
 /// Adds (`-I`) or deletes (`-D`) the rules with which the kernels drop all packets between cp3 and the other nodes.

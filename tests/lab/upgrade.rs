@@ -82,6 +82,11 @@ pub fn lives(lab: &Lab) {
         assert!(version == wanted && takes_pods, "{name} is at {version}, takes pods: {takes_pods}");
     }
 
+    let old_kubelet = lab.exec("w1", "sha256sum </usr/local/bin/kubelet | cut -c1-64").1;
+    let has_old_kubelet =
+        |node| lab.exec(node, &format!("test -e /var/lib/provision/blobs/sha256/{}", old_kubelet.trim())).0;
+    assert!(has_old_kubelet("cp1") && has_old_kubelet("w1"), "blobs were removed before the end of the upgrade");
+
     // The repair: another image under a tag is drift, and the next apply restores the image of the bundle. The pod with
     // the broken image is deleted, because the delays between its restarts grow. The upgrade continues where it
     // stopped, on another machine.
@@ -95,6 +100,8 @@ pub fn lives(lab: &Lab) {
         kubectl(lab, "-n kube-system get daemonset kube-proxy -o 'jsonpath={.spec.template.spec.containers[0].image}'");
     assert!(proxy.ends_with(&format!(":v{to}")), "{proxy}");
     lab.must("cp1", &format!("test -s /var/lib/provision/snapshots/before-v{to}.db"));
+    assert!(!has_old_kubelet("cp1") && !has_old_kubelet("w1"), "the blobs of the previous bundle were not removed");
+    lab.must("w1", &format!("ctr -n k8s.io images ls | grep 'kube-proxy:v{from} .*provision.dev/imported'"));
     assert_refused(&apply_on("third"), "the plan is used up");
     assert_refused(&lab.provision(&[&old[..], &["--yes"]].concat()), "approvals.json on cp1 requires 1 approvals");
     let out = lab.provision(&[&["plan", "--detailed-exitcode"][..], &both[..4]].concat());
