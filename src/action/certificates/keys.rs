@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::action::CreateKeys;
 use crate::action::execute::context::Context;
+use crate::action::execute::private_key::key_pair;
 use crate::action::execute::program::{Program, Task};
 use crate::cluster::kubeadm::{Request, checked_csr, purpose, subject};
 use crate::cluster::state::SERVICE_ACCOUNTS;
@@ -84,7 +85,7 @@ pub fn make_keys(order: &KeyOrder) -> Result<KeysMade> {
     for request in &order.requests {
         let path = order.dir.join(format!("{}.key", request.name));
         let key = match crate::core::text::read(&path).map(Zeroizing::new) {
-            Ok(text) => KeyPair::from_pem(&text).map_err(|_| {
+            Ok(text) => key_pair(&text).map_err(|_| {
                 Error::failed(format!("{} is not a key that can sign requests", path.display()))
                     .hint("move it away: the next run creates a new one")
             })?,

@@ -10,6 +10,7 @@ use rcgen::{
 use secrecy::{ExposeSecret as _, SecretString};
 
 use super::context::Context;
+use super::private_key::key_pair;
 use crate::action::files::execute::write;
 use crate::cluster::kubeadm::{Request, purpose, subject};
 use crate::cluster::state::is_valid_ca;
@@ -121,7 +122,7 @@ impl Ca {
     /// Issues a certificate for a new key. Returns both in PEM.
     pub(crate) fn issue(&self, leaf: &Leaf<'_>) -> Result<(String, SecretString)> {
         let making = || format!("failed to create a certificate for {}", leaf.name);
-        let signer = KeyPair::from_pem(self.key.expose_secret()).context(making)?;
+        let signer = key_pair(self.key.expose_secret()).context(making)?;
         let issuer = Issuer::from_ca_cert_pem(&self.cert, signer).context(making)?;
         let mut params = params(leaf.name, LEAF_DAYS)?;
         params.subject_alt_names = CertificateParams::new(leaf.sans.to_vec()).context(making)?.subject_alt_names;
@@ -172,7 +173,7 @@ impl Ca {
         params.extended_key_usages = request.usages.iter().map(purpose).collect();
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature, KeyUsagePurpose::KeyEncipherment];
         params.use_authority_key_identifier_extension = true;
-        let signer = KeyPair::from_pem(self.key.expose_secret()).context(making)?;
+        let signer = key_pair(self.key.expose_secret()).context(making)?;
         let issuer = Issuer::from_ca_cert_pem(&self.cert, signer).context(making)?;
         let key = SubjectPublicKeyInfo::from_der(old.public_key().raw).context(making)?;
         Ok(params.signed_by(&key, &issuer).context(making)?.pem())
@@ -267,6 +268,29 @@ mod tests {
         assert!(new.subject_alternative_name().is_ok_and(|s| s.is_none()));
         let usage = new.extended_key_usage().ok().flatten().map(|u| (u.value.server_auth, u.value.client_auth));
         assert_eq!((usage, new.is_ca()), (Some((false, true)), false));
+    }
+
+    #[test]
+    fn ca_signs_with_a_key_in_each_encoding_of_kubeadm_and_openssl()
+    -> std::result::Result<(), Box<dyn std::error::Error>> {
+        let dir = tempfile::tempdir()?;
+        for (make, label) in [
+            ("genrsa -traditional 2048", "BEGIN RSA PRIVATE"),
+            ("genrsa 2048", "BEGIN PRIVATE"),
+            ("ecparam -genkey -noout -name prime256v1", "BEGIN EC PRIVATE"),
+            ("ecparam -genkey -name secp384r1", "BEGIN EC PARAMETERS"),
+        ] {
+            let line = format!("openssl {make} >key && openssl req -x509 -key key -subj /CN=kubernetes");
+            let made = std::process::Command::new("sh").args(["-c", &line]).current_dir(&dir).output()?;
+            let key = std::fs::read_to_string(dir.path().join("key"))?;
+            assert!(made.status.success() && key.contains(label), "{make}");
+            let ca = Ca::of_pem(String::from_utf8(made.stdout)?, key.into());
+            let new = der(&ca.reissue(&kubelet("w1"), &der(include_str!("rsa.pem"))).map_err(|e| e.report())?);
+            let ca = der(&ca.cert);
+            let (new, ca) = (x509_parser::parse_x509_certificate(&new)?.1, x509_parser::parse_x509_certificate(&ca)?.1);
+            assert!(new.verify_signature(Some(ca.public_key())).is_ok() && new.issuer() == ca.subject(), "{make}");
+        }
+        Ok(())
     }
 
     #[test]
