@@ -1,6 +1,7 @@
 //! All that a support bundle reads on hosts. Every command only reads, and no other file is opened.
 
 use super::item::Form::{self, Log, Objects, Text};
+use crate::cluster::state::etcd_space::member_hosts;
 use crate::core::node_paths::POD_LOG_DIR;
 use crate::inventory::{Inventory, Node};
 
@@ -90,7 +91,7 @@ pub(super) fn of_host(inv: &Inventory, node: &Node) -> Vec<Source> {
     if inv.control_planes().iter().any(|plane| plane.name == node.name) {
         all.push(Source::new("readyz.txt", Text, "kubectl get --raw /readyz?verbose").with(&[own_server(node)]));
     }
-    if inv.etcd_nodes().iter().any(|member| member.name == node.name) {
+    if member_hosts(inv).iter().any(|member| member.name == node.name) {
         all.push(Source::new("etcd-status.txt", Text, "etcdctl endpoint status -w table"));
         all.push(Source::new("etcd-members.txt", Text, "etcdctl member list -w table"));
         all.push(Source::new("etcd-alarms.txt", Text, "etcdctl alarm list"));
