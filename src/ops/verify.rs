@@ -49,7 +49,7 @@ pub async fn verify(env: &Env, inv: &Inventory, names: &[String], report: impl F
     errors.iter().for_each(|error| env.warn(error.in_short()));
     let facts = env.gather(inv, &hosts).await?;
     facts.refuse_stopped(inv)?;
-    hosts.retain(|name, _| facts.hosts.get(name).and_then(|h| h.state.claim.as_ref()) == Some(&inv.cluster.name));
+    hosts.retain(|name, _| facts.is_claimed(inv, name));
     let Some(host) = facts.api_host.as_ref().filter(|host| hosts.contains_key(*host)) else {
         let message = format!("no control plane of cluster {} answers; nothing was checked", inv.cluster.name);
         return Err(Error::failed(message).hint("`provision status` shows the state of each host"));

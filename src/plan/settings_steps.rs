@@ -17,7 +17,7 @@ use crate::cluster::kubeadm::{ClusterSettings, ControlPlaneSettings, KubeletSett
 use crate::cluster::state::{Kubelet, Membership, is_marked};
 use crate::core::PhaseId;
 use crate::core::error::{Error, Result};
-use crate::core::node_paths::{COMPONENT_FILES, CONTROL_PLANE_KEPT, KUBELET_KEPT, PROXY_KEPT};
+use crate::core::node_paths::{COMPONENT_FILES, CONTROL_PLANE_KEPT, KUBELET_KEPT, PROXY_KEPT, SNAPSHOT_DIR};
 use crate::core::version::KubeVersion;
 use crate::inventory::{ComponentFile, EtcdMode, Inventory, Node};
 
@@ -248,7 +248,7 @@ impl Maker<'_> {
             "etcd must be healthy before the adoption",
             When::Drift,
         );
-        let snapshot = action::EtcdSnapshot { path: "/var/lib/provision/snapshots/before-adoption.db".into() };
+        let snapshot = action::EtcdSnapshot { path: format!("{SNAPSHOT_DIR}/before-adoption.db") };
         let why = "the data of etcd can be restored from this snapshot";
         self.add(host, phase, "snapshot", Action::EtcdSnapshot(snapshot), why, When::Drift);
     }

@@ -64,7 +64,7 @@ pub async fn back_up(
     // A backup must not come from another cluster's control plane.
     let facts = env.gather(inv, &hosts).await?;
     facts.refuse_stopped(inv)?;
-    hosts.retain(|name, _| facts.hosts.get(name).and_then(|h| h.state.claim.as_ref()) == Some(&inv.cluster.name));
+    hosts.retain(|name, _| facts.is_claimed(inv, name));
     if dry_run {
         let ctx = Context::for_probes(&hosts, inv);
         let plan = super::snapshot_plan(&ctx, &source(env, &ctx).await?).await?;
