@@ -2,6 +2,7 @@
 
 use super::network::NetworkPrograms;
 use super::*;
+use crate::cluster::adoption::{FoundCluster, FoundNode, manifests};
 use crate::cluster::kubeadm::{MemberState, member_state};
 use crate::cluster::rotation::{self, ClusterCa};
 use crate::host::{Answer, Query};
@@ -12,6 +13,9 @@ type Reader = fn(&Answer) -> bool;
 /// The reader of a query, and the shortest output that it accepts. That is empty for a list that may be empty.
 fn case(query: Query) -> (Reader, &'static str) {
     match query {
+        Query::AdoptCluster => (|a| FoundCluster::read(a).is_ok(), FOUND_CLUSTER),
+        Query::AdoptManifests => (|a| manifests(a).is_ok_and(|pods| !pods.is_empty()), "pod.etcd=e30="),
+        Query::AdoptNode => (|a| FoundNode::read(std::slice::from_ref(a)).is_ok(), FOUND_NODE),
         Query::ClusterStatus => (|a| cluster_status(a).0.is_some(), "endpoint=ok"),
         Query::ControlPlane => {
             (|a| control_plane_health(a).is_ok(), "kube-apiserver=ok\nkube-controller-manager=ok\nkube-scheduler=ok")
@@ -81,6 +85,12 @@ fn case(query: Query) -> (Reader, &'static str) {
     }
 }
 
+/// `Cg==` is an empty line in base64.
+const FOUND_CLUSTER: &str = "cluster=Cg==\nproxy=Cg==\nproxy_image=Cg==\ncoredns_image=Cg==\nendpoints=Cg==\nimages=Cg==\n\
+    nodes=eyJpdGVtcyI6W119\ndefaults=a2luZDogS3ViZWxldENvbmZpZ3VyYXRpb24KLS0tCmtpbmQ6IEt1YmVQcm94eUNvbmZpZ3VyYXRpb24=";
+const FOUND_NODE: &str = "hostname=a\nserver=a\nkubeadm=a\nrunc=a\nkubelet_program=a\ncontainerd_program=a\noverrides=\n\
+    kubelet_command=Cg==\nkubelet_config=Cg==\nkubelet_flags=Cg==\ncontainerd_command=Cg==\ncontainerd_config=Cg==\n\
+    containerd_default=Cg==\ncontainerd_imports=Cg==\nnetworks=Cg==\ncertificate=Cg==\nmanifests=Cg==";
 const NO_ROTATION: &str = "begun=no\nkey=no\nstaged=no";
 
 fn is_rotation(certificates: &Answer, state: &Answer) -> bool {

@@ -157,7 +157,7 @@ mod tests {
         let alone = status(r#","dbSizeQuota":50,"errors":["etcdserver: no leader"]"#);
         let text = format!("status.a={full}\nreads.a=yes\nquota.a=0\nstatus.b={alone}\nstatus.c=[]\nreads.c=yes\n");
         assert!(EtcdSpace::read(&Answer::printed(&text)).is_err(), "the answer has no end");
-        let space = EtcdSpace::read(&Answer::printed(text + "end=yes\n")).unwrap();
+        let space = EtcdSpace::read(&Answer::printed(text + "end=yes\n")).unwrap_or_else(|e| panic!("{e}"));
         assert_eq!(["a", "b", "c"].map(|url| space.fault(url)), [None, Some("has no leader"), Some("does not answer")]);
         let sizes = ["a", "b"].map(|url| (space.members[url].in_use, space.members[url].quota));
         assert_eq!(sizes, [(4, Some(DEFAULT_QUOTA)), (9, Some(50))]);

@@ -162,7 +162,8 @@ mod tests {
         let images = [("r:5/a:v1.10.0", 1), ("r:5/a:v1.9.0", 2), ("r/b:9f3c", 1), ("r/b:1.0", 2), ("r/b:0e71", 3)];
         let text = images.map(image).concat() + "snapshot 1 /x/../shadow\nblob 1 /x/..\n";
         assert!(Stored::read(&Answer::printed(&text)).is_err(), "the answer has no end");
-        let surplus = Stored::read(&Answer::printed(text + "end\n")).unwrap().surplus(&BTreeSet::new());
+        let surplus =
+            Stored::read(&Answer::printed(text + "end\n")).unwrap_or_else(|e| panic!("{e}")).surplus(&BTreeSet::new());
         let images = ["r:5/a:v1.9.0", "r/b:9f3c", "r/b:1.0"].map(str::to_owned).into();
         assert_eq!(surplus, Surplus { images, ..Surplus::default() });
     }
