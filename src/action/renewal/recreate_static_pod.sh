@@ -10,6 +10,16 @@ new=$(beside "$m") || exit 1
 ids() { ctr -n k8s.io containers ls -q "labels.\"io.kubernetes.container.name\"==$c,labels.\"io.kubernetes.pod.namespace\"==kube-system"; }
 runs() { ctr -n k8s.io tasks ls | grep -q "^$1 .*RUNNING"; }
 old=$(ids) || exit 1
+# A kubelet that has reached no API server since its start removes no pod, so it never starts the successor either.
+kubectl --kubeconfig /etc/kubernetes/kubelet.conf --request-timeout=10s get --raw /version >/dev/null 2>&1 && alone='' || alone=yes
+stop_old() {
+    for signal in TERM KILL; do
+        for i in $old; do
+            ctr -n k8s.io tasks kill -s $signal "$i" 2>/dev/null
+            for _ in $(seq 40); do runs "$i" && sleep 0.5 || break; done
+        done
+    done
+}
 mark="    $key: \"$(date -u +%Y-%m-%dT%H:%M:%SZ)-$$\""
 if grep -q '^  annotations:$' "$m"; then at='^  annotations:$' put=$mark; else at='^metadata:$' put="  annotations:\\n$mark"; fi
 signer=
@@ -25,6 +35,11 @@ while :; do
         case " $(echo $old) " in *" $i "*) ;; *) runs "$i" && exit 0 ;; esac
     done
     n=$((n + 1))
+    if [ $n = 20 ] && [ -n "$alone" ]; then
+        # After its restart, the kubelet knows only the new pod. The old one must release its ports.
+        systemctl restart kubelet || exit 1
+        stop_old
+    fi
     [ $n -lt 400 ] || { echo "no new container of $c runs" >&2; exit 1; }
     sleep 0.5
 done
