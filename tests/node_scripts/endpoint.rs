@@ -52,6 +52,14 @@ fn configuration_with_which_haproxy_does_not_start_leaves_the_running_one() {
 }
 
 #[test]
+fn connections_in_the_queue_of_a_busy_haproxy_move_to_the_other_one() {
+    on_node(
+        "touch busy; replace new; installed new
+        until [ $(wc -l <queued) = 48 ]; do sleep 0.1; done; grep -x 0 /proc/sys/net/ipv4/tcp_migrate_req",
+    );
+}
+
+#[test]
 fn interrupted_replacement_is_completed_and_a_stopped_kubelet_is_not_awaited() {
     on_node(
         "cp new/config /etc/provision/haproxy-next.cfg; cp new/next /etc/kubernetes/manifests/haproxy-next.yaml

@@ -22,6 +22,16 @@ done
 END
 chmod +x bin/*
 PATH=$PWD/bin:$PATH
+# Ends the haproxy $1 with connections in its queue, like one that is short of processor time. Records those that are lost.
+end_busy() (
+    local all=() fd
+    flock 8
+    pkill -STOP -P "$1"
+    for _ in $(seq 24); do exec {fd}<>/dev/tcp/127.0.0.1/8443 && all+=("$fd"); done
+    kill -KILL "$1"
+    tail -s 0.1 --pid "$1" -f /dev/null
+    for fd in "${all[@]}"; do if read -rt 0 -u "$fd"; then echo reset; else echo ok; fi; done | tee -a queued >&8
+) 8>>requests
 # Like the kubelet with the official image: SIGUSR1, a grace period, and then the pod of the new manifest.
 kubelet() {
     set +e
@@ -29,7 +39,9 @@ kubelet() {
     while sleep 0.1; do
         wanted=$(cat "/etc/kubernetes/manifests/$1.yaml" 2>/dev/null)
         [ "$wanted" != "$runs" ] || continue
-        if [ -n "$pid" ] && kill -USR1 "$pid"; then
+        if [ -n "$pid" ] && [ -e busy ]; then
+            end_busy "$pid"
+        elif [ -n "$pid" ] && kill -USR1 "$pid"; then
             timeout 5 tail -s 0.1 --pid "$pid" -f /dev/null || { echo "$1" >>killed; kill -KILL "$pid"; }
         fi
         runs=$wanted pid=''
@@ -60,7 +72,7 @@ kubelet haproxy-next &
 kubelets="$kubelets $!"
 replace old
 until kubectl; do sleep 0.1; done
-while sleep 0.02; do if kubectl; then echo ok; else echo "failed $?"; fi >>requests; done &
+while sleep 0.02; do if flock requests kubectl; then echo ok; else echo "failed $?"; fi >>requests; done &
 set -x
 # shellcheck disable=SC1090
 . <(echo "$1")

@@ -8,8 +8,12 @@ manifest=/etc/kubernetes/manifests/$name.yaml next=/etc/kubernetes/manifests/$na
 mkdir -p /run/provision /etc/provision "${manifest%/*}" && exec 9>/run/provision/endpoint.lock || exit 1
 flock -w "$limit" 9 || { echo "another run is still changing $name on this host: wait until it has ended" >&2; exit 1; }
 t=$(mktemp -d /run/provision/endpoint.XXXXXX) || exit 1
-trap 'rm -rf "$t"' EXIT
+# The kernel resets the connections in the queue of a listener that closes. With this setting, Linux 5.14 and later moves
+# them to the other listener of the port.
+migrate=/proc/sys/net/ipv4/tcp_migrate_req changed=
+trap 'rm -rf "$t"; [ -z "$changed" ] || echo 0 >$migrate' EXIT
 for f in manifest config next; do read -r line && printf %s "$line" | base64 -d >"$t/$f" || exit 1; done
+if [ -s "$t/next" ] && grep -qsx 0 $migrate && echo 1 >$migrate; then changed=yes; fi
 # Whether the container of the process $1 listens. A haproxy that is stopping still runs, but has closed its port.
 listens() {
     own=$(readlink "/proc/$1/ns/pid") || return 1
