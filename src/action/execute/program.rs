@@ -87,8 +87,10 @@ impl Program {
     ) -> Result<T> {
         let ProgramCopy { blob: content, digest, .. } = &self.copy;
         let size = content.size();
-        let kept = matches!(ctx.probe(host, Probe::Blob(digest.clone())).await?, Answer::Blob(s) if s == size);
-        if !kept {
+        let stored = matches!(ctx.probe(host, Probe::Blob(digest.clone())).await?, Answer::Blob(s) if s == size);
+        // A later step may need a blob of the bundle. Any other one is left from an interrupted task.
+        let kept = stored && (ctx.blob)(digest).is_ok();
+        if !stored {
             ctx.host(host)?.put_blob(content, digest, size, &|_| {}).await?;
         }
         let stdin = serde_json::to_vec(order).context(|| format!("failed to write the order to {}", task.attempted))?;
