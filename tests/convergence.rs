@@ -170,6 +170,7 @@ async fn newer_package_of_the_bundle_is_installed_only_where_it_is_older_or_miss
     let newer = bundle.artifacts.iter_mut().find(|a| a.name == "deb/libwrap0").unwrap();
     newer.version = "7-10".into();
     newer.digest = Digest::of(b"newer");
+    newer.blobs[0].digest = newer.digest.clone();
     fake.world().machines.get_mut("w2").unwrap().packages.insert("libwrap0".into(), "8".into());
     fake.world().machines.get_mut("cp3").unwrap().packages.remove("socat");
     let ids = plan_ids(&fake, &inv, &bundle).await.unwrap();
@@ -180,6 +181,7 @@ async fn newer_package_of_the_bundle_is_installed_only_where_it_is_older_or_miss
         .chain(["packages/cp3/install".into()])
         .chain(["cp1", "cp2", "cp3"].map(|h| format!("upgrade-control-plane/{h}/packages")))
         .chain(["upgrade-worker/w1/packages".into()])
+        .chain(["cp1", "cp2", "cp3", "w1", "w2"].map(|h| format!("prune/{h}/old")))
         .collect();
     assert!(ids.iter().all(|i| !i.starts_with("upgrade-worker/w2/")), "{ids:?}");
     let is_of_turn = |id: &String| id.starts_with("upgrade-") && !id.ends_with("/packages");
