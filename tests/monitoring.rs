@@ -213,6 +213,7 @@ fn status() -> Status {
             db_bytes: Some(20_480),
         }),
         etcd_space: None,
+        etcd_space_unknown: Vec::new(),
         stopped: false,
         certificate: None,
         last_operation: Some(LastOperation {

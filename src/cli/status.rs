@@ -7,7 +7,6 @@ use chrono::{SecondsFormat, Utc};
 
 use super::shared::{Global, load, write_whole};
 use crate::cluster::facts::{Facts, gather_some, observe};
-use crate::cluster::state::etcd_space::{EtcdSpace, member_hosts};
 use crate::cluster::state::{Kubelet, cluster_status_probe, control_plane_probe, serving_probe};
 use crate::core::Event;
 use crate::core::error::{Context as _, Error, Kind, Result};
@@ -119,9 +118,6 @@ async fn health(inv: &Inventory, hosts: &Hosts, facts: &Facts, concurrency: usiz
         if inv.backup.schedule.is_some() {
             probes.extend(backup_probes());
         }
-    }
-    for node in member_hosts(inv).into_iter().filter(|_| facts.stopped(inv).is_none()) {
-        asked.entry(node.name.clone()).or_default().push(EtcdSpace::own_probe(&node));
     }
     if let Some(api_host) = &facts.api_host {
         let kubelets = Kubelet::all(inv);

@@ -9,6 +9,7 @@ use super::input::StatusInput;
 use crate::cluster::facts::{Facts, HostFacts};
 use crate::cluster::kubeadm::{NodeObject, UPGRADING_TO, days_left};
 use crate::cluster::state::effects::{effects_probe, faults};
+use crate::cluster::state::etcd_space::EtcdSpace;
 use crate::cluster::state::{
     ETCD_UNIT, Kubelet, Membership, Serving, control_plane_health, control_plane_probe, plain_version, serving_probe,
 };
@@ -211,10 +212,15 @@ fn first_ends(host: &HostFacts) -> BTreeMap<String, i64> {
     ends
 }
 
-/// By member, the probe for what must hold on it.
+/// By member, the probes for what must hold on it, and for the space of its etcd.
 #[must_use]
 pub fn member_probes(inv: &Inventory, facts: &Facts) -> BTreeMap<String, Vec<Probe>> {
-    effects_of_members(inv, facts).into_iter().map(|(name, effects)| (name, vec![effects_probe(&effects)])).collect()
+    let effects = effects_of_members(inv, facts).into_iter();
+    let mut asked: BTreeMap<_, _> = effects.map(|(name, effects)| (name, vec![effects_probe(&effects)])).collect();
+    for node in super::space::reporting(inv, facts) {
+        asked.entry(node.name.clone()).or_default().push(EtcdSpace::own_probe(&node));
+    }
+    asked
 }
 
 /// Adds what does not work on the members.

@@ -35,7 +35,7 @@ pub fn html(status: &Status) -> Result<String> {
     };
     let mut facts =
         vec![("API", status.api_words()), ("Kubernetes", status.version_words()), ("etcd", status.etcd_words())];
-    facts.extend(status.etcd_space.iter().map(|space| ("etcd space", space.words())));
+    facts.extend(status.space_words().into_iter().map(|words| ("etcd space", words)));
     facts.push(("Certificates", status.certificate_words()));
     facts.extend(status.backup_words().into_iter().map(|words| ("Backup", words)));
     facts.push(("Last operation", status.last_words()));

@@ -42,6 +42,8 @@ pub struct Status {
     pub etcd: Option<Etcd>,
     /// The space and the alarms of etcd, if a member could report them.
     pub etcd_space: Option<Space>,
+    /// The hosts whose member of etcd did not report its space and the alarms.
+    pub etcd_space_unknown: Vec<String>,
     /// Whether `provision cluster stop` has stopped the cluster, or begun to.
     pub stopped: bool,
     /// The certificate that expires first.
@@ -130,8 +132,10 @@ impl Status {
         };
         let components = components(&seen);
         let works = hosts.iter().all(as_wanted) && components.iter().all(|c| c.health != Health::Bad);
-        let (etcd_space, stopped) = (space(&seen), facts.stopped(inv).is_some());
-        let accepts_writes = !stopped && etcd_space.as_ref().is_none_or(|space| space.alarms.is_empty());
+        let ((etcd_space, etcd_space_unknown), stopped) = (space(&seen), facts.stopped(inv).is_some());
+        // Each member knows the alarms of all, so one report is enough.
+        let no_alarm = etcd_space.as_ref().map_or(etcd_space_unknown.is_empty(), |space| space.alarms.is_empty());
+        let accepts_writes = !stopped && no_alarm;
         let healthy = seen.errors.is_empty() && facts.api_host.is_some() && works && accepts_writes;
         Self {
             cluster: inv.cluster.name.clone(),
@@ -146,6 +150,7 @@ impl Status {
             answers: facts.api_host.clone(),
             etcd,
             etcd_space,
+            etcd_space_unknown,
             stopped,
             certificate,
             last_operation: seen.last,
@@ -162,7 +167,8 @@ impl Status {
     pub fn health(&self) -> Health {
         let api = self.endpoint_health.as_deref() == Some("ok");
         let etcd = self.etcd.as_ref().is_none_or(|e| e.answering == e.voters && e.learners == 0)
-            && !self.etcd_space.as_ref().is_some_and(Space::is_tight);
+            && !self.etcd_space.as_ref().is_some_and(Space::is_tight)
+            && self.etcd_space_unknown.is_empty();
         let mut parts = self.hosts.iter().map(|h| h.health).chain(self.components.iter().map(|c| c.health));
         if !self.healthy || self.hosts.iter().any(|h| h.health == Health::Bad) {
             Health::Bad
@@ -209,6 +215,13 @@ impl Status {
             words += &format!(", {version}, {}", crate::bundle::human(bytes));
         }
         words
+    }
+
+    /// Returns the lines about the space of etcd.
+    pub(super) fn space_words(&self) -> Vec<String> {
+        let hosts = self.etcd_space_unknown.join(", ");
+        let unknown = (!hosts.is_empty()).then(|| format!("size and alarms unknown on {hosts}"));
+        self.etcd_space.iter().map(Space::words).chain(unknown).collect()
     }
 
     pub(super) fn certificate_words(&self) -> String {

@@ -6,7 +6,9 @@ use serde::Serialize;
 
 use super::input::StatusInput;
 use crate::bundle::human;
+use crate::cluster::facts::Facts;
 use crate::cluster::state::etcd_space::{Alarm, EtcdSpace, MemberSpace, client_url, member_hosts};
+use crate::inventory::{Inventory, Node};
 
 /// From this share of the quota in percent, the database needs attention.
 const TIGHT: u128 = 80;
@@ -29,18 +31,29 @@ fn percent(size: u64, quota: Option<u64>) -> u128 {
     quota.and_then(|quota| (u128::from(size) * 100).checked_div(quota.into())).unwrap_or(0)
 }
 
-/// `None` when no member reported its space.
-pub(super) fn space(seen: &StatusInput<'_>) -> Option<Space> {
-    let (mut alarms, mut members) = (BTreeSet::new(), Vec::<(String, MemberSpace)>::new());
-    for node in member_hosts(seen.inv) {
+/// The hosts whose member of etcd should report its space: none in a stopped cluster.
+pub(super) fn reporting(inv: &Inventory, facts: &Facts) -> Vec<Node> {
+    if facts.stopped(inv).is_some() { Vec::new() } else { member_hosts(inv) }
+}
+
+/// The space, unless no member reported it, and the hosts whose member did not report it.
+pub(super) fn space(seen: &StatusInput<'_>) -> (Option<Space>, Vec<String>) {
+    let (mut alarms, mut members, mut unread) = (BTreeSet::new(), Vec::<(String, MemberSpace)>::new(), Vec::new());
+    for node in reporting(seen.inv, seen.facts) {
         let answer = seen.answers.get(&node.name).and_then(|all| all.get(&EtcdSpace::own_probe(&node)));
-        let Some(mut found) = answer.and_then(|answer| EtcdSpace::read(answer).ok()) else { continue };
-        members.extend(found.members.remove(&client_url(&node)).map(|own| (node.name, own)));
+        let mut found = answer.and_then(|answer| EtcdSpace::read(answer).ok()).unwrap_or_default();
+        match found.members.remove(&client_url(&node)) {
+            Some(own) => members.push((node.name, own)),
+            None => unread.push(node.name),
+        }
         alarms.append(&mut found.alarms);
     }
-    let (host, own) = members.into_iter().rev().max_by_key(|(_, own)| (percent(own.size, own.quota), own.size))?;
-    let quota_bytes = own.quota.filter(|quota| *quota != u64::MAX);
-    Some(Space { host, bytes: own.size, in_use_bytes: own.in_use, quota_bytes, alarms })
+    let fullest = members.into_iter().rev().max_by_key(|(_, own)| (percent(own.size, own.quota), own.size));
+    let space = fullest.map(|(host, own)| {
+        let quota_bytes = own.quota.filter(|quota| *quota != u64::MAX);
+        Space { host, bytes: own.size, in_use_bytes: own.in_use, quota_bytes, alarms }
+    });
+    (space, unread)
 }
 
 impl Space {

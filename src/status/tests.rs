@@ -8,6 +8,7 @@ use super::*;
 use crate::backup::{DrillRecord, Drilled};
 use crate::cluster::facts::{Facts, HostFacts};
 use crate::cluster::kubeadm::{Certificate, EtcdMember, NodeObject};
+use crate::cluster::state::etcd_space::{EtcdSpace, client_url, member_hosts};
 use crate::cluster::state::{EtcdHost, NodeState, cluster_status_probe, control_plane_probe};
 use crate::host::{Answer, FileKind, FileState};
 use crate::inventory::{Inventory, Role, parse};
@@ -100,6 +101,12 @@ fn healthy(inv: Inventory) -> Cluster {
             answers.entry(node.name.clone()).or_default().insert(probe, shell(health));
         }
     }
+    for (node, id) in member_hosts(&inv).into_iter().zip(1..) {
+        let url = client_url(&node);
+        let status = format!(r#"[{{"Status":{{"header":{{"member_id":{id}}},"dbSize":{id}2345678}}}}]"#);
+        let space = shell(format!("status.{url}={status}\nquota.{url}=0\nend=yes\n"));
+        answers.entry(node.name.clone()).or_default().insert(EtcdSpace::own_probe(&node), space);
+    }
     (facts.nodes, facts.etcd) = (Some(objects), Some(members));
     let last = LastOperation {
         skipped: Default::default(),
@@ -159,7 +166,7 @@ fn status(cluster: &Cluster) -> Status {
         for probe in probes {
             let crate::host::Probe::Shell(_, effects) = &probe else { continue };
             let holds = shell(effects.join("\n"));
-            answers.entry(name.clone()).or_default().insert(probe, holds);
+            answers.entry(name.clone()).or_default().entry(probe).or_insert(holds);
         }
     }
     Status::new(StatusInput {
@@ -249,6 +256,19 @@ fn drift_alone_does_not_change_the_exit_code() {
 }
 
 #[test]
+fn unknown_space_of_one_member_needs_attention_and_that_of_all_is_not_healthy() {
+    let mut cluster = healthy(inventory(&SMALL));
+    let expected = [(Health::Attention, "cp1"), (Health::Attention, "cp1, cp2"), (Health::Bad, "cp1, cp2, cp3")];
+    let answers = ["end=yes\n", "", "status.x=[]\nend=yes\n"];
+    for ((node, answer), (health, hosts)) in cluster.inv.control_planes().iter().zip(answers).zip(expected) {
+        cluster.answers.entry(node.name.clone()).or_default().insert(EtcdSpace::own_probe(node), shell(answer.into()));
+        let seen = status(&cluster);
+        assert_eq!((seen.health(), seen.healthy), (health, health != Health::Bad), "{hosts}");
+        assert!(text(&seen, false).contains(&format!("etcd space  size and alarms unknown on {hosts}\n")));
+    }
+}
+
+#[test]
 fn html_page_of_a_small_cluster_matches_the_snapshot() {
     insta::assert_snapshot!(page(&healthy(inventory(&SMALL))));
 }
@@ -299,7 +319,7 @@ fn backup_that_was_restored_in_a_drill_is_healthy() {
     assert_eq!((seen.healthy, seen.health()), (true, Health::Healthy), "{}", text(&seen, true));
     let screen = text(&seen, false);
     assert!(screen.lines().count() <= 24 && screen.lines().all(|l| l.chars().count() <= 80), "{screen}");
-    let lines: Vec<&str> = screen.lines().skip(5).take(4).collect();
+    let lines: Vec<&str> = screen.lines().skip(6).take(4).collect();
     let expected = [
         "backup      cp1: 5 h old, restored in a drill 4 h ago",
         "            cp2: 5 h old, restored in a drill 4 h ago",

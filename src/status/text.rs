@@ -28,8 +28,8 @@ pub fn text(status: &Status, all: bool) -> String {
     line(&mut out, "API", &status.api_words());
     line(&mut out, "Kubernetes", &status.version_words());
     line(&mut out, "etcd", &status.etcd_words());
-    if let Some(space) = &status.etcd_space {
-        line(&mut out, "etcd space", &space.words());
+    for words in status.space_words() {
+        line(&mut out, "etcd space", &words);
     }
     line(&mut out, "certificate", &status.certificate_words());
     for (key, words) in std::iter::once("backup").chain(std::iter::repeat("")).zip(status.backup_words()) {
