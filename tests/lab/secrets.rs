@@ -119,7 +119,7 @@ fn support_bundle_has_no_secret(lab: &Lab, mut secrets: Vec<String>) {
         ("cluster/pods/kube-system.yaml", "name: DB_PASSWORD"),
         ("cluster/events.txt", "pod/leak"),
         ("journals/", "kubeadm"),
-        ("status.txt", "Ready"),
+        ("status.txt", "3 of 3 voters answer"),
     ] {
         has(&files, path, text);
     }
