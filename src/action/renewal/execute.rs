@@ -68,7 +68,7 @@ pub(crate) async fn restart(ctx: &Context, host: &str, action: &RestartStaticPod
 async fn recreate_pod(ctx: &Context, host: &str, component: &str, more: &[&str]) -> Result<()> {
     let attempted = format!("restart {component}");
     let args = [&[component], more].concat();
-    let made = ctx.script(host, Script::StaticPodRecreate, &args, TIMEOUT, &attempted).await;
+    let made = ctx.script(host, Script::StaticPodRecreate, &args, 2 * TIMEOUT, &attempted).await;
     made.map(drop).map_err(|e| e.hint("run `ctr -n k8s.io tasks ls` and `journalctl -u kubelet` on the host"))
 }
 

@@ -10,8 +10,10 @@ new=$(beside "$m") || exit 1
 ids() { ctr -n k8s.io containers ls -q "labels.\"io.kubernetes.container.name\"==$c,labels.\"io.kubernetes.pod.namespace\"==kube-system"; }
 runs() { ctr -n k8s.io tasks ls | grep -q "^$1 .*RUNNING"; }
 old=$(ids) || exit 1
-# A kubelet that has reached no API server since its start removes no pod, so it never starts the successor either.
-kubectl --kubeconfig /etc/kubernetes/kubelet.conf --request-timeout=10s get --raw /version >/dev/null 2>&1 && alone='' || alone=yes
+# A kubelet that has read no pods from the API since its start removes no pod, so it never starts the successor either.
+# It also waits up to a minute for each of its requests to an API server without etcd.
+alone='' tries=400
+kubectl --kubeconfig /etc/kubernetes/kubelet.conf --request-timeout=10s get --raw /readyz >/dev/null 2>&1 || alone=yes tries=800
 stop_old() {
     for signal in TERM KILL; do
         for i in $old; do
@@ -40,6 +42,6 @@ while :; do
         systemctl restart kubelet || exit 1
         stop_old
     fi
-    [ $n -lt 400 ] || { echo "no new container of $c runs" >&2; exit 1; }
+    [ $n -lt $tries ] || { echo "no new container of $c runs" >&2; exit 1; }
     sleep 0.5
 done
