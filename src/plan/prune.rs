@@ -24,7 +24,9 @@ pub fn prune_steps(
 ) -> Vec<Step> {
     let stays_behind =
         |node: &NodeObject| (inv.skips(&node.name) || inv.is_outside(&node.name)) && Prune::waits_for(inv, node);
-    let Some(api_host) = facts.api_host.as_ref().filter(|_| !facts.nodes.iter().flatten().any(stays_behind)) else {
+    let first = steps.iter().find(|step| step.phase == PhaseId::Init).map(|step| &step.host);
+    let api_host = facts.api_host.as_ref().or(first);
+    let Some(api_host) = api_host.filter(|_| !facts.nodes.iter().flatten().any(stays_behind)) else {
         return Vec::new();
     };
     let of_bundle: BTreeSet<&Digest> =

@@ -64,6 +64,15 @@ async fn operator_sends_each_blob_once_and_racks_serve_themselves() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn program_that_an_interrupted_run_has_sent_is_removed() {
+    let (inv, program) = (fleet(5, "1.36.2"), include_bytes!("../../Cargo.toml"));
+    let fake = fresh(&inv, &large(&inv));
+    fake.world().machines.get_mut("cp0").unwrap().blobs.insert(Digest::of(program), program.len() as u64);
+    install(Operator::default(), &fake, &inv).await;
+    assert_eq!(plan_ids(&fake, &inv, &large(&inv)).await.unwrap(), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn registry_of_the_site_replaces_the_operator_when_it_has_the_bundle() {
     let mut inv = fleet(12, "1.36.2");
     (inv.registry.mode, inv.registry.prefix) = (RegistryMode::External, Some("k8s".into()));
