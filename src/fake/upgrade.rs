@@ -215,6 +215,10 @@ impl World {
             _ if self.configured == version => {}
             _ => return broken(1, "the cluster is configured for another version"),
         }
+        if let Some(left) = self.late_jobs.checked_sub(1) {
+            self.late_jobs = left;
+            return broken(1, "[ERROR CreateJob]: Job \"upgrade-health-check-1\" did not complete in 15s");
+        }
         if let Some(said) = self.broken_upgrades.get(name) {
             return broken(1, said.clone());
         }

@@ -102,6 +102,8 @@ pub struct World {
     pub local_data: BTreeSet<String>,
     /// The errors of `kubeadm upgrade`, by machine.
     pub broken_upgrades: BTreeMap<String, String>,
+    /// How many further jobs of `kubeadm upgrade` miss their time limit.
+    pub late_jobs: u32,
     /// The output of the scripts that search for the cause of a failure, by the name of the script.
     pub evidence: BTreeMap<String, String>,
     /// The list of PodDisruptionBudgets, as JSON.

@@ -453,6 +453,8 @@ async fn failed_upgrade_reports_the_log_of_the_failed_container() {
     let said = apply_once(&fake, &inv, &bundle).await.unwrap_err().report();
     assert!(said.contains("ErrImagePull") && said.contains("did not complete") && !said.contains("--x"), "{said}");
     fake.world().broken_upgrades.clear();
+    // A job that is only late gets further tries.
+    fake.world().late_jobs = 2;
     converge(&fake, &inv, &bundle, 1).await.unwrap();
     assert_at(&fake, "v1.36.3", "repaired");
 }

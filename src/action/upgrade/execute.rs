@@ -24,6 +24,8 @@ use crate::host::{Answer, Command, Probe, Script};
 const KUBEADM_TIMEOUT: Duration = Duration::from_secs(1800);
 /// The unit of `kubeadm upgrade`. Probes and later runs find the command by this name.
 const UNIT: &str = "provision-kubeadm-upgrade";
+/// Before it changes anything, kubeadm runs a job, for which it waits only 15 s. A busy node may need longer.
+const JOB_TRIES: u32 = 3;
 /// The time to hash and copy a few binaries on a slow disk.
 const COPY_TIMEOUT: Duration = Duration::from_secs(300);
 /// How long the kubelet of the previous version may take to be Ready again.
@@ -106,9 +108,16 @@ async fn phases(ctx: &Context, host: &str, action: &KubeadmUpgrade, phases: &str
         .unit(UNIT);
     let only = if phases == "preflight" { &["phase", phases][..] } else { &[] };
     let shown = Command::new([&["kubeadm", "upgrade", mode], only, &[version.as_str()]].concat());
-    // A command of an earlier run may upgrade to another version, or may have failed for a cause that no longer exists.
-    left_over(ctx, host, UNIT, KUBEADM_TIMEOUT).await?;
-    let output = ctx.run_shown(host, &command, &shown).await?;
+    let mut tries = 0;
+    let output = loop {
+        // An earlier command may upgrade to another version, or may have failed for a cause that no longer exists.
+        left_over(ctx, host, UNIT, KUBEADM_TIMEOUT).await?;
+        let output = ctx.run_shown(host, &command, &shown).await?;
+        tries += 1;
+        if tries == JOB_TRIES || !String::from_utf8_lossy(&output.stderr).contains("[ERROR CreateJob]") {
+            break output;
+        }
+    };
     let forward = if phases == "preflight" {
         "repair the cause and run apply again: it continues here; this check restarted nothing"
     } else if *control_plane {
