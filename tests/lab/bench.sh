@@ -4,6 +4,7 @@
 # gates. Each gets new hosts with the same binaries. Prints profiles and one table of ratios, and checks nothing.
 # Usage: bench.sh [PEER...]     A peer is a script with the arguments of peers/kubemarine.sh.
 # BENCH_UPGRADE: "no" omits the upgrades
+# BENCH_BASELINE: "no" omits the baseline
 # BENCH_BEFORE: another build of provision, whose plan without changes is measured on the same cluster
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -40,14 +41,16 @@ if upgrades; then
     unload
 fi
 
-echo "== baseline"
-up "${also[@]}"
-quietly "$provision" plan -i "$lab/inventory.toml" -b "$lab/bundle" --out "$work/baseline.json"
-took=$(whole tests/lab/floor.sh "$lab" "$work/baseline.json" "$work/files") && record baseline install "$took"
-if upgrades; then
-    load
-    took=$(whole tests/lab/floor_upgrade.sh "$lab" "$newest") && record baseline upgrade "$took"
-    unload
+if [ "${BENCH_BASELINE:-}" != no ]; then
+    echo "== baseline"
+    up "${also[@]}"
+    quietly "$provision" plan -i "$lab/inventory.toml" -b "$lab/bundle" --out "$work/baseline.json"
+    took=$(whole tests/lab/floor.sh "$lab" "$work/baseline.json" "$work/files") && record baseline install "$took"
+    if upgrades; then
+        load
+        took=$(whole tests/lab/floor_upgrade.sh "$lab" "$newest") && record baseline upgrade "$took"
+        unload
+    fi
 fi
 
 for peer; do
