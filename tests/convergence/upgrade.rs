@@ -12,6 +12,7 @@ use provision::fake::{FakeCluster, Fault};
 use provision::inventory::Inventory;
 use provision::plan::Step;
 
+use crate::support::operator::last_shown;
 use crate::support::sweep::{Faulted, KILLS, Sweep, apply, second_apply_converges};
 use crate::support::world::{
     self, INVENTORY, apply_once, assert_sound, bundle, connect, converge, copy, execute, need, plan, plan_ids, read,
@@ -455,6 +456,9 @@ async fn failed_upgrade_reports_the_log_of_the_failed_container() {
     fake.world().broken_upgrades.clear();
     // A job that is only late gets further tries.
     fake.world().late_jobs = 2;
-    converge(&fake, &inv, &bundle, 1).await.unwrap();
+    let result = apply_once(&fake, &inv, &bundle).await;
+    let shown = last_shown(&result);
+    result.unwrap();
+    assert!(shown.contains("did not complete: try 2 of 3") && shown.contains("try 3 of 3"), "{shown}");
     assert_at(&fake, "v1.36.3", "repaired");
 }

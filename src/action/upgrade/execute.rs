@@ -76,8 +76,8 @@ pub(crate) async fn kubeadm(ctx: &Context, host: &str, action: &KubeadmUpgrade, 
     if action.control_plane {
         availability::others_are_healthy(ctx, host).await?;
     }
-    let Some(pods) = &action.static_pods else { return phases(ctx, host, action, "all").await };
-    phases(ctx, host, action, "preflight").await?;
+    let Some(pods) = &action.static_pods else { return phases(ctx, host, action, "all", notes).await };
+    phases(ctx, host, action, "preflight", notes).await?;
     encryption::execute::refuse_lost_key(ctx, host).await?;
     // These checks may have taken minutes.
     availability::others_are_healthy(ctx, host).await?;
@@ -92,11 +92,11 @@ pub(crate) async fn kubeadm(ctx: &Context, host: &str, action: &KubeadmUpgrade, 
         "write the cluster's configuration",
     )
     .await?;
-    phases(ctx, host, action, "rest").await
+    phases(ctx, host, action, "rest", notes).await
 }
 
 /// Runs these phases of `kubeadm upgrade`: `all`, `preflight`, or the `rest`.
-async fn phases(ctx: &Context, host: &str, action: &KubeadmUpgrade, phases: &str) -> Result<()> {
+async fn phases(ctx: &Context, host: &str, action: &KubeadmUpgrade, phases: &str, notes: Notes<'_>) -> Result<()> {
     let KubeadmUpgrade { version, first, control_plane, ignore_preflight_errors: ignore, .. } = action;
     let mode = if *first { "apply" } else { "node" };
     let ignore = ignore.join(",");
@@ -117,6 +117,7 @@ async fn phases(ctx: &Context, host: &str, action: &KubeadmUpgrade, phases: &str
         if tries == JOB_TRIES || !String::from_utf8_lossy(&output.stderr).contains("[ERROR CreateJob]") {
             break output;
         }
+        notes(StepNote::Text(format!("the test job of kubeadm did not complete: try {} of {JOB_TRIES}", tries + 1)));
     };
     let forward = if phases == "preflight" {
         "repair the cause and run apply again: it continues here; this check restarted nothing"
