@@ -1,5 +1,6 @@
 //! A cluster on hosts as sites have them: see `src/lab/site.sh`.
 
+use super::approver::{self, approved};
 use super::harness::{Lab, patience, stderr, stdout, wait_for};
 use super::load::deploy;
 
@@ -113,11 +114,16 @@ pub fn printed_firewall_commands_are_run(lab: &Lab) {
     lab.done(&["preflight", "-i", &lab.inventory()]);
 }
 
-/// The worker with separate disks leaves. Its disks are empty and mounted, and its firewall is as the site had it.
-pub fn worker_with_disks_is_removed(lab: &Lab, inventory: &str, bundle: &str) {
+/// The worker with separate disks leaves a cluster that requires approvals. Its disks are empty and mounted, and its
+/// firewall is as the site had it.
+pub fn worker_with_disks_is_removed(lab: &Lab) {
     println!("-- node remove");
-    let remove = ["node", "remove", "w2", "-i", inventory, "-b", bundle];
-    lab.done(&[&remove[..], &["--plan", &super::approver::approved(lab, &remove, "remove.json")]].concat());
+    let (inventory, bundle) = (&lab.inventory(), &lab.bundle());
+    approver::require(lab, inventory);
+    for (command, plan) in [(&["apply"][..], "approvals.json"), (&["node", "remove", "w2"], "remove.json")] {
+        let command = [command, &["-i", inventory, "-b", bundle]].concat();
+        lab.done(&[&command[..], &["--plan", &approved(lab, &command, plan)]].concat());
+    }
     for disk in ["containerd", "kubelet", "etcd"] {
         lab.must(
             "w2",

@@ -3,7 +3,7 @@
 use super::approver::{self, approved, assert_refused};
 use super::harness::{Lab, patience, stderr, stdout};
 use super::load::{Load, deploy, kubectl};
-use super::{dns, record, release, site};
+use super::{dns, record, release};
 
 /// The name and the kubelet version of every node, and whether it is schedulable.
 fn versions(lab: &Lab) -> Vec<(String, String, bool)> {
@@ -37,11 +37,10 @@ pub fn add_gates(inventory: &str) {
     std::fs::write(inventory, text).unwrap();
 }
 
+/// The cluster is installed, with the entry of [`dns::add_entry`].
 pub fn lives(lab: &Lab) {
     let [from, to] = release::upgrade();
     let inventory = lab.file(&format!("{to}/inventory.toml"));
-    dns::add_entry(lab, &[&lab.inventory(), &inventory]);
-    site::survives_reboots_and_lost_links(lab);
     record::cluster(lab);
     for (name, version, takes_pods) in versions(lab) {
         assert!(version == format!("v{from}") && takes_pods, "{name} is at {version}, takes pods: {takes_pods}");
@@ -109,5 +108,4 @@ pub fn lives(lab: &Lab) {
     record::cluster(lab);
     load.end();
     dns::has_entry(lab);
-    site::worker_with_disks_is_removed(lab, &inventory, &bundle);
 }
