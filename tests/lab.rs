@@ -50,14 +50,11 @@ use harness::{Lab, same, stderr, stdout, wait_for};
 #[test]
 #[ignore = "needs root and podman; run by tests/run"]
 fn cluster_installs_on_site_hosts_and_survives_reboots() {
-    installs_and_survives_reboots(&Lab::prepare_from("install", 3, 2, &site::HOSTS));
-}
-
-fn installs_and_survives_reboots(lab: &Lab) {
+    let lab = Lab::prepare_from("install", 3, 2, &site::HOSTS);
     lab.is_cut_off();
-    install::survives_faults(lab);
-    site::survives_reboots_and_lost_links(lab);
-    journal(lab);
+    install::survives_faults(&lab);
+    site::survives_reboots_and_lost_links(&lab);
+    journal(&lab);
 }
 
 /// On hosts as sites have them, faults of nodes are named, DNS gets other settings, and a worker leaves.
@@ -140,17 +137,13 @@ fn external_load_balancer_serves_the_api() {
     endpoint::external_load_balancer(&Lab::prepare("balancer", 3, 1));
 }
 
-/// An upgrade of Kubernetes, while clients request a workload and write to the API. It begins with all of
-/// [`cluster_installs_on_site_hosts_and_survives_reboots`], so `tests/run` runs it instead of that test.
+/// An upgrade of Kubernetes, while clients request a workload and write to the API.
 #[test]
 #[ignore = "needs root and podman; run by tests/run"]
 fn upgrade_under_load_fails_no_request() {
     let more = release::upgrade_args();
     let more: Vec<&str> = more.iter().map(String::as_str).chain(site::HOSTS).collect();
     let lab = Lab::prepare_from("upgrade", 3, 2, &more);
-    let [_, to] = release::upgrade();
-    dns::add_entry(&lab, &[&lab.inventory(), &lab.file(&format!("{to}/inventory.toml"))]);
-    installs_and_survives_reboots(&lab);
     upgrade::lives(&lab);
 }
 

@@ -37,10 +37,11 @@ pub fn add_gates(inventory: &str) {
     std::fs::write(inventory, text).unwrap();
 }
 
-/// The cluster is installed, with the entry of [`dns::add_entry`].
 pub fn lives(lab: &Lab) {
     let [from, to] = release::upgrade();
     let inventory = lab.file(&format!("{to}/inventory.toml"));
+    dns::add_entry(lab, &[&lab.inventory(), &inventory]);
+    lab.applied();
     record::cluster(lab);
     for (name, version, takes_pods) in versions(lab) {
         assert!(version == format!("v{from}") && takes_pods, "{name} is at {version}, takes pods: {takes_pods}");
