@@ -121,7 +121,7 @@ impl<'a> Load<'a> {
         );
         lab.must(
             "w1",
-            "systemd-run --quiet --unit lab-writer --setenv=PATH=\"$PATH:/usr/local/bin\" sh /run/writer.sh",
+            "systemd-run --quiet --unit lab-writer --setenv=PATH=\"$PATH:/usr/local/bin\" sh /run/writer.sh openssl",
         );
         Self { lab, reader: Reader::start(addresses) }
     }
@@ -141,6 +141,8 @@ impl<'a> Load<'a> {
         // The target is no failed request, as on a machine without other load. One in a thousand is allowed for a machine
         // that pauses.
         assert!(succeeded > 200 && failed * 1000 <= succeeded, "{failed} of {} requests failed", succeeded + failed);
-        assert!(writes.trim().ends_with(" 0"), "writes were lost: {writes}");
+        let counts: Vec<u32> = writes.split_whitespace().map(|count| count.parse().expect(&writes)).collect();
+        assert!(counts[2] == 0, "writes were lost: {writes}");
+        assert!(counts[0] > counts[1], "most writes failed at the first try: {writes}");
     }
 }

@@ -4,6 +4,7 @@
 # A kubelet of another version replaces the local load balancer. A write that fails then does not count when the node is
 # drained, because a pod would run elsewhere.
 # /run/failed has the time and the error of each failure.
+# With the argument `openssl`, that program makes each first try, for a quarter of the processor time of kubectl.
 n=0 succeeded=0 again=0 lost=0
 note() { echo "$(date +%T) $(tail -n 1 /run/said)" >>/run/failed; }
 k="kubectl --kubeconfig /run/admin.conf --request-timeout=8s"
@@ -15,11 +16,22 @@ drained() {
     done
     return 1
 }
+by_kubectl() { $k patch configmap probe -p "$p" 2>/run/said; }
+value() { sed -n "s/^ *$1: //p" /run/admin.conf; }
+server=$(value server | sed 's,^https://,,')
+for part in client-key client-certificate certificate-authority; do value $part-data | base64 -d >/run/$part.pem; done
+by_openssl() {
+    printf '%s\r\n' 'PATCH /api/v1/namespaces/default/configmaps/probe HTTP/1.0' "Host: $server" \
+        'Content-Type: application/merge-patch+json' "Content-Length: $((${#p} + 2))" '' "$p" |
+        timeout 8 openssl s_client -quiet -verify_quiet -verify_return_error -connect "$server" -key /run/client-key.pem \
+            -cert /run/client-certificate.pem -CAfile /run/certificate-authority.pem >/run/said 2>&1
+    grep -q '^HTTP/1\.. 200 ' /run/said
+}
 until $k create configmap probe --from-literal=n=0; do sleep 1; done
 while [ ! -e /run/stop ]; do
     n=$((n + 1)); p="{\"data\":{\"n\":\"$n\"}}"
-    if $k patch configmap probe -p "$p" 2>/run/said; then succeeded=$((succeeded + 1))
-    elif note; sleep 1; $k patch configmap probe -p "$p" 2>/run/said; then again=$((again + 1))
+    if "by_${1:-kubectl}"; then succeeded=$((succeeded + 1))
+    elif note; sleep 1; by_kubectl; then again=$((again + 1))
     elif drained; then echo "$(date +%T) the load balancer of the drained node was replaced" >>/run/failed
     else note; lost=$((lost + 1)); fi
     echo "$succeeded $again $lost" >/run/writes.partial; mv /run/writes.partial /run/writes
