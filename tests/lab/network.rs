@@ -1,5 +1,5 @@
-//! The core of a platform: a component of the user's own catalogue is the pod network and enforces policies. The cluster
-//! has the standard "restricted" and a KMS, and its pool grows by a spare host, whose tuning then changes.
+//! The core of a platform: a component of the user's own catalogue is the pod network and enforces policies. One
+//! cluster has a KMS. The pool of another grows by a spare host, whose tuning then changes, and its operators fail.
 
 use std::process::{Command, Stdio};
 
@@ -19,17 +19,26 @@ const ENCRYPTION: &str = "apiVersion: apiserver.config.k8s.io/v1\nkind: Encrypti
 #[test]
 #[ignore = "needs root and podman; run by tests/run"]
 fn pod_network_from_a_chart_enforces_policies() {
-    let upstream = Upstream::start();
-    let more = format!(
-        "[security]\npod_security = \"restricted\"\n[platform]\ncatalog = \"{}/tests/lab/platform/catalog\"\n\
-         cni = \"network\"\nother = \"store\"\nstorage = \"replicas\"\nisolated_namespaces = [\"shop\"]\n",
-        env!("CARGO_MANIFEST_DIR")
-    );
-    let lab = Lab::prepare_from("network", 1, 1, &[&["--with", &upstream.helm_and(&more)], &site::HOSTS[..]].concat());
-    drop(upstream);
-    lab.is_cut_off();
+    let lab = prepare("network", "");
     site::printed_firewall_commands_are_run(&lab);
     let kms = start_kms(&lab);
+    assert!(lab.applied().contains("test pod network and policies on 2 nodes"));
+    namespace_is_isolated(&lab);
+    if kms.is_some() {
+        let (ok, text) = kubectl(&lab, "run root --image=docker.io/library/busybox:1.36 --dry-run=server");
+        assert!(!ok && text.contains("violates PodSecurity \"restricted"), "{text}");
+        secret_is_encrypted_by_the_kms(&lab);
+    }
+    lab.settled();
+    pod_network_is_not_removed(&lab);
+    component::reset_removes_what_the_pod_network_left(&lab);
+}
+
+#[test]
+#[ignore = "needs root and podman; run by tests/run"]
+fn spare_host_joins_and_operators_recover_from_faults() {
+    let lab = prepare("operators", "other = \"store\"\nstorage = \"replicas\"\n");
+    site::printed_firewall_commands_are_run(&lab);
     change(&lab, |all| {
         all["hosts"][1].as_table_mut().unwrap().extend(table("pool = \"db\"\nspare = true\nzone = \"b\""));
         all.extend(table("pools.db.size = 0"));
@@ -49,18 +58,26 @@ fn pod_network_from_a_chart_enforces_policies() {
         "{said}"
     );
     assert_eq!(must(&lab, "get nodes -o name -l topology.kubernetes.io/zone=b").trim(), "node/w1");
-    namespace_is_isolated(&lab);
-    if kms.is_some() {
-        let (ok, text) = kubectl(&lab, "run root --image=docker.io/library/busybox:1.36 --dry-run=server");
-        assert!(!ok && text.contains("violates PodSecurity \"restricted"), "{text}");
-        secret_is_encrypted_by_the_kms(&lab);
-    }
     running_worker_is_tuned(&lab);
     lab.settled();
-    unsafe_changes_are_refused(&lab);
+    let said = refused(&lab, |all| all["pools"]["db"]["size"] = 0.into());
+    assert!(said.contains("provision node remove w1"), "{said}");
     component::component_recovers_from_its_faults(&lab);
     network_without_policies_fails_the_test(&lab);
-    component::reset_removes_what_the_pod_network_left(&lab);
+}
+
+/// Two site hosts, and a bundle with the pod network and the components of these lines of `[platform]`.
+fn prepare(name: &'static str, components: &str) -> Lab {
+    let upstream = Upstream::start();
+    let more = format!(
+        "[security]\npod_security = \"restricted\"\n[platform]\ncatalog = \"{}/tests/lab/platform/catalog\"\n\
+         cni = \"network\"\nisolated_namespaces = [\"shop\"]\n{components}",
+        env!("CARGO_MANIFEST_DIR")
+    );
+    let lab = Lab::prepare_from(name, 1, 1, &[&["--with", &upstream.helm_and(&more)], &site::HOSTS[..]].concat());
+    drop(upstream);
+    lab.is_cut_off();
+    lab
 }
 
 pub(super) fn table(text: &str) -> Table {
@@ -182,15 +199,13 @@ fn refused(lab: &Lab, edit: impl Fn(&mut Table)) -> String {
     stderr(&out)
 }
 
-fn unsafe_changes_are_refused(lab: &Lab) {
+fn pod_network_is_not_removed(lab: &Lab) {
     println!("-- refusals");
     let said = refused(lab, |all| drop(all.remove("platform")));
     assert!(said.contains("it is network, and the inventory says bridge"), "{said}");
     let without = changed(lab, "wrong.toml", |all| drop(all.remove("platform")));
     let out = lab.provision(&["chart", "remove", "network/network", "--dry-run", "-i", &without]);
     assert!(stderr(&out).contains("it is the pod network"), "{}{}", stdout(&out), stderr(&out));
-    let said = refused(lab, |all| all["pools"]["db"]["size"] = 0.into());
-    assert!(said.contains("provision node remove w1"), "{said}");
 }
 
 fn network_without_policies_fails_the_test(lab: &Lab) {
