@@ -31,7 +31,7 @@ pub fn peak_kib(command: &mut Command) -> (ExitStatus, u64) {
 
 /// Runs the calling test in a new process without other tests, and returns true. In that process it returns false.
 ///
-/// This is for a test that measures its own process, or that holds much memory: a static program starts commands with
+/// This is for a test that measures its own process, or that holds much memory: a static program may start commands with
 /// `fork`, which would copy the page tables of that memory for each command of the other tests.
 pub fn passed_in_own_process() -> bool {
     const ALONE: &str = "PROVISION_TEST_ALONE";
