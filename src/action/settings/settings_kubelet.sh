@@ -22,7 +22,11 @@ for f; do
 done
 reload() { systemctl daemon-reload && systemctl -q reenable kubelet; }
 [ $# = 0 ] || reload || exit 1
-drop_copies() { for f in config.yaml kubeadm-flags.env "$@"; do rm -f "$kept/before/${f##*/}"; done; }
+# One command removes all copies. A part of them would let the next change roll back to a mix of two settings.
+drop_copies() {
+    for f; do shift && set -- "$@" "$kept/before/${f##*/}"; done
+    rm -f "$kept/before/config.yaml" "$kept/before/kubeadm-flags.env" "$@"
+}
 # The kubelet does not start with the checkpoints of another policy or of other reserved resources. The node is drained.
 static=$(grep -ilE '(cpu|memory)-?manager-?policy(=|: )static' \
     "$k/config.yaml" "$k/kubeadm-flags.env" "$kept/before/config.yaml" "$kept/before/kubeadm-flags.env")
