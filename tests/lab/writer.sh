@@ -19,12 +19,13 @@ drained() {
 by_kubectl() { $k patch configmap probe -p "$p" 2>/run/said; }
 value() { sed -n "s/^ *$1: //p" /run/admin.conf; }
 server=$(value server | sed 's,^https://,,')
+case ${server%:*} in *[!0-9.]*) check=-verify_hostname ;; *) check=-verify_ip ;; esac
 for part in client-key client-certificate certificate-authority; do value $part-data | base64 -d >/run/$part.pem; done
 by_openssl() {
     printf '%s\r\n' 'PATCH /api/v1/namespaces/default/configmaps/probe HTTP/1.0' "Host: $server" \
         'Content-Type: application/merge-patch+json' "Content-Length: $((${#p} + 2))" '' "$p" |
-        timeout 8 openssl s_client -quiet -verify_quiet -verify_return_error -connect "$server" -key /run/client-key.pem \
-            -cert /run/client-certificate.pem -CAfile /run/certificate-authority.pem >/run/said 2>&1
+        timeout 8 openssl s_client -quiet -verify_quiet -verify_return_error -connect "$server" "$check" "${server%:*}" \
+            -key /run/client-key.pem -cert /run/client-certificate.pem -CAfile /run/certificate-authority.pem >/run/said 2>&1
     grep -q '^HTTP/1\.. 200 ' /run/said
 }
 until $k create configmap probe --from-literal=n=0; do sleep 1; done
