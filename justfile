@@ -41,6 +41,7 @@ bench-more:
     tests/lab/bench_changes.sh
     tests/bundle/bench.sh
 
-# The diagram of the manual; needs Graphviz
+# The diagrams of the manual; needs Graphviz
 diagram:
     dot -Tsvg docs/bundle-path.dot -o docs/src/examples/bundle-path.svg
+    dot -Tsvg docs/endpoint-modes.dot -o docs/src/examples/endpoint-modes.svg
