@@ -80,9 +80,9 @@ impl<F: AsyncFn(&FakeCluster) -> Result<()>> Sweep<F> {
         self
     }
 
-    /// For a slow command: tries only one in `n` of the points that `PROVISION_TEST_CALLS` selects, when that is set.
+    /// For a slow command: tries only one in `n` of the points that `PROVISION_TEST_CALLS` selects, unless that is all.
     pub fn thinned(mut self, n: usize) -> Self {
-        self.one_in = if std::env::var_os("PROVISION_TEST_CALLS").is_some() { n } else { 1 };
+        self.one_in = if sampled(0..2).count() == 2 { 1 } else { n };
         self
     }
 

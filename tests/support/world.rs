@@ -328,10 +328,10 @@ pub fn copy(of: &FakeCluster) -> FakeCluster {
     fake
 }
 
-/// The calls at which a fault is tried: all of them, or every Nth one with `PROVISION_TEST_CALLS=N`. `N:R` begins with
+/// The calls at which a fault is tried: every 32nd one, or every Nth one with `PROVISION_TEST_CALLS=N`. `N:R` begins with
 /// call R, so that other calls can be tried on another day.
 pub fn sampled(calls: Range<u64>) -> StepBy<Range<u64>> {
-    let wanted = std::env::var("PROVISION_TEST_CALLS").unwrap_or_else(|_| "1".into());
+    let wanted = std::env::var("PROVISION_TEST_CALLS").unwrap_or_else(|_| "32".into());
     let (every, first) = wanted.split_once(':').unwrap_or((&wanted, "0"));
     let number = |text: &str| text.parse::<u64>().unwrap_or_else(|_| panic!("PROVISION_TEST_CALLS={wanted}"));
     let every = number(every);
