@@ -1,7 +1,7 @@
 //! End-to-end tests in the lab, with real components: sshd, systemd, containerd, kubeadm, etcd, a registry, an HTTP
 //! server. The parts of a test share one cluster and run in order.
 //!
-//! The lab needs root and podman's packages; `tests/run` runs it. It never skips a test: what cannot run fails.
+//! The lab needs root and podman's packages; `tests/run --cluster` runs it. It never skips a test: what cannot run fails.
 
 mod adopt;
 mod approver;
@@ -21,6 +21,7 @@ mod gateway;
 mod harness;
 mod install;
 mod kills;
+mod life;
 mod load;
 mod login;
 mod network;
@@ -46,33 +47,24 @@ mod watch;
 
 use harness::{Lab, same, stderr, stdout, wait_for};
 
-/// A highly available cluster is installed on hosts as sites have them, although the first attempts fail or are killed.
+/// Hosts as sites have them reboot and lose their links, their faults are named, DNS gets other settings, and a worker
+/// leaves.
 #[test]
-#[ignore = "needs root and podman; run by tests/run"]
-fn cluster_installs_on_site_hosts_and_survives_reboots() {
-    let lab = Lab::prepare_from("install", 3, 2, &site::HOSTS);
-    lab.is_cut_off();
-    install::survives_faults(&lab);
-    site::survives_reboots_and_lost_links(&lab);
-    journal(&lab);
-}
-
-/// On hosts as sites have them, faults of nodes are named, DNS gets other settings, and a worker leaves.
-#[test]
-#[ignore = "needs root and podman; run by tests/run"]
+#[ignore = "needs a lab: tests/run --cluster"]
 fn site_hosts_report_faults_and_are_removed_cleanly() {
     let lab = Lab::prepare_from("faults", 3, 2, &site::HOSTS);
     lab.applied();
+    site::survives_reboots_and_lost_links(&lab);
     endpoint::silent_client_is_disconnected(&lab);
     site::faults_are_named(&lab);
     dns::settings_take_effect(&lab);
     site::worker_with_disks_is_removed(&lab);
 }
 
-/// A running cluster is audited, corrected after manual changes, loses hosts, and gets other settings under load.
+/// A running cluster is audited, corrected after manual changes, and loses hosts.
 #[test]
-#[ignore = "needs root and podman; run by tests/run"]
-fn settings_and_certificates_change_without_outage() {
+#[ignore = "needs a lab: tests/run --cluster"]
+fn drift_is_corrected_and_hosts_join_again() {
     let lab = Lab::prepare("e2e", 3, 2);
     // The first login of a user leaves files that are not from provision (sudo's lecture, a session).
     lab.done(&["preflight", "-i", &lab.inventory()]);
@@ -85,14 +77,13 @@ fn settings_and_certificates_change_without_outage() {
     kubeconfig(&lab);
     reset_and_rejoin(&lab, &before);
     lost_host(&lab);
-    settings::are_rolled_under_load(&lab);
     journal(&lab);
 }
 
 /// The simplest cluster, whose API endpoint is the first control plane, from the volumes of a split bundle. External
 /// CAs sign its certificates, and their keys stay with the owner.
 #[test]
-#[ignore = "needs root and podman; run by tests/run"]
+#[ignore = "needs a lab: tests/run --cluster"]
 fn first_node_endpoint_serves_the_api() {
     let lab = Lab::prepare("plain", 1, 1);
     let bank = pki::Bank::open(&lab);
@@ -132,38 +123,28 @@ fn first_node_endpoint_serves_the_api() {
 
 /// The API is behind a load balancer of the site, and stays reachable while a control plane is down.
 #[test]
-#[ignore = "needs root and podman; run by tests/run"]
+#[ignore = "needs a lab: tests/run --cluster"]
 fn external_load_balancer_serves_the_api() {
     endpoint::external_load_balancer(&Lab::prepare("balancer", 3, 1));
 }
 
-/// An upgrade of Kubernetes, while clients request a workload and write to the API.
-#[test]
-#[ignore = "needs root and podman; run by tests/run"]
-fn upgrade_under_load_fails_no_request() {
-    let more = release::upgrade_args();
-    let more: Vec<&str> = more.iter().map(String::as_str).chain(site::HOSTS).collect();
-    let lab = Lab::prepare_from("upgrade", 3, 2, &more);
-    upgrade::lives(&lab);
-}
-
 /// One saved plan upgrades by two minor versions under load, although its command is killed.
 #[test]
-#[ignore = "needs root and podman; run by tests/run"]
+#[ignore = "needs a lab: tests/run --cluster"]
 fn chain_of_two_minor_versions_drains_each_worker_once() {
     chain::drains_each_worker_once();
 }
 
 /// An update of the kernel's package reboots all nodes under load, although its command is killed.
 #[test]
-#[ignore = "needs root and podman; run by tests/run"]
+#[ignore = "needs a lab: tests/run --cluster"]
 fn package_update_reboots_every_node_without_outage() {
     patch::reboots_every_node_once();
 }
 
 /// A cluster that plain kubeadm built with settings of its own is adopted under load, and then upgraded.
 #[test]
-#[ignore = "needs root and podman; run by tests/run"]
+#[ignore = "needs a lab: tests/run --cluster"]
 fn kubeadm_cluster_is_adopted_and_upgraded_under_load() {
     let more = release::upgrade_args();
     adopt::adopted_and_upgraded(&Lab::prepare_from(
@@ -176,35 +157,16 @@ fn kubeadm_cluster_is_adopted_and_upgraded_under_load() {
 
 /// A worker joins and leaves, the first control plane is destroyed and replaced, and then another one.
 #[test]
-#[ignore = "needs root and podman; run by tests/run"]
+#[ignore = "needs a lab: tests/run --cluster"]
 fn nodes_are_added_removed_and_replaced() {
     let lab = Lab::prepare("nodes", 5, 2);
     nodes::come_and_go(&lab);
 }
 
-/// Certificates are checked, a backup is created, and etcd loses its majority and is restored.
-#[test]
-#[ignore = "needs root and podman; run by tests/run"]
-fn lost_etcd_is_restored_from_a_backup() {
-    let keys = etcd::Keys::make();
-    let lab = Lab::prepare_with("lost", 3, 1, Some(&keys.inventory()));
-    lab.is_cut_off();
-    lab.applied();
-    etcd::certificates_are_checked(&lab);
-    etcd::secrets_are_encrypted(&lab);
-    lab.must("cp1", "kubectl --kubeconfig /etc/kubernetes/admin.conf create configmap before");
-    etcd::backed_up(&lab, &keys);
-    let backup = etcd::backed_up_by_itself(&lab, &keys);
-    lab.must("cp1", "kubectl --kubeconfig /etc/kubernetes/admin.conf create configmap after");
-    etcd::lost_and_restored(&lab, &keys, &backup);
-    etcd::certificates_are_renewed(&lab);
-    etcd::no_secret_was_recorded(&lab);
-}
-
 /// The key for Secrets and the cluster's CA, which signs the certificates of kubelets, are rotated while a client writes
 /// and watches. The API has a virtual address, which moves at the end.
 #[test]
-#[ignore = "needs root and podman; run by tests/run"]
+#[ignore = "needs a lab: tests/run --cluster"]
 fn ca_rotation_keeps_the_cluster_serving() {
     let keys = etcd::Keys::make();
     let more = ["--with", &keys.inventory(), "--endpoint", "keepalived-haproxy"];
@@ -221,7 +183,7 @@ fn ca_rotation_keeps_the_cluster_serving() {
 
 /// An external etcd on three hosts: it is built and changed, and a host that lost its disk joins again.
 #[test]
-#[ignore = "needs root and podman; run by tests/run"]
+#[ignore = "needs a lab: tests/run --cluster"]
 fn etcd_runs_on_dedicated_hosts() {
     let lab = Lab::prepare("apart", 1, 3);
     external::lives(&lab);
@@ -229,7 +191,7 @@ fn etcd_runs_on_dedicated_hosts() {
 
 /// The last release installs a cluster, and this build applies the same inventory and bundle under load.
 #[test]
-#[ignore = "needs root and podman; run by tests/run"]
+#[ignore = "needs a lab: tests/run --cluster"]
 fn cluster_of_a_release_is_taken_over_without_outage() {
     takeover::under_load(&Lab::prepare("takeover", 1, 1));
 }
@@ -293,7 +255,7 @@ fn reset_and_rejoin(lab: &Lab, before: &str) {
     assert_eq!(out.status.code(), Some(1), "{}", stderr(&out));
     let said = stderr(&out);
     assert!(said.contains("failed to reach the API at https://") && said.contains("w2"), "{said}");
-    lab.must("w2", "! ls /etc/kubernetes/kubelet.conf");
+    lab.lacks("w2", "/etc/kubernetes/kubelet.conf");
     for plane in &planes {
         lab.must("w2", &format!("ip route del unreachable {plane}/32"));
     }

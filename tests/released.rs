@@ -1,21 +1,22 @@
 //! What was released keeps working: command lines, keys of the inventory, JSON fields, and the files that each release
 //! wrote. tests/fixtures/released/README.md describes the fixtures.
 
+pub mod fields;
+
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use clap::Parser as _;
-use provision::audit::{Benchmark, assess, catalogue, questions};
 use provision::backup::{self, Signed};
 use provision::bundle::Bundle;
-use provision::cli::{args::Cli, facts_json};
-use provision::cluster::facts::{capacity, gather, observe, preflight};
+use provision::cli::args::Cli;
+use provision::cluster::facts::{gather, observe};
 use provision::cluster::state::cluster_status_probe;
 use provision::core::Digest;
 use provision::fake::FakeCluster;
 use provision::inventory;
-use provision::status::{LastOperation, Status, StatusInput};
+use provision::status::{Status, StatusInput};
 use serde_json::{Value, json};
 
 use crate::support::site::text;
@@ -42,16 +43,15 @@ fn files(dir: &Path, extension: &str) -> Vec<String> {
     all
 }
 
-/// Runs the program in the directory of a release, without a network.
-fn run(release: &Path, args: &[&str]) -> Output {
+/// Runs a command in the directory of a release.
+fn run(mut command: Command, release: &Path, args: &[&str]) -> Output {
     let state = tempfile::tempdir().unwrap();
-    let mut command = Command::new("unshare");
-    command.args(["--net", env!("CARGO_BIN_EXE_provision")]).args(args).current_dir(release);
+    command.args(args).current_dir(release);
     command.env("PROVISION_STATE", state.path()).env("PROVISION_CACHE", state.path()).output().unwrap()
 }
 
 fn done(release: &Path, args: &[&str]) -> String {
-    let out = run(release, args);
+    let out = run(Command::new(env!("CARGO_BIN_EXE_provision")), release, args);
     assert!(out.status.success(), "{}: {args:?}: {}", release.display(), text(&out));
     String::from_utf8(out.stdout).unwrap()
 }
@@ -103,101 +103,33 @@ fn every_released_key_of_the_inventory_is_accepted() {
     }
 }
 
-/// Whether the value has the field `a.b[].c`, in any element of a list.
-fn has(value: &Value, path: &str) -> bool {
-    let (first, rest) = path.split_once('.').unwrap_or((path, ""));
-    if let Some(name) = first.strip_suffix("[]") {
-        let list = if name.is_empty() { value } else { &value[name] };
-        return list.as_array().is_some_and(|list| list.iter().any(|element| has(element, rest)));
-    }
-    value.get(first).is_some_and(|inner| rest.is_empty() || has(inner, rest))
-}
-
-/// Installs the bundle of a release on hosts in memory. Returns the data of the commands that need hosts, each with the
-/// source files that name the other fields.
-async fn reports(release: &Path) -> Vec<(&'static str, Value, &'static str)> {
+/// Installs the bundle of a release on hosts in memory, and returns their status.
+async fn status_after_installation(release: &Path) -> Value {
     let inv = inventory::load(&release.join("inventory.toml")).unwrap().inventory;
     let fake = FakeCluster::new(&inv.machines(), &inv.cluster.version);
     let hosts = connect(&fake, &inv).await.unwrap();
-    let bare = gather(&inv, &hosts, 5).await.unwrap();
     let steps = plan(&inv, Bundle::open(&release.join("bundle.tar")).unwrap().manifest(), &hosts).await.unwrap();
     execute(&inv, hosts.clone(), steps).await.unwrap();
     let facts = gather(&inv, &hosts, 5).await.unwrap();
-    let items = catalogue(Benchmark::Cis).unwrap();
-    let mut asked = questions(&items, &inv, "cp1");
-    asked.entry("cp1".into()).or_default().push(cluster_status_probe());
-    let (answers, any) = (observe(&hosts, &asked, 5).await.unwrap(), String::new);
-    let last = LastOperation {
-        skipped: Default::default(),
-        operation: any(),
-        command: any(),
-        user: any(),
-        host: any(),
-        started: any(),
-        ok: None,
-        error: None,
-    };
-    let (errors, last, inventory, checked_at) = (Vec::new(), Some(last), any(), any());
-    let status =
-        Status::new(StatusInput { inv: &inv, facts: &facts, answers: &answers, errors, inventory, last, checked_at });
-    let report = assess(&items, &inv, "cp1", &answers, "2027-01-31");
-    let mut audit = json!(report);
-    audit["counts"] = json!(report.counts());
-    let (fit, findings) = (capacity(&inv, &bare, &[]).0, preflight(&inv, &bare));
-    let preflight = json!({ "facts": facts_json(&bare), "capacity": fit, "findings": findings });
-    vec![
-        ("status", json!(status), "status.rs"),
-        ("audit", audit, "audit.rs"),
-        ("preflight", preflight, "preflight.rs"),
-        ("etcd snapshot", json!({ "manifest": backup_of(release).manifest }), "etcd/snapshot.rs"),
-        ("etcd drill", Value::Null, "etcd/drill.rs"),
-        ("etcd signers", Value::Null, "etcd/signers.rs"),
-        ("certs check", Value::Null, "certs/check.rs"),
-        ("certs csr", Value::Null, "certs/csr.rs"),
-        ("certs install", Value::Null, "certs/install.rs"),
-        ("certs rotate-ca", Value::Null, "certs/rotate_ca.rs"),
-        ("lock show", Value::Null, "lock.rs ../ops/lock.rs ../engine/lease.rs"),
-        ("node remove", Value::Null, "node/report.rs"),
-    ]
-}
-
-#[tokio::test(start_paused = true)]
-async fn every_released_json_field_is_still_there() {
-    let mut gone = Vec::new();
-    for release in releases() {
-        let reports = reports(&release).await;
-        for line in read(release.join("fields.txt")).lines() {
-            let (command, fields) = line.split_once(": ").unwrap();
-            let (value, source) = match reports.iter().find(|(name, ..)| *name == command) {
-                Some((_, value, file)) => {
-                    (value.clone(), file.split(' ').map(|f| read(root().join("src/cli").join(f))).collect())
-                }
-                None => (json_of(&release, &command.split(' ').collect::<Vec<_>>()), String::new()),
-            };
-            let is_named = |field: &str| {
-                let name = field.rsplit('.').next().unwrap();
-                let forms = [format!("\"{name}\":"), format!("[\"{name}\"] ="), format!(" {name}: ")];
-                forms[..if command == "lock show" { 3 } else { 2 }].iter().any(|form| source.contains(form))
-            };
-            let missing = fields.split(' ').filter(|field| !has(&value, field) && !is_named(field));
-            gone.extend(missing.map(|field| format!("{}: {command}: {field}", release.display())));
-        }
-    }
-    assert!(gone.is_empty(), "{}", gone.join("\n"));
+    let asked = [("cp1".to_owned(), vec![cluster_status_probe()])].into();
+    let answers = observe(&hosts, &asked, 5).await.unwrap();
+    let (errors, last, inventory, checked_at) = (Vec::new(), None, String::new(), String::new());
+    json!(Status::new(StatusInput { inv: &inv, facts: &facts, answers: &answers, errors, inventory, last, checked_at }))
 }
 
 #[tokio::test(start_paused = true)]
 async fn plain_names_have_the_values_of_the_released_fields() {
-    let [_, release] = releases();
-    let status = reports(&release).await.remove(0).1;
-    let verified = json_of(&release, &["bundle", "verify", "bundle.tar"]);
-    for (report, plain, released) in [
-        (&status, "healthy", "well"),
-        (&status, "api_host", "answers"),
-        (&verified, "intact", "whole"),
-        (&verified, "lock_only", "by_the_lock_alone"),
-    ] {
-        assert!(!report[plain].is_null() && report[plain] == report[released], "{plain}: {report}");
+    for release in releases() {
+        let status = status_after_installation(&release).await;
+        let verified = json_of(&release, &["bundle", "verify", "bundle.tar"]);
+        for (report, plain, released) in [
+            (&status, "healthy", "well"),
+            (&status, "api_host", "answers"),
+            (&verified, "intact", "whole"),
+            (&verified, "lock_only", "by_the_lock_alone"),
+        ] {
+            assert!(!report[plain].is_null() && report[plain] == report[released], "{plain}: {report}");
+        }
     }
 }
 
@@ -252,7 +184,10 @@ fn released_plan_is_refused_as_stale() {
         table["trust"].as_table_mut().unwrap().remove("operators");
         std::fs::write(&inventory, table.to_string()).unwrap();
         let inventory = inventory.path().to_str().unwrap();
-        let out = run(&release, &["apply", "--plan", "plans/install.json", "-i", inventory, "-b", "bundle.tar"]);
+        let mut offline = Command::new("unshare");
+        offline.args(["--net", env!("CARGO_BIN_EXE_provision")]);
+        let out =
+            run(offline, &release, &["apply", "--plan", "plans/install.json", "-i", inventory, "-b", "bundle.tar"]);
         assert_eq!(out.status.code(), Some(5), "{}", text(&out));
         assert!(text(&out).contains("the plan is stale: provision itself"), "{}", text(&out));
     }

@@ -49,6 +49,5 @@ mod validate;
 mod verify;
 
 pub use init::{InitProfile, init};
-pub use preflight::facts_json;
 pub use run::run;
 pub use validate::validate;

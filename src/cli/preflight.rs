@@ -98,7 +98,7 @@ async fn lost_pods(inv: &Inventory, hosts: &Hosts, steps: &mut [Step], concurren
 
 /// The facts of each host, with the first names of two fields beside the current ones.
 #[must_use]
-pub fn facts_json(facts: &Facts) -> serde_json::Value {
+fn facts_json(facts: &Facts) -> serde_json::Value {
     let mut all = serde_json::json!(facts.hosts);
     for host in all.as_object_mut().into_iter().flat_map(|hosts| hosts.values_mut()) {
         host["strays"] = host["unmanaged"].clone();

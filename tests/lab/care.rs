@@ -29,7 +29,7 @@ spec:
 "#;
 
 #[test]
-#[ignore = "needs root and podman; run by tests/run"]
+#[ignore = "needs a lab: tests/run --cluster"]
 fn full_quota_is_repaired_and_a_stopped_cluster_starts() {
     let lab = Lab::prepare("care", 3, 1);
     let quota = format!("[etcd]\nextra_args = {{ quota-backend-bytes = \"{QUOTA}\" }}\n");
@@ -64,7 +64,7 @@ fn full_quota_is_repaired(lab: &Lab) {
     let space = &full["etcd_space"];
     assert!(code == Some(1) && space["alarms"][0] == "NOSPACE" && space["quota_bytes"] == QUOTA, "{full:#}");
     kubectl(lab, "-n fill delete secrets --all --wait=false");
-    lab.must("cp1", &format!("! {KUBECTL} create configmap after"));
+    lab.fails("cp1", &format!("{KUBECTL} create configmap after"), "database space exceeded");
     let (inventory, saved) = (lab.inventory(), lab.file("defrag.json"));
     lab.done(&["etcd", "defrag", "-i", &inventory, "--save-plan", &saved]);
     let said = lab.done(&["etcd", "defrag", "-i", &inventory, "--plan", &saved]);

@@ -103,19 +103,16 @@ pub fn secrets_are_encrypted(lab: &Lab) {
 /// Every certificate is found, and the exit code shows whether one has too few days left.
 pub fn certificates_are_checked(lab: &Lab) {
     println!("-- certs check");
-    let check =
-        |days: &str| lab.provision(&["certs", "check", "--format", "json", "--days", days, "-i", &lab.inventory()]);
-    let out = check("30");
-    assert_eq!(out.status.code(), Some(0), "{}{}", stdout(&out), stderr(&out));
-    let report: serde_json::Value = serde_json::from_str(&stdout(&out)).unwrap();
+    let check = |days: &str, code: i32| lab.json("certs check", &["--days", days, "-i", &lab.inventory()], &[code]);
+    let report = check("30", 0);
     let found = report["certificates"].as_array().unwrap();
     let on = |host: &str| found.iter().filter(|c| c["host"] == host).count();
     // 8 leaf certificates of kubeadm, 3 CAs, 3 kubeconfigs, and the kubelet's client and serving certificates with its
     // CA. The host of `kubeadm init` may have the kubeconfig of another administrator too.
     let first = if release::has_super_admin(release::minor(lab)) { 17 } else { 16 };
     assert_eq!((on("cp1"), on("cp2"), on("w1")), (first, 16, 4), "{report:#}");
-    assert!(!stdout(&out).contains("PRIVATE"));
-    assert_eq!(check("400").status.code(), Some(2));
+    assert!(!report.to_string().contains("PRIVATE"));
+    check("400", 2);
 }
 
 /// Creates a backup twice. Each is encrypted, private and readable with the real age, and only the newest one is kept.
@@ -134,9 +131,8 @@ pub fn backed_up(lab: &Lab, keys: &Keys) {
     let key = ["--key", &format!("{signing}.key"), "--password-file", &password];
     let steps = lab.done(&["etcd", "snapshot", "-i", &lab.inventory(), "-o", &dir, "--dry-run"]);
     assert!(steps.contains("copy the snapshot off the node") && !std::path::Path::new(&dir).exists(), "{steps}");
-    for _ in 0..2 {
-        lab.done(&[&["etcd", "snapshot", "-i", &lab.inventory(), "-o", &dir][..], &key].concat());
-    }
+    lab.done(&[&["etcd", "snapshot", "-i", &lab.inventory(), "-o", &dir][..], &key].concat());
+    lab.json("etcd snapshot", &[&["-i", &lab.inventory(), "-o", &dir][..], &key].concat(), &[0]);
     let mut files: Vec<_> = std::fs::read_dir(&dir).unwrap().map(|e| e.unwrap().path()).collect();
     files.sort();
     let [file, signature] = files.as_slice() else { panic!("{files:?}") };
@@ -147,7 +143,7 @@ pub fn backed_up(lab: &Lab, keys: &Keys) {
     assert_eq!(std::fs::metadata(file).unwrap().permissions().mode() & 0o777, 0o600);
     keys.holds_all(&file.to_string_lossy());
     for node in ["cp1", "cp2", "cp3"] {
-        lab.must(node, "! ls /var/lib/provision/etcd-snapshot");
+        lab.lacks(node, "/var/lib/provision/etcd-snapshot");
     }
 }
 
@@ -166,7 +162,7 @@ pub fn backed_up_by_itself(lab: &Lab, keys: &Keys) -> String {
             "systemctl is-active provision-etcd-snapshot.timer && systemctl is-enabled provision-etcd-snapshot.timer",
         );
         lab.must(node, "systemctl start provision-etcd-snapshot.service || { journalctl --no-pager -u provision-etcd-snapshot; exit 1; }");
-        lab.must(node, "! ls /var/lib/provision/etcd-snapshot /run/provision-etcd-snapshot");
+        lab.lacks(node, "/var/lib/provision/etcd-snapshot /run/provision-etcd-snapshot");
         lab.must(
             node,
             "[ \"$(stat -c %a /var/lib/provision-backups) $(stat -c %a /var/lib/provision-backups/* | sort -u)\" = '700 600' ]",
@@ -177,15 +173,17 @@ pub fn backed_up_by_itself(lab: &Lab, keys: &Keys) -> String {
             node,
             "cat /var/lib/provision/etcd-drill.json && grep -q '\"result\":\"proved\"' /var/lib/provision/etcd-drill.json && \
              grep -qx 'provision_etcd_drill_success 1' /var/lib/provision/metrics/provision_etcd_drill.prom && \
-             [ -z \"$(ls -A /var/lib/provision/etcd-drill)\" ] && ! grep -ls '/etcd-drill/scratch/dat[a]' /proc/[0-9]*/cmdline",
+             [ -z \"$(ls -A /var/lib/provision/etcd-drill)\" ] && ! grep -qs '/etcd-drill/scratch/dat[a]' /proc/[0-9]*/cmdline",
         );
     }
-    lab.must("w1", "! systemctl cat provision-etcd-snapshot.timer && ! ls /var/lib/provision-backups");
+    lab.fails("w1", "systemctl cat provision-etcd-snapshot.timer", "No files found");
+    lab.lacks("w1", "/var/lib/provision-backups");
     lab.must("cp3", "sleep 1; systemctl start provision-etcd-snapshot.service");
     let (_, name) = lab.exec("cp3", "ls /var/lib/provision-backups");
     assert_eq!(name.lines().filter(|n| n.ends_with(".age")).count(), 1, "the inventory keeps 1: {name}");
     let signers = lab.done(&["etcd", "signers", "-i", &lab.inventory()]);
     assert_eq!(signers.matches("[[backup.signers]]").count(), 3, "{signers}");
+    lab.json("etcd signers", &["-i", &lab.inventory()], &[0]);
     let inventory = std::fs::read_to_string(lab.inventory()).unwrap();
     std::fs::write(lab.inventory(), format!("{inventory}\n{signers}")).unwrap();
     newest_backup_is_proved(lab, keys);
@@ -208,11 +206,11 @@ fn newest_backup_is_proved(lab: &Lab, keys: &Keys) {
     assert_eq!(lab.journals().len(), journals, "a dry run started an operation");
     let said = lab.done(&["etcd", "drill", "-i", &inventory, "--identity", &keys.secret()]);
     assert!(said.contains("restored on cp") && said.contains(" keys, taken "), "{said}");
+    lab.json("etcd drill", &["-i", &inventory, "--identity", &keys.secret()], &[0]);
     for node in ["cp1", "cp2", "cp3"] {
         lab.must(node, "[ -z \"$(ls -A /var/lib/provision/etcd-drill)\" ]");
     }
-    let status: serde_json::Value =
-        serde_json::from_str(&lab.done(&["status", "--format", "json", "-i", &inventory])).unwrap();
+    let status = lab.json("status", &["-i", &inventory], &[0]);
     let proved = |h: &&serde_json::Value| h["backups"]["drill"]["result"] == "proved";
     assert_eq!(status["hosts"].as_array().unwrap().iter().filter(proved).count(), 3, "{status:#}");
 }
@@ -227,7 +225,7 @@ pub fn lost_and_restored(lab: &Lab, keys: &Keys, backup: &str) {
     let restore = |more: &[&str]| lab.provision(&[&command[..], more].concat());
     let out = restore(&["--confirm", "wrong"]);
     assert_eq!(out.status.code(), Some(5), "{}", stderr(&out));
-    let out = restore(&["--confirm", "lost"]);
+    let out = restore(&["--confirm", lab.name()]);
     assert_eq!(out.status.code(), Some(5), "{}", stderr(&out));
     assert!(stderr(&out).contains("etcd has a quorum"), "{}", stderr(&out));
     for node in ["cp1", "cp3"] {
@@ -236,9 +234,9 @@ pub fn lost_and_restored(lab: &Lab, keys: &Keys, backup: &str) {
     let gone = "! kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=3s get ns";
     lab.until("cp2", "the API to end without a majority of etcd", 60, gone);
     // The restore does not start while these hosts cannot be reached.
-    let out = restore(&["--confirm", "lost"]);
+    let out = restore(&["--confirm", lab.name()]);
     assert_eq!(out.status.code(), Some(4), "{}", stderr(&out));
-    assert!(stderr(&out).contains("2 of 4 hosts cannot be used"), "{}", stderr(&out));
+    assert!(stderr(&out).contains("2 of 5 hosts cannot be used"), "{}", stderr(&out));
     for node in ["cp1", "cp3"] {
         lab.rebuild(node);
     }
@@ -262,12 +260,11 @@ pub fn lost_and_restored(lab: &Lab, keys: &Keys, backup: &str) {
     assert!(names.contains("configmap/before") && !names.contains("configmap/after"), "{names}");
     let word = lab.kubectl(&path, &["get", "secret", "hidden", "-o", "jsonpath={.data.word}"]);
     assert_eq!(word, "dmlzaWJsZQ==", "the restored control plane must decrypt Secrets");
-    let status: serde_json::Value =
-        serde_json::from_str(&lab.done(&["status", "--format", "json", "-i", inventory])).unwrap();
+    let status = lab.json("status", &["-i", inventory], &[0]);
     let members = status["hosts"].as_array().unwrap().iter().filter(|h| h["etcd"] == "member").count();
     assert_eq!(members, 3, "{status:#}");
     lab.must("cp2", "ls /var/lib/provision/before-restore-*/pki/ca.key && [ \"$(stat -c %a /var/lib/provision/before-restore-* | sort -u)\" = 700 ]");
-    lab.must("cp1", "! ls -d /var/lib/provision/before-restore-*");
+    lab.lacks("cp1", "/var/lib/provision/before-restore-*");
     // The kubelet has no containers of the previous cluster any more, so a pod from that time can be deleted.
     lab.must("cp2", "kubectl --kubeconfig /etc/kubernetes/admin.conf -n kube-system delete pods -l k8s-app=kube-proxy --field-selector spec.nodeName=cp2 --timeout=300s");
     assert!(lab.applied().ends_with("no changes\n"));

@@ -44,13 +44,15 @@ fn built(lab: &Lab) {
     let counts = |l: &&str| (l.contains(" member ") || l.contains(" leader ")) && l.ends_with(" etcd");
     assert_eq!(said.lines().filter(counts).count(), 3);
     for node in ["w1", "w2", "w3"] {
-        lab.must(node, "! ls /usr/local/bin/kubelet /usr/local/bin/containerd /etc/kubernetes");
+        lab.lacks(node, "/usr/local/bin/kubelet /usr/local/bin/containerd /etc/kubernetes");
         lab.must(node, "[ $(stat -c %a-%U /etc/provision/etcd/*.key | sort -u) = 600-root ]");
         lab.must(node, &format!("systemctl is-enabled {UNIT} && [ $(ps -o user= -C etcd) != root ]"));
         // A client without a certificate gets no answer.
-        lab.must(node, "! ETCDCTL_API=3 etcdctl --endpoints https://127.0.0.1:2379 --insecure-skip-tls-verify --command-timeout=3s get a");
+        let get = "ETCDCTL_API=3 etcdctl --endpoints https://127.0.0.1:2379 --insecure-skip-tls-verify --command-timeout=3s get a";
+        lab.fails(node, get, "context deadline exceeded");
+        lab.must(node, &format!("{get} --cert /etc/provision/etcd/server.crt --key /etc/provision/etcd/server.key"));
     }
-    lab.must("cp1", "! ls /etc/kubernetes/manifests/etcd.yaml /var/lib/etcd/member");
+    lab.lacks("cp1", "/etc/kubernetes/manifests/etcd.yaml /var/lib/etcd/member");
     lab.must("cp1", "! find / -xdev -path /proc -prune -o -path '*etcd*' -name 'ca.key' -print | grep .");
     lab.must("cp1", "[ $(stat -c %a-%U /etc/provision/etcd-client/apiserver-etcd-client.key) = 600-root ]");
     lab.must("cp1", &format!("{KUBECTL} create configmap before --from-literal=a=b"));
@@ -114,7 +116,10 @@ fn refused(lab: &Lab) {
 fn reset_and_back(lab: &Lab) {
     println!("-- reset");
     lab.done(&["reset", "--host", "w3", "--confirm", "w3", "-i", &lab.inventory()]);
-    lab.must("w3", "! ls /etc/provision /var/lib/provision /var/lib/private/provision-etcd /var/lib/provision-etcd /usr/local/bin/etcd");
+    lab.lacks(
+        "w3",
+        "/etc/provision /var/lib/provision /var/lib/private/provision-etcd /var/lib/provision-etcd /usr/local/bin/etcd",
+    );
     lab.must("cp1", &format!("{KUBECTL} get configmap before"));
     applied(lab);
 }

@@ -49,7 +49,8 @@ pub fn closes_what_is_not_listed(lab: &Lab, works: impl Fn()) {
 
     lab.applied();
     for node in lab.nodes() {
-        lab.must(&node, "! nft list table inet provision && ! ls /etc/provision/firewall.nft");
+        lab.fails(&node, "nft list table inet provision", "No such file or directory");
+        lab.lacks(&node, "/etc/provision/firewall.nft");
     }
     assert!(answers(lab, "w1", 10250) && answers(lab, "cp1", 2379), "the ports stay closed");
 }

@@ -77,7 +77,7 @@ impl Upgraded<'_> {
 }
 
 #[test]
-#[ignore = "needs root and podman; run by tests/run"]
+#[ignore = "needs a lab: tests/run --cluster"]
 fn absent_workers_catch_up_and_site_settings_hold() {
     let ([from, to], keys) = (release::upgrade(), Keys::make());
     let is_new = from.as_str() >= "1.30";

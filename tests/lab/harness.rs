@@ -4,12 +4,20 @@
 use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
+use std::sync::Mutex;
 use std::time::Duration;
+
+use provision::lab::Os;
+use serde_json::Value;
+
+use crate::released::fields::Report;
 
 pub struct Lab {
     name: &'static str,
     dir: PathBuf,
     state: tempfile::TempDir,
+    os: Os,
+    reports: Mutex<Vec<Report>>,
     /// The environment variables of every command.
     pub env: Vec<(&'static str, String)>,
 }
@@ -90,7 +98,9 @@ impl Lab {
     /// The same with more arguments for `lab up`.
     pub fn prepare_from(name: &'static str, control_planes: u8, workers: u8, more: &[&str]) -> Self {
         let state = tempfile::tempdir().unwrap();
-        let lab = Self { name, dir: state.path().join("labs").join(name), state, env: Vec::new() };
+        let os = if more.contains(&"site") { Os::Site } else { Os::default() };
+        let dir = state.path().join("labs").join(name);
+        let lab = Self { name, dir, state, os, reports: Mutex::default(), env: Vec::new() };
         let _ = std::fs::remove_file(lab.transcript());
         lab.command(&["lab", "down", "--name", name]).output().unwrap();
         let (planes, workers) = (control_planes.to_string(), workers.to_string());
@@ -163,6 +173,23 @@ impl Lab {
         let out = self.provision(args);
         assert!(out.status.success(), "provision {}: {}{}", args.join(" "), stdout(&out), stderr(&out));
         stdout(&out)
+    }
+
+    /// Runs a command with `--format json` that must exit with one of `codes`. Returns its report, and keeps it.
+    pub fn json(&self, command: &str, args: &[&str], codes: &[i32]) -> Value {
+        let out = self.provision(&[&command.split(' ').collect::<Vec<_>>(), args, &["--format", "json"]].concat());
+        let said = format!("provision {command}: {}{}", stdout(&out), stderr(&out));
+        assert!(out.status.code().is_some_and(|code| codes.contains(&code)), "{said}");
+        // A command that changes hosts prints its plan first.
+        let values = serde_json::Deserializer::from_slice(&out.stdout).into_iter::<Value>();
+        let value = values.last().expect(&said).expect(&said);
+        self.reports.lock().unwrap().push(Report { command: command.to_owned(), value: value.clone() });
+        value
+    }
+
+    /// What [`Self::json`] has returned.
+    pub fn reports(&self) -> Vec<Report> {
+        self.reports.lock().unwrap().clone()
     }
 
     /// Applies the inventory, and returns the standard output.
@@ -269,7 +296,7 @@ impl Lab {
 
     /// Waits until a node's sshd answers. A host that replaces another one has another hardware address, and cannot be
     /// reached for some seconds.
-    fn answers(&self, node: &str) {
+    pub fn answers(&self, node: &str) {
         let address = format!("{}:22", self.address(node)).parse().unwrap();
         wait_for(&format!("sshd of {node}"), 60, || {
             std::net::TcpStream::connect_timeout(&address, Duration::from_secs(1)).map_err(|e| e.to_string())
@@ -284,7 +311,7 @@ impl Lab {
     /// Replaces a destroyed host with one without Kubernetes that has the same name and address. It has another SSH
     /// host key, which is pinned in the inventory as an operator would do it.
     pub fn rebuild(&self, node: &str) {
-        let key = self.start(node, &self.address(node), provision::lab::Os::default());
+        let key = self.start(node, &self.address(node), self.os);
         let text = std::fs::read_to_string(self.inventory()).unwrap();
         let mut hosts: Vec<String> = text.split("[[hosts]]").map(str::to_owned).collect();
         let host = hosts.iter_mut().skip(1).find(|h| field(h, "name") == node).unwrap();
@@ -296,12 +323,12 @@ impl Lab {
     /// Starts a host that the inventory does not list, with this last byte of its address. Returns the address.
     pub fn add_host(&self, name: &str, last: u8) -> String {
         let address = format!("{}.{last}", self.address("cp1").rsplit_once('.').unwrap().0);
-        self.start(name, &address, provision::lab::Os::Site);
+        self.start(name, &address, Os::Site);
         address
     }
 
     /// Starts a host, and returns its host key.
-    fn start(&self, name: &str, address: &str, os: provision::lab::Os) -> String {
+    pub fn start(&self, name: &str, address: &str, os: Os) -> String {
         let public_key = &std::fs::read_to_string(self.file("id_ed25519.pub")).unwrap();
         block_on(provision::lab::start(&provision::lab::NewNode { lab: self.name, name, address, public_key, os }))
             .unwrap()
@@ -327,6 +354,14 @@ impl Lab {
     }
     pub fn bundle(&self) -> String {
         self.file("bundle")
+    }
+
+    /// Makes the inventory and the bundle of a version of `--also` those of the lab.
+    pub fn continue_with(&self, version: &str) {
+        std::fs::remove_dir_all(self.bundle()).unwrap();
+        for name in ["inventory.toml", "bundle.lock.toml", "bundle"] {
+            std::fs::rename(self.dir.join(version).join(name), self.dir.join(name)).unwrap();
+        }
     }
 
     /// Writes a changed copy of the inventory, and returns its path.
@@ -377,6 +412,18 @@ impl Lab {
     pub fn must(&self, node: &str, line: &str) {
         let (ok, text) = self.exec(node, line);
         assert!(ok, "{node}: {line}: {text}");
+    }
+
+    /// Checks that a shell line fails on a node, for the reason that `words` give.
+    pub fn fails(&self, node: &str, line: &str, words: &str) {
+        let (ok, text) = self.exec(node, line);
+        assert!(!ok && text.contains(words), "{node}: `{line}` did not fail with `{words}`: {text}");
+    }
+
+    /// Checks that none of these paths or patterns, separated by spaces, exists on a node.
+    pub fn lacks(&self, node: &str, paths: &str) {
+        let exists = r#"[ -e "$path" ] || [ -L "$path" ]"#;
+        self.must(node, &format!(r#"for path in {paths}; do if {exists}; then echo "$path exists"; exit 1; fi; done"#));
     }
 
     /// Everything of a host that `provision` could change: files (by content where small), units, mounts, interfaces,

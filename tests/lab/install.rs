@@ -2,11 +2,12 @@
 
 use super::harness::{Lab, same, stderr, stdout};
 use super::kills;
+use super::network::{changed, table};
 
 pub fn survives_faults(lab: &Lab) {
     air_gap(lab);
     // The first login of a user leaves files that are not from provision (sudo's lecture, a session).
-    lab.done(&["preflight", "-i", &lab.inventory()]);
+    lab.json("preflight", &["-i", &lab.inventory()], &[0]);
     bad_input_changes_nothing(lab);
     full_disk(lab);
     killed_in_four_places(lab);
@@ -54,9 +55,8 @@ fn bad_input_changes_nothing(lab: &Lab) {
 
     // sudo requires a password, and the wrong one is given.
     lab.must("w2", "echo 'admin:right horse' | chpasswd; echo 'admin ALL=(ALL) ALL' >/etc/sudoers.d/admin");
-    let with_password = lab.edited("sudo.toml", |t| {
-        t.replace("{ method = \"passwordless\" }", "{ method = \"env\", env = \"LAB_SUDO\" }")
-    });
+    let sudo = table("method = \"env\"\nenv = \"LAB_SUDO\"");
+    let with_password = changed(lab, "sudo.toml", |all| all["defaults"]["sudo"] = sudo.clone().into());
     let out = lab.provision_env(&["plan", "-i", &with_password, "-b", &lab.bundle()], &[("LAB_SUDO", "wrong")]);
     assert_eq!(out.status.code(), Some(1), "{}", stderr(&out));
     assert!(stderr(&out).contains("w2: sudo did not accept the password"), "{}", stderr(&out));
@@ -101,7 +101,7 @@ fn full_disk(lab: &Lab) {
     let said = stderr(&out);
     assert!(said.contains("cp3: no space left for a blob") && said.contains("Hint: free some space"), "{said}");
     lab.must("w1", "ls /var/lib/provision/blobs/sha256 | grep -v partial");
-    lab.must("cp3", "! ls /var/lib/provision/blobs/sha256 | grep partial");
+    lab.lacks("cp3", "/var/lib/provision/blobs/sha256/*partial* /var/lib/provision/blobs/sha256/.*partial*");
     lab.must("cp3", "umount /var/lib/provision");
 }
 
@@ -113,6 +113,8 @@ fn killed_in_four_places(lab: &Lab) {
     assert!(lab.exec("cp1", "ls /var/lib/provision/blobs/sha256 | grep -v partial").0, "nothing was distributed");
     lab.apply_killed_at("init/cp1/kubeadm", 0);
     lab.apply_killed_at("join-control-plane/cp2/kubeadm", 0);
+    let lock = lab.json("lock show", &["-i", &lab.inventory()], &[0]);
+    assert_eq!(lock["hosts"][0]["operation"]["command"], "apply", "{lock:#}");
     let phase = ["join-worker", "verify"][usize::from(kills::drawn("phase", 2) == 1)];
     kills::in_phase(lab, &["-i", &lab.inventory(), "-b", &lab.bundle()], phase, 5000);
     lab.applied();
@@ -121,8 +123,7 @@ fn killed_in_four_places(lab: &Lab) {
 /// The cluster matches the inventory, and a second apply changes nothing.
 fn whole(lab: &Lab) {
     println!("-- whole");
-    let status: serde_json::Value =
-        serde_json::from_str(&lab.done(&["status", "--format", "json", "-i", &lab.inventory()])).unwrap();
+    let status = lab.json("status", &["-i", &lab.inventory()], &[0]);
     let hosts = status["hosts"].as_array().unwrap();
     assert_eq!(hosts.len(), 5);
     let journals: String = lab.journals().iter().map(|path| std::fs::read_to_string(path).unwrap()).collect();
@@ -136,7 +137,8 @@ fn whole(lab: &Lab) {
     for node in lab.nodes() {
         let (_, left) = lab.exec(&node, "ls /run/provision/*.in /run/provision/*.yaml 2>/dev/null");
         assert_eq!(left.trim(), "", "{node} keeps the input of its join");
-        lab.must(&node, "! systemctl -q is-active provision-relay && ! ls -A /usr/local/bin | grep relay");
+        lab.must(&node, "! systemctl -q is-active provision-relay");
+        lab.lacks(&node, "/usr/local/bin/*relay* /usr/local/bin/.*relay*");
         // Neither a token nor a certificate key is left.
         lab.must(
             &node,

@@ -56,6 +56,12 @@ impl Reader {
         });
         this
     }
+
+    pub fn had_no_failure(self) {
+        let (succeeded, failed) = (self.succeeded.load(Ordering::Relaxed), self.failed.load(Ordering::Relaxed));
+        println!("   asked {succeeded} times, {failed} failed");
+        assert!(succeeded > 50 && failed == 0, "{failed} of {} requests failed", succeeded + failed);
+    }
 }
 
 impl Drop for Reader {
@@ -111,6 +117,9 @@ pub struct Load<'a> {
 impl<'a> Load<'a> {
     pub fn start(lab: &'a Lab) -> Self {
         let addresses = deploy(lab, 1);
+        // Removes what an earlier client left.
+        lab.must("w1", "cd /run && rm -f stop writes failed");
+        kubectl(lab, "delete configmap probe --ignore-not-found");
         let (ok, admin) = lab.exec("cp1", "cat /etc/kubernetes/admin.conf");
         assert!(ok);
         lab.must(

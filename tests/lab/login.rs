@@ -95,10 +95,9 @@ pub fn with_a_provider(lab: &Lab, node: &str, inventory: &str, bundle: &str) {
     );
     // The API server reads the keys of the provider after its start.
     lab.until("cp1", "the role of a group of the provider", 60, &format!("{kubectl} auth can-i list pods -n shop"));
-    lab.must(
-        "cp1",
-        &format!("! {kubectl} auth can-i delete pods -n shop && ! {kubectl} auth can-i list pods -n default"),
-    );
+    for request in ["delete pods -n shop", "list pods -n default"] {
+        lab.must("cp1", &format!("{kubectl} auth can-i {request} | grep '^no'"));
+    }
     let said = lab.exec("cp1", &format!("{kubectl} get nodes")).1;
     assert!(said.contains("User \"oidc:ann\" cannot list"), "{said}");
     // A token whose signature was changed is refused.

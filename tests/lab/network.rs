@@ -17,7 +17,7 @@ const ENCRYPTION: &str = "apiVersion: apiserver.config.k8s.io/v1\nkind: Encrypti
     - resources: [secrets]\n  providers:\n  - kms: { apiVersion: v2, name: lab, endpoint: \"unix:///run/kms/socket\" }\n";
 
 #[test]
-#[ignore = "needs root and podman; run by tests/run"]
+#[ignore = "needs a lab: tests/run --cluster"]
 fn pod_network_from_a_chart_enforces_policies() {
     let lab = prepare("network", "");
     site::printed_firewall_commands_are_run(&lab);
@@ -35,7 +35,7 @@ fn pod_network_from_a_chart_enforces_policies() {
 }
 
 #[test]
-#[ignore = "needs root and podman; run by tests/run"]
+#[ignore = "needs a lab: tests/run --cluster"]
 fn spare_host_joins_and_operators_recover_from_faults() {
     let lab = prepare("operators", "other = \"store\"\nstorage = \"replicas\"\n");
     site::printed_firewall_commands_are_run(&lab);
@@ -93,7 +93,7 @@ pub(super) fn changed(lab: &Lab, name: &str, edit: impl Fn(&mut Table)) -> Strin
     })
 }
 
-fn change(lab: &Lab, edit: impl Fn(&mut Table)) {
+pub(super) fn change(lab: &Lab, edit: impl Fn(&mut Table)) {
     changed(lab, "inventory.toml", edit);
 }
 

@@ -2,10 +2,10 @@
 //! whose machines are lost, including the first one.
 
 use std::process::Output;
-use std::sync::atomic::Ordering;
 
 use super::harness::{Lab, patience, stderr, stdout};
-use super::load::{Reader, answers, workload};
+use super::load::{Reader, answers, deploy, workload};
+use super::network::{change, table};
 use super::release;
 
 /// The lab's inventory without these hosts, and with a drain that ends soon after the grace period of a pod, which is
@@ -148,10 +148,29 @@ fn a_worker_goes(lab: &Lab, inventory: &str) {
     assert_success(&out);
     println!("{}   after {} s", stdout(&out), begun.elapsed().as_secs());
     assert!(stdout(&out).contains("its host is reset") && stdout(&out).contains("grown.toml:"), "{}", stdout(&out));
-    lab.must("w2", "! ls /etc/kubernetes /var/lib/kubelet /etc/provision /usr/local/bin/kubelet 2>/dev/null");
+    lab.lacks("w2", "/etc/kubernetes /var/lib/kubelet /etc/provision /usr/local/bin/kubelet");
     lab.must("w1", &format!("routes=$(ip route) && ! echo \"$routes\" | grep 'via {} '", lab.address("w2")));
     kubectl(lab, "cp1", "rollout status deploy/web --timeout=300s");
-    let (asked, failed) = (reader.succeeded.load(Ordering::Relaxed), reader.failed.load(Ordering::Relaxed));
-    println!("   asked {asked} times, {failed} failed");
-    assert!(asked > 50 && failed == 0, "{failed} of {} requests failed", asked + failed);
+    reader.had_no_failure();
+}
+
+/// A new host replaces a worker that serves, and the workload answers all the time.
+pub fn worker_is_replaced(lab: &Lab) {
+    println!("-- a worker is replaced");
+    let address = format!("{}.103", lab.address("cp1").rsplit_once('.').unwrap().0);
+    let doors = deploy(lab, 1).into_iter().filter(|door| door.ip().to_string() != lab.address("w2")).collect();
+    let host_key = lab.start("w3", &address, provision::lab::Os::Site);
+    let host = table(&format!("name = 'w3'\nrole = 'worker'\naddress = '{address}'\nhost_key = '{host_key}'"));
+    change(lab, |all| all["hosts"].as_array_mut().unwrap().push(host.clone().into()));
+    lab.answers("w3");
+    let reader = Reader::start(doors);
+    let replace = ["w2", "w3", "--confirm", "w2", "-i", &lab.inventory(), "-b", &lab.bundle()];
+    let report = lab.json("node replace", &replace, &[0]);
+    assert!(report["joined"] == "w3" && report["removed"][0]["host"] == "reset", "{report:#}");
+    lab.lacks("w2", "/etc/kubernetes /var/lib/kubelet/*.yaml /etc/provision /usr/local/bin/kubelet");
+    change(lab, |all| all["hosts"].as_array_mut().unwrap().retain(|host| host["name"].as_str() != Some("w2")));
+    lab.destroy("w2");
+    is_settled(lab, &lab.inventory(), "cp1", &["cp1", "cp2", "cp3", "w1", "w3"]);
+    kubectl(lab, "cp1", "rollout status deploy/web --timeout=300s");
+    reader.had_no_failure();
 }

@@ -14,7 +14,7 @@ use super::{kills, release, upgrade};
 const STOPS_S: u64 = 660;
 
 #[test]
-#[ignore = "needs root and podman; run by tests/run"]
+#[ignore = "needs a lab: tests/run --cluster"]
 fn apply_continues_after_a_partition() {
     let lab = Lab::prepare("partition", 3, 1);
     during_a_join(&lab);
@@ -22,7 +22,7 @@ fn apply_continues_after_a_partition() {
 }
 
 #[test]
-#[ignore = "needs root and podman; run by tests/run"]
+#[ignore = "needs a lab: tests/run --cluster"]
 fn upgrade_continues_after_a_partition() {
     let more = release::upgrade_args();
     let lab = Lab::prepare_from("cut", 3, 1, &more.iter().map(String::as_str).collect::<Vec<_>>());

@@ -62,7 +62,7 @@ pub fn certificates_come_in(lab: &Lab, bank: &Bank, inventory: &str, bundle: &st
     assert_eq!(out.status.code(), Some(5), "{}", stderr(&out));
     assert!(stderr(&out).contains("apiserver: there is no key"), "{}", stderr(&out));
     assert!(stderr(&out).contains("provision certs csr"), "{}", stderr(&out));
-    lab.must("cp1", "! ls /etc/kubernetes /usr/local/bin/kubeadm");
+    lab.lacks("cp1", "/etc/kubernetes /usr/local/bin/kubeadm");
 
     let dir = lab.file("requests");
     let csr = || {
@@ -90,7 +90,7 @@ pub fn certificates_come_in(lab: &Lab, bank: &Bank, inventory: &str, bundle: &st
     let said = stderr(&out);
     assert!(said.contains("cp1/controller-manager.crt: its public key is not that of the node's key"), "{said}");
     assert!(said.contains("w1/kubelet.crt: there is no such file"), "{said}");
-    lab.must("cp1", "! ls /var/lib/provision/pki/*.crt");
+    lab.lacks("cp1", "/var/lib/provision/pki/*.crt");
     bank.sign(&dir);
     // A saved plan covers the certificates themselves.
     let (command, saved) = (["certs", "install", "-i", inventory, "--from", &dir], lab.file("install.json"));
@@ -98,7 +98,7 @@ pub fn certificates_come_in(lab: &Lab, bank: &Bank, inventory: &str, bundle: &st
     assert!(stdout(&with(&["--dry-run"])).contains("/kubelet.crt") && with(&["--save-plan", &saved]).status.success());
     bank.sign(&dir);
     super::approver::assert_refused(&with(&["--plan", &saved]), "stale: the steps changed");
-    lab.must("cp1", "! ls /var/lib/provision/pki/*.crt");
+    lab.lacks("cp1", "/var/lib/provision/pki/*.crt");
     let out = install();
     assert!(out.status.success(), "{}", stderr(&out));
 }
@@ -114,11 +114,10 @@ pub fn keys_stay_where_they_are(lab: &Lab, bank: &Bank) {
         let key = std::fs::read_to_string(bank.at(name, "key")).unwrap();
         let line = key.lines().nth(10).unwrap().to_owned();
         for node in lab.nodes() {
+            // Without -q, one unreadable file would make grep fail although another file matches.
             lab.must(
                 &node,
-                &format!(
-                    "! grep -rlF -- '{line}' /etc /var/lib/provision /var/lib/kubelet /run /tmp /root 2>/dev/null"
-                ),
+                &format!("! grep -rqsF -- '{line}' /etc /var/lib/provision /var/lib/kubelet /run /tmp /root"),
             );
         }
     }

@@ -30,7 +30,7 @@ const TARGETS: [&str; 8] =
 const POD: &str = "run pod --image=docker.io/library/busybox:1.36 --dry-run=server";
 
 #[test]
-#[ignore = "needs root and podman; run by tests/run"]
+#[ignore = "needs a lab: tests/run --cluster"]
 fn charts_install_upgrade_and_roll_back() {
     let charts = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/lab/platform");
     let upstream = Upstream::with(images(&charts));

@@ -9,7 +9,7 @@ use super::login;
 
 /// One host of the registry refuses all clients from before the first pull, and later loses its power.
 #[test]
-#[ignore = "needs root and podman; run by tests/run"]
+#[ignore = "needs a lab: tests/run --cluster"]
 fn nodes_pull_from_the_builtin_registry() {
     let last_month = tempfile::tempdir().unwrap();
     let base = last_month.path().join("bundle").to_string_lossy().into_owned();
@@ -39,7 +39,7 @@ fn nodes_pull_from_the_builtin_registry() {
         "-n kube-system get pods -l k8s-app=kube-proxy -o 'jsonpath={.items[0].spec.containers[0].imagePullPolicy}'";
     assert_eq!(super::load::kubectl(&lab, policy), "Always");
     let may = "kubectl --kubeconfig /etc/kubernetes/admin.conf auth can-i create pods --as ann --as-group shop";
-    lab.must("cp1", &format!("{may} -n shop && ! {may} -n default"));
+    lab.must("cp1", &format!("{may} -n shop && {may} -n default | grep '^no'"));
     for node in lab.nodes() {
         lab.must(&node, "test \"$(stat -c %a /etc/provision/registry-ca.crt)\" = 644");
         // Only the hosts of the registry have its keys, and only root can read them.

@@ -45,11 +45,12 @@ pub fn another_ca(lab: &Lab) {
     assert!(new.matches("BEGIN").count() == 1 && new != old, "{new}");
     for node in lab.nodes() {
         assert_eq!(authority(&node), new, "{node}");
-        lab.must(&node, "! ls -d /etc/kubernetes/pki/rotation-*");
+        lab.lacks(&node, "/etc/kubernetes/pki/rotation-*");
     }
     // A client that trusts only the old CA cannot connect, and a client certificate of the old CA is not accepted.
-    lab.must("cp1", "! kubectl --kubeconfig /run/old.conf --request-timeout=5s get ns");
-    lab.must("cp1", "! kubectl --kubeconfig /run/old.conf --insecure-skip-tls-verify --request-timeout=5s get ns 2>&1 | grep -q kube-system");
+    let with_old = "kubectl --kubeconfig /run/old.conf --request-timeout=20s get --raw /api/v1/namespaces";
+    lab.fails("cp1", with_old, "certificate signed by unknown authority");
+    lab.fails("cp1", &format!("{with_old} --insecure-skip-tls-verify"), "You must be logged in to the server");
     lab.must("cp1", "k='kubectl --kubeconfig /etc/kubernetes/admin.conf'; [ \"$($k -n kube-system get configmap extension-apiserver-authentication -o 'jsonpath={.data.client-ca-file}' | grep -c BEGIN)\" = 1 ]");
     lab.done(&["certs", "check", "-i", &inventory]);
     assert!(lab.applied().ends_with("no changes\n"));
@@ -110,10 +111,8 @@ pub fn another_key(lab: &Lab) {
         assert!(value.starts_with("k8s:enc:secretbox:v1:key-2") && !value.contains("visible"), "{value}");
     }
     for plane in ["cp1", "cp2", "cp3"] {
-        lab.must(
-            plane,
-            &format!("! ls -d {dir} && ! grep -rqF {SECRETS_KEY} /etc/kubernetes /etc/provision /var/lib/provision"),
-        );
+        lab.lacks(plane, dir);
+        lab.must(plane, &format!("! grep -rqF {SECRETS_KEY} /etc/kubernetes /etc/provision /var/lib/provision"));
     }
     // The journals do not contain the new key, and the file beside the inventory does.
     let (_, secret) = lab.exec("cp1", "sed -n 's/^ *secret: //p' /etc/provision/files/* | head -n 1");

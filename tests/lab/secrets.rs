@@ -23,7 +23,7 @@ const SECRETS: [(&str, &str); 4] = [
 ];
 
 #[test]
-#[ignore = "needs root and podman; run by tests/run"]
+#[ignore = "needs a lab: tests/run --cluster"]
 fn no_secret_appears_in_output_or_logs() {
     let mut lab = Lab::prepare("secrets", 3, 1);
     let (url, sent) = webhook();

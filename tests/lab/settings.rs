@@ -1,20 +1,24 @@
 //! Other settings for a running cluster.
 
+use super::approver::approved;
 use super::harness::{Lab, stderr, stdout};
 use super::load::{Load, kubectl};
-use super::upgrade::add_gates;
+use super::network::{change, table};
 
-/// Changes one argument and one name of the API servers, and one setting of the kubelets.
+/// Changes one argument and one name of the API servers, and one setting of the kubelets. The same approved plan ends
+/// the rule that plans need approvals.
 pub fn are_rolled_under_load(lab: &Lab) {
     println!("-- settings under load");
-    let inventory = &lab.inventory();
-    add_gates(inventory);
     let load = Load::start(lab);
-    let text = std::fs::read_to_string(inventory).unwrap();
-    let api = "[apiserver]\nextra_args = { max-mutating-requests-inflight = \"211\" }\ncert_sans = [\"api.other.example\"]\n\n";
-    let text = text.replacen("[kubelet.config]\n", &format!("{api}[kubelet.config]\nmaxPods = 97\n"), 1);
-    std::fs::write(inventory, text).unwrap();
-    lab.applied();
+    change(lab, |all| {
+        let api = all["apiserver"].as_table_mut().unwrap();
+        api.extend(table("cert_sans = [\"api.other.example\"]"));
+        api["extra_args"].as_table_mut().unwrap().extend(table("max-mutating-requests-inflight = \"211\""));
+        all["kubelet"]["config"].as_table_mut().unwrap().extend(table("maxPods = 97"));
+        all["trust"].as_table_mut().unwrap().retain(|key, _| !["approvals", "approvers"].contains(&key));
+    });
+    let apply = ["apply", "-i", &lab.inventory(), "-b", &lab.bundle()];
+    lab.done(&[&apply[..], &["--plan", &approved(lab, &apply, "settings.json")]].concat());
     for node in lab.nodes().iter().filter(|n| n.starts_with("cp")) {
         let running = "tr '\\0' ' ' </proc/$(pgrep -x kube-apiserver)/cmdline";
         let (_, line) = lab.exec(node, running);

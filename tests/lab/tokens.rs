@@ -91,7 +91,8 @@ pub fn key_is_rotated(lab: &Lab) -> Vec<String> {
     kubectl(lab, "-n shop rollout restart deploy/app");
     kubectl(lab, "-n shop rollout status deploy/app --timeout=300s");
     assert!(lab.applied().ends_with("no changes\n"));
-    let key = lab.exec("cp1", &format!("! ls -d {dir} 2>/dev/null && sed -n 3p /etc/kubernetes/pki/sa.key"));
+    lab.lacks("cp1", dir);
+    let key = lab.exec("cp1", "sed -n 3p /etc/kubernetes/pki/sa.key");
     assert!(key.0, "{}", key.1);
     old.into_iter().chain(new).chain([key.1.trim().to_owned()]).collect()
 }

@@ -37,11 +37,10 @@ pub fn add_gates(inventory: &str) {
     std::fs::write(inventory, text).unwrap();
 }
 
+/// Upgrades the running cluster of a lab, which then has the inventory and the bundle of the new version.
 pub fn lives(lab: &Lab) {
     let [from, to] = release::upgrade();
     let inventory = lab.file(&format!("{to}/inventory.toml"));
-    dns::add_entry(lab, &[&lab.inventory(), &inventory]);
-    lab.applied();
     record::cluster(lab);
     for (name, version, takes_pods) in versions(lab) {
         assert!(version == format!("v{from}") && takes_pods, "{name} is at {version}, takes pods: {takes_pods}");
@@ -109,4 +108,5 @@ pub fn lives(lab: &Lab) {
     record::cluster(lab);
     load.end();
     dns::has_entry(lab);
+    lab.continue_with(&to);
 }

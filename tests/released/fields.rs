@@ -1,0 +1,70 @@
+//! The fields of JSON that releases printed are in the real output of this build.
+
+use std::path::Path;
+
+use serde_json::Value;
+
+use super::{json_of, read, releases};
+
+/// These need a cluster. The lab test of a cluster's life runs each of them.
+const NEED_A_CLUSTER: [&str; 12] = [
+    "audit",
+    "certs check",
+    "certs csr",
+    "certs install",
+    "certs rotate-ca",
+    "etcd drill",
+    "etcd signers",
+    "etcd snapshot",
+    "lock show",
+    "node remove",
+    "preflight",
+    "status",
+];
+
+/// What a command printed with `--format json`.
+#[derive(Clone)]
+pub struct Report {
+    pub command: String,
+    pub value: Value,
+}
+
+/// Whether the value has the field `a.b[].c`, in any element of a list.
+fn has(value: &Value, path: &str) -> bool {
+    let (first, rest) = path.split_once('.').unwrap_or((path, ""));
+    if let Some(name) = first.strip_suffix("[]") {
+        let list = if name.is_empty() { value } else { &value[name] };
+        return list.as_array().is_some_and(|list| list.iter().any(|element| has(element, rest)));
+    }
+    value.get(first).is_some_and(|inner| rest.is_empty() || has(inner, rest))
+}
+
+/// Checks each released field of the commands for which `outputs` returns something. One output must have the field.
+fn check(outputs: impl Fn(&Path, &str) -> Option<Vec<Value>>) {
+    let (mut gone, mut checked) = (Vec::new(), 0);
+    for release in releases() {
+        for line in read(release.join("fields.txt")).lines() {
+            let (command, fields) = line.split_once(": ").unwrap();
+            let Some(outputs) = outputs(&release, command) else { continue };
+            let missing = fields.split(' ').filter(|field| !outputs.iter().any(|output| has(output, field)));
+            gone.extend(missing.map(|field| format!("{}: {command}: {field}", release.display())));
+            checked += 1;
+        }
+    }
+    assert!(checked > 0 && gone.is_empty(), "{}", gone.join("\n"));
+}
+
+#[test]
+fn commands_without_hosts_print_every_released_field() {
+    check(|release, command| {
+        (!NEED_A_CLUSTER.contains(&command)).then(|| vec![json_of(release, &command.split(' ').collect::<Vec<_>>())])
+    });
+}
+
+pub fn are_in_the_reports_of_a_cluster(reports: &[Report]) {
+    check(|_, command| {
+        // `node replace` prints the report of `node remove`.
+        let of_command = reports.iter().filter(|report| report.command.replace("replace", "remove") == command);
+        NEED_A_CLUSTER.contains(&command).then(|| of_command.map(|report| report.value.clone()).collect())
+    });
+}
