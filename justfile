@@ -4,9 +4,13 @@
 lab:
     cargo run --release -- lab up
 
-# All tests
+# The tests that need no root
 test:
     tests/run
+
+# The tests that need root, packages or a real cluster
+test-cluster:
+    tests/run --cluster
 
 # The static release binary, proved to be so
 release:
@@ -16,18 +20,15 @@ release:
 vm *ARGS:
     tests/lab/vm.sh {{ARGS}}
 
-# Lints, and the tests outside the lab
-quick:
-    cargo fmt --check
-    cargo clippy --all-targets -- -D warnings
+# The tests that need no root, and the documentation of the source
+quick: test
     RUSTDOCFLAGS=-Dwarnings cargo doc --no-deps
-    PROVISION_TEST_CALLS=32 cargo test
 
 # The simulated faults without sampling, which takes long, and a table of the faults
 faults:
     rm -rf target/faults
     cargo test --lib lease
-    CARGO_PROFILE_DEV_OPT_LEVEL=2 cargo test --test suite -- convergence:: backup::restore:: certs::renew:: ssh:: node_scripts::kills::
+    PROVISION_TEST_CALLS=1 CARGO_PROFILE_DEV_OPT_LEVEL=2 cargo test --test suite -- --include-ignored convergence:: backup::restore:: certs::renew:: ssh:: node_scripts::kills::
     tests/faults/table.sh
 
 # Installation, a run without changes and an upgrade, against a baseline script and KubeMarine

@@ -30,6 +30,7 @@ mod reference;
 mod registry;
 mod released;
 mod report_golden;
+mod runner;
 mod ssh;
 mod support;
 mod support_bundle;

@@ -5,6 +5,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 [ ! -x "$2" ] || exit 0
+git cat-file -e "$1^{commit}" || { echo "this clone lacks the commit $1: run git fetch --unshallow" >&2; exit 1; }
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 git archive "$1" | tar -x -C "$work"

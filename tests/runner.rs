@@ -1,0 +1,41 @@
+//! How `tests/run` selects lab tests, and a rule for their checks.
+
+use std::process::Command;
+
+const ROOT: &str = env!("CARGO_MANIFEST_DIR");
+
+/// The output of a line of bash that uses the functions of the selection.
+fn selection(line: &str) -> String {
+    let script = format!("set -euo pipefail; . tests/runner/selection.sh; {line}");
+    let out = Command::new("bash").args(["-c", &script]).current_dir(ROOT).output().unwrap();
+    assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
+    String::from_utf8(out.stdout).unwrap()
+}
+
+#[test]
+fn changed_paths_come_first_and_the_rotation_begins_with_every_other_test() {
+    let ranked =
+        selection("printf '%s\\n' src/ops/adopt.rs src/plan/adoption.rs tests/lab/care.rs | ranked_lab_tests 7");
+    let ranked: Vec<&str> = ranked.lines().collect();
+    assert!(ranked[0].starts_with("2 kubeadm_cluster_is_adopted") && ranked[1].starts_with("1 care::"), "{ranked:?}");
+    assert!(ranked[2..].iter().all(|row| row.starts_with("0 ")), "{ranked:?}");
+    let firsts = format!("for turn in $(seq {}); do ranked_lab_tests $turn </dev/null | sed -n 1p; done", ranked.len());
+    assert_eq!(selection(&format!("{firsts} | sort -u")).lines().count(), ranked.len());
+}
+
+#[test]
+fn no_lab_test_begins_that_a_slow_machine_would_not_end_by_minute_75() {
+    let begins = |matches: u32, at_minute: u32| {
+        selection(&format!("if fits {matches} 10 {}; then echo yes; fi", at_minute * 60)) == "yes\n"
+    };
+    assert_eq!([begins(1, 60), begins(1, 61), begins(0, 50), begins(0, 51)], [true, false, true, false]);
+}
+
+/// `! ls A B` succeeds when only one of the paths is missing. `Lab::lacks` checks each.
+#[test]
+fn lab_tests_do_not_negate_ls() {
+    let files = std::fs::read_dir(format!("{ROOT}/tests/lab")).unwrap().map(|entry| entry.unwrap().path());
+    for path in files.filter(|path| path.is_file()).chain([format!("{ROOT}/tests/lab.rs").into()]) {
+        assert!(!std::fs::read_to_string(&path).unwrap().contains("! ls "), "{}", path.display());
+    }
+}

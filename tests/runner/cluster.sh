@@ -1,0 +1,125 @@
+# shellcheck shell=bash disable=SC2034,SC2154 # the other parts of tests/run set and use these variables
+# A part of tests/run: the tests that need root, packages or a lab.
+
+# The last release, whose cluster a lab test takes over.
+release=a95370ed019ce8ec670795da04f56afd200887bc
+kept=${XDG_CACHE_HOME:-$HOME/.cache}/provision/tests
+# .ci/run sets it, so that the limits of time include the tests before this command.
+run_begun=${PROVISION_TEST_BEGUN:-$(date +%s)}
+packages=(gcc libc6-dev ca-certificates curl git iproute2 iptables nftables systemd openssh-server openssh-client sudo
+    openssl procps minisign age skopeo docker-registry containerd apache2-utils rsyslog rsyslog-gnutls python3-venv
+    python3-pip unzip gnupg dpkg-dev apt-utils xz-utils zstd mmdebstrap rpm createrepo-c dnf shellcheck vagrant chromium
+    groff-base e2fsprogs slapd ldap-utils busybox haproxy tcsh csh zsh fish netcat-openbsd etcd-server etcd-client podman
+    runc netavark aardvark-dns nginx-light libcap2-bin)
+
+# Says what the tests do to this machine, and installs what they need.
+install_packages() {
+    local missing=() package refuse=/usr/sbin/policy-rc.d
+    command -v npm >/dev/null || packages+=(nodejs npm)
+    for package in "${packages[@]}"; do
+        dpkg-query -W -f '${Status}' "$package" 2>/dev/null | grep -q 'install ok installed' || missing+=("$package")
+    done
+    fmt -w 120 <<END
+These tests change this machine, so run them as root on a Debian 12 that you can discard. They:
+  - install Debian packages, without starting their services: ${missing[*]:-none is missing};
+  - download Kubernetes and test tools from conda-forge, Debian 13, PyPI and npm into ${kept%/*};
+  - create and remove users with sudo rules, mounts, loop devices and network namespaces;
+  - run servers on loopback, and privileged containers with networks of their own, and raise the limits of inotify.
+END
+    [ "$(id -u)" = 0 ] || { echo "tests/run $mode needs root; nothing was changed" >&2; exit 1; }
+    command -v micromamba >/dev/null || {
+        echo "tests/run $mode needs micromamba in PATH, which Debian has no package for; nothing was changed" >&2
+        echo "Hint: install it as its manual describes: https://mamba.readthedocs.io" >&2
+        exit 1
+    }
+    if [ -t 0 ]; then
+        echo "Press Ctrl-C within 10 seconds to stop."
+        sleep 10
+    fi
+    part "packages"
+    if [ ${#missing[@]} != 0 ]; then (
+        [ -e $refuse ] || { printf '#!/bin/sh\nexit 101\n' >$refuse && chmod 755 $refuse && trap 'rm -f $refuse' EXIT; }
+        apt-get -qq update
+        DEBIAN_FRONTEND=noninteractive apt-get -qq -o Dpkg::Use-Pty=0 install -y --no-install-recommends "${missing[@]}" >/dev/null
+    ) fi
+    if [ "$version" = --old ]; then
+        unset PROVISION_LAB_DIST
+    elif [ -z "${PROVISION_LAB_DIST:-}" ]; then
+        export PROVISION_LAB_DIST=$kept/kubernetes
+        tests/lab/current.sh "$PROVISION_LAB_DIST"
+    fi
+    echo "Kubernetes in the lab: ${PROVISION_LAB_DIST:-1.20 from the source package of Debian}"
+    if [ "$version" = --newest ]; then
+        PROVISION_TEST_SOURCE=dir:$(printf '%s\n' "$PROVISION_LAB_DIST"/v* | sort -V | tail -n 1)
+        export PROVISION_TEST_SOURCE
+    fi
+}
+
+# Runs the checks and tests that need root or packages, but no lab.
+with_packages() {
+    part "shellcheck, licences, manual, and the tests with root or packages"
+    # The image of the nodes is built once for all labs. That mostly waits for downloads.
+    lab_parts >"$work/parts" 2>&1 </dev/null &
+    background=$!
+    local check
+    for check in tests/shellcheck.sh tests/deny.sh tests/book.sh; do $check || broken=1; done
+    tests/static.sh "$program" || broken=1
+    PROVISION_BIN=$program tests/vagrant.sh || broken=1
+    # The tests of SSH mostly wait for hosts that do not answer, so many of them run at once.
+    "$suite" --ignored --test-threads 8 ssh:: </dev/null || broken=1
+    "$suite" --ignored --test-threads $(($(nproc) * 2)) --skip=ssh:: --skip=lab:: </dev/null || broken=1
+    cargo test --locked --no-fail-fast --lib --test fuzz_bounded -- --ignored || broken=1
+    wait "$background" || { cat "$work/parts"; echo "the lab's parts could not be made" >&2; exit 1; }
+    background=''
+}
+
+lab_parts() {
+    local source=()
+    [ -n "${PROVISION_LAB_DIST:-}" ] || source=(--source debian)
+    export PROVISION_LAB_DIR=$work/labs
+    "$program" lab up --name parts --control-planes 1 --workers 0 --no-apply --os site "${source[@]}" &&
+        "$program" lab down --name parts
+}
+
+# Runs lab tests, one at a time: two clusters saturate two cores. A failure does not stop the following ones.
+lab_tests() { # NAMES, separated by white space
+    local name
+    # Another build must not change the program of a running lab.
+    export PROVISION_LAB_PROGRAM=$work/provision PROVISION_LAB_RELEASED=$kept/provision-$release
+    [ -e "$PROVISION_LAB_PROGRAM" ] || { cp "$program" "$PROVISION_LAB_PROGRAM" && cp "$suite" "$work/suite"; }
+    for name in $1; do
+        if [[ $version = --old && $name = kubeadm_cluster_is_adopted* ]]; then
+            closing+="Not run, because it needs Kubernetes 1.31 or later: $name"$'\n'
+            continue
+        fi
+        part "$name"
+        if ! prepare_lab_test "$name" || ! "$work/suite" --ignored --exact "lab::$name" --nocapture </dev/null 2>&1 | tee "$work/lab"; then
+            broken=1 part_name+=" FAILED; its evidence is in lab-evidence/"
+        fi
+        part
+        [ ! -e "$work/lab" ] || sed -n 's/^== \([0-9]*\) s: /\1 /p' "$work/lab" |
+            while read -r seconds what; do printf '%10d s  %s\n' "$seconds" "$what"; done >>"$table"
+        rm -f "$work/lab"
+    done
+}
+
+prepare_lab_test() { # NAME
+    case $1 in
+        platform::*) tests/lab/platform/images.sh ;;
+        cluster_of_a_release_*) tests/lab/released.sh "$release" "$PROVISION_LAB_RELEASED" ;;
+    esac
+}
+
+# Runs the lab tests that the recent commits select, and then the others in rotation, as far as the time allows.
+lab_tests_in_time() {
+    local ranked matches name minutes omitted=''
+    ranked=$(recent_paths | ranked_lab_tests "$(git rev-list --count HEAD 2>/dev/null || echo 0)")
+    while read -r matches name minutes; do
+        if fits "$matches" "$minutes" $(($(date +%s) - run_begun)); then
+            lab_tests "$name"
+        else
+            omitted+=$'\n'"  $name$([ "$matches" = 0 ] || echo ' (the recent commits select it)')"
+        fi
+    done <<<"$ranked"
+    [ -z "$omitted" ] || closing+="There was no time for these lab tests. tests/run --long NAME runs one:$omitted"
+}

@@ -1,0 +1,73 @@
+# shellcheck shell=bash disable=SC2034 # the other parts of tests/run use these variables
+# A part of tests/run: the build, and the table of times.
+
+export CARGO_TERM_COLOR=never
+hash=$(git rev-parse HEAD 2>/dev/null || printf %040d 0)
+export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-4}
+export PROVISION_TEST_SEED=${PROVISION_TEST_SEED:-$hash}
+export PROVISION_TEST_CALLS=${PROVISION_TEST_CALLS:-32:$((0x${hash:0:7} % 32))}
+
+work=$(mktemp -d)
+table=$work/table
+: >"$table"
+part_name='' part_begun=0 broken=0 closing='' background=''
+
+part() { # NAME of the part that begins; without it, the last part has ended
+    [ -z "$part_name" ] || printf '%6d s  %s\n' $((SECONDS - part_begun)) "$part_name" >>"$table"
+    part_name=${1:-} part_begun=$SECONDS
+    [ -z "$part_name" ] || echo "== $part_name (at $SECONDS s)"
+}
+
+finish() {
+    local code=$?
+    trap - EXIT
+    [ -z "$background" ] || kill "$background" 2>/dev/null || true
+    part
+    if [ -s "$table" ]; then
+        echo "== seconds of each part"
+        cat "$table"
+        printf '%6d s  in all\n' "$SECONDS"
+        [ -z "$closing" ] || echo "$closing"
+        if [ $code = 0 ]; then echo "tests/run passed"; else echo "tests/run FAILED: see above" >&2; fi
+    fi
+    rm -rf "$work"
+    exit $code
+}
+trap finish EXIT
+
+# Prints how many times slower this machine is than the one for which the waits were chosen. It measures a fixed piece
+# of work on all cores at once.
+slowness() {
+    local begun end
+    begun=$(date +%s%N)
+    for _ in $(seq "$(nproc)"); do bash -c 'for ((i = 0; i < 1000000; i++)); do :; done' & done
+    wait
+    end=$(date +%s%N)
+    awk -v ms=$(((end - begun) / 1000000)) 'BEGIN { f = ms / 2500; printf "%.1f", (f < 1 ? 1 : (f > 6 ? 6 : f)) }'
+}
+
+# One build for lints, tests and the lab: clippy compiles the code, and the result is static like a release. It sets
+# $suite and $program.
+build() {
+    part "build, with clippy"
+    PROVISION_TEST_SLOWNESS=${PROVISION_TEST_SLOWNESS:-$(slowness)}
+    export PROVISION_TEST_SLOWNESS
+    echo "To repeat this run: PROVISION_TEST_CALLS=$PROVISION_TEST_CALLS PROVISION_TEST_SEED=$PROVISION_TEST_SEED"
+    echo "Waits in tests are $PROVISION_TEST_SLOWNESS times as long as on the machine they were chosen on."
+    RUSTC_WORKSPACE_WRAPPER=$(rustc --print sysroot)/bin/clippy-driver
+    [ -x "$RUSTC_WORKSPACE_WRAPPER" ] || { echo "tests/run needs clippy: rustup component add clippy rustfmt" >&2; exit 1; }
+    CARGO_BUILD_TARGET=$(rustc -vV | sed -n 's/^host: //p')
+    export RUSTC_WORKSPACE_WRAPPER CARGO_BUILD_TARGET CLIPPY_ARGS=-Dwarnings__CLIPPY_HACKERY__
+    # Without this function, a static program starts a command in another directory with fork, which is slow in large tests.
+    export RUSTFLAGS='-C target-feature=+crt-static -C link-arg=-Wl,-u,posix_spawn_file_actions_addchdir_np'
+    # Releases are stripped too, and each bundle of a test contains the program.
+    export CARGO_PROFILE_DEV_STRIP=symbols
+    cargo test --locked --no-run --all-targets 2>&1 | tee "$work/build"
+    suite=$(sed -n 's/.*Executable tests\/suite\.rs (\(.*\))$/\1/p' "$work/build")
+    [ -x "$suite" ] || { echo "the tests were not built" >&2; exit 1; }
+    program=${suite%/deps/*}/provision
+    program=$(realpath "$program")
+    # A lab test that is not in the table would never run.
+    diff <("$suite" --ignored --list --format terse | sed -n 's/^lab::\(.*\): test$/\1/p' | sort) <(lab_test_names | sort) ||
+        { echo "tests/runner/lab_tests.txt does not name the tests of tests/lab.rs" >&2; exit 1; }
+}
