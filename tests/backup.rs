@@ -64,6 +64,7 @@ fn key(dir: &Path, name: &str) -> (String, String) {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn age_and_tar_read_a_backup_and_provision_reads_output_of_age() {
     let dir = tempfile::tempdir().unwrap();
     let snapshot = vec![7; 300_001];
@@ -95,6 +96,7 @@ fn age_and_tar_read_a_backup_and_provision_reads_output_of_age() {
 
 /// A backup that is truncated or changed anywhere is refused.
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn damaged_or_truncated_backup_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     let ((one, first), (other, _)) = (key(dir.path(), "one"), key(dir.path(), "two"));
@@ -290,6 +292,7 @@ fn etcd_snapshot_without_recipients_is_refused_before_any_host_is_contacted() {
 
 /// The real systemd accepts the schedules that an inventory may contain.
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn backup_schedules_that_the_inventory_accepts_are_valid_for_systemd() {
     let right = [
         "daily",
@@ -352,6 +355,7 @@ fn machine(dir: &Path, name: &str) -> SigningKey {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn backup_signature_is_compatible_with_minisign_and_detects_changes() {
     use std::os::unix::fs::PermissionsExt as _;
     let dir = tempfile::tempdir().unwrap();

@@ -60,6 +60,7 @@ fn bundle_has_the_parts_of_each_version_and_a_new_lock_keeps_them() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn rule_for_upstream_signatures_of_a_program_covers_every_version() {
     let site = site();
     let key = crate::packages::repository::Key::new("Upstream");

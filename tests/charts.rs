@@ -183,6 +183,7 @@ fn images_of(lock: &Lock, release: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn charts_of_every_source_are_locked_with_their_images_and_built_reproducibly() {
     let site = whole("4");
     site.ok("c1", &["lock"]);
@@ -244,6 +245,7 @@ fn charts_of_every_source_are_locked_with_their_images_and_built_reproducibly() 
 
 /// Upstream publishes other charts and images. Only the named chart is locked again, with an image that it needs now.
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn lock_update_of_one_chart_changes_only_that_chart_and_its_images() {
     let site = whole("4");
     site.ok("c", &["lock"]);
@@ -275,6 +277,7 @@ fn lock_update_of_one_chart_changes_only_that_chart_and_its_images() {
 
 /// The first chart of an inventory is added to the lock by its name, together with helm and the image that it needs.
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn lock_update_adds_a_new_chart_and_keeps_all_other_pins() {
     let site = site_with("4", "");
     let web = packed("web", "1.2.3", "registry.k8s.io/web:v1");
@@ -306,6 +309,7 @@ fn lock_update_adds_a_new_chart_and_keeps_all_other_pins() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn helm_3_and_helm_4_lock_the_same_images() {
     let locks = ["3", "4"].map(|major| {
         let site = whole(major);
@@ -329,6 +333,7 @@ fn helm_pull(site: &Site, reference: &str, version: &str) -> Output {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn helm_pulls_a_chart_of_the_bundle_from_a_registry() {
     let one = "[[charts]]\nname = \"other\"\nsource = { oci = \"oci://charts.example/team/other\" }\nversion = \"0.2.0+build.5\"\n";
     let site = site_with("4", one);
@@ -366,6 +371,7 @@ fn edit(site: &Site, from: &str, to: &str) {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn changed_values_are_accepted_while_the_bundle_has_all_needed_images() {
     let site = whole("4");
     site.ok("c", &["lock"]);
@@ -396,6 +402,7 @@ fn changed_values_are_accepted_while_the_bundle_has_all_needed_images() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn lock_names_the_defect_of_an_invalid_chart() {
     let one = "[[charts]]\nname = \"web\"\nsource = { repo = \"BASE/stable\", chart = \"web\" }\nversion = \"1.2.3\"\n";
     let site = site_with("4", one);
@@ -443,6 +450,7 @@ fn lock_names_the_defect_of_an_invalid_chart() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn local_charts_and_manifests_are_pinned_by_the_lock() {
     let addons = "[[charts]]\nname = \"hello\"\nsource = { path = \"charts/hello\" }\n\
                   [[manifests]]\nname = \"m\"\npath = \"m.yaml\"\n";

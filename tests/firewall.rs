@@ -130,6 +130,7 @@ fn accepted(inv: &Inventory, to: &Node, tried: &BTreeSet<Tried>) -> BTreeSet<Tri
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn firewall_rules_accept_each_source_only_on_its_allowed_ports() {
     let inv = inventory(&format!("{VIRTUAL}{RULES}"));
     let all = [22, 443, 2379, 2380, 6443, 8443, 9100, 10250, 30080];
@@ -173,6 +174,7 @@ fn firewall_rules_accept_each_source_only_on_its_allowed_ports() {
 
 /// The connections that `preflight` tests are those that the rules must accept.
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn firewall_rules_accept_all_required_connections_between_hosts() {
     let etcd = "[etcd]\nmode = \"external\"\nhosts = [\"e1\", \"cp1\"]";
     let e1 = "[[hosts]]\nname = \"e1\"\naddress = \"192.0.2.21\"\nsecond_address = \"2001:db8::21\"\nrole = \"etcd\"\n";
@@ -221,6 +223,7 @@ fn manual_lists_every_port_between_the_hosts() {
 
 /// The rules of provision are not taken for a firewall of the site.
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn preflight_does_not_report_the_firewall_rules_of_provision() {
     let inv = inventory(&format!("[endpoint]\nmode = \"haproxy\"\n{RULES}"));
     let rules = firewall_rules(&inv, inv.own_firewall().unwrap(), &inv.nodes()[0]).unwrap();
@@ -275,6 +278,7 @@ fn functions(dir: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn unconfirmed_firewall_rules_are_rolled_back_after_the_timeout() {
     let dir = tempfile::tempdir().unwrap();
     let functions = functions(dir.path().to_str().unwrap());

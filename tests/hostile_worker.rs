@@ -78,6 +78,7 @@ async fn worker(sshd: &Sshd, max_output: usize) -> Arc<dyn Host> {
 /// All output of the commands is escaped in one place: see `all_output_is_printed_through_the_escaping_macros` in
 /// tests/architecture.rs.
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn control_characters_in_answers_of_a_worker_are_escaped_in_all_output() {
     let dir = tempfile::tempdir().unwrap();
     let put = |name: &str, text: &str| std::fs::write(dir.path().join(name), text).unwrap();
@@ -114,6 +115,7 @@ fn control_characters_in_answers_of_a_worker_are_escaped_in_all_output() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn endless_output_is_an_error_that_names_the_worker() {
     let sshd = Sshd::start_with(&format!("{KEYS_ONLY}ForceCommand yes\n"));
     let host = worker(&sshd, 100_000).await;
@@ -145,6 +147,7 @@ fn file_content_longer_than_requested_is_refused() {
 
 /// Links at the paths where provision writes: to a file, to a directory, and to nothing.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn symlink_at_the_target_path_is_replaced_and_its_target_is_not_changed() {
     const PUT: &str = concat!(include_str!("../src/host/put.sh"), "put \"$1\" \"$2\" 600\n");
     let sshd = Sshd::start();

@@ -71,6 +71,7 @@ fn ends((code, output): (i32, String), wanted: i32, text: &str) {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn signed_journal_names_its_operator_and_minisign_verifies_it_as_the_manual_describes() {
     let desk = Desk::new();
     ends(desk.verify(desk.journal("prod", Some("operator"))), 0, "signed by on-call");
@@ -82,6 +83,7 @@ fn signed_journal_names_its_operator_and_minisign_verifies_it_as_the_manual_desc
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn forged_journal_with_a_valid_chain_of_hashes_is_refused_offline() {
     let desk = Desk::new();
     let lines = desk.journal("prod", Some("operator"));
@@ -103,6 +105,7 @@ fn forged_journal_with_a_valid_chain_of_hashes_is_refused_offline() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn journals_without_the_key_of_an_operator_are_all_reported() {
     let desk = Desk::new();
     for key in [None, Some("operator"), Some("other")] {
@@ -116,6 +119,7 @@ fn journals_without_the_key_of_an_operator_are_all_reported() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn text_that_is_appended_without_a_line_break_is_refused() {
     let desk = Desk::new();
     let lines = desk.journal("prod", Some("operator"));
@@ -141,6 +145,7 @@ fn text_that_is_appended_without_a_line_break_is_refused() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn journal_that_is_cut_at_any_byte_of_an_entry_stays_readable() {
     let desk = Desk::new();
     let journal = Journal::create_in(desk.0.path(), "prod", "op", "apply", None).unwrap();
@@ -154,6 +159,7 @@ fn journal_that_is_cut_at_any_byte_of_an_entry_stays_readable() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn html_page_is_checked_against_the_operators_and_says_what_was_checked() {
     let desk = Desk::new();
     for key in [None, Some("operator"), Some("other")] {
@@ -171,6 +177,7 @@ fn html_page_is_checked_against_the_operators_and_says_what_was_checked() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn operation_without_the_key_of_an_operator_is_refused() {
     let desk = Desk::new();
     ends(desk.sh("$0 lock break --confirm prod"), 5, "must be signed; nothing was changed");
@@ -178,6 +185,7 @@ fn operation_without_the_key_of_an_operator_is_refused() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn html_page_shows_who_changed_what_and_is_not_written_for_a_changed_journal() {
     let desk = Desk::new();
     let journal = Journal::create_in(desk.0.path(), "prod", "op", "apply", None).unwrap();

@@ -141,6 +141,7 @@ fn files_that_an_inventory_names_are_refused_beyond_their_limits() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn huge_known_hosts_and_ssh_key_are_refused() {
     let (sshd, dir) = (crate::support::sshd::Sshd::start(), tempfile::tempdir().unwrap());
     let dir = Dir(dir.path());

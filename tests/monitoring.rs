@@ -115,6 +115,7 @@ fn value(text: &str, begins: &str) -> Option<String> {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn node_metrics_report_certificates_versions_etcd_and_backups() {
     let dir = tempfile::tempdir().unwrap();
     control_plane(dir.path());
@@ -239,6 +240,7 @@ fn described(text: &str) -> BTreeMap<&str, &str> {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn status_and_node_metrics_use_the_names_and_texts_of_the_metrics_table() {
     let dir = tempfile::tempdir().unwrap();
     control_plane(dir.path());
@@ -279,6 +281,7 @@ fn rules() -> Vec<Value> {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn each_alert_fires_and_stays_silent_in_its_promtool_tests() {
     let (mut fires, mut silent) = (BTreeSet::new(), BTreeSet::new());
     for (name, _) in RULES {
@@ -308,6 +311,7 @@ fn each_alert_fires_and_stays_silent_in_its_promtool_tests() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn rules_and_dashboards_use_only_metrics_that_exist() {
     /// Metrics of Kubernetes and of kube-state-metrics.
     const OTHERS: [&str; 5] = [

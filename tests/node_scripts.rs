@@ -33,6 +33,7 @@ fn in_namespace(text: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn iptables_rules_of_kubernetes_are_removed_without_running_their_comments() {
     let dir = tempfile::tempdir().unwrap();
     let ran = dir.path().join("ran");
@@ -89,6 +90,7 @@ fn between_two_hosts(there: &str, script: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn port_probe_distinguishes_open_closed_rejected_and_filtered_ports() {
     // Without /dev/tcp in bash, and without perl too, other tools give the same result.
     let no_bash = "timeout() { [ \"$2\" != bash ] || return 127; /usr/bin/timeout \"$@\"; }\n";
@@ -115,6 +117,7 @@ fn port_probe_distinguishes_open_closed_rejected_and_filtered_ports() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn many_filtered_ports_are_probed_in_parallel() {
     let targets: Vec<String> = (0..60).map(|_| "'10.77.0.2 9003'".to_owned()).collect();
     let script = format!(
@@ -128,6 +131,7 @@ fn many_filtered_ports_are_probed_in_parallel() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn firewall_probe_reports_chains_that_drop_or_reject_packets() {
     let firewall = |rules: &str| in_namespace(&format!("{rules}\nset +e\n{FIREWALL}"));
     assert_eq!(firewall("iptables -A INPUT -p tcp --dport 22 -j ACCEPT"), "");

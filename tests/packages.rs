@@ -61,6 +61,7 @@ fn debs() -> Debs {
 const POSTINST: &str = "/usr/sbin/policy-rc.d; echo $? >/pt-policy";
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn packages_are_locked_built_and_verified_with_their_dependencies() {
     let (key, site) = {
         let key = Key::new("Archive");
@@ -99,6 +100,7 @@ fn packages_are_locked_built_and_verified_with_their_dependencies() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn lock_update_changes_all_packages_of_a_type_together() {
     let key = Key::new("Archive");
     let site = deb_site(&key, "[\"pt-tool\"]");
@@ -131,6 +133,7 @@ fn xml_element_with_many_attributes_is_parsed_quickly() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn release_file_with_too_many_signatures_is_refused() {
     let key = Key::new("Archive");
     let file = tempfile::NamedTempFile::new().unwrap();
@@ -145,6 +148,7 @@ fn release_file_with_too_many_signatures_is_refused() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn repository_with_invalid_signature_digest_or_dependencies_is_refused() {
     let key = Key::new("Archive");
     let site = deb_site(&key, "[\"pt-tool\"]");
@@ -206,6 +210,7 @@ fn repository_with_invalid_signature_digest_or_dependencies_is_refused() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn detached_release_signature_and_by_hash_paths_are_used() {
     let key = Key::new("Archive");
     let site = deb_site(&key, "[\"pt-early\"]");
@@ -237,6 +242,7 @@ fn inventory_of(site: &Site) -> Inventory {
 /// The real apt in its own root file system, without a network: it installs packages, has nothing to do in a second
 /// run, and upgrades packages when the bundle is newer.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn apt_installs_from_the_local_repository_without_a_network() {
     let key = Key::new("Archive");
     let site = deb_site(&key, "[\"pt-tool\"]");
@@ -279,6 +285,7 @@ async fn apt_installs_from_the_local_repository_without_a_network() {
 
 /// The real createrepo_c, and the real dnf without a network.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn dnf_installs_from_the_local_repository_without_a_network() {
     let key = Key::new("Archive");
     let rpms = Rpms::new();
@@ -380,6 +387,7 @@ proptest! {
 
     /// Each start of rpm compares many pairs.
     #[test]
+    #[ignore = "needs root or packages: tests/run --cluster"]
     fn rpm_versions_are_ordered_like_rpm(pairs in prop::collection::vec(("[a-b0-2.~^_]{1,8}", "[a-b0-2.~^_]{1,8}"), 1..120)) {
         let asked: Vec<String> = pairs.iter().map(|(a, b)| format!("rpm.vercmp(\"{a}\",\"{b}\")")).collect();
         let asked = format!("%{{lua:print(table.concat({{{}}}, \" \"))}}", asked.join(","));

@@ -284,6 +284,7 @@ fn hostile_shell_words_are_passed_as_single_arguments_and_not_executed() {
 
 /// Checks the unit with systemd's own parser.
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn systemd_accepts_units_with_hostile_words() {
     let dir = std::env::temp_dir().join(format!("provision-quoting-{}", std::process::id()));
     std::fs::create_dir_all(&dir).unwrap();

@@ -161,6 +161,7 @@ fn bash_completes_commands_and_options() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn every_command_has_a_man_page_that_groff_formats() {
     let dir = tempfile::tempdir().unwrap();
     let script =

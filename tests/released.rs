@@ -176,6 +176,7 @@ fn released_plans_are_shown_whole() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn released_plan_is_refused_as_stale() {
     for release in releases() {
         // A journal that must be signed would be another reason for the same exit code.

@@ -81,6 +81,7 @@ async fn refused(node: &Node, known_hosts: PathBuf) -> Error {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn commands_return_their_output_and_exit_status() {
     let sshd = Sshd::start();
     let host = connect(&node(&sshd)).await.unwrap();
@@ -117,6 +118,7 @@ async fn commands_return_their_output_and_exit_status() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn only_known_host_keys_are_trusted() {
     let (sshd, other) = (Sshd::start(), Sshd::start());
     let mut pinned_wrong = node(&sshd);
@@ -143,6 +145,7 @@ async fn only_known_host_keys_are_trusted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn login_fails_with_an_unknown_missing_or_locked_key() {
     let sshd = Sshd::start();
     let mut wrong = node(&sshd);
@@ -159,6 +162,7 @@ async fn login_fails_with_an_unknown_missing_or_locked_key() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn host_with_an_unsupported_ssh_config_is_refused() {
     let sshd = Sshd::start();
     let mut unusable = node(&sshd);
@@ -169,6 +173,7 @@ async fn host_with_an_unsupported_ssh_config_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn closed_port_is_reported_as_unreachable_without_a_timeout() {
     let sshd = Sshd::start();
     let mut gone = node(&sshd);
@@ -191,6 +196,7 @@ fn through(sshd: &Sshd) -> Jump {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn connection_uses_several_jump_hosts_in_order() {
     let (end, middle, first) = (Sshd::start(), Sshd::start(), Sshd::start());
     let mut far = node(&end);
@@ -208,6 +214,7 @@ async fn connection_uses_several_jump_hosts_in_order() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn host_keys_of_the_jump_host_and_the_target_are_verified() {
     let (inner, outer) = (Sshd::start(), Sshd::start());
     let mut far = node(&inner);
@@ -224,6 +231,7 @@ async fn host_keys_of_the_jump_host_and_the_target_are_verified() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn probes_are_answered_in_one_round_trip() {
     let sshd = Sshd::start();
     let host = connect(&node(&sshd)).await.unwrap();
@@ -245,6 +253,7 @@ async fn probes_are_answered_in_one_round_trip() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn uploads_are_complete_or_leave_no_file() {
     let sshd = Sshd::start();
     let host = connect(&node(&sshd)).await.unwrap();
@@ -286,6 +295,7 @@ async fn uploads_are_complete_or_leave_no_file() {
 
 /// The process needs less than 100 MB while a blob of 1 GiB is sent.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn memory_use_does_not_grow_with_the_size_of_an_uploaded_blob() {
     if crate::support::memory::passed_in_own_process() {
         return;
@@ -312,6 +322,7 @@ async fn memory_use_does_not_grow_with_the_size_of_an_uploaded_blob() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn programs_are_compressed_for_a_slow_link() {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     let sshd = Sshd::start();
@@ -356,6 +367,7 @@ const SERVER: &str =
     "p=$$; while [ \"$(cat /proc/$p/comm)\" != sshd ]; do p=$(sed 's/.*) . \\([0-9]*\\) .*/\\1/' /proc/$p/stat); done";
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn reconnect_opens_a_new_connection_and_running_commands_keep_the_old_connection() {
     let sshd = Sshd::start();
     let host = connect(&node(&sshd)).await.unwrap();
@@ -374,6 +386,7 @@ async fn reconnect_opens_a_new_connection_and_running_commands_keep_the_old_conn
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn broken_connection_fails_the_command_and_is_opened_again() {
     let sshd = Sshd::start();
     let host = connect(&node(&sshd)).await.unwrap();

@@ -119,6 +119,7 @@ impl Cluster {
 const POD_LOG: &str = "hosts/berlin1/files/var/log/pods/kube-system_app_1/app/0.log";
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn planted_secrets_are_removed_and_the_text_around_them_is_kept() {
     let cluster = Cluster::new("", false);
     cluster.run(0, "-o out.tgz");
@@ -156,6 +157,7 @@ fn planted_secrets_are_removed_and_the_text_around_them_is_kept() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn dead_api_dead_host_and_commands_without_end_are_listed() {
     let more = "program kubectl 'echo connection refused >&2; exit 1'; program iptables-save 'echo begun; printf canary; sleep 50'
         program nft yes; seq 100000 >/var/log/pods/kube-system_app_1/app/1.log; touch '/etc/cni/net.d/a b.conf'";
@@ -181,6 +183,7 @@ fn dead_api_dead_host_and_commands_without_end_are_listed() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn logs_of_a_host_stay_within_its_share_of_the_size() {
     let more = "for n in $(seq 30); do seq 100000 >/var/log/pods/kube-system_app_1/app/$n.log; done";
     let cluster = Cluster::new(more, true);
@@ -195,6 +198,7 @@ fn logs_of_a_host_stay_within_its_share_of_the_size() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn aliases_are_the_same_in_two_encrypted_archives_and_their_map_stays_outside() {
     let cluster = Cluster::new("", true);
     let key = age_key(cluster.file("age.key"));
@@ -225,6 +229,7 @@ fn aliases_are_the_same_in_two_encrypted_archives_and_their_map_stays_outside() 
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn wrong_arguments_are_refused_before_a_host_is_contacted() {
     let cluster = Cluster::new("", false);
     for (code, args, said) in [

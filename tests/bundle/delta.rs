@@ -62,6 +62,7 @@ impl provision::core::Sink for Swap {
 }
 
 #[tokio::test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn blob_replaced_after_verification_is_not_merged() {
     use provision::bundle::{Form, Output, merge};
     let site = three();
@@ -78,6 +79,7 @@ async fn blob_replaced_after_verification_is_not_merged() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn delta_merged_with_its_base_equals_the_full_bundle_in_every_format() {
     let site = three();
     site.ok("c", &["pack", "v1", "--out", "v1.tar"]);
@@ -139,6 +141,7 @@ fn delta_merged_with_its_base_equals_the_full_bundle_in_every_format() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn deltas_are_merged_in_any_order_and_a_missing_base_is_named() {
     let site = three();
     site.ok("c", &["delta", "--have", "v1", "v2", "--out", "d12"]);
@@ -176,6 +179,7 @@ fn deltas_are_merged_in_any_order_and_a_missing_base_is_named() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn damaged_base_or_delta_is_not_merged() {
     let site = three();
     site.ok("c", &["delta", "--have", "v1", "v2", "--out", "d12"]);
@@ -221,6 +225,7 @@ fn damaged_base_or_delta_is_not_merged() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn prune_removes_only_unreferenced_blobs() {
     let site = three();
     let whole = tree(&site.path("v1"));
@@ -245,6 +250,7 @@ fn prune_removes_only_unreferenced_blobs() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn diff_lists_the_changes_between_locks_and_bundles() {
     let site = Site::new();
     release(&site, "v1", &[]);

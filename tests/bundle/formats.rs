@@ -242,6 +242,7 @@ fn output_replaces_only_a_bundle_and_a_failed_write_leaves_no_partial_file() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn skopeo_reads_a_bundle_as_tar_and_as_directory() {
     let site = built();
     site.ok("c", &["pack", "bundle", "--out", "bundle.tar"]);

@@ -80,6 +80,7 @@ fn fails_on_full_disk(site: &Site, args: &[&str]) -> String {
 /// With half of the space that is needed, the command fails with exit code 3 and names the reason. No part of its
 /// output remains, and existing files are unchanged.
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn full_disk_is_reported_and_no_partial_bundle_remains() {
     let site = two(1 << 20);
     for args in WRITERS {
@@ -103,6 +104,7 @@ fn full_disk_is_reported_and_no_partial_bundle_remains() {
 /// The limit grows by some pages or by one file each time until there is enough space. Whichever write fails, the
 /// remaining files are never accepted as a bundle.
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn disk_that_fills_up_at_any_point_leaves_no_partial_bundle() {
     let site = two(1000);
     for args in [WRITERS[0], WRITERS[2], WRITERS[6], WRITERS[9]] {
@@ -130,6 +132,7 @@ fn disk_that_fills_up_at_any_point_leaves_no_partial_bundle() {
 
 /// The cache keeps complete downloads. With more space, the next run continues from there.
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn build_with_a_full_cache_disk_is_resumed_with_more_space() {
     let site = two(3 << 20);
     let small = Small::new(site.path("full"), "size=2m");
@@ -154,6 +157,7 @@ fn build_with_a_full_cache_disk_is_resumed_with_more_space() {
 
 /// A lock is complete, or it stays as it was.
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn full_disk_leaves_the_existing_lock_unchanged() {
     let site = Site::new();
     site.ok("c", &["lock", "--lock", "x.toml"]);

@@ -37,6 +37,7 @@ fn site() -> (Site, String) {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn locked_commits_are_bundled_reproducibly_and_pushed() {
     let (site, inside) = site();
     let locked = commit(&site, 2);
@@ -69,6 +70,7 @@ fn locked_commits_are_bundled_reproducibly_and_pushed() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn damaged_missing_and_rewritten_repositories_are_refused() {
     let (site, inside) = site();
     commit(&site, 2);
@@ -98,6 +100,7 @@ fn damaged_missing_and_rewritten_repositories_are_refused() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn url_with_a_token_or_an_option_is_refused_and_never_printed() {
     let (site, inside) = site();
     commit(&site, 2);
@@ -123,6 +126,7 @@ fn url_with_a_token_or_an_option_is_refused_and_never_printed() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn names_of_branches_follow_the_rules_of_git() {
     let (site, inside) = site();
     commit(&site, 2);

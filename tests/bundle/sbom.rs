@@ -101,6 +101,7 @@ fn site_file(site: &Site, component: &Value) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn official_cyclonedx_and_spdx_validators_accept_the_sboms() {
     let site = built();
     let (cyclonedx, spdx) = (site.path("bundle/sbom.cdx.json"), site.path("bundle/sbom.spdx.json"));
@@ -122,6 +123,7 @@ fn official_cyclonedx_and_spdx_validators_accept_the_sboms() {
 /// The readers of grype and syft find every component of both SBOMs, with its package URL. An image that skopeo copies
 /// from the layout shows the packages that are installed in it.
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn syft_reads_all_components_of_the_sboms_and_the_image_layout() {
     let site = built();
     let bill = json_of(&site.path("bundle/sbom.cdx.json"));

@@ -128,6 +128,7 @@ fn edited(site: &Site, edit: impl FnOnce(&mut BundleManifest)) -> &'static str {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn report_is_signed_with_the_bundle_and_decides_whether_it_is_used() {
     let site = site();
     let before = tree(&site.path("bundle"));
@@ -206,6 +207,7 @@ fn report_is_signed_with_the_bundle_and_decides_whether_it_is_used() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn scan_that_cannot_cover_the_bundle_writes_nothing() {
     let site = site();
     fs::write(site.path("text"), "not a database").unwrap();

@@ -113,6 +113,7 @@ fn trusted(site: &Site, inventory: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn keys_and_signatures_are_interchangeable_with_minisign() {
     let site = site();
     // A key and a signature of `provision`.
@@ -157,6 +158,7 @@ fn keys_and_signatures_are_interchangeable_with_minisign() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn threshold_counts_only_signatures_of_different_trusted_keys() {
     let site = site();
     for name in ["a", "b", "c", "stranger"] {
@@ -184,6 +186,7 @@ fn threshold_counts_only_signatures_of_different_trusted_keys() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn bundle_changed_after_signing_is_refused() {
     let site = site();
     quick_key(&site, "a");
@@ -217,6 +220,7 @@ fn bundle_changed_after_signing_is_refused() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn expired_legacy_or_damaged_signature_is_refused_with_the_reason() {
     let site = site();
     quick_key(&site, "a");
@@ -251,6 +255,7 @@ fn expired_legacy_or_damaged_signature_is_refused_with_the_reason() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn unsigned_bundle_is_refused_unless_the_inventory_accepts_unsigned_bundles() {
     let site = site();
     let none = inventory(&site, "none", "");
@@ -315,6 +320,7 @@ fn signing_keys_and_passwords_are_never_printed() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn damaged_bundle_is_not_signed() {
     let site = site();
     quick_key(&site, "a");

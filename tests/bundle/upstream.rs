@@ -19,7 +19,7 @@ const COSIGN_TYPE: &str = "cosign container image signature";
 /// The output of a program, which must succeed.
 fn run(dir: &Path, program: &str, args: &[&str]) -> Vec<u8> {
     let out = Command::new(program).args(args).current_dir(dir).env("GNUPGHOME", dir.join("gnupg")).output();
-    let out = out.unwrap_or_else(|e| panic!("{program}: {e}: tests/run installs it"));
+    let out = out.unwrap_or_else(|e| panic!("{program}: {e}: tests/run --cluster installs it"));
     assert!(out.status.success(), "{program} {args:?}: {}", text(&out));
     out.stdout
 }
@@ -260,6 +260,7 @@ fn verify_checks_upstream_signatures_with_the_keys_of_the_inventory() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn image_without_the_required_upstream_signature_is_not_locked() {
     let site = Site::new();
     site.ok("c", &["lock"]);
@@ -338,6 +339,7 @@ const RUNC: &str = "/runc/v1.0.0/runc.amd64";
 const CONTAINERD: &str = "/containerd/v2.0.0/containerd-2.0.0-linux-amd64.tar.gz";
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn files_are_verified_with_minisign_and_openpgp_signatures() {
     let site = Site::new();
     let dir = site.dir.path();

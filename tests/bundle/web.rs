@@ -149,6 +149,7 @@ fn from(server: &TlsServer, ca: Option<&str>) -> Site {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn certificates_in_ca_file_are_trusted_like_curl() {
     let dir = tempfile::tempdir().unwrap();
     for (what, signed, fine) in [

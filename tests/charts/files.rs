@@ -8,6 +8,7 @@ const ADDONS: &str = "[[manifests]]\nname = \"m\"\npath = \"m.yaml\"\nignore_ima
 const POD: &str = "apiVersion: v1\nkind: Pod\nmetadata:\n  name: a\nspec:\n  containers:\n  - image: a.example/b:1\n";
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn manifests_and_values_from_windows_are_locked_and_an_error_in_values_names_their_file() {
     let site = site_with("4", ADDONS);
     std::fs::create_dir_all(site.path("mine/templates")).unwrap();

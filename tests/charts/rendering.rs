@@ -47,6 +47,7 @@ fn needy(api: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn chart_can_use_api_versions_of_earlier_charts_and_manifests() {
     let all =
         format!("{}{}{}", release("first"), release("second"), "\n[[manifests]]\nname = \"m\"\npath = \"m.yaml\"\n");
@@ -82,6 +83,7 @@ fn chart_can_use_api_versions_of_earlier_charts_and_manifests() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn chart_is_locked_again_when_an_earlier_updated_chart_has_other_api_versions() {
     let site = Site::with_helm(&helm("4"), "4.2.3", &format!("{}{}", release("first"), release("second")));
     let pod = "kind: Pod\nmetadata: {name: p}\nspec: {containers: [{image: 'busybox:1.36'}]}\n";
@@ -103,6 +105,7 @@ fn chart_is_locked_again_when_an_earlier_updated_chart_has_other_api_versions() 
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn api_versions_of_the_inventory_are_available_to_a_chart() {
     for (major, version) in [("3", "3.17.2"), ("4", "4.2.3")] {
         let site = Site::with_helm(&helm(major), version, &release("web"));
@@ -120,6 +123,7 @@ fn api_versions_of_the_inventory_are_available_to_a_chart() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn values_schema_with_a_remote_reference_is_named_and_can_be_skipped() {
     let pod = "kind: Pod\nmetadata: {name: p}\nspec: {containers: [{image: 'busybox:1.36'}]}\n";
     let schema =
@@ -149,6 +153,7 @@ fn values_schema_with_a_remote_reference_is_named_and_can_be_skipped() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn platform_component_is_locked_as_a_chart_and_its_objects() {
     let platform = "\n[platform.load_balancer]\nname = \"metallb\"\npools = [\"192.0.2.64/27\"]\nsource = { path = \"charts/metallb\" }\n";
     let site = Site::with_helm(&helm("4"), "4.2.3", platform);
@@ -173,6 +178,7 @@ fn platform_component_is_locked_as_a_chart_and_its_objects() {
 
 /// The lab installs these charts, and changes the image of one of them.
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn lab_charts_are_locked_with_all_images_and_have_no_external_address() {
     let (more, _rules) = platform_inventory();
     let site = Site::with_helm(&helm("4"), "4.2.3", &more);
@@ -211,6 +217,7 @@ fn site_with_component(values: &str) -> Site {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn lock_refuses_a_key_of_the_catalogue_that_has_no_effect_on_the_chart() {
     let site = site_with_component(
         "service = { spec.type = 'NodePort', type = 'NodePort' }\nconfig.format = 'json'\ntls.mode = 'a'\nreplica = 2",
@@ -225,6 +232,7 @@ fn lock_refuses_a_key_of_the_catalogue_that_has_no_effect_on_the_chart() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn lock_refuses_a_setting_whose_api_nothing_defines() {
     let site = site_with_component("");
     site.edit("name = \"web\" }", "name = \"web\", gateway = true }");

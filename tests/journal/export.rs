@@ -66,6 +66,7 @@ fn until<T>(what: &str, mut poll: impl FnMut() -> Option<T>) -> T {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn journal_export_sends_every_event_to_a_syslog_server_over_tls() {
     let dir = tempfile::tempdir().unwrap();
     let journal = journal(dir.path());

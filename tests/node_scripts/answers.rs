@@ -53,6 +53,7 @@ const INTERRUPTED: &str = "/etc/provision/renewing /etc/provision/restoring /etc
                            /etc/kubernetes/pki/rotation-ca/old.crt /var/lib/provision/upgrade/kubeadm";
 
 #[tokio::test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn real_scripts_and_hosts_in_memory_report_the_same_state() {
     let inv = inventory();
     for (files, units) in [
@@ -79,6 +80,7 @@ async fn real_scripts_and_hosts_in_memory_report_the_same_state() {
 }
 
 #[tokio::test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn facts_are_complete_on_a_minimal_host_and_with_half_written_certificates() {
     let more = "[etcd]\nmode = \"external\"\nhosts = [\"cp1\", \"cp2\", \"cp3\"]\n";
     let inv = read(&format!("{INVENTORY}{more}"));
@@ -94,6 +96,7 @@ async fn facts_are_complete_on_a_minimal_host_and_with_half_written_certificates
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn audit_script_fails_when_it_cannot_read_and_prints_no_key() {
     let said = on_scratch_host(
         &[("AUDIT", Query::Audit.text())],

@@ -9,6 +9,7 @@ const STUBS: &str = "put() { cp \"$1\" \"$2\"; }\nsystemctl() { echo \"$*\"; }\n
                      timeout() { echo 'io.containerd.grpc.v1 cri linux/amd64 ok'; }\n";
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn imported_file_has_its_effect_unless_it_replaces_the_settings_of_cri() {
     let dir = tempfile::tempdir().unwrap();
     let root = dir.path().display().to_string();

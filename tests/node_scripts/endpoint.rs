@@ -35,6 +35,7 @@ fn on_node(lines: &str) {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn haproxy_is_replaced_without_a_refused_connection_and_then_stops_within_the_grace_period() {
     on_node(
         "watch; replace new; installed new; grep -x haproxy killed; : >killed
@@ -43,6 +44,7 @@ fn haproxy_is_replaced_without_a_refused_connection_and_then_stops_within_the_gr
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn configuration_with_which_haproxy_does_not_start_leaves_the_running_one() {
     on_node(
         "if replace bad 3 2>said; then exit 1; fi
@@ -52,6 +54,7 @@ fn configuration_with_which_haproxy_does_not_start_leaves_the_running_one() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn connections_in_the_queue_of_a_busy_haproxy_move_to_the_other_one() {
     on_node(
         "touch busy; replace new; installed new
@@ -60,6 +63,7 @@ fn connections_in_the_queue_of_a_busy_haproxy_move_to_the_other_one() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn interrupted_replacement_is_completed_and_a_stopped_kubelet_is_not_awaited() {
     on_node(
         "cp new/config /etc/provision/haproxy-next.cfg; cp new/next /etc/kubernetes/manifests/haproxy-next.yaml

@@ -158,6 +158,7 @@ fn drill_is_skipped_on_a_host_without_enough_disk_space() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn next_drill_removes_the_etcd_process_and_data_of_a_killed_drill() {
     let host = Host::fake();
     host.file("bin/silent", "");
@@ -201,6 +202,7 @@ fn real_snapshot(programs: &Path, host: &Host) {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn drill_with_real_etcd_accepts_a_complete_snapshot_and_refuses_a_damaged_one() {
     let programs = real_programs().expect("this test needs Debian's packages etcd-server and etcd-client");
     let host = Host::with(Some(programs.clone()));

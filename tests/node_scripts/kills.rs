@@ -47,6 +47,7 @@ fn change_control_plane(sweep: &Sweep<'_>, value: &str, more: &str) -> (State, S
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn control_plane_runs_with_new_settings_after_any_kill() {
     let (_, end) = change_control_plane(&Sweep::of("settings of a control plane"), "2", "");
     for (pod, text) in [("etcd", "--v=2"), ("kube-scheduler", "--v=2"), ("kube-apiserver", "key etcd --v=2")] {
@@ -55,6 +56,7 @@ fn control_plane_runs_with_new_settings_after_any_kill() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn control_plane_with_broken_settings_is_rolled_back_after_any_kill() {
     let sweep = Sweep { rolls_back: true, ..Sweep::of("settings of a control plane, rolled back") };
     // A killed change of the kubelet leaves this file.
@@ -78,6 +80,7 @@ fn change_kubelet(sweep: &Sweep<'_>, value: &str) -> (State, State) {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn kubelet_runs_with_new_settings_after_any_kill() {
     // One of the two copies alone would roll back to a mix of two settings.
     let copied_or_removed_together = |now: &State| {
@@ -92,6 +95,7 @@ fn kubelet_runs_with_new_settings_after_any_kill() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn kubelet_with_broken_settings_is_rolled_back_after_any_kill() {
     let sweep = Sweep { rolls_back: true, ..Sweep::of("settings of a kubelet, rolled back") };
     let (start, end) = change_kubelet(&sweep, "broken");
@@ -115,6 +119,7 @@ fn adopt_kubelet(sweep: &Sweep<'_>, value: &str) -> (State, State) {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn adopted_kubelet_gets_its_unit_and_keeps_its_checkpoints_after_any_kill() {
     let (_, end) = adopt_kubelet(&Sweep::of("adoption of a kubelet"), "new");
     assert!(end["/run/node/units"].1.contains("ours") && end["/run/node/active/kubelet"].1.contains("--v=new"));
@@ -122,6 +127,7 @@ fn adopted_kubelet_gets_its_unit_and_keeps_its_checkpoints_after_any_kill() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn adopted_kubelet_that_does_not_start_gets_its_previous_unit_after_any_kill() {
     let sweep = Sweep { rolls_back: true, ..Sweep::of("adoption of a kubelet, rolled back") };
     let (start, end) = adopt_kubelet(&sweep, "broken");
@@ -137,12 +143,14 @@ fn change_runtime(sweep: Sweep<'_>, text: &str) -> (State, State) {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn containerd_runs_with_new_settings_after_any_kill() {
     let (_, end) = change_runtime(Sweep::of("settings of containerd"), "new");
     assert!(end["/run/node/active/containerd"].1.starts_with("new configuration"));
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn containerd_with_which_the_node_is_not_ready_is_rolled_back_after_any_kill() {
     let sweep = Sweep { rolls_back: true, ..Sweep::of("settings of containerd, rolled back") };
     let (start, end) = change_runtime(sweep, "unready");
@@ -150,6 +158,7 @@ fn containerd_with_which_the_node_is_not_ready_is_rolled_back_after_any_kill() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn backup_for_a_rollback_is_complete_after_any_kill() {
     let keep = KeepVersion { version: VERSION.into(), runtime: false };
     let (_, end) = Sweep::of("backup before an upgrade").run(&Node::new("worker"), &keep);
@@ -157,6 +166,7 @@ fn backup_for_a_rollback_is_complete_after_any_kill() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn upgrade_is_rolled_back_after_any_kill() {
     let node = Node::new("worker");
     let keep = KeepVersion { version: VERSION.into(), runtime: true };
@@ -186,6 +196,7 @@ fn upgrade_is_rolled_back_after_any_kill() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn certificates_are_placed_with_their_keys_after_any_kill() {
     let keys = provision::core::node_paths::NODE_KEYS;
     let node =
@@ -212,6 +223,7 @@ fn certificates_are_placed_with_their_keys_after_any_kill() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn failed_init_is_cleaned_up_and_its_data_is_kept_after_any_kill() {
     let node = Node::new("control_plane; files /var/lib/etcd/member/db");
     let kept = |now: &State| {
@@ -225,6 +237,7 @@ fn failed_init_is_cleaned_up_and_its_data_is_kept_after_any_kill() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn failed_join_leaves_no_key_after_any_kill() {
     let node = Node::new("worker; files /etc/kubernetes/pki/sa.key /etc/provision/joined");
     let sweep = Sweep { ignored: &["/var/lib/provision/before-clear-"], ..Sweep::of("clean-up after a failed join") };
@@ -239,6 +252,7 @@ fn reset() -> ResetHost {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn reset_removes_only_our_files_after_any_kill() {
     let node = Node::new("worker; site");
     // The volume of the pod is unmounted, so its file disappears at this path.
@@ -251,6 +265,7 @@ fn reset_removes_only_our_files_after_any_kill() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn reset_restores_the_containerd_of_the_site_after_any_kill() {
     let node = Node::new(
         "worker; rm -r /var/lib/kubelet /etc/kubernetes; d=/var/lib/provision-runtime
@@ -264,6 +279,7 @@ fn reset_restores_the_containerd_of_the_site_after_any_kill() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn reset_beside_a_later_docker_leaves_no_key_after_any_kill() {
     let node = Node::new("files /etc/provision/cluster /etc/provision/pki/a.key /var/lib/docker/data /run/node/units");
     let (_, end) = Sweep::of("reset beside another runtime").run(&node, &reset());

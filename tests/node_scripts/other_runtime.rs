@@ -10,6 +10,7 @@ fn found(prepare: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn runtimes_are_found_when_they_run_start_at_boot_or_have_data() {
     let claim = "write /etc/provision/cluster";
     let database = "write /var/lib/containerd/io.containerd.metadata.v1.bolt/meta.db; write /usr/bin/containerd";
@@ -30,6 +31,7 @@ fn runtimes_are_found_when_they_run_start_at_boot_or_have_data() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn uninstall_spares_the_containers_of_another_runtime_and_its_files_are_restored() {
     let [save, uninstall, restore] = [Script::SaveRuntime, Script::Uninstall, Script::RestoreRuntime].map(text);
     let said = on_scratch_host(

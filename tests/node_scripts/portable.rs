@@ -7,6 +7,7 @@ use provision::host::{Query, Script};
 use super::scratch_host::{on_scratch_host, text};
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn archives_of_each_tar_format_are_unpacked_without_tar() {
     let said = on_scratch_host(
         &[("UNPACK", &text(Script::Unpack))],
@@ -27,6 +28,7 @@ fn archives_of_each_tar_format_are_unpacked_without_tar() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn facts_have_the_time_and_the_free_space_with_each_date_and_df() {
     for tools in [":", "minimal_busybox"] {
         let test = format!("mount -o remount,size=300m /var/lib; {tools}; run \"$FACTS\" '' '' localhost 2>&1");
@@ -40,6 +42,7 @@ fn facts_have_the_time_and_the_free_space_with_each_date_and_df() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn audit_lists_owners_and_modes_and_compares_authorities_with_busybox() {
     let said = on_scratch_host(
         &[("AUDIT", Query::Audit.text())],
@@ -52,6 +55,7 @@ fn audit_lists_owners_and_modes_and_compares_authorities_with_busybox() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn restarted_kubelet_is_recognised_by_its_lease_with_busybox() {
     let said = on_scratch_host(
         &[("UP", include_str!("../../src/action/settings/kubelet_up.sh"))],

@@ -21,12 +21,14 @@ fn run(lines: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn imported_image_is_complete_after_a_power_loss() {
     let report = run("store_image; start_containerd; import; power_loss; start_containerd; report");
     assert_eq!(report, "listed 1: lower upper\n");
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn image_is_imported_without_tar_and_with_the_programs_of_busybox() {
     let report = run("store_image; start_containerd; echo 'exit 127' >tar; chmod +x tar
         for p in cat head od stat sync sha256sum; do ln -s /bin/busybox $p; done
@@ -35,6 +37,7 @@ fn image_is_imported_without_tar_and_with_the_programs_of_busybox() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn image_is_unpacked_again_after_a_power_loss_during_its_import() {
     // Any other process may write the files to disk, so the test empties them itself.
     let report = run("store_image; start_containerd; import_until_killed
@@ -44,6 +47,7 @@ fn image_is_unpacked_again_after_a_power_loss_during_its_import() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn files_of_kubeadm_are_complete_after_a_power_loss() {
     let content = run(r#"mkdir /var/lib/kubelet
         echo 'cat >"$1"' >kubeadm; chmod +x kubeadm
@@ -54,6 +58,7 @@ fn files_of_kubeadm_are_complete_after_a_power_loss() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn import_fails_when_a_damaged_layer_cannot_be_removed() {
     let report = run(r#"store_image; start_containerd; import_until_killed
         echo '[ "$4" != rm ] || { echo "input/output error" >&2; exit 1; }; exec /usr/bin/ctr "$@"' >ctr; chmod +x ctr
@@ -62,6 +67,7 @@ fn import_fails_when_a_damaged_layer_cannot_be_removed() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn import_keeps_layers_that_a_container_uses_and_removes_a_partly_unpacked_one() {
     let snapshots = run(r#"store_image; start_containerd; import_until_killed
         snapshots() { ctr -n k8s.io snapshots "$@"; }
@@ -74,6 +80,7 @@ fn import_keeps_layers_that_a_container_uses_and_removes_a_partly_unpacked_one()
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn kubeadm_succeeds_when_the_kubelet_removes_a_file_before_it_is_written_to_disk() {
     let output = run(r#"mkdir -p /var/lib/kubelet/pki; touch /var/lib/kubelet/pki/new.pem
         echo 'exit 0' >kubeadm

@@ -48,6 +48,7 @@ fn after(orders: &str) -> (String, String) {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn unused_old_image_is_removed_and_those_that_stay_are_recognised_without_their_blobs() {
     let (before, newest) = after("");
     let keep = newest.split(' ').map(|hex| format!("sha256:{hex}").parse().unwrap()).collect();

@@ -35,6 +35,7 @@ fn on_node(lines: &str) {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn volumes_with_any_name_are_unmounted_and_keep_their_data() {
     on_node(
         r#"for name in plain 'a b' 'a\040b' "$(printf 'a\tb\nc\377')" plain plain/inner; do
@@ -48,6 +49,7 @@ fn volumes_with_any_name_are_unmounted_and_keep_their_data() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn volume_that_cannot_be_unmounted_is_named_and_nothing_is_removed() {
     on_node(
         r#"volume '/var/lib/kubelet/pods/1/a b'; touch /etc/kubernetes/pki/ca.key
@@ -61,6 +63,7 @@ fn volume_that_cannot_be_unmounted_is_named_and_nothing_is_removed() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn volumes_behind_links_keep_their_data() {
     on_node(
         r#"mv /var/lib '/data/my lib'; ln -s '/data/my lib' /var/lib
@@ -70,6 +73,7 @@ fn volumes_behind_links_keep_their_data() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn linked_directories_lose_only_our_files_and_stay_linked() {
     on_node(
         r#"mv /var/lib/kubelet /data; ln -s /data/kubelet /var/lib; touch /data/kubelet/pki/key /data/kubelet/.any
@@ -83,6 +87,7 @@ fn linked_directories_lose_only_our_files_and_stay_linked() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn disks_of_the_kubelet_etcd_and_containerd_are_emptied_and_stay_mounted() {
     on_node(
         r#"disks='/var/lib/kubelet /var/lib/etcd /var/lib/containerd /var/lib/provision /var/log/pods'
@@ -95,6 +100,7 @@ fn disks_of_the_kubelet_etcd_and_containerd_are_emptied_and_stay_mounted() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn mount_of_the_kubelet_on_its_own_directory_is_removed() {
     on_node(
         r#"k=/var/lib/kubelet
@@ -108,6 +114,7 @@ fn mount_of_the_kubelet_on_its_own_directory_is_removed() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn leftovers_of_a_component_are_removed_and_those_of_others_stay() {
     on_node(
         r#"for link in own_a ownb other; do ip link add $link type bridge; ip link set $link up; done
@@ -127,6 +134,7 @@ fn leftovers_of_a_component_are_removed_and_those_of_others_stay() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn mounts_of_the_site_in_our_directories_are_named_and_keep_their_data() {
     on_node(
         r#"volume /var/lib/etcd/member/wal
@@ -148,11 +156,13 @@ fn mounts_of_the_site_in_our_directories_are_named_and_keep_their_data() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn nothing_is_removed_when_the_mounts_cannot_be_listed() {
     on_node("umount -l /proc; fails 'failed to list the mounts' remove-tree /var/lib/kubelet; ls /var/lib/kubelet/pki");
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn etcd_is_restored_on_a_disk_of_its_own() {
     on_node(
         r#"disk /var/lib/etcd; mkdir /var/lib/etcd/member; echo old >/var/lib/etcd/member/db
@@ -175,6 +185,7 @@ fn etcd_is_restored_on_a_disk_of_its_own() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn only_our_lines_of_fstab_are_undone() {
     on_node(
         r#"echo '/dev/gone /old ext4 defaults' >/etc/fstab.provision-before
@@ -187,6 +198,7 @@ fn only_our_lines_of_fstab_are_undone() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn only_our_blocks_of_the_hosts_file_are_removed() {
     on_node(
         r#"begin='# BEGIN provision api endpoint' end='# END provision api endpoint'
@@ -199,6 +211,7 @@ fn only_our_blocks_of_the_hosts_file_are_removed() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn mode_of_selinux_that_the_site_changed_later_stays() {
     on_node(
         r#"# after NOW INVENTORY [RECORD]

@@ -29,6 +29,7 @@ fn on_host(lines: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn selinux_mode_and_labels_are_set_and_the_configuration_is_restored() {
     assert_eq!(on_host("sh probe enforcing").lines().count(), 4);
     let set = "sh set enforcing && sh set enforcing && sh probe enforcing";
@@ -43,6 +44,7 @@ fn selinux_mode_and_labels_are_set_and_the_configuration_is_restored() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn host_without_selinux_or_restorecon_is_not_changed() {
     for missing in ["/sys/fs/selinux/enforce", "/usr/local/sbin/restorecon"] {
         let unchanged = "cmp original /etc/selinux/config && [ ! -e /etc/provision ]";

@@ -38,6 +38,7 @@ fn said(prepare: &str, check: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn addresses_routes_and_servers_inside_the_networks_of_the_cluster_are_reported() {
     let found = said(
         "ip addr add 10.244.7.1/24 dev eth1; ip route add default via 192.0.2.254
@@ -61,6 +62,7 @@ fn addresses_routes_and_servers_inside_the_networks_of_the_cluster_are_reported(
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn bridge_is_refused_exactly_when_the_kernel_refuses_the_other_node_as_a_next_hop() {
     let hop = "ip route add 10.244.1.0/24 via 198.51.100.2";
     let routed = site(&format!("ip route add default via 192.0.2.254; if {hop}; then exit 1; fi"));
@@ -71,6 +73,7 @@ fn bridge_is_refused_exactly_when_the_kernel_refuses_the_other_node_as_a_next_ho
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn only_the_interface_with_the_address_of_the_node_needs_its_own_mac() {
     let host = |address: &str, mac: &str| {
         site(&format!(
@@ -85,6 +88,7 @@ fn only_the_interface_with_the_address_of_the_node_needs_its_own_mac() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn free_space_is_measured_on_the_file_system_of_each_directory() {
     let disks = |containerd: &str, etcd: &str| {
         let prepare = format!(
@@ -105,6 +109,7 @@ fn free_space_is_measured_on_the_file_system_of_each_directory() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn noexec_is_reported_until_the_printed_remedy_has_run() {
     let hardened = "mount -o remount,noexec /opt; mount -o remount,noexec /var/lib";
     let found = findings(vec![site(hardened)], "192.0.2.2", "noexec");
@@ -121,6 +126,7 @@ fn noexec_is_reported_until_the_printed_remedy_has_run() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn files_and_units_that_undo_settings_at_boot_are_named() {
     let prepare = "write /etc/sysctl.d/10-early.conf 'net.bridge.bridge-nf-call-ip6tables = 0'
         write /usr/lib/sysctl.d/95-hidden.conf 'net.bridge.bridge-nf-call-ip6tables = 0'; write /etc/sysctl.d/95-hidden.conf '#'
@@ -150,6 +156,7 @@ fn files_and_units_that_undo_settings_at_boot_are_named() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn trust_file_follows_installation_upgrade_and_rollback() {
     let [trust, install, keep, rollback] =
         [Script::TrustPrograms, Script::Install, Script::Keep, Script::Rollback].map(text);

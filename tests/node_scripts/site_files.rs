@@ -18,6 +18,7 @@ fn on_host(test: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn file_of_the_host_returns_after_two_changes_and_the_command_runs_each_time() {
     let test = "write /etc/site.conf own; chmod 604 /etc/site.conf; c='cat /etc/site.conf >>/run/seen'
         place one \"$c\"; place two \"$c\"; show; remove; show; cat /run/seen; ls -A /var/lib/provision/site; [ ! -e /run/new ]";
@@ -27,6 +28,7 @@ fn file_of_the_host_returns_after_two_changes_and_the_command_runs_each_time() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn failed_command_restores_the_previous_content_and_leaves_the_change_unfinished() {
     let said = on_host(
         "c='! grep -q bad /etc/site.conf'; place good \"$c\"; ! place bad \"$c\"; ! place bad \"$c\" >/dev/null; show; remove; ls -A /etc | grep -c site.conf || :",
@@ -36,6 +38,7 @@ fn failed_command_restores_the_previous_content_and_leaves_the_change_unfinished
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn unknown_owner_changes_nothing_and_a_link_is_restored_as_a_link() {
     let test = "write /etc/other own; ln -s other /etc/site.conf; ! place new '' no-such-user >/dev/null; readlink /etc/site.conf
         place new ''; cat /etc/other; remove; readlink /etc/site.conf; ls -A /etc | grep -c site.conf";

@@ -34,6 +34,7 @@ fn refused(site: &Site, what: &str, words: &[&str]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn signed_packages_with_unsigned_metadata_are_locked_built_and_installed() {
     let key = Key::new("Owner");
     let (site, rpms) = (site(&key, "[\"pt-tool\"]"), rpms());
@@ -59,6 +60,7 @@ async fn signed_packages_with_unsigned_metadata_are_locked_built_and_installed()
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn package_without_a_valid_signature_of_the_keyring_is_refused_by_name() {
     let (key, other) = (Key::new("Owner"), Key::new("Somebody"));
     let (site, rpms) = (site(&key, "[\"pt-tool\"]"), rpms());
@@ -104,6 +106,7 @@ fn package_without_a_valid_signature_of_the_keyring_is_refused_by_name() {
 
 /// Older packages have one signature over header and payload.
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn combined_signature_of_header_and_payload_is_accepted_and_verified() {
     let key = Key::new("Owner");
     let (site, rpms) = (site(&key, "[\"pt-lib\"]"), rpms());
@@ -151,6 +154,7 @@ fn edit_primary(site: &Site, rpms: &Rpms, words: &[(&str, &str)]) {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn repository_without_signed_metadata_or_signed_packages_is_refused() {
     let key = Key::new("Owner");
     let (site, rpms) = (site(&key, "[\"pt-tool\"]"), rpms());
@@ -180,6 +184,7 @@ data:
 ";
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn packages_of_modules_are_skipped_and_named_when_no_other_package_matches() {
     let key = Key::new("Owner");
     let (site, rpms) = (site(&key, "[\"pt-tool\"]"), rpms());

@@ -12,6 +12,7 @@ use super::deb_site;
 use super::repository::{Debs, Key, Rpms, tool};
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn lock_has_the_updates_of_the_listed_packages_and_only_the_dependencies_that_a_host_may_lack() {
     let key = Key::new("Archive");
     let site = deb_site(&key, "[]\nupdates = \"installed.txt\"");
@@ -58,6 +59,7 @@ fn is_reboot_due(mode: &str, names: &str, before: &str) -> bool {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn reboot_is_due_for_a_kernel_a_request_of_the_system_and_a_replaced_program_that_runs() {
     let runs = "cp /bin/sleep /usr/lib/apt/ && { /usr/lib/apt/sleep 60 & } && until grep -qs lib/apt /proc/$!/maps; do :; done";
     let replaced = &format!("{runs}; rm /usr/lib/apt/sleep");
@@ -77,6 +79,7 @@ fn reboot_is_due_for_a_kernel_a_request_of_the_system_and_a_replaced_program_tha
 
 /// The script for rpm with the dnf and rpm of this machine, which are directed to an empty root.
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn dnf_updates_an_installed_package_and_installs_no_update_of_another_host() {
     let (dir, rpms) = (tempfile::tempdir().unwrap(), Rpms::new());
     rpms.add("kernel-pt", "1", "").add("kernel-pt", "2", "").add("pt-other", "2", "").add("pt-new", "1", "");

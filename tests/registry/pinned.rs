@@ -36,6 +36,7 @@ fn pinned() -> (Site, Digest, Digest) {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn index_pinned_by_an_image_reference_is_bundled_verified_and_served() {
     let (site, index, manifest) = pinned();
     let lock = Lock::load(&site.path("bundle.lock.toml")).unwrap();
@@ -120,6 +121,7 @@ fn push(site: &Site, target: &str) -> std::process::Output {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn push_stops_when_the_registry_rejects_a_sparse_index() {
     let (site, index, manifest) = pinned();
     let dir = tempfile::tempdir().unwrap();

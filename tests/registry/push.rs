@@ -70,6 +70,7 @@ fn tags(registry: &Running, repository: &str) -> Output {
 const PLAIN: [&str; 1] = ["--src-tls-verify=false"];
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn push_sends_each_blob_once_and_a_second_push_sends_nothing() {
     let (made, dir) = (Made::new(), tempfile::tempdir().unwrap());
     let registry = docker_registry(dir.path(), "", "");
@@ -115,6 +116,7 @@ fn push_sends_each_blob_once_and_a_second_push_sends_nothing() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn push_to_a_registry_with_tls_and_login_requires_valid_credentials() {
     let (made, dir) = (Made::new(), tempfile::tempdir().unwrap());
     certificates(dir.path());
@@ -198,6 +200,7 @@ fn containerd_logs_in(dir: &Path, address: &str, ca: &str) {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn killed_push_is_resumed_without_sending_blobs_again() {
     let (made, dir) = (Made::new(), tempfile::tempdir().unwrap());
     let registry = docker_registry(dir.path(), "", "");
@@ -232,6 +235,7 @@ fn killed_push_is_resumed_without_sending_blobs_again() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn push_succeeds_after_rate_limits_server_errors_and_redirects() {
     let (made, dir) = (Made::new(), tempfile::tempdir().unwrap());
     let registry = docker_registry(dir.path(), "", "");
@@ -259,6 +263,7 @@ fn push_succeeds_after_rate_limits_server_errors_and_redirects() {
 
 /// A push lasts longer than a token is valid, which can also expire between two chunks of one blob.
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn registry_token_that_expires_during_a_push_is_renewed() {
     let (made, dir) = (Made::new(), tempfile::tempdir().unwrap());
     let registry = docker_registry(dir.path(), "", "");
@@ -271,6 +276,7 @@ fn registry_token_that_expires_during_a_push_is_renewed() {
 
 /// With `openssl req -x509`, the certificate of the server is its own CA.
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn push_to_a_registry_with_a_self_signed_certificate_needs_the_ca_option() {
     let (made, dir) = (Made::new(), tempfile::tempdir().unwrap());
     let path = |name: &str| dir.path().join(name).to_string_lossy().into_owned();
@@ -298,6 +304,7 @@ fn push_to_a_registry_with_a_self_signed_certificate_needs_the_ca_option() {
 /// docker-registry continues an upload after a request that never arrived, but not after one that arrived in part. Then
 /// the blob is sent again.
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn interrupted_upload_of_a_large_blob_is_resumed_or_restarted() {
     for (fault, uploads, pieces) in [(Fault::Status(502), 1, 4), (Fault::Cut(5_000_000), 2, 5)] {
         let (made, dir) = (Made::new(), tempfile::tempdir().unwrap());
@@ -315,6 +322,7 @@ fn interrupted_upload_of_a_large_blob_is_resumed_or_restarted() {
 
 /// Clients run what a tag refers to, so a tag is replaced only with an option.
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn existing_tag_is_replaced_only_with_the_overwrite_tags_option() {
     let (made, dir) = (Made::new(), tempfile::tempdir().unwrap());
     let registry = docker_registry(dir.path(), "", "");
@@ -340,6 +348,7 @@ fn existing_tag_is_replaced_only_with_the_overwrite_tags_option() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn push_uses_constant_memory_for_a_large_bundle() {
     let (made, dir) = (Made::huge(), tempfile::tempdir().unwrap());
     let registry = docker_registry(dir.path(), "", "");
@@ -358,6 +367,7 @@ fn push_uses_constant_memory_for_a_large_bundle() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn push_of_a_damaged_bundle_is_refused_and_creates_no_tag() {
     let (made, dir) = (Made::new(), tempfile::tempdir().unwrap());
     flip(&made.blob(&made.largest("kubelet", "amd64").0));

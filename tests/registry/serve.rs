@@ -144,6 +144,7 @@ fn raw(server: &Running, bytes: &[u8]) -> String {
 
 /// A C1 control character begins an escape sequence in a terminal that shows the log.
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn access_log_escapes_control_characters_in_request_paths() {
     let (made, ..) = Made::signed();
     let mut server = serve(&made, &["--plain-http"]);
@@ -254,6 +255,7 @@ async fn raw_manifests_are_served_only_with_the_manifests_option() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn server_completes_running_transfers_after_sigterm() {
     let made = Made::new();
     let mut server = serve(&made, &["--plain-http"]);

@@ -33,6 +33,7 @@ pub fn skopeo(source: &str, to: &Path, more: &[&str]) {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn skopeo_pulls_images_over_http_and_https() {
     let made = Made::new();
     let dir = tempfile::tempdir().unwrap();
@@ -71,6 +72,7 @@ fn skopeo_pulls_images_over_http_and_https() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn skopeo_pulls_images_from_a_served_bundle_in_every_format() {
     let site = Site::new();
     site.ok("c", &["lock"]);
@@ -119,6 +121,7 @@ fn push_and_serve_refuse_a_bundle_that_the_inventory_does_not_trust() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn containerd_pulls_from_the_second_mirror_when_the_first_is_down() {
     let made = Made::new();
     let dir = tempfile::tempdir().unwrap();
@@ -183,6 +186,7 @@ fn containerd_pulls_from_the_second_mirror_when_the_first_is_down() {
 
 /// oras reads a bundle's directory without a registry, and pulls from `provision serve`.
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn oras_reads_a_bundle_directory_and_pulls_from_the_server() {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/registry/oras.sh");
     let oras = must("ca-certificates", &[&script.to_string_lossy()]).trim().to_owned();

@@ -11,6 +11,7 @@ packages=(gcc libc6-dev ca-certificates curl git iproute2 iptables nftables syst
     python3-pip unzip gnupg dpkg-dev apt-utils xz-utils zstd mmdebstrap rpm createrepo-c dnf shellcheck vagrant chromium
     groff-base e2fsprogs slapd ldap-utils busybox haproxy tcsh csh zsh fish netcat-openbsd etcd-server etcd-client podman
     runc netavark aardvark-dns nginx-light libcap2-bin)
+need_input=(catalog::charts_of_the_catalogue_build catalog::production_platform_is_locked packages::packages_of_a_debian_mirror)
 
 # Says what the tests do to this machine, and installs what they need.
 install_packages() {
@@ -67,7 +68,8 @@ with_packages() {
     PROVISION_BIN=$program tests/vagrant.sh || broken=1
     # The tests of SSH mostly wait for hosts that do not answer, so many of them run at once.
     "$suite" --ignored --test-threads 8 ssh:: </dev/null || broken=1
-    "$suite" --ignored --test-threads $(($(nproc) * 2)) --skip=ssh:: --skip=lab:: </dev/null || broken=1
+    "$suite" --ignored --test-threads $(($(nproc) * 2)) --skip=ssh:: --skip=lab:: "${need_input[@]/#/--skip=}" </dev/null || broken=1
+    closing+="Not run, because they need published charts or a mirror of Debian: ${need_input[*]}"$'\n'
     cargo test --locked --no-fail-fast --lib --test fuzz_bounded -- --ignored || broken=1
     wait "$background" || { cat "$work/parts"; echo "the lab's parts could not be made" >&2; exit 1; }
     background=''

@@ -58,6 +58,7 @@ async fn with_key_file(sshd: &Sshd, agent: &Agent, key_file: Option<PathBuf>) ->
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn refused_keys_of_an_ssh_agent_are_counted_and_key_file_is_suggested() {
     let sshd = Sshd::start();
     let agent = Agent::with_strangers(&sshd, 9);
@@ -77,6 +78,7 @@ async fn refused_keys_of_an_ssh_agent_are_counted_and_key_file_is_suggested() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn encrypted_or_public_key_file_is_used_through_the_agent_without_other_keys() {
     let sshd = Sshd::start();
     // The key `good` with a passphrase.

@@ -11,6 +11,7 @@ pub fn keygen(path: &std::path::Path, kind: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn server_with_only_fips_algorithms_is_used() {
     let dir = tempfile::tempdir().unwrap();
     let keys = ["ecdsa", "rsa"].map(|kind| (dir.path().join(kind), keygen(&dir.path().join(kind), kind)));
@@ -39,6 +40,7 @@ async fn server_with_only_fips_algorithms_is_used() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn error_for_several_hosts_has_the_cause_and_the_hint_of_each() {
     let sshd = Sshd::start_with("UsePAM no\nKexAlgorithms diffie-hellman-group14-sha1\n");
     let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
@@ -65,6 +67,7 @@ fn error_for_several_hosts_has_the_cause_and_the_hint_of_each() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn ecdsa_key_whose_private_number_begins_with_zeros_is_used() {
     let sshd = Sshd::start();
     let (der, file) = (sshd.file("short.der"), sshd.file("short"));

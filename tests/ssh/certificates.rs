@@ -20,6 +20,7 @@ async fn log_in(node: &Node, agent: Option<&Agent>) -> Result<(), String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn certificate_of_a_user_is_found_next_to_the_key_in_a_named_file_and_in_the_agent() {
     for kind in ["ed25519", "ecdsa", "rsa"] {
         let dir = tempfile::tempdir().unwrap();
@@ -65,6 +66,7 @@ async fn certificate_of_a_user_is_found_next_to_the_key_in_a_named_file_and_in_t
 
 /// In the lines of known_hosts, CA is the authority, KEY the certified key, and PLAIN another key of the host.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn certificate_of_a_host_is_accepted_exactly_when_ssh_accepts_it() {
     const TRUSTED: &str = "@cert-authority * CA";
     const EXPIRED: &str = "-V 20200101Z:20200102Z";

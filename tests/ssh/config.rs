@@ -83,6 +83,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 60, ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "needs root or packages: tests/run --cluster"]
     fn ssh_config_reader_returns_the_same_settings_as_ssh(
         lines in prop::collection::vec(line(), 0..14),
         included in prop::collection::vec(line(), 0..6),

@@ -16,6 +16,7 @@ async fn findings(host: Arc<dyn Host>, check: &str) -> Vec<Finding> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn read_only_root_file_system_of_a_host_is_reported() {
     let sshd = Sshd::start_on("mount -o remount,bind,ro /");
     let work = async {
@@ -37,6 +38,7 @@ async fn read_only_root_file_system_of_a_host_is_reported() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn upload_to_a_full_disk_is_reported_and_keeps_the_previous_file() {
     let small = "mkdir \"$1/small\" && mount -t tmpfs -o size=16k tmpfs \"$1/small\"";
     let store = "mkdir -p /var/lib/provision && mount -t tmpfs -o size=1m tmpfs /var/lib/provision";
@@ -70,6 +72,7 @@ fn silent_name_server(sshd_dir: &std::path::Path) -> std::net::UdpSocket {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn preflight_reports_a_host_whose_name_server_does_not_answer() {
     let names = tempfile::tempdir().unwrap();
     let _socket = silent_name_server(names.path());
@@ -82,6 +85,7 @@ async fn preflight_reports_a_host_whose_name_server_does_not_answer() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn login_error_reports_that_the_name_server_of_the_operator_does_not_answer() {
     let dir = tempfile::tempdir().unwrap();
     let _socket = silent_name_server(dir.path());

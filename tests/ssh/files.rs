@@ -6,6 +6,7 @@ use crate::support::encodings::of_windows;
 
 /// The files are in `site` with the inventory, in `home`, or in the working directory `work`.
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn login_works_with_files_from_windows_beside_the_inventory_at_home_and_in_the_working_directory() {
     let admin = Admin::with("USER ALL=(ALL) ALL", Sshd::start());
     let sshd = &admin.sshd;

@@ -12,6 +12,7 @@ async fn until(is: impl Fn() -> bool, otherwise: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn command_that_timed_out_is_ended_on_the_host_with_its_child_processes() {
     let sshd = Sshd::start();
     let host = connect(&node(&sshd)).await.unwrap();
@@ -27,6 +28,7 @@ async fn command_that_timed_out_is_ended_on_the_host_with_its_child_processes() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn command_with_too_much_output_is_ended_and_the_next_command_runs() {
     let sshd = Sshd::start();
     let options = SshOptions { known_hosts: "/nonexistent".into(), max_output: 1000, ..SshOptions::default() };

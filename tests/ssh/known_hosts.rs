@@ -17,6 +17,7 @@ fn ssh_connects(sshd: &Sshd, file: &std::path::Path) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn known_hosts_entries_have_the_same_effect_as_with_ssh() {
     let (sshd, other) = (Sshd::start(), Sshd::start());
     let hashed = {
@@ -106,6 +107,7 @@ async fn known_hosts_entries_have_the_same_effect_as_with_ssh() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn unreadable_known_hosts_file_is_reported() {
     let sshd = Sshd::start();
     let mut unpinned = node(&sshd);

@@ -5,6 +5,7 @@ use provision::host::{Fence, FileSpec, LeaseReply, LeaseRequest, LeaseState};
 use super::*;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn host_refuses_every_change_of_an_operation_that_lost_its_lease() {
     let sshd = Sshd::start();
     let (old, new) = (connect(&node(&sshd)).await.unwrap(), connect(&node(&sshd)).await.unwrap());

@@ -48,6 +48,7 @@ async fn settled() {
 
 /// Two clients have connected to sshd and do not log in, so that it drops all others.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn login_dropped_by_sshd_is_retried() {
     let sshd = Sshd::start_with("PasswordAuthentication no\nUsePAM no\nMaxStartups 2\n");
     let work = async {
@@ -72,6 +73,7 @@ async fn login_dropped_by_sshd_is_retried() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn host_that_drops_every_login_is_reported_with_a_hint_for_max_startups() {
     let sshd = Sshd::start_with("PasswordAuthentication no\nUsePAM no\nMaxStartups 1\n");
     let work = async {
@@ -94,6 +96,7 @@ async fn host_that_drops_every_login_is_reported_with_a_hint_for_max_startups() 
 
 /// Commands run at the same time as without the limit: a long one does not delay the others.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn commands_run_in_parallel_with_one_session_per_connection() {
     let sshd = Sshd::start_with("PasswordAuthentication no\nUsePAM no\nMaxSessions 1\n");
     let work = async {
@@ -119,6 +122,7 @@ async fn commands_run_in_parallel_with_one_session_per_connection() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn host_that_allows_no_sessions_is_reported_with_a_hint_for_max_sessions() {
     let sshd = Sshd::start_with("PasswordAuthentication no\nUsePAM no\nMaxSessions 0\n");
     let work = async { connect(&node(&sshd)).await.unwrap().run(&echo("x")).await.unwrap_err() };
@@ -129,6 +133,7 @@ async fn host_that_allows_no_sessions_is_reported_with_a_hint_for_max_sessions()
 
 /// A round trip takes 300 ms, and each tenth packet is lost.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn commands_and_uploads_succeed_over_a_slow_connection_with_packet_loss() {
     let sshd = Sshd::start_on("mkdir -p /var/lib/provision && mount -t tmpfs tmpfs /var/lib/provision");
     let work = async {
@@ -147,6 +152,7 @@ async fn commands_and_uploads_succeed_over_a_slow_connection_with_packet_loss() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn command_on_a_host_that_stops_answering_fails_after_the_timeout() {
     let sshd = Sshd::start();
     let line = Line::to(sshd.port, Quality::default()).await;
@@ -169,6 +175,7 @@ async fn command_on_a_host_that_stops_answering_fails_after_the_timeout() {
 
 /// The host accepts no more data, so that provision cannot even send keepalive messages.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn upload_to_a_host_that_stops_answering_fails_after_the_timeout() {
     let sshd = Sshd::start_on("mkdir -p /var/lib/provision && mount -t tmpfs tmpfs /var/lib/provision");
     let line = Line::to(sshd.port, Quality::default()).await;
@@ -199,6 +206,7 @@ pub const SYSTEMD: [(&str, &str); 2] = [
 
 /// The command ends while its answer cannot arrive, and then the connection is cut.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn result_of_a_unit_is_read_after_a_lost_connection_and_the_unit_runs_once() {
     use std::os::unix::fs::PermissionsExt as _;
     let programs = tempfile::tempdir().unwrap();

@@ -59,6 +59,7 @@ fn stages() -> [(Stage, &'static str, Duration); 5] {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn login_to_a_host_that_stops_answering_at_any_stage_times_out() {
     let sshd = Sshd::start();
     let checks = stages().map(|(stage, expected, limit)| {
@@ -73,6 +74,7 @@ async fn login_to_a_host_that_stops_answering_at_any_stage_times_out() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn login_to_a_host_that_stops_answering_after_any_byte_times_out() {
     let sshd = Sshd::start();
     let checks = [0, 1, 7, 30, 60, 700, 1100, 1300, 1500, 1600, 1700, 1800, 1900, 2000].map(|bytes| {
@@ -86,6 +88,7 @@ async fn login_to_a_host_that_stops_answering_after_any_byte_times_out() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn login_through_a_jump_host_that_stops_answering_at_any_stage_times_out() {
     let sshd = Sshd::start();
     let (connect, _) = limits();
@@ -110,6 +113,7 @@ async fn login_through_a_jump_host_that_stops_answering_at_any_stage_times_out()
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn login_to_a_silent_host_behind_a_jump_host_times_out() {
     let sshd = Sshd::start();
     let checks = stages().map(|(stage, expected, limit)| {
@@ -127,6 +131,7 @@ async fn login_to_a_silent_host_behind_a_jump_host_times_out() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn login_with_an_ssh_agent_that_does_not_answer_times_out() {
     let sshd = Sshd::start();
     let public = std::fs::read_to_string(sshd.file("good.pub")).unwrap();
@@ -155,6 +160,7 @@ async fn login_with_an_ssh_agent_that_does_not_answer_times_out() {
 
 /// More silent hosts than connections that may start at the same time (8).
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn silent_hosts_do_not_block_connections_to_other_hosts() {
     let sshd = Sshd::start();
     let silent = Silent::start(Stage::Authentication, &sshd.file("host"), sshd.port).await;
@@ -171,6 +177,7 @@ async fn silent_hosts_do_not_block_connections_to_other_hosts() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn new_connection_is_opened_after_a_channel_did_not_open() {
     let sshd = Sshd::start();
     let silent = Silent::start(Stage::ChannelOnce, &sshd.file("host"), sshd.port).await;
@@ -181,6 +188,7 @@ async fn new_connection_is_opened_after_a_channel_did_not_open() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn server_that_refuses_commands_is_reported_without_a_timeout() {
     let sshd = Sshd::start();
     let silent = Silent::start(Stage::RefusesExec, &sshd.file("host"), sshd.port).await;
@@ -191,6 +199,7 @@ async fn server_that_refuses_commands_is_reported_without_a_timeout() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn output_over_the_limit_is_an_error_and_is_not_truncated() {
     let sshd = Sshd::start();
     let options = SshOptions { max_output: 100_000, ..options() };

@@ -35,6 +35,7 @@ async fn user_of(node: &Node) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn login_with_a_password_works_for_each_authentication_method() {
     for (what, settings) in TAKES {
         let admin = Admin::with(RULES, Sshd::start_with(settings));
@@ -58,6 +59,7 @@ async fn login_with_a_password_works_for_each_authentication_method() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn login_to_a_jump_host_with_a_password_works() {
     let (outer, inner) = (Sshd::start_with(TAKES[0].1), Sshd::start());
     let admin = Admin::with(RULES, outer);
@@ -73,6 +75,7 @@ async fn login_to_a_jump_host_with_a_password_works() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn wrong_login_password_is_sent_once_and_to_one_host_only() {
     for (what, settings) in TAKES {
         let admin = Admin::with(RULES, Sshd::start_with(settings));
@@ -98,6 +101,7 @@ async fn wrong_login_password_is_sent_once_and_to_one_host_only() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn server_that_accepts_no_passwords_is_reported() {
     let admin =
         Admin::with(RULES, Sshd::start_with("PasswordAuthentication no\nKbdInteractiveAuthentication no\nUsePAM no\n"));
@@ -137,6 +141,7 @@ fn connector(login_timeout: Duration) -> Arc<SshConnector> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn closed_connection_does_not_mark_an_accepted_password_as_refused() {
     let sshd = Sshd::start();
     let replies = Stage::Password(&[Reply::Accepts, Reply::Closes, Reply::Accepts]);
@@ -149,6 +154,7 @@ async fn closed_connection_does_not_mark_an_accepted_password_as_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn password_that_got_no_answer_is_not_sent_to_another_host() {
     let sshd = Sshd::start();
     for stage in [Stage::Password(&[Reply::Closes]), Stage::Password(&[Reply::IsSilent]), Stage::Question] {
@@ -166,6 +172,7 @@ async fn password_that_got_no_answer_is_not_sent_to_another_host() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn silent_host_does_not_delay_the_password_login_to_another_host() {
     let sshd = Sshd::start();
     let dead = Silent::start(Stage::Accepted, &sshd.file("host"), sshd.port).await;

@@ -21,6 +21,7 @@ fn configured(sshd: &Sshd, config: &str) -> Node {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn host_and_jump_host_are_reached_through_a_command_that_ends_with_the_connection() {
     let sshd = Sshd::start();
     std::fs::write(sshd.file("proxy"), "echo $$ \"$1\" >\"$0.ran\"; shift; exec \"$@\"").unwrap();
@@ -50,6 +51,7 @@ async fn host_and_jump_host_are_reached_through_a_command_that_ends_with_the_con
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn command_that_fails_or_waits_is_reported_with_its_messages() {
     let sshd = Sshd::start();
     for (command, parts) in [
@@ -67,6 +69,7 @@ async fn command_that_fails_or_waits_is_reported_with_its_messages() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn certificates_of_ssh_config_are_given_to_the_login() {
     let sshd = Sshd::start();
     let node = configured(&sshd, "CertificateFile /c/%r@%n\nIdentityFile DIR/signed-cert.pub");

@@ -83,6 +83,7 @@ async fn assert_everything_works(what: &str, sshd: &Sshd, node: &Node) {
 
 /// Each login prints to both streams, without a final line feed.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn everything_works_with_each_login_shell_and_its_output() {
     for (shell, startup) in [
         ("/bin/tcsh", ".tcshrc"),
@@ -119,6 +120,7 @@ async fn everything_works_with_each_login_shell_and_its_output() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn everything_works_with_busybox_and_with_uutils() {
     let busybox = "for p in $(busybox --list); do ln -s /bin/busybox $p; done && \
                    printf '#!/bin/sh\\ncase $* in *-w* | *-o*) exit 1; esac; exec /usr/bin/flock \"$@\"' >flock.new && \
@@ -136,6 +138,7 @@ async fn everything_works_with_busybox_and_with_uutils() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn output_of_a_login_after_the_command_or_on_joined_streams_is_ignored() {
     let late = "(while kill -0 $$; do sleep 0.05; done 2>/dev/null; printf late; printf late >&2) &";
     for startup in [late, "trap 'echo bye; exit 0' EXIT", "exec 2>&1", "set -x", "head -c 300000 /dev/zero"] {
@@ -154,6 +157,7 @@ fn with_bashrc(startup: &str) -> Admin {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn login_that_runs_no_command_is_reported_and_receives_no_password() {
     for (startup, shown) in [("echo Please log in as ubuntu; exit 142", "log in as ubuntu"), ("exec cat", "#provision")]
     {
@@ -167,6 +171,7 @@ async fn login_that_runs_no_command_is_reported_and_receives_no_password() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn end_of_the_input_is_sent_once() {
     let sshd = Sshd::start_with("UsePAM no\nLogLevel DEBUG2\n");
     let host = connect(&node(&sshd)).await.unwrap();

@@ -129,6 +129,7 @@ pub async fn assert_runs_as_root(what: &str, node: &Node) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn commands_run_as_root_with_each_setting_of_sudo() {
     for (what, rules) in [
         ("ordinary", "USER ALL=(ALL) ALL"),
@@ -151,6 +152,7 @@ async fn commands_run_as_root_with_each_setting_of_sudo() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn wrong_sudo_password_is_sent_once_and_to_one_host_only() {
     let settings = [
         "",
@@ -178,6 +180,7 @@ async fn wrong_sudo_password_is_sent_once_and_to_one_host_only() {
 
 /// The password changes while provision runs. sudo must not read the input of a command as another try.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn input_of_a_command_is_not_read_as_a_sudo_password() {
     for setting in ["", "Defaults:USER badpass_message=\"No.\", !passprompt_override, passprompt=\"Give it: \""] {
         let admin = Admin::new(&format!("{setting}\nUSER ALL=(ALL) ALL"));
@@ -197,6 +200,7 @@ async fn input_of_a_command_is_not_read_as_a_sudo_password() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn each_refusal_of_sudo_is_reported_with_its_cause() {
     let passwordless = || Sudo { method: SudoMethod::Passwordless, env: None, file: None };
     let admin = Admin::new("Defaults:USER requiretty\nUSER ALL=(ALL) NOPASSWD: ALL");

@@ -23,6 +23,7 @@ fn passwordless(admin: &Admin) -> Node {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn commands_run_as_root_with_sudo_rs() {
     let asks = admin("USER ALL=(ALL) ALL");
     assert_runs_as_root("with a password", &asks.with_password("w1", PASSWORD)).await;
@@ -33,6 +34,7 @@ async fn commands_run_as_root_with_sudo_rs() {
 
 /// sudo-rs reads the end of its input as further, empty passwords. Three failures lock an account with pam_faillock.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn wrong_password_counts_once_for_sudo_rs() {
     let admin = admin("USER ALL=(ALL) ALL");
     let error = error_of(&admin.with_password("w1", "wrong horse")).await;
@@ -41,6 +43,7 @@ async fn wrong_password_counts_once_for_sudo_rs() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn each_refusal_of_sudo_rs_is_reported_with_its_cause() {
     const NOT_ALLOWED: &str = "may not run provision's commands with sudo";
     for (rules, cause) in [

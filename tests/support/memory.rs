@@ -39,7 +39,7 @@ pub fn passed_in_own_process() -> bool {
         return false;
     }
     let mut alone = std::process::Command::new(std::env::current_exe().unwrap());
-    alone.args(["--exact", std::thread::current().name().unwrap()]).env(ALONE, "1");
+    alone.args(["--include-ignored", "--exact", std::thread::current().name().unwrap()]).env(ALONE, "1");
     let printed = String::from_utf8(alone.output().unwrap().stdout).unwrap();
     assert!(printed.contains("ok. 1 passed"), "{printed}");
     true

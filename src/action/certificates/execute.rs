@@ -38,6 +38,7 @@ mod tests {
 
     /// Runs the real script in a temporary directory.
     #[test]
+    #[ignore = "needs root or packages: tests/run --cluster"]
     fn check_reports_certificates_that_are_missing_or_differ_from_their_source()
     -> std::result::Result<(), Box<dyn std::error::Error>> {
         let dir = tempfile::tempdir()?;

@@ -43,6 +43,7 @@ fn ours(file: &[u8], name: &str) -> BTreeMap<usize, Option<Marker>> {
 
 /// Compares the results of both programs, for each line alone and for all lines in one file.
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn each_known_hosts_line_matches_like_ssh_keygen() {
     let dir = tempfile::tempdir().unwrap();
     let k = key(dir.path(), "ed25519", &["ed25519"]);
@@ -231,6 +232,7 @@ fn each_known_hosts_line_matches_like_ssh_keygen() {
 }
 
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn revoked_keys_and_certificate_authorities_are_not_accepted_as_host_keys() {
     let dir = tempfile::tempdir().unwrap();
     let (k, other) = (key(dir.path(), "a", &["ed25519"]), key(dir.path(), "b", &["ed25519"]));
@@ -254,6 +256,7 @@ fn revoked_keys_and_certificate_authorities_are_not_accepted_as_host_keys() {
 
 /// ssh makes a name lower case before it hashes it; `ssh-keygen -F` does not.
 #[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn hashed_host_name_matches_in_any_case() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("f");
