@@ -12,7 +12,6 @@ const OTHER_FILES: &str =
 
 pub fn under_load(lab: &Lab) {
     println!("-- the release installs");
-    without_coredns(lab);
     released(lab, &["apply", "-y", "-i", &lab.inventory(), "-b", &lab.bundle()]);
     add_comments(lab, KUBELET_FILES);
     let load = Load::start(lab);
@@ -34,17 +33,6 @@ pub fn under_load(lab: &Lab) {
     std::thread::sleep(Duration::from_secs(25));
     load.end();
     assert_eq!(running(lab), before, "something was restarted");
-}
-
-/// The release cannot run CoreDNS on hosts without a name server.
-fn without_coredns(lab: &Lab) {
-    let inventory: toml::Table = std::fs::read_to_string(lab.inventory()).unwrap().parse().unwrap();
-    let (from, to) = match inventory["kubeadm"].get("skip_phases").and_then(toml::Value::as_array) {
-        Some(phases) if phases.contains(&"addon/coredns".into()) => return,
-        Some(_) => ("skip_phases = [", "skip_phases = [\"addon/coredns\", "),
-        None => ("[kubeadm]\n", "[kubeadm]\nskip_phases = [\"addon/coredns\"]\n"),
-    };
-    lab.edited("inventory.toml", |text| text.replacen(from, to, 1));
 }
 
 /// Runs a command of the release that must succeed.
