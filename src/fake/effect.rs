@@ -51,7 +51,7 @@ impl World {
         }
         let now = self.tick();
         if let Some((script, args)) = command.as_script() {
-            if !matches!(script, Script::Append | Script::Lease | Script::DryRun) {
+            if !matches!(script, Script::Append | Script::ReadPiece | Script::Lease | Script::DryRun) {
                 self.log.push(format!("{name}: {} {}", script.name(), args.join(" ")));
             }
             return self.script(name, script, &args, &command.stdin, now, half);
@@ -70,7 +70,6 @@ impl World {
             ["mkdir", ..] => done(""),
             ["systemd-run", .., "reboot"] => self.reboot(name, now),
             ["systemd-run", .., "poweroff"] => self.power_off(name, now),
-            ["dd", args @ ..] => self.dd(name, args),
             ["stat", "-c", "%s", "--", path] => {
                 let file = self.machines.get(name).and_then(|m| m.files.get(*path));
                 file.map_or_else(|| broken(1, "No such file or directory"), |f| done(format!("{}\n", f.content.len())))
@@ -115,6 +114,7 @@ impl World {
     fn script(&mut self, name: &str, script: Script, args: &[&str], stdin: &[u8], now: u64, half: bool) -> Output {
         use Script as S;
         let output = match script {
+            S::ReadPiece => self.read_piece(name, args),
             S::Append => self.append(name, args, stdin, now),
             S::KubeletRestart
             | S::RotationKeep

@@ -25,14 +25,14 @@ impl World {
         ))
     }
 
-    /// Imitates `dd if=FILE bs=1M skip=N count=N status=none`.
-    pub(super) fn dd(&self, name: &str, args: &[&str]) -> Output {
-        let of = |key: &str| args.iter().find_map(|a| a.strip_prefix(key)).unwrap_or_default();
-        let mib = |key: &str| of(key).parse::<usize>().unwrap_or(0) << 20;
-        let Some(file) = self.machines.get(name).and_then(|m| m.files.get(of("if="))) else {
+    /// Imitates the script that prints a piece of a file.
+    pub(super) fn read_piece(&self, name: &str, args: &[&str]) -> Output {
+        let &[path, skipped_mib, bytes] = args else { return broken(2, "bad arguments") };
+        let number = |text: &str| text.parse::<usize>().unwrap_or(0);
+        let Some(file) = self.machines.get(name).and_then(|m| m.files.get(path)) else {
             return broken(1, "No such file or directory");
         };
-        let stdout = file.content.iter().skip(mib("skip=")).take(mib("count=")).copied().collect();
+        let stdout = file.content.iter().skip(number(skipped_mib) << 20).take(number(bytes)).copied().collect();
         Output { exit: ExitState::Code(0), stdout, stderr: Vec::new() }
     }
 

@@ -145,6 +145,7 @@ scripts! {
     RelayEnd "relay-end": "action/relay/stop.sh", "action/relay/end.sh";
     RelayFetch "relay-fetch": "action/relay/stop.sh", "action/relay/fetch.sh";
     RelayStart "relay-start": "host/sha256.sh", "action/relay/stop.sh", "action/relay/start.sh";
+    ReadPiece "read-piece": "action/execute/read_piece.sh";
     Release "release":
         "host/remove.sh",
         "host/sha256.sh",

@@ -1,6 +1,6 @@
 //! Real login shells, logins that print, and other tools than GNU's.
 
-use provision::host::{Fence, FileKind, LeaseReply, LeaseRequest, LeaseState};
+use provision::host::{Fence, FileKind, LeaseReply, LeaseRequest, LeaseState, Script};
 
 use super::lines::SYSTEMD;
 use super::sudo::{Admin, PASSWORD, run};
@@ -53,6 +53,12 @@ async fn assert_everything_works(what: &str, sshd: &Sshd, node: &Node) {
     host.write_file(&spec).await.map_err(fails).unwrap();
     host.put_blob(&Blob::of_file(&file).unwrap(), &digest, 1_100_000, &|_| {}).await.map_err(fails).unwrap();
     assert!(host.run(&Command::new(["cat", &path])).await.unwrap().stdout == content, "{what}");
+
+    // A snapshot of etcd has long stretches without a line feed.
+    let (database, snapshot) = (sshd.file("database"), [vec![0; 3_000_000], vec![b'\n'], vec![0; 3_000_000]].concat());
+    std::fs::write(&database, &snapshot).unwrap();
+    let piece = Command::script(Script::ReadPiece, &[database.to_str().unwrap(), "1", "16777216"]).secret();
+    assert!(host.run(&piece).await.unwrap().stdout == snapshot[1 << 20..], "{what}");
 
     let probes = [
         Probe::Content(path),

@@ -11,9 +11,8 @@ use crate::core::StepNote;
 use crate::core::error::{Context as _, Error, Result};
 use crate::host::{Command, Script};
 
-/// The amount of data that one command transfers, in MiB.
-const PIECE_MIB: u64 = 16;
-const PIECE: u64 = PIECE_MIB << 20;
+/// The bytes that one command transfers.
+const PIECE: u64 = 16 << 20;
 /// The time for one piece over the slowest link, 64 KiB/s, plus one minute.
 const PIECE_TIMEOUT: Duration = Duration::from_secs(60 + 256);
 
@@ -27,9 +26,8 @@ pub(crate) async fn fetch<F: Future<Output = Result<()>>>(
 ) -> Result<()> {
     let mut done: u64 = 0;
     while done < size {
-        let skip = format!("skip={}", done >> 20);
-        let count = format!("count={PIECE_MIB}");
-        let command = Command::new(["dd", &format!("if={path}"), "bs=1M", &skip, &count, "status=none"]).secret();
+        let command =
+            Command::script(Script::ReadPiece, &[path, &(done >> 20).to_string(), &PIECE.to_string()]).secret();
         let piece = ctx.must(host, command.timeout(PIECE_TIMEOUT), &format!("read {path}")).await?.stdout;
         if piece.is_empty() || done + piece.len() as u64 > size {
             return Err(Error::failed(format!("{path} changed its size while it was read")).on(host));
