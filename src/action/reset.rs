@@ -1,16 +1,18 @@
 //! Removes Kubernetes from hosts.
 
 pub(super) mod execute;
+mod remains;
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
+use self::remains::Remnant;
 use super::execute::Context;
 use super::{Notes, Spec};
 use crate::cluster::state::node_state::{is_complete, node_state, node_state_probe};
 use crate::cluster::state::runtimes::{other_runtimes, runtimes_probe};
 use crate::core::error::{Error, Result};
-use crate::host::{Answer, FileKind, Probe};
+use crate::host::{Answer, Probe};
 use crate::inventory::Leftovers;
 
 /// Clear the state that a failed init or join left, so that kubeadm can run again. Never planned for a complete
@@ -72,7 +74,8 @@ pub struct ResetHost {
     pub files: Vec<String>,
     /// The units to stop and remove.
     pub units: Vec<String>,
-    /// Directories that only provision and its containerd and kubelet use.
+    /// The directories to empty. `/etc/kubernetes`, `/opt/cni/bin`, and a link to or a mount of a directory with another
+    /// name lose only the entries that provision, kubeadm and their programs write.
     pub dirs: Vec<String>,
     /// What the components of the platform left.
     #[serde(default, skip_serializing_if = "Leftovers::is_empty")]
@@ -85,38 +88,25 @@ impl Spec for ResetHost {
         "reset the host".to_owned()
     }
     fn probes(&self) -> Vec<Probe> {
-        let files = self.files.iter().map(|path| Probe::File(path.clone()));
-        let dirs = self.dirs.iter().flat_map(|path| [Probe::File(path.clone()), Probe::Dir(path.clone())]);
-        [node_state_probe(&self.node), runtimes_probe()].into_iter().chain(files).chain(dirs).collect()
+        vec![node_state_probe(&self.node), runtimes_probe(), remains::probe(self)]
     }
     fn is_done(&self, first: &Answer, answers: &[Answer]) -> bool {
         let Ok(state) = node_state(first) else { return false };
         let Some(other) = answers.get(1).and_then(other_runtimes) else { return false };
+        let Some(remains) = answers.get(2).and_then(remains::read) else { return false };
         // Some of the paths belong to the other runtime. If provision never changed the host, all of them do.
-        let Some((files, dirs)) = answers[2..].split_at_checked(self.files.len()) else { return false };
         let removed = if other.names.is_empty() {
-            files.iter().all(|a| *a == Answer::Absent) && dirs.chunks(2).all(is_cleared)
+            remains.is_empty()
         } else {
             // The directory of the claim is emptied last, and the claim is not its last entry.
             state.claim.is_none()
-                && self.dirs.iter().zip(dirs.chunks(2)).all(|(dir, found)| dir != "/etc/provision" || is_cleared(found))
+                && !remains.contains(&Remnant::Directory("/etc/provision"))
                 && !(state.bootstrap_conf || state.admin_conf || state.etcd_data)
                 && state.ca.is_empty()
         };
         !state.kubelet_conf && state.manifests.is_empty() && !other.saved && removed
     }
-    async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        execute::host(ctx, host, self).await
-    }
-}
-
-/// Whether the answers for a path and for its entries show nothing of ours. A mount point and a link belong to the site,
-/// and so may the entries of a link's target.
-fn is_cleared(answers: &[Answer]) -> bool {
-    match answers {
-        [Answer::Absent, _] => true,
-        [Answer::File(file), _] if file.kind == FileKind::Link => true,
-        [_, Answer::Dir(names)] => names.iter().all(|name| name == "lost+found"),
-        _ => false,
+    async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
+        execute::host(ctx, host, self, notes).await
     }
 }

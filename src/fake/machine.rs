@@ -158,6 +158,14 @@ impl Machine {
         self.kept_rules();
     }
 
+    /// The lines of `remains.sh`.
+    pub(super) fn remains(&self, files: &str, dirs: &str) -> String {
+        let has_entries = |dir: &&str| self.files.keys().any(|path| path.starts_with(&format!("{dir}/")));
+        let files = files.split(' ').filter(|path| self.has(path)).map(|path| format!("file {path}\n"));
+        let dirs = dirs.split(' ').filter(has_entries).map(|dir| format!("directory {dir}\n"));
+        files.chain(dirs).collect::<String>() + "end\n"
+    }
+
     /// Lists all programs in the trust file of fapolicyd, if it exists or is to be created.
     pub(super) fn trust_programs(&mut self, create: bool, now: u64) {
         let path = crate::core::node_paths::TRUST_FILE;

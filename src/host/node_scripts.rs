@@ -255,6 +255,7 @@ scripts! {
     Release "release": "cluster/state/release.sh";
     ReleaseObjects "release-objects": "cluster/state/release_objects.sh";
     Releases "releases": "cluster/state/releases.sh";
+    Remains "remains": "host/remove.sh", "action/reset/data_dirs.sh", "action/reset/remains.sh";
     Resolver "resolver": "cluster/state/dns/resolver.sh";
     Rotation "rotation": "cluster/state/kubeconfigs.sh", "cluster/state/rotation.sh";
     Runtimes "runtimes": "cluster/state/other_runtimes.sh", "cluster/state/runtimes.sh";

@@ -6,12 +6,13 @@ use super::model::{Plan, Step};
 use super::network_steps::ROUTES_UNIT;
 use super::registry_steps::REGISTRY_UNIT;
 use crate::action::{self, Action};
+use crate::backup::ENCRYPTION_CONFIG;
 use crate::cluster::state::ETCD_UNIT;
 use crate::core::PhaseId;
 use crate::core::node_paths::INSTALLED_FILES;
 use crate::inventory::Inventory;
 
-/// Directories that only provision and its containerd and kubelet use.
+/// The directories of provision, kubeadm, containerd and the kubelet.
 const DIRS: &[&str] = &[
     "/var/lib/provision",
     "/run/provision",
@@ -32,6 +33,7 @@ const DIRS: &[&str] = &[
 pub(super) fn uninstall(inv: &Inventory, name: &str) -> Action {
     let mut files: Vec<String> = INSTALLED_FILES.iter().map(|f| (*f).to_owned()).collect();
     files.extend(inv.runtime.mirrors.keys().map(|r| format!("/etc/containerd/certs.d/{r}/hosts.toml")));
+    files.extend(restored_encryption_config(inv, name));
     Action::ResetHost(action::ResetHost {
         node: name.to_owned(),
         files,
@@ -50,6 +52,15 @@ pub(super) fn uninstall(inv: &Inventory, name: &str) -> Action {
         dirs: DIRS.iter().map(|d| (*d).to_owned()).collect(),
         leftovers: inv.platform.leftovers(),
     })
+}
+
+/// The file with the keys of Secrets that a restore writes to a control plane. It is the site's when the inventory does not
+/// provide it, and on an adopted host.
+fn restored_encryption_config(inv: &Inventory, name: &str) -> Option<String> {
+    let path = inv.apiserver.extra_args.get(ENCRYPTION_CONFIG)?;
+    let is_ours = inv.apiserver.files.iter().any(|file| file.path == *path) && !inv.adopt.contains_key(name);
+    let is_one_word = path.chars().all(|c| c.is_ascii_alphanumeric() || "/._-".contains(c));
+    (is_ours && is_one_word && path.starts_with("/etc/kubernetes/")).then(|| path.clone())
 }
 
 /// A plan that uninstalls Kubernetes from these hosts, one after the other.

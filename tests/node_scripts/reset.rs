@@ -1,7 +1,7 @@
 //! The scripts that remove data, on a node in memory with real mounts.
 
 use provision::action::Action;
-use provision::host::{Command, Script};
+use provision::host::{Command, Query, Script};
 
 /// Runs shell lines, each of which must succeed, with every kind of shell and tools. `reset.sh` has their functions.
 fn on_node(lines: &str) {
@@ -16,6 +16,7 @@ fn on_node(lines: &str) {
             let path = dir.path().join("scripts").join(script.name());
             std::fs::write(path, &Command::script(*script, &[]).argv[2]).unwrap();
         }
+        std::fs::write(dir.path().join("scripts/remains"), Query::Remains.text()).unwrap();
         let mut sh = std::process::Command::new("unshare");
         sh.args([
             "--mount",
@@ -92,6 +93,8 @@ fn disks_of_the_kubelet_etcd_and_containerd_are_emptied_and_stay_mounted() {
     on_node(
         r#"disks='/var/lib/kubelet /var/lib/etcd /var/lib/containerd /var/lib/provision /var/log/pods'
         for d in $disks; do disk $d; mkdir $d/pki; touch $d/pki/key $d/.hidden; done
+        cd /var/lib/etcd; mv pki member; mv .hidden member.partial
+        cd /var/log/pods; mv pki a_b_01234567-0123-0123-0123-0123456789ab; rm .hidden; cd /
         volume /var/lib/kubelet/pods/1/v
         uninstall
         for d in $disks; do mountpoint $d; is "$(ls -A $d)" lost+found; done
@@ -140,11 +143,11 @@ fn mounts_of_the_site_in_our_directories_are_named_and_keep_their_data() {
         r#"volume /var/lib/etcd/member/wal
         fails '/var/lib/etcd/member/wal is still mounted' clear /var/lib/provision/aside
         [ ! -e /calls ]; umount /var/lib/etcd/member/wal
-        for path in /var/lib/kubelet/pods /var/log/pods/a; do
+        for path in /var/lib/kubelet/pods /var/log/pods/a_b_0123456789abcdef0123456789abcdef; do
             volume $path; fails "$path is still mounted" clear ''; umount $path
         done
-        echo t >/etc/provision/cluster; volume /etc/kubernetes/audit
-        fails '/etc/kubernetes/audit is still mounted' uninstall '' '' "$DIRS"
+        echo t >/etc/provision/cluster; volume /etc/provision/audit
+        fails '/etc/provision/audit is still mounted' uninstall '' '' "$DIRS"
         ls /etc/provision/cluster
         volume /var/lib/provision/old/nfs
         fails 'old/nfs is still mounted' remove-tree /var/lib/provision/old
@@ -158,7 +161,9 @@ fn mounts_of_the_site_in_our_directories_are_named_and_keep_their_data() {
 #[test]
 #[ignore = "needs root or packages: tests/run --cluster"]
 fn nothing_is_removed_when_the_mounts_cannot_be_listed() {
-    on_node("umount -l /proc; fails 'failed to list the mounts' remove-tree /var/lib/kubelet; ls /var/lib/kubelet/pki");
+    on_node(
+        "umount -l /proc; fails 'failed to list the mounts' remove-tree /var/lib/kubelet/pki; ls /var/lib/kubelet/pki",
+    );
 }
 
 #[test]
@@ -181,6 +186,44 @@ fn etcd_is_restored_on_a_disk_of_its_own() {
         is "$(cat /var/lib/etcd/member/db)" new; [ ! -e $stage ]
         run kubeadm join; grep -x 'kubeadm join' /calls
         run clear $aside; is "$(cat $aside/etcd/member/db $aside/etcd/member.next/db | xargs)" 'old new'"#,
+    );
+}
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
+fn files_of_the_site_beside_those_of_kubeadm_survive_a_restore_and_a_reset() {
+    on_node(
+        r#"cd /etc/kubernetes; mkdir pki/etcd tmp tmp/kubeadm-backup-etcd
+        site='./cloud.conf ./manifests/kube-vip.yaml ./pki/etcd/backup.crt ./pki/oidc-ca.crt'
+        touch $site super-admin.conf pki/ca.key pki/etcd/peer.key manifests/etcd.yaml manifests/.kubelet-keep
+        mkdir /var/lib/etcd/member; touch /var/lib/etcd/copy.db; cd /
+        left() { (cd /etc/kubernetes; find . -type f | sort | xargs); }
+        run clear /var/lib/provision/aside; is "$(left)" "$site"; is "$(ls /var/lib/etcd)" copy.db
+        run kubeadm join; grep -x 'kubeadm join --ignore-preflight-errors=DirAvailable--var-lib-etcd' /calls
+        echo '# Written by provision' >/etc/kubernetes/manifests/haproxy.yaml
+        files='/etc/kubernetes/manifests/haproxy.yaml /etc/kubernetes/manifests/kube-vip.yaml'
+        run remains "$files" "$DIRS" | grep -x 'file /etc/kubernetes/manifests/haproxy.yaml'
+        run uninstall '' "$files" "$DIRS" | grep -x 'stays /etc/kubernetes/cloud.conf'
+        is "$(left)" "$site"; is "$(run remains "$files" "$DIRS")" end"#,
+    );
+}
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
+fn bind_mount_of_a_directory_with_other_data_loses_only_our_files() {
+    on_node(
+        r#"bound() {
+            mkdir -p /data/pods /data/member /data/postgres; touch /data/postgres/base /data/config.yaml
+            for d in kubelet etcd containerd; do mkdir -p /var/lib/$d; /usr/bin/mount --bind /data /var/lib/$d; done
+            uninstall; is "$(ls /data | grep -v lost+found)" postgres; is "$(run remains '' "$DIRS")" end
+            mkdir /var/lib/provision; /usr/bin/mount --bind /data /var/lib/provision
+            fails '/var/lib/provision is a mount of a directory that may hold other data' uninstall '' '' "$DIRS"
+            ls /data/postgres/base; for d in kubelet etcd containerd provision; do /usr/bin/umount /var/lib/$d; done
+            rmdir /var/lib/provision
+        }
+        bound; disk /data; bound
+        mkdir /data/my-kubelet; touch /data/my-kubelet/any; /usr/bin/mount --bind /data/my-kubelet /var/lib/kubelet
+        uninstall; is "$(ls -A /data/my-kubelet)" ''"#,
     );
 }
 

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use crate::action::execute::cluster::kubectl;
 use crate::action::execute::context::Context;
 use crate::action::leave::execute::remove_member;
-use crate::action::{ResetHost, other_runtime};
+use crate::action::{Notes, ResetHost, other_runtime};
 use crate::core::error::{Error, Kind, Result};
 use crate::core::node_paths::STATE_DIR;
 use crate::core::{JOINED_FILE, StepNote};
@@ -18,6 +18,8 @@ const TIMEOUT: Duration = Duration::from_secs(240);
 /// How long to wait for a control plane that does not answer before the clean-up after a failed join, in seconds. Its
 /// API server restarts when its etcd was not available.
 const ANSWER_S: u64 = 60;
+/// How many of the paths that stay on a host are named.
+const NAMED: usize = 10;
 const PAUSE: Duration = Duration::from_secs(1);
 /// The prefix of the directories with the files of failed joins, during which another control plane answered.
 const OF_JOIN: &str = "before-clear-join-";
@@ -78,7 +80,7 @@ pub(crate) async fn clear(
 }
 
 /// Removes a node from its cluster, then removes Kubernetes and everything of `provision` from the host.
-pub(crate) async fn host(ctx: &Context, host: &str, action: &ResetHost) -> Result<()> {
+pub(crate) async fn host(ctx: &Context, host: &str, action: &ResetHost, notes: Notes<'_>) -> Result<()> {
     let (ResetHost { node, files, units, dirs, leftovers }, shared) = &other_runtime::spare(ctx, host, action).await?;
     let control_plane = ctx.inventory.control_planes().iter().any(|n| n.name == *node);
     let etcd = &ctx.inventory.etcd;
@@ -91,7 +93,14 @@ pub(crate) async fn host(ctx: &Context, host: &str, action: &ResetHost) -> Resul
     }
     let (units, files, dirs) = (units.join(" "), files.join(" "), dirs.join(" "));
     let selinux = ctx.inventory.security.selinux.as_ref().map_or("", |selinux| selinux.mode.as_str());
-    ctx.script(host, Script::Uninstall, &[&units, &files, &dirs, selinux], TIMEOUT, "reset the host").await?;
+    let args = [&units, &files, &dirs, selinux];
+    let printed = ctx.script(host, Script::Uninstall, &args, TIMEOUT, "reset the host").await?.text();
+    let staying: Vec<&str> = printed.lines().filter_map(|line| line.strip_prefix("stays ")).collect();
+    if !staying.is_empty() {
+        let more = if staying.len() > NAMED { " and more" } else { "" };
+        let named = staying[..staying.len().min(NAMED)].join(", ");
+        notes(StepNote::Text(format!("kept, because the site may own them: {named}{more}")));
+    }
     if *shared { other_runtime::restore(ctx, host).await } else { Ok(()) }
 }
 
@@ -241,7 +250,7 @@ mod tests {
         let lock = std::fs::File::create(dir.path().join("clear.lock")).unwrap();
         flock(&lock, FlockOperation::LockExclusive).unwrap();
         // The part of the script before the first change of the host.
-        let (begins, _) = Script::Clear.text().split_once("with_content no_mounts /var/lib/etcd").unwrap();
+        let (begins, _) = Script::Clear.text().split_once("with_own no_mounts /var/lib/etcd").unwrap();
         let text = begins.replace("/run/provision", &dir.path().display().to_string()).replace("-w 200", "-n");
         let out = std::process::Command::new("sh").args(["-c", &text]).output().unwrap();
         let said = String::from_utf8_lossy(&out.stderr);

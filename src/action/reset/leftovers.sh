@@ -23,4 +23,4 @@ done
 for prefix in $2; do remove_chains "$prefix"; done
 for mount in $5; do while timeout 20 umount -l "$mount" 2>/dev/null; do :; done; done
 set +f
-remove_tree $6
+remove_planned $6

@@ -1,4 +1,5 @@
-# Removes what kubeadm created on this host, if anything. Keeps containerd, the binaries and the unit files.
+# Removes what kubeadm created on this host, if anything. Keeps containerd, the binaries, the unit files, and every
+# entry that own_names does not list.
 # $1 (optional) a directory that only root can read: the data of etcd and the certificates are moved there, and "kept"
 # is printed.
 export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
@@ -6,7 +7,7 @@ export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 mkdir -p /run/provision && exec 9>/run/provision/clear.lock || exit 1
 flock -w 200 9 || { echo 'another run is still clearing this host: wait until it has ended' >&2; exit 1; }
 # Nothing below unmounts these, so such a mount is reported while the node still runs.
-with_content no_mounts /var/lib/etcd /etc/kubernetes/pki || exit 1
+with_own no_mounts /var/lib/etcd /etc/kubernetes/pki || exit 1
 systemctl stop provision-kubeadm-init.service provision-kubeadm-join.service 2>/dev/null
 systemctl stop kubelet.service 2>/dev/null
 rm -f /run/provision/provision-kubeadm-*
@@ -28,11 +29,10 @@ if command -v ctr >/dev/null 2>&1 && timeout 10 ctr -n k8s.io namespaces ls >/de
     for i in $(seq 20); do timeout 10 ctr -n k8s.io namespaces ls >/dev/null 2>&1 && break; sleep 0.5; done
 fi
 aside=$1
-set -- /var/lib/kubelet /etc/kubernetes/pki /etc/kubernetes/tmp /var/lib/etcd /var/lib/cni/networks /var/lib/cni/results \
-    /var/lib/cni/cache /var/log/pods /var/log/containers
-with_content unmount_below /var/lib/kubelet && with_content no_mounts "$@" || exit 1
+set -- /etc/kubernetes /var/lib/kubelet /var/lib/etcd /var/lib/cni /var/log/pods /var/log/containers
+with_own unmount_below /var/lib/kubelet && with_own no_mounts "$@" || exit 1
 grep -o ' /run/netns/cni-[^ ]*' /proc/mounts | sort -r | while read -r m; do umount -l "$m" 2>/dev/null; rm -f "$m"; done
-for m in etcd kube-apiserver kube-controller-manager kube-scheduler; do rm -f "/etc/kubernetes/manifests/$m.yaml"; done
+with_own remove_tree /etc/kubernetes/manifests || exit 1
 # keep FROM TO: what an earlier run has kept is not overwritten.
 keep() {
     to=$2
@@ -47,10 +47,10 @@ if [ -n "$aside" ]; then
     fi
     if [ -e /etc/kubernetes/pki ]; then keep /etc/kubernetes/pki "$aside/pki" || exit 1; fi
 fi
-rm -f /etc/kubernetes/*.conf
 # The certificate of the CA is removed last: after an interruption, it shows the next run that something is left.
 all_but_ca() { for entry; do [ "$entry" = /etc/kubernetes/pki/ca.crt ] || remove_tree "$entry" || return 1; done; }
-with_content all_but_ca "$@" || exit 1
+with_own all_but_ca "$@" || exit 1
 rm -f /etc/provision/joined
 ip link del cni0 2>/dev/null
-clear_dirs "$@"
+with_own remove_tree /etc/kubernetes/pki || exit 1
+remove_empty /etc/kubernetes/pki/etcd /etc/kubernetes/pki /etc/kubernetes/tmp /var/lib/kubelet /var/lib/etcd /var/log/pods /var/log/containers

@@ -15,8 +15,8 @@ case " $3 " in *' /var/lib/containerd '*) shared= ;; *) shared=yes ;; esac
 # containerd's shims outlive it by design.
 [ -n "$shared" ] || for p in $(ps -eo pid=,comm= | grep ' containerd-shim' | sed 's/^ *//' | cut -d' ' -f1); do kill -9 "$p" 2>/dev/null; done
 sleep 0.3
-[ -n "$shared" ] || with_content unmount_below /run/containerd /var/lib/containerd /var/lib/kubelet || exit 1
-with_content no_mounts $3 || exit 1
+[ -n "$shared" ] || with_content unmount_below /run/containerd /var/lib/containerd || exit 1
+with_content unmount_below /var/lib/kubelet && with_content no_mounts $3 || exit 1
 unbind /var/lib/kubelet
 for i in cni0 kube-ipvs0 nodelocaldns; do ip link del "$i" 2>/dev/null; done
 [ -n "$shared" ] || for i in $(ip -o link show type veth 2>/dev/null | grep -o 'veth[0-9a-f]*@' | tr -d @); do ip link del "$i" 2>/dev/null; done
@@ -31,7 +31,7 @@ rm -f /etc/provision/restoring
 # The socket on which containerd 2 waits for plugins (NRI).
 rm -f /run/nri/nri.sock
 rm -f /var/lib/apt/lists/*_var_lib_provision_repo_deb_*
-for f in $2; do rm -f -- "$f"; done
+for f in $2; do ! is_own_file "$f" || rm -f -- "$f" || exit 1; done
 # Temporary files of an interrupted copy.
 find /etc /usr/local /opt/cni /opt/containerd -xdev -type f -name '.*.provision-??????' -exec rm -f {} + 2>/dev/null
 for f in /etc/containerd/certs.d/*/hosts.toml; do
@@ -41,10 +41,14 @@ if systemctl -q is-active fapolicyd; then timeout 30 fapolicyd-cli --update >/de
 systemctl daemon-reload
 systemctl reset-failed >/dev/null 2>&1
 # This is the last change that matters: with empty directories, the next run takes the host as reset.
-clear_dirs $3 || exit 1
+with_content remove_planned $3 || exit 1
+remove_empty $3
 # Directories that other software may use are removed only when they are empty.
 for d in /etc/systemd/system/kubelet.service.d /etc/systemd/networkd.conf.d /etc/kubernetes/manifests /etc/kubernetes /etc/cni/net.d /etc/cni /opt/cni/bin /opt/cni \
     /etc/containerd/certs.d /etc/containerd /etc/modules-load.d /etc/provision /opt/containerd/bin /opt/containerd/lib \
     /opt/containerd /usr/libexec/kubernetes/kubelet-plugins/volume/exec /usr/libexec/kubernetes/kubelet-plugins/volume \
-    /usr/libexec/kubernetes/kubelet-plugins /usr/libexec/kubernetes /lib/modules /run/netns /run/nri; do rmdir "$d" 2>/dev/null; done
+    /usr/libexec/kubernetes/kubelet-plugins /usr/libexec/kubernetes /lib/modules /run/netns /run/nri; do remove_empty "$d"; done
+for f in /etc/kubernetes/* /opt/cni/bin/* /var/lib/kubelet/* /var/lib/etcd/*; do
+    [ "${f##*/}" = lost+found ] || ! is_present "$f" || printf 'stays %s\n' "$f"
+done
 exit 0

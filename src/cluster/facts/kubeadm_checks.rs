@@ -142,7 +142,9 @@ pub(super) fn etcd_data(
     find: &mut impl FnMut(&str, Severity, String, &str),
 ) {
     let stacked = inv.etcd.mode == EtcdMode::Stacked && node.role.is_control_plane();
-    if stacked && !host.etcd_dir.is_empty() && refused_by_kubeadm(inv, "DirAvailable--var-lib-etcd") {
+    // A restore and the clean-up after a failed join leave the site's files there, and kubeadm then skips its check.
+    let was_cleared = host.state.claim.is_some() && !host.state.etcd_data;
+    if stacked && !was_cleared && !host.etcd_dir.is_empty() && refused_by_kubeadm(inv, "DirAvailable--var-lib-etcd") {
         find(
             "etcd-data",
             Severity::Error,

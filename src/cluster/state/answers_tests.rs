@@ -78,6 +78,7 @@ fn case(query: Query) -> (Reader, &'static str) {
         | Query::ReadyPods
         | Query::ReleaseObjects
         | Query::Releases
+        | Query::Remains
         | Query::Selinux
         | Query::SiteFirewall
         | Query::Snapshot
