@@ -9,9 +9,10 @@ use serde::{Deserialize, Serialize};
 use self::remains::Remnant;
 use super::execute::Context;
 use super::{Notes, Spec};
-use crate::cluster::state::node_state::{is_complete, node_state, node_state_probe};
+use crate::cluster::state::node_state::{NodeState, is_complete, node_state, node_state_probe};
 use crate::cluster::state::runtimes::{other_runtimes, runtimes_probe};
 use crate::core::error::{Error, Result};
+use crate::core::node_paths::{ETCD_DATA_DIR, ETCD_MANIFEST};
 use crate::host::{Answer, Probe};
 use crate::inventory::Leftovers;
 
@@ -24,6 +25,9 @@ pub struct ResetPartial {
     pub node: String,
     /// Whether the node is, or may be, a member of etcd.
     pub control_plane: bool,
+    /// The paths that stay, because the site may own them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub keeps: Vec<String>,
 }
 
 #[async_trait]
@@ -35,7 +39,7 @@ impl Spec for ResetPartial {
         vec![node_state_probe(&self.node)]
     }
     fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
-        let Ok(state) = node_state(first) else { return false };
+        let Ok(state) = node_state(first).map(|state| without(state, &self.keeps)) else { return false };
         // A join of a killed run may have ended, or the API may answer again, since the facts were gathered.
         if is_complete(&state, self.control_plane) {
             return true;
@@ -59,7 +63,7 @@ impl Spec for ResetPartial {
         if is_complete(&state, self.control_plane) {
             return Ok(());
         }
-        execute::partial(ctx, host, &self.node, self.control_plane, notes).await
+        execute::partial(ctx, host, self, notes).await
     }
 }
 
@@ -80,6 +84,9 @@ pub struct ResetHost {
     /// What the components of the platform left.
     #[serde(default, skip_serializing_if = "Leftovers::is_empty")]
     pub leftovers: Leftovers,
+    /// The paths that stay, because the site may own them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub keeps: Vec<String>,
 }
 
 #[async_trait]
@@ -91,7 +98,7 @@ impl Spec for ResetHost {
         vec![node_state_probe(&self.node), runtimes_probe(), remains::probe(self)]
     }
     fn is_done(&self, first: &Answer, answers: &[Answer]) -> bool {
-        let Ok(state) = node_state(first) else { return false };
+        let Ok(state) = node_state(first).map(|state| without(state, &self.keeps)) else { return false };
         let Some(other) = answers.get(1).and_then(other_runtimes) else { return false };
         let Some(remains) = answers.get(2).and_then(remains::read) else { return false };
         // Some of the paths belong to the other runtime. If provision never changed the host, all of them do.
@@ -109,4 +116,12 @@ impl Spec for ResetHost {
     async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
         execute::host(ctx, host, self, notes).await
     }
+}
+
+/// The state without what the paths in `keeps` contribute to it.
+fn without(mut state: NodeState, keeps: &[String]) -> NodeState {
+    let is_kept = |path: &str| keeps.iter().any(|kept| kept == path);
+    state.etcd_data &= !is_kept(ETCD_DATA_DIR);
+    state.manifests.retain(|name| name != "etcd" || !is_kept(ETCD_MANIFEST));
+    state
 }

@@ -110,6 +110,10 @@ pub const METRICS_FILE: &str = "/var/lib/provision/metrics/provision_node.prom";
 pub const SETTINGS_STAGE: &str = "/run/provision/settings";
 /// The path of containerd's binary.
 pub const CONTAINERD_PROGRAM: &str = "/usr/local/bin/containerd";
+/// The data directory of an etcd that kubeadm runs, and often of one that the site runs.
+pub const ETCD_DATA_DIR: &str = "/var/lib/etcd";
+/// The static pod of etcd.
+pub const ETCD_MANIFEST: &str = "/etc/kubernetes/manifests/etcd.yaml";
 /// The path of etcd's binary.
 pub const ETCD_PROGRAM: &str = "/usr/local/bin/etcd";
 /// The path of this program on a host that serves the registry or creates backups.

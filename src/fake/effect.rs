@@ -192,7 +192,7 @@ impl World {
     /// A script that concerns more than its own machine.
     fn cluster_script(&mut self, name: &str, script: Script, args: &[&str], now: u64) -> Output {
         match (script, args) {
-            (Script::Clear, [dir]) => self.clear(name, dir, now),
+            (Script::Clear, [dir, keeps]) => self.sparing(name, keeps, |world| world.clear(name, dir, now)),
             (Script::ApiAnswers | Script::RollOut | Script::TestAccount | Script::TestPolicies, _) => {
                 if self.api_answers(name) { done("") } else { broken(1, "connection refused") }
             }
@@ -327,6 +327,14 @@ impl World {
         }
     }
 
+    /// Runs a script that does not see the files at and below the paths in `keeps`.
+    fn sparing(&mut self, name: &str, keeps: &str, script: impl FnOnce(&mut Self) -> Output) -> Output {
+        let spared = self.machines.get_mut(name).map(|m| m.take_below(keeps));
+        let output = script(self);
+        self.machines.get_mut(name).zip(spared).into_iter().for_each(|(m, spared)| m.files.extend(spared));
+        output
+    }
+
     fn clear(&mut self, name: &str, aside: &str, now: u64) -> Output {
         let kept = !aside.is_empty() && self.set_aside(name, aside, now);
         let asked = self.may_go.contains(name);
@@ -352,7 +360,11 @@ impl World {
 fn removal(m: &mut Machine, script: Script, args: &[&str]) -> Output {
     match (script, args) {
         (Script::RemoveTree, dirs) => dirs.iter().for_each(|dir| m.remove_below(dir)),
-        (_, [units, files, dirs, _]) => m.wipe(units, files, dirs),
+        (_, [units, files, dirs, _, keeps]) => {
+            let spared = m.take_below(keeps);
+            m.wipe(units, files, dirs);
+            m.files.extend(spared);
+        }
         _ => return broken(2, "wrong arguments"),
     }
     done("")

@@ -72,6 +72,12 @@ pub struct Machine {
     pub saved_runtime: Option<BTreeMap<String, FakeFile>>,
 }
 
+/// Whether the path is at or below one of `places`, which white space separates.
+fn is_below(path: &str, places: &str) -> bool {
+    let mut rests = places.split_whitespace().filter_map(|place| path.strip_prefix(place));
+    rests.any(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
 impl Machine {
     /// Creates a machine without Kubernetes, with swap on.
     #[must_use]
@@ -158,11 +164,19 @@ impl Machine {
         self.kept_rules();
     }
 
+    /// Removes and returns the files at and below these paths, which white space separates.
+    pub(super) fn take_below(&mut self, paths: &str) -> BTreeMap<String, FakeFile> {
+        let (taken, rest) = std::mem::take(&mut self.files).into_iter().partition(|(path, _)| is_below(path, paths));
+        self.files = rest;
+        taken
+    }
+
     /// The lines of `remains.sh`.
-    pub(super) fn remains(&self, files: &str, dirs: &str) -> String {
-        let has_entries = |dir: &&str| self.files.keys().any(|path| path.starts_with(&format!("{dir}/")));
-        let files = files.split(' ').filter(|path| self.has(path)).map(|path| format!("file {path}\n"));
-        let dirs = dirs.split(' ').filter(has_entries).map(|dir| format!("directory {dir}\n"));
+    pub(super) fn remains(&self, args: &[String]) -> String {
+        let [files, dirs, keeps, ..] = args else { return String::new() };
+        let has = |place: &&str| self.files.keys().any(|path| is_below(path, place) && !is_below(path, keeps));
+        let files = files.split(' ').filter(has).map(|path| format!("file {path}\n"));
+        let dirs = dirs.split(' ').filter(has).map(|dir| format!("directory {dir}\n"));
         files.chain(dirs).collect::<String>() + "end\n"
     }
 

@@ -72,11 +72,7 @@ impl World {
             Query::Runtimes => Ok(self.machines.get(name).map_or_else(String::new, |m| {
                 m.other_runtimes() + if m.saved_runtime.is_some() { "saved\nend\n" } else { "end\n" }
             })),
-            Query::Remains => Ok(self
-                .machines
-                .get(name)
-                .map(|m| m.remains(arg, words.next().unwrap_or_default()))
-                .unwrap_or_default()),
+            Query::Remains => Ok(self.machines.get(name).map(|m| m.remains(args)).unwrap_or_default()),
             Query::NodeState => Ok(self.node_state(name, arg)),
             Query::Module => Ok(self.module(name, arg)),
             Query::Selinux => {

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::core::node_paths::{ETCD_DATA_DIR, ETCD_MANIFEST, ETCD_PROGRAM};
+
 /// `[etcd]`
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
@@ -42,6 +44,26 @@ impl Etcd {
     #[must_use]
     pub fn runs_on(&self, host: &str) -> bool {
         self.mode == EtcdMode::External && self.hosts.iter().any(|h| h == host)
+    }
+
+    /// The paths of a host that an etcd of the site may own, although provision and kubeadm use them for their etcd.
+    #[must_use]
+    pub fn site_paths(&self, control_plane: bool) -> Vec<String> {
+        let paths: &[&str] = match self.mode {
+            EtcdMode::Stacked if control_plane => &[],
+            EtcdMode::Stacked => &[ETCD_DATA_DIR, ETCD_PROGRAM],
+            EtcdMode::External if self.is_ours() => &[ETCD_DATA_DIR],
+            EtcdMode::External => &[
+                ETCD_DATA_DIR,
+                ETCD_PROGRAM,
+                ETCD_MANIFEST,
+                "/etc/kubernetes/pki/etcd",
+                "/etc/kubernetes/pki/apiserver-etcd-client.crt",
+                "/etc/kubernetes/pki/apiserver-etcd-client.key",
+            ],
+        };
+        let named = [&self.ca_file, &self.cert_file, &self.key_file].into_iter().flatten().filter(|_| !self.is_ours());
+        paths.iter().map(|path| (*path).to_owned()).chain(named.cloned()).collect()
     }
 }
 

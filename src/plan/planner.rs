@@ -261,7 +261,11 @@ fn join(
         steps.add(
             phase,
             "clear",
-            Action::ResetPartial(action::ResetPartial { node: node.name.clone(), control_plane }),
+            Action::ResetPartial(action::ResetPartial {
+                node: node.name.clone(),
+                control_plane,
+                keeps: input.inv.etcd.site_paths(control_plane),
+            }),
             format!("an earlier {} did not finish: {why}", if init { "init" } else { "join" }),
         );
         steps.after(previous.iter().cloned());

@@ -12,6 +12,7 @@ use crate::core::PhaseId;
 use crate::core::node_paths::INSTALLED_FILES;
 use crate::inventory::Inventory;
 
+const CNI_DIR: &str = "/opt/cni/bin";
 /// The directories of provision, kubeadm, containerd and the kubelet.
 const DIRS: &[&str] = &[
     "/var/lib/provision",
@@ -20,7 +21,7 @@ const DIRS: &[&str] = &[
     "/run/containerd",
     "/var/lib/kubelet",
     "/var/lib/cni",
-    "/opt/cni/bin",
+    CNI_DIR,
     "/etc/kubernetes",
     // For a unit with a dynamic user, systemd keeps the state directory at both paths.
     "/var/lib/provision-etcd",
@@ -34,6 +35,10 @@ pub(super) fn uninstall(inv: &Inventory, name: &str) -> Action {
     let mut files: Vec<String> = INSTALLED_FILES.iter().map(|f| (*f).to_owned()).collect();
     files.extend(inv.runtime.mirrors.keys().map(|r| format!("/etc/containerd/certs.d/{r}/hosts.toml")));
     files.extend(restored_encryption_config(inv, name));
+    let mut keeps = inv.etcd.site_paths(inv.hosts.iter().any(|host| host.name == name && host.role.is_control_plane()));
+    // The pod network of an adopted node owns its plugins.
+    keeps.extend(inv.adopt.contains_key(name).then(|| CNI_DIR.to_owned()));
+    files.retain(|file| !keeps.contains(file));
     Action::ResetHost(action::ResetHost {
         node: name.to_owned(),
         files,
@@ -49,8 +54,9 @@ pub(super) fn uninstall(inv: &Inventory, name: &str) -> Action {
         ]
         .map(str::to_owned)
         .into(),
-        dirs: DIRS.iter().map(|d| (*d).to_owned()).collect(),
+        dirs: DIRS.iter().map(|d| (*d).to_owned()).filter(|dir| !keeps.contains(dir)).collect(),
         leftovers: inv.platform.leftovers(),
+        keeps,
     })
 }
 

@@ -158,7 +158,7 @@ async fn node_is_neither_cordoned_nor_cleared_when_the_check_before_it_cannot_re
     let fake = undisturbed(&inv, &bundle(&inv)).await;
     let hosts = connect(&fake, &inv).await.unwrap();
     let cordon = Cordon { node: "w1".into(), through: "cp1".into(), version: "v1.36.3".into() };
-    let clear = ResetPartial { node: "cp1".into(), control_plane: true };
+    let clear = ResetPartial { node: "cp1".into(), control_plane: true, keeps: Vec::new() };
     for (query, action, why) in [
         (Query::Nodes, Action::Cordon(cordon), "w1 is not cordoned"),
         (Query::NodeState, Action::ResetPartial(clear), "nothing was removed"),

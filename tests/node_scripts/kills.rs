@@ -232,7 +232,7 @@ fn failed_init_is_cleaned_up_and_its_data_is_kept_after_any_kill() {
     };
     let aside = ["/var/lib/provision/before-clear-"];
     let sweep = Sweep { ignored: &aside, invariant: &kept, ..Sweep::of("clean-up after a failed init") };
-    let (_, end) = sweep.run(&node, &ResetPartial { node: "cp1".into(), control_plane: true });
+    let (_, end) = sweep.run(&node, &ResetPartial { node: "cp1".into(), control_plane: true, keeps: Vec::new() });
     assert!(kept(&below(&end, &aside)));
 }
 
@@ -241,7 +241,7 @@ fn failed_init_is_cleaned_up_and_its_data_is_kept_after_any_kill() {
 fn failed_join_leaves_no_key_after_any_kill() {
     let node = Node::new("worker; files /etc/kubernetes/pki/sa.key /etc/provision/joined");
     let sweep = Sweep { ignored: &["/var/lib/provision/before-clear-"], ..Sweep::of("clean-up after a failed join") };
-    let (_, end) = sweep.run(&node, &ResetPartial { node: "cp1".into(), control_plane: true });
+    let (_, end) = sweep.run(&node, &ResetPartial { node: "cp1".into(), control_plane: true, keeps: Vec::new() });
     assert_eq!(below(&end, &["/etc/kubernetes/", "/var/lib/kubelet/"]), State::new());
 }
 
@@ -262,6 +262,28 @@ fn reset_removes_only_our_files_after_any_kill() {
     let site = "/data/volume/file /etc/alternatives/awk /etc/cni/net.d/site.conf /etc/fstab /etc/hosts \
                 /etc/systemd/system/site.service /run/node/swap /run/node/units /usr/local/bin/site";
     assert_eq!(left.join(" "), site);
+}
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
+fn etcd_of_the_site_survives_a_reset_and_the_cleanup_of_a_failed_join() {
+    let mut inv = inventory();
+    inv.etcd.mode = provision::inventory::EtcdMode::External;
+    inv.etcd.ca_file = Some("/etc/kubernetes/pki/etcd/ca.crt".into());
+    inv.etcd.key_file = Some("/etc/provision/site/client.key".into());
+    let plan = provision::plan::reset_plan(&inv, &["cp1".into()]);
+    let Action::ResetHost(reset) = &plan.steps[0].action else { panic!("{plan:?}") };
+    let site = "/etc/kubernetes/pki/apiserver-etcd-client.key /etc/kubernetes/pki/etcd/ca.crt \
+                /etc/provision/site/client.key /usr/local/bin/etcd /usr/local/bin/etcdctl /var/lib/etcd/member/db";
+    let node = Node::new(&format!("worker; files {site}"));
+    let partial = ResetPartial { node: "cp1".into(), control_plane: true, keeps: inv.etcd.site_paths(true) };
+    for action in [&partial as &dyn provision::action::Spec, reset] {
+        assert!(!node.is_done(action));
+        node.execute(action, 0).unwrap();
+        assert!(node.is_done(action));
+    }
+    let left = below(&node.state(), &["/etc/kubernetes/", "/etc/provision/", "/usr/", "/var/"]);
+    assert_eq!(left.into_keys().collect::<Vec<_>>().join(" "), site);
 }
 
 #[test]

@@ -1,5 +1,12 @@
 # The paths that stay although they are in a directory of ours. The kubelet only reads these two.
 site_paths='/var/lib/kubelet/seccomp /var/lib/kubelet/config.json'
+# spare PATHS: adds to them. The tools of etcd stay with an etcd of the site.
+spare() {
+    site_paths="$site_paths $1"
+    if is_of_site /usr/local/bin/etcd && [ -e /usr/local/bin/etcd ] || { is_of_site /var/lib/etcd && [ -d /var/lib/etcd/member ]; }; then
+        site_paths="$site_paths /usr/local/bin/etcdctl /usr/local/bin/etcdutl"
+    fi
+}
 # is_of_site PATH: whether PATH is one of site_paths, or is in one.
 is_of_site() { for _site in $site_paths; do case $1/ in "$_site"/*) return 0 ;; esac; done; return 1; }
 # is_spared PATH: whether the removal of PATH would remove something of site_paths.

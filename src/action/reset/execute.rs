@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use crate::action::execute::cluster::kubectl;
 use crate::action::execute::context::Context;
 use crate::action::leave::execute::remove_member;
-use crate::action::{Notes, ResetHost, other_runtime};
+use crate::action::{Notes, ResetHost, ResetPartial, other_runtime};
 use crate::core::error::{Error, Kind, Result};
 use crate::core::node_paths::STATE_DIR;
 use crate::core::{JOINED_FILE, StepNote};
@@ -26,15 +26,10 @@ const OF_JOIN: &str = "before-clear-join-";
 
 /// Cleans up after a failed join or init. The data of etcd is kept, because a cluster that is down
 /// can look like a failed init.
-pub(crate) async fn partial(
-    ctx: &Context,
-    host: &str,
-    node: &str,
-    control_plane: bool,
-    notes: &(dyn Fn(StepNote) + Send + Sync),
-) -> Result<()> {
+pub(crate) async fn partial(ctx: &Context, host: &str, action: &ResetPartial, notes: Notes<'_>) -> Result<()> {
+    let ResetPartial { node, control_plane, keeps } = action;
     // A member that runs as a systemd unit is not part of the failed join.
-    let member = control_plane && ctx.inventory.etcd.mode == EtcdMode::Stacked;
+    let member = *control_plane && ctx.inventory.etcd.mode == EtcdMode::Stacked;
     let until = Instant::now() + Duration::from_secs(ctx.inventory.verify.timeout_s.min(ANSWER_S));
     let joins = loop {
         match leave(ctx, node, member, true).await {
@@ -44,7 +39,7 @@ pub(crate) async fn partial(
     };
     let name = if joins { OF_JOIN } else { "before-clear-" };
     let aside = format!("{STATE_DIR}/{name}{}", chrono::Utc::now().format("%Y%m%dT%H%M%SZ"));
-    clear(ctx, host, &aside, "clean up after a failed join", notes).await?;
+    clear(ctx, host, &aside, keeps, "clean up after a failed join", notes).await?;
     if joins { forget_older_joins(ctx, host).await } else { Ok(()) }
 }
 
@@ -64,15 +59,16 @@ async fn forget_older_joins(ctx: &Context, host: &str) -> Result<()> {
 }
 
 /// Removes what kubeadm created on a node. If `aside` is not empty, etcd's data and the certificates
-/// are moved to this directory.
+/// are moved to this directory. The paths in `keeps` stay.
 pub(crate) async fn clear(
     ctx: &Context,
     host: &str,
     aside: &str,
+    keeps: &[String],
     attempted: &str,
     notes: &(dyn Fn(StepNote) + Send + Sync),
 ) -> Result<()> {
-    let output = ctx.script(host, Script::Clear, &[aside], TIMEOUT, attempted).await?;
+    let output = ctx.script(host, Script::Clear, &[aside, &keeps.join(" ")], TIMEOUT, attempted).await?;
     if output.text().lines().any(|line| line == "kept") {
         notes(StepNote::Text(format!("the data of etcd that was on {host} is kept in {aside}/etcd")));
     }
@@ -81,19 +77,20 @@ pub(crate) async fn clear(
 
 /// Removes a node from its cluster, then removes Kubernetes and everything of `provision` from the host.
 pub(crate) async fn host(ctx: &Context, host: &str, action: &ResetHost, notes: Notes<'_>) -> Result<()> {
-    let (ResetHost { node, files, units, dirs, leftovers }, shared) = &other_runtime::spare(ctx, host, action).await?;
+    let (ResetHost { node, files, units, dirs, leftovers, keeps }, shared) =
+        &other_runtime::spare(ctx, host, action).await?;
     let control_plane = ctx.inventory.control_planes().iter().any(|n| n.name == *node);
     let etcd = &ctx.inventory.etcd;
     let member = control_plane && etcd.mode == EtcdMode::Stacked || etcd.runs_on(node);
     leave(ctx, node, member, false).await?;
-    clear(ctx, host, "", "clear the node", &|_| {}).await?;
+    clear(ctx, host, "", keeps, "clear the node", &|_| {}).await?;
     crate::action::site::execute::remove_all(ctx, host).await?;
     if !leftovers.is_empty() {
         remove_leftovers(ctx, host, leftovers).await?;
     }
     let (units, files, dirs) = (units.join(" "), files.join(" "), dirs.join(" "));
     let selinux = ctx.inventory.security.selinux.as_ref().map_or("", |selinux| selinux.mode.as_str());
-    let args = [&units, &files, &dirs, selinux];
+    let args = [&units, &files, &dirs, selinux, &keeps.join(" ")];
     let printed = ctx.script(host, Script::Uninstall, &args, TIMEOUT, "reset the host").await?.text();
     let staying: Vec<&str> = printed.lines().filter_map(|line| line.strip_prefix("stays ")).collect();
     if !staying.is_empty() {
@@ -223,7 +220,8 @@ mod tests {
             let back = world.seconds + 4;
             world.etcd_starting.insert("cp1".into(), back);
         }
-        partial(&ctx, "cp2", "cp2", true, &|_| {}).await.unwrap();
+        let action = ResetPartial { node: "cp2".into(), control_plane: true, keeps: Vec::new() };
+        partial(&ctx, "cp2", &action, &|_| {}).await.unwrap();
         assert!(!cluster.world().machines["cp2"].has("/etc/kubernetes/pki/ca.crt"));
     }
 
@@ -236,7 +234,8 @@ mod tests {
         {
             cluster.world().machines.get_mut("w1").unwrap().write(&path, b"", 0o600, 1);
         }
-        partial(&ctx, "w1", "w1", false, &|_| {}).await.unwrap();
+        let action = ResetPartial { node: "w1".into(), control_plane: false, keeps: Vec::new() };
+        partial(&ctx, "w1", &action, &|_| {}).await.unwrap();
         let world = cluster.world();
         let kept: Vec<&str> =
             world.machines["w1"].files.keys().filter_map(|path| path.strip_prefix(STATE_DIR)).collect();

@@ -12,7 +12,7 @@ pub(super) enum Remnant<'a> {
 }
 
 pub(super) fn probe(reset: &ResetHost) -> Probe {
-    let arguments = [&reset.files, &reset.dirs].map(|names| names.join(" "));
+    let arguments = [&reset.files, &reset.dirs, &reset.keeps].map(|names| names.join(" "));
     Query::Remains.probe(&arguments.each_ref().map(String::as_str))
 }
 

@@ -1,11 +1,12 @@
 # Removes what kubeadm created on this host, if anything. Keeps containerd, the binaries, the unit files, and every
 # entry that own_names does not list.
 # $1 (optional) a directory that only root can read: the data of etcd and the certificates are moved there, and "kept"
-# is printed.
+# is printed. $2 the paths of the site that stay.
 export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 # The command of an interrupted operation may still run, and must end first.
 mkdir -p /run/provision && exec 9>/run/provision/clear.lock || exit 1
 flock -w 200 9 || { echo 'another run is still clearing this host: wait until it has ended' >&2; exit 1; }
+spare "$2"
 # Nothing below unmounts these, so such a mount is reported while the node still runs.
 with_own no_mounts /var/lib/etcd /etc/kubernetes/pki || exit 1
 systemctl stop provision-kubeadm-init.service provision-kubeadm-join.service 2>/dev/null
@@ -41,7 +42,7 @@ keep() {
 }
 if [ -n "$aside" ]; then
     umask 077
-    if [ -e /var/lib/etcd/member ]; then
+    if [ -e /var/lib/etcd/member ] && ! is_of_site /var/lib/etcd; then
         keep /var/lib/etcd/member "$aside/etcd/member" || exit 1
         echo kept
     fi

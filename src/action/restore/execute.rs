@@ -49,7 +49,7 @@ pub(crate) async fn stage(ctx: &Context, host: &str, action: &StageSnapshot, not
 }
 
 pub(crate) async fn clear_plane(ctx: &Context, host: &str, action: &ClearControlPlane, notes: Notes<'_>) -> Result<()> {
-    clear(ctx, host, &action.aside, &action.title(), notes).await
+    clear(ctx, host, &action.aside, &ctx.inventory.etcd.site_paths(true), &action.title(), notes).await
 }
 
 pub(crate) async fn place(ctx: &Context, host: &str, action: &PlaceBackup) -> Result<()> {

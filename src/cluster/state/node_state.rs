@@ -128,8 +128,9 @@ pub fn membership(state: &NodeState, cluster: &str, control_plane: bool, stacked
     let traces = state.kubelet_conf
         || state.bootstrap_conf
         || state.admin_conf
-        || state.etcd_data
-        || !state.manifests.is_empty()
+        // Any other etcd is the site's, and outlasts a reset.
+        || state.etcd_data && stacked && control_plane
+        || state.manifests.iter().any(|name| stacked || name != "etcd")
         || !state.ca.is_empty();
     match &state.claim {
         Some(claim) if claim != cluster => {
