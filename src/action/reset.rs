@@ -107,7 +107,9 @@ impl Spec for ResetHost {
         } else {
             // The directory of the claim is emptied last, and the claim is not its last entry.
             state.claim.is_none()
-                && !remains.contains(&Remnant::Directory("/etc/provision"))
+                && !remains
+                    .iter()
+                    .any(|left| matches!(left, Remnant::Directory("/etc/provision") | Remnant::Leftover(_)))
                 && !(state.bootstrap_conf || state.admin_conf || state.etcd_data)
                 && state.ca.is_empty()
         };

@@ -152,7 +152,11 @@ scripts! {
         "action/files/check_blob.sh",
         "action/addons/values.sh",
         "action/addons/release.sh";
-    RemoveLeftovers "remove-leftovers": "host/remove.sh", "action/reset/iptables.sh", "action/reset/leftovers.sh";
+    RemoveLeftovers "remove-leftovers":
+        "host/remove.sh",
+        "action/reset/iptables.sh",
+        "action/reset/network.sh",
+        "action/reset/leftovers.sh";
     RemovePlacedFile "remove-placed-file": "action/site/use.sh", "action/site/remove.sh";
     RemoveTree "remove-tree": "host/remove.sh", "action/execute/remove_tree.sh";
     ReplaceEndpointPod "replace-endpoint-pod": "action/endpoint/replace_pod.sh";
@@ -196,6 +200,7 @@ scripts! {
         "cluster/state/selinux_common.sh",
         "cluster/state/site_firewall_common.sh",
         "action/reset/iptables.sh",
+        "action/reset/network.sh",
         "action/selinux/selinux_config.sh",
         "action/reset/uninstall.sh";
     UninstallRelease "uninstall-release": "action/addons/uninstall_release.sh";
@@ -255,7 +260,12 @@ scripts! {
     Release "release": "cluster/state/release.sh";
     ReleaseObjects "release-objects": "cluster/state/release_objects.sh";
     Releases "releases": "cluster/state/releases.sh";
-    Remains "remains": "host/remove.sh", "action/reset/data_dirs.sh", "action/reset/remains.sh";
+    Remains "remains":
+        "host/remove.sh",
+        "action/reset/data_dirs.sh",
+        "action/reset/iptables.sh",
+        "action/reset/network.sh",
+        "action/reset/remains.sh";
     Resolver "resolver": "cluster/state/dns/resolver.sh";
     Rotation "rotation": "cluster/state/kubeconfigs.sh", "cluster/state/rotation.sh";
     Runtimes "runtimes": "cluster/state/other_runtimes.sh", "cluster/state/runtimes.sh";

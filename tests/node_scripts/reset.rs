@@ -138,6 +138,24 @@ fn leftovers_of_a_component_are_removed_and_those_of_others_stay() {
 
 #[test]
 #[ignore = "needs root or packages: tests/run --cluster"]
+fn chains_and_routes_that_remain_are_reported_by_the_script_and_by_the_probe() {
+    on_node(
+        r#"iptables-legacy -N OWN_A; iptables-legacy -N KUBE-A; iptables-legacy -A INPUT -j OWN_A; iptables-legacy -A INPUT -j KUBE-A
+        ip link add own0 type bridge; ip link set own0 up; ip route add 192.0.2.0/25 dev own0 proto 77; touch /run/own
+        left() { run remains '' '' '' own0 OWN_ '' 77 '' /run/own | xargs; }
+        is "$(left)" 'network KUBE-A leftover own0 leftover routes of protocol 77 leftover OWN_A leftover /run/own end'
+        echo 'exit 1' >/usr/local/sbin/iptables-legacy-restore
+        echo "case \$* in *flush*) exit 2 ;; esac; exec $(command -v ip) \"\$@\"" >/usr/local/sbin/ip; chmod +x /usr/local/sbin/*
+        fails 'failed to remove the routes of protocol 77' remove-leftovers '' '' '' 77
+        fails 'failed to remove the chain OWN_A' remove-leftovers '' OWN_
+        fails 'failed to remove the chain KUBE-A' uninstall '' '' "$DIRS"
+        rm /usr/local/sbin/ip /usr/local/sbin/iptables-legacy-restore
+        run remove-leftovers own0 OWN_ '' 77 '' /run/own; uninstall; is "$(left)" end"#,
+    );
+}
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn mounts_of_the_site_in_our_directories_are_named_and_keep_their_data() {
     on_node(
         r#"volume /var/lib/etcd/member/wal

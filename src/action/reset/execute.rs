@@ -102,9 +102,7 @@ pub(crate) async fn host(ctx: &Context, host: &str, action: &ResetHost, notes: N
 }
 
 async fn remove_leftovers(ctx: &Context, host: &str, leftovers: &Leftovers) -> Result<()> {
-    let Leftovers { links, chains, route_tables, route_protocols, mounts, paths } = leftovers;
-    let tables: Vec<String> = route_tables.iter().map(u32::to_string).collect();
-    let args = [links, chains, &tables, route_protocols, mounts, paths].map(|names| names.join(" "));
+    let args = super::remains::leftover_arguments(leftovers);
     let attempted = "remove what the components left";
     ctx.script(host, Script::RemoveLeftovers, &args.each_ref().map(String::as_str), TIMEOUT, attempted).await.map(drop)
 }

@@ -1,21 +1,37 @@
-# remove_chains PREFIXES: removes the chains of iptables with one of these prefixes, separated by `|`, and the rules that
-# jump to them. A rule is data of the node: iptables-restore reads it, the shell never does.
+# chains_named PREFIXES: prints the chains of iptables with one of these prefixes, separated by `|`. A built-in chain has a
+# policy, and never counts. Fails when the host has iptables and no variant of it lists its rules.
+chains_named() (
+    listed=''
+    for v in iptables iptables-legacy ip6tables ip6tables-legacy; do
+        command -v "$v-save" >/dev/null 2>&1 || continue
+        saved=$("$v-save" 2>/dev/null) || { listed=${listed:-no}; continue; }
+        listed=yes
+        printf '%s\n' "$saved" | sed -nE "s/^:(($1)[^ ]*) - .*/\1/p"
+    done
+    [ "$listed" != no ] || { echo 'failed to list the chains of iptables: see iptables-save' >&2; exit 1; }
+)
+# remove_chains PREFIXES: removes the chains of chains_named, and the rules that jump to them. Fails, and names them, when
+# some remain. A rule is data of the node: iptables-restore reads it, the shell never does.
 remove_chains() (
     set -f
-    for t in iptables ip6tables; do
-        for v in $t $t-legacy; do
-            command -v "$v-save" >/dev/null 2>&1 || continue
-            saved=$("$v-save" 2>/dev/null) || continue
-            printf '%s\n' "$saved" | grep -qE "(:| )($1)" || continue
-            # In restore's input a chain is made empty when it is named, so name only what shall be flushed, then delete.
-            for table in $(printf '%s\n' "$saved" | sed -n 's/^\*//p'); do
-                rules=$(printf '%s\n' "$saved" | sed -n "/^\*$table\$/,/^COMMIT/p")
-                printf '%s\n' "$rules" | grep -E '^-A ' | grep -vE "^-A ($1)" | grep -E "(-j|-g) ($1)[^ \"]*\$" | sed 's/^-A/-D/' |
-                    while read -r r; do printf '*%s\n%s\nCOMMIT\n' "$table" "$r" | "$v-restore" -w -n 2>/dev/null; done
-                chains=$(printf '%s\n' "$rules" | grep -oE "^:($1)[^ ]*" | tr -d :)
-                for c in $chains; do $v -w -t "$table" -F "$c" 2>/dev/null; done
-                for c in $chains; do $v -w -t "$table" -X "$c" 2>/dev/null; done
-            done
+    for v in iptables iptables-legacy ip6tables ip6tables-legacy; do
+        command -v "$v-save" >/dev/null 2>&1 || continue
+        saved=$("$v-save" 2>/dev/null) || continue
+        for table in $(printf '%s\n' "$saved" | sed -n 's/^\*//p'); do
+            rules=$(printf '%s\n' "$saved" | sed -n "/^\*$table\$/,/^COMMIT/p")
+            chains=$(printf '%s\n' "$rules" | sed -nE "s/^:(($1)[^ ]*) - .*/\1/p")
+            [ -n "$chains" ] || continue
+            printf '%s\n' "$rules" | prefixes=$1 LC_ALL=C awk '
+                $1 ~ "^:(" ENVIRON["prefixes"] ")" && $2 == "-" { goes[substr($1, 2)] }
+                $1 == "-A" && !($2 in goes) && $(NF - 1) ~ /^-[jg]$/ && $NF in goes { print "-D" substr($0, 3) }' |
+                while read -r r; do printf '*%s\n%s\nCOMMIT\n' "$table" "$r" | "$v-restore" -w -n 2>/dev/null || :; done
+            for c in $chains; do $v -w -t "$table" -F "$c" 2>/dev/null || :; done
+            for c in $chains; do $v -w -t "$table" -X "$c" 2>/dev/null || :; done
         done
     done
+    left=$(chains_named "$1") || exit 1
+    [ -n "$left" ] || exit 0
+    printf '%s\n' "$left" | head -n 10 | sed 's/^/failed to remove the chain /' >&2
+    echo 'remove the rules that jump to these chains, or reboot the host, and run the same command again' >&2
+    exit 1
 )

@@ -32,7 +32,14 @@ fi
 aside=$1
 set -- /etc/kubernetes /var/lib/kubelet /var/lib/etcd /var/lib/cni /var/log/pods /var/log/containers
 with_own unmount_below /var/lib/kubelet && with_own no_mounts "$@" || exit 1
-grep -o ' /run/netns/cni-[^ ]*' /proc/mounts | sort -r | while read -r m; do umount -l "$m" 2>/dev/null; rm -f "$m"; done
+# Podman and CRI-O give their namespaces the same names. Those have processes outside the cgroups of pods.
+# shellcheck disable=SC2046 # A list of paths below /proc.
+in_use=" $(stat -Lc %i $(grep -L kubepods /proc/[0-9]*/cgroup 2>/dev/null | sed 's|cgroup$|ns/net|') 2>/dev/null | tr '\n' ' ')"
+grep -o ' /run/netns/cni-[^ ]*' /proc/mounts | sort -r | while read -r m; do
+    case $in_use in *" $(stat -Lc %i "$m") "*) continue ;; esac
+    umount -l "$m" 2>/dev/null
+    rm -f "$m"
+done
 with_own remove_tree /etc/kubernetes/manifests || exit 1
 # keep FROM TO: what an earlier run has kept is not overwritten.
 keep() {
@@ -52,6 +59,7 @@ fi
 all_but_ca() { for entry; do [ "$entry" = /etc/kubernetes/pki/ca.crt ] || remove_tree "$entry" || return 1; done; }
 with_own all_but_ca "$@" || exit 1
 rm -f /etc/provision/joined
-ip link del cni0 2>/dev/null
+# The interface of a pod that is no port of this bridge disappears with the pod's namespace.
+for i in $(ip -o link show master cni0 2>/dev/null | grep -o ' veth[0-9a-f]*@' | tr -d @) cni0; do ip link del "$i" 2>/dev/null; done
 with_own remove_tree /etc/kubernetes/pki || exit 1
 remove_empty /etc/kubernetes/pki/etcd /etc/kubernetes/pki /etc/kubernetes/tmp /var/lib/kubelet /var/lib/etcd /var/log/pods /var/log/containers

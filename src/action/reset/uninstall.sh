@@ -3,8 +3,6 @@
 # $4 the mode of SELinux in the inventory, or nothing. $5 the paths of the site that stay.
 export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 spare "$5"
-# The chains of kube-proxy, the kubelet and the CNI plugins.
-remove_chains 'KUBE-|CNI-'
 for u in $1; do systemctl disable --now "$u" >/dev/null 2>&1; done
 # Firewall rules that were not confirmed have a timer in place of the unit.
 systemctl stop 'provision-firewall-undo-*' >/dev/null 2>&1
@@ -13,14 +11,16 @@ nft delete table inet provision >/dev/null 2>&1
 remove_added '' '' || exit 1
 # When the data of containerd stays, another runtime uses it, and its containers keep their shims, mounts and interfaces.
 case " $3 " in *' /var/lib/containerd '*) shared= ;; *) shared=yes ;; esac
+# Another runtime may create chains with these prefixes at any time.
+remove_chains "$own_chains" || [ -n "$shared" ] || exit 1
+remove_routes '' $own_protocol || exit 1
 # containerd's shims outlive it by design.
 [ -n "$shared" ] || for p in $(ps -eo pid=,comm= | grep ' containerd-shim' | sed 's/^ *//' | cut -d' ' -f1); do kill -9 "$p" 2>/dev/null; done
 sleep 0.3
 [ -n "$shared" ] || with_content unmount_below /run/containerd /var/lib/containerd || exit 1
 with_content unmount_below /var/lib/kubelet && with_content no_mounts $3 || exit 1
 unbind /var/lib/kubelet
-for i in cni0 kube-ipvs0 nodelocaldns; do ip link del "$i" 2>/dev/null; done
-[ -n "$shared" ] || for i in $(ip -o link show type veth 2>/dev/null | grep -o 'veth[0-9a-f]*@' | tr -d @); do ip link del "$i" 2>/dev/null; done
+remove_links "$own_links" || exit 1
 if [ -s /var/lib/provision/sysctl.before ]; then
     while IFS='=' read -r k v; do printf %s "$v" >"/proc/sys/$(printf %s "$k" | tr . /)" 2>/dev/null; done </var/lib/provision/sysctl.before
 fi
