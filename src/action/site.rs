@@ -119,7 +119,7 @@ impl Spec for RemovePlacedFile {
         *first == Answer::Absent
     }
     async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
-        execute::watched(ctx, host, self.through.as_deref(), notes, execute::remove(ctx, host, &self.path)).await
+        execute::watched(ctx, host, self.through.as_deref(), notes, execute::remove(ctx, host, &self.path, notes)).await
     }
 }
 

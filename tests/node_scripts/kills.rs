@@ -288,6 +288,24 @@ fn etcd_of_the_site_survives_a_reset_and_the_cleanup_of_a_failed_join() {
 
 #[test]
 #[ignore = "needs root or packages: tests/run --cluster"]
+fn reset_stops_and_keeps_the_copy_when_a_file_of_the_site_cannot_be_restored() {
+    let record = "/var/lib/provision/site/%data%motd";
+    let node = Node::new(&format!(
+        "worker; write /data/motd ours; write {record} 0:0 root '' false; write {record},before own
+        mount --bind /data/motd /data/motd"
+    ));
+    let error = node.execute(&reset(), 0).unwrap_err().report();
+    assert!(error.contains("failed to remove or restore /data/motd") && error.contains(",before"), "{error}");
+    assert_eq!(node.state()[&format!("{record},before")].1, "own\n");
+    // The command of the file fails, which does not stop a reset.
+    node.sh("umount /data/motd");
+    node.execute(&reset(), 0).unwrap();
+    assert_eq!(node.state()["/data/motd"].1, "own\n");
+    assert!(node.is_done(&reset()));
+}
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn reset_restores_the_containerd_of_the_site_after_any_kill() {
     let node = Node::new(
         "worker; rm -r /var/lib/kubelet /etc/kubernetes; d=/var/lib/provision-runtime

@@ -9,7 +9,7 @@ const FILE: &str = r#"
 record=/var/lib/provision/site/%etc%site.conf
 place() { write /run/new "$1"; run "$PLACE" /etc/site.conf $record '' "$2" /run/new '' "${3:-daemon:daemon}" 0640 2>&1; }
 show() { echo "$(cat /etc/site.conf) $(stat -c '%U %a' /etc/site.conf) $(head -n 1 $record 2>/dev/null)"; }
-remove() { run "$REMOVE" /etc/site.conf $record; }
+remove() { run "$REMOVE" /etc/site.conf $record >/run/printed; }
 "#;
 
 fn on_host(test: &str) -> String {
@@ -43,4 +43,12 @@ fn unknown_owner_changes_nothing_and_a_link_is_restored_as_a_link() {
     let test = "write /etc/other own; ln -s other /etc/site.conf; ! place new '' no-such-user >/dev/null; readlink /etc/site.conf
         place new ''; cat /etc/other; remove; readlink /etc/site.conf; ls -A /etc | grep -c site.conf";
     assert_eq!(on_host(test), "other\nown\nother\n1\n");
+}
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
+fn file_whose_command_reads_it_is_removed_with_a_warning() {
+    let test = "place rules 'cat /etc/site.conf >/dev/null'; remove; cat /run/printed; ls -A /var/lib/provision/site
+        [ ! -e /etc/site.conf ]";
+    assert_eq!(on_host(test), "restored\ncommand failed\n");
 }

@@ -84,7 +84,7 @@ pub(crate) async fn host(ctx: &Context, host: &str, action: &ResetHost, notes: N
     let member = control_plane && etcd.mode == EtcdMode::Stacked || etcd.runs_on(node);
     leave(ctx, node, member, false).await?;
     clear(ctx, host, "", keeps, "clear the node", &|_| {}).await?;
-    crate::action::site::execute::remove_all(ctx, host).await?;
+    crate::action::site::execute::remove_all(ctx, host, notes).await?;
     if !leftovers.is_empty() {
         remove_leftovers(ctx, host, leftovers).await?;
     }

@@ -7,9 +7,10 @@ use crate::action::execute::Context;
 use crate::action::settings::execute::{ready, ready_again};
 use crate::action::{FileContent, Notes, PlaceFile, blob_path};
 use crate::cluster::state::placed::{placed, record};
+use crate::core::StepNote;
 use crate::core::error::{Kind, Result};
 use crate::core::node_paths::{SITE_RECORDS, SITE_STAGE};
-use crate::host::{Probe, Script};
+use crate::host::{Command, Output, Probe, Script};
 
 /// A command and a restart, and both again after a failure.
 const TIMEOUT: Duration = Duration::from_secs(600);
@@ -51,21 +52,44 @@ pub(super) async fn place(ctx: &Context, host: &str, file: &PlaceFile) -> Result
         .map_err(|e| e.hint("correct the file, its owner, command or unit in the inventory, and run apply again"))
 }
 
-pub(super) async fn remove(ctx: &Context, host: &str, path: &str) -> Result<()> {
+fn removal(path: &str) -> Command {
+    Command::script(Script::RemovePlacedFile, &[path, &record(path)]).timeout(TIMEOUT)
+}
+
+fn has_line(output: &Output, line: &str) -> bool {
+    output.text().lines().any(|printed| printed == line)
+}
+
+pub(super) async fn remove(ctx: &Context, host: &str, path: &str, notes: Notes<'_>) -> Result<()> {
     let record = record(path);
     let hint =
         format!("repair the cause and run apply again; without {record} on the host, provision forgets the file");
-    let removed =
-        ctx.script(host, Script::RemovePlacedFile, &[path, &record], TIMEOUT, &format!("remove {path}")).await;
-    removed.map(drop).map_err(|e| e.hint(hint))
+    let output = ctx.must(host, removal(path), &format!("remove {path}")).await.map_err(|e| e.hint(hint))?;
+    if has_line(&output, "command failed") {
+        notes(StepNote::Text(format!(
+            "{path} is removed, but its command failed without it; its effect may last until {host} reboots"
+        )));
+    }
+    Ok(())
 }
 
 /// Removes all files of the site from a host that is reset. A command or a unit that fails does not stop this.
-pub(crate) async fn remove_all(ctx: &Context, host: &str) -> Result<()> {
+///
+/// Errors: a file that the host had was not restored. The reset must not continue, because it deletes the only copy.
+pub(crate) async fn remove_all(ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
     for path in placed(&ctx.probe(host, Probe::Dir(SITE_RECORDS.into())).await?).keys().rev() {
-        match remove(ctx, host, path).await {
-            Err(error) if error.kind() != Kind::Failed => return Err(error),
-            _ => {}
+        let command = removal(path);
+        let output = ctx.run(host, &command).await?;
+        let is_restored = has_line(&output, "restored");
+        match output.check(host, &command, &format!("remove or restore {path}")) {
+            Ok(_) => {}
+            Err(error) if is_restored && error.kind() == Kind::Failed => {
+                notes(StepNote::Text(format!("{path} is as before, but its command or its unit failed")));
+            }
+            Err(error) => {
+                let copy = format!("the file that the host had, if any, is kept as {},before", record(path));
+                return Err(error.hint(format!("make {path} writable, and run the same command again; {copy}")));
+            }
         }
     }
     Ok(())
