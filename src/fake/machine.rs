@@ -31,6 +31,8 @@ pub struct FakeUnit {
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Machine {
+    /// The interface with its address, when that is not eth0.
+    pub interface: Option<String>,
     pub name: String,
     pub address: String,
     /// Files by path.

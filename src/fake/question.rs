@@ -175,6 +175,7 @@ impl World {
 
     fn facts(&self, name: &str, commands: &str, modules: &str) -> String {
         let Some(m) = self.machines.get(name) else { return String::new() };
+        let interface = m.interface.as_deref().unwrap_or("eth0");
         let bridge = if m.modules.contains("br_netfilter") { "yes" } else { "no" };
         let modules: String = modules.split(' ').map(|k| format!("module.{k}={}", self.module(name, k))).collect();
         let missing: String =
@@ -192,7 +193,7 @@ impl World {
              kernel_options=\ncontrollers=\netcd_dir=\n{modules}{inotify}",
             m.address,
             u8::from(m.swap),
-        ) + &format!("interfaces=lo,eth0,\ninterface_of.{}=eth0\n", m.address)
+        ) + &format!("interfaces=lo,{interface},\ninterface_of.{}={interface}\n", m.address)
             + if m.read_only { "read_only=/etc,/usr/local/bin,/var/lib,\n" } else { "read_only=\n" }
             + &m.other_runtimes()
             + &m.site

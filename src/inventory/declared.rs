@@ -73,6 +73,12 @@ impl Leftovers {
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
+
+    /// Whether the interface of this name is one of [`Self::links`].
+    #[must_use]
+    pub fn has_link(&self, name: &str) -> bool {
+        self.links.iter().any(|link| link.strip_suffix('*').map_or(link == name, |prefix| name.starts_with(prefix)))
+    }
 }
 
 /// A state of objects that helm does not wait for.

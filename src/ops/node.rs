@@ -5,7 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use serde::Serialize;
 
-use super::reset::{refuse_foreign, refuse_skipped};
+use super::reset::{refuse_foreign, refuse_host_links, refuse_skipped};
 use super::{Consent, Content, Env, Hosts, Need, Operation, Progress, Run, Site, drains, refuse};
 use crate::cluster::facts::{ClusterState, Finding, cluster_state, observe, preflight};
 use crate::cluster::kubeadm::Member;
@@ -192,6 +192,7 @@ impl Operation for Leave {
         let serves = |name: &&String| site.facts.node(name).is_some_and(|object| object.ready);
         refuse_skipped(inv, self.names.iter().filter(serves).chain(&self.joins))?;
         refuse_foreign(inv, site.facts, &self.nodes(inv))?;
+        refuse_host_links(inv, site.facts, &self.nodes(inv))?;
         let state = self.state(site, self.joins.is_some()).await?;
         let replaced = self.names.first().zip(self.joins.as_ref());
         let order = replaced.map(|(old, new)| may_replace(inv, &state, old, new).map(|()| order(inv, &state, old)));

@@ -87,6 +87,7 @@ impl Operation for Reset {
 
     async fn plan(&self, site: &Site<'_>) -> Result<(Plan, Option<()>)> {
         refuse_foreign(site.inv, site.facts, &self.nodes(site.inv))?;
+        refuse_host_links(site.inv, site.facts, &self.nodes(site.inv))?;
         let mut plan = reset_plan(site.inv, &self.present(site.inv));
         for (name, host) in site.facts.hosts.iter().filter(|(name, _)| self.names.contains(name)) {
             let others = host.other_runtimes.keys().cloned().collect::<Vec<_>>().join(", ");
@@ -129,6 +130,21 @@ pub(super) fn refuse_foreign(inv: &Inventory, facts: &Facts, nodes: &[Node]) -> 
             return Err(Error::refused(format!("the host is not reset: {why}"))
                 .on(&node.name)
                 .hint("use the inventory of that cluster"));
+        }
+    }
+    Ok(())
+}
+
+/// Refuses a reset that would delete the interface with the address of its host.
+pub(super) fn refuse_host_links(inv: &Inventory, facts: &Facts, nodes: &[Node]) -> Result<()> {
+    let leftovers = inv.platform.leftovers();
+    for node in nodes {
+        let link = facts.hosts.get(&node.name).and_then(|host| host.interface_of.get(&node.address.to_string()));
+        if let Some(link) = link.filter(|link| leftovers.has_link(link)) {
+            let message = format!("a component lists the interface {link}, which has the address of the host");
+            return Err(Error::refused(format!("{message}; nothing was changed"))
+                .on(&node.name)
+                .hint("remove the interface from `links` in [leaves] of the component"));
         }
     }
     Ok(())

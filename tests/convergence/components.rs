@@ -198,6 +198,16 @@ fn reset_plans_the_removal_of_what_the_pod_network_leaves() {
     assert!(reset.leftovers.paths.iter().any(|path| path.starts_with("/etc/cni/net.d/05-cilium")), "{reset:?}");
 }
 
+#[tokio::test(start_paused = true)]
+async fn reset_is_refused_when_a_component_lists_the_interface_of_the_host() {
+    let (inv, bundle) = with(INVENTORY, "cni = \"cilium\"");
+    let fake = hosts(&inv, &bundle);
+    fake.world().machines.get_mut("w1").unwrap().interface = Some("cilium_uplink".into());
+    let reset = provision::ops::Reset::new(&inv, Some(&["w1".to_owned()])).unwrap();
+    let error = crate::support::operator::operate(&fake, &inv, reset).await.unwrap_err();
+    assert!(error.kind() == Kind::Refused && error.report().contains("interface cilium_uplink"), "{}", error.report());
+}
+
 #[test]
 fn declaration_that_could_remove_what_belongs_to_others_is_refused() {
     let file = include_str!("../lab/platform/catalog/store.toml");
@@ -218,12 +228,22 @@ fn declaration_that_could_remove_what_belongs_to_others_is_refused() {
         "/var/*/store",
         "var/lib/store",
         "/run/a /etc",
+        "/var/lib/provision-backups",
+        "/var/lib/provision-*",
+        "/var/lib/longhorn",
+        "/var/lib/docker",
+        "/usr/lib/x86_64-linux-gnu",
+        "/var/log/journal",
     ];
     let others = [
         "links = [\"e*\"]",
         "links = [\"eth*\"]",
         "links = [\"bon*\"]",
         "chains = [\"AAA|.\"]",
+        "links = [\"br0\"]",
+        "links = [\"em1\"]",
+        "chains = [\"INPUT\"]",
+        "chains = [\"FOR\"]",
         "route_tables = [254]",
         "route_protocols = [\"kernel\"]",
     ];

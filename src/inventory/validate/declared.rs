@@ -8,9 +8,15 @@ use crate::inventory::{CatalogEntry, ComponentCheck};
 const HOST_PROTOCOLS: [&str; 15] =
     ["all", "unspec", "redirect", "kernel", "boot", "static", "ra", "dhcp", "0", "1", "2", "3", "4", "9", "16"];
 /// How the names of the host's own interfaces begin.
-const HOST_LINKS: [&str; 9] = ["eth", "eno", "ens", "enp", "enx", "bond", "team", "vlan", "ibp"];
+const HOST_LINKS: [&str; 13] =
+    ["eth", "eno", "ens", "enp", "enx", "bond", "team", "vlan", "ibp", "wlan", "wlp", "virbr", "docker"];
+/// The same for names in which a digit follows, like `br0`. Components have names like `br-int`.
+const NUMBERED_HOST_LINKS: [&str; 4] = ["br", "em", "ib", "p"];
+/// The built-in chains of iptables, and how the chains of the host's own programs begin.
+const HOST_CHAINS: [&str; 9] =
+    ["INPUT", "OUTPUT", "FORWARD", "PREROUTING", "POSTROUTING", "DOCKER", "LIBVIRT_", "f2b-", "ufw"];
 /// Directories that a component may have files in, and that are not its own.
-const SHARED: [&str; 14] = [
+const SHARED: &[&str] = &[
     "/etc/cni/net.d",
     "/etc/systemd/system",
     "/opt/cni/bin",
@@ -20,15 +26,45 @@ const SHARED: [&str; 14] = [
     "/sys/fs/cgroup",
     "/usr/local/bin",
     "/usr/local/sbin",
-    "/usr/lib/systemd",
+    "/usr/lib/modules",
+    "/usr/lib/systemd/system",
     "/var/lib/containerd",
     "/var/lib/dpkg",
     "/var/lib/kubelet",
     "/var/lib/rpm",
 ];
 /// Directories in which a component has nothing.
-const FOREIGN: [&str; 8] =
-    ["/boot/", "/dev/", "/etc/kubernetes/", "/etc/ssh/", "/home/", "/root/", "/var/lib/etcd/", "/var/lib/provision/"];
+const FOREIGN: &[&str] = &[
+    "/boot/",
+    "/dev/",
+    "/etc/kubernetes/",
+    "/etc/provision/",
+    "/etc/ssh/",
+    "/home/",
+    "/proc/",
+    "/root/",
+    "/run/provision/",
+    "/usr/lib/aarch64-linux-gnu/",
+    "/usr/lib/x86_64-linux-gnu/",
+    "/var/lib/containers/",
+    "/var/lib/docker/",
+    "/var/lib/etcd/",
+    "/var/lib/longhorn/",
+    "/var/lib/mysql/",
+    "/var/lib/pgsql/",
+    "/var/lib/postgresql/",
+    "/var/lib/private/",
+    "/var/lib/provision/",
+    "/var/lib/provision-backups/",
+    "/var/lib/provision-etcd/",
+    "/var/lib/provision-lease/",
+    "/var/lib/provision-runtime/",
+    "/var/lib/rook/",
+    "/var/lib/systemd/",
+    "/var/log/audit/",
+    "/var/log/journal/",
+    "/var/log/kubernetes/",
+];
 
 /// Whether the text starts with a letter or a digit, and has only these and `more`.
 fn is_word(text: &str, more: &str) -> bool {
@@ -42,6 +78,22 @@ fn is_name_or_prefix(text: &str) -> bool {
     name.len() >= 3 && is_word(name, "._-")
 }
 
+/// Whether the name, or the prefix before a `*`, cannot match the usual name of a host's interface.
+fn is_own_link(link: &str) -> bool {
+    let overlaps =
+        |host: &str| link.starts_with(host) || link.strip_suffix('*').is_some_and(|stem| host.starts_with(stem));
+    let is_numbered =
+        |host: &str| link.strip_prefix(host).is_some_and(|rest| rest.starts_with(|c: char| c.is_ascii_digit()));
+    is_name_or_prefix(link)
+        && !HOST_LINKS.into_iter().any(overlaps)
+        && !NUMBERED_HOST_LINKS.into_iter().any(is_numbered)
+}
+
+fn is_own_chain(prefix: &str) -> bool {
+    let overlaps = |host: &str| prefix.starts_with(host) || host.starts_with(prefix);
+    prefix.len() >= 3 && is_word(prefix, "_-") && !HOST_CHAINS.into_iter().any(overlaps)
+}
+
 /// Whether the path is absolute, and no directory of the system or of Kubernetes.
 fn is_own_path(path: &str) -> bool {
     let parts: Vec<&str> = path.split('/').collect();
@@ -51,7 +103,7 @@ fn is_own_path(path: &str) -> bool {
     let covers = |dir: &str| {
         stem.map_or_else(|| format!("{dir}/").starts_with(&format!("{path}/")), |stem| dir.starts_with(stem))
     };
-    if SHARED.into_iter().chain(FOREIGN).any(covers) || FOREIGN.iter().any(|dir| path.starts_with(dir)) {
+    if SHARED.iter().chain(FOREIGN).copied().any(covers) || FOREIGN.iter().any(|dir| path.starts_with(dir)) {
         return false;
     }
     is_deep && between.iter().chain([first]).all(|part| is_word(part, "._-")) && is_name_or_prefix(last)
@@ -72,16 +124,11 @@ pub(super) fn check(entry: &CatalogEntry, found: &mut Vec<Finding>) {
     each(
         ["leaves", "links"],
         &leaves.links,
-        &|link| {
-            is_name_or_prefix(link)
-                && !HOST_LINKS.iter().any(|host| {
-                    link.starts_with(host) || link.strip_suffix('*').is_some_and(|stem| host.starts_with(stem))
-                })
-        },
+        &is_own_link,
         "use a name of at least three characters that no interface of the host has; `*` may follow",
     );
-    let is_chain = |name: &str| name.len() >= 3 && is_word(name, "_-");
-    each(["leaves", "chains"], &leaves.chains, &is_chain, "use a prefix of at least three letters, digits, _ and -");
+    let help = "use a prefix of at least three letters, digits, _ and - that no chain of the host has";
+    each(["leaves", "chains"], &leaves.chains, &is_own_chain, help);
     let tables: Vec<String> = leaves.route_tables.iter().map(u32::to_string).collect();
     let own = "name only what the component creates";
     each(["leaves", "route_tables"], &tables, &|table| !["0", "253", "254", "255"].contains(&table), own);
