@@ -78,7 +78,11 @@ impl Spec for Prune {
         }
         let is_node = ctx.inventory.nodes().iter().any(|node| node.name == host);
         let stored = Stored::read(&ctx.probe(host, Stored::probe(is_node)).await?).map_err(|e| e.on(host))?;
-        let surplus = stored.surplus(&self.keep);
+        let named = async || {
+            let named = Stored::named(&ctx.probe(&self.api_host, Stored::named_probe()).await?);
+            named.context(|| "failed to list the images of pods and controllers; nothing was removed".into())
+        };
+        let surplus = stored.with_named(ctx.named_images.get_or_try_init(named).await?).surplus(&self.keep);
         let command = Command::script(Script::Prune, &[]).stdin(order(&surplus)).timeout(TIMEOUT);
         ctx.must(host, command, &self.title()).await?;
         let (files, images) = (surplus.files.len(), surplus.images.len());

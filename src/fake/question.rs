@@ -72,7 +72,6 @@ impl World {
             Query::Runtimes => Ok(self.machines.get(name).map_or_else(String::new, |m| {
                 m.other_runtimes() + if m.saved_runtime.is_some() { "saved\nend\n" } else { "end\n" }
             })),
-            Query::Remains => Ok(self.machines.get(name).map(|m| m.remains(args)).unwrap_or_default()),
             Query::NodeState => Ok(self.node_state(name, arg)),
             Query::Module => Ok(self.module(name, arg)),
             Query::Selinux => {
@@ -107,7 +106,7 @@ impl World {
             Query::StaticPods => Ok(self.static_pods(name)),
             Query::ControlPlane => Ok(self.control_plane(name)),
             Query::Etcd => self.etcd_json(name),
-            Query::EtcdSpace | Query::Containers | Query::Stored => Ok(self.care_query(name, query, args)),
+            Query::EtcdSpace | Query::Containers | Query::Stored | Query::Remains => Ok(self.care(name, query, args)),
             Query::EtcdQuorum => Ok(self.etcd_quorum(name)),
             Query::Identity => Ok(self.identity(name, arg, &words.collect::<Vec<_>>())),
             Query::EtcdHost => Ok(self.etcd_host(name)),

@@ -7,7 +7,7 @@ use crate::support::operator::{Command, Operator};
 use crate::support::world::{apply_once, assert_sound, bundle, plan_ids, undisturbed};
 
 #[tokio::test(start_paused = true)]
-async fn upgrades_leave_the_bundle_one_older_image_used_and_foreign_images_and_three_snapshots() {
+async fn upgrades_leave_the_bundle_one_older_image_used_named_and_foreign_images_and_three_snapshots() {
     let image = |patch: u32| format!("registry.k8s.io/kube-proxy:v1.36.{patch}");
     let fake = undisturbed(&at("1.36.2"), &bundle(&at("1.36.2"))).await;
     fake.world().most_away = 2;
@@ -16,6 +16,7 @@ async fn upgrades_leave_the_bundle_one_older_image_used_and_foreign_images_and_t
         let mut world = fake.world();
         let m = world.machines.get_mut("cp1").unwrap();
         m.containers.used.insert(image(2));
+        m.containers.named.insert(image(3));
         m.containers.pulled.insert(image(0));
         m.images.insert(image(0), Digest::of(b"pulled").to_string());
     }
@@ -31,7 +32,7 @@ async fn upgrades_leave_the_bundle_one_older_image_used_and_foreign_images_and_t
     let proxies = |host: &str| {
         world.machines[host].images.keys().filter(|n| n.contains("kube-proxy")).cloned().collect::<Vec<_>>()
     };
-    assert_eq!((proxies("cp1"), proxies("w1")), ([0, 2, 6, 7].map(image).into(), [6, 7].map(image).into()));
+    assert_eq!((proxies("cp1"), proxies("w1")), ([0, 2, 3, 6, 7].map(image).into(), [3, 6, 7].map(image).into()));
     assert_eq!(world.machines["cp1"].blobs.len(), blobs);
     let snapshots = world.machines["cp1"].files.keys().filter_map(|p| p.strip_prefix("/var/lib/provision/snapshots/"));
     assert_eq!(snapshots.collect::<Vec<_>>(), ["before-v1.36.5.db", "before-v1.36.6.db", "before-v1.36.7.db"]);

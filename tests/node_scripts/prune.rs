@@ -60,3 +60,25 @@ fn unused_old_image_is_removed_and_those_that_stay_are_recognised_without_their_
     assert!(!left.contains("before-1.db") && order(&surplus(&left)).is_empty(), "{left}");
     assert_eq!(surplus(&left.replace("used r.test/app:1.1\n", "")).images, ["r.test/app:1.1"]);
 }
+
+#[test]
+fn image_that_any_pod_names_stays_in_each_form_of_its_reference() {
+    let digest = |name: &str| provision::core::Digest::of(name.as_bytes());
+    let names = ["docker.io/library/a:latest", "docker.io/x/b:1.1", "r.test:5/c:1.1", "r.test/d:1.1", "r.test/e:1.1"];
+    let line = |name: &str, time| format!("image {name} {} provision.dev/imported={time}\n", digest(name));
+    let with_newer = |name: &str| line(name, 1) + &line(&format!("{}:1.2", name.rsplit_once(':').unwrap().0), 2);
+    let stored = Stored::read(&Answer::printed(names.map(with_newer).concat() + "end\n")).unwrap();
+    let listed = format!("a  x/b:1.1 r.test:5/c:1.1   r.test/d:other@{} a ", digest("r.test/d:1.1"));
+    let answer = |kubectl: &str| {
+        let text = format!("kubectl() {{ {kubectl}; }}\n{}", Query::Stored.text_with(&["cluster"]));
+        let out = Command::new("sh").args(["-c", &text]).output().unwrap();
+        if out.status.success() {
+            Answer::printed(String::from_utf8(out.stdout).unwrap())
+        } else {
+            Answer::exited(1, "")
+        }
+    };
+    let named = Stored::named(&answer(&format!("printf '{listed}'"))).unwrap();
+    assert_eq!(stored.with_named(&named).surplus(&Default::default()).images, ["r.test/e:1.1"]);
+    assert!(Stored::named(&answer("false")).is_err());
+}

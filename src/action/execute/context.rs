@@ -1,6 +1,6 @@
 //! The environment of the functions that change hosts.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -40,6 +40,8 @@ pub struct Context {
     pub(crate) cordoning: tokio::sync::Mutex<Option<(Instant, Vec<NodeObject>)>>,
     /// A node whose upgrade has not ended, as read before the first host is pruned.
     pub(crate) behind: tokio::sync::OnceCell<Option<String>>,
+    /// The images that pods and controllers name, as read before the first host is pruned.
+    pub(crate) named_images: tokio::sync::OnceCell<BTreeSet<String>>,
     /// The repository in which `bundle push` puts each blob.
     pub(crate) repositories: BTreeMap<Digest, String>,
     signed: Mutex<Signed>,
@@ -67,6 +69,7 @@ impl Context {
             backup: Arc::default(),
             cordoning: Default::default(),
             behind: Default::default(),
+            named_images: Default::default(),
             repositories: BTreeMap::new(),
             signed: Mutex::default(),
         }
