@@ -223,7 +223,8 @@ async fn backup_is_restored_on_hosts_that_were_not_in_the_cluster() {
         }
         fake.world().nodes.insert(name.into(), node);
     }
-    restore(&fake, &inv, &bundle, file.path(), Some("new2")).await.unwrap_or_else(|e| panic!("{}", e.report()));
+    let restored = restore(&fake, &inv, &bundle, file.path(), Some("new2")).await;
+    assert_eq!(restored.unwrap_or_else(|e| panic!("{}", e.report())).unwrap().replaced, ["cp1", "cp2", "cp3"]);
     assert!(text(&fake, "new2", "/var/lib/etcd/member").starts_with("new2\ncp1 cp2 cp3"));
     assert_eq!(world::plan_ids(&fake, &inv, &bundle).await.unwrap(), [""; 0]);
     world::assert_sound(&fake, "restored");
@@ -247,7 +248,7 @@ async fn restore_is_completed_after_any_fault() {
     start.world().needed_images.clear();
     // An interrupted restore starts again, also after kubeadm has run.
     start.world().may_go.extend(inv.control_planes().into_iter().map(|node| node.name));
-    let command = async |fake: &FakeCluster| restore(fake, &inv, &bundle, file.path(), None).await;
+    let command = async |fake: &FakeCluster| restore(fake, &inv, &bundle, file.path(), None).await.map(drop);
     let mut sweep = Sweep::new("restore of etcd", &start, &USUAL, &command).await.thinned(8);
     let mut wanted = world::snapshot(&sweep.reference);
     wanted.forget_kept();

@@ -282,10 +282,10 @@ pub async fn restore(
     bundle: &BundleManifest,
     file: &Path,
     on: Option<&str>,
-) -> Result<()> {
+) -> Result<Option<provision::ops::etcd::Restored>> {
     let (env, opening) = (own().env(fake), Opening::new(None, true, inv));
     let restore = Restore::new((&env, inv), (file, &opening), on, false, || Ok(content(bundle.clone())))?;
-    operate(fake, inv, restore).await.map(drop)
+    operate(fake, inv, restore).await
 }
 
 /// `node remove`, or with `joins` `node replace`.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -33,6 +33,8 @@ pub struct Context {
     pub program: Option<PathBuf>,
     /// The backup that the steps of a restore use.
     pub restore: Option<RestoreSource>,
+    /// The control planes of a backup whose machines the restore has not cleared.
+    pub(crate) replaced: Arc<OnceLock<Vec<String>>>,
     /// The data of the steps of a backup or a drill.
     pub(crate) backup: Arc<BackupData>,
     /// Held from the check of a pool until its node is cordoned, so that two steps cannot both take the last node. It
@@ -66,6 +68,7 @@ impl Context {
             sink,
             program: None,
             restore: None,
+            replaced: Arc::default(),
             backup: Arc::default(),
             cordoning: Default::default(),
             behind: Default::default(),

@@ -90,6 +90,11 @@ pub(crate) async fn forget_lost(ctx: &Context, host: &str, action: &ForgetLostNo
         let label = kubectl(["label", "node", name, "--overwrite", &format!("{}=true", super::MISSED_RESTORE)]);
         ctx.must(host, label, &format!("label node {name}")).await?;
     }
+    let is_cleared = |name: &String| !action.bare.contains(name) && ctx.inventory.hosts.iter().any(|h| h.name == *name);
+    // The restored host has registered its node by now, so only the manifest shows that the backup had it too.
+    let is_of_backup = |name: &String| name != host || source(ctx).is_ok_and(|of| of.backup.manifest.node == *name);
+    let replaced = nodes.iter().filter(|n| n.is_control_plane() && is_of_backup(&n.name) && !is_cleared(&n.name));
+    ctx.replaced.get_or_init(|| replaced.map(|node| node.name.clone()).collect());
     for name in lost(&nodes, host, &action.bare) {
         notes(StepNote::Text(format!("deleting {name}")));
         forget(ctx, host, &name).await?;

@@ -6,6 +6,7 @@ use clap::Args;
 
 use crate::cli::shared::{ChangeArgs, ConfirmArg, Global, Inputs, content, load};
 use crate::core::error::Result;
+use crate::core::escape::visible;
 use crate::ops::etcd::{self, Opening, Restored};
 use crate::ops::{self, Outcome};
 
@@ -44,11 +45,16 @@ pub(super) async fn restore(args: &Restore, global: &Global) -> Result<()> {
     let (backup, bundle) = ((&*args.snapshot, &opening), || content(&args.inputs, &inv));
     let restore = etcd::Restore::new((&env, &inv), backup, args.on.as_deref(), args.force_data_loss, bundle)?;
     let outcome = ops::run(&env, &inv, &request, restore).await?;
-    let Outcome::Done(Restored { taken_at, aside, older }) = outcome else { return Ok(()) };
+    let Outcome::Done(Restored { taken_at, aside, older, replaced }) = outcome else { return Ok(()) };
     println!(
         "cluster {} is restored to its state of {taken_at}; the previous data of each control plane{} is there in {aside}",
         inv.cluster.name,
         if inv.etcd.hosts.is_empty() { "" } else { " and host of etcd" }
+    );
+    let names = if replaced.is_empty() { String::new() } else { format!(" ({})", visible(&replaced.join(", "))) };
+    println!(
+        "wipe the previous machine of each replaced control plane{names} before it starts again: it has valid keys, and \
+         a majority of them has a quorum of the old data"
     );
     if !older.is_empty() {
         println!(

@@ -47,6 +47,8 @@ pub struct Restored {
     pub aside: String,
     /// The workloads that may have read a later state of the API.
     pub older: Vec<String>,
+    /// The control planes of the backup whose previous machines may still have its keys and data.
+    pub replaced: Vec<String>,
 }
 
 impl Restore {
@@ -149,6 +151,7 @@ impl Operation for Restore {
         let inv = &mut site.inv.clone();
         let mut ctx = run.context(inv);
         ctx.restore = Some(self.source);
+        let replaced = Arc::clone(&ctx.replaced);
         restore(run, inv, ctx, plan).await?;
         // The other control planes join, and the cluster is tested.
         let rest = settled(run, inv).await?;
@@ -166,7 +169,7 @@ impl Operation for Restore {
             site.saved.unwrap_or(plan).steps.iter().any(|s| matches!(s.action, Action::RestartOlderPods(_)));
         let older =
             if had_workers { older_workloads(&site.probes(), &self.chosen.name, &taken_at).await? } else { Vec::new() };
-        Ok(Restored { taken_at, aside, older })
+        Ok(Restored { taken_at, aside, older, replaced: replaced.get().cloned().unwrap_or_default() })
     }
 }
 
