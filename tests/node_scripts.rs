@@ -10,6 +10,7 @@ mod other_runtime;
 mod portable;
 mod power_loss;
 mod prune;
+mod removals;
 mod reset;
 mod scratch_host;
 mod selinux;

@@ -5,34 +5,34 @@ use provision::host::{Command, Query, Script};
 
 /// Runs shell lines, each of which must succeed, with every kind of shell and tools. `reset.sh` has their functions.
 fn on_node(lines: &str) {
+    for tools in ["dash", "bash", "busybox"] {
+        with_tools(tools, "", &[], lines);
+    }
+}
+
+/// As [`on_node`], for one kind of tools and with further variables. The node is the control plane of an inventory with
+/// these further `tables`. Returns what the lines print.
+pub(super) fn with_tools(tools: &str, tables: &str, variables: &[(&str, &str)], lines: &str) -> String {
     let text = "[cluster]\nname = \"t\"\nversion = \"1.36.2\"\n[endpoint]\nmode = \"first-node\"\n\
                 [[hosts]]\nname = \"cp1\"\naddress = \"192.0.2.1\"\nrole = \"control-plane\"\n";
-    let plan = provision::plan::reset_plan(&provision::inventory::parse(text).unwrap().inventory, &["cp1".into()]);
+    let inv = provision::inventory::parse(&format!("{text}{tables}")).unwrap().inventory;
+    let plan = provision::plan::reset_plan(&inv, &["cp1".into()]);
     let Action::ResetHost(reset) = &plan.steps[0].action else { panic!("{plan:?}") };
-    for tools in ["dash", "bash", "busybox"] {
-        let dir = tempfile::tempdir().unwrap();
-        std::fs::create_dir(dir.path().join("scripts")).unwrap();
-        for script in Script::ALL {
-            let path = dir.path().join("scripts").join(script.name());
-            std::fs::write(path, &Command::script(*script, &[]).argv[2]).unwrap();
-        }
-        std::fs::write(dir.path().join("scripts/remains"), Query::Remains.text()).unwrap();
-        let mut sh = std::process::Command::new("unshare");
-        sh.args([
-            "--mount",
-            "--net",
-            "--pid",
-            "--kill-child",
-            "sh",
-            "-c",
-            include_str!("reset.sh"),
-            "sh",
-            tools,
-            lines,
-        ]);
-        let out = sh.env("DIRS", reset.dirs.join(" ")).current_dir(&dir).output().unwrap();
-        assert!(out.status.success(), "{tools} (this test needs root): {}", String::from_utf8_lossy(&out.stderr));
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::create_dir(dir.path().join("scripts")).unwrap();
+    for script in Script::ALL {
+        let path = dir.path().join("scripts").join(script.name());
+        std::fs::write(path, &Command::script(*script, &[]).argv[2]).unwrap();
     }
+    std::fs::write(dir.path().join("scripts/remains"), Query::Remains.text()).unwrap();
+    let mut sh = std::process::Command::new("unshare");
+    sh.args(["--mount", "--net", "--pid", "--kill-child", "sh", "-c", include_str!("reset.sh"), "sh", tools, lines]);
+    for (name, paths) in [("DIRS", &reset.dirs), ("FILES", &reset.files), ("KEEPS", &reset.keeps)] {
+        sh.env(name, paths.join(" "));
+    }
+    let out = sh.envs(variables.iter().copied()).current_dir(&dir).output().unwrap();
+    assert!(out.status.success(), "{tools} (this test needs root): {}", String::from_utf8_lossy(&out.stderr));
+    String::from_utf8_lossy(&out.stdout).into_owned()
 }
 
 #[test]
