@@ -56,12 +56,36 @@ fn merged_inventory_names_the_origin_of_each_value() {
 }
 
 #[test]
+fn list_of_updates_in_an_included_file_is_beside_that_file() {
+    let repository = "[[packages.repository]]\nname = \"a\"\ntype = \"deb\"\nurl = \"https://example.com/debian\"\n\
+                      suite = \"stable\"\ncomponents = [\"main\"]\nkeyring = \"keys.gpg\"\nupdates = \"installed.txt\"\n";
+    let own = format!("include = [\"site/a.toml\"]\n{CLUSTER}{PLANES}");
+    let (code, said) =
+        run(&[("inventory.toml", &own), ("site/a.toml", repository), ("site/keys.gpg", "")], &["inventory"]);
+    assert!(code == 0 && said.contains("site/installed.txt"), "{said}");
+}
+
+#[test]
+fn waiver_with_blanks_or_a_sign_in_its_date_is_refused() {
+    for (until, expected) in [("2027-06-30", 0), ("2026-6- 30", 3), (" 2027-6-30", 3), ("+2027-6-30", 3)] {
+        let own = format!(
+            "{CLUSTER}{PLANES}[security]\nprofile = \"hardened\"\n\
+             [[security.waivers]]\nitem = \"1.2.5\"\nreason = \"r\"\nowner = \"o\"\nuntil = \"{until}\"\n"
+        );
+        let (code, said) = run(&[("inventory.toml", &own)], &["validate"]);
+        assert_eq!(said.contains("is not a date"), expected == 3, "{until}: {said}");
+        assert!(expected == 0 || code == 3, "{until}: {said}");
+    }
+}
+
+#[test]
 fn bad_includes_ranges_and_files_are_refused_with_their_place() {
     let with = |more: &str| format!("{CLUSTER}{PLANES}{more}");
     let includes = "include = [\"a.toml\"]\n";
     for (own, other, expected) in [
         (includes, "include = [\"inventory.toml\"]\n".to_owned(), ["a.toml:1:", "cycle"]),
         (includes, "include = [\"b.toml\"]\n".to_owned(), ["a.toml:1:", "b.toml"]),
+        (includes, "\n".to_owned(), ["inventory.toml:1:", "a.toml is empty"]),
         (includes, with("colour = 1\n"), ["a.toml:10:", "colour"]),
         (includes, with("").replace("11-13", "11-14"), ["a.toml:8:", "`name` has 3 items, and `address` has 4"]),
         (includes, with("").replace("cp[1-3]", "cp[3-1]"), ["a.toml:7:", "ends before it begins"]),

@@ -17,7 +17,7 @@ const LARGEST_RECOVERED: usize = 1 << 20;
 const INCLUDE: &str = "include";
 
 /// The keys with paths, besides those that end in `_file` or `_files`, each after the key of its table. `*` is any table.
-const PATHS: [(&str, &str); 16] = [
+const PATHS: [(&str, &str); 17] = [
     ("*", "ssh_config"),
     ("*", "keyring"),
     ("*", "docker_config"),
@@ -34,6 +34,7 @@ const PATHS: [(&str, &str); 16] = [
     ("source", "path"),
     ("manifests", "path"),
     ("files", "source"),
+    ("repository", "updates"),
 ];
 /// The tables whose keys belong to other programs.
 const PASSED_ON: [&str; 7] = ["values", "part_values", "config", "containerd_config", "extra_args", "labels", "patch"];
@@ -89,6 +90,11 @@ impl Texts {
             let help = "write its path relative to the file that includes it";
             let (real, shown_as, content) =
                 outside.included(&path).map_err(|e| wrong(format!("failed to read {written}: {e}"), help))?;
+            // A copy that was cut off would plan the removal of all that the file had.
+            if content.trim().is_empty() {
+                let help = "restore its content; if it is meant to be empty, write a comment into it";
+                return Err(wrong(format!("{written} is empty"), help));
+            }
             if open.contains(&real) {
                 return Err(wrong(format!("{written} includes this file"), "remove one `include` of the cycle"));
             }

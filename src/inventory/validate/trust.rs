@@ -48,7 +48,9 @@ pub(super) fn check(inventory: &Inventory, json: &serde_json::Value, found: &mut
 
 /// Validates the last day of a waiver, and its texts by their keys.
 pub(super) fn check_waiver(place: &Path, until: &str, texts: &[(&str, &String)], found: &mut Vec<Finding>) {
-    let written = until.len() == 10 && NaiveDate::parse_from_str(until, "%Y-%m-%d").is_ok();
+    // The parser also accepts blanks and a sign. Only in this one form do texts have the order of their dates.
+    let written =
+        until.len() == 10 && NaiveDate::parse_from_str(until, "%Y-%m-%d").is_ok_and(|day| day.to_string() == until);
     if !written {
         found.push(Finding::error(
             under(place, "until"),
