@@ -1,6 +1,7 @@
 //! Input beyond a limit ends the real program with exit code 3, the name of the limit, and little memory.
 
 mod parsers;
+mod sums;
 
 use std::fs::File;
 use std::process::{Command, Stdio};

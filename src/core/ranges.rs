@@ -2,11 +2,12 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// The most items of a range, and the most hosts of an inventory with ranges.
-pub const MOST: usize = 10_000;
+const MOST: usize = super::limits::RANGE.most as usize;
+/// The most bytes around the brackets of a range. A name in the DNS has no more.
+const LONGEST_NAME: usize = 253;
 
 const BACKWARDS: &str = "the range ends before it begins";
-const TOO_LONG: &str = "the range has more than 10,000 items";
+const TOO_LONG: &str = "the range has more than 10,000 items (limit `range`)";
 
 /// The items of a range: a text with numbers in brackets, or two IP addresses with a dash between them. Each number has
 /// at least as many digits as the first one of its part. `None` when the text has no range.
@@ -28,6 +29,9 @@ pub fn expand(text: &str) -> Result<Option<Vec<String>>, &'static str> {
     }
     if after.contains('[') {
         return Err("the text has two ranges");
+    }
+    if before.len() + after.len() > LONGEST_NAME {
+        return Err("the items of the range are too long for names");
     }
     let mut all = Vec::new();
     for part in inside.split(',') {

@@ -11,10 +11,16 @@ use super::include::merge;
 use super::outside::Outside;
 use super::redact::shown;
 use super::validate::syntax::is_dns_name;
-use crate::core::ranges::{MOST, expand};
+use crate::core::limits::{Exceeded, INHERITED_VALUES, RANGE_HOSTS, RANGE_VALUES, Sum};
+use crate::core::ranges::expand;
 
 /// The keys that have one value for each host of a range.
 const OF_EACH: [&str; 3] = ["address", "second_address", "ssh_address"];
+
+/// The keys of `[defaults]` and of pools of which each resolved host has a copy.
+const INHERITED: [&str; 8] = ["labels", "taints", "zone", "rack", "jump", "user", "key_file", "sudo"];
+/// The number of wrong ranges after which no further one is expanded.
+const MOST_WRONG: usize = 200;
 
 type Value<'i> = Spanned<DeValue<'i>>;
 
@@ -38,8 +44,13 @@ fn set(host: &mut Value<'_>, key: &'static str, text: String, at: std::ops::Rang
 pub(super) fn expand_hosts(root: &mut DeTable<'_>, text: &str) -> Result<(), Vec<Diagnostic>> {
     let Some(DeValue::Array(written)) = root.get_mut("hosts").map(Spanned::get_mut) else { return Ok(()) };
     let (mut all, mut places, mut wrong) = (Vec::<Value<'_>>::new(), HashMap::<String, usize>::new(), Vec::new());
+    let values = Sum::new(RANGE_VALUES);
     for entry in written.iter() {
-        let hosts = of_entry(entry, text, all.len()).map_err(|problem| wrong.extend(problem)).unwrap_or_default();
+        if values.check().is_err() || wrong.len() >= MOST_WRONG {
+            break;
+        }
+        let hosts = of_entry(entry, text, &values).map_err(|problem| wrong.extend(problem)).unwrap_or_default();
+        let (before, is_range) = (all.len(), hosts.len() > 1);
         for host in hosts {
             let name = text_of(&host, "name").map(|name| (*name.get_ref()).to_owned()).unwrap_or_default();
             let earlier = places.get(&name).and_then(|at| all.get_mut(*at)).map(Spanned::get_mut);
@@ -55,13 +66,50 @@ pub(super) fn expand_hosts(root: &mut DeTable<'_>, text: &str) -> Result<(), Vec
                 }
             }
         }
+        if let Some(exceeded) = RANGE_HOSTS.check(all.len() as u64).err().filter(|_| is_range && all.len() > before) {
+            wrong.push(too_large(entry, text, "with this range", exceeded));
+            break;
+        }
     }
     *written = all.into_iter().collect();
-    if wrong.is_empty() { Ok(()) } else { Err(wrong) }
+    if wrong.is_empty() { check_inherited(root, text) } else { Err(wrong) }
 }
 
-/// The hosts of one table. `before` is the number of the hosts before it.
-fn of_entry<'i>(entry: &Value<'i>, text: &str, before: usize) -> Result<Vec<Value<'i>>, Vec<Diagnostic>> {
+fn too_large(host: &Value<'_>, text: &str, cause: &str, exceeded: Exceeded) -> Diagnostic {
+    let span = text_of(host, "name").map_or_else(|| host.span(), |name| name.span());
+    let message = format!("{cause}, the inventory is too large: {exceeded}");
+    Diagnostic::unnumbered(Severity::Error, text, span, message, Exceeded::HINT)
+}
+
+/// The number of values, where every 64 bytes of a key or a string count as one more.
+fn weight(value: &Value<'_>) -> usize {
+    1 + match value.get_ref() {
+        DeValue::Table(table) => table.iter().map(|(key, value)| key.get_ref().len() / 64 + weight(value)).sum(),
+        DeValue::Array(all) => all.iter().map(weight).sum(),
+        DeValue::String(text) => text.len() / 64,
+        _ => 0,
+    }
+}
+
+/// Errors: the hosts together get too much from `[defaults]` and from their pools.
+fn check_inherited(root: &DeTable<'_>, text: &str) -> Result<(), Vec<Diagnostic>> {
+    let inherited = |level: &Value<'_>| -> usize {
+        INHERITED.into_iter().filter_map(|key| level.get_ref().as_table()?.get(key)).map(weight).sum()
+    };
+    let defaults = root.get("defaults").map_or(0, inherited);
+    let pools = root.get("pools").and_then(|pools| pools.get_ref().as_table()).into_iter().flatten();
+    let pools: HashMap<&str, usize> = pools.map(|(name, pool)| (name.get_ref().as_ref(), inherited(pool))).collect();
+    let sum = Sum::new(INHERITED_VALUES);
+    for host in root.get("hosts").and_then(|hosts| hosts.get_ref().as_array()).into_iter().flatten() {
+        let of_pool = text_of(host, "pool").and_then(|pool| pools.get(*pool.get_ref()).copied()).unwrap_or(0);
+        sum.add(defaults + of_pool)
+            .map_err(|exceeded| vec![too_large(host, text, "with what this host inherits", exceeded)])?;
+    }
+    Ok(())
+}
+
+/// The hosts of one table. Those of a range are added to `values` before they are created.
+fn of_entry<'i>(entry: &Value<'i>, text: &str, values: &Sum) -> Result<Vec<Value<'i>>, Vec<Diagnostic>> {
     let wrong =
         |span, message: &str, help: &str| vec![Diagnostic::unnumbered(Severity::Error, text, span, message, help)];
     let items = |value: &Spanned<&str>| {
@@ -70,8 +118,9 @@ fn of_entry<'i>(entry: &Value<'i>, text: &str, before: usize) -> Result<Vec<Valu
     };
     let Some(name) = text_of(entry, "name") else { return Ok(vec![entry.clone()]) };
     let names = items(&name)?.unwrap_or_else(|| vec![(*name.get_ref()).to_owned()]);
-    if names.len() > 1 && before + names.len() > MOST {
-        return Err(wrong(name.span(), "the inventory has more than 10,000 hosts", "shorten the ranges"));
+    if names.len() > 1 {
+        let added = values.add(weight(entry).saturating_mul(names.len()));
+        added.map_err(|exceeded| vec![too_large(entry, text, "with this range", exceeded)])?;
     }
     let mut hosts = vec![entry.clone(); names.len()];
     for (key, value) in OF_EACH.into_iter().filter_map(|key| Some((key, text_of(entry, key)?))) {

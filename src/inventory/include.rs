@@ -1,5 +1,6 @@
 //! `include`: reads the files of an inventory and merges their tables.
 
+use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -9,9 +10,8 @@ use toml::de::{DeTable, DeValue};
 use super::diagnostic::{Diagnostic, Included, Severity, check_limits, number_lines};
 use super::outside::{Outside, expand_home};
 use super::redact::shown;
+use crate::core::limits::{Exceeded, INVENTORY, INVENTORY_FILES, TOKENS, check_toml};
 
-/// The most files of one inventory.
-const MOST_FILES: usize = 64;
 /// The largest text, in bytes, in which the parser continues after an error of syntax. Each error needs memory.
 const LARGEST_RECOVERED: usize = 1 << 20;
 const INCLUDE: &str = "include";
@@ -64,6 +64,12 @@ impl Texts {
         let own = Part { path: None, included: None, span: 0..text.len() };
         let mut open = outside.own_path().into_iter().collect();
         texts.visit(own, outside, &mut open, &mut Vec::new())?;
+        // The other problems of a file are reported with their place when that file is parsed.
+        let sum = if texts.parts.len() > 1 { check_toml(&texts.all).err() } else { None };
+        if let Some(exceeded) = sum.filter(|exceeded| exceeded.limit == TOKENS) {
+            let message = format!("with its included files, the inventory is too large: {exceeded}");
+            return Err(vec![Diagnostic::new(Severity::Error, text, 0..0, message, Exceeded::HINT)]);
+        }
         Ok(texts)
     }
 
@@ -101,9 +107,10 @@ impl Texts {
             if done.contains(&real) {
                 continue;
             }
-            if open.len() + done.len() >= MOST_FILES {
-                return Err(wrong(format!("an inventory has at most {MOST_FILES} files"), "merge some of them"));
-            }
+            let files = INVENTORY_FILES.check((open.len() + done.len() + 1) as u64);
+            files.and_then(|()| INVENTORY.check((self.all.len() + content.len()) as u64)).map_err(|exceeded| {
+                wrong(format!("with {written}, the inventory is too large: {exceeded}"), Exceeded::HINT)
+            })?;
             self.all.push('\n');
             let span = self.all.len()..self.all.len() + content.len();
             self.all.push_str(&content);
@@ -240,10 +247,12 @@ pub(super) fn merge<'i>(base: &mut DeTable<'i>, over: DeTable<'i>, text: &str) {
             (Some(DeValue::Array(base)), DeValue::Array(over))
                 if adds && over.iter().all(|v| v.get_ref().is_table()) =>
             {
-                let earlier = base.len();
+                // Two hosts of one name are a mistake, unless the second one only amends the first.
+                let earlier = if is_hosts { HashMap::new() } else { places_by_name(base) };
                 for item in over {
-                    // Two hosts of one name are a mistake, unless the second one only amends the first.
-                    let same = base.iter_mut().take(earlier).find(|old| !is_hosts && has_same_name(old, &item));
+                    let same = word(&item, "name")
+                        .and_then(|name| earlier.get(&(name.to_owned(), word(&item, "namespace").map(str::to_owned))))
+                        .and_then(|at| base.get_mut(*at));
                     match (same.map(Spanned::get_mut), item.get_ref()) {
                         (Some(DeValue::Table(old)), DeValue::Table(new)) => merge(old, new.clone(), text),
                         _ => base.push(item),
@@ -258,11 +267,18 @@ pub(super) fn merge<'i>(base: &mut DeTable<'i>, over: DeTable<'i>, text: &str) {
     }
 }
 
-/// Whether two tables of a list have the same `name` and `namespace`.
-fn has_same_name(a: &Spanned<DeValue<'_>>, b: &Spanned<DeValue<'_>>) -> bool {
-    fn word<'v>(table: &'v Spanned<DeValue<'_>>, key: &str) -> Option<&'v str> {
-        table.get_ref().as_table()?.get(key)?.get_ref().as_str()
+fn word<'v>(table: &'v Spanned<DeValue<'_>>, key: &str) -> Option<&'v str> {
+    table.get_ref().as_table()?.get(key)?.get_ref().as_str()
+}
+
+/// The place of the first table of a list with each `name`, and with each pair of `name` and `namespace`.
+fn places_by_name(list: &[Spanned<DeValue<'_>>]) -> HashMap<(String, Option<String>), usize> {
+    let mut places = HashMap::new();
+    for (at, table) in list.iter().enumerate() {
+        let Some(name) = word(table, "name") else { continue };
+        for namespace in [None, word(table, "namespace")] {
+            places.entry((name.to_owned(), namespace.map(str::to_owned))).or_insert(at);
+        }
     }
-    word(a, "name").is_some_and(|name| word(b, "name") == Some(name))
-        && word(b, "namespace").is_none_or(|namespace| word(a, "namespace") == Some(namespace))
+    places
 }

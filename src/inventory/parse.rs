@@ -73,15 +73,19 @@ pub fn load(path: &Path) -> Result<Loaded> {
     let text = read(path)?;
     let dir = path.parent().unwrap_or(Path::new("")).to_owned();
     let files_read = std::cell::RefCell::new(std::collections::BTreeMap::new());
+    let named = limits::Sum::new(limits::NAMED_FILES);
     let content = |beside: &Path| {
         let record = |text: &String| _ = files_read.borrow_mut().insert(beside.to_owned(), Digest::of(text.as_bytes()));
-        Some(text::read(dir.join(expand_home(beside))).inspect(record))
+        Some(named.text(|| text::read(dir.join(expand_home(beside)))).inspect(record))
     };
     // A pipe, like /dev/fd/3, has no canonical path.
     let real = |path: &Path| path.canonicalize().ok().or_else(|| path.exists().then(|| path.to_owned()));
     let ssh = OnDisk::default();
-    let mut loaded =
-        diagnose(&text, (&dir, &Machine(path)), &real, &content, &ssh).map_err(|found| invalid(path, &text, &found))?;
+    let diagnosed = diagnose(&text, (&dir, &Machine(path)), &real, &content, &ssh);
+    named
+        .check()
+        .map_err(|exceeded| Error::beyond(format!("the sum of the files that {} names", path.display()), exceeded))?;
+    let mut loaded = diagnosed.map_err(|found| invalid(path, &text, &found))?;
     if let Some(error) = ssh.too_large.into_inner() {
         return Err(error);
     }
@@ -90,13 +94,13 @@ pub fn load(path: &Path) -> Result<Loaded> {
         for values in &chart.values_files {
             let values = dir.join(expand_home(values));
             let unreadable = || Error::invalid(format!("failed to read the values {}", values.display()));
-            let text = text::read_with_mark(&values).map_err(|e| unreadable().source(e))?;
+            let text = named.text(|| text::read_with_mark(&values)).map_err(|e| unreadable().source(e))?;
             limits::yaml::check(&text).map_err(|e| unreadable().source(e))?;
             chart.file_texts.0.push(text);
         }
-        chart.read_secrets(&dir)?;
+        chart.read_secrets(&dir, &named)?;
     }
-    read_component_files(&mut loaded.inventory, &dir)?;
+    read_component_files(&mut loaded.inventory, &dir, &named)?;
     for file in loaded.inventory.sources.files_mut() {
         *file = dir.join(expand_home(file));
     }
@@ -113,11 +117,11 @@ fn component_files(inventory: &mut Inventory) -> impl Iterator<Item = &mut Compo
 }
 
 /// Reads the files of the components, whose path starts at `dir`.
-fn read_component_files(inventory: &mut Inventory, dir: &Path) -> Result<()> {
+fn read_component_files(inventory: &mut Inventory, dir: &Path, named: &limits::Sum) -> Result<()> {
     // Those of a profile have their content already.
     for file in component_files(inventory).filter(|file| file.content.is_none()) {
         let source = dir.join(expand_home(&file.source));
-        file.content = match text::read(&source) {
+        file.content = match named.text(|| text::read(&source)) {
             Ok(text) => Some(text.into()),
             Err(e) if e.kind() == ErrorKind::NotFound => None,
             Err(e) => return Err(Error::invalid(format!("failed to read {}", source.display())).source(e)),

@@ -12,6 +12,7 @@ use super::charts::Chart;
 use super::declared::SecretFiles;
 use super::outside::expand_home;
 use crate::core::error::{Error, Result};
+use crate::core::limits::Sum;
 
 impl Chart {
     /// Adds Secrets to a release of objects. Their content must not be in `values`, which commands print. So it becomes
@@ -24,13 +25,13 @@ impl Chart {
     }
 
     /// Reads the files of its Secrets, whose paths start at `dir`. A host that only builds bundles need not have them.
-    pub(super) fn read_secrets(&mut self, dir: &Path) -> Result<()> {
+    pub(super) fn read_secrets(&mut self, dir: &Path, named: &Sum) -> Result<()> {
         let mut objects = Vec::new();
         for SecretFiles { name, kind, files } in &self.secrets {
             let mut data = BTreeMap::new();
             for (key, file) in files {
                 let path = dir.join(expand_home(file));
-                match crate::core::text::read(&path) {
+                match named.text(|| crate::core::text::read(&path)) {
                     Ok(text) if text.trim().is_empty() => {
                         return Err(Error::invalid(format!("{} is empty", path.display())));
                     }

@@ -1,6 +1,6 @@
 //! Resolves the package names of the inventory to locked packages.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::model::LockedPackage;
@@ -66,11 +66,8 @@ async fn lock_one(
         origins.insert(index, (origin, keyring));
     }
     let mut chosen = resolve(&catalog, names, inv.packages.exclude_installed_base)?;
-    for place in updates(inv, &catalog)? {
-        if chosen.iter().all(|other| catalog.get(*other).name != catalog.get(place).name) {
-            chosen.push(place);
-        }
-    }
+    let mut taken: BTreeSet<&String> = chosen.iter().map(|place| &catalog.get(*place).name).collect();
+    chosen.extend(updates(inv, &catalog)?.into_iter().filter(|place| taken.insert(&catalog.get(*place).name)));
     chosen.sort_by_key(|place| &catalog.get(*place).name);
     let mut locked = Vec::new();
     for place in chosen {
@@ -109,7 +106,7 @@ fn updates(inv: &Inventory, catalog: &PackageIndex) -> Result<Vec<usize>> {
     for (index, repository) in inv.packages.repository.iter().enumerate().filter(|(_, r)| r.kind == catalog.kind()) {
         let Some(path) = repository.updates.as_ref().map(|file| inv.locate(file)) else { continue };
         let shown = path.display().to_string();
-        let text = limits::read(&path, limits::LOCK).and_then(crate::core::text::decode).map_err(|e| {
+        let text = limits::read(&path, limits::PACKAGE_LIST).and_then(crate::core::text::decode).map_err(|e| {
             Error::invalid(format!("failed to read {shown}, the `updates` of the repository {}", repository.name))
                 .source(e)
                 .hint("write it at the site with `provision node packages --out FILE`")

@@ -161,7 +161,8 @@ impl<'a> Walk<'a> {
     }
 
     fn is_there(&self, relation: &Relation) -> bool {
-        self.chosen.values().chain(self.present).any(|i| self.catalog.is(*i, relation))
+        let is_chosen = |index: usize| self.chosen.get(&self.catalog.get(index).name) == Some(&index);
+        self.catalog.matching(relation).into_iter().any(|index| is_chosen(index) || self.present.contains(&index))
     }
 
     fn fits_pins(&self, index: usize) -> bool {

@@ -11,6 +11,9 @@ enum Unit {
     Levels,
     Tokens,
     Files,
+    Hosts,
+    Items,
+    Values,
 }
 
 /// A limit of input.
@@ -41,7 +44,13 @@ macro_rules! limits {
 }
 
 limits! {
-    INVENTORY "inventory" Bytes 32 * MIB, "An inventory. One with 50,000 hosts has about 4 MiB";
+    INVENTORY "inventory" Bytes 32 * MIB, "An inventory together with the files that it includes. One with 50,000 hosts has about 4 MiB";
+    INVENTORY_FILES "inventory-files" Files 64, "An inventory and the files that it includes";
+    RANGE "range" Items 10_000, "One range of names or addresses";
+    RANGE_HOSTS "range-hosts" Hosts 10_000, "The hosts of an inventory up to its last range that adds hosts";
+    RANGE_VALUES "range-values" Values 1_000_000, "All `[[hosts]]` with a range, each counted once for each of its hosts. Every 64 bytes of text count as a further value";
+    INHERITED_VALUES "inherited-values" Values 2_000_000, "The labels, taints and settings of SSH in `[defaults]` and in pools, counted in the same way for each host that gets them";
+    NAMED_FILES "named-files" Bytes 256 * MIB, "The sum of the text files that an inventory names, such as sources, values and CAs. A file counts each time that it is named";
     TEXT_FILE "text-file" Bytes 16 * MIB, "Values, files of components, catalogue files, lists of images, keys, certificates, passwords, `ssh_config`, Docker's `config.json`, `Chart.yaml`, `.helmignore`";
     KNOWN_HOSTS "known-hosts" Bytes 64 * MIB, "A `known_hosts` file";
     KEYRING "keyring" Bytes 64 * MIB, "The keys of a package repository or of an upstream signer";
@@ -64,10 +73,11 @@ limits! {
     PACKAGE_RELEASE "package-release" Bytes 32 * MIB, "`Release`, `repomd.xml` and their signatures";
     PACKAGE_INDEX "package-index" Bytes GIB, "The index of a package repository, packed and unpacked";
     PACKAGE_MODULES "package-modules" Bytes 64 * MIB, "The `modules.yaml` of an rpm repository";
+    PACKAGE_LIST "package-list" Bytes 64 * MIB, "The list of a site's packages in `updates`";
     PIPE "pipe" Bytes 64 * MIB, "A pipe or a device in place of a file with a larger limit, except a journal";
     NESTING "nesting" Levels 100, "YAML and JSON";
     TOML_NESTING "toml-nesting" Levels 64, "The arrays, inline tables and dotted keys of one TOML value, and the name of a table";
-    TOKENS "tokens" Tokens 8_000_000, "The keys, values and punctuation of one file of YAML or TOML";
+    TOKENS "tokens" Tokens 8_000_000, "The keys, values and punctuation of one file of YAML or TOML, and of all files of an inventory";
     YAML_ALIASES "yaml-aliases" AddedBytes 64 * MIB, "What the aliases of one file of YAML add to it";
 }
 
@@ -83,6 +93,9 @@ impl InputLimit {
             Unit::Levels => format!("{count} levels"),
             Unit::Tokens => format!("{count} tokens"),
             Unit::Files => format!("{count} files"),
+            Unit::Hosts => format!("{count} hosts"),
+            Unit::Items => format!("{count} items"),
+            Unit::Values => format!("{count} values"),
         }
     }
 
@@ -129,7 +142,7 @@ impl fmt::Display for Exceeded {
             Unit::Bytes => format!("is larger than {amount}"),
             Unit::AddedBytes => format!("is too large once its aliases are replaced: they add more than {amount}"),
             Unit::Levels => format!("is nested more than {amount} deep"),
-            Unit::Tokens | Unit::Files => format!("has more than {amount}"),
+            Unit::Tokens | Unit::Files | Unit::Hosts | Unit::Items | Unit::Values => format!("has more than {amount}"),
         };
         write!(f, "it {what} (limit `{}`)", self.limit.name)
     }

@@ -1,5 +1,6 @@
 //! Validates `[[files]]` and `[[hooks]]`, and reads the files that go to hosts.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path as FilePath;
 
 use super::component_files::{is_in, is_plain};
@@ -35,24 +36,28 @@ const VOLATILE: [&str; 5] = ["/dev", "/proc", "/run", "/sys", "/var/run"];
 
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
     let hosts = if inventory.files.len() > 1 { inventory.all_machines() } else { Vec::new() };
+    let mut by_path: BTreeMap<&str, Vec<&SiteFile>> = BTreeMap::new();
     for (index, file) in inventory.files.iter().enumerate() {
         let path = under(&at(["files"]), index);
         one_file(file, &path, found);
         known_pools(inventory, &file.pools, &path, found);
         let shares_a_host =
             |other: &SiteFile| hosts.iter().any(|host| [file, other].iter().all(|f| selects(&f.pools, &f.roles, host)));
-        if inventory.files.iter().take(index).any(|other| other.path == file.path && shares_a_host(other)) {
+        let earlier = by_path.entry(&file.path).or_default();
+        if earlier.iter().copied().any(shares_a_host) {
             let message = format!("a host gets {} twice", shown(&file.path));
             found.push(Finding::error(under(&path, "path"), message, "remove one, or give them other `pools`"));
         }
+        earlier.push(file);
     }
+    let mut names = BTreeSet::new();
     for (index, hook) in inventory.hooks.iter().enumerate() {
         let path = under(&at(["hooks"]), index);
         let mut wrong =
             |key: &str, message: &str, help: &str| found.push(Finding::error(under(&path, key), message, help));
         if !is_dns_label(&hook.name) {
             wrong("name", "the name is not a DNS label", "use lower-case letters, digits and dashes");
-        } else if inventory.hooks.iter().take(index).any(|other| other.name == hook.name) {
+        } else if !names.insert(&hook.name) {
             wrong("name", "there is a second hook of this name", "rename or remove one of the two");
         }
         if hook.command.trim().is_empty() {
@@ -122,7 +127,7 @@ pub(crate) fn read_site_sources(
     inventory: &mut Inventory,
     content: &dyn Fn(&FilePath) -> Option<std::io::Result<String>>,
 ) -> Vec<Finding> {
-    let (mut found, mut texts) = (Vec::new(), std::collections::BTreeMap::new());
+    let (mut found, mut texts) = (Vec::new(), BTreeMap::new());
     for (place, file, is_ca) in inventory.site_sources() {
         let name = shown(&file.display().to_string());
         match content(file) {
