@@ -17,7 +17,7 @@ use crate::cluster::facts::{Facts, HostFacts};
 use crate::core::Digest;
 use crate::core::error::{Kind, Result};
 use crate::inventory::{Inventory, OUTSIDE_LIMIT, skipped_lines};
-use crate::plan::{Change, Plan, PlannedHost, Subject};
+use crate::plan::{Change, Loss, Plan, PlannedHost, Subject, absence_warnings};
 
 /// How a command ended without an error.
 #[derive(Debug)]
@@ -116,7 +116,9 @@ async fn on_hosts<O: Operation>(
     let skipped =
         outside.chain(inv.skipped.clone()).filter(|(name, _)| operation.need(name) != Need::Untouched).collect();
     let plan = Plan { subject: frame.subject, inputs: frame.inputs, change: frame.change, skipped, ..plan };
-    let plan = permit.compare(plan)?;
+    let tolerated = inv.skipped.keys().filter(|name| env.tolerates(operation.need(name))).cloned();
+    let loss = Loss { hosts: tolerated.collect(), warnings: absence_warnings(inv, facts, &plan.steps) };
+    let plan = permit.compare(plan, loss)?;
     if !request.changes() {
         return show(env, hosts, plan, request.save.as_deref());
     }

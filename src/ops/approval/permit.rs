@@ -14,9 +14,9 @@ use crate::core::refusal::{lines_up_to, listed_up_to};
 use crate::core::state::{path_part, private_dir};
 use crate::core::{Approval, write_private};
 use crate::host::{Answer, FileSpec, Probe};
-use crate::inventory::{Inventory, Trust};
+use crate::inventory::{Inventory, OUTSIDE_LIMIT, Trust};
 use crate::ops::{Env, Hosts, Request};
-use crate::plan::{Change, Coverage, Plan, Step, other_content, other_hosts, other_inputs};
+use crate::plan::{Change, Coverage, Loss, Plan, Step, other_content, other_hosts, other_inputs};
 
 const NEW_PLAN: &str = "save a new plan with --save-plan FILE, and let the approvers sign it";
 /// How many steps or approvers an error lists.
@@ -104,13 +104,15 @@ impl<'a> Permit<'a> {
         self.closed_window().map_or(Ok(()), Err)
     }
 
-    /// Compares the plan of this run with the saved one, and returns it with the ticket and the window of that one.
-    pub(in crate::ops) fn compare(&self, plan: Plan) -> Result<Plan> {
+    /// Compares the plan of this run with the saved one, and returns it with the ticket and the window of that one. `loss`
+    /// has all skipped workers that the command tolerates.
+    pub(in crate::ops) fn compare(&self, plan: Plan, mut loss: Loss) -> Result<Plan> {
         let Some(saved) = self.saved() else { return Ok(plan) };
+        // The inventory and `--limit` skip the same hosts as when the plan was saved.
+        let is_new = |name: &String| !saved.skipped.contains_key(name) && !self.inv.skips(name);
+        loss.hosts.retain(|name| is_new(name) && plan.skipped.get(name).is_some_and(|why| why != OUTSIDE_LIMIT));
         match self.progress() {
-            // The approval covers `--skip-unreachable`, and a worker may have stopped since.
-            Progress::New if plan.skipped != saved.skipped => self.allows(&plan.steps, "nothing was changed")?,
-            Progress::New => refuse_stale(&other_content(saved, &plan))?,
+            Progress::New => refuse_stale(&other_content(saved, &plan, &loss))?,
             _ => self.allows(&plan.steps, "nothing more was changed")?,
         }
         Ok(Plan { change: saved.change.clone(), ..plan })

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::{Case, names};
 use crate::support::operator::{Command, Operator};
-use crate::support::world::{INVENTORY, bundle, copy, plan_ids};
+use crate::support::world::{INVENTORY, bundle, copy, plan_ids, read};
 
 const SYSCTLS: &str = "/etc/sysctl.d/90-provision.conf";
 
@@ -167,6 +167,44 @@ async fn plan_that_was_edited_before_its_approval_is_refused() {
         case.approve(&key);
         case.assert_refused(said, case.carry_out(&Operator::default())).await;
     }
+}
+
+const SITE: &str = "[[hooks]]\nname = \"prepare\"\nwhen = \"before-upgrade\"\ncommand = \"wipefs -a /dev/sdb\"\n\
+                    [[files]]\npath = \"/etc/site.conf\"\ncontent = \"ours\\n\"\n";
+
+/// An upgrade with a hook and a file of the site, whose plan an operator has saved with `--skip-unreachable`.
+async fn upgrade_that_may_skip() -> (Case, Operator) {
+    let (mut case, site) = (Case::new("upgrade").await, read(&format!("{INVENTORY}{SITE}")));
+    (case.inv.hooks, case.inv.files) = (site.hooks, site.files);
+    let operator = Operator { skip_unreachable: true, ..Operator::default() };
+    let request = Request { save: Some(case.file()), ..Request::default() };
+    operator.request(&case.fake, &case.inv, &case.command, &request).await.unwrap();
+    (case, operator)
+}
+
+#[tokio::test(start_paused = true)]
+async fn other_skipped_hosts_do_not_end_the_comparison_with_the_saved_plan() {
+    let (case, operator) = upgrade_that_may_skip().await;
+    let saved = std::fs::read_to_string(case.file()).unwrap();
+    let harmless = saved.replace("wipefs -a /dev/sdb", "logger upgrading");
+    let refused = async |text: &str, pointer: &str, value: Value, said: &str| {
+        let mut plan: Value = serde_json::from_str(text).unwrap();
+        plan[pointer] = value;
+        std::fs::write(case.file(), plan.to_string()).unwrap();
+        case.assert_refused(said, case.carry_out(&operator)).await;
+    };
+    let versions = json!({ "running": { "v1.36.2": 7 }, "wanted": "v1.36.2" });
+    refused(&harmless, "skipped", json!({ "w9": "maintenance: new disk" }), "the skipped hosts changed").await;
+    refused(&saved, "kubernetes", versions.clone(), "the versions of Kubernetes changed").await;
+    case.fake.world().die("w2");
+    refused(&harmless, "skipped", json!({}), "the steps changed").await;
+    refused(&saved, "kubernetes", versions, "the versions of Kubernetes changed").await;
+
+    std::fs::write(case.file(), saved).unwrap();
+    case.write("w1", "/etc/site.conf", "written after the approval\n");
+    case.assert_refused("the steps changed", case.carry_out(&operator)).await;
+    case.fake.world().machines.get_mut("w1").unwrap().files.remove("/etc/site.conf");
+    case.carry_out(&operator).await.unwrap_or_else(|e| panic!("{}", e.report()));
 }
 
 #[tokio::test(start_paused = true)]
