@@ -228,6 +228,8 @@ pub fn lost_and_restored(lab: &Lab, keys: &Keys, backup: &str) {
     let out = restore(&["--confirm", lab.name()]);
     assert_eq!(out.status.code(), Some(5), "{}", stderr(&out));
     assert!(stderr(&out).contains("etcd has a quorum"), "{}", stderr(&out));
+    let steps = lab.done(&[&command[..], &["--force-data-loss", "--dry-run"]].concat());
+    assert!(steps.contains("create etcd's data from the snapshot"), "{steps}");
     for node in ["cp1", "cp3"] {
         lab.destroy(node);
     }
@@ -240,8 +242,6 @@ pub fn lost_and_restored(lab: &Lab, keys: &Keys, backup: &str) {
     for node in ["cp1", "cp3"] {
         lab.rebuild(node);
     }
-    let steps = lab.done(&[&command[..], &["--dry-run"]].concat());
-    assert!(steps.contains("create etcd's data from the snapshot"), "{steps}");
     let saved = lab.file("restore.json");
     lab.done(&[&command[..], &["--save-plan", &saved]].concat());
     lab.must("cp2", "test -e /etc/kubernetes/pki/ca.key && ! test -e /etc/provision/restoring");
