@@ -201,7 +201,11 @@ impl Lab {
     /// describes that state.
     pub fn killed_at(&self, args: &[&str], node: &str, what: &str, reached: &str) {
         let mut child = self.command(args).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-        self.until(node, what, 300, reached);
+        wait_for(&format!("{what} on {node}"), 600, || {
+            assert!(child.try_wait().unwrap().is_none(), "provision {} ended before {what}", args.join(" "));
+            let (is_reached, text) = self.exec(node, reached);
+            if is_reached { Ok(()) } else { Err(format!("`{reached}`: {text}")) }
+        });
         assert!(child.try_wait().unwrap().is_none(), "provision {} ended before it was killed", args.join(" "));
         child.kill().unwrap();
         child.wait().unwrap();
