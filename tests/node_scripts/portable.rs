@@ -67,3 +67,23 @@ fn restarted_kubelet_is_recognised_by_its_lease_with_busybox() {
     );
     assert_eq!(said, "renewed\nold\n");
 }
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
+fn directory_behind_a_link_is_copied_with_each_cp() {
+    let copy = concat!(include_str!("../../src/host/remove.sh"), include_str!("../../src/action/execute/copy_tree.sh"));
+    let uutils = format!(
+        r#"r={}; l=$(echo $r/usr/lib/*-linux-gnu); rm -f /usr/local/bin/cp
+        write /usr/local/bin/cp "exec $(echo $l/ld-linux*.so.?) --library-path $l $r/usr/bin/coreutils cp \"\$@\""
+        chmod 755 /usr/local/bin/cp"#,
+        crate::support::trixie::programs().display()
+    );
+    for tools in [":", "minimal_busybox", &uutils] {
+        let test = format!(
+            r#"write /opt/data/snap/db kept; ln -s data /opt/link; {tools}
+            run "$COPY copy_tree /opt/link /var/lib/provision/copy"; test ! -L /var/lib/provision/copy
+            cat /var/lib/provision/copy/snap/db"#
+        );
+        assert_eq!(on_scratch_host(&[("COPY", copy)], &test), "kept\n", "{tools}");
+    }
+}
