@@ -5,4 +5,11 @@ if [ -n "$(ls -A /var/lib/etcd 2>/dev/null)" ] && [ ! -e /var/lib/etcd/member ] 
     ! printf '%s\n' "$@" | grep -qiE '^--ignore-preflight-errors=(.*,)?all(,|$)'; then
     case $1 in init | join) set -- "$@" --ignore-preflight-errors=DirAvailable--var-lib-etcd ;; esac
 fi
-kubeadm "$@"
+[ "$1" = init ] || { kubeadm "$@"; exit; }
+config=$(cat)
+printf '%s\n' "$config" | kubeadm "$@" || exit
+# Where systemd-resolved runs, init stores its resolv.conf as that of all kubelets, and a host without it could start no
+# pod. The phase alone stores only what the configuration has, and each join adds the path where it exists.
+if grep -qs '^resolvConf: /run/systemd/resolve/' /var/lib/kubelet/config.yaml; then
+    printf '%s\n' "$config" | KUBECONFIG=/etc/kubernetes/admin.conf kubeadm init phase upload-config kubelet --config /dev/stdin
+fi
