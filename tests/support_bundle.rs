@@ -156,6 +156,75 @@ fn planted_secrets_are_removed_and_the_text_around_them_is_kept() {
     assert!(state(&files, "hosts/berlin1/nftables.txt").contains("exit 3: <script>"));
 }
 
+/// How Kubernetes and other programs print a pair. `N` is its name, `V` its value, and `Q` that value in quotes.
+const PAIRS: [&str; 11] = [
+    "Env:[]EnvVar{EnvVar{Name:N,Value:V,ValueFrom:nil,},EnvVar{Name:EMPTY,Value:,ValueFrom:nil,},},Image:kept",
+    "HTTPHeaders:[]HTTPHeader{HTTPHeader{Name:N,Value:V,},},Image:kept",
+    "Envs:[]*KeyValue{&KeyValue{Key:N,Value:V,},},Image:kept",
+    r#"core.EnvVar{Name:"N", Value:Q, ValueFrom:(*core.EnvVarSource)(nil)}, Image:"kept""#,
+    r#"core.HTTPHeader{Name:"N", Value:Q}, Image:"kept""#,
+    "Env:[{Name:N Value:V ValueFrom:nil}] Image:kept",
+    r#"Invalid value: {"env":[{"name":"N","value":Q}],"image":"kept"}"#,
+    r#"{"env": [{"value": Q, "name": "N"}], "image": "kept"}"#,
+    r#"{"key":"N","value":Q} kept"#,
+    "- name: N\n  value: V\nimage: kept",
+    "- name: N\n  value: |\n    canary\n    V\nimage: kept",
+];
+const FORMS: [&str; 12] = [
+    "request Authorization: Token canary-a kept",
+    "exporter -listen :9100 -password canary-b kept",
+    "dsn Server=db;Uid=sa;Pwd=canary-c; kept",
+    "dsn UID=sa;PWD=canary-d; kept",
+    "mount -o user=svc,pass=canary-e kept",
+    r#"{"userKey":"canary-f","name":"kept"}"#,
+    "<password>canary g</password> kept",
+    "dsn=app:canary-h@tcp(db:3306)/kept",
+    r#"cmd=["sh","-c","mysqladmin ping -uroot -pcanary-i"] kept"#,
+    "curl -s -u ann:canary-j kept",
+    "Env:[{MODE canary k nil}] kept",
+    "the licence canary-of-a-private-file and canary-of-a-line, kept",
+];
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
+fn values_of_pairs_are_removed_in_every_form_whatever_their_names() {
+    let values = [
+        "canary",
+        "a canary, and canary",
+        r#"canary"canary\canary"#,
+        r#"{"canary":{"a":1},"canary":2}"#,
+        "/etc/canary",
+    ];
+    let mut lines: Vec<String> = FORMS.map(str::to_owned).into();
+    for (pair, value) in PAIRS.iter().flat_map(|pair| values.map(|value| (pair, value))) {
+        let word = |word: &str| match word.trim_end_matches(|c: char| !c.is_alphabetic()) {
+            "N" => word.replacen('N', "x-mode", 1),
+            "V" => word.replacen('V', value, 1),
+            "Q" => word.replacen('Q', &Value::from(value).to_string(), 1),
+            _ => word.to_owned(),
+        };
+        let line: String = pair.split_inclusive(|c: char| !c.is_alphabetic()).map(word).collect();
+        // A structured log quotes the whole message. The end of a value in YAML is not known there.
+        lines.extend((!line.contains('\n')).then(|| format!("err={}", Value::from(line.as_str()))));
+        lines.push(line);
+    }
+    let plain = "metadata.name: Invalid value: \"Web\"\nsudo: PWD=/home/ann\n- key: dedicated\n  value: db\n";
+    let log = "/var/log/pods/kube-system_app_1/app/0.log";
+    let cluster = Cluster::new(&format!("write {log} <<'END'\n{}\n{plain}END", lines.join("\n")), false);
+    let more = "[[files]]\npath = \"/etc/agent.key\"\nsource = \"agent.key\"\nmode = \"0600\"\n\
+                [[files]]\npath = \"/etc/agent.env\"\ncontent = \"A=1\\nSERIAL=canary-of-a-line\\n\"\nmode = \"0640\"\n\
+                [platform]\nmesh = { name = \"istio\", part_values = { ztunnel = { licence = \"canary\" } } }\n";
+    std::fs::write(cluster.file("agent.key"), "canary-of-a-private-file\n").unwrap();
+    let inventory = std::fs::read_to_string(cluster.file("inventory.toml")).unwrap();
+    std::fs::write(cluster.file("inventory.toml"), inventory + more).unwrap();
+    cluster.run(0, "-o out.tgz");
+    let mut files = unpacked(cluster.file("out.tgz"));
+    files.entry("inventory.yaml".into()).and_modify(|all| *all = all.replace("\n  canary: 1\n", "\n"));
+    assert_lacks(&files, &["canary"]);
+    let log = &files[POD_LOG];
+    assert!(log.matches("kept").count() == lines.len() && log.ends_with(plain), "{log}");
+}
+
 #[test]
 #[ignore = "needs root or packages: tests/run --cluster"]
 fn dead_api_dead_host_and_commands_without_end_are_listed() {

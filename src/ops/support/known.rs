@@ -13,7 +13,7 @@ use crate::core::secret::REDACTED;
 use crate::inventory::Inventory;
 
 /// Keys of the inventory whose values are free text, in which no rule finds every secret.
-const WITHHELD: [&str; 7] = ["values", "content", "command", "run", "patch", "webhook", "env"];
+const WITHHELD: [&str; 8] = ["values", "part_values", "content", "command", "run", "patch", "webhook", "env"];
 /// Keys of a Secret that are public.
 const PUBLIC: [&str; 7] =
     ["namespace", "ca.crt", "tls.crt", "expiration", "description", "auth-extra-groups", "token-id"];
@@ -44,8 +44,24 @@ pub(super) fn secrets_of_inventory(inv: &Inventory, json: &Value, secrets: &mut 
         _ => _ = secrets.learn(text),
     });
     let of_charts = inv.charts.iter().flat_map(|chart| chart.file_texts.0.iter().map(String::as_str));
-    for text in inv.site_texts.values().map(|text| text.expose()).chain(of_charts) {
+    let of_components = inv.components().into_iter().flat_map(|(_, _, component)| &component.files);
+    let files = inv.site_texts.values().chain(of_components.filter_map(|file| file.content.as_ref()));
+    for text in files.map(|text| text.expose()).chain(of_charts) {
         secrets.learn(text);
+    }
+    for file in inv.files.iter().filter(|file| file.bits().is_none_or(|mode| mode & 0o004 == 0)) {
+        let source = || Some(inv.site_texts.get(file.source.as_ref()?)?.expose());
+        private_file(file.content.as_deref().or_else(source).unwrap_or_default(), secrets);
+    }
+}
+
+/// Adds a file that others may not read. A program may quote all of it, one line, or the value on a line.
+fn private_file(text: &str, secrets: &mut Secrets) {
+    secrets.add(text);
+    for line in text.lines().map(str::trim).filter(|line| !line.starts_with(['#', '['])) {
+        secrets.add_likely(line);
+        let value = line.split_once(['=', ':']).map(|(_, value)| value.trim_matches([' ', '"', '\'', ',', ';']));
+        secrets.add_likely(value.unwrap_or_default());
     }
 }
 

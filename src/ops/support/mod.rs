@@ -7,8 +7,10 @@ mod collect;
 mod item;
 mod known;
 mod objects;
+mod pairs;
 mod secrets;
 mod sources;
+mod values;
 
 pub use aliases::Aliases;
 pub use archive::{Archive, Index};

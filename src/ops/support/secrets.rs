@@ -1,4 +1,4 @@
-//! Finds secrets in text: by their form, by the key before them, and by their value once that is known. Pure.
+//! Finds secrets in text: by their form, by the key or the name before them, and by their value once that is known. Pure.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -10,13 +10,25 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use regex::Regex;
 use secrecy::zeroize::Zeroize as _;
 
+use super::pairs::{Pair, Pairs};
+use super::values::{is_path, value_of};
 use crate::core::error::{Context as _, Result};
 use crate::core::secret::REDACTED;
 
 /// The end of a key whose value is a secret. The first alternative that matches is used, so a word comes before its start.
-const KEY: &str = r"(?i-u)((api|access|private|secret|certificate|encryption|account|client)[_-]?key|[_-]?pass(word|wd|phrase)|[_-]pass|[_-]pwd|secret|token|credentials?|authorization|auth|cookie)([_-]?(data|base|value|string|[0-9]{1,2}))?";
+const KEY: &str = r"(?i-u)((api|access|private|secret|certificate|encryption|account|client|user|admin|master|signing|licen[cs]e)[_-]?key|[_-]?pass(word|wd|phrase)|([_-]|\b)pass|[_-]pwd|\b(?-i:[Pp]wd)|secret|token|credentials?|authorization|auth|cookie)([_-]?(data|base|value|string|[0-9]{1,2}))?";
 /// In each of these, the first group is a secret.
-const FORMS: [&str; 5] = [
+const FORMS: [&str; 11] = [
+    // Any scheme of a login in a header.
+    r#"(?i-u:authorization)[\\"']*[:=][ \[\\"']*[A-Za-z0-9-]+ +([^\s"'\\]+)"#,
+    // In the log of sudo, this is a directory.
+    r#"(?-u:\b)PWD=([^\s/;"'][^\s;"']*)"#,
+    // The addresses of Go's driver for MySQL, and the options of its clients and of curl.
+    r#"[A-Za-z0-9_]:([^\s"']+)@(?:tcp|unix)[46]?\("#,
+    r#"(?:mysql|mariadb)[^\n]*?[ "']-p([^\s"'\\]+)"#,
+    r#"curl[^\n]*? (?:-u|--user)[ =\\"']*[^\s:]+:([^\s"'\\]+)"#,
+    // A variable of a pod that Go prints without the names of its fields.
+    r"\{[A-Z_][A-Z0-9_]* ([^\n{]+?) <?nil>?\}",
     r"(?i-u:bearer|basic) +([A-Za-z0-9+/=._~-]{8,})",
     r#"://([^\s/"']+)@"#,
     // A password with a slash, which a port does not have.
@@ -42,6 +54,7 @@ pub(super) struct Secrets {
     forms: Vec<Regex>,
     encoded: Regex,
     pem: Regex,
+    pairs: Pairs,
     values: BTreeSet<String>,
     bytes: usize,
     /// Whether there were more values than are searched for.
@@ -59,7 +72,7 @@ impl Secrets {
         let rule = |text: &str| Regex::new(text).context(|| "failed to prepare the search for secrets".into());
         let forms = FORMS.into_iter().map(rule).collect::<Result<_>>()?;
         let (key, encoded, pem) = (rule(KEY)?, rule(ENCODED)?, rule(PEM)?);
-        Ok(Self { key, forms, encoded, pem, values: BTreeSet::new(), bytes: 0, is_full: false })
+        Ok(Self { key, forms, encoded, pem, pairs: Pairs::new()?, values: BTreeSet::new(), bytes: 0, is_full: false })
     }
 
     /// Whether the value of a variable or flag of this name is a secret.
@@ -110,6 +123,13 @@ impl Secrets {
             let login = STANDARD.decode(value).ok().and_then(|bytes| String::from_utf8(bytes).ok());
             let pair = login.as_deref().unwrap_or(value).split_once(':').filter(|(user, _)| !user.contains([' ', '"']));
             pair.into_iter().for_each(|(_, password)| self.add_likely(password));
+        }
+        for Pair { name, value } in self.pairs.find(text) {
+            // The value of another name may be an address or a namespace, which other items need.
+            if self.key.is_match(name) {
+                self.add_likely(text.get(value.clone()).unwrap_or_default().trim_matches(['"', '\\']));
+            }
+            found.push(value);
         }
         found.extend(self.encoded.find_iter(text).filter(|word| is_random(word.as_str())).map(|word| word.range()));
         found.extend(self.private_keys(text));
@@ -176,66 +196,8 @@ pub(super) fn without(text: &str, mut found: Vec<Range<usize>>) -> (String, usiz
     (out + text.get(at..).unwrap_or_default(), places)
 }
 
-fn is_path(value: &str) -> bool {
-    ["/etc/", "/var/", "/run/"].iter().any(|start| value.starts_with(start))
-}
-
 /// Whether a word is base64. Names and paths have few capital letters, and digests have none.
 fn is_random(word: &str) -> bool {
     let many = |is: fn(&u8) -> bool| word.bytes().filter(is).count() * 5 >= word.len();
     many(u8::is_ascii_uppercase) && many(u8::is_ascii_lowercase)
-}
-
-/// The value after the end of a key, in `key=value`, `key: value`, `"key": "value"` and `--key value`.
-fn value_of(text: &str, key: Range<usize>) -> Option<Range<usize>> {
-    const QUOTES: [char; 3] = ['"', '\'', '\\'];
-    let head = text.get(..key.start)?;
-    let name = head.bytes().rev().take(128).take_while(|b| b.is_ascii_alphanumeric() || b"_.-".contains(b)).count();
-    let (before, name) = text.split_at_checked(head.len() - name)?;
-    let after = text.get(key.end..)?;
-    let gap = after.trim_start_matches(QUOTES).trim_start_matches([' ', '\t']);
-    let rest = match gap.strip_prefix(['=', ':']) {
-        Some(rest) => rest,
-        None if name.starts_with("--") && gap.starts_with(',') => gap.get(1..)?,
-        None if name.starts_with("--") && gap.len() < after.len() => after.strip_prefix(QUOTES).unwrap_or(after),
-        None => return None,
-    };
-    let rest = rest.trim_start_matches([' ', '\t', '[']);
-    let start = text.len() - rest.len();
-    let until = |ends: &[char]| rest.find(ends).unwrap_or(rest.len());
-    let escapes = rest.bytes().take_while(|b| *b == b'\\').count();
-    let indented = before.trim_end_matches([' ', '\t', '-']);
-    let range = match rest.as_bytes().get(escapes) {
-        Some(quote @ (b'"' | b'\'')) => {
-            let inner = start + escapes + 1;
-            inner..inner + quoted(text.get(inner..)?, *quote, escapes)
-        }
-        Some(b'{') => return None,
-        Some(b'|' | b'>') if rest.get(1..)?.trim_start_matches(['-', '+']).starts_with('\n') => {
-            let indent = " ".repeat(before.len() - indented.len() + 1);
-            let lines = rest.split('\n').skip(1).take_while(|line| line.is_empty() || line.starts_with(&indent));
-            start..text.len().min(start + until(&['\n']) + lines.map(|line| line.len() + 1).sum::<usize>())
-        }
-        _ if indented.is_empty() || indented.ends_with('\n') => start..start + until(&['\n']),
-        // As in `Environment="PASSWORD=two words"`.
-        _ if before.ends_with('"') && !after.starts_with(QUOTES) => start..start + quoted(rest, b'"', 0),
-        _ => start..start + rest.get(..until(&[' ', '\t', '\n']))?.trim_end_matches(['"', ',']).len(),
-    };
-    let value = text.get(range.clone())?;
-    let is_plain = ["", "true", "false", "null", REDACTED].contains(&value.trim_end_matches([',', '}', ']', '\r']));
-    (!is_plain && !is_path(value) && !value.starts_with("--")).then_some(range)
-}
-
-/// The length of a string up to its closing quote, which has as many backslashes as the opening one, or up to the end of the line.
-fn quoted(text: &str, quote: u8, escapes: usize) -> usize {
-    let mut backslashes = 0;
-    for (at, byte) in text.bytes().enumerate() {
-        match byte {
-            b'\n' => return at,
-            _ if byte == quote && backslashes % (2 * escapes + 2) == escapes => return at - escapes,
-            b'\\' => backslashes += 1,
-            _ => backslashes = 0,
-        }
-    }
-    text.len()
 }
