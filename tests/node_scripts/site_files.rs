@@ -52,3 +52,39 @@ fn file_whose_command_reads_it_is_removed_with_a_warning() {
         [ ! -e /etc/site.conf ]";
     assert_eq!(on_host(test), "restored\ncommand failed\n");
 }
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
+fn error_of_a_command_or_a_unit_never_quotes_a_private_file() {
+    // Both print the file, as `nft -f` and systemd do with a line that they reject.
+    let prepare = r#"write /usr/local/bin/journalctl 'echo rejected; cat /etc/site.conf /etc/site.env'
+        write /usr/local/bin/systemctl 'case $1 in restart) [ ! -e /run/broken ] ;; is-active) echo active ;; esac'
+        chmod +x /usr/local/bin/*ctl; quoting='[ ! -e /run/broken ] || { journalctl; false; }'
+        put() { write /run/new "$3"; run "$PLACE" "$1" "${record%/*}/$(echo "$1" | tr / %)" "$unit" "$cmd" /run/new '' root "$2"; }"#;
+    let files = [
+        ("put /etc/site.conf 0600 canary", "put /etc/site.conf 0600 canary2"),
+        ("put /etc/site.conf 0640 canary", "put /etc/site.conf 0644 public"),
+        ("put /etc/site.conf 0644 public", "put /etc/site.conf 0644 'canary PRIVATE KEY'"),
+        ("put /etc/site.env 0600 canary", "put /etc/site.conf 0644 public"),
+        ("write /etc/site.conf canary; chmod 600 /etc/site.conf; put /etc/site.conf 0600 canary2", "remove"),
+    ];
+    for user in ["unit=agent.service cmd=", "unit= cmd=$quoting"] {
+        let failed = |first: &str, second: &str| {
+            on_host(&format!(
+                "{prepare}; {user}; {first}; touch /run/broken; {second} 2>&1 || :; stat -c %a /run/provision/*.log || :"
+            ))
+        };
+        for (first, second) in files {
+            let said = failed(first, second);
+            assert!(
+                !said.contains("canary") && said.contains("only in /run/provision/site-file.log"),
+                "{second}: {said}"
+            );
+            assert!(
+                said.ends_with("\n600\n") && said.contains("journalctl -u agent") != user.starts_with("unit= "),
+                "{said}"
+            );
+        }
+        assert!(failed(":", "put /etc/site.conf 0644 public").contains("rejected\npublic\n"), "{user}");
+    }
+}

@@ -13,9 +13,32 @@ restore() {
     [ "$path" != "/etc/systemd/system/$unit" ] || systemctl -q disable --now "$unit"
     rm -f -- "$path"
 }
+is_private() {
+    [ -f "$1" ] || return 1
+    case $(stat -L -c %a -- "$1") in *[4567]) grep -qs 'PRIVATE KEY' -- "$1" ;; esac
+}
+private=
+! is_private "$path" || private=yes
+# Whether a file of the site on this host is secret. A command or a unit may read any of them, and quote it when it fails.
+has_private() {
+    for _record in "$record" "${record%/*}"/%*; do
+        [ -n "$private" ] || ! is_private "$(printf '%s\n' "${_record##*/}" | tr % /)" || private=yes
+    done
+    [ -n "$private" ]
+}
+# explain TEXT: the only way in which the output of a command or a unit reaches the error.
+explain() {
+    if ! has_private; then
+        [ -z "$1" ] || printf '%s\n' "$1" >&2
+    elif [ -n "$1" ]; then
+        _log=/run/provision/site-file.log
+        mkdir -p "${_log%/*}" && (umask 077 && printf '%s\n' "$1" >>"$_log")
+        echo "the output may quote a private file, so it is only in $_log on the host" >&2
+    fi
+}
 # use VERB: runs the command $run, and restarts the unit $unit with this verb of systemctl.
 use() {
-    [ -z "$run" ] || sh -c "$run" </dev/null || return 1
+    [ -z "$run" ] || _output=$(sh -c "$run" </dev/null 2>&1) || { explain "$_output"; return 1; }
     case $path in /etc/systemd/*) systemctl daemon-reload || return 1 ;; esac
     [ -n "$unit" ] || return 0
     # provision starts these two when a host joins.
@@ -30,7 +53,8 @@ use() {
     systemctl reset-failed "$unit" 2>/dev/null
     # A service that dies right after its start is not started.
     systemctl restart "$unit" && sleep 1 && case $(systemctl is-active "$unit") in active | inactive) return 0 ;; esac
-    journalctl --no-pager -q -n 8 -o cat -u "$unit" 2>/dev/null | cut -c1-300 >&2
+    explain "$(journalctl --no-pager -q -n 8 -o cat -u "$unit" 2>/dev/null | cut -c1-300)"
+    echo "$unit did not start: see journalctl -u $unit on the host" >&2
     broken=yes
     return 1
 }
