@@ -1,5 +1,7 @@
 //! The steps that stop and start a whole cluster. Pure.
 
+use std::collections::BTreeSet;
+
 use super::etcd_steps::{client, identity, service};
 use super::model::{Step, StepId};
 use super::network_steps::effects_of_members;
@@ -115,10 +117,7 @@ pub fn stop_steps(inv: &Inventory, installed: &Installed, api_host: &str, stoppi
     steps.on_each(kubelet, planes, off);
     stop(&mut steps, Pods::Controllers, planes.iter().collect(), "they would evict the pods of nodes that stop");
     steps.on_each(kubelet, workers, off);
-    let mut system: Vec<String> = inv.declared_components().into_iter().map(|entry| entry.namespace).collect();
-    system.push("kube-system".into());
-    system.sort();
-    system.dedup();
+    let system = needed_by_workloads(inv);
     let nodes = || installed.nodes().collect();
     stop(&mut steps, Pods::Workloads(system), nodes(), "they end while their network, storage and API still work");
     stop(&mut steps, Pods::System, nodes(), "no workload needs them any more");
@@ -137,16 +136,23 @@ pub fn stop_steps(inv: &Inventory, installed: &Installed, api_host: &str, stoppi
     steps.all
 }
 
+/// The namespaces of the network and the storage. Other components keep their data in volumes, like workloads.
+fn needed_by_workloads(inv: &Inventory) -> Vec<String> {
+    const LAYERS: [&str; 4] = ["cni", "load_balancer", "mesh", "storage"];
+    let needed = inv.declared_components().into_iter().filter(|entry| LAYERS.contains(&entry.layer.as_str()));
+    let namespaces = needed.flat_map(|entry| entry.other_namespaces.into_iter().chain([entry.namespace]));
+    namespaces.chain(["kube-system".into()]).collect::<BTreeSet<_>>().into_iter().collect()
+}
+
 /// The steps that start the cluster. `renewal` are the steps that replace expired certificates. It is `None` when they
 /// cannot be replaced: the services start then, and nothing waits for them.
 #[must_use]
 pub fn start_steps(inv: &Inventory, facts: &Facts, installed: &Installed, renewal: Option<Vec<Step>>) -> Vec<Step> {
     let (mut steps, phase, timeout_s) = (Steps::new(inv), PhaseId::Start, inv.verify.timeout_s);
     let Installed { planes, workers, .. } = installed;
-    let Some(first) = planes.first() else { return Vec::new() };
     let why = "if the start fails, other commands must be able to repair the cluster";
     let mark = Action::RemoveFile(action::RemoveFile { path: STOPPED.into() });
-    steps.on_each((phase, "mark", why), installed.marked(), |_| mark.clone());
+    steps.on_each((phase, "mark", why), installed.marked().chain(&installed.only_marked), |_| mark.clone());
     steps.start_etcd(facts, installed);
     // A kubelet with an expired certificate ends at once, so its renewal starts it.
     let kubelet = |node: &Node| {

@@ -1,5 +1,6 @@
 //! The defragmentation of etcd, and the stop and the start of a cluster.
 
+use provision::action::{Action, Pods};
 use provision::core::error::Kind;
 use provision::fake::{Database, FakeCluster};
 use provision::inventory::Inventory;
@@ -9,7 +10,7 @@ use provision::plan::Stopping;
 use super::expired::whole;
 use crate::support::operator::{Command, Operator, run};
 use crate::support::sweep::{Faulted, KILLS_AND_CUTS, Sweep};
-use crate::support::world::{assert_sound, bundle, inventory, plan_ids, snapshot, undisturbed};
+use crate::support::world::{INVENTORY, assert_sound, bundle, inventory, plan_ids, read, snapshot, undisturbed};
 
 pub const STOP: Command = Command::Stop(Stopping { snapshot: true, grace_s: 300, power_off: false });
 
@@ -118,4 +119,17 @@ async fn wrong_clock_renews_no_certificate() {
     let said = run(&fake, &inv, &Command::Start).await.unwrap_err().report();
     assert!(said.contains("the clock of cp2"), "{said}");
     assert!(fake.world().cluster_up() && !fake.world().log.iter().any(|line| line.contains("certs renew")));
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_network_and_storage_stop_after_the_workloads() {
+    let (fake, _) = cluster().await;
+    let platform = "[platform]\ncni = \"calico\"\nstorage = \"longhorn\"\nmonitoring = \"kube-prometheus-stack\"\n";
+    let (inv, request) = (read(&format!("{INVENTORY}{platform}")), Request { dry_run: true, ..Request::default() });
+    let plan = Operator::default().request(&fake, &inv, &STOP, &request).await.unwrap().unwrap();
+    let later = plan.steps.iter().find_map(|step| match &step.action {
+        Action::StopContainers(provision::action::StopContainers { pods: Pods::Workloads(later), .. }) => Some(later),
+        _ => None,
+    });
+    assert_eq!(later.unwrap(), &["calico-system", "kube-system", "longhorn-system", "tigera-operator"]);
 }
