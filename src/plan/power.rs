@@ -26,6 +26,8 @@ pub struct Installed {
     pub workers: Vec<Node>,
     /// The hosts with the data of a member of etcd that runs as a unit.
     pub units: Vec<Node>,
+    /// The hosts that have lost their part of the cluster, and still have the mark of a stop.
+    pub only_marked: Vec<Node>,
 }
 
 impl Installed {
@@ -36,7 +38,12 @@ impl Installed {
         let (planes, workers) = nodes.partition(|node| node.role.is_control_plane());
         let mut units = inv.etcd_nodes();
         units.retain(|node| host(node).and_then(|h| h.etcd.as_ref()).is_some_and(|etcd| etcd.unit && etcd.data));
-        Self { planes, workers, units }
+        let mut installed = Self { planes, workers, units, only_marked: Vec::new() };
+        let mut others = inv.machines();
+        others.retain(|node| host(node).is_some_and(|h| h.state.stopped) && !inv.may_skip(&node.name));
+        others.retain(|node| installed.marked().all(|own| own.name != node.name));
+        installed.only_marked = others;
+        installed
     }
 
     pub fn nodes(&self) -> impl Iterator<Item = &Node> {
@@ -97,7 +104,7 @@ pub struct Stopping {
 #[must_use]
 pub fn stop_steps(inv: &Inventory, installed: &Installed, api_host: &str, stopping: Stopping) -> Vec<Step> {
     let (mut steps, phase) = (Steps::new(inv), PhaseId::Stop);
-    let Installed { planes, workers, units } = installed;
+    let Installed { planes, workers, units, .. } = installed;
     if stopping.snapshot {
         let path = format!("{SNAPSHOT_DIR}/before-stop.db");
         let old = Action::RemoveFile(action::RemoveFile { path: path.clone() });
@@ -161,22 +168,18 @@ pub fn start_steps(inv: &Inventory, facts: &Facts, installed: &Installed, renewa
         unit(KUBELET, true, (!waits).then_some(true))
     };
     steps.on_each((phase, "kubelet", "it starts the static pods of the control plane"), planes, kubelet);
-    let checks = renewal.is_some();
+    let checker = planes.first().filter(|_| renewal.is_some());
     let (recovery, later): (Vec<Step>, Vec<Step>) =
         renewal.into_iter().flatten().partition(|step| step.phase == PhaseId::Recover);
     steps.append(recovery);
     let healthy = |node: &Node| Action::WaitControlPlane(action::WaitControlPlane::of(node, timeout_s));
-    if checks {
-        steps.on_each((PhaseId::StartWorker, "api", "the kubelets of workers need the API"), [first], healthy);
-    }
+    steps.on_each((PhaseId::StartWorker, "api", "the kubelets of workers need the API"), checker, healthy);
     // The renewal of other hosts does not wait for a worker that fails.
     let before = steps.previous.clone();
     steps.on_each((PhaseId::StartWorker, "kubelet", "it starts the pods of the node"), workers, kubelet);
     let started = std::mem::replace(&mut steps.previous, before);
     steps.append(later);
-    if !checks {
-        return steps.all;
-    }
+    let Some(first) = checker else { return steps.all };
     let phase = PhaseId::Resume;
     steps.previous.extend(started);
     steps.previous.sort();

@@ -6,6 +6,7 @@ use provision::core::Digest;
 use provision::fake::{FakeCluster, Fault};
 use provision::inventory::Inventory;
 
+use crate::support::operator::{Command, run};
 use crate::support::sweep::{Faulted, KILLS, KILLS_AND_CUTS, Sweep, apply};
 use crate::support::world::{apply_once, assert_sound, bundle, connect, converge, fresh, need, plan, plan_ids, read};
 
@@ -223,4 +224,21 @@ async fn external_etcd_member_missing_in_the_inventory_is_refused() {
     let error = plan_ids(&fake, &other, &bundle).await.unwrap_err();
     assert_eq!(error.kind(), provision::core::error::Kind::Refused);
     assert!(error.to_string().contains("e3"), "{error}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn start_without_a_control_plane_starts_etcd_and_lets_other_commands_run() {
+    let inv = inventory();
+    let bundle = parts(&inv);
+    let fake = installed_cluster(&inv, &bundle).await;
+    let stop = provision::plan::Stopping { snapshot: false, grace_s: 1, power_off: false };
+    run(&fake, &inv, &Command::Stop(stop)).await.unwrap_or_else(|e| panic!("{}", e.report()));
+    let empty = fresh(&inv, &bundle).world().machines["cp1"].clone();
+    fake.world().machines.insert("cp1".into(), empty);
+    fake.world().machines.get_mut("e3").unwrap().remove_below("/var/lib/provision-etcd");
+    let said = run(&fake, &inv, &Command::Start).await.unwrap_err().report();
+    assert!(said.contains("no control plane of cluster lab is there") && said.contains("etcd restore"), "{said}");
+    let world = fake.world();
+    assert!(world.machines.values().all(|machine| !machine.has(provision::core::node_paths::STOPPED)));
+    assert!(["e1", "e2"].iter().all(|name| world.machines[*name].units[UNIT].active));
 }

@@ -27,17 +27,25 @@ pub(super) async fn connect(env: &Env, inv: &Inventory) -> Result<Hosts> {
 /// Errors (`Refused`): no control plane is among them.
 pub(super) fn installed(site: &Site<'_>) -> Result<(Installed, String, Vec<String>)> {
     let installed = Installed::of(site.inv, site.facts);
-    let Some(first) = installed.planes.first().map(|node| node.name.clone()) else {
-        let message = format!("no control plane of cluster {} answers; nothing was changed", site.inv.cluster.name);
-        return Err(Error::refused(message).hint("`provision status` shows the state of each host"));
-    };
+    let first = installed.planes.first().ok_or_else(|| no_control_plane(site.inv))?.name.clone();
+    let warnings = unchanged(site, &installed);
+    Ok((installed, first, warnings))
+}
+
+pub(super) fn no_control_plane(inv: &Inventory) -> Error {
+    Error::refused(format!("no control plane of cluster {} answers; nothing was changed", inv.cluster.name))
+        .hint("`provision status` shows the state of each host")
+}
+
+/// A warning for each host that the command does not change.
+pub(super) fn unchanged(site: &Site<'_>, installed: &Installed) -> Vec<String> {
     let mut others = site.inv.machines();
-    others.retain(|host| installed.nodes().chain(&installed.units).all(|node| node.name != host.name));
+    others.retain(|host| {
+        installed.nodes().chain(&installed.units).chain(&installed.only_marked).all(|node| node.name != host.name)
+    });
     let why =
         |name: &String| if site.hosts.contains_key(name) { "has no part of the cluster" } else { "does not answer" };
-    let warnings = others.iter().map(|host| format!("{}: the host {}, and is not changed", host.name, why(&host.name)));
-    let warnings = warnings.collect();
-    Ok((installed, first, warnings))
+    others.iter().map(|host| format!("{}: the host {}, and is not changed", host.name, why(&host.name))).collect()
 }
 
 /// The ids of those of these steps whose probes show that nothing is left to do.

@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 
-use super::hosts::{connect, done, installed};
+use super::hosts::{connect, done, no_control_plane, unchanged};
 use crate::action::{Action, PowerOff};
 use crate::cluster::facts::{Facts, HostFacts};
 use crate::cluster::kubeadm::Expired;
@@ -62,7 +62,12 @@ impl Operation for Start {
 
     async fn plan(&self, site: &Site<'_>) -> Result<(Plan, Option<Expiry>)> {
         let Site { inv, facts, .. } = *site;
-        let (installed, _, mut warnings) = installed(site)?;
+        let installed = Installed::of(inv, facts);
+        // Without a control plane, the marks on other hosts would still refuse every repair.
+        if installed.planes.is_empty() && installed.units.is_empty() && installed.only_marked.is_empty() {
+            return Err(no_control_plane(inv));
+        }
+        let mut warnings = unchanged(site, &installed);
         refuse_powering_off(site).await?;
         let hosts: Vec<String> = installed.nodes().filter(|n| is_due(facts, n)).map(|n| n.name.clone()).collect();
         // The services start in any case, so that the commands that repair the cause are not refused.
@@ -131,6 +136,10 @@ async fn renewal_of(
     due: &[String],
 ) -> Result<(Vec<Step>, Option<PlannedRenewal>)> {
     let Site { inv, facts, .. } = *site;
+    if installed.planes.is_empty() {
+        return Err(Error::failed(format!("no control plane of cluster {} is there", inv.cluster.name))
+            .hint("power on a control plane; if all are lost, restore a backup with `provision etcd restore`"));
+    }
     let (present, members) = (installed.members(inv).len(), member_hosts(inv).len());
     if present * 2 <= members && members > 0 {
         return Err(Error::failed(format!(
