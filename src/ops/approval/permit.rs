@@ -174,9 +174,12 @@ impl<'a> Permit<'a> {
 
     /// Records that the change of the saved plan has begun, or with `closing` that it is [`Progress::Closing`].
     pub(in crate::ops) async fn begin(&self, hosts: &Hosts, closing: bool) -> Result<()> {
-        let Some(saved) = &self.saved else { return Ok(()) };
         let progress = self.progress().max(if closing { Progress::Closing } else { Progress::Begun });
-        self.write(hosts, |record| record.advance(&saved.digest, &self.command, progress)).await
+        let begin = |record: &mut Record| {
+            self.saved.iter().for_each(|saved| record.advance(&saved.digest, &self.command, progress));
+            record.abandon_opposite(&self.command);
+        };
+        self.write(hosts, begin).await
     }
 
     /// Records that the command is complete. `ran` is false when it found nothing to do.

@@ -60,5 +60,19 @@ impl Record {
         for entry in self.plans.iter_mut().filter(|entry| command == "apply" || entry.command == command) {
             entry.progress = Progress::Used;
         }
+        self.abandon_opposite(command);
+    }
+
+    /// Ends the unfinished plans that this command undoes. The approval of a failed stop would otherwise still hold when
+    /// the cluster serves again.
+    pub(super) fn abandon_opposite(&mut self, command: &str) {
+        let opposite = match command {
+            "cluster start" => "cluster stop",
+            "cluster stop" => "cluster start",
+            _ => return,
+        };
+        for entry in self.plans.iter_mut().filter(|entry| entry.command == opposite) {
+            entry.progress = Progress::Used;
+        }
     }
 }
