@@ -16,7 +16,7 @@ use crate::core::node_paths::{TIMESYNCD_DROP_IN, UNIT_DIR};
 use crate::host::Script;
 use crate::inventory::{Arch, EndpointMode, Inventory, Node, PackageKind, RegistryMode, Role, SiteFile, selects};
 
-const RENEWAL: &str = "provision-renew-certificates";
+pub(super) const RENEWAL: &str = "provision-renew-certificates";
 const RENEWAL_PROGRAM: &str = "/etc/provision/renew-certificates";
 /// The seconds between the renewals of two control planes.
 const RENEWALS_APART_S: usize = 600;
