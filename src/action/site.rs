@@ -113,10 +113,15 @@ impl Spec for RemovePlacedFile {
         format!("remove or restore {}", self.path)
     }
     fn probes(&self) -> Vec<Probe> {
-        vec![Probe::File(record(&self.path))]
+        vec![Probe::Content(record(&self.path))]
     }
     fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
         *first == Answer::Absent
+    }
+    // Only the record on the host still has the command.
+    fn difference(&self, answers: &[Answer]) -> Option<String> {
+        let command = answers.first().and_then(text)?.lines().skip(3).collect::<Vec<_>>().join("\\n");
+        (!command.is_empty()).then(|| format!("the host then runs the command: {command}"))
     }
     async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
         execute::watched(ctx, host, self.through.as_deref(), notes, execute::remove(ctx, host, &self.path, notes)).await

@@ -227,7 +227,7 @@ fn diff_of(action: &Action, answers: &[Answer]) -> Option<String> {
             let old = answers.first().and_then(content).unwrap_or_default();
             Some(file_diff(path, Some(&old), &crate::cluster::state::with_block(&old, marker, lines)))
         }
-        _ => None,
+        _ => super::settings_diff::settings_diff(action, answers),
     }
 }
 

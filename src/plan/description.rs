@@ -3,7 +3,8 @@
 
 use serde_json::{Map, Value};
 
-use crate::action::Action;
+use super::textdiff::mask;
+use crate::action::{Action, Disruption};
 use crate::core::Digest;
 
 /// The names of the fields that hold a command of the site.
@@ -17,7 +18,7 @@ pub struct Description {
 }
 
 /// A value that is not empty, with its path, like `gates[0].command`. A list of plain values is one field.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Field {
     pub path: String,
     pub text: String,
@@ -67,6 +68,30 @@ impl Field {
     pub(super) fn is_command(&self) -> bool {
         COMMANDS.contains(&self.name())
     }
+
+    /// The text for a reader. A document is masked like a diff. A command never is, because a mask hides the rest of
+    /// its line.
+    pub(super) fn masked(&self) -> String {
+        let is_document = self.text.contains('\n') || self.path.starts_with("content");
+        if is_document && !self.is_command() { mask(&self.text) } else { self.text.clone() }
+    }
+
+    /// The field as `path: text`, with a text of several lines indented below its path.
+    pub(super) fn lines(&self) -> String {
+        let text = self.masked();
+        if !text.contains('\n') {
+            return format!("{}: {text}\n", self.path);
+        }
+        text.lines().fold(format!("{}:\n", self.path), |all, line| all + "  " + line + "\n")
+    }
+}
+
+/// The fields that even the short text of a plan shows: commands, and what the action deletes.
+pub(super) fn essentials(action: &Action) -> Vec<Field> {
+    let deletes = action.disruption() >= Disruption::RemovesRelease;
+    let is_essential =
+        |field: &Field| field.is_command() || field.path.starts_with("remove") || deletes && field.path != "node";
+    Description::of(action).fields().into_iter().filter(is_essential).collect()
 }
 
 /// The fields of a value at this path.

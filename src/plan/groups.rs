@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+use super::description::{Field, essentials};
 use super::model::{Plan, Step};
 use crate::action::{Action, Disruption};
 use crate::core::ranges::compress;
@@ -22,6 +23,22 @@ pub(super) struct Line<'a> {
     pub diff: Option<String>,
     /// The difference that creates a file.
     pub created: Option<&'a str>,
+    /// The commands of the step, and what it deletes.
+    essentials: Vec<Field>,
+    /// The steps of each host. A host has several when the line stands for its blobs or its images.
+    pub steps: Vec<Vec<&'a Step>>,
+}
+
+impl Line<'_> {
+    /// The commands of the step and what it deletes, as far as its title and its reason do not have them.
+    pub(super) fn essentials(&self) -> String {
+        // A short command may be a part of another word, so the reason must end with it.
+        let is_shown = |field: &&Field| match field.is_command() {
+            true => self.reason.is_some_and(|reason| reason.ends_with(&format!("command: {}", field.text))),
+            false => [Some(&*self.title), self.reason].into_iter().flatten().any(|text| text.ends_with(&field.text)),
+        };
+        self.essentials.iter().filter(|field| !is_shown(field)).map(Field::lines).collect()
+    }
 }
 
 /// Hosts, and the steps that all of them and no others have.
@@ -40,7 +57,7 @@ pub(super) fn joining<'a>(steps: impl Iterator<Item = &'a Step>) -> BTreeSet<&'a
 }
 
 /// The text with `HOST` for the name and the address of a host.
-fn of_any(plan: &Plan, host: &str, text: &str) -> String {
+pub(super) fn of_any(plan: &Plan, host: &str, text: &str) -> String {
     let address = plan.subject.as_ref().and_then(|s| s.hosts.get(host)).map(|host| host.address.to_string());
     let is_part = |c: char| c.is_alphanumeric() || "-_.".contains(c);
     let word = |piece: &str| {
@@ -54,7 +71,7 @@ fn of_any(plan: &Plan, host: &str, text: &str) -> String {
     text.split_inclusive(|c| !is_part(c)).map(word).collect()
 }
 
-fn changed_lines(diff: &str) -> String {
+pub(super) fn changed_lines(diff: &str) -> String {
     let is_change =
         |line: &&str| !line.starts_with([' ', '@']) && !line.starts_with("--- ") && !line.starts_with("+++ ");
     diff.lines().filter(is_change).map(|line| format!("{line}\n")).collect()
@@ -70,7 +87,8 @@ fn line(step: &Step, is_brief: bool) -> Line<'_> {
     let is_plain = step.disruption <= Disruption::Membership && !matches!(step.action, Action::RunHook(_));
     let reason = (!is_brief || !is_plain).then_some(step.reason.as_str());
     let (phase, disruption) = (step.phase, step.disruption);
-    Line { phase, title: step.title(), is_change: step.action.is_change(), disruption, reason, diff, created }
+    let (title, is_change, essentials) = (step.title(), step.action.is_change(), essentials(&step.action));
+    Line { phase, title, is_change, disruption, reason, diff, created, essentials, steps: vec![vec![step]] }
 }
 
 /// The lines with their hosts. Without `all`, the blobs and the images of a host and a phase are one line.
@@ -91,6 +109,8 @@ fn lines<'a>(steps: &'a [Step], all: bool) -> Vec<(Vec<&'a str>, Line<'a>)> {
         let (at, count, bytes) = bulk.entry((&step.host, step.phase)).or_insert((found.len(), 0, 0));
         if *at == found.len() {
             found.push((nodes, Line { reason: None, ..line }));
+        } else {
+            found[*at].1.steps[0].push(step);
         }
         (*count, *bytes) = (*count + 1, size.unwrap_or(0).saturating_add(*bytes));
         found[*at].1.title = match size {
@@ -110,12 +130,16 @@ pub(super) fn groups<'a>(plan: &Plan, steps: &'a [Step], all: bool) -> Vec<Group
         let title = of_any(plan, first, &line.title.replacen(&hosts.join(", "), first, 1));
         let diff = line.diff.as_deref().map(changed_lines);
         let texts = [line.reason, diff.as_deref()].map(|text| text.map(|text| of_any(plan, first, text)));
-        let same = places.entry((all.then_some(first), line.phase, title.clone(), texts)).or_default();
+        // The new files of provision differ in addresses, and would give each host a line of its own.
+        let is_of_site = line.steps.iter().flatten().any(|step| matches!(step.action, Action::PlaceFile(_)));
+        let exact = (line.created.filter(|_| is_of_site), line.essentials.clone());
+        let same = places.entry((all.then_some(first), line.phase, title.clone(), texts, exact)).or_default();
         // A host may have the same step twice.
         match same.iter().find(|at| !shared[**at].0.contains(first)) {
             Some(at) => {
                 shared[*at].0.extend(hosts);
                 shared[*at].1.title = title;
+                shared[*at].1.steps.extend(line.steps);
             }
             None => {
                 same.push(shared.len());

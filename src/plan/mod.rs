@@ -63,6 +63,7 @@ mod restore_tests;
 mod rotation;
 mod selinux;
 mod serial;
+mod settings_diff;
 mod settings_steps;
 mod site_files;
 mod site_steps;

@@ -1,14 +1,20 @@
 //! A plan as one HTML page, for the ticket of a change. Pure.
 
+use std::collections::BTreeMap;
+
+use serde::Serialize;
 use serde_json::json;
 
-use super::groups::{Group, Line, drift, groups, warnings};
-use super::model::Plan;
+use super::description::{Description, Field};
+use super::groups::{Group, Line, changed_lines, drift, groups, of_any, warnings};
+use super::model::{Plan, Step};
 use super::summary::{disruptions, facts};
+use super::textdiff::plain_diff;
 use crate::action::Disruption;
 use crate::core::Digest;
 use crate::core::error::Result;
 use crate::core::page;
+use crate::core::ranges::compress;
 
 /// Returns the page. `digest` is that of the plan's file, and each approval is a line of text.
 ///
@@ -18,7 +24,8 @@ pub fn html(plan: &Plan, digest: &Digest, approvals: &[String]) -> Result<String
     let row = |line: &Line<'_>| {
         json!({
             "phase": line.phase.as_str(), "title": line.title, "reason": line.reason, "diff": line.diff,
-            "created": line.created, "changes": line.is_change, "disruption": line.disruption.words(),
+            "is_new": line.created.is_some(), "essentials": line.essentials(), "variants": variants(plan, line),
+            "changes": line.is_change, "disruption": line.disruption.words(),
             "strong": line.disruption >= Disruption::RestartsService,
         })
     };
@@ -44,13 +51,46 @@ pub fn html(plan: &Plan, digest: &Digest, approvals: &[String]) -> Result<String
     page(include_str!("../../templates/plan.html.tera"), context)
 }
 
+/// The fields that some hosts of a line have.
+#[derive(Serialize)]
+struct Variant {
+    hosts: String,
+    /// In the first variant all fields, and in the others their difference to those.
+    fields: String,
+}
+
+/// Every field of every step of a line. Hosts whose steps differ only in their own name and address share a variant.
+fn variants(plan: &Plan, line: &Line<'_>) -> Vec<Variant> {
+    let mut by_fields: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    for steps in &line.steps {
+        let hosts = steps.first().map(|step| step.nodes()).unwrap_or_default();
+        let fields: String = steps.iter().map(|step| fields_of(step)).collect();
+        let own = hosts.first().filter(|_| line.steps.len() > 1).map(|host| of_any(plan, host, &fields));
+        by_fields.entry(own.unwrap_or(fields)).or_default().extend(hosts);
+    }
+    let mut all: Vec<_> = by_fields.iter().collect();
+    all.sort_by_key(|(_, hosts)| (std::cmp::Reverse(hosts.len()), hosts.first().copied()));
+    let Some((first, _)) = all.first().copied() else { return Vec::new() };
+    let variant = |(fields, hosts): (&String, &Vec<&str>)| Variant {
+        hosts: compress(hosts.iter().copied()),
+        fields: if fields == first { fields.clone() } else { changed_lines(&plain_diff(first, fields)) },
+    };
+    all.into_iter().map(variant).collect()
+}
+
+fn fields_of(step: &Step) -> String {
+    let action = Description::of(&step.action);
+    let fields: String = action.fields().iter().map(Field::lines).collect();
+    format!("{} on {}\n{fields}", action.kind(), step.host)
+}
+
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "a test")]
 mod tests {
     use super::*;
     use crate::action::{Action, WriteFile};
     use crate::core::PhaseId;
-    use crate::plan::{Change, Step};
+    use crate::plan::Change;
 
     #[test]
     fn html_plan_shows_every_step_and_escapes_text_from_hosts() {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
+use super::description::{Description, Field};
 use super::groups::{Line, drift, groups, warnings};
 use super::model::{Plan, Step};
 use super::summary::{disruptions, facts};
@@ -10,7 +11,7 @@ use crate::action::Disruption;
 use crate::core::Drift;
 
 /// The plan as text: a summary, the changes of each group of hosts, their number, and the worst disruption. With `all`, it
-/// has every step of every host, with its reason and the content of new files.
+/// has every step of every host, with its reason and all fields of its action.
 #[must_use]
 pub fn render(plan: &Plan, all: bool) -> String {
     let mut out = String::new();
@@ -58,16 +59,28 @@ pub fn render(plan: &Plan, all: bool) -> String {
 fn by_group(out: &mut String, plan: &Plan, steps: &[Step], all: bool) {
     for group in groups(plan, steps, all) {
         let _ = writeln!(out, "{}", group.heading);
-        for Line { phase, title, is_change, disruption, reason, diff, created } in group.lines {
+        for line in group.lines {
+            let fields = if all { all_fields(&line) } else { line.essentials() };
+            let Line { phase, title, is_change, disruption, reason, diff, created, .. } = line;
             let mark = if is_change { '~' } else { '?' };
             let new = if created.is_some() && !all { " (new)" } else { "" };
             let _ = writeln!(out, "  {mark} {:<19} {title}{new}{}", phase.as_str(), disturbs(disruption));
             let diff = diff.as_deref().or(created.filter(|_| all));
-            for line in reason.into_iter().chain(diff.into_iter().flat_map(str::lines)) {
+            for line in reason.into_iter().chain(fields.lines()).chain(diff.into_iter().flat_map(str::lines)) {
                 let _ = writeln!(out, "      {line}");
             }
         }
     }
+}
+
+/// The fields of the step, without the content of a new file, which its difference has.
+fn all_fields(line: &Line<'_>) -> String {
+    let is_created = |field: &Field| {
+        let added: String = field.masked().lines().flat_map(|line| ["+", line, "\n"]).collect();
+        line.created.and_then(|diff| diff.split_once(" @@\n")).is_some_and(|(_, lines)| lines == added)
+    };
+    let fields = line.steps.iter().flatten().flat_map(|step| Description::of(&step.action).fields());
+    fields.filter(|field| !is_created(field)).map(|field| field.lines()).collect()
 }
 
 /// The drift as text, with the expected and the current state and a hint for each. Empty when there is none.

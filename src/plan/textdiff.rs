@@ -11,19 +11,29 @@ pub fn file_diff(path: &str, old: Option<&str>, new: &str) -> String {
     TextDiff::from_lines(old.as_str(), new.as_str()).unified_diff().context_radius(3).header(from, path).to_string()
 }
 
+/// A unified diff without context of two texts that are already masked.
+pub(super) fn plain_diff(old: &str, new: &str) -> String {
+    TextDiff::from_lines(old, new).unified_diff().context_radius(0).to_string()
+}
+
 /// Masks the value of each key that names a secret: the rest of its line, or a complete multi-line string of TOML.
+/// The key may also be the `name` on the line before a `value`, as in the arguments of kubeadm's configuration.
 #[must_use]
 pub fn mask(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     // The quotes that end the current multi-line string.
     let mut open: Option<&str> = None;
+    let mut follows_secret_name = false;
     for line in text.split_inclusive('\n') {
         if let Some(quotes) = open {
             open = open.filter(|_| !line.contains(quotes));
             continue;
         }
         let body = line.trim_end_matches('\n');
-        if let Some(at) = secret_at(body) {
+        let as_pair = body.find(':').filter(|at| follows_secret_name && body[..*at].trim_start() == "value");
+        let name = body.trim_start_matches([' ', '-']).strip_prefix("name:");
+        follows_secret_name = name.is_some_and(|name| names_secret(&name.to_ascii_lowercase()));
+        if let Some(at) = as_pair.filter(|at| may_be_secret(&body[at + 1..])).or_else(|| secret_at(body)) {
             open = ["\"\"\"", "'''"].into_iter().find(|quotes| body[at..].matches(*quotes).count() == 1);
             out.push_str(&body[..=at]);
             out.push_str(" (masked)");
@@ -44,10 +54,14 @@ fn secret_at(line: &str) -> Option<usize> {
     line.match_indices([':', '=']).map(|(at, _)| at).find(|at| {
         let key = line[from..*at].to_ascii_lowercase();
         from = at + 1;
-        // A path or a boolean is not a secret, as in `token-auth-file=/etc/x` or `serviceAccountToken: true`.
-        let value = line[from..].trim().trim_matches('"');
-        names_secret(&key) && !value.is_empty() && !value.starts_with('/') && value != "true" && value != "false"
+        names_secret(&key) && may_be_secret(&line[from..])
     })
+}
+
+/// A path or a boolean is not a secret, as in `token-auth-file=/etc/x` or `serviceAccountToken: true`.
+fn may_be_secret(value: &str) -> bool {
+    let value = value.trim().trim_matches(['"', '\'']);
+    !value.is_empty() && !value.starts_with('/') && value != "true" && value != "false"
 }
 
 fn names_secret(key: &str) -> bool {
