@@ -11,7 +11,7 @@ use crate::support::world::{
 };
 
 /// A cluster whose nodes have programs and units of packages, and the text of its inventory without `[adopt]`.
-async fn foreign() -> (FakeCluster, BundleManifest, String) {
+pub async fn foreign() -> (FakeCluster, BundleManifest, String) {
     let text = INVENTORY.replace("mode = \"haproxy\"", "mode = \"first-node\"") + "[upgrade]\nsoak_s = 0\n";
     let text = text + "[controller_manager.extra_args]\nallocate-node-cidrs = \"false\"\n";
     let inv = read(&text);
@@ -32,7 +32,7 @@ async fn foreign() -> (FakeCluster, BundleManifest, String) {
     (fake, bundle, text + "[cni]\nplugin = \"none\"\n")
 }
 
-async fn reviewed(fake: &FakeCluster, text: &str) -> Inventory {
+pub async fn reviewed(fake: &FakeCluster, text: &str) -> Inventory {
     let mut inv = read(text);
     for (name, host) in connect(fake, &inv).await.unwrap() {
         inv.adopt.insert(name, fingerprint(&host.probe(&fingerprint_probes()).await.unwrap()));

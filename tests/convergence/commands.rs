@@ -2,7 +2,9 @@
 
 mod approvals;
 mod continued;
+mod fields;
 mod safeguards;
+mod shown;
 
 use std::path::{Path, PathBuf};
 
@@ -17,7 +19,7 @@ use provision::ops::certs::RotateKey;
 use provision::ops::rotation::Wish;
 use provision::ops::{Request, SavedPlan, etcd};
 
-use super::{care, encryption, nodes, rotation, settings, token_key, upgrade};
+use super::{adoption, care, encryption, nodes, rotation, settings, token_key, upgrade};
 use crate::support::operator::{Command, Operator};
 use crate::support::running_cluster::running_cluster;
 use crate::support::world::{self, bundle, copy, fresh, undisturbed};
@@ -44,6 +46,47 @@ const NAMES: [&str; 20] = [
     "token key",
     "restore",
 ];
+
+/// Other plans of the same commands.
+const MORE_NAMES: [&str; 4] = ["site", "upgrade with settings", "adoption", "restore of lost hosts"];
+
+const SITE: &str = r#"
+[upgrade]
+soak_s = 0
+gate_timeout_s = 1
+[[upgrade.gates]]
+name = "open"
+command = "test -e /run/open"
+[pools.a]
+[pools.b]
+[[hosts]]
+name = "w1"
+pool = "a"
+[[hosts]]
+name = "w2"
+pool = "b"
+[[hooks]]
+name = "prepare"
+when = "before-upgrade"
+command = "wipefs -a /dev/sdb"
+[[files]]
+path = "/etc/motd"
+content = "Welcome\n"
+run = "find /srv/db -mtime +30 -delete"
+restart = "nscd.service"
+[[files]]
+path = "/etc/site/token"
+content = "planted-secret"
+mode = "0600"
+[[files]]
+path = "/etc/cron.d/cleanup"
+content = "@daily true # nothing to do in pool a\n"
+pools = ["a"]
+[[files]]
+path = "/etc/cron.d/cleanup"
+content = "0 3 * * * root rm -rf /srv/cache\n"
+pools = ["b"]
+"#;
 
 struct Case {
     fake: FakeCluster,
@@ -76,6 +119,24 @@ impl Case {
             "upgrade" => {
                 let (fake, new, parts) = upgrade::before().await;
                 inv = new;
+                (fake, Command::Apply(parts))
+            }
+            "upgrade with settings" => {
+                let (fake, new, parts) = upgrade::before().await;
+                inv = new;
+                inv.hooks = world::read(&format!("{}{SITE}", world::INVENTORY)).hooks;
+                inv.scheduler.extra_args.insert("v".into(), "4".into());
+                inv.kubelet.extra_args.insert("v".into(), "4".into());
+                (fake, Command::Apply(parts))
+            }
+            "site" => {
+                let fake = undisturbed(&inv, &parts).await;
+                inv = world::read(&format!("{}{SITE}", world::INVENTORY));
+                (fake, Command::Apply(parts))
+            }
+            "adoption" => {
+                let (fake, parts, text) = adoption::foreign().await;
+                inv = adoption::reviewed(&fake, &text).await;
                 (fake, Command::Apply(parts))
             }
             "settings" => {
@@ -132,8 +193,14 @@ impl Case {
             "token key" => {
                 (token_key::running(&inv).await, Command::RotateKey(RotateKey::ServiceAccounts { until, workloads }))
             }
-            "restore" => {
+            "restore" | "restore of lost hosts" => {
                 let fake = undisturbed(&inv, &parts).await;
+                for host in ["cp1", "cp3"].into_iter().filter(|_| name != "restore") {
+                    let empty = fresh(&inv, &parts).world().machines[host].clone();
+                    fake.world().machines.insert(host.into(), empty);
+                    // The first control plane is restored before the others get their images.
+                    fake.world().needed_images.remove("cp3");
+                }
                 fake.world().may_go.extend(names(&["cp1", "cp2", "cp3"]));
                 write_backup(&dir.path().join("backup.tar")).await;
                 (fake, Command::Restore(dir.path().join("backup.tar"), true, parts))

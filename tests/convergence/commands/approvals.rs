@@ -6,7 +6,7 @@ use provision::core::{Approval, Digest, Event};
 use provision::fake::Fault;
 use provision::inventory;
 use provision::ops::{self, Request, Reset, SavedPlan};
-use provision::plan::Change;
+use provision::plan::{Change, Stopping};
 use serde_json::{Value, json};
 
 use super::{Case, names};
@@ -47,6 +47,30 @@ async fn continued_plan_refuses_a_step_that_its_approvers_did_not_see() {
     case.assert_refused(&format!("w2: write {SYSCTLS}"), case.carry_out(&operator)).await;
     case.write("w2", SYSCTLS, &text);
     case.carry_out(&operator).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn continued_plan_does_not_replace_content_that_its_approvers_did_not_see() {
+    let (mut case, operator) = (Case::new("site").await, Operator::default());
+    case.save().await;
+    case.killed_after(&operator, 60).await;
+    case.write("w2", "/etc/motd", "written after the approval\n");
+    case.assert_refused("w2: write /etc/motd", case.carry_out(&operator)).await;
+    case.fake.world().machines.get_mut("w2").unwrap().files.remove("/etc/motd");
+    case.carry_out(&operator).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn start_uses_up_the_plan_of_an_interrupted_stop_and_a_stop_that_of_a_start() {
+    let stop = Command::Stop(Stopping { snapshot: false, grace_s: 300, power_off: false });
+    for (name, opposite) in [("stop", Command::Start), ("start", stop)] {
+        let (mut case, operator) = (Case::new(name).await, Operator::default());
+        case.save().await;
+        case.killed_after(&operator, 60).await;
+        assert!(case.fake.world().machines["cp1"].text(PLANS_FILE).contains("begun"), "{name}");
+        Operator::default().run(&case.fake, &case.inv, &opposite).await.unwrap_or_else(|e| panic!("{}", e.report()));
+        case.assert_refused("is used up", case.carry_out(&operator)).await;
+    }
 }
 
 #[tokio::test(start_paused = true)]
