@@ -122,6 +122,8 @@ impl<'a> Coverage<'a> {
             Action::SpreadDns(_) => self.moves_pods,
             // A worker has stopped since the approval.
             Action::HoldNodes(_) | Action::RollOut(_) if self.upgrades => true,
+            // An interrupted upgrade may have written only a part of the cluster's configuration.
+            Action::UploadSettings(_) => self.upgrades,
             Action::ControlPlaneSettings(_) if self.with_settings.contains(host) => true,
             // On a member, the last two replace the plain files of a host that has not joined yet.
             Action::ResetPartial(_) | Action::ReplaceEndpointPod(_) | Action::ControlPlaneSettings(_) => {

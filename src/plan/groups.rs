@@ -25,7 +25,7 @@ pub(super) struct Line<'a> {
     pub created: Option<&'a str>,
     /// The commands of the step, and what it deletes.
     essentials: Vec<Field>,
-    /// The steps of each host. A host has several when the line stands for its blobs or its images.
+    /// The steps of each host. A host has several when the line counts its blobs or its images.
     pub steps: Vec<Vec<&'a Step>>,
 }
 

@@ -21,7 +21,7 @@ pub enum Occasion {
 /// Fields that may differ for one reason.
 #[derive(Debug)]
 pub struct Varying {
-    /// Each is `ACTION.FIELD` with the names in a plan. The action `*` stands for all.
+    /// Each is `ACTION.FIELD` with the names in a plan. The action `*` matches all.
     pub fields: &'static [&'static str],
     /// When they may differ.
     pub when: Occasion,
