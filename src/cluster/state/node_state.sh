@@ -25,8 +25,8 @@ for u in provision-kubeadm-init provision-kubeadm-join; do
 done
 case $(systemctl is-active provision-kubeadm-upgrade.service 2>/dev/null) in active | activating) echo upgrading=yes ;; esac
 if [ -s /etc/kubernetes/kubelet.conf ] && command -v kubectl >/dev/null; then
-    # kubectl repeats its discovery when the API hangs, which could exceed the time of the probe.
-    if out=$(timeout 48 kubectl --kubeconfig /etc/kubernetes/kubelet.conf --request-timeout=8s get node "$1" -o 'jsonpath={.metadata.labels}' 2>&1); then
+    # kubectl repeats its discovery when the API hangs, so the limit is that of three requests.
+    if out=$(timeout 25 kubectl --kubeconfig /etc/kubernetes/kubelet.conf --request-timeout=8s get node "$1" -o 'jsonpath={.metadata.labels}' 2>&1); then
         echo node=yes
         case $out in *node-role.kubernetes.io/control-plane* | *node-role.kubernetes.io/master*) echo role=control-plane ;; esac
     else

@@ -8,7 +8,7 @@ for c in etcd kube-apiserver kube-controller-manager kube-scheduler; do
     i=$(sed -n 's/^ *image: *//p' "/etc/kubernetes/manifests/$c.yaml" 2>/dev/null | head -n 1)
     [ -z "$i" ] || echo "$c=${i##*:}"
 done
-[ "$1" != own ] && [ -s /etc/kubernetes/admin.conf ] && command -v kubectl >/dev/null || exit 0
+[ "$1" != own ] && [ ! -e "${API_FAILED:-}" ] && [ -s /etc/kubernetes/admin.conf ] && command -v kubectl >/dev/null || exit 0
 # kubectl repeats its discovery when the API hangs, which could exceed the time of the probe. No line of YAML begins with @.
 all=$(timeout 50 kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=8s -n kube-system get configmap/kubeadm-config \
     daemonset/kube-proxy deployment/coredns --ignore-not-found \
