@@ -4,6 +4,7 @@
 pub mod fields;
 
 use std::collections::BTreeSet;
+use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
@@ -21,13 +22,22 @@ use serde_json::{Value, json};
 
 use crate::support::site::text;
 use crate::support::world::{connect, execute, plan};
+use crate::support_bundle::unpacked;
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-fn releases() -> [PathBuf; 2] {
-    ["483a6ce", "778f2da"].map(|commit| root().join("tests/fixtures/released").join(commit))
+const RELEASES: [&str; 3] = ["483a6ce", "778f2da", "a95370ed"];
+
+/// The directories of this release and of the later ones. There is at least one.
+fn since(first: &str) -> Vec<PathBuf> {
+    let first = RELEASES.iter().position(|commit| *commit == first).unwrap();
+    RELEASES[first..].iter().map(|commit| root().join("tests/fixtures/released").join(commit)).collect()
+}
+
+fn releases() -> Vec<PathBuf> {
+    since(RELEASES[0])
 }
 
 fn read(path: impl AsRef<Path>) -> String {
@@ -156,7 +166,8 @@ fn released_plans_are_shown_whole() {
             let shown = done(&release, &["plan", "show", "-v", &file]);
             done(&release, &["plan", "show", &file, "--html", page.path().to_str().unwrap()]);
             let html = read(&page);
-            let steps = saved["steps"].as_array().unwrap();
+            let later = saved["later"].as_array().into_iter().flatten();
+            let steps: Vec<&Value> = saved["steps"].as_array().unwrap().iter().chain(later).collect();
             assert_eq!(shown.lines().filter(|l| l.starts_with("  ~ ") || l.starts_with("  ? ")).count(), steps.len());
             for step in steps {
                 let lines = ["reason", "diff"].into_iter().filter_map(|name| step[name].as_str()).flat_map(str::lines);
@@ -168,11 +179,12 @@ fn released_plans_are_shown_whole() {
             assert!(lines > 0 && html.matches("<tr").count() >= lines, "{file}");
         }
     }
-    let [_, release] = releases();
-    let shown = done(&release, &["plan", "show", "plans/install.json", "-i", "inventory.toml"]);
-    assert!(shown.contains("approved by ann") && shown.contains("CHG-7"), "{shown}");
-    let shown = done(&release, &["plan", "show", "plans/install.json"]);
-    assert!(shown.contains("not checked; -i") && !shown.contains("not that of an approver"), "{shown}");
+    for release in since("778f2da") {
+        let shown = done(&release, &["plan", "show", "plans/install.json", "-i", "inventory.toml"]);
+        assert!(shown.contains("approved by ann") && shown.contains("CHG-7"), "{shown}");
+        let shown = done(&release, &["plan", "show", "plans/install.json"]);
+        assert!(shown.contains("not checked; -i") && !shown.contains("not that of an approver"), "{shown}");
+    }
 }
 
 #[test]
@@ -207,9 +219,9 @@ fn released_journals_are_verified_and_exported_whole() {
     }
 }
 
-fn backup_of(release: &Path) -> backup::Backup {
+fn backup_of(release: &Path, name: &str) -> backup::Backup {
     let identities = backup::identities(&read(release.join("identity.txt"))).unwrap();
-    let (file, mut snapshot) = (std::fs::File::open(release.join("backup.tar.age")).unwrap(), Vec::new());
+    let (file, mut snapshot) = (std::fs::File::open(release.join(name)).unwrap(), Vec::new());
     let backup = backup::read(file, &identities, &mut snapshot).unwrap();
     assert_eq!(Digest::of(&snapshot), backup.manifest.snapshot.digest);
     backup
@@ -218,22 +230,89 @@ fn backup_of(release: &Path) -> backup::Backup {
 #[test]
 fn released_backups_open_whole() {
     for release in releases() {
-        let backup = backup_of(&release);
+        let backup = backup_of(&release, "backup.tar.age");
         assert!(backup::PKI_FILES.iter().all(|path| backup.files.iter().any(|(kept, _)| kept == path)));
     }
-    let [_, release] = releases();
-    let signers = inventory::load(&release.join("inventory.toml")).unwrap().inventory.backup.signers;
-    let [data, signature] =
-        ["backup.tar.age", "backup.tar.age.minisig"].map(|f| std::fs::read(release.join(f)).unwrap());
-    let signed = backup::verify_signature(data.as_slice(), &signature, &signers).unwrap();
-    assert!(matches!(signed, Signed::By(name, _) if name == "ann"));
+    for release in since("778f2da") {
+        let signers = inventory::load(&release.join("inventory.toml")).unwrap().inventory.backup.signers;
+        let [data, signature] =
+            ["backup.tar.age", "backup.tar.age.minisig"].map(|f| std::fs::read(release.join(f)).unwrap());
+        let signed = backup::verify_signature(data.as_slice(), &signature, &signers).unwrap();
+        assert!(matches!(signed, Signed::By(name, _) if name == "ann"));
+    }
+}
+
+#[test]
+fn released_backups_of_an_external_etcd_open_without_its_ca() {
+    for release in since("a95370ed") {
+        let backup = backup_of(&release, "external.tar.age");
+        let inventory = |name: &str| inventory::load(&release.join(name)).unwrap().inventory;
+        let expected = backup::pki_files(&inventory("external.toml"));
+        assert_eq!(backup.manifest.format_version, 2);
+        assert!(expected.iter().all(|path| backup.files.iter().any(|(kept, _)| kept == path)));
+        backup.manifest.has_pki_of(&inventory("external.toml")).unwrap();
+        let refusal = backup.manifest.has_pki_of(&inventory("inventory.toml")).unwrap_err().report();
+        assert!(refusal.contains("lacks /etc/kubernetes/pki/etcd/ca.crt"), "{refusal}");
+    }
+}
+
+#[test]
+fn released_scan_reports_open_and_are_compared_with_a_policy() {
+    for release in since("a95370ed") {
+        let shown = done(&release, &["bundle", "inspect", "scanned.tar", "--scan", "-v"]);
+        assert!(shown.contains("CVE-2099-0001 (critical) in libdemo 1.0-1, fixed in 1.2-1"), "{shown}");
+        let verified = done(&release, &["bundle", "verify", "scanned.tar", "-i", "scan.toml"]);
+        assert!(verified.contains("waived: docker.io/library/busybox:1.36 for amd64: CVE-2099-0001"), "{verified}");
+
+        let stricter = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&stricter, read(release.join("scan.toml")).replace("critical", "high")).unwrap();
+        let args = ["bundle", "verify", "scanned.tar", "-i", stricter.path().to_str().unwrap()];
+        let out = run(Command::new(env!("CARGO_BIN_EXE_provision")), &release, &args);
+        assert_eq!(out.status.code(), Some(3), "{}", text(&out));
+        assert!(text(&out).contains("CVE-2099-0004 (high) in libdemo"), "{}", text(&out));
+    }
+}
+
+/// The index of the support bundle that this build writes for a host that closes each connection.
+fn index_of_a_new_support_bundle() -> Value {
+    let (dir, listener) = (tempfile::tempdir().unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());
+    let inventory = format!(
+        "[cluster]\nname = \"shop\"\nversion = \"1.36.2\"\n[endpoint]\nmode = \"first-node\"\n[defaults]\nuser = \"root\"\n\
+         [[hosts]]\nname = \"cp1\"\nrole = \"both\"\naddress = \"192.0.2.11\"\nssh_address = \"127.0.0.1\"\nport = {}\n",
+        listener.local_addr().unwrap().port()
+    );
+    std::fs::write(dir.path().join("inventory.toml"), inventory).unwrap();
+    std::thread::spawn(move || listener.incoming().for_each(drop));
+    let mut command = Command::new(env!("CARGO_BIN_EXE_provision"));
+    command.env("HOME", dir.path()).env_remove("SSH_AUTH_SOCK");
+    let out = run(command, dir.path(), &["support-bundle", "-i", "inventory.toml", "-o", "new.tar.gz"]);
+    assert_eq!(out.status.code(), Some(2), "{}", text(&out));
+    serde_json::from_str(&unpacked(dir.path().join("new.tar.gz"))["index.json"]).unwrap()
+}
+
+/// No command reads a support bundle. Its readers are tar, and programs that depend on the fields of its index.
+#[test]
+fn released_support_bundles_open_and_new_ones_have_the_fields_of_their_index() {
+    let ours = index_of_a_new_support_bundle();
+    for release in since("a95370ed") {
+        let files = unpacked(release.join("support.tar.gz"));
+        assert!(files["hosts/cp1/journal/kubelet.log"].contains("password=(secret)"));
+        let released: Value = serde_json::from_str(&files["index.json"]).unwrap();
+        for object in ["", "/searched", "/items/0"] {
+            for name in released.pointer(object).unwrap().as_object().unwrap().keys() {
+                assert!(ours.pointer(&format!("{object}/{name}")).is_some(), "{object}/{name}: {ours}");
+            }
+        }
+    }
 }
 
 /// The path of the policy on a control plane contains its digest, so each change of it restarts the API servers.
 #[test]
 fn audit_policy_does_not_differ_from_the_released_one_in_comments_alone() {
     let rules = |text: &str| text.lines().filter(|l| !l.trim_start().starts_with('#')).collect::<Vec<_>>().join("\n");
-    let [_, release] = releases();
-    let (released, ours) = (read(release.join("audit-policy.yaml")), read(root().join("templates/audit-policy.yaml")));
-    assert!(ours == released || rules(&ours) != rules(&released));
+    let ours = read(root().join("templates/audit-policy.yaml"));
+    for release in since("778f2da") {
+        let released = read(release.join("audit-policy.yaml"));
+        assert!(ours == released || rules(&ours) != rules(&released), "{}", release.display());
+    }
 }
