@@ -15,8 +15,8 @@ use crate::support::operator::Operator;
 /// The worker that stops after the approval.
 const LOST: &str = "w2";
 /// The commands that continue without it, under the plan that was saved with it.
-const TOLERATE_A_LOSS: [&str; 8] =
-    ["upgrade", "upgrade with settings", "settings", "site", "reboot", "stop", "start", "restore"];
+const TOLERATE_A_LOSS: [&str; 9] =
+    ["installation", "upgrade", "upgrade with settings", "settings", "site", "reboot", "stop", "start", "restore"];
 
 fn kind(step: &Step) -> String {
     Description::of(&step.action).kind().to_owned()
