@@ -1,4 +1,5 @@
 //! The real planner and engine with machines in memory: after any failure, the next runs of apply converge.
+mod absent;
 mod adoption;
 mod backups;
 mod care;

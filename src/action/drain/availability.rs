@@ -99,14 +99,7 @@ fn missing(inv: &Inventory, objects: &[NodeObject], node: &str) -> Option<String
 pub(crate) async fn others_are_healthy(ctx: &Context, host: &str) -> Result<()> {
     let planes = ctx.inventory.control_planes();
     let Some(own) = planes.iter().find(|n| n.name == host).filter(|_| planes.len() > 1) else { return Ok(()) };
-    let mut objects = None;
-    for plane in &planes {
-        if let Ok(found) = node_objects(&ctx.probe(&plane.name, nodes_probe()).await?) {
-            objects = Some(found);
-            break;
-        }
-    }
-    let objects = objects.ok_or_else(|| Error::unreachable("the API does not answer on any control plane"))?;
+    let objects = node_list(ctx).await?;
     let members = planes.iter().filter(|n| n.name != host && objects.iter().any(|o| o.name == n.name));
     for plane in members {
         if let Some(why) = why_unhealthy(ctx, plane, own).await? {
@@ -116,6 +109,18 @@ pub(crate) async fn others_are_healthy(ctx: &Context, host: &str) -> Result<()> 
         }
     }
     Ok(())
+}
+
+/// The nodes, from the first control plane that lists them.
+///
+/// Errors (`Unreachable`): none does.
+pub(crate) async fn node_list(ctx: &Context) -> Result<Vec<NodeObject>> {
+    for plane in ctx.inventory.control_planes() {
+        if let Ok(objects) = node_objects(&ctx.probe(&plane.name, nodes_probe()).await?) {
+            return Ok(objects);
+        }
+    }
+    Err(Error::unreachable("the API does not answer on any control plane"))
 }
 
 /// Whether the API server, the controller manager and the scheduler of a control plane are healthy now.

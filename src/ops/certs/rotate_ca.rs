@@ -2,10 +2,10 @@
 
 use async_trait::async_trait;
 
-use crate::cluster::facts::Facts;
-use crate::cluster::rotation::{ClusterCa, RotationPhase, continue_with, unfinished};
+use crate::action::rotation::execute::refuse_left_behind;
+use crate::cluster::facts::{Facts, gather_settled};
+use crate::cluster::rotation::{ClusterCa, continue_with, unfinished};
 use crate::core::error::{Error, Result};
-use crate::core::ranges::compress;
 use crate::inventory::Inventory;
 use crate::ops::operation::option;
 use crate::ops::rotation::{Done, PlannedRotation, Wish, rotation};
@@ -53,17 +53,22 @@ impl Operation for RotateCa {
         Need::Needed
     }
 
+    /// An interrupted rotation may have restarted the API server.
+    async fn gather(&self, env: &Env, inv: &Inventory, hosts: &Hosts) -> Result<Facts> {
+        let waits = |reason: &str| env.console.message(reason);
+        gather_settled(inv, hosts, env.probing.concurrency, env.probing.patience, waits).await
+    }
+
     async fn plan(&self, site: &Site<'_>) -> Result<(Plan, Option<PlannedRotation>)> {
         if site.has_rotated() {
             return Ok(site.unchanged());
         }
         refuse(site.inv, site.facts, self.0.cluster_ca)?;
-        let stranded = compress(site.facts.absent(site.inv).map(|object| object.name.as_str()));
-        if self.0.cluster_ca.on_workers() && self.0.until == RotationPhase::Drop && !stranded.is_empty() {
-            return Err(Error::refused(format!("without the old CA, the skipped {stranded} could not return; nothing was changed"))
-                .hint("pass --until switch, and end the rotation when these hosts are back")
-                .hint("or give such a node up with `kubectl delete node NAME`: its host then needs `provision reset --host NAME`"));
-        }
+        let Some(objects) = &site.facts.nodes else {
+            return Err(Error::refused("no control plane lists the nodes of the cluster; nothing was changed")
+                .hint("every node must trust the new CA: run the command again when `provision status` shows that the API answers"));
+        };
+        refuse_left_behind(site.inv, objects.iter(), self.0.cluster_ca, self.0.until)?;
         let rotation = rotation(&site.probes(), self.0).await?;
         Ok((rotation.plan.clone(), Some(rotation)))
     }
@@ -100,17 +105,6 @@ fn refuse(inv: &Inventory, facts: &Facts, cluster_ca: ClusterCa) -> Result<()> {
                 .on(node.name)
                 .hint(format!("continue it with `{}`", continue_with(other))));
         }
-    }
-    // A node that the inventory does not list would trust only the old CA.
-    let objects = facts.nodes.iter().flatten();
-    let unknown: Vec<&str> =
-        objects.map(|n| n.name.as_str()).filter(|name| !inv.hosts.iter().any(|host| host.name == *name)).collect();
-    if !unknown.is_empty() {
-        return Err(Error::refused(format!(
-            "nodes of the cluster that are not in the inventory: {}",
-            unknown.join(", ")
-        ))
-        .hint("every node must trust the new CA: add it to the inventory, or run `provision node remove NAME`"));
     }
     Ok(())
 }

@@ -7,6 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
 use super::authorities::coming;
+use super::left_behind;
 use super::read::{around, planes};
 use crate::action::execute::{Context, give_to_kubelet, write, write_kubeconfig};
 use crate::cluster::kubeadm::{Request, held};
@@ -24,6 +25,9 @@ pub(crate) async fn write_trust(ctx: &Context, host: &str, cluster_ca: ClusterCa
     let node = ctx.inventory.nodes().into_iter().find(|n| n.name == host);
     let node = &node.ok_or_else(|| Error::failed("the inventory has no such node").on(host))?;
     let Some(seen) = all.get(host) else { return Ok(()) };
+    if node.role.is_control_plane() {
+        left_behind::check(ctx, cluster_ca, phase).await?;
+    }
     Work { ctx, cluster_ca, node, phase, pair }.place(&all, seen).await
 }
 
