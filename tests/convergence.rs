@@ -26,6 +26,7 @@ mod other_runtime;
 mod patch;
 mod platform;
 mod prune;
+mod reboot;
 mod recorded;
 mod rotation;
 mod runtime;

@@ -6,14 +6,16 @@ use async_trait::async_trait;
 
 use super::exercise::refuse_restoring;
 use super::{Consent, Env, Hosts, Need, Operation, Progress, Run, Site, drains};
-use crate::cluster::facts::observe;
+use crate::action::Action;
+use crate::cluster::facts::{Facts, observe};
+use crate::cluster::state::etcd_space::member_hosts;
 use crate::cluster::state::plain_version;
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::{REBOOT_DUE, REBOOTING};
 use crate::core::ranges::compress;
 use crate::host::{Answer, Probe};
 use crate::inventory::{Inventory, Role};
-use crate::plan::{Plan, Reboots, reboot_steps};
+use crate::plan::{Plan, Reboots, Step, reboot_steps};
 
 /// How long the mark of an interrupted run counts, in seconds. Later, the user wants another reboot.
 const CONTINUES_S: u64 = 24 * 3600;
@@ -107,6 +109,7 @@ impl Operation for Reboot {
         own.limited = Some(self.names.clone());
         let inv = &own;
         let mut steps = reboot_steps(&Reboots { inv, facts, api_host, begun, rebooted, timeout_s: self.timeout_s });
+        refuse_loss_of_quorum(inv, facts, &steps)?;
         drains(inv, hosts, &mut steps, concurrency).await?;
         Ok((Plan::of(&inv.cluster.name, steps), (!names.is_empty()).then_some(())))
     }
@@ -119,4 +122,24 @@ impl Operation for Reboot {
         let names = self.present(run.site.inv);
         run.execute_marked(run.context(run.site.inv), plan, names.len()).await.map(|()| names)
     }
+}
+
+/// Errors (`Refused`): etcd cannot spare the first of its hosts that reboots. A wait for etcd precedes the later ones.
+fn refuse_loss_of_quorum(inv: &Inventory, facts: &Facts, steps: &[Step]) -> Result<()> {
+    let hosts = member_hosts(inv);
+    let mut unchecked = steps.iter().take_while(|step| !matches!(step.action, Action::WaitEtcdMembers(_)));
+    let is_member = |step: &&Step| hosts.len() > 1 && hosts.iter().any(|host| host.name == step.host);
+    let Some(first) = unchecked.find(|step| matches!(step.action, Action::Reboot(_)) && is_member(step)) else {
+        return Ok(());
+    };
+    let why = match &facts.members {
+        None => "etcd does not answer".to_owned(),
+        Some(members) => match members.names(false).find(|name| *name != first.host) {
+            Some(other) => format!("etcd's member {other} is not healthy"),
+            None => return Ok(()),
+        },
+    };
+    Err(Error::refused(format!("{why}, so etcd cannot spare this host; nothing was changed"))
+        .on(&first.host)
+        .hint("repair etcd first (see `provision status`); the host of the only unhealthy member may reboot alone"))
 }

@@ -158,11 +158,9 @@ async fn external_etcd_member_that_lost_its_data_joins_again() {
     assert_eq!(plan_ids(&sweep.reference, &inv, &bundle).await.unwrap(), Vec::<String>::new());
 }
 
-/// The control planes run this etcd, and a failed init or join never costs a member.
-#[tokio::test(start_paused = true)]
-async fn external_etcd_on_control_planes_keeps_all_members_after_any_fault() {
-    let names = ["cp1", "cp2", "cp3"];
-    let text = names
+/// The inventory in which three control planes run the members.
+fn on_control_planes() -> Inventory {
+    let text = ["cp1", "cp2", "cp3"]
         .iter()
         .zip(["e1", "e2", "e3"])
         .fold(INVENTORY.to_owned(), |t, (to, from)| t.replace(&format!("\"{from}\""), &format!("\"{to}\"")));
@@ -170,7 +168,21 @@ async fn external_etcd_on_control_planes_keeps_all_members_after_any_fault() {
     // Removes the host that is the control plane in the other tests.
     let mut parts_of = text.splitn(3, "[[hosts]]");
     let (head, rest) = (parts_of.next().unwrap(), parts_of.nth(1).unwrap());
-    let inv = read(&format!("{head}[[hosts]]{rest}"));
+    read(&format!("{head}[[hosts]]{rest}"))
+}
+
+/// A running cluster whose three control planes run the members as units.
+pub async fn with_units_on_control_planes() -> (FakeCluster, Inventory, BundleManifest) {
+    let inv = on_control_planes();
+    let bundle = parts(&inv);
+    (installed_cluster(&inv, &bundle).await, inv, bundle)
+}
+
+/// The control planes run this etcd, and a failed init or join never costs a member.
+#[tokio::test(start_paused = true)]
+async fn external_etcd_on_control_planes_keeps_all_members_after_any_fault() {
+    let names = ["cp1", "cp2", "cp3"];
+    let inv = on_control_planes();
     let bundle = parts(&inv);
     let check = |fake: &FakeCluster, what: &str| {
         assert_sound(fake, what);

@@ -10,9 +10,10 @@ use crate::action::execute::cluster::UPGRADE_PAUSE;
 use crate::action::execute::context::Context;
 use crate::action::{Spec as _, WaitControlPlane};
 use crate::cluster::kubeadm::NodeObject;
+use crate::cluster::state::etcd_space::member_hosts;
 use crate::cluster::state::{etcd_probe, health_of_etcd, node_objects, nodes_probe};
 use crate::core::error::{Error, Result};
-use crate::inventory::{CniPlugin, EtcdMode, Inventory, Node};
+use crate::inventory::{CniPlugin, Inventory, Node};
 
 /// How long a cordon waits for the list of nodes, in seconds.
 const ANSWER_S: u64 = 60;
@@ -92,23 +93,45 @@ fn missing(inv: &Inventory, objects: &[NodeObject], node: &str) -> Option<String
     full.then(|| away.join(", "))
 }
 
-/// Checks that all other control planes are healthy before `host` restarts, because etcd needs them for its quorum. The
-/// state of `host` itself does not count: the change may repair it.
+/// Checks that the other control planes and the other members of etcd are healthy before `host` restarts. The state of
+/// `host` itself does not count: the change may repair it.
 ///
-/// Errors: `Refused` when another control plane is not healthy.
+/// Errors: `Refused` when one of them is not healthy.
 pub(crate) async fn others_are_healthy(ctx: &Context, host: &str) -> Result<()> {
     let planes = ctx.inventory.control_planes();
-    let Some(own) = planes.iter().find(|n| n.name == host).filter(|_| planes.len() > 1) else { return Ok(()) };
-    let objects = node_list(ctx).await?;
-    let members = planes.iter().filter(|n| n.name != host && objects.iter().any(|o| o.name == n.name));
-    for plane in members {
-        if let Some(why) = why_unhealthy(ctx, plane, own).await? {
-            return Err(Error::refused(format!("nothing was restarted on {host}: {why}"))
-                .on(host)
-                .hint(format!("repair {} first, then run apply again: it continues here", plane.name)));
+    if planes.len() > 1 && planes.iter().any(|n| n.name == host) {
+        let objects = node_list(ctx).await?;
+        for plane in planes.iter().filter(|n| n.name != host && objects.iter().any(|o| o.name == n.name)) {
+            if !is_healthy(ctx, plane).await? {
+                return Err(not_restarted(host, &format!("the control plane on {} is not healthy", plane.name)));
+            }
         }
     }
-    Ok(())
+    why_etcd_needs(ctx, host).await?.map_or(Ok(()), |why| Err(not_restarted(host, &why)))
+}
+
+pub(crate) fn not_restarted(host: &str, why: &str) -> Error {
+    Error::refused(format!("nothing was restarted on {host}: {why}"))
+        .on(host)
+        .hint("repair it first (see `provision status`), then run the same command again: it continues here")
+}
+
+/// Why etcd cannot spare the member on `host`, which is a static pod or a unit. `None` when all other members are
+/// healthy, and for a host that has no member or the only one.
+pub(crate) async fn why_etcd_needs(ctx: &Context, host: &str) -> Result<Option<String>> {
+    let members = member_hosts(&ctx.inventory);
+    let Some(own) = members.iter().find(|n| n.name == host).filter(|_| members.len() > 1) else { return Ok(None) };
+    let own = std::net::SocketAddr::new(own.address, 2379).to_string();
+    let mut planes = ctx.inventory.control_planes();
+    planes.retain(|plane| ctx.hosts.contains_key(&plane.name));
+    planes.sort_by_key(|plane| plane.name == host);
+    for plane in planes {
+        if let Ok(all) = health_of_etcd(&ctx.probe(&plane.name, etcd_probe()).await?) {
+            let unhealthy = all.iter().find(|member| !member.healthy && !member.endpoint.ends_with(&own));
+            return Ok(unhealthy.map(|member| format!("etcd's member {} is not healthy", member.endpoint)));
+        }
+    }
+    Ok(Some("etcd does not answer on any control plane".into()))
 }
 
 /// The nodes, from the first control plane that lists them.
@@ -127,21 +150,4 @@ pub(crate) async fn node_list(ctx: &Context) -> Result<Vec<NodeObject>> {
 pub(crate) async fn is_healthy(ctx: &Context, plane: &Node) -> Result<bool> {
     let health = WaitControlPlane::of(plane, 0);
     Ok(health.satisfied(&ctx.host(&plane.name)?.probe(&health.probes()).await?))
-}
-
-/// Why a control plane is not healthy, or why etcd is not, according to this control plane. The
-/// member of `own` may be missing.
-async fn why_unhealthy(ctx: &Context, plane: &Node, own: &Node) -> Result<Option<String>> {
-    if !is_healthy(ctx, plane).await? {
-        return Ok(Some(format!("the control plane on {} is not healthy", plane.name)));
-    }
-    if ctx.inventory.etcd.mode != EtcdMode::Stacked {
-        return Ok(None);
-    }
-    let Ok(all) = health_of_etcd(&ctx.probe(&plane.name, etcd_probe()).await?) else {
-        return Ok(Some(format!("etcd does not answer on {}", plane.name)));
-    };
-    let mine = std::net::SocketAddr::new(own.address, 2379).to_string();
-    let bad = all.iter().find(|e| !e.healthy && !e.endpoint.ends_with(&mine));
-    Ok(bad.map(|e| format!("etcd's member {} is not healthy", e.endpoint)))
 }
