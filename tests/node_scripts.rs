@@ -12,6 +12,7 @@ mod power_loss;
 mod prune;
 mod removals;
 mod reset;
+mod rollback;
 mod scratch_host;
 mod selinux;
 mod site;

@@ -162,8 +162,8 @@ async fn forget_before(ctx: &Context, host: &str) -> Result<()> {
     let before = format!("{SETTINGS_DIR}/before");
     let names =
         ["etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler"].map(|c| format!("{before}/{c}.yaml"));
-    let pair = ["crt", "key"].map(|f| format!("{before}/apiserver.{f}"));
-    let words = ["rm", "-f", "--"].map(str::to_owned).into_iter().chain(names).chain(pair);
+    let others = ["apiserver.crt", "apiserver.key", "etcd.stopped"].map(|file| format!("{before}/{file}"));
+    let words = ["rm", "-f", "--"].map(str::to_owned).into_iter().chain(names).chain(others);
     ctx.must(host, Command::new(words), "remove the copy of the previous settings").await.map(drop)
 }
 
@@ -176,16 +176,26 @@ async fn back(
     notes: &(dyn Fn(StepNote) + Send + Sync),
 ) -> Error {
     let before = format!("{SETTINGS_DIR}/before");
+    let mut etcd_stays = false;
     let again = async {
-        // A newer etcd that serves may have changed the format of its data.
+        // An etcd that serves needs no restart. The script decides about every other one.
         if is_upgrade && members_of_etcd(&ctx.probe(host, etcd_probe()).await?).is_ok() {
             files::execute::remove(ctx, host, &format!("{before}/etcd.yaml")).await?;
         }
-        ctx.script(host, Script::SettingsBack, &[&before], PODS_TIMEOUT, "restore the previous settings").await?;
+        let attempted = "restore the previous settings";
+        let restored = ctx.script(host, Script::SettingsBack, &[&before], PODS_TIMEOUT, attempted).await?;
+        etcd_stays = restored.text().lines().any(|line| line == "etcd stays");
         own.execute(ctx, host, notes).await?;
         forget_before(ctx, host).await
     };
-    match again.await {
+    let result = again.await;
+    let error = match etcd_stays {
+        true => error.hint(format!(
+            "etcd on {host} keeps its new version, which may have changed the format of its data; do not restore its previous manifest"
+        )),
+        false => error,
+    };
+    match result {
         Ok(()) if is_upgrade => error.hint(format!(
             "{host} runs the previous Kubernetes with the previous settings again and is healthy; no further control plane was changed; correct the cause and run apply again"
         )),

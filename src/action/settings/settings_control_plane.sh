@@ -27,7 +27,8 @@ fi
 trap 'systemctl start kubelet' EXIT
 trap 'exit 1' HUP INT TERM
 systemctl stop kubelet || exit 1
-changed=
+changed='' is_first_try=''
+[ -e "$kept/before/etcd.yaml" ] || is_first_try=yes
 for c in $components; do
     [ -e "$kept/before/$c.yaml" ] || put "$manifests/$c.yaml" "$kept/before/$c.yaml" || exit 1
     sum=$(sha256sum <"$manifests/$c.yaml")
@@ -52,6 +53,8 @@ case " $changed " in
 esac
 # The grace period of the kubelet is 30 s.
 for c in $changed; do end "$c" 30; done
+# The time of this file lets a rollback prove that the new etcd has written nothing.
+case "$is_first_try$changed " in yes*" etcd "*) : >"$kept/before/etcd.stopped" || exit 1 ;; esac
 old=
 for c in $changed; do old="$old $(ids "$c")"; done
 systemctl start kubelet || exit 1

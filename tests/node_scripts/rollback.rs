@@ -1,0 +1,57 @@
+//! The rollback of a control plane never starts an older etcd on data that a newer one may have changed.
+
+use provision::host::Script;
+
+use super::scratch_host::{on_scratch_host, text};
+
+/// `change VERSION` gives a control plane with etcd 3.5.21 this version, and the API server another one. `back` rolls
+/// that back. `$starts` is what the new etcd does.
+const CONTROL_PLANE: &str = r##"
+manifests=/etc/kubernetes/manifests kept=/var/lib/provision/settings
+program() { write "/usr/local/bin/$1" "#!/bin/sh
+$2"; chmod +x "/usr/local/bin/$1"; }
+program kubeadm 'for config; do :; done
+case $* in
+*etcd*) printf "    - --data-dir=/var/lib/etcd\n    image: r:5000/etcd:%s\n" "$(cat "$config")" >/etc/kubernetes/manifests/etcd.yaml ;;
+*) echo new >/etc/kubernetes/manifests/kube-apiserver.yaml ;;
+esac'
+program ctr 'case $* in
+*"containers ls"*) cat /run/id ;;
+*"tasks ls"*) [ -e /run/ended ] || echo "$(cat /run/id) 1 RUNNING" ;;
+*"tasks kill"*) : >/run/ended ;;
+esac'
+program systemctl '[ "$1" = start ] && [ -e /run/ended ] || exit 0
+echo $$ >/run/id; rm /run/ended; sleep 0.1; [ -z "${starts:-}" ] || sh -c "$starts"'
+write /run/id 1; write /var/lib/etcd/member/snap/db; write /etc/kubernetes/kubelet.conf
+write $manifests/kube-apiserver.yaml old
+write /run/config 3.5.21-0; kubeadm etcd /run/config
+change() { write /run/config "$1"; run "$CHANGE" /run/config no 'etcd kube-apiserver' $kept upgrade; }
+back() { run "$BACK" $kept/before; sed -n 's/.*etcd://p' $manifests/etcd.yaml; cat $manifests/kube-apiserver.yaml; }
+"##;
+
+fn on_control_plane(test: &str) -> String {
+    let (change, back) = (text(Script::ControlPlaneSettings), text(Script::SettingsBack));
+    on_scratch_host(&[("CHANGE", &change), ("BACK", &back)], &format!("{CONTROL_PLANE}{test}"))
+}
+
+const WRITES: &str = "export starts='echo migrated >/var/lib/etcd/member/snap/db'";
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
+fn newer_etcd_that_has_written_its_data_stays() {
+    let stays = "etcd stays\n3.6.4-0\nold\n";
+    assert_eq!(on_control_plane(&format!("{WRITES}; change 3.6.4-0; back")), stays);
+    // A second attempt proves nothing about the first one.
+    assert_eq!(on_control_plane(&format!("{WRITES}; change 3.6.4-0; unset starts; change 3.6.4-0; back")), stays);
+    assert_eq!(on_control_plane("change 3.6.4-0; rm -f $kept/before/etcd.stopped; back"), stays);
+    assert_eq!(on_control_plane("change 3.6.4-0; mv /var/lib/etcd /var/lib/other; back 2>/dev/null"), stays);
+}
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
+fn etcd_is_rolled_back_within_its_minor_version_and_when_the_newer_one_wrote_nothing() {
+    for prepare in ["", "minimal_busybox; "] {
+        assert_eq!(on_control_plane(&format!("{prepare}{WRITES}; change 3.5.24-0; back")), "3.5.21-0\nold\n");
+        assert_eq!(on_control_plane(&format!("{prepare}change 3.6.4-0; back")), "3.5.21-0\nold\n");
+    }
+}
