@@ -160,7 +160,7 @@ mod tests {
             unfinished: Unfinished::Pause,
         });
         let mut steps = [Step {
-            id: "upgrade-worker/w1/drain".into(),
+            id: crate::plan::StepId::new(PhaseId::UpgradeWorker, "w1", "drain"),
             phase: PhaseId::UpgradeWorker,
             host: "w1".into(),
             action: drain,

@@ -12,7 +12,7 @@ use crate::action::relay::execute::Relays;
 use crate::core::StepNote;
 use crate::core::error::Result;
 use crate::host::{Answer, Probe};
-use crate::plan::{Plan, Step};
+use crate::plan::{Plan, Step, StepId};
 
 /// How many of the next uploads are probed in one round trip.
 const UPLOADS_AHEAD: usize = 64;
@@ -41,18 +41,18 @@ pub struct HostRunner {
     relays: Option<Relays>,
     /// The steps of each host in their order, and the index of each step there.
     by_host: BTreeMap<String, Vec<Step>>,
-    place: HashMap<String, usize>,
+    place: HashMap<StepId, usize>,
     state: Mutex<State>,
 }
 
 #[derive(Default)]
 struct State {
     /// The steps that were applied in this run.
-    applied: BTreeSet<String>,
+    applied: BTreeSet<StepId>,
     /// The uploads that are not complete.
-    uploads: BTreeSet<String>,
+    uploads: BTreeSet<StepId>,
     /// Answers that were requested in advance, by host and step.
-    ahead: HashMap<String, HashMap<String, Vec<Answer>>>,
+    ahead: HashMap<String, HashMap<StepId, Vec<Answer>>>,
 }
 
 impl HostRunner {

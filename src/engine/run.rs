@@ -197,7 +197,7 @@ async fn perform(
     cancel: &Cancel,
 ) -> Result<Outcome> {
     let again = |attempt, error: &Error| {
-        sink.event(&Event::Retry { step: step.id.clone(), attempt, error: error.to_string() });
+        sink.event(&Event::Retry { step: step.id.to_string(), attempt, error: error.to_string() });
     };
     let is_satisfied = || with_retries(policy, cancel, again, || runner.satisfied(step));
     let notes = notes(step, sink);
@@ -244,12 +244,12 @@ fn not_converged(step: &Step) -> Error {
 fn notes<'a>(step: &'a Step, sink: &'a dyn Sink) -> impl Fn(StepNote) + Send + Sync + 'a {
     let last: Mutex<Option<Instant>> = Mutex::new(None);
     move |note| match note {
-        StepNote::Text(text) => sink.event(&Event::Note { step: step.id.clone(), text }),
+        StepNote::Text(text) => sink.event(&Event::Note { step: step.id.to_string(), text }),
         StepNote::Bytes { done, total } => {
             let mut last = last.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
             if done >= total || last.is_none_or(|at| at.elapsed() >= PROGRESS_EVERY) {
                 *last = Some(Instant::now());
-                sink.event(&Event::Progress { step: step.id.clone(), done, total });
+                sink.event(&Event::Progress { step: step.id.to_string(), done, total });
             }
         }
     }

@@ -48,13 +48,13 @@ impl Memory {
 impl Runner for Memory {
     async fn satisfied(&self, step: &Step) -> Result<bool> {
         tokio::task::yield_now().await;
-        Ok(self.done.lock().unwrap().contains(&step.id))
+        Ok(self.done.lock().unwrap().contains(step.id.as_str()))
     }
     async fn apply(&self, step: &Step, notes: &(dyn Fn(StepNote) + Send + Sync)) -> Result<()> {
         tokio::task::yield_now().await;
-        *self.applied.lock().unwrap().entry(step.id.clone()).or_default() += 1;
+        *self.applied.lock().unwrap().entry(step.id.to_string()).or_default() += 1;
         if let Some((id, times, cancel)) = &self.cancel
-            && *id == step.id
+            && step.id == *id
         {
             for _ in 0..*times {
                 cancel.request();
@@ -65,7 +65,7 @@ impl Runner for Memory {
         }
         let fault = {
             let mut faults = self.faults.lock().unwrap();
-            faults.get_mut(&step.id).and_then(Vec::pop)
+            faults.get_mut(step.id.as_str()).and_then(Vec::pop)
         };
         notes(StepNote::Bytes { done: 1, total: 2 });
         match fault {
@@ -76,7 +76,7 @@ impl Runner for Memory {
             Some(Fault::NoEffect | Fault::LostAfter) | None => {}
         }
         notes(StepNote::Bytes { done: 2, total: 2 });
-        self.done.lock().unwrap().insert(step.id.clone());
+        self.done.lock().unwrap().insert(step.id.to_string());
         if fault == Some(Fault::LostAfter) { Err(Error::unreachable("lost")) } else { Ok(()) }
     }
 }
@@ -120,7 +120,7 @@ impl Record {
 
 fn plan(steps: &[(&str, PhaseId, &str, Action)]) -> Plan {
     let step = |(id, phase, host, action): &(&str, PhaseId, &str, Action)| Step {
-        id: (*id).to_owned(),
+        id: (*id).into(),
         phase: *phase,
         host: (*host).to_owned(),
         action: action.clone(),
@@ -286,7 +286,7 @@ proptest! {
         faults in prop::collection::vec(prop::collection::vec(faults(), 0..6), 5),
     ) {
         let plan = small();
-        let faults = plan.steps.iter().map(|s| s.id.clone()).zip(faults).collect();
+        let faults = plan.steps.iter().map(|s| s.id.to_string()).zip(faults).collect();
         let memory = Arc::new(Memory { faults: Mutex::new(faults), ..Memory::default() });
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
         let runs = runtime.block_on(async {

@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, HashMap, VecDeque};
 
 use crate::core::error::{Error, Result};
 use crate::core::{Limit, PhaseId, spec};
-use crate::plan::Step;
+use crate::plan::{Step, StepId};
 
 /// How many uploads to one host run at the same time: while the node hashes one blob, the second one uses the link.
 const UPLOADS_PER_HOST: usize = 2;
@@ -38,7 +38,7 @@ enum State {
 
 #[derive(Debug)]
 struct Node {
-    id: String,
+    id: StepId,
     phase: PhaseId,
     host: usize,
     upload: bool,

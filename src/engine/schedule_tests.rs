@@ -17,6 +17,7 @@ fn step(id: String, phase: PhaseId, host: String, needs: Vec<String>) -> Step {
         Action::SwapOff(action::SwapOff {})
     };
     let disruption = Disruption::Quiet;
+    let (id, needs) = (id.as_str().into(), needs.iter().map(|need| need.as_str().into()).collect());
     Step { id, phase, host, action, reason: String::new(), diff: None, disruption, needs }
 }
 
@@ -28,7 +29,7 @@ fn plans() -> impl Strategy<Value = Vec<Step>> {
         raw.sort_by_key(|r| r.0);
         let mut steps: Vec<Step> = Vec::new();
         for (n, (phase, host, needs)) in raw.into_iter().enumerate() {
-            let needs = needs.iter().filter(|_| n > 0).map(|&k| steps[usize::from(k) % n].id.clone()).collect();
+            let needs = needs.iter().filter(|_| n > 0).map(|&k| steps[usize::from(k) % n].id.to_string()).collect();
             steps.push(step(format!("s{n}"), PHASES[phase], format!("h{host}"), needs));
         }
         steps

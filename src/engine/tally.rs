@@ -53,7 +53,7 @@ impl Tally {
             phase.left += 1;
             phase.steps += 1;
         }
-        let steps = steps.iter().map(|s| (s.id.clone(), s.host.clone(), s.title(), s.phase)).collect();
+        let steps = steps.iter().map(|s| (s.id.to_string(), s.host.clone(), s.title(), s.phase)).collect();
         Self {
             steps,
             command: command.to_owned(),

@@ -10,7 +10,7 @@ use crate::core::PhaseId;
 use crate::core::error::Result;
 use crate::inventory::Inventory;
 use crate::plan::upgrade::chain::{after, is_in_stage, stage};
-use crate::plan::{Plan, Step, space_findings};
+use crate::plan::{Plan, Step, StepId, space_findings};
 
 /// The plans of the stages, which are never none. Each is made for the facts that the one before will cause, so that
 /// everything that forbids a later stage is known before the first change.
@@ -42,7 +42,7 @@ pub(super) async fn stages(
 pub(super) fn joined(stages: Vec<Plan>) -> Plan {
     let join = |mut first: Plan, next: Plan| {
         // The hosts were probed before the first stage, so each later plan has the files and images of that one again.
-        let earlier: HashMap<&String, &Action> =
+        let earlier: HashMap<&StepId, &Action> =
             first.steps.iter().chain(&first.later).map(|s| (&s.id, &s.action)).collect();
         let is_repeated = |step: &Step| step.phase < PhaseId::Snapshot && earlier.get(&step.id) == Some(&&step.action);
         let new = next.only(|step| !is_repeated(step));

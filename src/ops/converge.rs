@@ -101,7 +101,8 @@ impl Run<'_> {
             |node: &Node| inv.may_skip(&node.name) && self.site.facts.membership(inv, node) != Membership::Member;
         let nodes = inv.nodes();
         let joins = |name: &str| nodes.iter().any(|node| node.name == name && is_new(node));
-        let mut ran = plan.steps.iter().filter(|step| failed.contains(&step.id) || changed.contains(&step.id));
+        let mut ran =
+            plan.steps.iter().filter(|step| failed.contains(step.id.as_str()) || changed.contains(step.id.as_str()));
         if let Some(step) = ran.rfind(|step| is_silent(&step.host) && !joins(&step.host) && may_cut_off(step)) {
             let (host, title) = (&step.host, step.title());
             return Err(Error::failed(format!(
@@ -109,7 +110,7 @@ impl Run<'_> {
             )));
         }
         let mut new = BTreeSet::new();
-        for step in plan.steps.iter().filter(|step| failed.contains(&step.id)) {
+        for step in plan.steps.iter().filter(|step| failed.contains(step.id.as_str())) {
             if step.nodes().into_iter().any(is_silent) || !silent.is_empty() && needs_other_nodes(step) {
                 continue;
             }

@@ -14,7 +14,7 @@ use crate::cluster::facts::gather_settled;
 use crate::core::PhaseId;
 use crate::core::error::{Error, Result};
 use crate::inventory::Inventory;
-use crate::plan::{Coverage, Plan};
+use crate::plan::{Coverage, Plan, StepId};
 
 /// The phases that no other phase depends on. A later `apply` can run them.
 const DEFERRABLE: [PhaseId; 5] =
@@ -53,7 +53,7 @@ impl Run<'_> {
         if self.site.saved.is_none() {
             return self.execute_in(ctx, plan).await;
         }
-        let last: BTreeSet<&String> = plan.steps.iter().rev().take(closing).map(|step| &step.id).collect();
+        let last: BTreeSet<&StepId> = plan.steps.iter().rev().take(closing).map(|step| &step.id).collect();
         self.execute_in(ctx, &plan.only(|step| !last.contains(&step.id))).await?;
         self.permit.begin(self.site.hosts, true).await?;
         self.execute(&plan.only(|step| last.contains(&step.id))).await

@@ -38,9 +38,7 @@ pub(super) fn hold(input: &Input<'_>, api_host: &str, behind: &[&Node], previous
     let hold = Action::HoldNodes(action::HoldNodes { nodes, version: inv.version_name() });
     steps.add(phase, "hold", hold, "they get no pods until a later apply has upgraded them");
     steps.after(previous.iter().cloned());
-    steps.when(When::OnlyWith(
-        behind.iter().map(|n| format!("{}/{}/kubeadm-upgrade", phase.as_str(), n.name)).collect(),
-    ));
+    steps.when(When::OnlyWith(behind.iter().map(|n| StepId::new(phase, &n.name, "kubeadm-upgrade")).collect()));
     steps.into_steps().pop()
 }
 
@@ -70,7 +68,7 @@ pub(super) fn after_restore(input: &Input<'_>, node: &Node, steps: &mut HostStep
 
 /// Whether a step gives a member the routes or the rules for hosts that join.
 pub(super) fn admits_hosts(facts: &Facts, step: &Step) -> bool {
-    let is_about_hosts = step.id.ends_with("/routes-file") || step.phase == PhaseId::Firewall;
+    let is_about_hosts = step.id.what() == "routes-file" || step.phase == PhaseId::Firewall;
     is_about_hosts && facts.node(&step.host).is_some()
 }
 

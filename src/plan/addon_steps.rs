@@ -118,7 +118,7 @@ pub fn refuse_missing_files(inv: &Inventory) -> Result<()> {
 }
 
 fn step_id(api_host: &str, what: &str) -> StepId {
-    format!("{}/{api_host}/{what}", PhaseId::Addons.as_str())
+    StepId::new(PhaseId::Addons, api_host, what)
 }
 
 fn release_step(namespace: &str, name: &str) -> String {

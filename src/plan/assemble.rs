@@ -165,7 +165,7 @@ pub(super) fn writes(action: &Action) -> impl Iterator<Item = Cow<'_, str>> {
 }
 
 fn needs(wanted: &Desired, desired: &[Desired], places: &HashMap<&str, usize>, chosen: &[bool]) -> Vec<StepId> {
-    let mut found: BTreeSet<&str> = BTreeSet::new();
+    let mut found: BTreeSet<&StepId> = BTreeSet::new();
     let mut gone: HashSet<usize> = HashSet::new();
     let mut open: Vec<&StepId> = wanted.after.iter().collect();
     while let Some(id) = open.pop() {
@@ -175,7 +175,7 @@ fn needs(wanted: &Desired, desired: &[Desired], places: &HashMap<&str, usize>, c
             _ => {}
         }
     }
-    found.into_iter().map(str::to_owned).collect()
+    found.into_iter().cloned().collect()
 }
 
 fn diff_of(action: &Action, answers: &[Answer]) -> Option<String> {

@@ -123,7 +123,7 @@ pub(super) fn place(
     inv: &Inventory,
     node: &Node,
     phase: PhaseId,
-    clear: &str,
+    clear: &StepId,
     previous: &[StepId],
     steps: &mut HostSteps<'_>,
 ) -> Result<()> {
@@ -132,7 +132,7 @@ pub(super) fn place(
     }
     let action = Action::PlaceCertificates(action::PlaceCertificates { placed: placed(inv, node)? });
     steps.add(phase, "certificates", action, "kubeadm uses these certificates and creates none");
-    steps.when(When::DriftOrWith(vec![clear.to_owned()]));
+    steps.when(When::DriftOrWith(vec![clear.clone()]));
     // With certificates below /etc/kubernetes the host is not empty any more, so the step waits until it is this host's
     // turn.
     steps.after(previous.iter().cloned());
@@ -288,7 +288,7 @@ mod tests {
         for host in living.hosts.values_mut() {
             member(host, true);
         }
-        let ids: Vec<String> = desired(&inv, &bundle(), &living)?.into_iter().map(|d| d.id).collect();
+        let ids: Vec<StepId> = desired(&inv, &bundle(), &living)?.into_iter().map(|d| d.id).collect();
         assert!(!ids.iter().any(|id| id.ends_with("/certificates")));
         Ok(())
     }

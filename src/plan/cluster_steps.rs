@@ -48,7 +48,7 @@ pub(super) fn cluster_steps(
         steps.after(std::mem::take(&mut unmet));
     };
     if let Some(roll_out) = super::absent::roll_out(input) {
-        let upgrades = host_ids.values().flatten().filter(|id| id.ends_with("/kubeadm-upgrade")).cloned().collect();
+        let upgrades = host_ids.values().flatten().filter(|id| id.what() == "kubeadm-upgrade").cloned().collect();
         add(
             "kube-proxy".into(),
             roll_out,
@@ -76,7 +76,7 @@ pub(super) fn cluster_steps(
         );
     }
     if !inv.kubeadm.skips_coredns() && inv.nodes().len() > 1 {
-        let moves = |id: &&StepId| id.ends_with("/kubeadm") || id.ends_with("/uncordon") || id.ends_with("/corefile");
+        let moves = |id: &&StepId| id.what() == "kubeadm" || id.what() == "uncordon" || id.what() == "corefile";
         let moved: Vec<StepId> = host_ids.values().flatten().filter(moves).cloned().collect();
         add(
             "coredns".into(),
@@ -90,7 +90,7 @@ pub(super) fn cluster_steps(
         let network: Vec<StepId> = host_ids
             .values()
             .flatten()
-            .filter(|id| id.starts_with("cni/") || id.ends_with("/kubeadm") || id.ends_with("/corefile"))
+            .filter(|id| id.is_in(PhaseId::Cni) || id.what() == "kubeadm" || id.what() == "corefile")
             .chain(&releases)
             .cloned()
             .collect();
@@ -243,5 +243,5 @@ fn watches(input: &Input<'_>, first: &str, joined: &BTreeMap<&str, Joined>, last
 
 /// The steps of a host after which its node must be checked again.
 fn disturbing(ids: &[StepId]) -> Vec<StepId> {
-    ids.iter().filter(|id| id.ends_with("-service") || id.ends_with("/kubeadm")).cloned().collect()
+    ids.iter().filter(|id| id.what().ends_with("-service") || id.what() == "kubeadm").cloned().collect()
 }

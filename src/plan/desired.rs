@@ -52,7 +52,7 @@ impl<'a> HostSteps<'a> {
 
     /// Adds an action and returns its id. `what` makes the id unique within the phase and the host.
     pub(super) fn add(&mut self, phase: PhaseId, what: &str, action: Action, reason: impl Into<String>) -> StepId {
-        let id = format!("{}/{}/{what}", phase.as_str(), self.host);
+        let id = StepId::new(phase, &self.host, what);
         let after = self.steps.last().map(|s| vec![s.id.clone()]).unwrap_or_default();
         self.steps.push(Desired {
             id: id.clone(),
@@ -89,8 +89,8 @@ impl<'a> HostSteps<'a> {
     }
 
     /// Adds dependencies to the action with this id.
-    pub(super) fn after_of(&mut self, id: &str, ids: impl IntoIterator<Item = StepId>) {
-        if let Some(step) = self.steps.iter_mut().find(|s| s.id == id) {
+    pub(super) fn after_of(&mut self, id: &StepId, ids: impl IntoIterator<Item = StepId>) {
+        if let Some(step) = self.steps.iter_mut().find(|s| s.id == *id) {
             step.after.extend(ids);
         }
     }

@@ -216,8 +216,11 @@ fn backup_timer_is_installed_on_control_planes_and_removed_when_disabled() -> Re
     if let Some(host) = facts.hosts.get_mut("cp1") {
         host.snapshot_timer = true;
     }
-    let found: Vec<String> =
-        desired(&inv, &with, &facts)?.into_iter().map(|d| d.id).filter(|id| id.contains("backup")).collect();
+    let found: Vec<String> = desired(&inv, &with, &facts)?
+        .into_iter()
+        .map(|d| d.id.to_string())
+        .filter(|id| id.contains("backup"))
+        .collect();
     let ids = ["schedule", "settings", "service", "timer"].map(|what| format!("join-control-plane/cp1/backup-{what}"));
     assert_eq!(found, ids);
     Ok(())

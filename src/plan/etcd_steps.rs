@@ -56,7 +56,7 @@ pub(super) fn etcd_steps(input: &Input<'_>, barrier: &[StepId]) -> Result<Vec<De
     let initial = template::etcd_initial(&inv.cluster.name, &urls, "new");
     let initially = |chain: &mut Chain, node: &Node| {
         // `Action::EtcdEnter` writes another content to this file.
-        let when = When::DriftOrWith(vec![format!("{}/{}/enter", PhaseId::Etcd.as_str(), node.name)]);
+        let when = When::DriftOrWith(vec![StepId::new(PhaseId::Etcd, &node.name, "enter")]);
         chain.add(&node.name, "initial", file(ETCD_INITIAL, initial.clone()), "initial members of etcd", when)
     };
     for node in &nodes {
@@ -131,7 +131,7 @@ fn change(
     }
     // A member restarts only when all others are healthy. The steps of these restarts are added below; here are their
     // ids.
-    begun.extend(up.iter().map(|n| format!("{}/{}/service", PhaseId::Etcd.as_str(), n.name)));
+    begun.extend(up.iter().map(|n| StepId::new(PhaseId::Etcd, &n.name, "service")));
     let all = || health(nodes.iter().map(|n| n.name.clone()).collect(), input);
     if let Some(first) = peers.first() {
         chain.add(first, "health", all(), "all etcd members must be healthy", When::DriftOrWith(begun));

@@ -27,7 +27,7 @@ pub(super) fn in_turn(inv: &Inventory) -> Vec<String> {
 }
 
 fn rules_id(host: &str) -> StepId {
-    format!("{}/{host}/rules", PhaseId::Firewall.as_str())
+    StepId::new(PhaseId::Firewall, host, "rules")
 }
 
 /// Adds the steps of one host.

@@ -35,7 +35,7 @@ fn file(path: impl Into<String>, content: String) -> Action {
 }
 
 fn step_id(phase: PhaseId, node: &Node, what: &str) -> StepId {
-    format!("{}/{}/{what}", phase.as_str(), node.name)
+    StepId::new(phase, &node.name, what)
 }
 
 fn refuses_swap(inv: &Inventory) -> bool {
@@ -154,7 +154,7 @@ fn distribute(
         wanted.entry(artifact.digest.clone()).or_insert((artifact.size, title, Vec::new())).2.push(id);
     }
     for image in images {
-        let id = format!("{}/{host}/{}", PhaseId::Images.as_str(), image.name);
+        let id = StepId::new(PhaseId::Images, host, &image.name);
         for blob in image.imported() {
             wanted.entry(blob.digest.clone()).or_insert((blob.size, image.name.clone(), Vec::new())).2.push(id.clone());
         }

@@ -62,7 +62,7 @@ fn steps(stages: &[Stage]) -> Vec<&Step> {
 
 fn titles(stages: &[Stage]) -> Vec<String> {
     let of = |stage: &Stage| match stage {
-        Stage::Steps(steps) => steps.iter().map(|s| s.id.clone()).collect(),
+        Stage::Steps(steps) => steps.iter().map(|s| s.id.to_string()).collect(),
         Stage::Settle { without } => vec![format!("settle without {}", without.join(" "))],
     };
     stages.iter().flat_map(of).collect()
@@ -119,7 +119,9 @@ fn replacement_joins_before_old_control_plane_leaves_unless_it_is_lost() {
     // The pod subnets are read on the hosts, so the pods of a host that is not listed are evicted first.
     let rest = without(&inv, &["cp2".into()]).unwrap_or_else(|e| panic!("{e}"));
     let moved = |order: Order| match order {
-        Order::JoinFirst { without, first } => Some((without, first.iter().map(|s| s.id.clone()).collect::<Vec<_>>())),
+        Order::JoinFirst { without, first } => {
+            Some((without, first.iter().map(|s| s.id.to_string()).collect::<Vec<_>>()))
+        }
         Order::LeaveFirst => None,
     };
     let evacuated = vec!["leave/cp1/evacuate-cp2".to_owned()];

@@ -295,7 +295,7 @@ mod tests {
             reason: String::new(),
             diff: None,
             disruption: Disruption::Quiet,
-            needs: needs.iter().map(|n| (*n).to_owned()).collect(),
+            needs: needs.iter().map(|n| (*n).into()).collect(),
         }
     }
 

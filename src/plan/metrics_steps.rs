@@ -64,7 +64,7 @@ mod tests {
 
     fn ids(inv: &crate::inventory::Inventory, facts: &crate::cluster::facts::Facts) -> Result<Vec<String>> {
         let all = desired(inv, &bundle(), facts)?;
-        Ok(all.into_iter().map(|step| step.id).filter(|id| id.contains("/metrics-")).collect())
+        Ok(all.into_iter().map(|step| step.id.to_string()).filter(|id| id.contains("/metrics-")).collect())
     }
 
     #[test]

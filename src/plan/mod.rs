@@ -69,6 +69,7 @@ mod site_files;
 mod site_steps;
 mod snapshot;
 mod spares;
+mod step_id;
 mod steps;
 mod summary;
 mod sysctls;

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use chrono::{DateTime, SecondsFormat, Utc};
 use serde::{Deserialize, Serialize};
 
+pub use super::step_id::StepId;
 use crate::action::{Action, Disruption, Gate, WaitGates};
 use crate::core::{Digest, Drift, PhaseId};
 
@@ -191,9 +192,6 @@ pub struct Fingerprints {
     pub hosts: BTreeMap<String, Digest>,
 }
 
-/// The id of a step: `<phase>/<host>/<what>`.
-pub type StepId = String;
-
 /// One step: one action on one host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -222,7 +220,7 @@ impl Step {
     #[must_use]
     pub fn new(phase: PhaseId, host: &str, what: &str, action: Action, reason: &str) -> Self {
         Self {
-            id: format!("{}/{host}/{what}", phase.as_str()),
+            id: StepId::new(phase, host, what),
             phase,
             host: host.to_owned(),
             disruption: action.disruption(),

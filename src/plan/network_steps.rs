@@ -159,7 +159,7 @@ pub(super) fn checks(input: &Input<'_>, joined: &BTreeMap<&str, Joined>, after: 
                 When::AlwaysWith(vec![join.step.clone()])
             }
             _ => When::DriftOrWith(
-                ["routes", "routes-file"].map(|what| format!("{}/{}/{what}", PhaseId::Cni.as_str(), node.name)).into(),
+                ["routes", "routes-file"].map(|what| StepId::new(PhaseId::Cni, &node.name, what)).into(),
             ),
         });
         steps.after(after.iter().cloned());

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use super::desired::{HostSteps, When};
 use super::input::{Input, Update};
+use super::model::StepId;
 use crate::action;
 use crate::action::{Action, InstallPackages, LocalFile};
 use crate::bundle::ArtifactKind;
@@ -96,10 +97,10 @@ pub(super) fn packages(input: &Input<'_>, node: &Node, arch: Arch, steps: &mut H
     install.only_missing = input.updates.contains_key(&node.name);
     let (kind, dir) = (install.manager, repository_dir(install.manager));
     let index = input.parts.get(ArtifactKind::Package, index_name(kind), arch)?;
-    let id = |phase: PhaseId, what: &str| format!("{}/{}/{what}", phase.as_str(), node.name);
+    let id = |phase: PhaseId, what: &str| StepId::new(phase, &node.name, what);
     let all = input.parts.packages(kind, arch).into_iter().filter(|a| install.set.iter().any(|p| p.digest == a.digest));
     let turns = [PhaseId::UpgradeControlPlane, PhaseId::UpgradeWorker].map(|phase| id(phase, "packages"));
-    let users: Vec<String> = turns.into_iter().chain([id(PhaseId::Packages, "install")]).collect();
+    let users: Vec<StepId> = turns.into_iter().chain([id(PhaseId::Packages, "install")]).collect();
     let blobs = std::iter::once((index, vec![id(PhaseId::Packages, "index")])).chain(all.map(|a| (a, users.clone())));
     for (artifact, users) in blobs {
         let (digest, size) = (artifact.digest.clone(), artifact.size);

@@ -233,7 +233,7 @@ fn join(
     let membership = input.facts.membership(inv, node);
     let local_balancer = inv.endpoint.mode == EndpointMode::Haproxy;
     let endpoint = inv.api_endpoint();
-    let step_id = format!("{}/{}/kubeadm", phase.as_str(), node.name);
+    let step_id = StepId::new(phase, &node.name, "kubeadm");
     // Only a cluster with a local load balancer writes this name into /etc/hosts, so only there an invalid name is an
     // error.
     let endpoint_name = if local_balancer { plain_word(&endpoint.host)? } else { "" };
@@ -277,7 +277,7 @@ fn join(
     } else if local_balancer {
         steps.add(phase, "endpoint", own_endpoint.0(), own_endpoint.1);
     }
-    place(inv, node, phase, &format!("{}/{}/clear", phase.as_str(), node.name), previous, steps)?;
+    place(inv, node, phase, &StepId::new(phase, &node.name, "clear"), previous, steps)?;
     hooks((inv, node, phase), HookTime::BeforeJoin, (std::slice::from_ref(&step_id), previous), steps);
     let action = kubeadm_action(input, node, init, join_hosts)?;
     let reason = match &membership {
@@ -301,7 +301,7 @@ fn join(
 
 /// Adds the record of the join. The hooks after the join come first, so that the next run repeats one that failed.
 fn mark_joined(inv: &Inventory, node: &Node, phase: PhaseId, steps: &mut HostSteps<'_>) -> StepId {
-    let with = ["kubeadm", "joined"].map(|what| format!("{}/{}/{what}", phase.as_str(), node.name));
+    let with = ["kubeadm", "joined"].map(|what| StepId::new(phase, &node.name, what));
     hooks((inv, node, phase), HookTime::AfterJoin, (&with, &[]), steps);
     let content = format!("{}\n", inv.cluster.name);
     let action = Action::WriteFile(action::WriteFile { path: JOINED_FILE.into(), content, mode: 0o644 });

@@ -434,7 +434,7 @@ pub(super) fn needed<'a>(steps: &'a [Step], from: &'a str) -> BTreeSet<&'a str> 
     let (mut open, mut seen) = (vec![from], BTreeSet::new());
     while let Some(id) = open.pop() {
         if let (true, Some(step)) = (seen.insert(id), by_id.get(id)) {
-            open.extend(step.needs.iter().map(String::as_str));
+            open.extend(step.needs.iter().map(|need| need.as_str()));
         }
     }
     seen
@@ -471,7 +471,7 @@ fn host_with_all_files_in_place_has_no_file_steps() -> Result<()> {
     let left: Vec<String> = assemble(&wanted, &[("cp0".to_owned(), seen)].into())
         .into_iter()
         .filter(|s| matches!(s.action, Action::WriteFile(_)))
-        .map(|s| s.id)
+        .map(|s| s.id.to_string())
         .collect();
     assert_eq!(left, Vec::<String>::new());
     Ok(())

@@ -55,7 +55,7 @@ fn peers(inv: &Inventory) -> Vec<String> {
 }
 
 fn identity_id(host: &str) -> StepId {
-    format!("{}/{host}/identity", PhaseId::Registry.as_str())
+    StepId::new(PhaseId::Registry, host, "identity")
 }
 
 fn serve(input: &Input<'_>, node: &Node, steps: &mut HostSteps<'_>, ca: Option<&Digest>) -> Result<()> {

@@ -61,7 +61,7 @@ pub fn led_by(inv: &Inventory, name: &str) -> Inventory {
 #[must_use]
 pub fn of_host(steps: Vec<Step>, host: &str, wanted: impl Fn(PhaseId) -> bool) -> Vec<Step> {
     let mut kept: Vec<Step> = steps.into_iter().filter(|s| s.host == host && wanted(s.phase)).collect();
-    let ids: BTreeSet<String> = kept.iter().map(|s| s.id.clone()).collect();
+    let ids: BTreeSet<_> = kept.iter().map(|s| s.id.clone()).collect();
     for step in &mut kept {
         step.needs.retain(|id| ids.contains(id));
         if let Action::KubeadmInit(action::KubeadmInit { ignore_preflight_errors, .. }) = &mut step.action {
@@ -119,7 +119,7 @@ pub fn restore_steps(restore: &Restore<'_>, before: Vec<Step>, init: Vec<Step>) 
         steps.add(phase, &node.name, "member", place, &format!("the previous data is kept in {}", restore.aside));
     }
     for step in etcd {
-        let what = format!("etcd-{}", step.id.rsplit('/').next().unwrap_or_default());
+        let what = format!("etcd-{}", step.id.what());
         steps.add(phase, &step.host, &what, step.action, &step.reason);
     }
     let ids = init.iter().map(|s| s.id.clone()).collect();

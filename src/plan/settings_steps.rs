@@ -146,7 +146,7 @@ fn kubelet_map(inv: &Inventory) -> String {
 }
 
 fn runtime_id(phase: PhaseId, node: &Node) -> StepId {
-    format!("{}/{}/containerd", phase.as_str(), node.name)
+    StepId::new(phase, &node.name, "containerd")
 }
 
 struct Maker<'a> {
@@ -257,7 +257,7 @@ impl Maker<'_> {
     /// its pods continue to run. Without a drain, no two nodes may have their turn at the same time.
     fn take_over(&mut self, node: &Node) -> Result<()> {
         let (inv, name, phase) = (self.input.inv, &node.name, settings_phase(node));
-        let id = |what: &str| format!("{}/{name}/{what}", phase.as_str());
+        let id = |what: &str| StepId::new(phase, name, what);
         for (what, action, why) in adopted_installs(self.input, node)? {
             self.add(name, phase, &what, action, &why, When::Drift);
         }
@@ -288,7 +288,7 @@ impl Maker<'_> {
         let gate = Action::WaitGates(action::WaitGates::of(vec![name.clone()], &inv.upgrade));
         self.wait(self.api_host, phase, &format!("adoption-of-{name}"), gate, vec![id("adopted")]);
         let end = Action::RemoveFile(action::RemoveFile { path: ADOPTING_FILE.into() });
-        let begun = When::DriftOrWith(vec![format!("{}/{name}/adopting", PhaseId::Prepare.as_str())]);
+        let begun = When::DriftOrWith(vec![StepId::new(PhaseId::Prepare, name, "adopting")]);
         self.add(name, phase, "adopted", end, "the node is adopted", begun);
         Ok(())
     }
@@ -311,7 +311,7 @@ impl Maker<'_> {
         let timeout_s = inv.upgrade.gate_timeout_s;
         let (name, through) = (node.name.clone(), self.api_host.to_owned());
         let files = site_steps::changes(self.input, node, Some(self.api_host));
-        let id = |what: &str| format!("{}/{}/{what}", phase.as_str(), node.name);
+        let id = |what: &str| StepId::new(phase, &node.name, what);
         let ids = |counts: fn(&FileChange) -> bool| files.iter().filter(move |f| counts(f)).map(|f| id(&f.what));
         let drains: Vec<StepId> = ids(|file| file.restarts_kubelet).chain([id("kubelet")]).collect();
         let restarts = ids(|file| file.disruption > Disruption::Quiet).chain([id("kubelet"), runtime_id(phase, node)]);

@@ -68,7 +68,7 @@ pub(super) fn blobs(input: &Input<'_>, node: &Node, steps: &mut HostSteps<'_>) {
     for Wanted { file, .. } in wanted(input, node) {
         if let FileContent::Blob(digest) = &file.content {
             let phases = [PhaseId::Packages, PhaseId::SettingsControlPlane, PhaseId::SettingsWorker];
-            let ids = phases.map(|phase| format!("{}/{}/{}", phase.as_str(), node.name, what(&file.path)));
+            let ids = phases.map(|phase| StepId::new(phase, &node.name, &what(&file.path)));
             users.entry(digest).or_insert((&file.path, Vec::new())).1.extend(ids);
         }
     }
@@ -95,7 +95,7 @@ pub(super) fn at_once(input: &Input<'_>, node: &Node, steps: &mut HostSteps<'_>)
         if disruption > Disruption::Quiet {
             let alone =
                 earlier.clone().filter(|name| inv.hosts.iter().any(|h| h.name == **name && h.role == Role::Etcd));
-            steps.after(alone.map(|name| format!("{}/{name}/{what}", phase.as_str())));
+            steps.after(alone.map(|name| StepId::new(phase, name, &what)));
         }
     }
     // kubeadm signs and checks certificates with this clock.

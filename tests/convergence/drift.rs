@@ -126,7 +126,7 @@ async fn inotify_limits_are_raised_and_a_higher_one_is_kept() {
     assert_eq!((value(&fake), kept(&fake)), ("8192".into(), "8192".into()));
     // A value that was raised further is written to the file, so that it survives a reboot.
     set(&fake, "20000");
-    let planned: Vec<String> = steps(&fake, &inv, &bundle).await.into_iter().map(|s| s.id).collect();
+    let planned: Vec<String> = steps(&fake, &inv, &bundle).await.into_iter().map(|s| s.id.to_string()).collect();
     assert_eq!(planned, ["prepare/w1/sysctl-file"]);
     converge(&fake, &inv, &bundle, 1).await.unwrap();
     assert_eq!((value(&fake), kept(&fake)), ("20000".into(), "20000".into()));

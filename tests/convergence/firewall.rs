@@ -40,7 +40,11 @@ async fn firewall_rules_are_loaded_one_control_plane_at_a_time_and_removed_when_
     assert_eq!(changes, wanted);
     for (host, previous) in [("cp2", "cp1"), ("cp3", "cp2"), ("w1", "cp3"), ("w2", "cp3")] {
         let step = steps.iter().find(|s| s.id == format!("firewall/{host}/rules")).unwrap();
-        assert!(step.needs.contains(&format!("firewall/{previous}/rules")), "{host}: {:?}", step.needs);
+        assert!(
+            step.needs.iter().any(|need| *need == format!("firewall/{previous}/rules")),
+            "{host}: {:?}",
+            step.needs
+        );
     }
     converge(&fake, &on, &bundle, 1).await.unwrap();
     assert_eq!(loaded(&fake), hosts);

@@ -78,7 +78,7 @@ impl Root {
             _ => d.phase == PhaseId::Packages,
         });
         let steps = assemble(&wanted, &observe(&hosts, &questions(&wanted), 1).await?);
-        let ids: Vec<String> = steps.iter().map(|s| s.id.clone()).collect();
+        let ids: Vec<String> = steps.iter().map(|s| s.id.to_string()).collect();
         let plan = Plan::of(&inv.cluster.name, steps);
         let bundle = bundle.clone();
         let blob = Box::new(move |digest: &_| bundle.blob(digest));

@@ -227,7 +227,7 @@ pub async fn run(context: Context, plan: &Plan) -> Result<Summary> {
 /// The ids of the steps in the current plan.
 pub async fn plan_ids(fake: &FakeCluster, inv: &Inventory, bundle: &BundleManifest) -> Result<Vec<String>> {
     let hosts = connect(fake, inv).await?;
-    Ok(plan(inv, bundle, &hosts).await?.into_iter().map(|s| s.id).collect())
+    Ok(plan(inv, bundle, &hosts).await?.into_iter().map(|s| s.id.to_string()).collect())
 }
 
 #[derive(Debug, PartialEq)]

@@ -180,7 +180,7 @@ async fn restore(run: &Run<'_>, inv: &mut Inventory, ctx: Context, plan: &Plan) 
     let Some(first) = plan.steps.iter().position(is_of_worker) else {
         return run.execute_marked(ctx, plan, closing).await;
     };
-    let before: Vec<&String> = plan.steps[..first].iter().map(|step| &step.id).collect();
+    let before: Vec<_> = plan.steps[..first].iter().map(|step| &step.id).collect();
     run.execute_in(ctx, &plan.only(|step| before.contains(&&step.id))).await?;
     let mut failed = Vec::new();
     if let Err(error) = run.execute(&plan.only(is_of_worker)).await {
@@ -188,7 +188,7 @@ async fn restore(run: &Run<'_>, inv: &mut Inventory, ctx: Context, plan: &Plan) 
             return Err(error);
         }
         let ids = run.recorder.outcomes().failed;
-        failed.extend(plan.steps.iter().filter(|step| ids.contains(&step.id)).map(|step| step.host.clone()));
+        failed.extend(plan.steps.iter().filter(|step| ids.contains(step.id.as_str())).map(|step| step.host.clone()));
         run.skip(inv, &failed, FAILED);
     }
     let labels = |step: &Step| matches!(step.action, Action::ForgetLostNodes(_)) && !failed.is_empty();

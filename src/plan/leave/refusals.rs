@@ -203,7 +203,7 @@ pub(super) fn unknown(name: &str, inv: &Inventory, cluster_state: &ClusterState)
 pub fn beyond(steps: &[Step], joins: Option<&str>) -> Result<()> {
     let more = |s: &&Step| match s.phase {
         PhaseId::Snapshot | PhaseId::UpgradeControlPlane | PhaseId::UpgradeWorker | PhaseId::Init => true,
-        PhaseId::JoinControlPlane | PhaseId::JoinWorker => s.id.ends_with("/kubeadm") && joins != Some(s.host.as_str()),
+        PhaseId::JoinControlPlane | PhaseId::JoinWorker => s.id.what() == "kubeadm" && joins != Some(s.host.as_str()),
         _ => false,
     };
     match steps.iter().find(more) {

@@ -31,8 +31,7 @@ pub(super) fn between_steps(input: &Input<'_>, api_host: &str, behind: &[&Node],
     let Some(at) = running.last().filter(|own| is_step(own) && version(&inv.cluster.version) > Some(**own)) else {
         return Vec::new();
     };
-    let upgrades =
-        behind.iter().map(|n| format!("{}/{}/kubeadm-upgrade", PhaseId::UpgradeControlPlane.as_str(), n.name));
+    let upgrades = behind.iter().map(|n| StepId::new(PhaseId::UpgradeControlPlane, &n.name, "kubeadm-upgrade"));
     let with = When::AlwaysWith(upgrades.collect());
     let mut steps = HostSteps::new(api_host);
     if !inv.kubeadm.skips_kube_proxy() {

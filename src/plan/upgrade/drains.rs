@@ -107,7 +107,7 @@ mod tests {
 
     fn step(node: &str, unfinished: Unfinished) -> Step {
         Step {
-            id: format!("upgrade-worker/{node}/drain"),
+            id: crate::plan::StepId::new(PhaseId::UpgradeWorker, node, "drain"),
             phase: PhaseId::UpgradeWorker,
             host: node.into(),
             action: Action::Drain(action::Drain {

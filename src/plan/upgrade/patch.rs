@@ -23,7 +23,7 @@ pub(super) struct Patch<'a> {
 }
 
 fn id(node: &Node, what: &str) -> StepId {
-    format!("{}/{}/{what}", phase_of(node).as_str(), node.name)
+    StepId::new(phase_of(node), &node.name, what)
 }
 
 impl<'a> Patch<'a> {

@@ -87,8 +87,7 @@ pub(crate) fn upgrade_steps(input: &Input<'_>, api_host: &str, barrier: &[StepId
         let why = "the data of etcd can be restored from this snapshot";
         let id = snapshot.add(PhaseId::Snapshot, "etcd", Action::EtcdSnapshot(action::EtcdSnapshot { path }), why);
         snapshot.after(previous.iter().cloned());
-        let uses =
-            behind.iter().map(|n| format!("{}/{}/kubeadm-upgrade", PhaseId::UpgradeControlPlane.as_str(), n.name));
+        let uses = behind.iter().map(|n| StepId::new(PhaseId::UpgradeControlPlane, &n.name, "kubeadm-upgrade"));
         snapshot.when(When::OnlyWith(uses.collect()));
         all.extend(snapshot.into_steps());
         previous = vec![id];
@@ -131,7 +130,7 @@ pub(crate) fn upgrade_steps(input: &Input<'_>, api_host: &str, barrier: &[StepId
             let steps = maker.worker(node, &previous)?;
             lasts.extend(steps.last().map(|s| s.id.clone()));
             begins.extend(
-                steps.iter().filter(|s| s.id.ends_with("/cordon") || s.id.ends_with("/uncordon")).map(|s| s.id.clone()),
+                steps.iter().filter(|s| s.id.what() == "cordon" || s.id.what() == "uncordon").map(|s| s.id.clone()),
             );
             all.extend(steps);
         }

@@ -150,7 +150,7 @@ impl<'a> Maker<'a> {
         // backup.
         let kept = Action::RemoveFile(action::RemoveFile { path: kept_path(&self.version) });
         steps.add(phase, "forget", kept, "the node is healthy, so the backup for its rollback is not needed any more");
-        steps.when(When::DriftOrWith(vec![format!("{}/{}/keep", phase.as_str(), node.name)]));
+        steps.when(When::DriftOrWith(vec![StepId::new(phase, &node.name, "keep")]));
         self.uncordon(node, true, cordon, &mut steps);
         Ok(steps.into_steps())
     }
@@ -173,7 +173,7 @@ impl<'a> Maker<'a> {
             "needed if the upgraded node does not become Ready",
         );
         steps.after(previous.iter().cloned());
-        let binary = format!("{}/{}/kubeadm", PhaseId::UpgradeWorker.as_str(), node.name);
+        let binary = StepId::new(PhaseId::UpgradeWorker, &node.name, "kubeadm");
         steps.when(When::OnlyWith(vec![binary]));
         self.kubeadm(node, false, Some(keep), previous, &mut steps)?;
         let (cordon, _) = self.kubelet(node, &[], &mut steps)?;
@@ -191,7 +191,7 @@ impl<'a> Maker<'a> {
         let action = Action::KeepVersion(action::KeepVersion { version: self.version.clone(), runtime: true });
         steps.add(phase, "keep", action, "needed if the node is not healthy with the new containerd or runc");
         steps.after(previous.iter().cloned());
-        steps.when(When::OnlyWith(RUNTIME.map(|p| format!("{}/{}/{p}", phase.as_str(), node.name)).into()));
+        steps.when(When::OnlyWith(RUNTIME.map(|p| StepId::new(phase, &node.name, p)).into()));
     }
 
     /// Whether a node that does not become Ready is rolled back: a worker, or a control plane on which kubeadm changes
@@ -252,11 +252,11 @@ impl<'a> Maker<'a> {
         let phase = phase_of(node);
         let inv = self.input.inv;
         let (name, through) = (node.name.clone(), self.api_host.to_owned());
-        let binary = format!("{}/{name}/kubelet", phase.as_str());
-        let service = format!("{}/{name}/kubelet-service", phase.as_str());
+        let binary = StepId::new(phase, &name, "kubelet");
+        let service = StepId::new(phase, &name, "kubelet-service");
         let runtime =
             if self.input.new_runtime.contains(&node.name) { runtime_installs(self.input, node)? } else { Vec::new() };
-        let programs = RUNTIME.map(|p| format!("{}/{name}/{p}", phase.as_str()));
+        let programs = RUNTIME.map(|p| StepId::new(phase, &name, p));
         let moves: Vec<StepId> =
             std::iter::once(binary.clone()).chain(programs.clone()).chain(Patch::disruptive(node)).collect();
         let cordon = Action::Cordon(action::Cordon {
@@ -301,7 +301,7 @@ impl<'a> Maker<'a> {
         }
         let service =
             steps.add(phase, "kubelet-service", kubelet_unit(true), "the kubelet must run with the installed files");
-        steps.when(When::DriftOrWith(vec![binary, format!("{}/{}/containerd-service", phase.as_str(), node.name)]));
+        steps.when(When::DriftOrWith(vec![binary, StepId::new(phase, &node.name, "containerd-service")]));
         let wait = Action::WaitNodeVersion(action::WaitNodeVersion {
             node: name,
             version: self.version.clone(),
@@ -317,7 +317,7 @@ impl<'a> Maker<'a> {
 
     fn uncordon(&self, node: &Node, ends: bool, cordon: StepId, steps: &mut HostSteps<'_>) {
         self.patch.end(node, steps);
-        let with = [format!("{}/{}/uncordon", phase_of(node).as_str(), node.name)];
+        let with = [StepId::new(phase_of(node), &node.name, "uncordon")];
         hooks((self.input.inv, node, phase_of(node)), HookTime::AfterUpgrade, (&with, &[]), steps);
         let action =
             Action::Uncordon(action::Uncordon { node: node.name.clone(), through: self.api_host.to_owned(), ends });
