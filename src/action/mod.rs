@@ -21,6 +21,7 @@ mod files;
 mod firewall;
 mod gate;
 mod images;
+mod impact;
 mod join;
 mod leave;
 mod network;
@@ -72,6 +73,7 @@ pub use files::{
 pub use firewall::{FIREWALL_UNIT, LoadFirewall, OpenFirewall, RemoveFirewall};
 pub use gate::{Gate, WaitGates};
 pub use images::ImportImage;
+pub use impact::Impact;
 pub use join::{KubeadmInit, KubeadmJoin};
 pub use leave::{ForgetNode, LeaveEtcd};
 pub use network::TestPodNetwork;

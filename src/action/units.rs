@@ -25,6 +25,14 @@ pub struct Unit {
     pub started_after: Vec<String>,
 }
 
+impl Unit {
+    /// Whether the unit restarts when it runs already. A timer does, because its schedule may have changed.
+    #[must_use]
+    pub fn restarts(&self) -> bool {
+        self.active == Some(true) && (!self.started_after.is_empty() || self.name.ends_with(".timer"))
+    }
+}
+
 #[async_trait]
 impl Spec for Unit {
     fn title(&self) -> String {

@@ -1,8 +1,9 @@
 //! What skipped workers mean for a plan, and what they need when they are back. Pure.
 
-use super::desired::{Desired, HostSteps, When};
+use super::desired::{HostSteps, When};
 use super::input::Input;
 use super::model::{Step, StepId};
+use super::steps::Steps;
 use crate::action::{self, Action, MISSED_RESTORE};
 use crate::cluster::facts::Facts;
 use crate::cluster::kubeadm::NodeObject;
@@ -27,19 +28,17 @@ pub(super) fn without_proxy(inv: &Inventory, facts: &Facts) -> Option<Refusal> {
     ))
 }
 
-/// The step that cordons the skipped nodes, before kubeadm upgrades the control planes `behind`.
-pub(super) fn hold(input: &Input<'_>, api_host: &str, behind: &[&Node], previous: &[StepId]) -> Option<Desired> {
-    let (inv, phase) = (input.inv, PhaseId::UpgradeControlPlane);
+/// Adds the step that cordons the skipped nodes, before the steps `upgrades` upgrade the control planes.
+pub(super) fn hold(input: &Input<'_>, api_host: &str, upgrades: &[StepId], steps: &mut Steps) {
+    let inv = input.inv;
     let nodes: Vec<String> = input.facts.absent(inv).filter(|o| !o.ready).map(|o| o.name.clone()).collect();
     if nodes.is_empty() {
-        return None;
+        return;
     }
-    let mut steps = HostSteps::new(api_host);
     let hold = Action::HoldNodes(action::HoldNodes { nodes, version: inv.version_name() });
-    steps.add(phase, "hold", hold, "they get no pods until a later apply has upgraded them");
-    steps.after(previous.iter().cloned());
-    steps.when(When::OnlyWith(behind.iter().map(|n| StepId::new(phase, &n.name, "kubeadm-upgrade")).collect()));
-    steps.into_steps().pop()
+    let why = "they get no pods until a later apply has upgraded them";
+    steps.add(PhaseId::UpgradeControlPlane, api_host, "hold", hold, why);
+    steps.when(When::OnlyWith(upgrades.to_vec()));
 }
 
 /// The action that completes the rollout of kube-proxy, when a skipped node may stop it.

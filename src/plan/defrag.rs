@@ -17,7 +17,7 @@ pub fn defrag_plan(inv: &Inventory, leader: &str, is_full: bool) -> Plan {
     let wait = WaitEtcdQuorum { urls: members.iter().map(client_url).collect(), timeout_s: inv.verify.timeout_s };
     let dir = if inv.etcd.mode == EtcdMode::Stacked { "/var/lib/etcd" } else { "/var/lib/provision-etcd" };
     members.sort_by_key(|node| node.name == leader);
-    let mut steps = Steps::new(inv);
+    let mut steps = Steps::default();
     for node in &members {
         let (name, url) = (&node.name, client_url(node));
         if is_full {

@@ -1,6 +1,7 @@
 //! The list of all actions that an empty host would need, in order, with their dependencies. Pure.
 
 use super::model::StepId;
+use super::steps::Steps;
 use crate::action::{Action, Disruption};
 use crate::core::PhaseId;
 
@@ -39,79 +40,57 @@ pub struct Desired {
     pub when: When,
 }
 
-/// Collects the actions of one host in order. Each one comes after the previous one.
+/// [`Steps`] that all run on one host.
 pub(super) struct HostSteps<'a> {
     host: &'a str,
-    steps: Vec<Desired>,
+    steps: Steps,
 }
 
 impl<'a> HostSteps<'a> {
     pub(super) fn new(host: &'a str) -> Self {
-        Self { host, steps: Vec::new() }
+        Self { host, steps: Steps::default() }
     }
 
-    /// Adds an action and returns its id. `what` makes the id unique within the phase and the host.
     pub(super) fn add(&mut self, phase: PhaseId, what: &str, action: Action, reason: impl Into<String>) -> StepId {
-        let id = StepId::new(phase, &self.host, what);
-        let after = self.steps.last().map(|s| vec![s.id.clone()]).unwrap_or_default();
-        self.steps.push(Desired {
-            id: id.clone(),
-            phase,
-            host: self.host.to_owned(),
-            disruption: action.disruption(),
-            action,
-            reason: reason.into(),
-            after,
-            when: When::Drift,
-        });
-        id
+        self.steps.add(phase, self.host, what, action, &reason.into())
     }
 
-    /// Sets the condition of the last action.
     pub(super) fn when(&mut self, when: When) {
-        if let Some(last) = self.steps.last_mut() {
-            last.when = when;
-        }
+        self.steps.when(when);
     }
 
-    /// Sets what the last action disrupts.
     pub(super) fn disrupts(&mut self, disruption: Disruption) {
-        if let Some(last) = self.steps.last_mut() {
-            last.disruption = disruption;
-        }
+        self.steps.disrupts(disruption);
     }
 
-    /// Adds dependencies to the last action.
     pub(super) fn after(&mut self, ids: impl IntoIterator<Item = StepId>) {
-        if let Some(last) = self.steps.last_mut() {
-            last.after.extend(ids);
-        }
+        self.steps.after(ids);
     }
 
     /// Adds dependencies to the action with this id.
     pub(super) fn after_of(&mut self, id: &StepId, ids: impl IntoIterator<Item = StepId>) {
-        if let Some(step) = self.steps.iter_mut().find(|s| s.id == *id) {
-            step.after.extend(ids);
+        if let Some(step) = self.steps.all.iter_mut().find(|s| s.id == *id) {
+            step.needs.extend(ids);
         }
     }
 
     /// Adds dependencies to the first action only. The others depend on them through it, which keeps the plan of a
     /// large cluster small.
     pub(super) fn first_after(&mut self, ids: &[StepId]) {
-        if self.steps.len() == 1 {
+        if self.steps.all.len() == 1 {
             self.after(ids.iter().cloned());
         }
     }
 
     pub(super) fn last_id(&self) -> Option<StepId> {
-        self.steps.last().map(|s| s.id.clone())
+        self.steps.all.last().map(|s| s.id.clone())
     }
 
     pub(super) fn ids(&self) -> Vec<StepId> {
-        self.steps.iter().map(|s| s.id.clone()).collect()
+        self.steps.all.iter().map(|s| s.id.clone()).collect()
     }
 
     pub(super) fn into_steps(self) -> Vec<Desired> {
-        self.steps
+        self.steps.into_desired()
     }
 }

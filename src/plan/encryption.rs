@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::model::Step;
 use super::steps::Steps;
+use super::turn::{Basis, EtcdWait, Part, Turn};
 use crate::action::{self, Action};
 use crate::cluster::encryption::{Change, KeyState, Keys, changes};
 use crate::core::PhaseId;
@@ -16,8 +17,9 @@ const PHASE: PhaseId = PhaseId::RotateEncryptionKey;
 ///
 /// Errors (`Refused`): a control plane has other settings or another key than the inventory or this rotation.
 pub fn encryption_steps(inv: &Inventory, seen: &BTreeMap<String, KeyState>) -> Result<Vec<Step>> {
-    let planes: Vec<String> = inv.control_planes().into_iter().map(|node| node.name).collect();
-    let mut steps = Steps::new(inv);
+    let nodes = inv.control_planes();
+    let planes: Vec<String> = nodes.iter().map(|node| node.name.clone()).collect();
+    let mut steps = Steps::default();
     for one in changes(&planes, seen)? {
         match one {
             Change::Store(host) => {
@@ -31,10 +33,15 @@ pub fn encryption_steps(inv: &Inventory, seen: &BTreeMap<String, KeyState>) -> R
                     Keys::New => "the old key encrypts nothing any more",
                 };
                 let change = Action::UseEncryptionKeys(action::UseEncryptionKeys { keys });
-                steps.add(PHASE, &host, keys.word(), change, why);
-                if !steps.members.is_empty() {
-                    steps.etcd_members(PHASE, &host, &format!("{}-members", keys.word()));
-                }
+                let Some(node) = nodes.iter().find(|node| node.name == host) else { continue };
+                let turn = Turn {
+                    changes: vec![Part::new(keys.word(), change, why)],
+                    // The change waits for the API server itself.
+                    healthy: None,
+                    etcd: EtcdWait::if_stacked(inv, format!("{}-members", keys.word()), &host),
+                    ..Turn::of(inv, node, PHASE, &host, Basis::Request)
+                };
+                turn.plan(&mut steps);
             }
             Change::Encrypt(host) => {
                 let write = Action::EncryptObjects(action::EncryptObjects {});

@@ -1,9 +1,10 @@
 //! The steps of an external etcd that provision builds: all members start together, later changes are made one member
 //! at a time. Pure.
 
-use super::desired::{Desired, HostSteps, When};
+use super::desired::{Desired, When};
 use super::input::Input;
 use super::model::StepId;
+use super::steps::Steps;
 use crate::action;
 use crate::action::Action;
 use crate::cluster::state::{ETCD_UNIT, EtcdHost, template};
@@ -12,22 +13,11 @@ use crate::core::node_paths::{ETCD_CLIENT_DIR, ETCD_DIR, ETCD_FORMED, ETCD_INITI
 use crate::core::{Digest, PhaseId};
 use crate::inventory::Node;
 
-/// Steps that run one after the other on all hosts, so that two members never change at the same time.
-struct Chain {
-    steps: Vec<Desired>,
-    barrier: Vec<StepId>,
-}
-
-impl Chain {
-    fn add(&mut self, host: &str, what: &str, action: Action, reason: impl Into<String>, when: When) -> StepId {
-        let mut one = HostSteps::new(host);
-        let id = one.add(PhaseId::Etcd, what, action, reason);
-        one.when(when);
-        match self.steps.last() {
-            Some(last) => one.after([last.id.clone()]),
-            None => one.after(self.barrier.iter().cloned()),
-        }
-        self.steps.extend(one.into_steps());
+impl Steps {
+    /// Adds a step after all previous ones, so that two members never change at the same time.
+    fn etcd(&mut self, host: &str, what: &str, action: Action, reason: &str, when: When) -> StepId {
+        let id = self.add(PhaseId::Etcd, host, what, action, reason);
+        self.when(when);
         id
     }
 }
@@ -46,33 +36,39 @@ pub(super) fn etcd_steps(input: &Input<'_>, barrier: &[StepId]) -> Result<Vec<De
     let formed = nodes.iter().any(|n| state(n).formed);
     let ca = nodes.iter().find_map(|n| state(n).ca);
     refuse(input, &nodes, formed && ca.is_none())?;
-    let mut chain = Chain { steps: Vec::new(), barrier: barrier.to_vec() };
+    let mut steps = Steps::following(barrier);
     let mut identities = Vec::new();
     for node in &nodes {
         let identity = identity(node, &peers, ca.as_ref());
-        identities.push(chain.add(&node.name, "identity", identity, "the etcd member needs certificates", When::Drift));
+        identities.push(steps.etcd(
+            &node.name,
+            "identity",
+            identity,
+            "the etcd member needs certificates",
+            When::Drift,
+        ));
     }
     let urls: Vec<(String, String)> = nodes.iter().map(|n| (n.name.clone(), peer_url(n))).collect();
     let initial = template::etcd_initial(&inv.cluster.name, &urls, "new");
-    let initially = |chain: &mut Chain, node: &Node| {
+    let initially = |steps: &mut Steps, node: &Node| {
         // `Action::EtcdEnter` writes another content to this file.
         let when = When::DriftOrWith(vec![StepId::new(PhaseId::Etcd, &node.name, "enter")]);
-        chain.add(&node.name, "initial", file(ETCD_INITIAL, initial.clone()), "initial members of etcd", when)
+        steps.etcd(&node.name, "initial", file(ETCD_INITIAL, initial.clone()), "initial members of etcd", when)
     };
     for node in &nodes {
         if !formed {
-            initially(&mut chain, node);
+            initially(&mut steps, node);
         }
         let unit = file(&unit_path(), template::etcd_unit(inv, node)?);
-        chain.add(&node.name, "unit", unit, "the etcd member's unit", When::Drift);
+        steps.etcd(&node.name, "unit", unit, "the etcd member's unit", When::Drift);
     }
     if formed {
-        change(input, &nodes, state, &mut chain, initially);
+        change(input, &nodes, state, &mut steps, initially);
     } else {
         let services: Vec<StepId> = nodes
             .iter()
             .map(|n| {
-                chain.add(
+                steps.etcd(
                     &n.name,
                     "service",
                     service(),
@@ -82,21 +78,21 @@ pub(super) fn etcd_steps(input: &Input<'_>, barrier: &[StepId]) -> Result<Vec<De
             })
             .collect();
         let wait = health(peers.clone(), input);
-        chain.add(&peers[0], "health", wait, "all etcd members must be healthy", When::DriftOrWith(services));
+        steps.etcd(&peers[0], "health", wait, "all etcd members must be healthy", When::DriftOrWith(services));
     }
     for node in &nodes {
         let mark = file(ETCD_FORMED, format!("{}\n", inv.cluster.name));
-        chain.add(&node.name, "formed", mark, "records that the member was part of a healthy etcd", When::Drift);
+        steps.etcd(&node.name, "formed", mark, "records that the member was part of a healthy etcd", When::Drift);
     }
     let access = inv.etcd_access();
     for node in inv.control_planes() {
         let when = if ca.is_some() { When::Drift } else { When::AlwaysWith(identities.clone()) };
         let client = client(&peers, ca.as_ref());
-        chain.add(&node.name, "client", client, "the API server needs a client certificate for etcd", when);
+        steps.etcd(&node.name, "client", client, "the API server needs a client certificate for etcd", when);
         let endpoints = file(&format!("{ETCD_CLIENT_DIR}/endpoints"), format!("{}\n", access.endpoints.join(",")));
-        chain.add(&node.name, "endpoints", endpoints, "endpoints of etcd", When::Drift);
+        steps.etcd(&node.name, "endpoints", endpoints, "endpoints of etcd", When::Drift);
     }
-    Ok(chain.steps)
+    Ok(steps.into_desired())
 }
 
 /// The steps for an etcd that has run before. Members that are down start first, and hosts without data join etcd
@@ -105,14 +101,14 @@ fn change(
     input: &Input<'_>,
     nodes: &[Node],
     state: impl Fn(&Node) -> EtcdHost,
-    chain: &mut Chain,
-    initially: impl Fn(&mut Chain, &Node) -> StepId,
+    steps: &mut Steps,
+    initially: impl Fn(&mut Steps, &Node) -> StepId,
 ) {
     let why = "the etcd member must run with the installed files";
     let (whole, lost): (Vec<&Node>, Vec<&Node>) = nodes.iter().partition(|n| state(n).data);
     let (up, down): (Vec<&Node>, Vec<&Node>) = whole.iter().copied().partition(|n| state(n).active);
     let mut begun: Vec<StepId> =
-        down.iter().map(|n| chain.add(&n.name, "service", service(), why, When::Drift)).collect();
+        down.iter().map(|n| steps.etcd(&n.name, "service", service(), why, When::Drift)).collect();
     let peers: Vec<String> = up.iter().chain(&down).map(|n| n.name.clone()).collect();
     for node in &lost {
         let enter = Action::EtcdEnter(action::EtcdEnter {
@@ -120,25 +116,25 @@ fn change(
             peer_url: peer_url(node),
             peers: peers.clone(),
         });
-        chain.add(
+        steps.etcd(
             &node.name,
             "enter",
             enter,
             "the member has no data, but etcd already runs on other hosts",
             When::Drift,
         );
-        begun.push(chain.add(&node.name, "service", service(), why, When::Drift));
+        begun.push(steps.etcd(&node.name, "service", service(), why, When::Drift));
     }
     // A member restarts only when all others are healthy. The steps of these restarts are added below; here are their
     // ids.
     begun.extend(up.iter().map(|n| StepId::new(PhaseId::Etcd, &n.name, "service")));
     let all = || health(nodes.iter().map(|n| n.name.clone()).collect(), input);
     if let Some(first) = peers.first() {
-        chain.add(first, "health", all(), "all etcd members must be healthy", When::DriftOrWith(begun));
+        steps.etcd(first, "health", all(), "all etcd members must be healthy", When::DriftOrWith(begun));
     }
     for node in &up {
-        let id = chain.add(&node.name, "service", service(), why, When::Drift);
-        chain.add(
+        let id = steps.etcd(&node.name, "service", service(), why, When::Drift);
+        steps.etcd(
             &node.name,
             "health-after",
             all(),
@@ -149,7 +145,7 @@ fn change(
     for node in nodes {
         // Only a member without data reads this file. With the state "new", the others do not accept a member that lost
         // its data. The next plan then finds the host without data and adds it again.
-        initially(chain, node);
+        initially(steps, node);
     }
 }
 

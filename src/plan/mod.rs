@@ -76,6 +76,7 @@ mod sysctls;
 mod textdiff;
 mod token_key;
 mod trust;
+mod turn;
 pub mod upgrade;
 mod varying;
 

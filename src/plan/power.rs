@@ -13,7 +13,7 @@ use crate::cluster::state::etcd_space::{client_url, member_hosts};
 use crate::cluster::state::{ETCD_UNIT, Kubelet};
 use crate::core::PhaseId;
 use crate::core::node_paths::{SNAPSHOT_DIR, STOPPED};
-use crate::inventory::{Inventory, Node};
+use crate::inventory::{EtcdMode, Inventory, Node};
 
 const KUBELET: &str = "kubelet.service";
 /// After more steps than this, a group of steps waits for them through its first step, which keeps a large plan small.
@@ -65,7 +65,7 @@ impl Installed {
     }
 }
 
-impl Steps<'_> {
+impl Steps {
     /// Adds a step for each host. They run at the same time, after the previous steps.
     fn on_each<'n>(
         &mut self,
@@ -103,7 +103,7 @@ pub struct Stopping {
 /// The steps that stop the cluster. `api_host` takes the snapshot.
 #[must_use]
 pub fn stop_steps(inv: &Inventory, installed: &Installed, api_host: &str, stopping: Stopping) -> Vec<Step> {
-    let (mut steps, phase) = (Steps::new(inv), PhaseId::Stop);
+    let (mut steps, phase) = (Steps::default(), PhaseId::Stop);
     let Installed { planes, workers, units, .. } = installed;
     if stopping.snapshot {
         let path = format!("{SNAPSHOT_DIR}/before-stop.db");
@@ -117,7 +117,7 @@ pub fn stop_steps(inv: &Inventory, installed: &Installed, api_host: &str, stoppi
     steps.on_each((phase, "mark", why), installed.marked(), |_| mark.clone());
     let off = |_: &Node| unit(KUBELET, false, Some(false));
     let kubelet = (phase, "kubelet", "it must start no container again, also not after a boot");
-    let stop = |steps: &mut Steps<'_>, pods: Pods, hosts: Vec<&Node>, why: &str| {
+    let stop = |steps: &mut Steps, pods: Pods, hosts: Vec<&Node>, why: &str| {
         let action = Action::StopContainers(action::StopContainers { pods: pods.clone(), grace_s: stopping.grace_s });
         steps.on_each((phase, &pods.words()[..1].concat(), why), hosts, |_| action.clone());
     };
@@ -130,7 +130,7 @@ pub fn stop_steps(inv: &Inventory, installed: &Installed, api_host: &str, stoppi
     stop(&mut steps, Pods::System, nodes(), "no workload needs them any more");
     stop(&mut steps, Pods::Api, nodes(), "no pod needs the API any more");
     let why = "no API server writes any more";
-    if !steps.members.is_empty() {
+    if inv.etcd.mode == EtcdMode::Stacked {
         stop(&mut steps, Pods::Etcd, planes.iter().collect(), why);
     }
     steps.on_each((phase, "etcd-unit", why), units, |_| unit(ETCD_UNIT, false, Some(false)));
@@ -155,7 +155,7 @@ fn needed_by_workloads(inv: &Inventory) -> Vec<String> {
 /// cannot be replaced: the services start then, and nothing waits for them.
 #[must_use]
 pub fn start_steps(inv: &Inventory, facts: &Facts, installed: &Installed, renewal: Option<Vec<Step>>) -> Vec<Step> {
-    let (mut steps, phase, timeout_s) = (Steps::new(inv), PhaseId::Start, inv.verify.timeout_s);
+    let (mut steps, phase, timeout_s) = (Steps::default(), PhaseId::Start, inv.verify.timeout_s);
     let Installed { planes, workers, .. } = installed;
     let why = "if the start fails, other commands must be able to repair the cluster";
     let mark = Action::RemoveFile(action::RemoveFile { path: STOPPED.into() });
@@ -212,7 +212,7 @@ pub fn node_checks(inv: &Inventory, facts: &Facts) -> Vec<Step> {
     effects_of_members(inv, facts).into_iter().map(check).collect()
 }
 
-impl Steps<'_> {
+impl Steps {
     /// Starts the members that run as units. While no API answers, their certificates are renewed first where needed.
     fn start_etcd(&mut self, facts: &Facts, Installed { planes, units, .. }: &Installed) {
         let peers: Vec<String> = units.iter().map(|node| node.name.clone()).collect();

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::model::Step;
-use super::site_steps::hook_actions;
 use super::steps::Steps;
+use super::turn::{Basis, EtcdWait, Hooks, Part, Release, Turn, etcd_members, ready_part, works_part};
 use super::upgrade::steps::worker_waves;
 use crate::action::{self, Action};
 use crate::cluster::facts::Facts;
@@ -37,7 +37,7 @@ pub struct Reboots<'a> {
 pub fn reboot_steps(reboots: &Reboots<'_>) -> Vec<Step> {
     let Reboots { inv, facts, begun, rebooted, api_host, .. } = *reboots;
     let nodes: Vec<Node> = inv.nodes().into_iter().filter(|node| !inv.is_outside(&node.name)).collect();
-    let mut steps = Steps::new(inv);
+    let mut steps = Steps::default();
     for node in nodes.iter().filter(|node| !begun.contains(&node.name)) {
         for (what, path) in [("due", REBOOT_DUE), ("begun", REBOOTING)] {
             let mark = action::WriteFile { path: path.into(), content: "node reboot\n".into(), mode: 0o600 };
@@ -56,13 +56,7 @@ pub fn reboot_steps(reboots: &Reboots<'_>) -> Vec<Step> {
         );
     }
     for (number, wave) in waves.iter().filter(|wave| !wave.is_empty()).enumerate() {
-        let (before, mut ends) = (steps.previous.clone(), Vec::new());
-        for node in wave {
-            steps.previous.clone_from(&before);
-            steps.reboot(reboots, node, effects.remove(&node.name));
-            ends.append(&mut steps.previous);
-        }
-        steps.previous = ends;
+        steps.side_by_side(wave, |steps, node| reboot(reboots, node, effects.remove(&node.name), steps));
         let gates = action::WaitGates::of(wave.iter().map(|node| node.name.clone()).collect(), &inv.upgrade);
         let why = "all must be healthy before the next nodes reboot";
         steps.add(PHASE, api_host, &format!("gate-{}", number + 1), Action::WaitGates(gates), why);
@@ -74,58 +68,23 @@ pub fn reboot_steps(reboots: &Reboots<'_>) -> Vec<Step> {
     steps.all
 }
 
-impl Steps<'_> {
-    fn reboot(&mut self, reboots: &Reboots<'_>, node: &Node, effects: Option<Vec<Effect>>) {
-        let (inv, name) = (self.inv, &node.name);
-        let other = inv.control_planes().into_iter().map(|plane| plane.name).find(|plane| plane != name);
-        let through = other.filter(|_| name == reboots.api_host).unwrap_or_else(|| reboots.api_host.to_owned());
-        let hooks = |steps: &mut Self, when| {
-            hook_actions(inv, node, when)
-                .into_iter()
-                .for_each(|(what, hook, why)| steps.add(PHASE, name, &what, hook, &why));
-        };
-        if !reboots.rebooted.contains(name) {
-            let cordon = action::Cordon { node: name.clone(), version: inv.version_name(), through: through.clone() };
-            self.add(PHASE, name, "cordon", Action::Cordon(cordon), "the node gets no new pods until it is back");
-            let crate::inventory::Drain { timeout_s, grace_s, .. } = inv.upgrade.drain;
-            // A node whose drain is skipped would count as rebooted.
-            let unfinished = Some(inv.upgrade.drain.unfinished).filter(|u| *u != crate::inventory::Unfinished::Skip);
-            let (node, through, unfinished) = (name.clone(), through.clone(), unfinished.unwrap_or_default());
-            let drain = Action::Drain(action::Drain { node, through, timeout_s, grace_s, unfinished });
-            self.add(PHASE, name, "drain", drain, "its pods are evicted as their disruption budgets allow");
-            hooks(self, HookTime::BeforeReboot);
-            let reboot = Action::Reboot(action::Reboot { timeout_s: reboots.timeout_s });
-            self.add(PHASE, name, "reboot", reboot, "requested with this command");
-        }
-        if node.role.is_control_plane() {
-            self.healthy(PHASE, node, "healthy");
-        }
-        let timeout_s = inv.upgrade.gate_timeout_s;
-        if inv.etcd.is_ours() && !inv.may_skip(name) {
-            let members = reboots.facts.etcd.iter().flatten().map(|member| member.name.clone()).collect();
-            let wait = Action::WaitEtcdMembers(action::WaitEtcdMembers { members, timeout_s });
-            self.add(
-                PHASE,
-                &through,
-                &format!("etcd-{name}"),
-                wait,
-                "all members of etcd must be healthy before the next reboot",
-            );
-        }
-        let ready = action::WaitNodeReady { node: name.clone(), timeout_s, through: Some(through.clone()) };
-        self.add(PHASE, name, "ready", Action::WaitNodeReady(ready), "the node must be back");
-        // The node object may still be that of before the reboot.
-        if let Some(effects) = effects {
-            self.add(
-                PHASE,
-                name,
-                "node",
-                Action::CheckNode(action::CheckNode { effects, timeout_s }),
-                "the node must work",
-            );
-        }
-        hooks(self, HookTime::AfterReboot);
-        let uncordon = Action::Uncordon(action::Uncordon { node: name.clone(), through, ends: true });
-        self.add(PHASE, name, "uncordon", uncordon, "the node is healthy; a cordon that provision did not set stays");
-    }
+/// Adds the turn of a node. Only its checks and its uncordon are left when it has rebooted.
+fn reboot(reboots: &Reboots<'_>, node: &Node, effects: Option<Vec<Effect>>, steps: &mut Steps) {
+    let Reboots { inv, facts, api_host, timeout_s, .. } = *reboots;
+    let other = inv.control_planes().into_iter().map(|plane| plane.name).find(|plane| *plane != node.name);
+    let through = &other.filter(|_| node.name == api_host).unwrap_or_else(|| api_host.to_owned());
+    let reboot = Part::new("reboot", Action::Reboot(action::Reboot { timeout_s }), "requested with this command");
+    let etcd = || EtcdWait { what: format!("etcd-{}", node.name), members: etcd_members(inv, facts), host: through };
+    let mut completions = vec![ready_part(inv, node, through)];
+    completions.extend(effects.map(|effects| works_part(inv, effects)));
+    let turn = Turn {
+        cordon: Some("the node gets no new pods until it is back"),
+        hooks: Some(Hooks { before: HookTime::BeforeReboot, after: HookTime::AfterReboot }),
+        changes: (!reboots.rebooted.contains(&node.name)).then_some(reboot).into_iter().collect(),
+        etcd: inv.etcd.is_ours().then(etcd),
+        completions,
+        release: Release::Finally,
+        ..Turn::of(inv, node, PHASE, through, Basis::Request)
+    };
+    turn.plan(steps);
 }

@@ -95,7 +95,7 @@ pub struct Restore<'a> {
 pub fn restore_steps(restore: &Restore<'_>, before: Vec<Step>, init: Vec<Step>) -> Vec<Step> {
     let Restore { inv, chosen, backup, .. } = restore;
     let (name, planes) = (chosen.name.as_str(), inv.control_planes());
-    let mut steps = Steps::new(inv);
+    let mut steps = Steps::default();
     let (etcd, before): (Vec<Step>, Vec<Step>) = before.into_iter().partition(|step| step.phase == PhaseId::Etcd);
     steps.previous = before.iter().map(|s| s.id.clone()).collect();
     steps.all = before;
@@ -137,10 +137,10 @@ pub fn restore_steps(restore: &Restore<'_>, before: Vec<Step>, init: Vec<Step>) 
     steps.all
 }
 
-impl Steps<'_> {
+impl Steps {
     /// Creates the data of the first member on the chosen control plane, or that of all members on the hosts of etcd.
     fn stage(&mut self, restore: &Restore<'_>) {
-        let apart = self.inv.etcd_nodes();
+        let apart = restore.inv.etcd_nodes();
         let cluster = (!apart.is_empty()).then(|| action::InitialCluster {
             members: apart.iter().map(|node| format!("{}={}", node.name, peer_url(node))).collect(),
             token: restore.aside.rsplit('/').next().unwrap_or_default().to_owned(),
@@ -155,24 +155,22 @@ impl Steps<'_> {
 
     fn reconnect(&mut self, restore: &Restore<'_>) {
         let (phase, name) = (PhaseId::Reconnect, restore.chosen.name.as_str());
-        let forget =
-            action::ForgetLostNodes { bare: restore.bare.to_vec(), missed: self.inv.skipped.keys().cloned().collect() };
+        let forget = action::ForgetLostNodes {
+            bare: restore.bare.to_vec(),
+            missed: restore.inv.skipped.keys().cloned().collect(),
+        };
         let why = "the snapshot contains the nodes of its time";
         self.add(phase, name, "lost-nodes", Action::ForgetLostNodes(forget), why);
-        let url = format!("https://{}", self.inv.api_endpoint().authority());
+        let url = format!("https://{}", restore.inv.api_endpoint().authority());
         let why = "the snapshot contains the endpoint of its time";
         self.add(phase, name, "endpoint", Action::PublishEndpoint(action::PublishEndpoint { url }), why);
-        let (before, mut ends) = (self.previous.clone(), Vec::new());
-        for host in restore.remaining {
-            self.previous.clone_from(&before);
-            let restart = Action::RenewKubelet(action::RenewKubelet { paths: Vec::new() });
-            self.add(phase, host, "kubelet", restart, "it has seen later revisions than etcd has now");
-            ends.append(&mut self.previous);
-        }
-        if ends.is_empty() {
+        if restore.remaining.is_empty() {
             return;
         }
-        self.previous = ends;
+        self.side_by_side(restore.remaining, |steps, host| {
+            let restart = Action::RenewKubelet(action::RenewKubelet { paths: Vec::new() });
+            steps.add(phase, host, "kubelet", restart, "it has seen later revisions than etcd has now");
+        });
         let restart = action::RestartOlderPods { since: restore.backup.taken_at.clone() };
         let why = "they have seen later revisions than etcd has now";
         self.add(phase, name, "older-pods", Action::RestartOlderPods(restart), why);

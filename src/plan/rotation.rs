@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::model::Step;
+use super::renewal::{READ_AT_START, kube_vip_restart};
 use super::steps::Steps;
+use super::turn::{Basis, EtcdWait, Part, Turn, etcd_part, planned_members};
 use crate::action::{self, Action};
 use crate::cluster::rotation::{Change, ClusterCa, NodeState, RotationPhase, Workloads, all_changes, signs_with};
 use crate::core::PhaseId;
@@ -37,7 +39,7 @@ pub fn rotation_steps(rotation: &Rotation<'_>) -> Result<Vec<Step>> {
     let Rotation { inv, cluster_ca, until, nodes, seen, .. } = *rotation;
     let order: Vec<String> = nodes.iter().map(|n| n.name.clone()).collect();
     let planes: Vec<String> = inv.control_planes().into_iter().map(|n| n.name).collect();
-    let mut steps = Steps::new(inv);
+    let mut steps = Steps::default();
     for one in all_changes(cluster_ca, &order, &planes, seen, until)? {
         match one {
             Change::Stage(host) => {
@@ -46,7 +48,11 @@ pub fn rotation_steps(rotation: &Rotation<'_>) -> Result<Vec<Step>> {
             }
             Change::Node(host, phase) => {
                 if let Some(node) = nodes.iter().find(|n| n.name == host) {
-                    steps.trust(cluster_ca, phase, node);
+                    let through = planes.first().unwrap_or(&host);
+                    turn(rotation, phase, node, through).plan(&mut steps);
+                    let record = Action::RecordPhase(action::RecordPhase { ca: cluster_ca, phase });
+                    let why = "a run that continues the rotation starts here";
+                    steps.add(PHASE, &host, &format!("{}-record", phase.word()), record, why);
                 }
             }
             Change::Cluster(host, phase) => {
@@ -63,59 +69,45 @@ pub fn rotation_steps(rotation: &Rotation<'_>) -> Result<Vec<Step>> {
     Ok(steps.all)
 }
 
-impl Steps<'_> {
-    /// One phase on one node.
-    fn trust(&mut self, ca: ClusterCa, phase: RotationPhase, node: &Node) {
-        let (host, timeout_s) = (node.name.as_str(), self.inv.verify.timeout_s);
-        let id = |what: &str| format!("{}-{what}", phase.word());
-        let check = Action::CheckControlPlanes(action::CheckControlPlanes {});
-        self.add(PHASE, host, &id("check"), check, "they have to serve the cluster while this node changes");
-        let plane = node.role.is_control_plane();
-        if plane && ca == ClusterCa::Kubernetes && phase == RotationPhase::Trust {
-            let why = "it cannot sign with a file that contains two certificates, so it gets files of its own";
-            self.read_again(ca, phase, host, &id("signer"), &[CONTROLLER_MANAGER], why);
-        }
-        let why = "all nodes complete a phase before the next one starts";
-        self.add(PHASE, host, &id("files"), Action::WriteTrust(action::WriteTrust { ca, phase }), why);
-        if plane {
-            for components in ca.components() {
-                let why = "CAs and certificates are read only at the start";
-                self.read_again(ca, phase, host, &id(components[0]), components, why);
-                if components.contains(&"etcd") {
-                    self.etcd_members(PHASE, host, &id("members"));
-                }
-            }
-            if ca == ClusterCa::Kubernetes {
-                self.kube_vip(PHASE, host, &id("kube-vip"));
-            }
-            self.healthy(PHASE, node, &id("healthy"));
-            if !self.members.is_empty() {
-                self.etcd_members(PHASE, host, &id("members-again"));
-            }
-        }
-        if ca == ClusterCa::Kubernetes {
-            let through = self.inv.control_planes().into_iter().next().map(|n| n.name).unwrap_or_default();
-            let restart = Action::RestartKubelet(action::RestartKubelet { through, timeout_s });
-            self.add(PHASE, host, &id("kubelet"), restart, "CAs are read only at the start");
-        }
-        let record = Action::RecordPhase(action::RecordPhase { ca, phase });
-        self.add(PHASE, host, &id("record"), record, "a run that continues the rotation starts here");
-    }
-
-    /// Restarts static pods. The controller manager signs with the files of the phase from then on.
-    fn read_again(
-        &mut self,
-        ca: ClusterCa,
-        phase: RotationPhase,
-        host: &str,
-        what: &str,
-        components: &[&str],
-        why: &str,
-    ) {
+/// One phase on one node.
+fn turn<'a>(rotation: &Rotation<'a>, phase: RotationPhase, node: &'a Node, through: &'a str) -> Turn<'a> {
+    let (inv, ca) = (rotation.inv, rotation.cluster_ca);
+    let id = |what: &str| format!("{}-{what}", phase.word());
+    // The controller manager signs with the files of the phase from its restart on.
+    let restart = |what: &str, components: &[&str], why: &str| {
         let signer =
             (ca == ClusterCa::Kubernetes && components.contains(&CONTROLLER_MANAGER)).then(|| signs_with(phase));
         let components = components.iter().map(|c| (*c).to_owned()).collect();
         let restart = action::RestartStaticPods { components, recreate: true, signer };
-        self.add(PHASE, host, what, Action::RestartStaticPods(restart), why);
+        Part::new(id(what), Action::RestartStaticPods(restart), why)
+    };
+    let (is_plane, mut changes) = (node.role.is_control_plane(), Vec::new());
+    if is_plane && ca == ClusterCa::Kubernetes && phase == RotationPhase::Trust {
+        let why = "it cannot sign with a file that contains two certificates, so it gets files of its own";
+        changes.push(restart("signer", &[CONTROLLER_MANAGER], why));
+    }
+    let why = "all nodes complete a phase before the next one starts";
+    changes.push(Part::new(id("files"), Action::WriteTrust(action::WriteTrust { ca, phase }), why));
+    for components in ca.components().iter().filter(|_| is_plane) {
+        changes.push(restart(components[0], components, "CAs and certificates are read only at the start"));
+        if components.contains(&"etcd") {
+            changes.push(etcd_part(inv, id("members"), planned_members(inv)));
+        }
+    }
+    let mut completions = Vec::new();
+    if ca == ClusterCa::Kubernetes {
+        let kube_vip = kube_vip_restart(inv).filter(|_| is_plane);
+        changes.extend(kube_vip.map(|restart| Part::new(id("kube-vip"), restart, READ_AT_START)));
+        let restart = action::RestartKubelet { through: through.to_owned(), timeout_s: inv.verify.timeout_s };
+        completions.push(Part::new(id("kubelet"), Action::RestartKubelet(restart), "CAs are read only at the start"));
+    }
+    let check = Action::CheckControlPlanes(action::CheckControlPlanes {});
+    Turn {
+        preparations: vec![Part::new(id("check"), check, "they have to serve the cluster while this node changes")],
+        changes,
+        healthy: Some(id("healthy")),
+        etcd: EtcdWait::if_stacked(inv, id("members-again"), &node.name),
+        completions,
+        ..Turn::of(inv, node, PHASE, through, Basis::Request)
     }
 }

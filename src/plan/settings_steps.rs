@@ -9,9 +9,11 @@ use super::host_steps::{adopted_installs, containerd_texts, kubelet_files, setti
 use super::input::{Input, control_plane_settings, has_runtime_turn};
 use super::model::StepId;
 use super::site_steps::{self, FileChange};
+use super::steps::Steps;
+use super::turn::{Basis, EtcdWait, Part, Release, Turn, healthy_part};
 use super::upgrade::steps::{kubeadm_will_upgrade, worker_waves};
 use crate::action;
-use crate::action::{Action, Disruption};
+use crate::action::Action;
 use crate::cluster::facts::ADOPTING_FILE;
 use crate::cluster::kubeadm::{ClusterSettings, ControlPlaneSettings, KubeletSettings, settings_documents};
 use crate::cluster::state::{Kubelet, Membership, is_marked};
@@ -58,8 +60,7 @@ pub(super) fn keep_settings(input: &Input<'_>, node: &Node, steps: &mut HostStep
         return Ok(());
     }
     let mut keep = |what: &str, path: &str, content: String| {
-        let action = Action::WriteFile(action::WriteFile { path: path.into(), content, mode: 0o600 });
-        steps.add(PhaseId::Runtime, what, action, "record of the current settings, to detect later changes");
+        steps.add(PhaseId::Runtime, what, record(path, content), RECORD);
     };
     keep("kept-kubelet", KUBELET_KEPT, KubeletSettings::wanted(input.inv, node)?.text()?);
     if node.role.is_control_plane() {
@@ -77,22 +78,16 @@ pub(super) fn settings_steps(input: &Input<'_>, api_host: &str, previous: &[Step
     let Some(speaker) = planes.iter().find(|n| n.name == api_host).filter(|_| input.facts.api_host.is_some()) else {
         return Ok(Vec::new());
     };
-    let mut maker = Maker {
-        input,
-        api_host,
-        planes: &planes,
-        previous: previous.to_vec(),
-        all: Vec::new(),
-        kubelet_map: kubelet_map(inv),
-    };
-    maker.before_adoption(speaker);
-    maker.upload(speaker)?;
+    let settings = Settings { input, api_host, planes: &planes, kubelet_map: kubelet_map(inv) };
+    let mut steps = Steps::following(previous);
+    settings.before_adoption(speaker, &mut steps);
+    settings.upload(speaker, &mut steps)?;
     for node in &planes {
-        maker.control_plane(node)?;
+        settings.control_plane(node)?.plan(&mut steps);
     }
     let is_adopted = |n: &Node| adopts(input.facts, n);
     for node in planes.iter().filter(|n| is_adopted(n)) {
-        maker.take_over(node)?;
+        settings.take_over(node, &mut steps)?;
     }
     // Nodes that are not Ready, or whose change was interrupted, come first: the change may repair them, and no healthy
     // node is drained meanwhile.
@@ -101,39 +96,22 @@ pub(super) fn settings_steps(input: &Input<'_>, api_host: &str, previous: &[Step
     let (healthy, ill): (Vec<&Node>, Vec<&Node>) =
         planes.iter().filter(|n| !is_adopted(n)).partition(|n| is_healthy(n));
     for node in ill.into_iter().chain(healthy) {
-        let changes = maker.kubelet(node, PhaseId::SettingsControlPlane)?;
-        maker.gates(PhaseId::SettingsControlPlane, &format!("gate-{}", node.name), &[node], changes);
+        let restarts = settings.node(node)?.plan(&mut steps).restarts;
+        settings.gates(&format!("gate-{}", node.name), &[node], restarts, &mut steps);
     }
     let (adopted, workers): (Vec<Node>, Vec<Node>) = inv.workers().into_iter().filter(member).partition(is_adopted);
     for node in &adopted {
-        maker.take_over(node)?;
+        settings.take_over(node, &mut steps)?;
     }
     let workers: BTreeMap<String, Node> = workers.into_iter().map(|n| (n.name.clone(), n)).collect();
     for (number, wave) in worker_waves(inv, input.facts).into_iter().enumerate() {
         let nodes: Vec<&Node> = wave.nodes.iter().filter_map(|n| workers.get(n)).collect();
-        let Some(last) = nodes.last() else { continue };
-        let before = maker.previous.clone();
-        let (mut lasts, mut changes) = (Vec::new(), Vec::new());
-        for node in &nodes {
-            maker.previous.clone_from(&before);
-            changes.extend(maker.kubelet(node, PhaseId::SettingsWorker)?);
-            lasts.append(&mut maker.previous);
-        }
-        // The next wave waits for this single step, whatever the size of this wave.
-        let ready = Action::WaitNodeReady(action::WaitNodeReady {
-            node: last.name.clone(),
-            timeout_s: inv.upgrade.gate_timeout_s,
-            through: None,
-        });
-        maker.previous = lasts;
-        maker.wait(api_host, PhaseId::SettingsWorker, &format!("wave-{}", number + 1), ready, changes.clone());
-        maker.gates(PhaseId::SettingsWorker, &format!("gate-{}", number + 1), &nodes, changes);
+        settings.wave(number + 1, &nodes, &mut steps)?;
     }
-    let skipped = inv.kubeadm.skips_kube_proxy();
-    if !skipped {
-        maker.proxy(speaker)?;
+    if !inv.kubeadm.skips_kube_proxy() {
+        settings.proxy(speaker, &mut steps)?;
     }
-    Ok(maker.all)
+    Ok(steps.into_desired())
 }
 
 /// The name of the ConfigMap with the kubelet's configuration. Before 1.24 it contains the minor version.
@@ -145,46 +123,52 @@ fn kubelet_map(inv: &Inventory) -> String {
     }
 }
 
-fn runtime_id(phase: PhaseId, node: &Node) -> StepId {
-    StepId::new(phase, &node.name, "containerd")
+const BEFORE_NEXT: &str = "all must be healthy before the next node changes";
+const RECORD: &str = "record of the current settings, to detect later changes";
+
+fn record(path: &str, content: String) -> Action {
+    Action::WriteFile(action::WriteFile { path: path.into(), content, mode: 0o600 })
 }
 
-struct Maker<'a> {
+/// Describes the turns that change settings.
+struct Settings<'a> {
     input: &'a Input<'a>,
     /// The control plane through which provision reads and changes the cluster.
     api_host: &'a str,
     planes: &'a [Node],
-    previous: Vec<StepId>,
-    all: Vec<Desired>,
     kubelet_map: String,
 }
 
-impl Maker<'_> {
-    /// Adds an action after all previous ones.
-    fn add(&mut self, host: &str, phase: PhaseId, what: &str, action: Action, why: &str, when: When) -> StepId {
-        let mut steps = HostSteps::new(host);
-        let id = steps.add(phase, what, action, why);
-        steps.after(std::mem::take(&mut self.previous));
-        steps.when(when);
-        self.all.extend(steps.into_steps());
-        self.previous = vec![id.clone()];
-        id
+impl<'a> Settings<'a> {
+    fn turn(&self, node: &'a Node) -> Turn<'a> {
+        Turn::of(self.input.inv, node, settings_phase(node), self.api_host, Basis::Changes)
     }
 
-    fn wait(&mut self, host: &str, phase: PhaseId, what: &str, action: Action, with: Vec<StepId>) {
-        self.add(host, phase, what, action, "all must be healthy before the next node changes", When::AlwaysWith(with));
+    /// Adds the turns of a wave of workers, and its gates.
+    fn wave(&self, number: usize, nodes: &[&'a Node], steps: &mut Steps) -> Result<()> {
+        let Some(last) = nodes.last() else { return Ok(()) };
+        let turns: Vec<Turn<'_>> = nodes.iter().map(|node| self.node(node)).collect::<Result<_>>()?;
+        let mut restarts = Vec::new();
+        steps.side_by_side(turns, |steps, turn| restarts.extend(turn.plan(steps).restarts));
+        // The next wave waits for this single step, whatever the size of this wave.
+        let timeout_s = self.input.inv.upgrade.gate_timeout_s;
+        let ready = Action::WaitNodeReady(action::WaitNodeReady { node: last.name.clone(), timeout_s, through: None });
+        steps.add(PhaseId::SettingsWorker, self.api_host, &format!("wave-{number}"), ready, BEFORE_NEXT);
+        steps.when(When::AlwaysWith(restarts.clone()));
+        self.gates(&format!("gate-{number}"), nodes, restarts, steps);
+        Ok(())
     }
 
     /// Waits for the gates of the inventory, when one of the changes of these nodes is made.
-    fn gates(&mut self, phase: PhaseId, what: &str, nodes: &[&Node], changes: Vec<StepId>) {
+    fn gates(&self, what: &str, nodes: &[&Node], changes: Vec<StepId>, steps: &mut Steps) {
         let upgrade = &self.input.inv.upgrade;
-        if !upgrade.gates.is_empty() {
-            let wait = action::WaitGates::of(nodes.iter().map(|node| node.name.clone()).collect(), upgrade);
-            self.wait(self.api_host, phase, what, Action::WaitGates(wait), changes);
-        }
+        let Some(first) = nodes.first().filter(|_| !upgrade.gates.is_empty()) else { return };
+        let wait = action::WaitGates::of(nodes.iter().map(|node| node.name.clone()).collect(), upgrade);
+        steps.add(settings_phase(first), self.api_host, what, Action::WaitGates(wait), BEFORE_NEXT);
+        steps.when(When::AlwaysWith(changes));
     }
 
-    fn upload(&mut self, speaker: &Node) -> Result<()> {
+    fn upload(&self, speaker: &Node, steps: &mut Steps) -> Result<()> {
         let inv = self.input.inv;
         // kubeadm would replace the Deployment of CoreDNS, which an adoption does not change.
         let dns = !inv.kubeadm.skips_coredns() && !adopts(self.input.facts, speaker);
@@ -198,7 +182,7 @@ impl Maker<'_> {
             coredns_tag: self.input.images.coredns_tag.clone().filter(|_| dns && !first),
         });
         let why = "kubeadm configures joining and upgraded nodes from it";
-        self.add(self.api_host, PhaseId::SettingsControlPlane, "upload", action, why, When::Drift);
+        steps.add(PhaseId::SettingsControlPlane, self.api_host, "upload", action, why);
         Ok(())
     }
 
@@ -208,88 +192,77 @@ impl Maker<'_> {
         if upgraded { wanted.without_etcd_tag() } else { wanted }
     }
 
-    fn control_plane(&mut self, node: &Node) -> Result<()> {
+    /// The turn that restarts the static pods of a control plane.
+    fn control_plane(&self, node: &'a Node) -> Result<Turn<'a>> {
         let inv = self.input.inv;
         let wanted = self.wanted(kubeadm_will_upgrade(self.input, &node.name));
         let action = Action::ControlPlaneSettings(control_plane_settings(self.input, node, self.planes, &wanted)?);
-        let phase = PhaseId::SettingsControlPlane;
         let why = "arguments, files, names of its certificate or the image of etcd differ from the inventory";
-        let id = self.add(&node.name, phase, "control-plane", action, why, When::Drift);
-        if inv.etcd.mode == EtcdMode::Stacked {
-            self.wait(&node.name, phase, "etcd", self.etcd_members(), vec![id]);
-        }
+        let etcd = || EtcdWait { what: "etcd".into(), members: self.etcd_members(), host: &node.name };
         // A rollback of the control plane needs the previous files, and none can follow from here on.
         let keep = all_files(inv).map(|(_, file)| file.id()).collect();
         let others = Action::RemoveOtherFiles(action::RemoveOtherFiles { dir: COMPONENT_FILES.into(), keep });
-        self.add(&node.name, phase, "old-files", others, "no component reads them any more", When::Drift);
-        Ok(())
+        Ok(Turn {
+            changes: vec![Part::new("control-plane", action, why)],
+            // The change waits for the components itself, because it rolls them back.
+            healthy: None,
+            etcd: (inv.etcd.mode == EtcdMode::Stacked).then(etcd),
+            completions: vec![Part::new("old-files", others, "no component reads them any more")],
+            ..self.turn(node)
+        })
     }
 
-    fn etcd_members(&self) -> Action {
-        let members = match &self.input.facts.etcd {
+    fn etcd_members(&self) -> Vec<String> {
+        match &self.input.facts.etcd {
             Some(members) => members.iter().map(|m| m.name.clone()).collect(),
             // A control plane has no etcdctl before its adoption.
             None => self.planes.iter().map(|n| n.name.clone()).collect(),
-        };
-        Action::WaitEtcdMembers(action::WaitEtcdMembers { members, timeout_s: self.input.inv.upgrade.gate_timeout_s })
+        }
     }
 
     /// Checks and saves etcd before an adoption restarts anything.
-    fn before_adoption(&mut self, speaker: &Node) {
-        if self.input.inv.etcd.mode != EtcdMode::Stacked || !adopts(self.input.facts, speaker) {
+    fn before_adoption(&self, speaker: &Node, steps: &mut Steps) {
+        let inv = self.input.inv;
+        if inv.etcd.mode != EtcdMode::Stacked || !adopts(self.input.facts, speaker) {
             return;
         }
         let (host, phase) = (self.api_host, PhaseId::SettingsControlPlane);
-        self.add(
-            host,
-            phase,
-            "etcd-before",
-            self.etcd_members(),
-            "etcd must be healthy before the adoption",
-            When::Drift,
-        );
+        let wait = action::WaitEtcdMembers { members: self.etcd_members(), timeout_s: inv.upgrade.gate_timeout_s };
+        let why = "etcd must be healthy before the adoption";
+        steps.add(phase, host, "etcd-before", Action::WaitEtcdMembers(wait), why);
         let snapshot = action::EtcdSnapshot { path: format!("{SNAPSHOT_DIR}/before-adoption.db") };
         let why = "the data of etcd can be restored from this snapshot";
-        self.add(host, phase, "snapshot", Action::EtcdSnapshot(snapshot), why, When::Drift);
+        steps.add(phase, host, "snapshot", Action::EtcdSnapshot(snapshot), why);
     }
 
     /// The turn of a node that provision did not install. Its programs keep their versions and its settings their values, so
     /// its pods continue to run. Without a drain, no two nodes may have their turn at the same time.
-    fn take_over(&mut self, node: &Node) -> Result<()> {
+    fn take_over(&self, node: &'a Node, steps: &mut Steps) -> Result<()> {
         let (inv, name, phase) = (self.input.inv, &node.name, settings_phase(node));
-        let id = |what: &str| StepId::new(phase, name, what);
-        for (what, action, why) in adopted_installs(self.input, node)? {
-            self.add(name, phase, &what, action, &why, When::Drift);
-        }
-        self.files(node, phase, site_steps::changes(self.input, node, Some(self.api_host)));
-        self.runtime(node, phase)?;
+        let with_adoption = When::AlwaysWith(vec![StepId::new(phase, name, "adopted")]);
+        let programs = adopted_installs(self.input, node)?.into_iter();
+        let mut changes: Vec<Part> = programs.map(|(what, action, why)| Part::new(what, action, why)).collect();
+        changes
+            .extend(site_steps::in_turn(self.input, node, Some(self.api_host)).into_iter().map(FileChange::into_part));
+        changes.extend(self.runtime(node)?);
         let units = kubelet_files(inv)?.map(|(_, file, _)| file).into();
         let kubelet = Action::KubeletSettings(action::KubeletSettings { units, ..self.kubelet_settings(node)? });
-        self.add(name, phase, "kubelet", kubelet, "the kubelet must run with the unit of provision", When::Drift);
+        changes.push(Part::new("kubelet", kubelet, "the kubelet must run with the unit of provision"));
+        let mut completions = Vec::new();
         if node.role.is_control_plane() {
-            let healthy = Action::WaitControlPlane(action::WaitControlPlane::of(node, inv.upgrade.gate_timeout_s));
-            self.wait(name, phase, "healthy", healthy, vec![id("adopted")]);
-            let records = [
-                ("record-control-plane", CONTROL_PLANE_KEPT, self.wanted(false).text()?),
-                ("record-kube-proxy", PROXY_KEPT, ClusterSettings::proxy_text(inv)?),
+            completions = vec![
+                healthy_part(inv, node, "healthy").when(with_adoption.clone()),
+                Part::new("record-control-plane", record(CONTROL_PLANE_KEPT, self.wanted(false).text()?), RECORD),
+                Part::new("record-kube-proxy", record(PROXY_KEPT, ClusterSettings::proxy_text(inv)?), RECORD),
             ];
-            for (what, path, content) in records {
-                let action = Action::WriteFile(action::WriteFile { path: path.into(), content, mode: 0o600 });
-                self.add(
-                    name,
-                    phase,
-                    what,
-                    action,
-                    "record of the current settings, to detect later changes",
-                    When::Drift,
-                );
-            }
         }
+        Turn { changes, healthy: None, completions, ..self.turn(node) }.plan(steps);
         let gate = Action::WaitGates(action::WaitGates::of(vec![name.clone()], &inv.upgrade));
-        self.wait(self.api_host, phase, &format!("adoption-of-{name}"), gate, vec![id("adopted")]);
+        steps.add(phase, self.api_host, &format!("adoption-of-{name}"), gate, BEFORE_NEXT);
+        steps.when(with_adoption);
         let end = Action::RemoveFile(action::RemoveFile { path: ADOPTING_FILE.into() });
-        let begun = When::DriftOrWith(vec![StepId::new(PhaseId::Prepare, name, "adopting")]);
-        self.add(name, phase, "adopted", end, "the node is adopted", begun);
+        steps.add(phase, name, "adopted", end, "the node is adopted");
+        steps.when(When::DriftOrWith(vec![StepId::new(PhaseId::Prepare, name, "adopting")]));
         Ok(())
     }
 
@@ -303,68 +276,40 @@ impl Maker<'_> {
         })
     }
 
-    /// Drains the node before its kubelet restarts. A new kubelet reports every pod with a readiness probe as not ready
-    /// until the first probe (1.20 does so at once), and all pods of a Service may run on this node.
-    /// Returns the ids of the steps that restart something.
-    fn kubelet(&mut self, node: &Node, phase: PhaseId) -> Result<Vec<StepId>> {
+    /// The turn for the files, the runtime and the kubelet of a node. The node is drained before its kubelet restarts: a
+    /// new kubelet reports every pod with a readiness probe as not ready until the first probe (1.20 does so at once),
+    /// and all pods of a Service may run on this node.
+    fn node(&self, node: &'a Node) -> Result<Turn<'a>> {
         let inv = self.input.inv;
-        let timeout_s = inv.upgrade.gate_timeout_s;
-        let (name, through) = (node.name.clone(), self.api_host.to_owned());
-        let files = site_steps::changes(self.input, node, Some(self.api_host));
-        let id = |what: &str| StepId::new(phase, &node.name, what);
-        let ids = |counts: fn(&FileChange) -> bool| files.iter().filter(move |f| counts(f)).map(|f| id(&f.what));
-        let drains: Vec<StepId> = ids(|file| file.restarts_kubelet).chain([id("kubelet")]).collect();
-        let restarts = ids(|file| file.disruption > Disruption::Quiet).chain([id("kubelet"), runtime_id(phase, node)]);
-        let restarts: Vec<StepId> = restarts.collect();
-        let with = || When::AlwaysWith(drains.clone());
-        let (placed, removed): (Vec<_>, Vec<_>) =
-            files.into_iter().partition(|f| matches!(f.action, Action::PlaceFile(_)));
-        let version = inv.version_name();
-        let cordon = Action::Cordon(action::Cordon { node: name.clone(), version, through: through.clone() });
-        self.add(&name, phase, "cordon", cordon, "the node gets no new pods while its kubelet restarts", with());
-        let drain = Action::Drain(action::Drain {
-            node: name.clone(),
-            through: through.clone(),
-            timeout_s: inv.upgrade.drain.timeout_s,
-            grace_s: inv.upgrade.drain.grace_s,
-            unfinished: inv.upgrade.drain.unfinished,
-        });
-        self.add(&name, phase, "drain", drain, "its pods are evicted as their disruption budgets allow", with());
-        self.files(node, phase, placed);
-        self.runtime(node, phase)?;
-        let action = Action::KubeletSettings(self.kubelet_settings(node)?);
+        let files = site_steps::in_turn(self.input, node, Some(self.api_host)).into_iter();
+        let (placed, removed): (Vec<_>, Vec<_>) = files.partition(|file| matches!(file.action, Action::PlaceFile(_)));
+        let mut changes: Vec<Part> = placed.into_iter().map(FileChange::into_part).collect();
+        changes.extend(self.runtime(node)?);
         let why = "arguments or configuration of the kubelet differ from the inventory";
-        self.add(&name, phase, "kubelet", action, why, When::Drift);
-        self.files(node, phase, removed);
-        if node.role.is_control_plane() {
-            let healthy = Action::WaitControlPlane(action::WaitControlPlane::of(node, timeout_s));
-            self.wait(&name, phase, "healthy", healthy, restarts.clone());
-        }
-        if let Some(kubelet) = Kubelet::of(inv, node) {
-            let (kubelets, through) = (vec![kubelet], through.clone());
-            let approve = Action::ApproveServing(action::ApproveServing { kubelets, through, timeout_s });
+        changes.push(Part::new("kubelet", Action::KubeletSettings(self.kubelet_settings(node)?), why));
+        changes.extend(removed.into_iter().map(FileChange::into_part));
+        let certificate = Kubelet::of(inv, node).map(|kubelet| {
+            let (through, timeout_s) = (self.api_host.to_owned(), inv.upgrade.gate_timeout_s);
+            let approve =
+                Action::ApproveServing(action::ApproveServing { kubelets: vec![kubelet], through, timeout_s });
             let why = "the next kubelet changes only when clients can verify this one";
-            self.add(&name, phase, "certificate", approve, why, with());
-        }
-        let uncordon = Action::Uncordon(action::Uncordon { node: name.clone(), through, ends: true });
-        let why = "the change is complete; a cordon that provision did not set stays";
-        self.add(&name, phase, "uncordon", uncordon, why, with());
-        Ok(restarts)
-    }
-
-    fn files(&mut self, node: &Node, phase: PhaseId, files: Vec<FileChange>) {
-        for FileChange { what, action, why, disruption, .. } in files {
-            self.add(&node.name, phase, &what, action, why, When::Drift);
-            self.all.last_mut().into_iter().for_each(|step| step.disruption = disruption);
-        }
+            Part::new("certificate", approve, why).with_drain()
+        });
+        Ok(Turn {
+            cordon: Some("the node gets no new pods while its kubelet restarts"),
+            changes,
+            completions: certificate.into_iter().collect(),
+            release: Release::Finally,
+            ..self.turn(node)
+        })
     }
 
     /// Containers continue to run while containerd restarts, so this change alone does not drain the node. When the
     /// kubelet changes too, containerd comes between the drain and the kubelet, because both must use the same cgroup
     /// driver.
-    fn runtime(&mut self, node: &Node, phase: PhaseId) -> Result<()> {
+    fn runtime(&self, node: &Node) -> Result<Option<Part>> {
         if !has_runtime_turn(self.input, node) || self.input.new_runtime.contains(&node.name) {
-            return Ok(());
+            return Ok(None);
         }
         let (config, unit) = containerd_texts(self.input, &node.name)?;
         let action = Action::RuntimeSettings(action::RuntimeSettings {
@@ -375,11 +320,10 @@ impl Maker<'_> {
             timeout_s: self.input.inv.upgrade.gate_timeout_s,
         });
         let why = "containerd does not run with the planned settings and unit";
-        self.add(&node.name, phase, "containerd", action, why, When::Drift);
-        Ok(())
+        Ok(Some(Part::new("containerd", action, why)))
     }
 
-    fn proxy(&mut self, speaker: &Node) -> Result<()> {
+    fn proxy(&self, speaker: &Node, steps: &mut Steps) -> Result<()> {
         let inv = self.input.inv;
         let wanted = ClusterSettings::proxy_text(inv)?;
         let action = Action::ProxySettings(action::ProxySettings {
@@ -389,19 +333,10 @@ impl Maker<'_> {
             timeout_s: inv.upgrade.gate_timeout_s,
         });
         let (phase, why) = (PhaseId::SettingsWorker, "the configuration of kube-proxy differs from the inventory");
-        self.add(self.api_host, phase, "kube-proxy", action, why, When::Drift);
-        let planes = self.planes;
-        for node in planes.iter().filter(|n| n.name != speaker.name) {
-            let action =
-                Action::WriteFile(action::WriteFile { path: PROXY_KEPT.into(), content: wanted.clone(), mode: 0o600 });
-            self.add(
-                &node.name,
-                phase,
-                "kept-kube-proxy",
-                action,
-                "each control plane keeps a record of these settings",
-                When::Drift,
-            );
+        steps.add(phase, self.api_host, "kube-proxy", action, why);
+        for node in self.planes.iter().filter(|n| n.name != speaker.name) {
+            let why = "each control plane keeps a record of these settings";
+            steps.add(phase, &node.name, "kept-kube-proxy", record(PROXY_KEPT, wanted.clone()), why);
         }
         Ok(())
     }

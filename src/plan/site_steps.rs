@@ -6,6 +6,7 @@ use super::assemble::writes;
 use super::desired::{Desired, HostSteps, When};
 use super::input::{Input, Wanted, has_runtime_turn};
 use super::model::StepId;
+use super::turn::Part;
 use crate::action::{self, Action, Disruption, FileContent};
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::TIMESYNCD_DROP_IN;
@@ -22,6 +23,12 @@ pub(super) struct FileChange {
     pub restarts_kubelet: bool,
 }
 
+impl FileChange {
+    pub(super) fn into_part(self) -> Part {
+        Part::new(self.what, self.action, self.why).disrupts(self.disruption).drained(self.restarts_kubelet)
+    }
+}
+
 fn wanted<'a>(input: &'a Input<'_>, node: &Node) -> &'a [Wanted] {
     input.site_files.get(&node.name).map(Vec::as_slice).unwrap_or_default()
 }
@@ -30,10 +37,25 @@ fn what(path: &str) -> String {
     format!("site{}", path.replace('/', "%"))
 }
 
-/// The changes in the turn of a node, which `through` watches, or with `None` all others.
-pub(super) fn changes(input: &Input<'_>, node: &Node, through: Option<&str>) -> Vec<FileChange> {
+/// The changes in the turn of a host. With `through`, that control plane confirms that the node is ready again.
+pub(super) fn in_turn(input: &Input<'_>, node: &Node, through: Option<&str>) -> Vec<FileChange> {
+    changes(input, node, Time::InTurn { through })
+}
+
+/// When a file changes.
+#[derive(Clone, Copy)]
+enum Time<'a> {
+    AtOnce,
+    InTurn { through: Option<&'a str> },
+}
+
+fn changes(input: &Input<'_>, node: &Node, time: Time<'_>) -> Vec<FileChange> {
+    let (is_in_turn, through) = match time {
+        Time::AtOnce => (false, None),
+        Time::InTurn { through } => (true, through),
+    };
     let (has_turn, wanted) = (has_runtime_turn(input, node), wanted(input, node));
-    let is_meant = |is_late: bool| (has_turn && is_late) == through.is_some();
+    let is_meant = |is_late: bool| (has_turn && is_late) == is_in_turn;
     let change = |path: &str, restarts: bool, action, why, restarts_kubelet| {
         let disruption = if restarts { Disruption::RestartsService } else { Disruption::Quiet };
         FileChange { what: what(path), action, why, disruption, restarts_kubelet }
@@ -89,7 +111,7 @@ pub(super) fn blobs(input: &Input<'_>, node: &Node, steps: &mut HostSteps<'_>) {
 pub(super) fn at_once(input: &Input<'_>, node: &Node, steps: &mut HostSteps<'_>) {
     let (inv, phase) = (input.inv, PhaseId::Packages);
     let earlier = inv.etcd.hosts.iter().take_while(|name| **name != node.name).filter(|_| node.role == Role::Etcd);
-    for FileChange { what, action, why, disruption, .. } in changes(input, node, None) {
+    for FileChange { what, action, why, disruption, .. } in changes(input, node, Time::AtOnce) {
         steps.add(phase, &what, action, why);
         steps.disrupts(disruption);
         if disruption > Disruption::Quiet {

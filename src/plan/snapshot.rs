@@ -11,7 +11,7 @@ const PHASE: PhaseId = PhaseId::Snapshot;
 /// The plan that creates a backup from the etcd member on `host`.
 #[must_use]
 pub fn backup_plan(inv: &Inventory, host: &str) -> Plan {
-    let mut steps = Steps::new(inv);
+    let mut steps = Steps::default();
     steps.add(PHASE, host, "save", Action::SaveSnapshot(SaveSnapshot {}), "this etcd member is healthy");
     steps.add(PHASE, host, "files", Action::ReadBackupFiles(ReadBackupFiles {}), "a restore needs them");
     steps.add(PHASE, host, "fetch", Action::FetchSnapshot(FetchSnapshot {}), "the node does not keep the snapshot");
@@ -22,7 +22,7 @@ pub fn backup_plan(inv: &Inventory, host: &str) -> Plan {
 /// copied there first.
 #[must_use]
 pub fn drill_plan(inv: &Inventory, host: &str, path: &str, digest: &Digest, upload: Option<u64>) -> Plan {
-    let mut steps = Steps::new(inv);
+    let mut steps = Steps::default();
     if let Some(size) = upload {
         let send = Action::SendSnapshot(SendSnapshot { path: path.to_owned(), size });
         steps.add(PHASE, host, "send", send, "a node cannot decrypt a backup");

@@ -1,65 +1,74 @@
-//! Steps that come one after the other, for operations whose order does not depend on the state of the hosts. Pure.
+//! The builder of steps. Pure.
 
+use std::collections::BTreeMap;
+
+use super::desired::{Desired, When};
 use super::model::{Step, StepId};
-use crate::action::{self, Action};
+use crate::action::{Action, Disruption};
 use crate::core::PhaseId;
-use crate::inventory::{EndpointMode, EtcdMode, Inventory, Node};
 
 /// Collects steps. Each one needs the previous one.
-pub(super) struct Steps<'a> {
-    pub(super) inv: &'a Inventory,
-    /// The names of the etcd members. Empty when etcd does not run on the control planes.
-    pub(super) members: Vec<String>,
+#[derive(Default)]
+pub(super) struct Steps {
+    /// The steps without their conditions, for an operation that does not compare with the state of the hosts.
     pub(super) all: Vec<Step>,
+    /// What the next step needs.
     pub(super) previous: Vec<StepId>,
+    /// By the place of a step in `all`, its condition when that is not [`When::Drift`].
+    conditions: BTreeMap<usize, When>,
 }
 
-impl<'a> Steps<'a> {
-    pub(super) fn new(inv: &'a Inventory) -> Self {
-        let members = match inv.etcd.mode {
-            EtcdMode::Stacked => inv.control_planes().into_iter().map(|n| n.name).collect(),
-            EtcdMode::External => Vec::new(),
-        };
-        Self { inv, members, all: Vec::new(), previous: Vec::new() }
+impl Steps {
+    /// A builder whose first step needs these.
+    pub(super) fn following(previous: &[StepId]) -> Self {
+        Self { previous: previous.to_vec(), ..Self::default() }
     }
 
-    pub(super) fn add(&mut self, phase: PhaseId, host: &str, what: &str, action: Action, reason: &str) {
+    /// Adds a step and returns its id.
+    pub(super) fn add(&mut self, phase: PhaseId, host: &str, what: &str, action: Action, reason: &str) -> StepId {
         let step = Step::new(phase, host, what, action, reason);
-        let previous = std::mem::replace(&mut self.previous, vec![step.id.clone()]);
-        self.all.push(step.after(previous));
+        let id = step.id.clone();
+        self.all.push(step.after(std::mem::replace(&mut self.previous, vec![id.clone()])));
+        id
     }
 
-    pub(super) fn restart(&mut self, phase: PhaseId, host: &str, what: &str, components: &[&str], recreate: bool) {
-        let components = components.iter().map(|c| (*c).to_owned()).collect();
-        let restart = Action::RestartStaticPods(action::RestartStaticPods { components, recreate, signer: None });
-        self.add(phase, host, what, restart, "certificates are read only at the start");
+    /// Sets the condition of the last step.
+    pub(super) fn when(&mut self, when: When) {
+        self.conditions.extend(self.all.len().checked_sub(1).map(|last| (last, when)));
     }
 
-    /// kube-vip also reads the certificate in its kubeconfig only at its start. It loses its lease when that one expires.
-    pub(super) fn kube_vip(&mut self, phase: PhaseId, host: &str, what: &str) {
-        if self.inv.endpoint.mode == EndpointMode::KubeVip {
-            let restart = Action::RestartPods(action::RestartPods { components: vec!["kube-vip".into()] });
-            self.add(phase, host, what, restart, "certificates are read only at the start");
+    /// Sets what the last step disrupts.
+    pub(super) fn disrupts(&mut self, disruption: Disruption) {
+        if let Some(last) = self.all.last_mut() {
+            last.disruption = disruption;
         }
     }
 
-    pub(super) fn etcd_members(&mut self, phase: PhaseId, host: &str, what: &str) {
-        let timeout_s = self.inv.verify.timeout_s;
-        let wait = Action::WaitEtcdMembers(action::WaitEtcdMembers { members: self.members.clone(), timeout_s });
-        self.add(phase, host, what, wait, "all etcd members must be healthy before the next one restarts");
+    /// Adds dependencies to the last step.
+    pub(super) fn after(&mut self, ids: impl IntoIterator<Item = StepId>) {
+        if let Some(last) = self.all.last_mut() {
+            last.needs.extend(ids);
+        }
     }
 
-    pub(super) fn healthy(&mut self, phase: PhaseId, node: &Node, what: &str) {
-        let wait = Action::WaitControlPlane(action::WaitControlPlane::of(node, self.inv.verify.timeout_s));
-        self.add(phase, &node.name, what, wait, "the control plane must be healthy before the next one changes");
+    /// Adds steps for each item that do not wait for those of the others. The next step waits for all of them.
+    pub(super) fn side_by_side<T>(&mut self, items: impl IntoIterator<Item = T>, mut add: impl FnMut(&mut Self, T)) {
+        let (before, mut ends) = (self.previous.clone(), Vec::new());
+        for item in items {
+            self.previous.clone_from(&before);
+            add(self, item);
+            ends.append(&mut self.previous);
+        }
+        self.previous = if ends.is_empty() { before } else { ends };
     }
 
-    pub(super) fn ready(&mut self, phase: PhaseId, host: &str, api_host: &str) {
-        let wait = Action::WaitNodeReady(action::WaitNodeReady {
-            node: host.to_owned(),
-            timeout_s: self.inv.verify.timeout_s,
-            through: Some(api_host.to_owned()),
-        });
-        self.add(phase, host, "ready", wait, "the kubelet must reach the API with its new certificate");
+    /// The steps with their conditions, for [`super::assemble`].
+    pub(super) fn into_desired(mut self) -> Vec<Desired> {
+        let desired = |(at, step): (usize, Step)| {
+            let Step { id, phase, host, action, reason, disruption, needs: after, .. } = step;
+            let when = self.conditions.remove(&at).unwrap_or(When::Drift);
+            Desired { id, phase, host, action, reason, disruption, after, when }
+        };
+        self.all.into_iter().enumerate().map(desired).collect()
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::model::Step;
 use super::steps::Steps;
+use super::turn::{Basis, Part, Turn};
 use crate::action::{self, Action};
 use crate::cluster::rotation::{RotationPhase, Workloads};
 use crate::cluster::token_key::{Change, REACHED, TokenKeyState, changes, path};
@@ -24,7 +25,7 @@ pub fn token_key_steps(
 ) -> Result<Vec<Step>> {
     let planes = inv.control_planes();
     let names: Vec<String> = planes.iter().map(|node| node.name.clone()).collect();
-    let mut steps = Steps::new(inv);
+    let mut steps = Steps::default();
     for one in changes(&names, seen, until)? {
         match one {
             Change::Store(host) => {
@@ -32,7 +33,9 @@ pub fn token_key_steps(
                 steps.add(PHASE, &host, "store", store, "a run that continues the rotation finds the key here");
             }
             Change::Use(host, phase) => {
-                planes.iter().filter(|node| node.name == host).for_each(|node| steps.token_keys(node, phase));
+                for node in planes.iter().filter(|node| node.name == host) {
+                    turn(inv, node, phase).plan(&mut steps);
+                }
             }
             Change::Replace(host) => {
                 let replace = Action::ReplaceTokens(action::ReplaceTokens { workloads });
@@ -47,33 +50,32 @@ pub fn token_key_steps(
     Ok(steps.all)
 }
 
-impl Steps<'_> {
-    /// One phase on one control plane.
-    fn token_keys(&mut self, node: &Node, phase: RotationPhase) {
-        let (host, id) = (node.name.as_str(), |what: &str| format!("{}-{what}", phase.word()));
-        let check = Action::CheckControlPlanes(action::CheckControlPlanes {});
-        self.add(PHASE, host, &id("check"), check, "they have to serve the cluster while this one restarts");
-        let write = Action::WriteTokenKeys(action::WriteTokenKeys { phase });
-        self.add(PHASE, host, &id("keys"), write, "all control planes complete a phase before the next one starts");
-        let manager = match phase {
-            RotationPhase::Trust => None,
-            RotationPhase::Switch => Some("it signs the tokens in Secrets, and reads the key only at the start"),
-            RotationPhase::Drop => Some("its controllers may have tokens of the old key"),
-        };
-        let api_server = ("kube-apiserver", "it reads the keys only at the start");
-        for (component, why) in [api_server].into_iter().chain(manager.map(|why| ("kube-controller-manager", why))) {
-            let restart =
-                action::RestartStaticPods { components: vec![component.into()], recreate: true, signer: None };
-            self.add(PHASE, host, &id(component), Action::RestartStaticPods(restart), why);
-        }
-        self.healthy(PHASE, node, &id("healthy"));
-        let record = action::WriteFile { path: path(REACHED), content: format!("{}\n", phase.word()), mode: 0o600 };
-        self.add(
-            PHASE,
-            host,
-            &id("record"),
-            Action::WriteFile(record),
-            "a run that continues the rotation starts here",
-        );
+/// One phase on one control plane.
+fn turn<'a>(inv: &'a Inventory, node: &'a Node, phase: RotationPhase) -> Turn<'a> {
+    let id = |what: &str| format!("{}-{what}", phase.word());
+    let check = Action::CheckControlPlanes(action::CheckControlPlanes {});
+    let write = Action::WriteTokenKeys(action::WriteTokenKeys { phase });
+    let restart = |component: &str, why: &str| {
+        let restart = action::RestartStaticPods { components: vec![component.into()], recreate: true, signer: None };
+        Part::new(id(component), Action::RestartStaticPods(restart), why)
+    };
+    let mut changes = vec![
+        Part::new(id("keys"), write, "all control planes complete a phase before the next one starts"),
+        restart("kube-apiserver", "it reads the keys only at the start"),
+    ];
+    let manager = match phase {
+        RotationPhase::Trust => None,
+        RotationPhase::Switch => Some("it signs the tokens in Secrets, and reads the key only at the start"),
+        RotationPhase::Drop => Some("its controllers may have tokens of the old key"),
+    };
+    changes.extend(manager.map(|why| restart("kube-controller-manager", why)));
+    let record = action::WriteFile { path: path(REACHED), content: format!("{}\n", phase.word()), mode: 0o600 };
+    let why = "a run that continues the rotation starts here";
+    Turn {
+        preparations: vec![Part::new(id("check"), check, "they have to serve the cluster while this one restarts")],
+        changes,
+        healthy: Some(id("healthy")),
+        completions: vec![Part::new(id("record"), Action::WriteFile(record), why)],
+        ..Turn::of(inv, node, PHASE, &node.name, Basis::Request)
     }
 }

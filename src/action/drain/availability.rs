@@ -49,7 +49,7 @@ async fn list(ctx: &Context, through: &str, node: &str) -> Result<Vec<NodeObject
                 return Err(Error::failed(format!("{node} is not cordoned: failed to list the other nodes"))
                     .on(through)
                     .source(cause)
-                    .hint("run apply again when `provision status` shows that the API answers: it continues here"));
+                    .hint("run the same command again when `provision status` shows that the API answers: it continues here"));
             }
         }
     }
@@ -59,11 +59,11 @@ fn may_go(ctx: &Context, objects: &[NodeObject], node: &str) -> Result<()> {
     if let Some(other) = other_plane_away(&ctx.inventory, objects, node) {
         return Err(Error::refused(format!("{node} is not drained: the control plane {other} is not Ready"))
             .on(node)
-            .hint(format!("repair {other} first, then run apply again: it continues here")));
+            .hint(format!("repair {other} first, then run the same command again: it continues here")));
     }
     if let Some(away) = missing(&ctx.inventory, objects, node) {
         return Err(Error::failed(format!("{node} is not cordoned: its pool lacks {away} already"))
-            .hint("repair or uncordon these nodes, then run apply again; upgrade.max_unavailable allows no more, so the upgrade pauses here")
+            .hint("repair or uncordon these nodes, then run the same command again; upgrade.max_unavailable allows no more, so the change pauses here")
             .hint("to continue without a worker, set `maintenance` for its host, or pass --skip-unreachable"));
     }
     Ok(())

@@ -48,15 +48,15 @@ pub(crate) async fn drain(ctx: &Context, action: &Drain, notes: Notes<'_>) -> Re
     let Some(error) = empty(ctx, through, node, *timeout_s, *grace_s, force).await? else { return Ok(()) };
     // Nothing that runs on the node was changed yet, so the node can serve until the cause is removed.
     uncordon(ctx, through, node, true).await.map_err(|e| {
-        Error::unreachable("the API does not answer")
-            .source(e)
-            .hint(format!("{node} stays cordoned: run apply again when the API answers, or `kubectl uncordon {node}`"))
+        Error::unreachable("the API does not answer").source(e).hint(format!(
+            "{node} stays cordoned: run the same command again when the API answers, or `kubectl uncordon {node}`"
+        ))
     })?;
     if *unfinished == Unfinished::Skip {
         return Err(error.hint(format!("upgrade.drain.unfinished is `skip`: {node} is schedulable again and stays at its version; run apply again to upgrade it")));
     }
     Err(error
-        .hint(format!("the upgrade pauses here: {node} is schedulable again, and nothing that runs on it was changed; run apply again when the pods can be evicted"))
+        .hint(format!("the change pauses here: {node} is schedulable again, and nothing that runs on it was changed; run the same command again when the pods can be evicted"))
         .hint("run more replicas, allow one disruption in the budget, or reschedule pods without a controller yourself; or set upgrade.drain.unfinished = \"skip\" or \"force\""))
 }
 

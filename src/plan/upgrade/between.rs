@@ -8,9 +8,10 @@ use crate::cluster::state::plain_version;
 use crate::core::PhaseId;
 use crate::core::version::KubeVersion;
 use crate::inventory::{Inventory, Node};
-use crate::plan::desired::{Desired, HostSteps, When};
+use crate::plan::desired::When;
 use crate::plan::input::Input;
 use crate::plan::model::StepId;
+use crate::plan::steps::Steps;
 
 pub(super) fn version(text: &str) -> Option<KubeVersion> {
     plain_version(text).trim_start_matches('v').parse().ok()
@@ -22,28 +23,35 @@ pub(super) fn api_servers(inv: &Inventory, facts: &Facts) -> BTreeSet<KubeVersio
     members.filter_map(|node| version(facts.hosts.get(&node.name)?.upgrade.components.get("kube-apiserver")?)).collect()
 }
 
-/// The checks that come first when the cluster is at a version of `upgrade.through` and its control planes `behind` are
-/// about to leave it. At the end of the stage before, the next run would not repeat a check that failed.
-pub(super) fn between_steps(input: &Input<'_>, api_host: &str, behind: &[&Node], previous: &[StepId]) -> Vec<Desired> {
+/// Adds the checks that come first when the cluster is at a version of `upgrade.through` and its control planes `behind`
+/// are about to leave it. At the end of the stage before, the next run would not repeat a check that failed.
+pub(super) fn between_steps(
+    input: &Input<'_>,
+    api_host: &str,
+    behind: &[&Node],
+    upgrades: &[StepId],
+    steps: &mut Steps,
+) {
     let (inv, phase) = (input.inv, PhaseId::Snapshot);
     let running = api_servers(inv, input.facts);
     let is_step = |own: &KubeVersion| inv.upgrade.through.iter().any(|step| version(step) == Some(*own));
     let Some(at) = running.last().filter(|own| is_step(own) && version(&inv.cluster.version) > Some(**own)) else {
-        return Vec::new();
+        return;
     };
-    let upgrades = behind.iter().map(|n| StepId::new(PhaseId::UpgradeControlPlane, &n.name, "kubeadm-upgrade"));
-    let with = When::AlwaysWith(upgrades.collect());
-    let mut steps = HostSteps::new(api_host);
+    let with = When::AlwaysWith(upgrades.to_vec());
     if !inv.kubeadm.skips_kube_proxy() {
         let skipped = input.facts.absent(inv).map(|object| object.name.clone()).collect();
         let roll = action::RollOut { name: "kube-proxy".into(), skipped, timeout_s: inv.upgrade.gate_timeout_s };
-        steps.add(phase, "proxy", Action::RollOut(roll), format!("every node must run the kube-proxy of {at}"));
+        steps.add(
+            phase,
+            api_host,
+            "proxy",
+            Action::RollOut(roll),
+            &format!("every node must run the kube-proxy of {at}"),
+        );
         steps.when(with.clone());
-        steps.after(previous.iter().cloned());
     }
     let gates = action::WaitGates::of(behind.iter().map(|node| node.name.clone()).collect(), &inv.upgrade);
-    steps.add(phase, "gate", Action::WaitGates(gates), format!("the cluster must be healthy at {at} first"));
+    steps.add(phase, api_host, "gate", Action::WaitGates(gates), &format!("the cluster must be healthy at {at} first"));
     steps.when(with);
-    steps.after(previous.iter().cloned());
-    steps.into_steps()
 }

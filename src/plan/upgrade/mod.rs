@@ -4,12 +4,12 @@ mod between;
 pub mod chain;
 mod dns;
 mod drains;
+mod node;
 mod patch;
 pub mod refusals;
 mod removals;
 mod skew;
 pub mod steps;
-mod turn;
 mod waves;
 
 pub use dns::dns_refusal;

@@ -6,17 +6,17 @@ use crate::action::{self, Action};
 use crate::cluster::state::effects::Effect;
 use crate::core::node_paths::PACKAGE_UPDATE;
 use crate::inventory::{HookTime, Node, PackageReboot};
-use crate::plan::desired::{HostSteps, When};
+use crate::plan::desired::When;
 use crate::plan::effects_of_members;
 use crate::plan::host_steps::phase_of;
 use crate::plan::input::Input;
 use crate::plan::model::StepId;
-use crate::plan::site_steps::hooks;
+use crate::plan::turn::{Part, hook_parts, ready_part, works_part};
 
 /// The default of `packages.reboot_timeout_s`.
 const REBOOT_TIMEOUT_S: u32 = 1200;
 
-/// Adds the steps for the members in [`Input::updates`], and none for other nodes.
+/// The parts for the members in [`Input::updates`], and none for other nodes.
 pub(super) struct Patch<'a> {
     input: &'a Input<'a>,
     effects: BTreeMap<String, Vec<Effect>>,
@@ -32,58 +32,49 @@ impl<'a> Patch<'a> {
         Self { input, effects: effects.unwrap_or_default() }
     }
 
-    /// The steps for which the node must be drained, and after which it must be checked.
-    pub(super) fn disruptive(node: &Node) -> [StepId; 2] {
-        ["packages", "reboot"].map(|what| id(node, what))
-    }
-
     /// The update, after the drain.
-    pub(super) fn update(&self, node: &Node, steps: &mut HostSteps<'_>) {
-        let Some(update) = self.input.updates.get(&node.name) else { return };
+    pub(super) fn update(&self, node: &Node) -> Option<Part> {
+        let update = self.input.updates.get(&node.name)?;
         let action =
             action::UpdatePackages { packages: update.packages.clone(), reboot: self.input.inv.packages.reboot };
-        steps.add(phase_of(node), "packages", Action::UpdatePackages(action), &update.why);
+        Some(Part::new("packages", Action::UpdatePackages(action), &update.why))
     }
 
     /// The reboot. It comes after the new kubelet, because the previous one may not start with what kubeadm has written.
-    pub(super) fn reboot(&self, node: &Node, through: &str, steps: &mut HostSteps<'_>) {
+    pub(super) fn reboot(&self, node: &Node, through: &str) -> Vec<Part> {
         if !self.input.updates.contains_key(&node.name) {
-            return;
+            return Vec::new();
         }
-        let (inv, phase) = (self.input.inv, phase_of(node));
+        let (inv, mut parts) = (self.input.inv, Vec::new());
         if inv.packages.reboot != PackageReboot::Never {
-            hooks((inv, node, phase), HookTime::BeforeReboot, (&[id(node, "reboot")], &[]), steps);
+            parts.extend(hook_parts(inv, node, HookTime::BeforeReboot, &[id(node, "reboot")]));
             let timeout_s = inv.packages.reboot_timeout_s.map_or(REBOOT_TIMEOUT_S, u32::from).into();
             let why = match inv.packages.reboot {
                 PackageReboot::Always => "packages.reboot is \"always\"",
                 _ => "only if the update needs it",
             };
-            steps.add(phase, "reboot", Action::Reboot(action::Reboot { timeout_s }), why);
-            steps.when(When::DriftOrWith(vec![id(node, "packages")]));
+            let reboot = Part::new("reboot", Action::Reboot(action::Reboot { timeout_s }), why);
+            parts.push(reboot.when(When::DriftOrWith(vec![id(node, "packages")])));
         }
-        let timeout_s = inv.upgrade.gate_timeout_s;
-        let ready = action::WaitNodeReady { node: node.name.clone(), timeout_s, through: Some(through.to_owned()) };
-        steps.add(phase, "ready", Action::WaitNodeReady(ready), "the node must be back");
-        steps.when(When::DriftOrWith(Self::disruptive(node).into()));
-        // The node object may still be that of before the reboot.
-        if let Some(effects) = self.effects.get(&node.name).cloned() {
-            steps.add(phase, "node", Action::CheckNode(action::CheckNode { effects, timeout_s }), "the node must work");
-            steps.when(When::DriftOrWith(Self::disruptive(node).into()));
-        }
+        let works = self.effects.get(&node.name).map(|effects| works_part(inv, effects.clone()));
+        let checks = [ready_part(inv, node, through)].into_iter().chain(works);
+        parts.extend(checks.map(|check| check.when(When::DriftOrWith(vec![id(node, "packages"), id(node, "reboot")]))));
+        parts
     }
 
     /// The end of the update, before the node is uncordoned. The hooks come first, so that the next run repeats one that
     /// failed.
-    pub(super) fn end(&self, node: &Node, steps: &mut HostSteps<'_>) {
+    pub(super) fn end(&self, node: &Node) -> Vec<Part> {
         if !self.input.updates.contains_key(&node.name) {
-            return;
+            return Vec::new();
         }
-        let (inv, phase) = (self.input.inv, phase_of(node));
+        let (inv, mut parts) = (self.input.inv, Vec::new());
         if inv.packages.reboot != PackageReboot::Never {
-            hooks((inv, node, phase), HookTime::AfterReboot, (&[id(node, "updated")], &[]), steps);
+            parts.extend(hook_parts(inv, node, HookTime::AfterReboot, &[id(node, "updated")]));
         }
         let record = Action::RemoveFile(action::RemoveFile { path: PACKAGE_UPDATE.into() });
-        steps.add(phase, "updated", record, "the update of its packages is complete");
-        steps.when(When::DriftOrWith(vec![id(node, "packages")]));
+        let record = Part::new("updated", record, "the update of its packages is complete");
+        parts.push(record.when(When::DriftOrWith(vec![id(node, "packages")])));
+        parts
     }
 }

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::between::between_steps;
-use super::turn::Maker;
-pub(crate) use super::turn::kubeadm_will_upgrade;
+use super::node::Upgrade;
+pub(crate) use super::node::kubeadm_will_upgrade;
 use super::{Presence, Wave, Worker, waves};
 use crate::action::{self, Action};
 use crate::cluster::facts::Facts;
@@ -14,9 +14,10 @@ use crate::core::PhaseId;
 use crate::core::error::Result;
 use crate::inventory::{Inventory, Node};
 use crate::plan::absent::hold;
-use crate::plan::desired::{Desired, HostSteps, When};
+use crate::plan::desired::{Desired, When};
 use crate::plan::input::Input;
 use crate::plan::model::StepId;
+use crate::plan::steps::Steps;
 
 /// The names of the members that are not completely upgraded to the version of the inventory.
 pub(crate) fn upgrading(inv: &Inventory, facts: &Facts) -> BTreeSet<String> {
@@ -67,80 +68,50 @@ pub(crate) fn worker_waves(inv: &Inventory, facts: &Facts) -> Vec<Wave> {
 /// The steps of all members that are behind, in order. Every later step of the plan comes after the last one.
 pub(crate) fn upgrade_steps(input: &Input<'_>, api_host: &str, barrier: &[StepId]) -> Result<Vec<Desired>> {
     let in_turn: BTreeSet<&String> = input.upgrading.union(&input.new_runtime).chain(input.updates.keys()).collect();
-    let inv = input.inv;
-    let maker = Maker::new(input, api_host);
+    let (inv, upgrade, mut steps) = (input.inv, Upgrade::new(input, api_host), Steps::following(barrier));
     if in_turn.is_empty() {
-        return maker.addons(barrier);
+        upgrade.addons(&mut steps)?;
+        return Ok(steps.into_desired());
     }
-    let planes: Vec<Node> =
-        inv.control_planes().into_iter().filter(|n| input.facts.membership(inv, n) == Membership::Member).collect();
-    let first = planes.first().map(|n| n.name.clone()).unwrap_or_default();
-    let mut all = Vec::new();
-    let mut previous: Vec<StepId> = barrier.to_vec();
-    let behind: Vec<&Node> = planes.iter().filter(|n| maker.wants_kubeadm(&n.name)).collect();
-    let between = between_steps(input, api_host, &behind, &previous);
-    previous = between.last().map(|s| vec![s.id.clone()]).unwrap_or(previous);
-    all.extend(between);
+    let planes: Vec<&Node> =
+        input.planes.iter().filter(|n| input.facts.membership(inv, n) == Membership::Member).collect();
+    let behind: Vec<&Node> = planes.iter().copied().filter(|n| upgrade.wants_kubeadm(&n.name)).collect();
+    let upgrades: Vec<StepId> =
+        behind.iter().map(|n| StepId::new(PhaseId::UpgradeControlPlane, &n.name, "kubeadm-upgrade")).collect();
+    between_steps(input, api_host, &behind, &upgrades, &mut steps);
     if inv.etcd.is_ours() {
-        let mut snapshot = HostSteps::new(api_host);
-        let path = format!("/var/lib/provision/snapshots/before-{}.db", maker.version);
+        let path = format!("/var/lib/provision/snapshots/before-{}.db", upgrade.version);
         let why = "the data of etcd can be restored from this snapshot";
-        let id = snapshot.add(PhaseId::Snapshot, "etcd", Action::EtcdSnapshot(action::EtcdSnapshot { path }), why);
-        snapshot.after(previous.iter().cloned());
-        let uses = behind.iter().map(|n| StepId::new(PhaseId::UpgradeControlPlane, &n.name, "kubeadm-upgrade"));
-        snapshot.when(When::OnlyWith(uses.collect()));
-        all.extend(snapshot.into_steps());
-        previous = vec![id];
+        steps.add(PhaseId::Snapshot, api_host, "etcd", Action::EtcdSnapshot(action::EtcdSnapshot { path }), why);
+        steps.when(When::OnlyWith(upgrades.clone()));
     }
-    if let Some(hold) = hold(input, api_host, &behind, &previous) {
-        previous = vec![hold.id.clone()];
-        all.push(hold);
-    }
+    hold(input, api_host, &upgrades, &mut steps);
     // All API servers are upgraded before the first kubelet, because a kubelet may use any API server and must not be
     // newer than it.
-    for node in &behind {
-        let steps = maker.control_plane(node, node.name == first, &previous)?;
-        previous = steps.last().map(|s| vec![s.id.clone()]).unwrap_or(previous);
-        all.extend(steps);
+    for node in behind {
+        upgrade.control_plane(node, planes.first() == Some(&node))?.plan(&mut steps);
     }
     // kubeadm does not upgrade the addons while an API server has another version.
-    let addons = maker.addons(&previous)?;
-    previous = addons.last().map(|s| vec![s.id.clone()]).unwrap_or(previous);
-    all.extend(addons);
-    for node in begun_first(input.facts, planes.iter().filter(|n| in_turn.contains(&n.name))) {
-        let steps = maker.control_plane_node(node, &previous)?;
-        previous = steps.last().map(|s| vec![s.id.clone()]).unwrap_or(previous);
-        all.extend(steps);
+    upgrade.addons(&mut steps)?;
+    for node in begun_first(input.facts, planes.iter().copied().filter(|n| in_turn.contains(&n.name))) {
+        upgrade.control_plane_node(node)?.plan(&mut steps);
     }
     let workers = inv.workers();
-    let by_name: BTreeMap<&str, &Node> = workers.iter().map(|w| (w.name.as_str(), w)).collect();
+    let due: BTreeMap<&String, &Node> =
+        workers.iter().filter(|w| in_turn.contains(&w.name)).map(|w| (&w.name, w)).collect();
     for (number, wave) in worker_waves(inv, input.facts).into_iter().enumerate() {
-        let nodes: Vec<&Node> = wave
-            .nodes
-            .iter()
-            .filter(|n| in_turn.contains(n))
-            .filter_map(|n| by_name.get(n.as_str()).copied())
-            .collect();
+        let nodes: Vec<&Node> = wave.nodes.iter().filter_map(|name| due.get(name).copied()).collect();
         if nodes.is_empty() {
             continue;
         }
-        let mut lasts = Vec::new();
-        let mut begins = Vec::new();
-        for node in &nodes {
-            let steps = maker.worker(node, &previous)?;
-            lasts.extend(steps.last().map(|s| s.id.clone()));
-            begins.extend(
-                steps.iter().filter(|s| s.id.what() == "cordon" || s.id.what() == "uncordon").map(|s| s.id.clone()),
-            );
-            all.extend(steps);
-        }
-        let (mut gate, id) = maker.gate(number, &wave, &nodes);
-        gate.after(lasts.into_iter().chain(previous.iter().cloned()));
-        gate.when(When::DriftOrWith(begins));
-        all.extend(gate.into_steps());
-        previous = vec![id];
+        let (previous, mut cordons) = (steps.previous.clone(), Vec::new());
+        let turns: Vec<_> = nodes.iter().map(|node| upgrade.worker(node, &previous)).collect::<Result<_>>()?;
+        steps.side_by_side(turns, |steps, turn| cordons.extend(turn.plan(steps).cordons));
+        upgrade.gate(number, &wave, &nodes, &mut steps);
+        steps.after(previous);
+        steps.when(When::DriftOrWith(cordons));
     }
-    Ok(all)
+    Ok(steps.into_desired())
 }
 
 /// A control plane that an interrupted run has cordoned must return before another one is cordoned.
