@@ -38,6 +38,7 @@ mod settings;
 mod site;
 mod site_files;
 mod token_key;
+mod units;
 mod unreadable;
 mod upgrade;
 mod upgrade_drains;

@@ -63,6 +63,6 @@ impl Spec for Unit {
         true
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        execute::set_unit(ctx, host, &self.name, self.enabled, self.active).await
+        execute::set_unit(ctx, host, self).await
     }
 }

@@ -158,7 +158,7 @@ impl World {
             S::Manifest => self.manifest(name, args),
             S::EtcdMember => self.change_members(args),
             S::EtcdDrillSpace | S::TrustPrograms | S::StopRelease | S::RemoveLeftovers => done(""),
-            S::Systemctl if matches!(args, [ETCD_UNIT, _, "run"]) => self.cluster_script(name, script, args, now),
+            S::Systemctl => self.systemctl(name, args, now),
             S::Clear | S::ApiAnswers | S::RollOut | S::TestAccount | S::TestPolicies | S::TestPodNetwork => {
                 self.cluster_script(name, script, args, now)
             }
@@ -174,7 +174,7 @@ impl World {
             S::Install | S::Unpack | S::Import | S::RemoveTree | S::Uninstall | S::PackagesDeb | S::Sysctl => {
                 self.machine_script(name, script, args, now)
             }
-            S::SaveRuntime | S::RestoreRuntime | S::SetSelinux | S::Swapoff | S::Systemctl | S::LeftOver => {
+            S::SaveRuntime | S::RestoreRuntime | S::SetSelinux | S::Swapoff | S::LeftOver => {
                 self.machine_script(name, script, args, now)
             }
             S::Why | S::WhyJob => done(self.evidence.get(script.name()).cloned().unwrap_or_default()),
@@ -187,6 +187,17 @@ impl World {
             m.trust_programs(script == Script::TrustPrograms, now);
         }
         output
+    }
+
+    fn systemctl(&mut self, name: &str, args: &[&str], now: u64) -> Output {
+        match args {
+            [unit, enabled, "start"] => {
+                let runs = self.machines.get(name).is_some_and(|m| m.runs(unit));
+                self.systemctl(name, &[*unit, *enabled, if runs { "leave" } else { "run" }], now)
+            }
+            [ETCD_UNIT, _, "run"] => self.cluster_script(name, Script::Systemctl, args, now),
+            _ => self.machine_script(name, Script::Systemctl, args, now),
+        }
     }
 
     /// A script that concerns more than its own machine.

@@ -8,7 +8,7 @@ use crate::action::execute::context::Context;
 use crate::action::execute::left_over::left_over;
 use crate::action::execute::program::{Program, Task};
 use crate::action::execute::sign::{Leaf, SignOrder, Signatures};
-use crate::action::units::execute::set_unit;
+use crate::action::units::execute::restart_unit;
 use crate::action::{
     KubeletCertificate, Notes, RenewCertificates, RestartStaticPods, ServeCertificates, SignKubeletCertificates,
     Spec as _, WaitEtcdLeader, WaitEtcdMembers,
@@ -136,7 +136,7 @@ pub(crate) async fn renew_kubelet(ctx: &Context, host: &str, paths: &[String]) -
         let cert = signed.ok_or_else(|| Error::failed(format!("no certificate was signed for {path}")).on(host))?;
         give_to_kubelet(ctx, host, path, &cert).await?;
     }
-    set_unit(ctx, host, "kubelet.service", true, Some(true)).await
+    restart_unit(ctx, host, "kubelet.service").await
 }
 
 /// Gives the kubelet a client certificate for the existing key in `path`, which is a file of the kubelet or a

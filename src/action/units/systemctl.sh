@@ -1,10 +1,12 @@
-# $1 the unit, $2 "yes" to enable it (otherwise it is disabled), $3 "run" to restart it or "stop" to stop it.
+# $1 the unit, $2 "yes" to enable it (otherwise it is disabled), $3 "run" to restart it, "start" to start it
+# unless it runs, or "stop" to stop it.
 u=$1
 systemctl daemon-reload || exit 1
 if [ "$2" = yes ]; then systemctl --quiet enable "$u"; else systemctl --quiet disable "$u"; fi || exit 1
 case $3 in
     stop) systemctl stop "$u" ;;
-    run)
+    run | start)
+        [ "$3" = run ] || ! systemctl is-active --quiet "$u" || exit 0
         systemctl reset-failed "$u" 2>/dev/null
         systemctl restart "$u" || { journalctl --no-pager -n 15 -u "$u" >&2 2>/dev/null; exit 1; }
         # A service that dies right after its start is not started.
