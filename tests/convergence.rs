@@ -15,6 +15,7 @@ mod endpoint;
 mod expired;
 mod external;
 mod faults;
+mod file_commands;
 mod firewall;
 mod fleet;
 mod kubeconfig;

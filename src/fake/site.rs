@@ -5,6 +5,10 @@ use super::machine::FakeFile;
 use super::world::World;
 use crate::host::{Output, Script};
 
+fn is_mark(path: &str, record: &str) -> bool {
+    matches!(path.strip_prefix(record), Some(",restarts" | ",quiet"))
+}
+
 impl World {
     /// A command of the site fails when it is `false`.
     pub(super) fn site_script(&mut self, name: &str, script: Script, args: &[&str], now: u64) -> Output {
@@ -24,15 +28,14 @@ impl World {
                 let before = before.filter(|_| !m.has(record));
                 m.files.extend(before.map(|file| (format!("{record},before"), file)));
                 m.write(record, format!("0:0\n{owner}\n{unit}\n{run}\n").as_bytes(), 0o600, now);
-                m.files.remove(&format!("{record},restarts"));
-                if !unit.is_empty() {
-                    m.write(&format!("{record},restarts"), b"", 0o600, now);
-                }
+                m.files.retain(|at, _| !is_mark(at, record));
+                let mark = if unit.is_empty() && run.is_empty() { "quiet" } else { "restarts" };
+                m.write(&format!("{record},{mark}"), b"", 0o600, now);
                 m.reloaded = now;
             }
             (Script::RemovePlacedFile, [path, record]) => {
                 let before = m.files.remove(&format!("{record},before"));
-                m.files.retain(|at, _| at != path && at != record && *at != format!("{record},restarts"));
+                m.files.retain(|at, _| at != path && at != record && !is_mark(at, record));
                 m.files.extend(before.map(|file| ((*path).to_owned(), file)));
             }
             _ => return wrong_arguments(script, args),

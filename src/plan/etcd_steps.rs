@@ -4,6 +4,7 @@
 use super::desired::{Desired, When};
 use super::input::Input;
 use super::model::StepId;
+use super::site_steps;
 use super::steps::Steps;
 use crate::action;
 use crate::action::Action;
@@ -11,7 +12,7 @@ use crate::cluster::state::{ETCD_UNIT, EtcdHost, template};
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::{ETCD_CLIENT_DIR, ETCD_DIR, ETCD_FORMED, ETCD_INITIAL, ETCD_PROGRAM};
 use crate::core::{Digest, PhaseId};
-use crate::inventory::Node;
+use crate::inventory::{Node, Role};
 
 impl Steps {
     /// Adds a step after all previous ones, so that two members never change at the same time.
@@ -127,19 +128,31 @@ fn change(
     }
     // A member restarts only when all others are healthy. The steps of these restarts are added below; here are their
     // ids.
-    begun.extend(up.iter().map(|n| StepId::new(PhaseId::Etcd, &n.name, "service")));
+    let files = |node: &Node| match node.role {
+        Role::Etcd => site_steps::in_turn(input, node, None),
+        _ => Vec::new(),
+    };
+    let restarts = |node: &Node| -> Vec<StepId> {
+        let names = files(node).into_iter().map(|file| file.what).chain(["service".to_owned()]);
+        names.map(|what| StepId::new(PhaseId::Etcd, &node.name, &what)).collect()
+    };
+    begun.extend(up.iter().flat_map(|node| restarts(node)));
     let all = || health(nodes.iter().map(|n| n.name.clone()).collect(), input);
     if let Some(first) = peers.first() {
         steps.etcd(first, "health", all(), "all etcd members must be healthy", When::DriftOrWith(begun));
     }
     for node in &up {
-        let id = steps.etcd(&node.name, "service", service(), why, When::Drift);
+        for file in files(node) {
+            steps.etcd(&node.name, &file.what, file.action, file.why, When::Drift);
+            steps.disrupts(file.disruption);
+        }
+        steps.etcd(&node.name, "service", service(), why, When::Drift);
         steps.etcd(
             &node.name,
             "health-after",
             all(),
             "all etcd members must be healthy before the next one restarts",
-            When::AlwaysWith(vec![id]),
+            When::AlwaysWith(restarts(node)),
         );
     }
     for node in nodes {

@@ -1,4 +1,5 @@
-//! When the site's files change and its hooks run. A running node gets a file that restarts a unit in its turn. Pure.
+//! When the site's files change and its hooks run. A host that serves gets a file with a command or a unit in its
+//! turn. Pure.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -7,7 +8,7 @@ use super::desired::{Desired, HostSteps, When};
 use super::input::{Input, Wanted, has_runtime_turn};
 use super::model::StepId;
 use super::turn::Part;
-use crate::action::{self, Action, Disruption, FileContent};
+use crate::action::{self, Action, Disruption, FileContent, Impact};
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::TIMESYNCD_DROP_IN;
 use crate::core::{Digest, PhaseId};
@@ -54,7 +55,7 @@ fn changes(input: &Input<'_>, node: &Node, time: Time<'_>) -> Vec<FileChange> {
         Time::AtOnce => (false, None),
         Time::InTurn { through } => (true, through),
     };
-    let (has_turn, wanted) = (has_runtime_turn(input, node), wanted(input, node));
+    let (has_turn, wanted) = (has_runtime_turn(input, node) || serves_only_etcd(input, node), wanted(input, node));
     let is_meant = |is_late: bool| (has_turn && is_late) == is_in_turn;
     let change = |path: &str, restarts: bool, action, why, restarts_kubelet| {
         let disruption = if restarts { Disruption::RestartsService } else { Disruption::Quiet };
@@ -62,26 +63,31 @@ fn changes(input: &Input<'_>, node: &Node, time: Time<'_>) -> Vec<FileChange> {
     };
     let through = || through.map(str::to_owned);
     let mut all = Vec::new();
-    for Wanted { file, why, .. } in wanted.iter().filter(|w| !w.is_unknown && is_meant(w.file.restart.is_some())) {
+    for Wanted { file, why, .. } in wanted.iter().filter(|w| !w.is_unknown) {
         let place = Action::PlaceFile(action::PlaceFile { through: through(), ..file.clone() });
-        all.push(change(
-            &file.path,
-            file.restart.is_some(),
-            place,
-            *why,
-            file.restart.as_deref() == Some("kubelet.service"),
-        ));
+        let impact = place.impact();
+        if is_meant(impact >= Impact::Host) {
+            all.push(change(&file.path, impact >= Impact::Host, place, *why, impact == Impact::Drained));
+        }
     }
     let placed = input.facts.hosts.get(&node.name).into_iter().flat_map(|host| host.placed.iter().rev());
     for (path, restarts) in placed.filter(|(path, _)| wanted.iter().all(|w| w.file.path != **path)) {
+        // The record of an earlier release does not show whether a file of the site has a command.
+        let is_ours = ["/etc/provision/", "/etc/containerd/certs.d/"].iter().any(|dir| path.starts_with(dir));
+        let disturbs = restarts.unit || !restarts.is_quiet && !is_ours;
         // The kubelet and a rollback read the directories of provision until the node has had its turn.
-        if is_meant(restarts.unit || path.starts_with("/etc/provision/")) {
-            let remove = action::RemovePlacedFile { path: path.clone(), through: through().filter(|_| restarts.unit) };
+        if is_meant(disturbs || path.starts_with("/etc/provision/")) {
+            let remove = action::RemovePlacedFile { path: path.clone(), through: through().filter(|_| disturbs) };
             let (why, of_kubelet) = ("the inventory no longer has it", restarts.kubelet);
-            all.push(change(path, restarts.unit, Action::RemovePlacedFile(remove), why, of_kubelet));
+            all.push(change(path, disturbs, Action::RemovePlacedFile(remove), why, of_kubelet));
         }
     }
     all
+}
+
+/// Whether the host is no node, and has a healthy member of etcd. Its turn is in the phase `etcd`.
+fn serves_only_etcd(input: &Input<'_>, node: &Node) -> bool {
+    node.role == Role::Etcd && input.facts.serves_etcd(&node.name)
 }
 
 /// Adds the steps that send the files of the bundle.
@@ -89,7 +95,7 @@ pub(super) fn blobs(input: &Input<'_>, node: &Node, steps: &mut HostSteps<'_>) {
     let mut users: BTreeMap<&Digest, (&String, Vec<StepId>)> = BTreeMap::new();
     for Wanted { file, .. } in wanted(input, node) {
         if let FileContent::Blob(digest) = &file.content {
-            let phases = [PhaseId::Packages, PhaseId::SettingsControlPlane, PhaseId::SettingsWorker];
+            let phases = [PhaseId::Packages, PhaseId::Etcd, PhaseId::SettingsControlPlane, PhaseId::SettingsWorker];
             let ids = phases.map(|phase| StepId::new(phase, &node.name, &what(&file.path)));
             users.entry(digest).or_insert((&file.path, Vec::new())).1.extend(ids);
         }
@@ -107,7 +113,8 @@ pub(super) fn blobs(input: &Input<'_>, node: &Node, steps: &mut HostSteps<'_>) {
     }
 }
 
-/// Adds the changes that wait for no turn, after the packages. Hosts that run only etcd restart one after the other.
+/// Adds the changes that wait for no turn, after the packages. Hosts that run only etcd restart one after the other,
+/// because a member may serve although no control plane reports that.
 pub(super) fn at_once(input: &Input<'_>, node: &Node, steps: &mut HostSteps<'_>) {
     let (inv, phase) = (input.inv, PhaseId::Packages);
     let earlier = inv.etcd.hosts.iter().take_while(|name| **name != node.name).filter(|_| node.role == Role::Etcd);

@@ -178,6 +178,13 @@ pub async fn with_units_on_control_planes() -> (FakeCluster, Inventory, BundleMa
     (installed_cluster(&inv, &bundle).await, inv, bundle)
 }
 
+/// A running cluster whose members run on three hosts of their own.
+pub async fn on_own_hosts() -> (FakeCluster, Inventory, BundleManifest) {
+    let inv = inventory();
+    let bundle = parts(&inv);
+    (installed_cluster(&inv, &bundle).await, inv, bundle)
+}
+
 /// The control planes run this etcd, and a failed init or join never costs a member.
 #[tokio::test(start_paused = true)]
 async fn external_etcd_on_control_planes_keeps_all_members_after_any_fault() {

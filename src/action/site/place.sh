@@ -11,7 +11,7 @@ keep() { if is_there "$path"; then copy "$path" "$1"; else rm -f -- "$1"; fi; }
 [ -e "$record" ] || keep "$record,before" || exit 1
 # After an interruption, the file may be the one that failed.
 grep -qsx unfinished "$record" || keep "$record,previous" || exit 1
-if [ -n "$unit" ]; then : >"$record,restarts"; else rm -f -- "$record,restarts"; fi
+if [ -n "$unit$run" ]; then : >"$record,restarts"; rm -f -- "$record,quiet"; else : >"$record,quiet"; rm -f -- "$record,restarts"; fi
 if [ "$unit" = kubelet.service ]; then : >"$record,kubelet"; else rm -f -- "$record,kubelet"; fi
 write_record unfinished && put "$new" "$path" && trust "$path" || exit 1
 ! command -v restorecon >/dev/null || restorecon -- "$path" 2>/dev/null

@@ -11,4 +11,4 @@ if [ -n "$run" ] && ! is_there "$path"; then
 fi
 use try-restart || exit 1
 case $path in /etc/provision/*/* | /etc/containerd/certs.d/*) rmdir -- "${path%/*}" 2>/dev/null ;; esac
-rm -f -- "$record" "$record,before" "$record,previous" "$record,restarts" "$record,kubelet"
+rm -f -- "$record" "$record,before" "$record,previous" "$record,restarts" "$record,kubelet" "$record,quiet"

@@ -293,6 +293,14 @@ impl Facts {
         self.nodes.iter().flatten().find(|object| object.name == name)
     }
 
+    /// Whether the host runs a member of etcd as a unit, and etcd reports it as healthy.
+    #[must_use]
+    pub fn serves_etcd(&self, name: &str) -> bool {
+        let unit = self.hosts.get(name).and_then(|host| host.etcd.as_ref());
+        unit.is_some_and(|etcd| etcd.formed && etcd.active && etcd.data)
+            && self.members.as_ref().is_some_and(|members| members.names(true).any(|healthy| healthy == name))
+    }
+
     /// The node objects, without those of skipped hosts.
     pub fn present<'a>(&'a self, inv: &'a Inventory) -> impl Iterator<Item = &'a NodeObject> {
         self.nodes.iter().flatten().filter(|object| !inv.skips(&object.name))
