@@ -9,6 +9,7 @@ use super::textdiff::file_diff;
 use crate::action::{self, Action};
 use crate::cluster::state::cluster::{answers_by_node, nodes_probe};
 use crate::cluster::state::file::is_file_except_comments;
+use crate::cluster::state::unit::has_newer;
 use crate::core::PhaseId;
 use crate::core::node_paths::{CONTAINERD_CONFIG, CONTAINERD_UNIT, ETCD_DIR, FIREWALL_RULES, REGISTRY_DIR, UNIT_DIR};
 use crate::core::secret::without_logins;
@@ -91,6 +92,10 @@ pub fn assemble(desired: &[Desired], seen: &Observations) -> Vec<Step> {
                 When::DriftOrWith(ids) => drift() || with(ids),
                 When::OnlyWith(ids) => drift() && with(ids),
                 When::AlwaysWith(ids) => with(ids),
+                When::Stale => match answers(wanted, seen).split_first() {
+                    Some((Answer::Unit(unit), files)) => unit.active == "active" && (stale() || has_newer(unit, files)),
+                    _ => false,
+                },
             };
             if take {
                 (chosen[at], added) = (true, true);

@@ -17,6 +17,8 @@ pub enum When {
     OnlyWith(Vec<StepId>),
     /// One of these becomes a step. The current state does not matter.
     AlwaysWith(Vec<StepId>),
+    /// The unit of the action runs, and one of its files has changed since its start or changes in the plan.
+    Stale,
 }
 
 /// An action that becomes a step of the plan if its condition is met.

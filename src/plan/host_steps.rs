@@ -7,7 +7,7 @@ use super::approvals::approvals;
 use super::backup_steps::drills;
 use super::desired::{HostSteps, When};
 use super::firewall_steps::firewall;
-use super::input::{Input, has_runtime_turn};
+use super::input::{Input, has_kubelet_turn, has_runtime_turn};
 use super::kernel_steps::kernel;
 use super::mirrors::HostsFile;
 use super::model::StepId;
@@ -384,6 +384,12 @@ fn runtime(input: &Input<'_>, node: &Node, steps: &mut HostSteps<'_>) -> Result<
     // On a host that joins, kubeadm starts the kubelet. On a member, provision keeps it running.
     let member = input.facts.membership(inv, node) == Membership::Member;
     if input.upgrading.contains(&node.name) || in_turn {
+        return Ok(());
+    }
+    if has_kubelet_turn(input, node) {
+        let name = "kubelet.service".into();
+        let start = action::Unit { name, enabled: true, active: Some(true), started_after: Vec::new() };
+        add("kubelet-service", Action::Unit(start), "the kubelet must run");
         return Ok(());
     }
     add(

@@ -74,6 +74,12 @@ pub(super) fn has_runtime_turn(input: &Input<'_>, node: &Node) -> bool {
         && member(node)
 }
 
+/// Whether a kubelet restarts for its changed unit or program only in the turn of its node. A node that is not Ready has
+/// nothing to lose, and its drain would not end.
+pub(super) fn has_kubelet_turn(input: &Input<'_>, node: &Node) -> bool {
+    has_runtime_turn(input, node) && input.facts.node(&node.name).is_some_and(|object| object.ready)
+}
+
 /// The change of a control plane to these settings, while the others of `planes` are healthy.
 pub(super) fn control_plane_settings(
     input: &Input<'_>,

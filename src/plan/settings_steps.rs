@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::adoption::adopts;
 use super::desired::{Desired, HostSteps, When};
-use super::host_steps::{adopted_installs, containerd_texts, kubelet_files, settings_phase};
-use super::input::{Input, control_plane_settings, has_runtime_turn};
+use super::host_steps::{adopted_installs, containerd_texts, kubelet_files, kubelet_unit, settings_phase};
+use super::input::{Input, control_plane_settings, has_kubelet_turn, has_runtime_turn};
 use super::model::StepId;
 use super::site_steps::{self, FileChange};
 use super::steps::Steps;
-use super::turn::{Basis, EtcdWait, Part, Release, Turn, healthy_part};
+use super::turn::{Basis, EtcdWait, Part, Release, Turn, healthy_part, ready_part};
 use super::upgrade::steps::{kubeadm_will_upgrade, worker_waves};
 use crate::action;
 use crate::action::Action;
@@ -283,7 +283,8 @@ impl<'a> Settings<'a> {
         let inv = self.input.inv;
         let files = site_steps::in_turn(self.input, node, Some(self.api_host)).into_iter();
         let (placed, removed): (Vec<_>, Vec<_>) = files.partition(|file| matches!(file.action, Action::PlaceFile(_)));
-        let mut changes: Vec<Part> = placed.into_iter().map(FileChange::into_part).collect();
+        let mut changes = self.kubelet_service(node);
+        changes.extend(placed.into_iter().map(FileChange::into_part));
         changes.extend(self.runtime(node)?);
         let why = "arguments or configuration of the kubelet differ from the inventory";
         changes.push(Part::new("kubelet", Action::KubeletSettings(self.kubelet_settings(node)?), why));
@@ -302,6 +303,19 @@ impl<'a> Settings<'a> {
             release: Release::Finally,
             ..self.turn(node)
         })
+    }
+
+    /// Restarts a kubelet whose unit or program has changed, unless an upgrade of the node does that.
+    fn kubelet_service(&self, node: &Node) -> Vec<Part> {
+        let Input { inv, upgrading, new_runtime, updates, .. } = self.input;
+        let name = &node.name;
+        let is_upgraded = upgrading.contains(name) || new_runtime.contains(name) || updates.contains_key(name);
+        if is_upgraded || !has_kubelet_turn(self.input, node) {
+            return Vec::new();
+        }
+        let restart = Part::new("kubelet-service", kubelet_unit(true), "the kubelet must run with the installed files");
+        let with_restart = When::AlwaysWith(vec![StepId::new(settings_phase(node), name, "kubelet-service")]);
+        vec![restart.when(When::Stale).drained(true), ready_part(inv, node, self.api_host).when(with_restart)]
     }
 
     /// Containers continue to run while containerd restarts, so this change alone does not drain the node. When the

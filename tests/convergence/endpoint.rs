@@ -136,7 +136,7 @@ async fn other_comments_restart_nothing_and_a_setting_that_became_a_comment_is_r
     written_by_another_build(&fake, "\nRestart=", "\n#Restart=");
     written_by_another_build(&fake, "    timeout client", "    # timeout client");
     let ids = plan_ids(&fake, &inv, &bundle).await.unwrap();
-    for id in ["endpoint/cp1/haproxy", "settings-worker/w1/containerd", "runtime/w1/kubelet-service"] {
+    for id in ["endpoint/cp1/haproxy", "settings-worker/w1/containerd", "settings-worker/w1/kubelet-service"] {
         assert!(ids.iter().any(|planned| planned == id), "{id}: {ids:?}");
     }
 }

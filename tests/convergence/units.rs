@@ -4,7 +4,7 @@ use provision::action::{Action, Unit};
 use provision::fake::FakeCluster;
 use provision::inventory::Inventory;
 
-use crate::support::world::{bundle, inventory, undisturbed};
+use crate::support::world::{apply_once, assert_sound, bundle, inventory, plan_ids, undisturbed};
 
 async fn running() -> (FakeCluster, Inventory) {
     let inv = inventory();
@@ -28,4 +28,24 @@ async fn unit_that_runs_is_enabled_without_a_restart() {
         let unit = fake.world().machines[host].units[name].clone();
         assert!(unit.active && unit.enabled && (unit.started == 7) == (host == "w1"), "{host}: {unit:?}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn kubelets_restart_for_their_changed_unit_one_after_the_other() {
+    let (fake, inv) = running().await;
+    let now = fake.world().tick();
+    for machine in fake.world().machines.values_mut() {
+        machine.write("/etc/systemd/system/kubelet.service", b"edited", 0o644, now);
+    }
+    apply_once(&fake, &inv, &bundle(&inv)).await.unwrap_or_else(|e| panic!("{}", e.report()));
+    let log = fake.world().log.clone();
+    let about = |line: &String| match line.split([' ', ':']).filter(|word| !word.is_empty()).collect::<Vec<_>>()[..] {
+        [host, "systemctl", "kubelet.service", _, "run"] => Some(format!("restart {host}")),
+        [_, verb @ ("cordon" | "uncordon"), node, _] => Some(format!("{verb} {node}")),
+        _ => None,
+    };
+    let turn = |node: &str| ["cordon", "restart", "uncordon"].map(|verb| format!("{verb} {node}"));
+    assert_eq!(log.iter().filter_map(about).collect::<Vec<_>>(), ["cp1", "cp2", "cp3", "w1", "w2"].map(turn).concat());
+    assert_eq!(plan_ids(&fake, &inv, &bundle(&inv)).await.unwrap(), [""; 0]);
+    assert_sound(&fake, "kubelets");
 }
