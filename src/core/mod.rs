@@ -32,7 +32,7 @@ pub use event::{Approval, Event, NullSink, Outcome, Sink, StepNote};
 pub use hash::{hash_blob, hash_file};
 pub use node_paths::{CLAIM_FILE, JOINED_FILE};
 pub use page::page;
-pub use phase::{Limit, PHASES, PhaseId, PhaseSpec, Scope, spec};
+pub use phase::{Limit, PHASES, PhaseId, PhaseSpec, Scope, Turns, spec};
 pub(crate) use private::write_private;
 pub use refusal::Refusal;
 pub(crate) use reported::reported;

@@ -140,6 +140,42 @@ impl PhaseId {
     }
 }
 
+/// How a phase treats the hosts that serve.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Turns {
+    /// It may change all hosts at once, so it must take none of them out of service.
+    None,
+    /// Hosts take turns. Before a step disturbs one, the engine waits until etcd can spare it and no earlier change runs
+    /// on it.
+    Checked,
+    /// As `Checked`, but the engine does not ask etcd, because these steps may repair it or must come before its repair.
+    OwnChecks,
+    /// The hosts that it changes join, leave, do not serve, or all stop.
+    Impossible,
+}
+
+impl PhaseId {
+    /// How the phase treats the hosts that serve.
+    #[must_use]
+    pub fn turns(self) -> Turns {
+        use PhaseId as P;
+        match self {
+            P::Preflight | P::Prepare | P::Distribute | P::Packages | P::Firewall | P::Runtime | P::Cni => Turns::None,
+            P::Registry | P::Images | P::Dns | P::Snapshot | P::Label | P::Addons | P::Verify => Turns::None,
+            P::Prune | P::Certificates | P::Resume => Turns::None,
+            P::UpgradeControlPlane | P::UpgradeWorker | P::SettingsControlPlane | P::SettingsWorker => Turns::Checked,
+            P::RenewControlPlane | P::RotateCa | P::RotateEncryptionKey | P::RotateTokenKey | P::Reboot => {
+                Turns::Checked
+            }
+            P::Endpoint | P::Etcd | P::Defragment => Turns::OwnChecks,
+            P::Init | P::JoinControlPlane | P::JoinWorker | P::Leave | P::Reset => Turns::Impossible,
+            P::Restore | P::Reconnect | P::Recover | P::RenewWorker | P::Stop | P::Start | P::StartWorker => {
+                Turns::Impossible
+            }
+        }
+    }
+}
+
 /// The hosts on which a phase runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Scope {

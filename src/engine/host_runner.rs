@@ -6,11 +6,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use async_trait::async_trait;
 
 use super::{Cancel, Options, Runner, Summary, run};
-use crate::action::Action;
 use crate::action::execute::Context;
+use crate::action::execute::turn::{wait_for_earlier_change, wait_for_other_members};
 use crate::action::relay::execute::Relays;
-use crate::core::StepNote;
+use crate::action::{Action, Impact, Notes};
 use crate::core::error::Result;
+use crate::core::{StepNote, Turns};
 use crate::host::{Answer, Probe};
 use crate::plan::{Plan, Step, StepId};
 
@@ -51,6 +52,8 @@ struct State {
     applied: BTreeSet<StepId>,
     /// The uploads that are not complete.
     uploads: BTreeSet<StepId>,
+    /// The hosts on which no change of an earlier run is left.
+    idle: BTreeSet<String>,
     /// Answers that were requested in advance, by host and step.
     ahead: HashMap<String, HashMap<StepId, Vec<Answer>>>,
 }
@@ -100,6 +103,23 @@ impl HostRunner {
         let next =
             probes_again && rest.first().is_some_and(|s| s.phase == step.phase && s.action.spec().reads_one_host());
         &rest[..usize::from(next)]
+    }
+
+    /// Waits until a step of a turn may disturb its host.
+    async fn wait_for_turn(&self, step: &Step, notes: Notes<'_>) -> Result<()> {
+        let empties = matches!(step.action, Action::Cordon(_) | Action::Drain(_));
+        let turns = step.phase.turns();
+        if !matches!(turns, Turns::Checked | Turns::OwnChecks) || !empties && step.action.impact() < Impact::Host {
+            return Ok(());
+        }
+        if !self.state().idle.contains(&step.host) {
+            wait_for_earlier_change(&self.context, &step.host, notes).await?;
+            self.state().idle.insert(step.host.clone());
+        }
+        if turns == Turns::Checked {
+            wait_for_other_members(&self.context, &step.host, notes).await?;
+        }
+        Ok(())
     }
 
     async fn probe(&self, step: &Step) -> Result<bool> {
@@ -157,6 +177,7 @@ impl Runner for HostRunner {
     }
 
     async fn apply(&self, step: &Step, notes: &(dyn Fn(StepNote) + Send + Sync)) -> Result<()> {
+        self.wait_for_turn(step, notes).await?;
         if !step.action.is_upload() {
             self.state().ahead.remove(&step.host);
         }

@@ -1,6 +1,8 @@
 //! Checks a finished plan against rules that hold for every plan. They repeat what the planner promises without its
 //! code, so that a fault in the planner ends in a refusal and not on a host. Pure.
 
+mod turns;
+
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::Step;
@@ -22,8 +24,11 @@ pub struct Violation {
 /// The rules that `steps` break. An empty list means that the plan may run.
 ///
 /// - `needs-come-first`: ids are unique, and every step comes after the steps that it needs.
-/// - `control-planes-in-turn`: no control plane is changed or cordoned before the one before it is healthy again.
-/// - `pool-floor`: `upgrade.max_unavailable` limits how many workers of a pool are cordoned at the same time.
+/// - `inside-a-turn`: a step that may take a serving host out of service is in a phase with turns.
+/// - `drain-first`: a node is drained before it reboots, and before its packages, its runtime or its kubelet change.
+/// - `turn-ends-healthy`: after such a step, its action or a wait checks the host.
+/// - `control-planes-in-turn`: no control plane or host of etcd has its turn before that of the previous one has ended.
+/// - `pool-floor`: `upgrade.max_unavailable` limits how many workers of a pool have their turn at the same time.
 /// - `no-minor-skipped`: no control plane is upgraded by more than one minor version.
 /// - `images-before-kubeadm`: a host has all its images before kubeadm runs on it.
 /// - `cordon-ends`: every node that is cordoned is uncordoned later.
@@ -32,10 +37,9 @@ pub struct Violation {
 pub fn lint(inv: &Inventory, facts: &Facts, steps: &[Step]) -> Vec<Violation> {
     let mut found = Vec::new();
     let places = needs_come_first(steps, &mut found);
-    control_planes_in_turn(inv, steps, &mut found);
-    // The other rules follow the needs, so they require that these are valid.
+    // These rules follow the needs, so they require that these are valid.
     if found.is_empty() {
-        pool_floor(inv, facts, steps, &places, &mut found);
+        turns::check(inv, facts, steps, &places, &mut found);
     }
     no_minor_skipped(facts, steps, &mut found);
     images_before_kubeadm(steps, &mut found);
@@ -59,127 +63,6 @@ fn needs_come_first<'a>(steps: &'a [Step], found: &mut Vec<Violation>) -> HashMa
         }
     }
     places
-}
-
-/// The phases that change control planes run one step at a time, in the order of the plan.
-fn control_planes_in_turn(inv: &Inventory, steps: &[Step], found: &mut Vec<Violation>) {
-    let planes: BTreeSet<String> = inv.control_planes().into_iter().map(|n| n.name).collect();
-    let (mut changed, mut cordoned): (Option<&str>, Option<&str>) = (None, None);
-    for step in steps {
-        let (node, cordons) = match &step.action {
-            Action::KubeadmUpgrade(upgrade) if upgrade.control_plane => (&step.host, false),
-            Action::ControlPlaneSettings(settings) => (&settings.node, false),
-            Action::Cordon(cordon) if planes.contains(&cordon.node) => (&cordon.node, true),
-            Action::WaitControlPlane(wait) => {
-                changed = changed.filter(|node| *node != wait.node);
-                continue;
-            }
-            Action::Uncordon(uncordon) => {
-                cordoned = cordoned.filter(|node| *node != uncordon.node);
-                continue;
-            }
-            _ => continue,
-        };
-        if let Some(other) = [changed, cordoned].into_iter().flatten().find(|other| other != node) {
-            let text = format_args!("control plane {other} is still being changed");
-            found.push(violation("control-planes-in-turn", step, text));
-        }
-        if cordons {
-            cordoned = Some(node);
-        } else if matches!(step.action, Action::KubeadmUpgrade(_)) {
-            // A change of settings waits itself until the control plane is healthy.
-            changed = Some(node);
-        }
-    }
-}
-
-/// A worker that is cordoned: from a step that cordons it to the next step that uncordons it.
-struct Absence<'a> {
-    node: &'a str,
-    pool: Option<&'a str>,
-    begins: usize,
-    ends: usize,
-}
-
-fn pool_floor(
-    inv: &Inventory,
-    facts: &Facts,
-    steps: &[Step],
-    places: &HashMap<&str, usize>,
-    found: &mut Vec<Violation>,
-) {
-    let workers: Vec<_> = inv.hosts.iter().filter(|host| host.role.is_worker()).collect();
-    let pools: BTreeMap<&str, Option<&str>> = workers.iter().map(|w| (w.name.as_str(), w.pool.as_deref())).collect();
-    let mut sizes: BTreeMap<Option<&str>, usize> = BTreeMap::new();
-    for object in facts.nodes.iter().flatten() {
-        if let Some(pool) = pools.get(object.name.as_str()) {
-            *sizes.entry(*pool).or_default() += 1;
-        }
-    }
-    let (mut absences, mut open): (Vec<Absence<'_>>, BTreeMap<&str, usize>) = (Vec::new(), BTreeMap::new());
-    for (at, step) in steps.iter().enumerate() {
-        match &step.action {
-            Action::Cordon(cordon) => {
-                let Some(pool) = pools.get(cordon.node.as_str()) else { continue };
-                open.insert(&cordon.node, absences.len());
-                absences.push(Absence { node: &cordon.node, pool: *pool, begins: at, ends: steps.len() });
-            }
-            Action::Uncordon(uncordon) => {
-                if let Some(absence) = open.remove(uncordon.node.as_str()).and_then(|n| absences.get_mut(n)) {
-                    absence.ends = at;
-                }
-            }
-            _ => {}
-        }
-    }
-    let over = ended_before(steps, places, &absences);
-    for (number, absence) in absences.iter().enumerate() {
-        let together = absences.iter().enumerate().filter(|(other, with)| {
-            with.pool == absence.pool && !over[absence.begins].has(*other) && !over[with.begins].has(number)
-        });
-        let together: BTreeSet<&str> = together.map(|(_, with)| with.node).collect();
-        let most = inv.max_unavailable(absence.pool).of(sizes.get(&absence.pool).copied().unwrap_or(0));
-        if together.len() > most {
-            let text = format_args!("{} workers of one pool are cordoned together, {most} may be", together.len());
-            found.push(violation("pool-floor", &steps[absence.begins], text));
-        }
-    }
-}
-
-/// A set of small numbers.
-#[derive(Clone)]
-struct Numbers(Vec<u64>);
-
-impl Numbers {
-    fn insert(&mut self, number: usize) {
-        self.0[number / 64] |= 1 << (number % 64);
-    }
-    fn has(&self, number: usize) -> bool {
-        self.0[number / 64] & (1 << (number % 64)) != 0
-    }
-}
-
-/// For each step, the numbers of the absences that certainly end before it starts.
-fn ended_before(steps: &[Step], places: &HashMap<&str, usize>, absences: &[Absence<'_>]) -> Vec<Numbers> {
-    let ends: HashMap<usize, usize> = absences.iter().enumerate().map(|(number, a)| (a.ends, number)).collect();
-    let none = Numbers(vec![0; absences.len().div_ceil(64)]);
-    let mut all: Vec<Numbers> = Vec::with_capacity(steps.len());
-    let mut last_of_host: HashMap<&str, usize> = HashMap::new();
-    for (at, step) in steps.iter().enumerate() {
-        let mut ended = none.clone();
-        // The steps of a host run one after the other.
-        let before = last_of_host.insert(&step.host, at);
-        for earlier in step.needs.iter().filter_map(|need| places.get(need.as_str()).copied()).chain(before) {
-            for (word, more) in ended.0.iter_mut().zip(&all[earlier].0) {
-                *word |= more;
-            }
-            if let Some(number) = ends.get(&earlier) {
-                ended.insert(*number);
-            }
-        }
-        all.push(ended);
-    }
-    all
 }
 
 fn no_minor_skipped(facts: &Facts, steps: &[Step], found: &mut Vec<Violation>) {

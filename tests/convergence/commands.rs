@@ -5,6 +5,7 @@ mod continued;
 mod fields;
 mod safeguards;
 mod shown;
+mod turns;
 
 use std::path::{Path, PathBuf};
 

@@ -15,12 +15,20 @@ use crate::support::world::{apply_once, artifact, assert_sound, bundle, converge
 const NODES: [&str; 5] = ["cp1", "cp2", "cp3", "w1", "w2"];
 
 /// The bundle with a newer version of this package.
-fn newer(inv: &Inventory, name: &str) -> BundleManifest {
+pub fn newer(inv: &Inventory, name: &str) -> BundleManifest {
     let mut all = bundle(inv);
     let package = all.artifacts.iter_mut().find(|a| a.name == format!("deb/{name}")).unwrap();
     *package = artifact(ArtifactKind::Package, &format!("deb/{name}-newer"), "9", &[]);
     package.name = format!("deb/{name}");
     all
+}
+
+/// Makes the update of an earlier run continue on the host.
+pub fn update_runs(fake: &FakeCluster, host: &str) {
+    let mut world = fake.world();
+    let machine = world.machines.get_mut(host).unwrap();
+    machine.write("/etc/systemd/system/provision-packages.service", b"", 0o644, 1);
+    machine.start("provision-packages.service", 1);
 }
 
 async fn running() -> (FakeCluster, Inventory) {

@@ -6,8 +6,8 @@ use std::time::Duration;
 use provision::action::Action;
 use provision::bundle::{ArtifactKind, BundleManifest};
 use provision::cluster::facts::{Patience, gather_settled};
-use provision::core::Digest;
 use provision::core::error::Kind;
+use provision::core::{Digest, PhaseId};
 use provision::fake::{FakeCluster, Fault};
 use provision::inventory::Inventory;
 use provision::plan::Step;
@@ -251,7 +251,11 @@ async fn next_control_plane_is_upgraded_only_after_the_kubelet_restarted_static_
     // The first probes are answered before the kubelet restarts its pods.
     fake.world().static_pods_probe_s = Some(2);
     // The probe of the members may find one that is down by chance, so the wait must suffice without that probe.
-    let waiting = without(&steps, |s| s.id.ends_with("/etcd-again"));
+    let mut waiting = without(&steps, |s| s.id.ends_with("/etcd-again"));
+    // The engine has the same probe before each turn, but not in this phase.
+    for step in waiting.iter_mut().filter(|s| s.phase == PhaseId::UpgradeControlPlane) {
+        step.phase = PhaseId::Snapshot;
+    }
     let careless = without(&waiting, |s| matches!(s.action, Action::WaitStaticPods(_)));
     for (steps, loses_quorum) in [(waiting, false), (careless, true)] {
         let fake = copy(&fake);

@@ -11,6 +11,7 @@ pub(super) mod private_key;
 pub(super) mod program;
 pub(super) mod sign;
 pub(super) mod transfer;
+pub(crate) mod turn;
 pub(super) mod why;
 
 pub(crate) use super::certificates::execute::{place, share_service_accounts};
