@@ -12,6 +12,7 @@ pub mod cluster;
 mod consent;
 mod content;
 mod converge;
+mod earlier_change;
 mod encryption;
 mod env;
 pub mod etcd;

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use async_trait::async_trait;
 
+use super::earlier_change::refuse_earlier_change;
 use super::exercise::refuse_restoring;
 use super::{Consent, Env, Hosts, Need, Operation, Progress, Run, Site, drains};
 use crate::action::Action;
@@ -94,6 +95,7 @@ impl Operation for Reboot {
                 return Err(Error::refused(message).on(name).hint("run `provision apply` first"));
             }
         }
+        refuse_earlier_change(site, names.iter()).await?;
         let probes = [REBOOTING, REBOOT_DUE].map(|path| Probe::File(path.into()));
         let answers =
             observe(hosts, &names.iter().map(|name| (name.clone(), probes.to_vec())).collect(), concurrency).await?;

@@ -5,6 +5,7 @@ use async_trait::async_trait;
 use super::hosts::{connect, done, installed};
 use crate::core::error::{Error, Result};
 use crate::inventory::Inventory;
+use crate::ops::earlier_change::refuse_earlier_change;
 use crate::ops::exercise::refuse_restoring;
 use crate::ops::{Consent, Env, Hosts, Need, Operation, Run, Site};
 use crate::plan::{Plan, Stopping, stop_steps};
@@ -51,6 +52,9 @@ impl Operation for Stop {
             return Err(Error::refused("kubeadm runs on the host; nothing was changed")
                 .on(name)
                 .hint("run `provision apply` to its end, then run this command again"));
+        }
+        if self.0.power_off {
+            refuse_earlier_change(site, installed.nodes().map(|node| &node.name)).await?;
         }
         // The mark is written after the snapshot.
         let continues = facts.stopped(inv).is_some();
