@@ -91,10 +91,16 @@ async fn reboot(args: &Reboot, global: &Global) -> Result<ExitCode> {
     let (request, inv) = (args.change.request(args.confirm.given())?, load(&args.inventory.inventory)?);
     let reboot = ops::Reboot::new(&inv, &args.hosts, args.timeout)?;
     match (ops::run(&global.env(&inv), &inv, &request, reboot).await?, global.format) {
-        (Outcome::Done(names), Format::Json) => {
-            println!("{:#}", json!({ "cluster": inv.cluster.name, "rebooted": names }))
+        (Outcome::Done(ops::Rebooted { now, earlier }), Format::Json) => {
+            println!("{:#}", json!({ "cluster": inv.cluster.name, "rebooted": now, "rebooted_earlier": earlier }))
         }
-        (Outcome::Done(names), Format::Text) => println!("rebooted: {}", compress(names.iter().map(String::as_str))),
+        (Outcome::Done(ops::Rebooted { now, earlier }), Format::Text) => {
+            for (label, names) in [("rebooted", now), ("not rebooted again after an interrupted run", earlier)] {
+                if !names.is_empty() {
+                    println!("{label}: {}", compress(names.iter().map(String::as_str)));
+                }
+            }
+        }
         _ => {}
     }
     Ok(ExitCode::SUCCESS)

@@ -57,7 +57,7 @@ pub use fleet::{Need, skip_absent};
 pub use node::{Fate, Leave};
 pub use notify::Webhook;
 pub use operation::Operation;
-pub use reboot::Reboot;
+pub use reboot::{Reboot, Rebooted};
 pub use release::release_removal;
 pub use request::Request;
 pub use reset::Reset;

@@ -21,7 +21,23 @@ use crate::plan::{Plan, Reboots, Step, reboot_steps};
 /// How long the mark of an interrupted run counts, in seconds. Later, the user wants another reboot.
 const CONTINUES_S: u64 = 24 * 3600;
 
-/// `provision node reboot`. Its result is the names of the nodes.
+/// The nodes of a reboot that has ended.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Rebooted {
+    /// Those that this run has rebooted.
+    pub now: Vec<String>,
+    /// Those that an interrupted run has rebooted, and this one only checked.
+    pub earlier: Vec<String>,
+}
+
+/// How far an interrupted run of the same command has come.
+#[derive(Default)]
+struct Interrupted {
+    begun: BTreeSet<String>,
+    rebooted: BTreeSet<String>,
+}
+
+/// `provision node reboot`
 pub struct Reboot {
     names: BTreeSet<String>,
     timeout_s: u64,
@@ -45,12 +61,46 @@ impl Reboot {
     fn present(&self, inv: &Inventory) -> Vec<String> {
         self.names.iter().filter(|name| !inv.skips(name)).cloned().collect()
     }
+
+    /// The content of the marks. Only a command for the same hosts continues with them.
+    fn mark(&self) -> String {
+        format!("node reboot {}\n", compress(self.names.iter().map(String::as_str)))
+    }
+
+    /// Reads the marks on these hosts.
+    async fn interrupted(&self, site: &Site<'_>, names: &[String]) -> Result<Interrupted> {
+        let probes = [Probe::Content(REBOOTING.into()), Probe::File(REBOOT_DUE.into())];
+        let asked = names.iter().map(|name| (name.clone(), probes.to_vec())).collect();
+        let (own, mut interrupted) = (self.mark(), Interrupted::default());
+        for (name, answers) in observe(site.hosts, &asked, site.env.probing.concurrency).await? {
+            let [mark, due] = probes.each_ref().map(|probe| match answers.get(probe) {
+                Some(Answer::File(file)) => Ok(Some(file)),
+                Some(Answer::Absent) => Ok(None),
+                _ => Err(Error::failed(
+                    "failed to read whether an earlier run has rebooted the host; nothing was changed",
+                )
+                .on(&name)
+                .hint("run the command again")),
+            });
+            let (mark, is_due) = (mark?, due?.is_some());
+            let now_s = site.facts.hosts.get(&name).and_then(|host| u64::try_from(host.now_s).ok()).unwrap_or(0);
+            let is_begun = mark.is_some_and(|mark| {
+                let is_recent = now_s.saturating_sub(mark.mtime_us / 1_000_000) < CONTINUES_S;
+                is_recent && mark.content.as_deref() == Some(own.as_bytes())
+            });
+            if is_begun || site.progress == Progress::Closing {
+                interrupted.rebooted.extend((!is_due).then(|| name.clone()));
+                interrupted.begun.insert(name);
+            }
+        }
+        Ok(interrupted)
+    }
 }
 
 #[async_trait(?Send)]
 impl Operation for Reboot {
-    type Planned = ();
-    type Done = Vec<String>;
+    type Planned = Rebooted;
+    type Done = Rebooted;
 
     fn command(&self) -> &'static str {
         "node reboot"
@@ -77,7 +127,7 @@ impl Operation for Reboot {
         if self.names.contains(worker) { Need::Needed } else { Need::Untouched }
     }
 
-    async fn plan(&self, site: &Site<'_>) -> Result<(Plan, Option<()>)> {
+    async fn plan(&self, site: &Site<'_>) -> Result<(Plan, Option<Rebooted>)> {
         let Site { env, inv, facts, hosts, .. } = *site;
         let concurrency = env.probing.concurrency;
         refuse_restoring(facts)?;
@@ -96,33 +146,32 @@ impl Operation for Reboot {
             }
         }
         refuse_earlier_change(site, names.iter()).await?;
-        let probes = [REBOOTING, REBOOT_DUE].map(|path| Probe::File(path.into()));
-        let answers =
-            observe(hosts, &names.iter().map(|name| (name.clone(), probes.to_vec())).collect(), concurrency).await?;
-        let has = |name: &String, at: usize| {
-            let Some(Answer::File(mark)) = answers.get(name).and_then(|of| of.get(&probes[at])) else { return false };
-            let now_s = facts.hosts.get(name).and_then(|host| u64::try_from(host.now_s).ok()).unwrap_or(0);
-            at == 1 || now_s.saturating_sub(mark.mtime_us / 1_000_000) < CONTINUES_S
-        };
-        let is_over = site.progress == Progress::Closing;
-        let begun: &BTreeSet<String> = &names.iter().filter(|name| is_over || has(name, 0)).cloned().collect();
-        let rebooted = &begun.iter().filter(|name| !has(name, 1)).cloned().collect();
+        let Interrupted { begun, rebooted } = &self.interrupted(site, &names).await?;
         let mut own = inv.clone();
         own.limited = Some(self.names.clone());
         let inv = &own;
-        let mut steps = reboot_steps(&Reboots { inv, facts, api_host, begun, rebooted, timeout_s: self.timeout_s });
+        let (mark, timeout_s) = (&self.mark(), self.timeout_s);
+        let mut steps = reboot_steps(&Reboots { inv, facts, api_host, mark, begun, rebooted, timeout_s });
         refuse_loss_of_quorum(inv, facts, &steps)?;
         drains(inv, hosts, &mut steps, concurrency).await?;
-        Ok((Plan::of(&inv.cluster.name, steps), (!names.is_empty()).then_some(())))
+        let mut plan = Plan::of(&inv.cluster.name, steps);
+        if !rebooted.is_empty() {
+            plan.warnings.push(format!(
+                "an interrupted run of this command has rebooted {}; this run completes it, and only the next one reboots these hosts again",
+                compress(rebooted.iter().map(String::as_str))
+            ));
+        }
+        let (earlier, now) = names.iter().cloned().partition(|name| rebooted.contains(name));
+        Ok((plan, (!names.is_empty()).then_some(Rebooted { now, earlier })))
     }
 
-    fn question(&self, _: &Site<'_>, plan: &Plan, (): &()) -> Option<String> {
+    fn question(&self, _: &Site<'_>, plan: &Plan, _: &Rebooted) -> Option<String> {
         Some(format!("Reboot these nodes of cluster {}?", plan.cluster))
     }
 
-    async fn execute(self, run: &Run<'_>, plan: &Plan, (): ()) -> Result<Vec<String>> {
-        let names = self.present(run.site.inv);
-        run.execute_marked(run.context(run.site.inv), plan, names.len()).await.map(|()| names)
+    async fn execute(self, run: &Run<'_>, plan: &Plan, nodes: Rebooted) -> Result<Rebooted> {
+        let closing = nodes.now.len() + nodes.earlier.len();
+        run.execute_marked(run.context(run.site.inv), plan, closing).await.map(|()| nodes)
     }
 }
 

@@ -24,6 +24,8 @@ pub struct Reboots<'a> {
     pub facts: &'a Facts,
     /// The control plane that answers for the cluster.
     pub api_host: &'a str,
+    /// The content of the marks.
+    pub mark: &'a str,
     /// The nodes that an interrupted run has marked.
     pub begun: &'a BTreeSet<String>,
     /// Those of them that have rebooted since.
@@ -40,7 +42,7 @@ pub fn reboot_steps(reboots: &Reboots<'_>) -> Vec<Step> {
     let mut steps = Steps::default();
     for node in nodes.iter().filter(|node| !begun.contains(&node.name)) {
         for (what, path) in [("due", REBOOT_DUE), ("begun", REBOOTING)] {
-            let mark = action::WriteFile { path: path.into(), content: "node reboot\n".into(), mode: 0o600 };
+            let mark = action::WriteFile { path: path.into(), content: reboots.mark.into(), mode: 0o600 };
             steps.add(PHASE, &node.name, what, Action::WriteFile(mark), "a run that continues reboots no host twice");
         }
     }

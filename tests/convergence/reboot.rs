@@ -9,7 +9,7 @@ use provision::plan::Stopping;
 
 use super::external::with_units_on_control_planes;
 use super::patch::update_runs;
-use crate::support::operator::{Command, Operator, run};
+use crate::support::operator::{Command, Operator, last_shown, run};
 use crate::support::world::{bundle, connect, execute, inventory, machines, undisturbed};
 
 fn rebooted(fake: &FakeCluster) -> Vec<String> {
@@ -73,4 +73,22 @@ async fn reboot_and_power_off_are_refused_during_an_update_of_packages() {
         }
         run(&fake, &inv, &Command::Reboot("w2")).await.unwrap_or_else(|e| panic!("{}", e.report()));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn abandoned_reboot_is_continued_only_for_the_same_hosts_and_says_so() {
+    let (fake, mut inv) = running().await;
+    inv.upgrade.gates = super::upgrade::at("1.36.2").upgrade.gates;
+    let abandon = async |hosts| {
+        fake.world().gate_closed = true;
+        run(&fake, &inv, &Command::Reboot(hosts)).await.unwrap_err();
+        fake.world().gate_closed = false;
+    };
+    abandon("worker").await;
+    abandon("w1").await;
+    assert_eq!(rebooted(&fake), ["w1", "w1"]);
+    let result = run(&fake, &inv, &Command::Reboot("w1")).await;
+    let shown = last_shown(&result);
+    assert!(result.is_ok() && shown.contains("an interrupted run of this command has rebooted w1"), "{shown}");
+    assert_eq!(rebooted(&fake), ["w1", "w1"]);
 }
