@@ -138,6 +138,9 @@ pub struct RunHook {
     pub command: String,
     /// The timeout in seconds.
     pub timeout_s: u64,
+    /// The version of Kubernetes for the command, in a stage before that of the inventory.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kubernetes: Option<String>,
 }
 
 #[async_trait]
@@ -146,7 +149,8 @@ impl Spec for RunHook {
         format!("run the hook {}", self.name)
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        let (args, limit) = ([&self.command, host, &ctx.inventory.version_name()], Duration::from_secs(self.timeout_s));
+        let version = self.kubernetes.clone().unwrap_or_else(|| ctx.inventory.version_name());
+        let (args, limit) = ([&self.command, host, &version], Duration::from_secs(self.timeout_s));
         let hint = "repair the cause or the hook, and run the command again: it continues with this hook";
         ctx.script(host, Script::Hook, &args, limit, &self.title()).await.map(drop).map_err(|e| e.hint(hint))
     }

@@ -138,7 +138,8 @@ pub(super) fn at_once(input: &Input<'_>, node: &Node, steps: &mut HostSteps<'_>)
             true => "until [ -e /run/systemd/timesync/synchronized ]; do sleep 1; done",
             false => "chronyc waitsync 0 0.5 0 1",
         };
-        let wait = action::RunHook { name: "wait-for-time".into(), command: command.into(), timeout_s: 120 };
+        let wait =
+            action::RunHook { name: "wait-for-time".into(), command: command.into(), timeout_s: 120, kubernetes: None };
         steps.add(
             phase,
             "clock",
@@ -151,7 +152,12 @@ pub(super) fn at_once(input: &Input<'_>, node: &Node, steps: &mut HostSteps<'_>)
 /// The hooks of a node at this time, each with its name in an id and its reason.
 pub(super) fn hook_actions(inv: &Inventory, node: &Node, when: HookTime) -> Vec<(String, Action, String)> {
     let of = |hook: &crate::inventory::Hook| {
-        let run = action::RunHook { name: hook.name.clone(), command: hook.command.clone(), timeout_s: hook.timeout_s };
+        let run = action::RunHook {
+            name: hook.name.clone(),
+            command: hook.command.clone(),
+            timeout_s: hook.timeout_s,
+            kubernetes: None,
+        };
         let command = hook.command.split_whitespace().collect::<Vec<_>>().join(" ");
         (format!("hook-{}", hook.name), Action::RunHook(run), format!("[[hooks]] has the command: {command}"))
     };

@@ -135,3 +135,13 @@ async fn chain_converges_after_a_lost_reply() {
         assert_at(&fake, "v1.36.3", &what);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn hooks_get_the_version_of_their_step() {
+    let hook = "[[hooks]]\nname = \"out\"\nwhen = \"before-upgrade\"\ncommand = \"true\"\n";
+    let (fake, inv, all) = chain(&["1.33.4", "1.34.3", "1.35.6", "1.36.3"], hook).await;
+    apply_once(&fake, &inv, &all).await.unwrap_or_else(|e| panic!("{}", e.report()));
+    let log = fake.world().log.clone();
+    let versions: Vec<&str> = log.iter().filter_map(|line| line.strip_prefix("cp1: hook true cp1 ")).collect();
+    assert_eq!(versions, ["v1.34.3", "v1.35.6", "v1.36.3"]);
+}
