@@ -18,6 +18,7 @@ mod faults;
 mod file_commands;
 mod firewall;
 mod fleet;
+mod held;
 mod kubeconfig;
 mod lease;
 mod monitoring;

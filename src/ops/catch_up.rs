@@ -48,7 +48,15 @@ async fn rotation(site: &Site<'_>) -> Result<Option<Plan>> {
     let nodes = &nodes_of(inv, cluster_ca).0;
     let reached = nodes.first().and_then(|first| seen.get(&first.name)?.cluster);
     let Some(until) = reached.filter(|phase| *phase < RotationPhase::Drop) else { return Ok(None) };
-    let steps = rotation_steps(&Rotation { inv, cluster_ca, until, workloads: Workloads::Wait, nodes, seen })?;
+    let steps = rotation_steps(&Rotation {
+        inv,
+        facts: site.facts,
+        cluster_ca,
+        until,
+        workloads: Workloads::Wait,
+        nodes,
+        seen,
+    })?;
     let mut plan =
         Plan::of(&inv.cluster.name, steps).only(|step| inv.may_skip(&step.host) && !inv.is_outside(&step.host));
     let name = cluster_ca.name();

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::action::execute::Context;
 use crate::action::rotation::execute::{nodes_of, read_state};
+use crate::cluster::facts::Facts;
 use crate::cluster::rotation::{ClusterCa, NodeState, Pair, RotationPhase, Workloads, pair};
 use crate::core::error::{Error, Result};
 use crate::inventory::{EtcdMode, Inventory};
@@ -46,7 +47,7 @@ pub struct Done {
 /// Plans a rotation, or the rest of an interrupted one.
 ///
 /// Errors (`Refused`): the rotation may not start, or the nodes are in a state that no interrupted rotation leaves.
-pub(super) async fn rotation(ctx: &Context, wish: Wish) -> Result<PlannedRotation> {
+pub(super) async fn rotation(ctx: &Context, facts: &Facts, wish: Wish) -> Result<PlannedRotation> {
     let inv = &ctx.inventory;
     if wish.cluster_ca == ClusterCa::Etcd && inv.etcd.mode == EtcdMode::External {
         return Err(Error::refused("this etcd is not on the control planes; its CA is not one of kubeadm's")
@@ -55,6 +56,7 @@ pub(super) async fn rotation(ctx: &Context, wish: Wish) -> Result<PlannedRotatio
     let seen = read_state(ctx, wish.cluster_ca, wish.concurrency).await?;
     let steps = rotation_steps(&plan::Rotation {
         inv,
+        facts,
         cluster_ca: wish.cluster_ca,
         until: wish.until,
         workloads: wish.workloads,

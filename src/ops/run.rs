@@ -17,7 +17,7 @@ use crate::cluster::facts::{Facts, HostFacts};
 use crate::core::Digest;
 use crate::core::error::{Kind, Result};
 use crate::inventory::{Inventory, OUTSIDE_LIMIT, skipped_lines};
-use crate::plan::{Change, Loss, Plan, PlannedHost, Subject, absence_warnings};
+use crate::plan::{Change, Loss, Plan, PlannedHost, Subject, absence_warnings, hold_absent};
 
 /// How a command ended without an error.
 #[derive(Debug)]
@@ -110,6 +110,7 @@ async fn on_hosts<O: Operation>(
     permit.on_hosts(hosts, facts, &frame).await?;
     let site = &Site { env, inv, hosts, facts, saved: permit.saved(), progress: permit.progress() };
     let (mut plan, planned) = operation.plan(site).await?;
+    hold_absent(inv, facts, &mut plan.steps);
     refuse_broken(inv, facts, &plan.steps)?;
     frame.inputs.hosts = std::mem::take(&mut plan.inputs.hosts);
     let outside = inv.hosts.iter().filter(|h| inv.is_outside(&h.name)).map(|h| (h.name.clone(), OUTSIDE_LIMIT.into()));

@@ -18,8 +18,8 @@ use crate::host::Host;
 use crate::inventory::Inventory;
 use crate::plan::upgrade::{check_drains, drain_questions};
 use crate::plan::{
-    Observations, Plan, Step, Versions, absence_warnings, assemble, desired, drift, limited, lint, network_probes,
-    own_removal, prune_steps, questions, refuse_other_network, space_findings, sysctl_findings,
+    Observations, Plan, Step, Versions, absence_warnings, assemble, desired, drift, hold_absent, limited, lint,
+    network_probes, own_removal, prune_steps, questions, refuse_other_network, space_findings, sysctl_findings,
 };
 
 /// Connected hosts by name.
@@ -145,7 +145,9 @@ pub async fn planned(
     let host = facts.api_host.as_deref().unwrap_or_default();
     steps.extend(left_over(inv, facts, &answers).iter().filter_map(|release| own_removal(host, release)));
     steps.extend(prune_steps((inv, bundle, facts), &wanted, &answers, &steps));
-    Ok((limited(inv, facts, steps)?, answers))
+    let mut steps = limited(inv, facts, steps)?;
+    hold_absent(inv, facts, &mut steps);
+    Ok((steps, answers))
 }
 
 /// Refuses steps that break a rule of [`lint`], which is an internal error.

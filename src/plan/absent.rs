@@ -4,12 +4,12 @@ use super::desired::{HostSteps, When};
 use super::input::Input;
 use super::model::{Step, StepId};
 use super::steps::Steps;
-use crate::action::{self, Action, MISSED_RESTORE};
+use crate::action::{self, Action, Impact, MISSED_RESTORE};
 use crate::cluster::facts::Facts;
 use crate::cluster::kubeadm::NodeObject;
 use crate::core::ranges::compress;
-use crate::core::{PhaseId, Refusal};
-use crate::inventory::{Inventory, Node, RegistryMode};
+use crate::core::{PhaseId, Refusal, Turns};
+use crate::inventory::{Inventory, Node, RegistryMode, UNREACHABLE};
 
 fn names<'a>(objects: impl Iterator<Item = &'a NodeObject>) -> Option<String> {
     Some(compress(objects.map(|object| object.name.as_str()))).filter(|all| !all.is_empty())
@@ -39,6 +39,36 @@ pub(super) fn hold(input: &Input<'_>, api_host: &str, upgrades: &[StepId], steps
     let why = "they get no pods until a later apply has upgraded them";
     steps.add(PhaseId::UpgradeControlPlane, api_host, "hold", hold, why);
     steps.when(When::OnlyWith(upgrades.to_vec()));
+}
+
+/// Whether a skipped node is down. A host that has just stopped does not answer, but is Ready for another minute, and
+/// for longer when the controller manager restarts.
+pub(super) fn is_down(inv: &Inventory, object: &NodeObject) -> bool {
+    !object.ready || inv.skipped.get(&object.name).is_some_and(|why| why == UNREACHABLE)
+}
+
+/// Cordons the skipped nodes that are down, before the first of the steps that make pods start on other nodes.
+pub fn hold_absent(inv: &Inventory, facts: &Facts, steps: &mut Vec<Step>) {
+    let starts_pods = |step: &Step| {
+        let empties = matches!(step.action, Action::Cordon(_)) || step.action.impact() == Impact::Workloads;
+        empties && step.phase.turns() == Turns::Checked
+    };
+    let (Some(at), Some(api_host)) = (steps.iter().position(starts_pods), &facts.api_host) else { return };
+    let is_held = |name: &String| {
+        steps[..at].iter().any(|step| matches!(&step.action, Action::HoldNodes(hold) if hold.nodes.contains(name)))
+    };
+    let down = facts.absent(inv).filter(|o| is_down(inv, o) && !o.unschedulable && !inv.is_outside(&o.name));
+    let nodes: Vec<String> = down.map(|object| object.name.clone()).filter(|name| !is_held(name)).collect();
+    if nodes.is_empty() {
+        return;
+    }
+    let hold = Action::HoldNodes(action::HoldNodes { nodes, version: inv.version_name() });
+    let why = "pods that start again must not go there; `provision apply` uncordons them when they are back";
+    let hold = Step::new(steps[at].phase, api_host, "hold-absent", hold, why).after(steps[at].needs.clone());
+    for step in steps.iter_mut().filter(|step| starts_pods(step)) {
+        step.needs.push(hold.id.clone());
+    }
+    steps.insert(at, hold);
 }
 
 /// The action that completes the rollout of kube-proxy, when a skipped node may stop it.

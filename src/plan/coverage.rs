@@ -121,7 +121,8 @@ impl<'a> Coverage<'a> {
             // Evicted pods of CoreDNS may have started on one node.
             Action::SpreadDns(_) => self.moves_pods,
             // A worker has stopped since the approval.
-            Action::HoldNodes(_) | Action::RollOut(_) if self.upgrades => true,
+            Action::HoldNodes(_) => true,
+            Action::RollOut(_) if self.upgrades => true,
             // An interrupted upgrade may have written only a part of the cluster's configuration.
             Action::UploadSettings(_) => self.upgrades,
             Action::ControlPlaneSettings(_) if self.with_settings.contains(host) => true,

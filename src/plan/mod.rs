@@ -80,7 +80,7 @@ mod turn;
 pub mod upgrade;
 mod varying;
 
-pub use absent::absence_warnings;
+pub use absent::{absence_warnings, hold_absent};
 pub use addon_steps::refuse_missing_files;
 pub use assemble::{Observations, assemble, questions};
 pub use certificates::{HOW_TO_SIGN, key_steps, with_how_to_sign};

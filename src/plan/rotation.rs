@@ -5,9 +5,11 @@ use std::collections::BTreeMap;
 use super::model::Step;
 use super::renewal::{READ_AT_START, kube_vip_restart};
 use super::steps::Steps;
-use super::turn::{Basis, EtcdWait, Part, Turn, etcd_part, planned_members};
+use super::turn::{Basis, EtcdWait, Part, Release, Turn, etcd_part, planned_members, ready_part};
 use crate::action::{self, Action};
+use crate::cluster::facts::Facts;
 use crate::cluster::rotation::{Change, ClusterCa, NodeState, RotationPhase, Workloads, all_changes, signs_with};
+use crate::cluster::state::is_marked;
 use crate::core::PhaseId;
 use crate::core::error::Result;
 use crate::inventory::{Inventory, Node};
@@ -20,6 +22,8 @@ const CONTROLLER_MANAGER: &str = "kube-controller-manager";
 pub struct Rotation<'a> {
     /// The inventory.
     pub inv: &'a Inventory,
+    /// The facts of the hosts and of the cluster.
+    pub facts: &'a Facts,
     /// The CA to rotate.
     pub cluster_ca: ClusterCa,
     /// The phase after which the rotation stops.
@@ -101,6 +105,10 @@ fn turn<'a>(rotation: &Rotation<'a>, phase: RotationPhase, node: &'a Node, throu
         let restart = action::RestartKubelet { through: through.to_owned(), timeout_s: inv.verify.timeout_s };
         completions.push(Part::new(id("kubelet"), Action::RestartKubelet(restart), "CAs are read only at the start"));
     }
+    // A worker that was cordoned while it was down serves again when it has caught up.
+    let completed = rotation.seen.get(through).and_then(|first| first.cluster);
+    let is_held = !is_plane && completed == Some(phase) && rotation.facts.node(&node.name).is_some_and(is_marked);
+    completions.extend(is_held.then(|| ready_part(inv, node, through)));
     let check = Action::CheckControlPlanes(action::CheckControlPlanes {});
     Turn {
         preparations: vec![Part::new(id("check"), check, "they have to serve the cluster while this node changes")],
@@ -108,6 +116,7 @@ fn turn<'a>(rotation: &Rotation<'a>, phase: RotationPhase, node: &'a Node, throu
         healthy: Some(id("healthy")),
         etcd: EtcdWait::if_stacked(inv, id("members-again"), &node.name),
         completions,
+        release: if is_held { Release::Finally } else { Release::Never },
         ..Turn::of(inv, node, PHASE, through, Basis::Request)
     }
 }

@@ -21,6 +21,11 @@ const ENDING: Duration = Duration::from_secs(300);
 /// The pause between two probes of these pods.
 const PAUSE: Duration = Duration::from_secs(1);
 
+/// The hint for older pods that are left although their owners were restarted.
+pub(crate) const NOT_RESTARTED: &str = "they have no controller, or their new pods do not start: `kubectl get pods -A -o wide` \
+    shows why, and on which node; cordon a node that is down, delete the pods that wait there or have no controller, and \
+    run the same command again: it continues";
+
 /// The pods that may use the API and were created before `since` (RFC 3339 in UTC).
 ///
 /// # Errors

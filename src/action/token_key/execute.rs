@@ -14,7 +14,7 @@ use sha2::{Digest as _, Sha256};
 
 use crate::action::Notes;
 use crate::action::certificates::keys::RSA_BITS;
-use crate::action::execute::older_pods::restart_older;
+use crate::action::execute::older_pods::{NOT_RESTARTED, restart_older};
 use crate::action::execute::{Context, content, write};
 use crate::cluster::rotation::{Behind, RotationPhase, Workloads, some_names};
 use crate::cluster::token_key::{NEW_PRIVATE, NEW_PUBLIC, OLD_PUBLIC, PublicKeys, REPLACED, TokenKeyState, path};
@@ -134,10 +134,14 @@ pub(crate) async fn replace_tokens(ctx: &Context, host: &str, workloads: Workloa
     if left.is_empty() || workloads == Workloads::Leave {
         return write(ctx, host, &path(REPLACED), "yes\n", 0o600).await;
     }
-    Err(Error::refused(format!("the old key is still accepted, because these may use its tokens:{left}"))
-        .on(host)
-        .hint("restart these workloads, create these Secrets again and give their clients the new tokens; then run the same command again")
-        .hint("`--workloads restart` does both; `--workloads leave` continues, and the old tokens stop working"))
+    let error =
+        Error::refused(format!("the old key is still accepted, because these may use its tokens:{left}")).on(host);
+    Err(match workloads {
+        Workloads::Restart => error.hint(NOT_RESTARTED),
+        _ => error
+            .hint("restart these workloads, create these Secrets again and give their clients the new tokens; then run the same command again")
+            .hint("`--workloads restart` does both; `--workloads leave` continues, and the old tokens stop working"),
+    })
 }
 
 /// Removes the files of the rotation from a control plane.

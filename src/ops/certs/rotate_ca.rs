@@ -69,7 +69,7 @@ impl Operation for RotateCa {
                 .hint("every node must trust the new CA: run the command again when `provision status` shows that the API answers"));
         };
         refuse_left_behind(site.inv, objects.iter(), self.0.cluster_ca, self.0.until)?;
-        let rotation = rotation(&site.probes(), self.0).await?;
+        let rotation = rotation(&site.probes(), site.facts, self.0).await?;
         Ok((rotation.plan.clone(), Some(rotation)))
     }
 

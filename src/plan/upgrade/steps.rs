@@ -13,7 +13,7 @@ use crate::cluster::state::{Membership, is_marked, plain_version};
 use crate::core::PhaseId;
 use crate::core::error::Result;
 use crate::inventory::{Inventory, Node};
-use crate::plan::absent::hold;
+use crate::plan::absent::{hold, is_down};
 use crate::plan::desired::{Desired, When};
 use crate::plan::input::Input;
 use crate::plan::model::StepId;
@@ -46,7 +46,9 @@ pub(crate) fn upgrading(inv: &Inventory, facts: &Facts) -> BTreeSet<String> {
 pub(crate) fn in_pools<'a>(inv: &'a Inventory, facts: &Facts) -> Vec<Worker<'a>> {
     let objects: HashMap<&str, &NodeObject> = facts.nodes.iter().flatten().map(|o| (o.name.as_str(), o)).collect();
     let presence = |o: &NodeObject| match (o.ready && !o.unschedulable, is_marked(o)) {
-        (serves, _) if inv.skips(&o.name) || inv.is_outside(&o.name) => Presence::Skipped { serves },
+        (serves, _) if inv.skips(&o.name) || inv.is_outside(&o.name) => {
+            Presence::Skipped { serves: serves && !is_down(inv, o) }
+        }
         (true, _) => Presence::Serves,
         (false, true) => Presence::Begun,
         (false, false) => Presence::Away,

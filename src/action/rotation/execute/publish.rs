@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::read::around;
-use crate::action::execute::older_pods::restart_older;
+use crate::action::execute::older_pods::{NOT_RESTARTED, restart_older};
 use crate::action::execute::{Context, write};
 use crate::action::{Notes, PublishCas};
 use crate::cluster::rotation::{Behind, ClusterCa, RotationPhase, Workloads, some_names};
@@ -41,10 +41,14 @@ async fn restart_behind(ctx: &Context, host: &str, action: &PublishCas, since: &
         return Ok(());
     }
     let names = some_names(left.iter().map(Behind::words));
-    Err(Error::refused(format!(
+    let error = Error::refused(format!(
         "every node trusts both CAs, but these have pods that were created before {since} and trust only the old one:{names}"
     ))
-    .on(host)
-    .hint("restart them (`kubectl rollout restart`) and run the same command again: it continues")
-    .hint("`--workloads restart` restarts them for you; `--workloads leave` is for those that never use the API"))
+    .on(host);
+    Err(match action.workloads {
+        Workloads::Restart => error.hint(NOT_RESTARTED),
+        _ => error.hint("restart them (`kubectl rollout restart`) and run the same command again: it continues").hint(
+            "`--workloads restart` restarts them for you; `--workloads leave` is for those that never use the API",
+        ),
+    })
 }
