@@ -7,7 +7,7 @@ use super::assemble::writes;
 use super::desired::{Desired, HostSteps, When};
 use super::input::{Input, Wanted, has_runtime_turn};
 use super::model::StepId;
-use super::turn::Part;
+use super::turn::{Part, hook_actions};
 use crate::action::{self, Action, Disruption, FileContent, Impact};
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::TIMESYNCD_DROP_IN;
@@ -147,21 +147,6 @@ pub(super) fn at_once(input: &Input<'_>, node: &Node, steps: &mut HostSteps<'_>)
             "the clock must follow the time servers before the host joins",
         );
     }
-}
-
-/// The hooks of a node at this time, each with its name in an id and its reason.
-pub(super) fn hook_actions(inv: &Inventory, node: &Node, when: HookTime) -> Vec<(String, Action, String)> {
-    let of = |hook: &crate::inventory::Hook| {
-        let run = action::RunHook {
-            name: hook.name.clone(),
-            command: hook.command.clone(),
-            timeout_s: hook.timeout_s,
-            kubernetes: None,
-        };
-        let command = hook.command.split_whitespace().collect::<Vec<_>>().join(" ");
-        (format!("hook-{}", hook.name), Action::RunHook(run), format!("[[hooks]] has the command: {command}"))
-    };
-    inv.hooks_of(node, when).map(of).collect()
 }
 
 /// Adds the hooks of a node at this time. They run with one of the steps `with`, and after the steps `after`.

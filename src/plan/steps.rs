@@ -2,10 +2,46 @@
 
 use std::collections::BTreeMap;
 
-use super::desired::{Desired, When};
 use super::model::{Step, StepId};
 use crate::action::{Action, Disruption};
 use crate::core::PhaseId;
+
+/// The condition under which a desired action becomes a step of the plan.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum When {
+    /// The state of the host differs from what the action creates.
+    Drift,
+    /// The state differs, or one of these becomes a step, because that step undoes the action or makes its result
+    /// stale.
+    DriftOrWith(Vec<StepId>),
+    /// The state differs, and one of these becomes a step.
+    OnlyWith(Vec<StepId>),
+    /// One of these becomes a step. The current state does not matter.
+    AlwaysWith(Vec<StepId>),
+    /// The unit of the action runs, and one of its files has changed since its start or changes in the plan.
+    Stale,
+}
+
+/// An action that becomes a step of the plan if its condition is met.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Desired {
+    /// The id of the step.
+    pub id: StepId,
+    /// The phase of the step.
+    pub phase: PhaseId,
+    /// The host of the step.
+    pub host: String,
+    /// The action of the step.
+    pub action: Action,
+    /// The reason, in a few words.
+    pub reason: String,
+    /// What the step disrupts.
+    pub disruption: Disruption,
+    /// The ids of the steps that must end before this one, in addition to the previous step of the same host.
+    pub after: Vec<StepId>,
+    /// The condition under which this becomes a step.
+    pub when: When,
+}
 
 /// Collects steps. Each one needs the previous one.
 #[derive(Default)]

@@ -5,7 +5,6 @@
 
 use super::desired::When;
 use super::model::StepId;
-use super::site_steps::hook_actions;
 use super::steps::Steps;
 use crate::action::{self, Action, Disruption, Impact};
 use crate::cluster::facts::Facts;
@@ -286,6 +285,21 @@ pub(super) fn ready_part(inv: &Inventory, node: &Node, through: &str) -> Part {
 pub(super) fn works_part(inv: &Inventory, effects: Vec<Effect>) -> Part {
     let check = action::CheckNode { effects, timeout_s: inv.upgrade.gate_timeout_s };
     Part::new("node", Action::CheckNode(check), "the node must work")
+}
+
+/// The hooks of a node at this time, each with its name in an id and its reason.
+pub(super) fn hook_actions(inv: &Inventory, node: &Node, when: HookTime) -> Vec<(String, Action, String)> {
+    let of = |hook: &crate::inventory::Hook| {
+        let run = action::RunHook {
+            name: hook.name.clone(),
+            command: hook.command.clone(),
+            timeout_s: hook.timeout_s,
+            kubernetes: None,
+        };
+        let command = hook.command.split_whitespace().collect::<Vec<_>>().join(" ");
+        (format!("hook-{}", hook.name), Action::RunHook(run), format!("[[hooks]] has the command: {command}"))
+    };
+    inv.hooks_of(node, when).map(of).collect()
 }
 
 /// The hooks of a node at this time. They run with one of the steps `with`.

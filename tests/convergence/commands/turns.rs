@@ -112,6 +112,8 @@ fn disturbs(step: &Step) -> bool {
     match &step.action {
         Action::Cordon(_) | Action::Drain(_) | Action::RunHook(_) => true,
         Action::PlaceFile(file) => file.run.is_some() || file.restart.is_some(),
+        // A unit that reads no file of the plan is only started.
+        Action::Unit(unit) => !unit.started_after.is_empty(),
         action => matches!(action.disruption(), Disruption::RestartsService | Disruption::Reboots),
     }
 }
