@@ -38,20 +38,27 @@ digest() {
     h=$(sha256 "$1" "$2")
     if [ "$4" -lt $((now_us / 1000000 - 2)) ]; then (umask 077 && mkdir -p -- "${k%/*}" && echo "$h" >"$k") 2>/dev/null; fi
 }
+exists() { [ -L "$1" ] || [ -e "$1" ]; }
+# unreadable NUMBER PATH: the answer for a path that could not be read. It may have been removed just now.
+unreadable() { if exists "$2"; then echo "$1 unreadable"; else echo "$1 absent"; fi; }
 # file NUMBER PATH CONTENT: with CONTENT 1 also at most 1 MiB of a regular file. Its digest is left to the reader when that
 # is all of it.
 file() {
-    if { [ ! -L "$2" ] && [ ! -e "$2" ]; } || ! meta "$2"; then echo "$1 absent"
+    if ! exists "$2"; then echo "$1 absent"
+    elif ! meta "$2"; then unreadable "$1" "$2"
     elif [ -L "$2" ]; then echo "$1 link $s $(readlink -- "$2" | b64)"
     elif [ -f "$2" ]; then
-        if [ "$3" = 1 ] && [ "$size" -le 1048576 ]; then printf %s "$1 file $s - +"; b64 <"$2"; echo; return; fi
+        if [ "$3" = 1 ] && [ "$size" -le 1048576 ]; then
+            printf %s "$1 file $s - +"; b64 <"$2" || ! exists "$2" || printf ' unreadable'; echo; return
+        fi
         digest "$2" "$size" "$key" "$changed"
         s="$s $h"
         if [ "$3" = 1 ]; then echo "$1 file $s +$(head -c 1048576 -- "$2" | b64)"; else echo "$1 file $s -"; fi
     elif [ -d "$2" ]; then echo "$1 dir $s"
     else echo "$1 other $s"; fi
 }
-unit() {
+# show UNIT: sets l, a, e, r and m to its properties.
+show() {
     l='' a='' e='' r='' m=0
     while IFS='=' read -r k v; do
         case $k in
@@ -59,14 +66,26 @@ unit() {
             ExecMainStartTimestampMonotonic) m=${v:-0} ;;
         esac
     done <<EOF
-$(systemctl show -p LoadState -p ActiveState -p UnitFileState -p NeedDaemonReload -p ExecMainStartTimestampMonotonic "$2" 2>/dev/null)
+$(systemctl show -p LoadState -p ActiveState -p UnitFileState -p NeedDaemonReload -p ExecMainStartTimestampMonotonic "$1" 2>/dev/null)
 EOF
+}
+unit() {
+    show "$2"
+    # Without an answer, the name is invalid, or the host has no systemd, or its systemd is too busy.
+    if [ -z "$l" ] && [ -d /run/systemd/system ]; then
+        systemctl show -p Version >/dev/null 2>&1 || { echo "$1 unreadable"; return; }
+        show "$2"
+    fi
     case $l in "" | not-found) echo "$1 absent"; return ;; esac
     [ "$m" = 0 ] && s=0 || s=$((boot_us + m))
     echo "$1 unit $a ${e:--} $r $s"
 }
 sysctl_() { if [ -r "$2" ]; then printf %s "$1 sysctl "; b64 <"$2"; echo; else echo "$1 absent"; fi; }
-dir() { if [ -d "$2" ]; then echo "$1 names $(ls -1A -- "$2" | b64)"; else echo "$1 absent"; fi; }
+dir() {
+    if [ ! -d "$2" ]; then echo "$1 absent"
+    elif o=$(ls -1A -- "$2"); then echo "$1 names $(printf %s "$o" | b64)"
+    else unreadable "$1" "$2"; fi
+}
 # blobs NUMBER HEX...: the sizes of those blobs that the store has. The number is that of the first probe for a blob.
 blobs() { n=$1; shift; echo "$n blobs $(cd "$store" 2>/dev/null && stat -c '%n %s' -- "$@" 2>/dev/null | b64)"; }
 # images NUMBER: the images of containerd, without those whose import did not end (see import.sh).

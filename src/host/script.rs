@@ -79,12 +79,41 @@ pub fn parse(probes: &[Probe], stdout: &str) -> Result<Vec<Answer>> {
             }
             continue;
         }
-        answers[slot] = Some(answer(&fields).ok_or_else(|| bad(&format!("the answer to {:?}", probes[slot])))?);
+        if fields.last() == Some(&"unreadable") {
+            return Err(unreadable(&probes[slot]));
+        }
+        let answer = answer(&fields).filter(|answer| fits(&probes[slot], answer));
+        answers[slot] = Some(answer.ok_or_else(|| bad(&format!("the answer to {:?}", probes[slot])))?);
     }
     if !ended {
         return Err(bad("it ends too early"));
     }
     answers.into_iter().collect::<Option<Vec<_>>>().ok_or_else(|| bad("an answer is missing"))
+}
+
+/// The error for something that exists and that the host cannot read. No reader may take it for absent.
+fn unreadable(probe: &Probe) -> Error {
+    match probe {
+        Probe::File(path) | Probe::Content(path) | Probe::Dir(path) => Error::failed(format!("failed to read {path}"))
+            .hint("read `dmesg` on the host: it shows errors of the disk and denials of SELinux"),
+        Probe::Unit(name) => Error::failed(format!("failed to read the state of {name}: systemd does not answer"))
+            .hint("run `systemctl status` on the host, then run this command again"),
+        _ => Error::failed("failed to read the answers of the host"),
+    }
+}
+
+/// Whether the answer is of the kind of the probe. Readers take every other kind for absent.
+fn fits(probe: &Probe, answer: &Answer) -> bool {
+    match answer {
+        Answer::Absent => true,
+        Answer::File(_) => matches!(probe, Probe::File(_) | Probe::Content(_)),
+        Answer::Unit(_) => matches!(probe, Probe::Unit(_)),
+        Answer::Sysctl(_) => matches!(probe, Probe::Sysctl(_)),
+        Answer::Dir(_) => matches!(probe, Probe::Dir(_)),
+        Answer::Blob(_) => matches!(probe, Probe::Blob(_)),
+        Answer::Images(_) => matches!(probe, Probe::Images),
+        Answer::Shell { .. } => matches!(probe, Probe::Shell(..)),
+    }
 }
 
 fn answer(fields: &[&str]) -> Option<Answer> {

@@ -1,5 +1,7 @@
 //! Plans and guards on a cluster in which one query does not answer completely.
 
+mod listings;
+
 use std::sync::Arc;
 
 use async_trait::async_trait;

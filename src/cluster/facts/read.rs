@@ -101,7 +101,8 @@ pub(super) fn host_facts(all: &Answers, sent_ms: i64, received_ms: i64) -> Resul
 fn packages(all: &Answers, os_id: &str) -> Result<String> {
     let probe = PackageKind::of_os(os_id).map(|kind| packages_probe(kind, &[]));
     let Some(probe) = probe.filter(|probe| all.probes.contains(probe)) else { return Ok(String::new()) };
-    let listed = all.to(&probe).output().ok().filter(|text| text.lines().any(|line| line.contains(' ')));
+    let is_package = |line: &str| line.starts_with(|c: char| c.is_ascii_alphanumeric()) && line.contains(' ');
+    let listed = all.to(&probe).output().ok().filter(|text| text.lines().any(is_package));
     listed.map(str::to_owned).ok_or_else(|| Error::failed("failed to list the installed packages"))
 }
 

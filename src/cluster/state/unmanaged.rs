@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::core::error::Result;
+use crate::core::error::{Error, Result};
 use crate::host::{Answer, Probe, Query};
 
 /// The static pods and drop-ins on a host, including those of provision.
@@ -28,6 +28,8 @@ pub fn unmanaged(answer: &Answer) -> Result<Unmanaged> {
             found.pods.push((path.to_owned(), image.to_owned()));
         } else if let Some(path) = line.strip_prefix("dropin ") {
             found.drop_ins.push(path.to_owned());
+        } else if !line.is_empty() {
+            return Err(Error::failed("the answer has a line that is neither a static pod nor a drop-in"));
         }
     }
     Ok(found)
