@@ -45,26 +45,59 @@ pub(super) fn components(inv: &Inventory, facts: &Facts) -> Vec<Finding> {
     all
 }
 
-/// Reports the largest volume that too few hosts can store.
-fn volumes(entries: &[CatalogEntry], hosts: &[(&Node, &HostFacts)]) -> Option<Finding> {
-    let (storage, disk) = entries.iter().find_map(|entry| Some((&entry.name, entry.hosts.disk.as_ref()?)))?;
-    let claims = entries.iter().flat_map(|entry| entry.volumes.iter().map(move |size| (&entry.name, size)));
-    let (bytes, owner, size) = claims.filter_map(|(owner, size)| Some((quantity(size)?, owner, size))).max()?;
-    let needed = bytes.saturating_mul(100).div_ceil(100_u64.saturating_sub(disk.reserved_percent.into()).max(1));
-    let free = |host: &HostFacts| host.site.places.get(&disk.path).map_or(host.disk_free_mib, |place| place.free_mib);
-    let small: Vec<_> = hosts.iter().filter(|(_, host)| free(host) < needed.div_ceil(1 << 20)).collect();
-    let copies = usize::try_from(disk.copies.as_u64()?).ok()?;
-    let (node, host) = small.first().filter(|_| hosts.len() - small.len() < copies)?;
-    Some(Finding {
+/// Reports the largest volume that too few hosts can store, volumes that do not fit together, and sizes that are no numbers.
+fn volumes(entries: &[CatalogEntry], hosts: &[(&Node, &HostFacts)]) -> Vec<Finding> {
+    let storage = entries.iter().find_map(|entry| Some((&entry.name, entry.hosts.disk.as_ref()?)));
+    let (Some((storage, disk)), Some((first, _))) = (storage, hosts.first()) else { return Vec::new() };
+    let finding = |node: &Node, severity, message, remedy| Finding {
         check: "disk".into(),
         host: node.name.clone(),
-        severity: Severity::Error,
-        message: format!(
+        severity,
+        message,
+        remedy,
+    };
+    let unchecked = |what: String| {
+        let message = format!("{what} is not a number, so the space for it on {} is not checked", disk.path);
+        finding(first, Severity::Warning, message, "correct the option of the component in [platform]".into())
+    };
+    let Some(copies) = disk.copies.as_u64() else {
+        return vec![unchecked(format!("the number of copies of {storage}"))];
+    };
+    let with_reserve =
+        |bytes: u64| bytes.saturating_mul(100).div_ceil(100_u64.saturating_sub(disk.reserved_percent.into()).max(1));
+    let (mut all, mut claims) = (Vec::new(), Vec::new());
+    for (owner, size) in entries.iter().flat_map(|entry| entry.volumes.iter().map(move |size| (&entry.name, size))) {
+        match quantity(size) {
+            Some(bytes) => claims.push((with_reserve(bytes), owner, size)),
+            None => all.push(unchecked(format!("the size `{size}` of a volume of {owner}"))),
+        }
+    }
+    let Some((largest, owner, size)) = claims.iter().max() else { return all };
+    let free = |host: &HostFacts| {
+        host.site.places.get(&disk.path).map_or(host.disk_free_mib, |place| place.free_mib).saturating_mul(1 << 20)
+    };
+    let small: Vec<_> = hosts.iter().filter(|(_, host)| free(host) < *largest).collect();
+    let needed = claims.iter().map(|(bytes, ..)| *bytes).fold(0, u64::saturating_add).saturating_mul(copies);
+    let available = hosts.iter().map(|(_, host)| free(host)).fold(0, u64::saturating_add);
+    if let Some((node, host)) = small.first().filter(|_| ((hosts.len() - small.len()) as u64) < copies) {
+        let message = format!(
             "{} free for {}; {storage} needs {} on {copies} hosts for the volume of {size} of {owner}",
-            human(free(host).saturating_mul(1 << 20)),
+            human(free(host)),
+            disk.path,
+            human(*largest)
+        );
+        let remedy = format!("mount a larger disk on {}, or give {owner} a smaller volume", disk.path);
+        all.push(finding(node, Severity::Error, message, remedy));
+    } else if available < needed {
+        // Only a warning, because the values of the storage may let it promise more space than it has.
+        let message = format!(
+            "{} free for {} on all hosts; {storage} needs {} for {copies} copies of all volumes",
+            human(available),
             disk.path,
             human(needed)
-        ),
-        remedy: format!("mount a larger disk on {}, or give {owner} a smaller volume", disk.path),
-    })
+        );
+        let remedy = format!("mount larger disks on {}, or give the components smaller volumes", disk.path);
+        all.push(finding(first, Severity::Warning, message, remedy));
+    }
+    all
 }

@@ -7,6 +7,7 @@ use super::model::{Facts, HostFacts};
 use super::site::{BIN_DIR, CNI_DIR, KUBELET_DIR, Place, SBIN_DIR, containerd_dir, etcd_dir};
 use crate::cluster::state::Membership;
 use crate::core::node_paths::STATE_DIR;
+use crate::core::refusal::listed;
 use crate::host::DiskFault;
 use crate::inventory::{Inventory, Node, Role};
 
@@ -83,7 +84,7 @@ pub fn lacks_space(inv: &Inventory, facts: &Facts, node: &Node, writes: &[(&str,
     too_small(host, &needs).into_iter().map(finding).collect()
 }
 
-/// Reports file systems that are read-only, or that do not run programs.
+/// Reports file systems that are unknown or read-only, or that do not run programs.
 pub(super) fn mount_options(
     inv: &Inventory,
     host: &HostFacts,
@@ -91,6 +92,11 @@ pub(super) fn mount_options(
     find: &mut impl FnMut(&str, Severity, String, &str),
 ) {
     let places = &host.site.places;
+    if !host.site.unmeasured.is_empty() {
+        let dirs = listed(host.site.unmeasured.iter().map(String::as_str));
+        let message = format!("the free space and the mount options of {dirs} are unknown");
+        find("disk", new, message, "run `stat -f` for each directory on the host: it shows the cause");
+    }
     let read_only: Vec<&str> =
         places.iter().filter(|(_, place)| place.read_only).map(|(dir, _)| dir.as_str()).collect();
     if !read_only.is_empty() && host.read_only.is_empty() {

@@ -20,6 +20,9 @@ pub(super) const KUBELET_DIR: &str = "/var/lib/kubelet";
 pub struct Site {
     /// By directory that the cluster writes to, its file system.
     pub places: BTreeMap<String, Place>,
+    /// The directories whose file system did not report its size.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unmeasured: Vec<String>,
     /// The addresses with global scope.
     pub addresses: Vec<Address>,
     /// The routes of the main table. On a host that provision has changed, only those without a gateway.
@@ -127,7 +130,11 @@ impl Site {
         let mut site = Self::default();
         for (key, value) in stdout.lines().filter_map(|line| line.strip_prefix("site.")?.split_once('=')) {
             match key {
-                "place" => site.places.extend(place(value)),
+                "place" => match place(value) {
+                    Some((dir, place)) => drop(site.places.insert(dir, place)),
+                    None => site.unmeasured.extend(value.split('\t').next().map(str::to_owned)),
+                },
+                "unmeasured" => site.unmeasured.push(value.into()),
                 "address" => site.addresses.extend(address(value)),
                 "route" => site.route(value),
                 "name_server" => site.peers.extend(value.parse().ok().map(|ip| (ip, "the name server".into()))),

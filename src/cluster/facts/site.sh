@@ -1,6 +1,6 @@
 # site DIRECTORY...: prints how the site has set up the host, as `site.KEY=VALUE` lines. A key may be repeated.
 site() {
-    for dir; do place "$dir"; done
+    for dir; do place "$dir" || echo "site.unmeasured=$dir"; done
     ip -o addr show scope global 2>/dev/null | head -n 200 | while read -r _ link _ address _; do
         echo "site.address=$address $link $(cat "/sys/class/net/$link/address" 2>/dev/null)"
     done
