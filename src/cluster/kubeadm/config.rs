@@ -8,8 +8,8 @@ use serde_json::{Map, Value, json};
 use super::site::Directory;
 use super::wire::{
     Args, BootstrapToken, ClusterConfiguration, Component, Dns, Etcd, ExternalEtcd, HostPathMount, InitConfiguration,
-    JoinConfiguration, JoinControlPlane, LocalApiEndpoint, LocalEtcd, Networking, NodeRegistration, Patches, Taint,
-    Timeouts,
+    JoinConfiguration, JoinControlPlane, LocalApiEndpoint, LocalEtcd, Networking, NodeRegistration, Patches, Proxy,
+    Taint, Timeouts,
 };
 use crate::core::Digest;
 use crate::core::error::{Context as _, Result};
@@ -247,6 +247,8 @@ fn cluster_configuration(inv: &Inventory, images: &ClusterImages, api: KubeadmAp
         extra_volumes: mounts(own),
     };
     let join = |nets: &[ipnet::IpNet]| nets.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
+    // Without these fields, a `kubeadm upgrade` that an operator runs would install the skipped addons.
+    let can_disable = api == KubeadmApi::V1Beta4;
     ClusterConfiguration {
         api_version: api.group_version(),
         kind: "ClusterConfiguration",
@@ -276,7 +278,12 @@ fn cluster_configuration(inv: &Inventory, images: &ClusterImages, api: KubeadmAp
                 Etcd::External(ExternalEtcd { endpoints, ca_file, cert_file, key_file })
             }
         },
-        dns: Dns { kind: (api == KubeadmApi::V1Beta2).then_some("CoreDNS"), image_tag: images.coredns_tag.clone() },
+        dns: Dns {
+            kind: (api == KubeadmApi::V1Beta2).then_some("CoreDNS"),
+            image_tag: images.coredns_tag.clone(),
+            disabled: can_disable && inv.kubeadm.skips_coredns(),
+        },
+        proxy: (can_disable && inv.kubeadm.skips_kube_proxy()).then_some(Proxy { disabled: true }),
         feature_gates: inv.kubeadm.feature_gates.clone(),
     }
 }
