@@ -8,10 +8,12 @@ use async_trait::async_trait;
 use super::catch_up::catch_up;
 use super::chain::{joined, stages};
 use super::converge::SETTLE;
+use super::endpoint_repair::{endpoint_repair, nothing_is_left};
 use super::release_changes::describe_upgrades;
 use super::{Consent, Content, Env, Hosts, Need, Operation, Run, Site};
 use crate::cluster::facts::{Facts, gather_settled};
 use crate::cluster::state::Membership;
+use crate::core::Reading;
 use crate::core::error::{Error, Result};
 use crate::inventory::{Inventory, Node, OUTSIDE_LIMIT};
 use crate::plan::{Plan, refuse_missing_files};
@@ -50,7 +52,10 @@ impl Operation for Apply {
     fn unfit(&self, inv: &Inventory, facts: &Facts) -> Vec<(String, String)> {
         // Without an API, a member is the evidence of a cluster that must not be created again.
         let serves = |node: &Node| {
-            let is_ready = facts.api_host.is_none() || facts.node(&node.name).is_some_and(|object| object.ready);
+            let is_ready = match &facts.nodes {
+                Reading::Known(nodes) => nodes.named(&node.name).is_some_and(|object| object.ready),
+                Reading::Unknown(_) => true,
+            };
             facts.membership(inv, node) == Membership::Member && is_ready
         };
         let outside =
@@ -68,6 +73,10 @@ impl Operation for Apply {
             let continues = plan.kubernetes.is_some();
             return Ok((plan, Some(continues)));
         }
+        if !site.facts.nodes.is_known() {
+            let plan = endpoint_repair(site.inv, self.0.manifest(), site.hosts, site.facts, site.env.probing).await?;
+            return Ok((plan, Some(false)));
+        }
         let mut all = stages(site.inv, self.0.manifest(), site.hosts, site.facts, site.env.probing).await?;
         if let Some(last) = all.last_mut() {
             describe_upgrades(site.inv, &self.0, site.hosts, last).await;
@@ -83,6 +92,10 @@ impl Operation for Apply {
     }
 
     async fn execute(self, run: &Run<'_>, plan: &Plan, continues: bool) -> Result<usize> {
+        if !run.site.facts.nodes.is_known() {
+            run.execute(plan).await?;
+            return nothing_is_left(&run.settled(run.site.inv, SETTLE).await?).map(|()| plan.steps.len());
+        }
         let (inv, mut result) = (&mut run.site.inv.clone(), run.execute(plan).await);
         let (mut plan, mut continues, mut count) = (Cow::Borrowed(plan), continues, 0);
         // Certificates, each version on the way, and the last one.

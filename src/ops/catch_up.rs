@@ -8,6 +8,7 @@ use crate::bundle::BundleManifest;
 use crate::cluster::facts::{HostCertificates, HostFacts};
 use crate::cluster::kubeadm::Expired;
 use crate::cluster::rotation::{ClusterCa, RotationPhase, Workloads, continue_with, unfinished};
+use crate::core::Reading;
 use crate::core::error::Result;
 use crate::plan::{Plan, Rotation, rotation_steps};
 
@@ -28,11 +29,12 @@ pub(super) async fn catch_up(site: &Site<'_>, bundle: &BundleManifest) -> Result
         return Ok(None);
     }
     let mut renewed = facts.clone();
-    for (name, host) in renewed.hosts.iter_mut().filter(|(name, _)| due.contains(name)) {
+    for (_, host) in renewed.hosts.iter_mut().filter(|(name, _)| due.contains(name)) {
         (host.certificates, host.state.node) = (HostCertificates::default(), Some(true));
-        let object = renewed.nodes.iter_mut().flatten().filter(|object| object.name == *name);
-        object.for_each(|object| object.ready = true);
     }
+    let mut nodes = facts.nodes.require()?.clone();
+    nodes.iter_mut().filter(|object| due.contains(&&object.name)).for_each(|object| object.ready = true);
+    renewed.nodes = Reading::Known(nodes);
     let then = joined(stages(inv, bundle, site.hosts, &renewed, site.env.probing).await?);
     let steps = of_workers(&site.probes(), facts, &due).await?;
     Ok((!steps.is_empty()).then(|| Plan { later: [then.steps.clone(), then.later.clone()].concat(), steps, ..then }))

@@ -25,7 +25,8 @@ pub(super) async fn stages(
     for step in inv.chain() {
         let facts = then.as_ref().unwrap_or(facts);
         let Some(own) = stage(step, bundle, facts)? else { continue };
-        let mut plan = plan_for(&own, bundle, hosts, facts, probing).await?.only(|step| is_in_stage(&own, facts, step));
+        let nodes = facts.nodes.require()?;
+        let mut plan = plan_for(&own, bundle, hosts, facts, probing).await?.only(|step| is_in_stage(&own, nodes, step));
         for step in &mut plan.steps {
             if let Action::RunHook(hook) = &mut step.action {
                 hook.kubernetes = Some(own.version_name());

@@ -34,16 +34,11 @@ pub(super) fn refuse_others(inv: &Inventory, facts: &Facts, rotation: &str) -> R
             .hint("complete the upgrade with `provision apply` first"));
         }
     }
-    let roles = ["node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master"];
-    let objects = facts.nodes.iter().flatten().filter(|node| roles.iter().any(|role| node.labels.contains_key(*role)));
+    let objects = facts.nodes.require()?.iter().filter(|node| node.is_control_plane());
     let unknown: Vec<&str> =
         objects.map(|node| node.name.as_str()).filter(|name| planes.iter().all(|p| p.name != *name)).collect();
-    if facts.nodes.is_none() || !unknown.is_empty() {
-        let why = if unknown.is_empty() {
-            "no control plane lists the nodes of the cluster".to_owned()
-        } else {
-            format!("control planes of the cluster that are not in the inventory: {}", unknown.join(", "))
-        };
+    if !unknown.is_empty() {
+        let why = format!("control planes of the cluster that are not in the inventory: {}", unknown.join(", "));
         return Err(Error::refused(why).hint(
             "every API server must get the new key: add the host to the inventory, or run `provision node remove NAME`",
         ));

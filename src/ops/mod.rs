@@ -14,6 +14,7 @@ mod content;
 mod converge;
 mod earlier_change;
 mod encryption;
+mod endpoint_repair;
 mod env;
 pub mod etcd;
 mod exercise;

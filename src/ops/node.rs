@@ -10,6 +10,7 @@ use super::{Consent, Content, Env, Hosts, Need, Operation, Progress, Run, Site, 
 use crate::cluster::facts::{ClusterState, Finding, cluster_state, observe, preflight};
 use crate::cluster::kubeadm::Member;
 use crate::core::PhaseId;
+use crate::core::Reading;
 use crate::core::error::Result;
 use crate::inventory::{Inventory, Node};
 use crate::plan::{
@@ -189,7 +190,10 @@ impl Operation for Leave {
 
     async fn plan(&self, site: &Site<'_>) -> Result<(Plan, Option<Stages>)> {
         let inv = site.inv;
-        let serves = |name: &&String| site.facts.node(name).is_some_and(|object| object.ready);
+        let serves = |name: &&String| match &site.facts.nodes {
+            Reading::Known(nodes) => nodes.named(name).is_some_and(|object| object.ready),
+            Reading::Unknown(_) => true,
+        };
         refuse_skipped(inv, self.names.iter().filter(serves).chain(&self.joins))?;
         refuse_foreign(inv, site.facts, &self.nodes(inv))?;
         refuse_host_links(inv, site.facts, &self.nodes(inv))?;

@@ -11,6 +11,7 @@ use crate::action::Action;
 use crate::cluster::facts::{Facts, observe};
 use crate::cluster::state::etcd_space::member_hosts;
 use crate::cluster::state::plain_version;
+use crate::core::Reading;
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::{REBOOT_DUE, REBOOTING};
 use crate::core::ranges::compress;
@@ -135,11 +136,11 @@ impl Operation for Reboot {
         let api_host = facts.api_host.as_deref();
         let api_host =
             api_host.ok_or_else(|| Error::refused("no control plane answers; nothing was changed").hint(status))?;
-        let names = self.present(inv);
+        let (names, nodes) = (self.present(inv), facts.nodes.require()?);
         for name in &names {
             let is_ours = facts.hosts.get(name).is_some_and(|h| h.state.claim.as_ref() == Some(&inv.cluster.name));
             if !is_ours
-                || facts.node(name).is_none_or(|node| plain_version(&node.kubelet_version) != inv.version_name())
+                || nodes.named(name).is_none_or(|node| plain_version(&node.kubelet_version) != inv.version_name())
             {
                 let message = "the host is not a node with the version of the inventory; nothing was changed";
                 return Err(Error::refused(message).on(name).hint("run `provision apply` first"));
@@ -151,7 +152,7 @@ impl Operation for Reboot {
         own.limited = Some(self.names.clone());
         let inv = &own;
         let (mark, timeout_s) = (&self.mark(), self.timeout_s);
-        let mut steps = reboot_steps(&Reboots { inv, facts, api_host, mark, begun, rebooted, timeout_s });
+        let mut steps = reboot_steps(&Reboots { inv, facts, nodes, api_host, mark, begun, rebooted, timeout_s });
         refuse_loss_of_quorum(inv, facts, &steps)?;
         drains(inv, hosts, &mut steps, concurrency).await?;
         let mut plan = Plan::of(&inv.cluster.name, steps);
@@ -184,8 +185,8 @@ fn refuse_loss_of_quorum(inv: &Inventory, facts: &Facts, steps: &[Step]) -> Resu
         return Ok(());
     };
     let why = match &facts.members {
-        None => "etcd does not answer".to_owned(),
-        Some(members) => match members.names(false).find(|name| *name != first.host) {
+        Reading::Unknown(_) => "etcd does not answer".to_owned(),
+        Reading::Known(members) => match members.names(false).find(|name| *name != first.host) {
             Some(other) => format!("etcd's member {other} is not healthy"),
             None => return Ok(()),
         },

@@ -15,6 +15,7 @@ use super::stages::Run;
 use super::survey::{Hosts, refuse_broken};
 use crate::cluster::facts::{Facts, HostFacts};
 use crate::core::Digest;
+use crate::core::Reading;
 use crate::core::error::{Kind, Result};
 use crate::inventory::{Inventory, OUTSIDE_LIMIT, skipped_lines};
 use crate::plan::{Change, Loss, Plan, PlannedHost, Subject, absence_warnings, hold_absent};
@@ -118,7 +119,12 @@ async fn on_hosts<O: Operation>(
         outside.chain(inv.skipped.clone()).filter(|(name, _)| operation.need(name) != Need::Untouched).collect();
     let plan = Plan { subject: frame.subject, inputs: frame.inputs, change: frame.change, skipped, ..plan };
     let tolerated = inv.skipped.keys().filter(|name| env.tolerates(operation.need(name))).cloned();
-    let loss = Loss { hosts: tolerated.collect(), warnings: absence_warnings(inv, facts, &plan.steps) };
+    let warnings = match &facts.nodes {
+        Reading::Known(nodes) => absence_warnings(inv, nodes, &plan.steps),
+        // The plan has no such warning either, so the comparison excuses none.
+        Reading::Unknown(_) => Vec::new(),
+    };
+    let loss = Loss { hosts: tolerated.collect(), warnings };
     let plan = permit.compare(plan, loss)?;
     if !request.changes() {
         return show(env, hosts, plan, request.save.as_deref());

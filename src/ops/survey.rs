@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::time::Instant;
+
 use crate::action::Prune;
 use crate::bundle::BundleManifest;
 use crate::cluster::facts::{
@@ -11,15 +13,17 @@ use crate::cluster::facts::{
     reach,
 };
 use crate::cluster::release::ReleaseName;
+use crate::cluster::state::kubeadm_addons::AddonObjects;
 use crate::cluster::state::{Membership, left_over_releases, plain_version, releases_probe};
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
-use crate::host::Host;
+use crate::host::{Answer, Host, Probe};
 use crate::inventory::Inventory;
 use crate::plan::upgrade::{check_drains, drain_questions};
 use crate::plan::{
-    Observations, Plan, Step, Versions, absence_warnings, assemble, desired, drift, hold_absent, limited, lint,
-    network_probes, own_removal, prune_steps, questions, refuse_other_network, space_findings, sysctl_findings,
+    Observations, Plan, Step, Unanswered, Versions, absence_warnings, assemble, desired, drift, hold_absent, limited,
+    lint, network_probes, own_removal, prune_steps, questions, refuse_other_network, refuse_replaced_addons,
+    space_findings, sysctl_findings, unanswered,
 };
 
 /// Connected hosts by name.
@@ -87,10 +91,11 @@ pub(super) async fn plan_for(
         let how = how.unwrap_or_default();
         warnings.push(format!("release {left} of provision is not in the inventory any more; it is not changed{how}"));
     }
-    warnings.extend(absence_warnings(inv, facts, &steps));
+    let nodes = facts.nodes.require()?;
+    warnings.extend(absence_warnings(inv, nodes, &steps));
     let hosts = host_digests(facts, &steps, &answers)?;
     let mut running = BTreeMap::new();
-    facts
+    nodes
         .present(inv)
         .for_each(|node| *running.entry(plain_version(&node.kubelet_version).to_owned()).or_default() += 1);
     let kubernetes = Some(Versions { running, wanted: inv.version_name() });
@@ -130,24 +135,59 @@ pub async fn planned(
     probing: Probing,
 ) -> Result<(Vec<Step>, Observations)> {
     let wanted = desired(inv, &bundle.at(&inv.cluster.version), facts)?;
-    let mut asked = questions(&wanted);
+    let (mut asked, addons) = (questions(&wanted), AddonObjects::probe());
     asked.values_mut().for_each(|probes| probes.push(Prune::store_probe()));
     if let Some(api_host) = &facts.api_host {
         asked.entry(api_host.clone()).or_default().extend(network_probes().into_iter().chain([releases_probe()]));
+        asked
+            .get_mut(api_host)
+            .filter(|all| !all.contains(&addons))
+            .into_iter()
+            .for_each(|all| all.push(addons.clone()));
     }
     // Without a control plane that answers, a repeated probe of the API cannot succeed.
     let limit = if facts.api_host.is_some() { probing.patience.answer } else { Duration::ZERO };
-    let answers = observe_answered(hosts, &asked, probing.concurrency, limit).await?;
+    let until = Instant::now() + limit;
+    let mut answers = observe_answered(hosts, &asked, probing.concurrency, limit).await?;
+    let mut steps = assemble(&wanted, &answers);
+    // A cluster that does not exist yet answers nothing, and has nothing to disrupt.
+    while facts.api_host.is_some() {
+        let mut open = unanswered(&steps, &answers);
+        if open.is_empty() {
+            break;
+        }
+        if Instant::now() >= until {
+            return Err(open.swap_remove(0).refusal);
+        }
+        tokio::time::sleep(limit / 20).await;
+        ask_again(hosts, open, &mut answers, probing.concurrency).await?;
+        steps = assemble(&wanted, &answers);
+    }
     if let Some(of_cluster) = facts.api_host.as_ref().and_then(|host| answers.get(host)) {
         refuse_other_network(inv, of_cluster)?;
+        refuse_replaced_addons(inv, &steps, of_cluster.get(&addons).unwrap_or(&Answer::Absent))?;
     }
-    let mut steps = assemble(&wanted, &answers);
     let host = facts.api_host.as_deref().unwrap_or_default();
     steps.extend(left_over(inv, facts, &answers).iter().filter_map(|release| own_removal(host, release)));
-    steps.extend(prune_steps((inv, bundle, facts), &wanted, &answers, &steps));
-    let mut steps = limited(inv, facts, steps)?;
+    steps.extend(prune_steps((inv, bundle, facts), &wanted, &answers, &steps)?);
+    let mut steps = limited(inv, facts.nodes.require()?, steps)?;
     hold_absent(inv, facts, &mut steps);
     Ok((steps, answers))
+}
+
+/// Replaces the answers to these probes by new ones.
+async fn ask_again(hosts: &Hosts, open: Vec<Unanswered>, answers: &mut Observations, concurrency: usize) -> Result<()> {
+    let mut asked: BTreeMap<String, Vec<Probe>> = BTreeMap::new();
+    for Unanswered { host, probe, .. } in open {
+        let probes = asked.entry(host).or_default();
+        if !probes.contains(&probe) {
+            probes.push(probe);
+        }
+    }
+    for (host, again) in observe(hosts, &asked, concurrency).await? {
+        answers.entry(host).or_default().extend(again);
+    }
+    Ok(())
 }
 
 /// Refuses steps that break a rule of [`lint`], which is an internal error.

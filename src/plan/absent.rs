@@ -5,10 +5,10 @@ use super::input::Input;
 use super::model::{Step, StepId};
 use super::steps::Steps;
 use crate::action::{self, Action, Impact, MISSED_RESTORE};
-use crate::cluster::facts::Facts;
+use crate::cluster::facts::{Facts, NodeList};
 use crate::cluster::kubeadm::NodeObject;
 use crate::core::ranges::compress;
-use crate::core::{PhaseId, Refusal, Turns};
+use crate::core::{PhaseId, Reading, Refusal, Turns};
 use crate::inventory::{Inventory, Node, RegistryMode, UNREACHABLE};
 
 fn names<'a>(objects: impl Iterator<Item = &'a NodeObject>) -> Option<String> {
@@ -17,11 +17,11 @@ fn names<'a>(objects: impl Iterator<Item = &'a NodeObject>) -> Option<String> {
 
 /// The upgrade of the control planes replaces kube-proxy on every node, and only a host that provision changes gets its
 /// image.
-pub(super) fn without_proxy(inv: &Inventory, facts: &Facts) -> Option<Refusal> {
+pub(super) fn without_proxy(inv: &Inventory, facts: &Facts, objects: &NodeList) -> Option<Refusal> {
     let running = facts.hosts.get(facts.api_host.as_ref()?)?.upgrade.proxy.as_ref()?;
     let is_lost = *running != inv.version_name() && inv.registry.mode == RegistryMode::Preload;
     let is_upgraded = inv.control_planes().iter().any(|node| !inv.is_outside(&node.name));
-    let nodes = names(facts.absent(inv).filter(|o| is_lost && is_upgraded && o.ready && !o.unschedulable))?;
+    let nodes = names(objects.absent(inv).filter(|o| is_lost && is_upgraded && o.ready && !o.unschedulable))?;
     Some(Refusal::new(
         format!("the skipped {nodes} would serve pods without the image of the new kube-proxy"),
         "drain such a node first with `kubectl drain`; a host that has just stopped is not Ready after a minute",
@@ -31,7 +31,7 @@ pub(super) fn without_proxy(inv: &Inventory, facts: &Facts) -> Option<Refusal> {
 /// Adds the step that cordons the skipped nodes, before the steps `upgrades` upgrade the control planes.
 pub(super) fn hold(input: &Input<'_>, api_host: &str, upgrades: &[StepId], steps: &mut Steps) {
     let inv = input.inv;
-    let nodes: Vec<String> = input.facts.absent(inv).filter(|o| !o.ready).map(|o| o.name.clone()).collect();
+    let nodes: Vec<String> = input.nodes.absent(inv).filter(|o| !o.ready).map(|o| o.name.clone()).collect();
     if nodes.is_empty() {
         return;
     }
@@ -53,11 +53,13 @@ pub fn hold_absent(inv: &Inventory, facts: &Facts, steps: &mut Vec<Step>) {
         let empties = matches!(step.action, Action::Cordon(_)) || step.action.impact() == Impact::Workloads;
         empties && step.phase.turns() == Turns::Checked
     };
-    let (Some(at), Some(api_host)) = (steps.iter().position(starts_pods), &facts.api_host) else { return };
+    // No node can be cordoned while the API does not answer.
+    let (Some(api_host), Reading::Known(objects)) = (&facts.api_host, &facts.nodes) else { return };
+    let Some(at) = steps.iter().position(starts_pods) else { return };
     let is_held = |name: &String| {
         steps[..at].iter().any(|step| matches!(&step.action, Action::HoldNodes(hold) if hold.nodes.contains(name)))
     };
-    let down = facts.absent(inv).filter(|o| is_down(inv, o) && !o.unschedulable && !inv.is_outside(&o.name));
+    let down = objects.absent(inv).filter(|o| is_down(inv, o) && !o.unschedulable && !inv.is_outside(&o.name));
     let nodes: Vec<String> = down.map(|object| object.name.clone()).filter(|name| !is_held(name)).collect();
     if nodes.is_empty() {
         return;
@@ -74,7 +76,7 @@ pub fn hold_absent(inv: &Inventory, facts: &Facts, steps: &mut Vec<Step>) {
 /// The action that completes the rollout of kube-proxy, when a skipped node may stop it.
 pub(super) fn roll_out(input: &Input<'_>) -> Option<Action> {
     let inv = input.inv;
-    let skipped: Vec<String> = input.facts.absent(inv).map(|object| object.name.clone()).collect();
+    let skipped: Vec<String> = input.nodes.absent(inv).map(|object| object.name.clone()).collect();
     (!skipped.is_empty() && !inv.kubeadm.skips_kube_proxy()).then(|| {
         Action::RollOut(action::RollOut { name: "kube-proxy".into(), skipped, timeout_s: inv.upgrade.gate_timeout_s })
     })
@@ -82,7 +84,7 @@ pub(super) fn roll_out(input: &Input<'_>) -> Option<Action> {
 
 /// Restarts the clients of the API on a worker that a restore skipped. The phase `label` removes its label.
 pub(super) fn after_restore(input: &Input<'_>, node: &Node, steps: &mut HostSteps<'_>) {
-    let missed = input.facts.node(&node.name).is_some_and(|object| object.labels.contains_key(MISSED_RESTORE));
+    let missed = input.nodes.named(&node.name).is_some_and(|object| object.labels.contains_key(MISSED_RESTORE));
     if !missed || !input.facts.hosts.get(&node.name).is_some_and(|host| host.state.joined) {
         return;
     }
@@ -96,17 +98,18 @@ pub(super) fn after_restore(input: &Input<'_>, node: &Node, steps: &mut HostStep
 }
 
 /// Whether a step gives a member the routes or the rules for hosts that join.
-pub(super) fn admits_hosts(facts: &Facts, step: &Step) -> bool {
+pub(super) fn admits_hosts(objects: &NodeList, step: &Step) -> bool {
     let is_about_hosts = step.id.what() == "routes-file" || step.phase == PhaseId::Firewall;
-    is_about_hosts && facts.node(&step.host).is_some()
+    is_about_hosts && objects.named(&step.host).is_some()
 }
 
 /// What these steps cannot do for the skipped nodes.
 #[must_use]
-pub fn absence_warnings(inv: &Inventory, facts: &Facts, steps: &[Step]) -> Vec<String> {
-    let serving = names(facts.absent(inv).filter(|o| o.ready)).filter(|_| steps.iter().any(|s| admits_hosts(facts, s)));
+pub fn absence_warnings(inv: &Inventory, objects: &NodeList, steps: &[Step]) -> Vec<String> {
+    let serving =
+        names(objects.absent(inv).filter(|o| o.ready)).filter(|_| steps.iter().any(|s| admits_hosts(objects, s)));
     let has_release = steps.iter().any(|step| matches!(step.action, Action::HelmRelease(_)));
-    let down = names(facts.absent(inv).filter(|o| !o.ready)).filter(|_| has_release);
+    let down = names(objects.absent(inv).filter(|o| !o.ready)).filter(|_| has_release);
     let hosts = &inv.registry.hosts;
     let has_no_registry = inv.registry.mode == RegistryMode::Builtin && hosts.iter().all(|name| inv.skips(name));
     let all = [

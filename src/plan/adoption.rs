@@ -41,7 +41,7 @@ pub(super) fn refuse_adoption(inv: &Inventory, bundle: &BundleManifest, facts: &
     let mut found = Vec::new();
     for node in &nodes {
         let (name, wanted) = (&node.name, inv.version_name());
-        let Some((object, host)) = facts.node(name).zip(facts.hosts.get(name)) else {
+        let Some((object, host)) = facts.nodes.require()?.named(name).zip(facts.hosts.get(name)) else {
             found.push(format!("the API does not list the node {name}"));
             continue;
         };

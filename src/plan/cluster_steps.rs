@@ -7,6 +7,7 @@ use super::addon_steps::component_steps;
 use super::check_steps::{POD_NETWORK, PODS_CONNECT, pods_run, test_pods};
 use super::desired::{Desired, HostSteps, When};
 use super::input::{Input, Joined};
+use super::kubeadm_addon_steps::{repair_ids, wait_for_addons};
 use super::model::StepId;
 use super::network_steps::checks;
 use crate::action;
@@ -47,8 +48,10 @@ pub(super) fn cluster_steps(
         steps.first_after(lasts);
         steps.after(std::mem::take(&mut unmet));
     };
+    let repairs = repair_ids(inv, api_host);
     if let Some(roll_out) = super::absent::roll_out(input) {
-        let upgrades = host_ids.values().flatten().filter(|id| id.what() == "kubeadm-upgrade").cloned().collect();
+        let upgrades =
+            host_ids.values().flatten().filter(|id| id.what() == "kubeadm-upgrade").chain(&repairs).cloned().collect();
         add(
             "kube-proxy".into(),
             roll_out,
@@ -75,25 +78,12 @@ pub(super) fn cluster_steps(
             When::DriftOrWith(joined.values().map(|j| j.step.clone()).collect()),
         );
     }
-    if !inv.kubeadm.skips_coredns() && inv.nodes().len() > 1 {
-        let moves = |id: &&StepId| id.what() == "kubeadm" || id.what() == "uncordon" || id.what() == "corefile";
-        let moved: Vec<StepId> = host_ids.values().flatten().filter(moves).cloned().collect();
-        add(
-            "coredns".into(),
-            Action::SpreadDns(action::SpreadDns { timeout_s }),
-            "CoreDNS must run on more than one node".into(),
-            When::DriftOrWith(moved),
-        );
+    for check in dns_checks(input, host_ids, &repairs) {
+        add(check.what.into(), check.action, check.why.into(), When::DriftOrWith(check.with));
     }
     let renewed = watches(input, first, joined, lasts);
     if pods_run {
-        let network: Vec<StepId> = host_ids
-            .values()
-            .flatten()
-            .filter(|id| id.is_in(PhaseId::Cni) || id.what() == "kubeadm" || id.what() == "corefile")
-            .chain(&releases)
-            .cloned()
-            .collect();
+        let network = [network_changes(input, api_host, host_ids), releases.clone(), repairs].concat();
         add(POD_NETWORK.into(), test_pods(inv), PODS_CONNECT.into(), When::DriftOrWith(network));
         steps.after(renewed.iter().map(|d| d.id.clone()));
     }
@@ -104,6 +94,41 @@ pub(super) fn cluster_steps(
     all.extend(inv.control_planes().iter().flat_map(|node| health(node, timeout_s, joined, lasts)));
     all.extend(checks(input, joined, &before));
     all
+}
+
+/// A step that runs when the state differs, or with one of the steps `with`.
+struct Check {
+    what: &'static str,
+    action: Action,
+    why: &'static str,
+    with: Vec<StepId>,
+}
+
+/// The wait for kube-proxy and DNS, and the spread of CoreDNS.
+fn dns_checks(input: &Input<'_>, host_ids: &BTreeMap<&str, Vec<StepId>>, repairs: &[StepId]) -> Vec<Check> {
+    let inv = input.inv;
+    // The test of the pod network covers a new cluster.
+    let wait = wait_for_addons(inv).filter(|_| input.facts.api_host.is_some());
+    let wait =
+        wait.map(|action| Check { what: "addons", action, why: "DNS and Services must work", with: repairs.to_vec() });
+    let moves = |id: &&StepId| ["kubeadm", "uncordon", "corefile"].contains(&id.what());
+    let spread = (!inv.kubeadm.skips_coredns() && inv.nodes().len() > 1).then(|| Check {
+        what: "coredns",
+        action: Action::SpreadDns(action::SpreadDns { timeout_s: inv.verify.timeout_s }),
+        why: "CoreDNS must run on more than one node",
+        with: host_ids.values().flatten().filter(moves).chain(repairs).cloned().collect(),
+    });
+    wait.into_iter().chain(spread).collect()
+}
+
+/// The steps after which the pod network, Services and DNS are tested. They include the last ones of an upgrade, because a
+/// run that continues it may have no others.
+fn network_changes(input: &Input<'_>, api_host: &str, host_ids: &BTreeMap<&str, Vec<StepId>>) -> Vec<StepId> {
+    let changes = |id: &&StepId| id.is_in(PhaseId::Cni) || id.what() == "kubeadm" || id.what() == "corefile";
+    let upgraded = input.inv.nodes().into_iter().filter(|node| input.upgrading.contains(&node.name));
+    let uncordons = upgraded.map(|node| StepId::new(super::host_steps::phase_of(&node), &node.name, "uncordon"));
+    let addons = StepId::new(PhaseId::UpgradeControlPlane, api_host, "addons");
+    host_ids.values().flatten().filter(changes).cloned().chain(uncordons).chain([addons]).collect()
 }
 
 /// What ends after `lasts`, `releases` and all changes of `own`. Naming all of them for each node would make the plan grow with
@@ -132,7 +157,7 @@ fn labels(input: &Input<'_>, joined: &BTreeMap<&str, Joined>, lasts: &[StepId], 
         let is_over = |key: &&String| {
             *key == action::MISSED_RESTORE || key.starts_with(RUNTIME_LABEL) && !node.labels.contains_key(*key)
         };
-        let over = input.facts.node(&node.name).into_iter().flat_map(|object| object.labels.keys()).filter(is_over);
+        let over = input.nodes.named(&node.name).into_iter().flat_map(|object| object.labels.keys()).filter(is_over);
         let remove_labels: Vec<String> =
             announces.then(|| NO_LOAD_BALANCERS.into()).into_iter().chain(over.cloned()).collect();
         if node.labels.is_empty() && node.taints.is_empty() && remove_taints.is_empty() && remove_labels.is_empty() {
@@ -184,9 +209,9 @@ fn etcd_members(input: &Input<'_>) -> Vec<String> {
     // A control plane of the cluster that the inventory does not list stays as it is, and so does its member of
     // etcd.
     let known = |name: &String| inv.hosts.iter().any(|h| h.name == *name);
-    let is_node = |name: &String| input.facts.nodes.iter().flatten().any(|n| n.name == *name);
-    let others = input.facts.etcd.iter().flatten().map(|m| &m.name).filter(|n| !known(n) && is_node(n));
-    own.chain(others.cloned()).collect()
+    let is_node = |name: &String| input.nodes.named(name).is_some();
+    let others = input.facts.etcd_member_names(inv).into_iter().filter(|n| !known(n) && is_node(n));
+    own.chain(others).collect()
 }
 
 /// The wait for a healthy control plane.

@@ -35,7 +35,7 @@ fn is_member(input: &Input<'_>, node: &Node) -> bool {
     input.facts.membership(input.inv, node) == Membership::Member
 }
 
-/// Refuses keys of `[dns]` that would drop the changes of a user, or that no CoreDNS would read.
+/// Refuses keys of `[dns]` that would drop the changes of a user.
 pub(super) fn refuse_dns(inv: &Inventory, facts: &Facts) -> Result<()> {
     let runs = inv.control_planes().iter().any(|node| facts.membership(inv, node) == Membership::Member);
     if !runs || !inv.dns.sets_corefile() {
@@ -49,10 +49,6 @@ pub(super) fn refuse_dns(inv: &Inventory, facts: &Facts) -> Result<()> {
             .hint("read it with `kubectl -n kube-system get configmap coredns -o yaml`")
             .hint("add its settings to [dns] and set `overwrite = true` there, or remove [dns] to keep the Corefile"))
         }
-        CoreDns::Absent => Err(Error::refused(
-            "[dns] configures CoreDNS, but the cluster has no ConfigMap and Deployment kube-system/coredns",
-        )
-        .hint("remove all keys of [dns] except `search`")),
         _ => Ok(()),
     }
 }
@@ -96,7 +92,7 @@ fn wanted(input: &Input<'_>) -> Option<action::WriteCorefile> {
     let unsuited = |node: &&Node| resolver(input, node).is_some_and(|r| !r.suits_coredns(inv));
     let unsuited: Vec<&Node> = nodes.iter().filter(unsuited).collect();
     // The name servers of a skipped node are unknown, and they may be the reason for the Corefile.
-    let kept = match (&input.facts.coredns, input.facts.absent(inv).next()) {
+    let kept = match (&input.facts.coredns, input.nodes.absent(inv).next()) {
         (CoreDns::Installed(now), Some(_)) => now.named_upstream(&inv.network.domain),
         _ => None,
     };
@@ -147,10 +143,12 @@ pub(super) fn first_corefile(input: &Input<'_>, steps: &mut HostSteps<'_>) -> Op
 pub(super) fn corefile_step(input: &Input<'_>, previous: &[StepId]) -> Option<Desired> {
     let is_api_host = |node: &&Node| input.facts.api_host.as_ref() == Some(&node.name) && is_member(input, node);
     let mut steps = HostSteps::new(&input.planes.iter().find(is_api_host)?.name);
-    let action = wanted(input)?;
+    let mut action = wanted(input)?;
     match &input.facts.coredns {
         CoreDns::Installed(now) if !action.changes(now) => return None,
-        CoreDns::Absent => return None,
+        CoreDns::Absent if action.replaces == Replaces::Own => return None,
+        // The repair before this step writes kubeadm's Corefile, while older pods may still be ready.
+        CoreDns::Absent => action.replaces = action.replaces.max(Replaces::Default),
         _ => {}
     }
     steps.add(PhaseId::Dns, "corefile", Action::WriteCorefile(action), WHY);

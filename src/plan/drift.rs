@@ -8,6 +8,7 @@ use crate::action::same_taint;
 use crate::cluster::facts::{Facts, HostFacts};
 use crate::cluster::kubeadm::{NodeObject, Validity, days_left, validity};
 use crate::cluster::state::{Membership, is_marked};
+use crate::core::Reading;
 use crate::core::drift::{Drift, DriftKind};
 use crate::core::node_paths::{BEFORE_KUBELET, MANIFEST_DIR};
 use crate::inventory::{EndpointMode, EtcdMode, Inventory, Node, Role};
@@ -25,7 +26,12 @@ pub fn drift(inv: &Inventory, facts: &Facts) -> Vec<Drift> {
     let nodes = inv.all_nodes();
     let mut all = Vec::new();
     let known: BTreeSet<&str> = nodes.iter().map(|n| n.name.as_str()).collect();
-    for object in facts.nodes.iter().flatten().filter(|n| !known.contains(n.name.as_str())) {
+    // Without the nodes, `status` is not healthy and `plan` is refused. The drift of the hosts is still worth showing.
+    let objects: &[NodeObject] = match &facts.nodes {
+        Reading::Known(objects) => objects,
+        Reading::Unknown(_) => &[],
+    };
+    for object in objects.iter().filter(|n| !known.contains(n.name.as_str())) {
         all.push(Drift {
             host: object.name.clone(),
             kind: DriftKind::UnknownNode,
@@ -51,7 +57,7 @@ pub fn drift(inv: &Inventory, facts: &Facts) -> Vec<Drift> {
                 certificates(inv, node, host, &mut all);
             }
         }
-        if let Some(object) = facts.nodes.iter().flatten().find(|n| n.name == node.name) {
+        if let Some(object) = objects.iter().find(|n| n.name == node.name) {
             labels(node, object, &keys, &mut all);
             taints(inv, node, object, &mut all);
         }

@@ -4,8 +4,10 @@ use super::planner_tests::{bare, bundle, inventory, member};
 use super::*;
 use crate::action::{self, Action};
 use crate::cluster::facts::Facts;
+use crate::cluster::facts::NodeList;
 use crate::cluster::kubeadm::{Certificate, NodeObject, UPGRADING_TO};
 use crate::core::DriftKind;
+use crate::core::Reading;
 use crate::core::error::Result;
 use crate::core::node_paths::MANIFEST_DIR;
 use crate::inventory::{EndpointMode, Inventory, Role};
@@ -35,8 +37,10 @@ fn matching_cluster() -> (Inventory, Facts) {
         member(host, name.starts_with("cp"));
         host.now_s = 1_000_000_000;
     }
-    facts.nodes =
-        Some(vec![object("cp0", &[CONTROL_PLANE]), object("w0", &["node.kubernetes.io/not-ready:NoExecute"])]);
+    facts.nodes = Reading::Known(NodeList(vec![
+        object("cp0", &[CONTROL_PLANE]),
+        object("w0", &["node.kubernetes.io/not-ready:NoExecute"]),
+    ]));
     facts.api_host = Some("cp0".into());
     (inv, facts)
 }
@@ -137,25 +141,30 @@ fn expiring_certificate_is_reported_by_the_clock_of_its_host() {
     assert_eq!(drift(&inv, &facts), [], "without a clock nothing is said");
 }
 
+fn objects(facts: &mut Facts) -> &mut Vec<NodeObject> {
+    let Reading::Known(nodes) = &mut facts.nodes else { panic!("the nodes are unknown") };
+    &mut nodes.0
+}
+
 #[test]
 fn unknown_and_cordoned_nodes_are_reported() {
     let (inv, mut facts) = matching_cluster();
-    facts.nodes.iter_mut().flatten().for_each(|n| n.marks.clear());
-    facts.nodes.iter_mut().flatten().last().into_iter().for_each(|n| n.name = "other".into());
+    objects(&mut facts).iter_mut().for_each(|n| n.marks.clear());
+    objects(&mut facts).last_mut().into_iter().for_each(|n| n.name = "other".into());
     assert_eq!(drift_items(&inv, &facts), one(DriftKind::UnknownNode, "other", "node object"));
-    facts.nodes.iter_mut().flatten().last().into_iter().for_each(|n| n.name = "w0".into());
-    facts.nodes.iter_mut().flatten().last().into_iter().for_each(|n| n.unschedulable = true);
+    objects(&mut facts).last_mut().into_iter().for_each(|n| n.name = "w0".into());
+    objects(&mut facts).last_mut().into_iter().for_each(|n| n.unschedulable = true);
     assert_eq!(drift_items(&inv, &facts), one(DriftKind::Cordon, "w0", "scheduling"));
     // A node with the mark of an upgrade was cordoned by provision.
     let marks = [(UPGRADING_TO.to_owned(), "v1.36.2".to_owned())];
-    facts.nodes.iter_mut().flatten().last().into_iter().for_each(|n| n.marks = marks.clone().into());
+    objects(&mut facts).last_mut().into_iter().for_each(|n| n.marks = marks.clone().into());
     assert_eq!(drift(&inv, &facts), []);
 }
 
 #[test]
 fn unmanaged_taints_and_labels_are_reported() {
     let (mut inv, mut facts) = matching_cluster();
-    facts.nodes = Some(vec![object("cp0", &[]), object("w0", &["gone=bad:NoExecute", CONTROL_PLANE])]);
+    *objects(&mut facts) = vec![object("cp0", &[]), object("w0", &["gone=bad:NoExecute", CONTROL_PLANE])];
     let all = drift_items(&inv, &facts);
     assert_eq!(all[0].2, format!("taint {CONTROL_PLANE}"));
     assert_eq!(all[0].1, "cp0");
@@ -166,7 +175,7 @@ fn unmanaged_taints_and_labels_are_reported() {
     inv.kubeadm.skip_phases.clear();
     inv.hosts[0].role = Role::Both;
     assert!(drift_items(&inv, &facts).iter().all(|d| d.1 == "w0"));
-    facts.nodes = Some(vec![object("cp0", &[]), object("w0", &[])]);
+    *objects(&mut facts) = vec![object("cp0", &[]), object("w0", &[])];
     assert_eq!(drift(&inv, &facts), []);
     // The inventory sets the label only on the worker, so it must not be on the control plane.
     inv.hosts[0].labels.clear();

@@ -170,8 +170,8 @@ fn refuse(input: &Input<'_>, nodes: &[Node], without_ca: bool) -> Result<()> {
             ));
     }
     let known = |name: &str| name.is_empty() || nodes.iter().any(|n| n.name == name);
-    let others: Vec<&str> =
-        input.facts.etcd.iter().flatten().map(|m| m.name.as_str()).filter(|name| !known(name)).collect();
+    let others: Vec<String> =
+        input.facts.etcd_member_names(input.inv).into_iter().filter(|name| !known(name)).collect();
     if others.is_empty() {
         return Ok(());
     }

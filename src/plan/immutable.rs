@@ -82,7 +82,7 @@ mod tests {
     fn facts(made: &Inventory) -> Facts {
         let mut host = HostFacts::default();
         host.upgrade.immutable = Some(ImmutableSettings::wanted(made));
-        Facts { api_host: Some("cp1".into()), hosts: [("cp1".into(), host)].into(), ..Facts::default() }
+        Facts { api_host: Some("cp1".into()), ..Facts::without_cluster([("cp1".into(), host)].into()) }
     }
 
     fn refused(made: &str, now: &str) -> String {
@@ -158,7 +158,7 @@ mod tests {
         let mut silent = facts(&read(INVENTORY));
         silent.api_host = None;
         assert!(refuse_immutable(&other, &silent).is_ok());
-        assert!(refuse_immutable(&other, &Facts::default()).is_ok());
+        assert!(refuse_immutable(&other, &Facts::without_cluster(Default::default())).is_ok());
         let mut unread = facts(&read(INVENTORY));
         unread.hosts.insert("cp1".into(), HostFacts::default());
         assert!(refuse_immutable(&other, &unread).is_ok());

@@ -8,7 +8,7 @@ use super::model::StepId;
 use super::parts::Parts;
 use crate::action;
 use crate::action::PlaceFile;
-use crate::cluster::facts::Facts;
+use crate::cluster::facts::{Facts, NodeList};
 use crate::cluster::kubeadm::{ClusterImages, ControlPlaneSettings, settings_documents};
 use crate::cluster::state::Membership;
 use crate::core::error::Result;
@@ -18,6 +18,8 @@ use crate::inventory::{Inventory, Node};
 pub(crate) struct Input<'a> {
     pub inv: &'a Inventory,
     pub facts: &'a Facts,
+    /// The node objects of the facts.
+    pub nodes: &'a NodeList,
     /// The control planes of the inventory.
     pub planes: Vec<Node>,
     pub parts: Parts<'a>,
@@ -77,7 +79,7 @@ pub(super) fn has_runtime_turn(input: &Input<'_>, node: &Node) -> bool {
 /// Whether a kubelet restarts for its changed unit or program only in the turn of its node. A node that is not Ready has
 /// nothing to lose, and its drain would not end.
 pub(super) fn has_kubelet_turn(input: &Input<'_>, node: &Node) -> bool {
-    has_runtime_turn(input, node) && input.facts.node(&node.name).is_some_and(|object| object.ready)
+    has_runtime_turn(input, node) && input.nodes.named(&node.name).is_some_and(|object| object.ready)
 }
 
 /// The change of a control plane to these settings, while the others of `planes` are healthy.

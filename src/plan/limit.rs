@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::absent::admits_hosts;
 use super::model::{Plan, Step};
 use crate::action::Action;
-use crate::cluster::facts::Facts;
+use crate::cluster::facts::NodeList;
 use crate::core::PhaseId;
 use crate::core::error::{Error, Result};
 use crate::core::ranges::compress;
@@ -14,7 +14,7 @@ use crate::inventory::Inventory;
 /// The steps for the selected hosts. Other workers only get the images that a change of the cluster needs on every node.
 ///
 /// Errors (`Refused`): the selected hosts need a change of others.
-pub fn limited(inv: &Inventory, facts: &Facts, steps: Vec<Step>) -> Result<Vec<Step>> {
+pub fn limited(inv: &Inventory, nodes: &NodeList, steps: Vec<Step>) -> Result<Vec<Step>> {
     let Some(chosen) = &inv.limited else { return Ok(steps) };
     let is_own = |step: &Step| step.nodes().iter().any(|name| chosen.contains(*name));
     let (own, others): (Vec<&Step>, Vec<&Step>) = steps.iter().partition(|step| is_own(step));
@@ -23,7 +23,7 @@ pub fn limited(inv: &Inventory, facts: &Facts, steps: Vec<Step>) -> Result<Vec<S
         Action::KubeadmInit(_) | Action::UpgradeAddons(_) => true,
         Action::KubeadmUpgrade(ref upgrade) => upgrade.control_plane,
         Action::KubeadmJoin(ref join) => join.control_plane,
-        _ => step.phase == PhaseId::Etcd && step.action.is_change() || joins && admits_hosts(facts, step),
+        _ => step.phase == PhaseId::Etcd && step.action.is_change() || joins && admits_hosts(nodes, step),
     };
     if let Some(first) = others.iter().find(comes_first).filter(|_| !own.is_empty()) {
         let hosts: BTreeSet<&str> = others.iter().filter(comes_first).map(|step| step.host.as_str()).collect();

@@ -160,7 +160,8 @@ mod tests {
             address: None,
             marks: BTreeMap::new(),
         };
-        Facts { nodes: Some(inv.nodes().into_iter().map(object).collect()), ..Facts::default() }
+        let nodes = crate::cluster::facts::NodeList(inv.nodes().into_iter().map(object).collect());
+        Facts { nodes: crate::core::Reading::Known(nodes), ..Facts::without_api(BTreeMap::new()) }
     }
 
     fn step(id: &str, action: Action, needs: &[&str]) -> Step {

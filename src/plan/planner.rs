@@ -15,6 +15,7 @@ use super::firewall_steps::in_turn;
 use super::host_steps::{before_join, etcd_alone, new_runtime};
 use super::immutable::refuse_immutable;
 use super::input::{Input, Joined, ignored_checks};
+use super::kubeadm_addon_steps::repair_steps;
 use super::metrics_steps::node_metrics;
 use super::model::StepId;
 use super::network_steps::cni;
@@ -77,13 +78,17 @@ pub fn desired(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Resul
     let alone: Vec<HostSteps<'_>> = dedicated.iter().map(|node| etcd_alone(&input, node)).collect::<Result<_>>()?;
     // No host runs kubeadm before all hosts have their images and the external etcd of the inventory is ready.
     let mut barrier: Vec<StepId> = hosts.iter().chain(&alone).filter_map(HostSteps::last_id).collect();
-    let waves: Vec<Vec<String>> = worker_waves(inv, facts).into_iter().map(|wave| wave.nodes).collect();
+    let waves: Vec<Vec<String>> = worker_waves(inv, input.nodes).into_iter().map(|wave| wave.nodes).collect();
     let endpoint = in_waves(&input, &waves, &barrier)?;
     barrier.extend(endpoint.iter().map(|d| d.id.clone()));
     let etcd = etcd_steps(&input, &barrier)?;
     barrier.extend(etcd.last().map(|d| d.id.clone()));
-    let dns = corefile_step(&input, &barrier);
-    barrier.extend(dns.iter().map(|d| d.id.clone()));
+    let mut dns = repair_steps(&input, &barrier)?;
+    barrier.extend(dns.last().map(|d| d.id.clone()));
+    if let Some(corefile) = corefile_step(&input, &barrier) {
+        barrier.push(corefile.id.clone());
+        dns.push(corefile);
+    }
     let member = |n: &Node| facts.membership(inv, n) == Membership::Member;
     let control_planes = &input.planes;
     let Some(first) = control_planes.iter().find(|n| member(n)).or(control_planes.first()) else {
@@ -123,14 +128,16 @@ pub fn desired(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Resul
 
 fn input<'a>(inv: &'a Inventory, bundle: &'a BundleManifest, facts: &'a Facts) -> Result<Input<'a>> {
     let parts = Parts::new(inv, bundle);
+    let nodes = facts.nodes.require()?;
     let mut input = Input {
         inv,
         facts,
+        nodes,
         images: parts.cluster_images()?,
         pod_cidrs: allot(inv, facts)?,
         planes: inv.control_planes(),
         parts,
-        upgrading: upgrading(inv, facts),
+        upgrading: upgrading(inv, facts, nodes),
         new_runtime: BTreeSet::new(),
         updates: BTreeMap::new(),
         site_files: BTreeMap::new(),

@@ -1,7 +1,9 @@
 //! Properties and a golden plan of the planner.
 
 use crate::action::{self, Action};
+use crate::cluster::facts::NodeList;
 use crate::core::PhaseId;
+use crate::core::Reading;
 use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
@@ -85,7 +87,7 @@ pub(super) fn bare(inv: &Inventory) -> Facts {
         modules: [("overlay", "present"), ("br_netfilter", "loadable")].map(|(k, v)| (k.into(), v.into())).into(),
         ..HostFacts::default()
     };
-    Facts { hosts: inv.hosts.iter().map(|h| (h.name.clone(), host())).collect(), ..Facts::default() }
+    Facts::without_cluster(inv.hosts.iter().map(|h| (h.name.clone(), host())).collect())
 }
 
 /// Sets the state that the node-state probe returns on a member of cluster `t`.
@@ -166,10 +168,11 @@ fn running(inv: &Inventory, version: &str) -> Result<Facts> {
             })
         })
         .collect();
-    facts.nodes = Some(crate::cluster::kubeadm::nodes(&serde_json::json!({ "items": items }).to_string())?);
+    facts.nodes =
+        Reading::Known(NodeList(crate::cluster::kubeadm::nodes(&serde_json::json!({ "items": items }).to_string())?));
     facts.api_host = inv.hosts.first().map(|h| h.name.clone());
-    facts.etcd = Some(Vec::new());
-    facts.budgets = Some(Vec::new());
+    facts.etcd = Reading::Known(Vec::new());
+    facts.budgets = Reading::Known(Vec::new());
     Ok(facts)
 }
 
@@ -416,7 +419,8 @@ fn pod_subnet_used_by_two_nodes_is_refused() -> Result<()> {
         assert!(said.contains(part), "{part}: {said}");
     }
     // A host without a node object has no pods. It gets another subnet, wherever the inventory lists it.
-    facts.nodes.iter_mut().for_each(|all| all.retain(|o| o.name != "w0"));
+    let Reading::Known(nodes) = &mut facts.nodes else { panic!("the nodes are unknown") };
+    nodes.0.retain(|o| o.name != "w0");
     let found = allot(&inv, &facts)?;
     let of = |host: &str| found[host].iter().map(ToString::to_string).collect::<Vec<_>>();
     assert_eq!((of("w0"), of("w1")), (vec!["10.244.2.0/24".to_owned()], vec!["10.244.1.0/24".to_owned()]));

@@ -19,7 +19,8 @@ pub fn allot(inv: &Inventory, facts: &Facts) -> Result<BTreeMap<String, Vec<IpNe
     let nodes = inv.all_nodes();
     // The subnet of a host comes from a file on that host. Hosts with a node object come first, because only they can
     // have pods.
-    let in_cluster: BTreeSet<&str> = facts.nodes.iter().flatten().map(|o| o.name.as_str()).collect();
+    let objects = facts.nodes.require()?;
+    let in_cluster: BTreeSet<&str> = objects.iter().map(|o| o.name.as_str()).collect();
     let routed = |host: &Node| inv.cni.plugin == CniPlugin::Bridge && in_cluster.contains(host.name.as_str());
     let mut claiming: Vec<&Node> = nodes.iter().collect();
     claiming.sort_by_key(|host| (!routed(host), inv.skips(&host.name)));
@@ -32,7 +33,7 @@ pub fn allot(inv: &Inventory, facts: &Facts) -> Result<BTreeMap<String, Vec<IpNe
         let mut own: BTreeMap<&str, IpNet> = BTreeMap::new();
         for host in &claiming {
             let kept = subnets(inv, facts, host).into_iter().find(|c| pods.contains(c) && c.prefix_len() == prefix);
-            if kept.is_none() && routed(host) && facts.absent(inv).any(|o| o.name == host.name && o.ready) {
+            if kept.is_none() && routed(host) && objects.absent(inv).any(|o| o.name == host.name && o.ready) {
                 return Err(Error::refused(format!("no host that answers has the pod subnet of {}", host.name))
                     .hint("run `provision apply` once without skipping this node"));
             }

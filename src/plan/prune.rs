@@ -9,25 +9,28 @@ use crate::action::{Action, Prune, Spec as _};
 use crate::bundle::BundleManifest;
 use crate::cluster::facts::Facts;
 use crate::cluster::kubeadm::NodeObject;
+use crate::core::error::Result;
 use crate::core::{Digest, PhaseId};
 use crate::inventory::Inventory;
 
 /// The steps that follow `steps`, for the hosts that have blobs of another bundle or will have copies for a rollback.
 /// There are none while a node that `steps` do not upgrade needs an upgrade. `answers` include those to
 /// [`Prune::store_probe`].
-#[must_use]
+///
+/// Errors (`Refused`): the nodes are unknown.
 pub fn prune_steps(
     (inv, bundle, facts): (&Inventory, &BundleManifest, &Facts),
     wanted: &[Desired],
     answers: &Observations,
     steps: &[Step],
-) -> Vec<Step> {
+) -> Result<Vec<Step>> {
+    let nodes = facts.nodes.require()?;
     let stays_behind =
         |node: &NodeObject| (inv.skips(&node.name) || inv.is_outside(&node.name)) && Prune::waits_for(inv, node);
     let first = steps.iter().find(|step| step.phase == PhaseId::Init).map(|step| &step.host);
     let api_host = facts.api_host.as_ref().or(first);
-    let Some(api_host) = api_host.filter(|_| !facts.nodes.iter().flatten().any(stays_behind)) else {
-        return Vec::new();
+    let Some(api_host) = api_host.filter(|_| !nodes.iter().any(stays_behind)) else {
+        return Ok(Vec::new());
     };
     let of_bundle: BTreeSet<&Digest> =
         bundle.artifacts.iter().flat_map(|a| &a.blobs).map(|blob| &blob.digest).collect();
@@ -58,5 +61,5 @@ pub fn prune_steps(
         // The other hosts wait through the first one, which keeps the plan of a large cluster small.
         before = all.iter().take(1).map(|first| first.id.clone()).collect();
     }
-    all
+    Ok(all)
 }

@@ -7,7 +7,7 @@ use super::steps::Steps;
 use super::turn::{Basis, EtcdWait, Hooks, Part, Release, Turn, etcd_members, ready_part, works_part};
 use super::upgrade::steps::worker_waves;
 use crate::action::{self, Action};
-use crate::cluster::facts::Facts;
+use crate::cluster::facts::{Facts, NodeList};
 use crate::cluster::state::effects::Effect;
 use crate::cluster::state::is_marked;
 use crate::core::PhaseId;
@@ -22,6 +22,8 @@ pub struct Reboots<'a> {
     /// The inventory, limited to the nodes that reboot.
     pub inv: &'a Inventory,
     pub facts: &'a Facts,
+    /// The node objects of the facts.
+    pub nodes: &'a NodeList,
     /// The control plane that answers for the cluster.
     pub api_host: &'a str,
     /// The content of the marks.
@@ -47,12 +49,12 @@ pub fn reboot_steps(reboots: &Reboots<'_>) -> Vec<Step> {
         }
     }
     let mut effects = super::effects_of_members(inv, facts);
-    let is_interrupted = |node: &Node| facts.node(&node.name).is_some_and(is_marked);
+    let is_interrupted = |node: &Node| reboots.nodes.named(&node.name).is_some_and(is_marked);
     let is_left = |node: &&Node| !rebooted.contains(&node.name) || is_interrupted(node);
     let mut waves: Vec<Vec<&Node>> =
         nodes.iter().filter(|n| !inv.may_skip(&n.name)).filter(is_left).map(|n| vec![n]).collect();
     waves.sort_by_key(|wave| !wave.iter().any(|node| is_interrupted(node)));
-    for wave in worker_waves(inv, facts) {
+    for wave in worker_waves(inv, reboots.nodes) {
         waves.push(
             nodes.iter().filter(|n| inv.may_skip(&n.name) && wave.nodes.contains(&n.name)).filter(is_left).collect(),
         );

@@ -26,7 +26,7 @@ pub(super) fn registry(input: &Input<'_>, node: &Node, steps: &mut HostSteps<'_>
     let peers = peers(inv);
     let ca = peers.iter().find_map(|p| input.facts.hosts.get(p)?.registry_ca.clone());
     // Only skipped hosts may have the CA, and the nodes must not get another one.
-    if peers.is_empty() || ca.is_none() && input.facts.absent(inv).any(|o| inv.registry.is_served_by(&o.name)) {
+    if peers.is_empty() || ca.is_none() && input.nodes.absent(inv).any(|o| inv.registry.is_served_by(&o.name)) {
         return Ok(());
     }
     if let Some(place) = peers.iter().position(|p| *p == node.name) {

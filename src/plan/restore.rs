@@ -31,7 +31,7 @@ pub fn without_control_planes(inv: &Inventory, facts: &Facts) -> Facts {
                 NodeState { claim: host.state.claim.take(), bundle: host.state.bundle, ..NodeState::default() };
         }
     }
-    Facts { hosts: facts.hosts, ..Facts::default() }
+    Facts::without_cluster(facts.hosts)
 }
 
 /// The answers that are still valid after the old control plane is cleared. Without an answer a step counts as not done.

@@ -11,6 +11,7 @@ use crate::cluster::facts::Facts;
 use crate::cluster::rotation::{Change, ClusterCa, NodeState, RotationPhase, Workloads, all_changes, signs_with};
 use crate::cluster::state::is_marked;
 use crate::core::PhaseId;
+use crate::core::Reading;
 use crate::core::error::Result;
 use crate::inventory::{Inventory, Node};
 
@@ -107,7 +108,8 @@ fn turn<'a>(rotation: &Rotation<'a>, phase: RotationPhase, node: &'a Node, throu
     }
     // A worker that was cordoned while it was down serves again when it has caught up.
     let completed = rotation.seen.get(through).and_then(|first| first.cluster);
-    let is_held = !is_plane && completed == Some(phase) && rotation.facts.node(&node.name).is_some_and(is_marked);
+    let has_mark = matches!(&rotation.facts.nodes, Reading::Known(all) if all.named(&node.name).is_some_and(is_marked));
+    let is_held = !is_plane && completed == Some(phase) && has_mark;
     completions.extend(is_held.then(|| ready_part(inv, node, through)));
     let check = Action::CheckControlPlanes(action::CheckControlPlanes {});
     Turn {

@@ -18,6 +18,7 @@ use crate::cluster::facts::ADOPTING_FILE;
 use crate::cluster::kubeadm::{ClusterSettings, ControlPlaneSettings, KubeletSettings, settings_documents};
 use crate::cluster::state::{Kubelet, Membership, is_marked};
 use crate::core::PhaseId;
+use crate::core::Reading;
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::{COMPONENT_FILES, CONTROL_PLANE_KEPT, KUBELET_KEPT, PROXY_KEPT, SNAPSHOT_DIR};
 use crate::core::version::KubeVersion;
@@ -91,7 +92,7 @@ pub(super) fn settings_steps(input: &Input<'_>, api_host: &str, previous: &[Step
     }
     // Nodes that are not Ready, or whose change was interrupted, come first: the change may repair them, and no healthy
     // node is drained meanwhile.
-    let object = |n: &Node| input.facts.nodes.iter().flatten().find(|o| o.name == n.name);
+    let object = |n: &Node| input.nodes.named(&n.name);
     let is_healthy = |n: &Node| object(n).is_some_and(|o| o.ready && !is_marked(o));
     let (healthy, ill): (Vec<&Node>, Vec<&Node>) =
         planes.iter().filter(|n| !is_adopted(n)).partition(|n| is_healthy(n));
@@ -104,7 +105,7 @@ pub(super) fn settings_steps(input: &Input<'_>, api_host: &str, previous: &[Step
         settings.take_over(node, &mut steps)?;
     }
     let workers: BTreeMap<String, Node> = workers.into_iter().map(|n| (n.name.clone(), n)).collect();
-    for (number, wave) in worker_waves(inv, input.facts).into_iter().enumerate() {
+    for (number, wave) in worker_waves(inv, input.nodes).into_iter().enumerate() {
         let nodes: Vec<&Node> = wave.nodes.iter().filter_map(|n| workers.get(n)).collect();
         settings.wave(number + 1, &nodes, &mut steps)?;
     }
@@ -214,9 +215,9 @@ impl<'a> Settings<'a> {
 
     fn etcd_members(&self) -> Vec<String> {
         match &self.input.facts.etcd {
-            Some(members) => members.iter().map(|m| m.name.clone()).collect(),
+            Reading::Known(members) => members.iter().map(|m| m.name.clone()).collect(),
             // A control plane has no etcdctl before its adoption.
-            None => self.planes.iter().map(|n| n.name.clone()).collect(),
+            Reading::Unknown(_) => self.planes.iter().map(|n| n.name.clone()).collect(),
         }
     }
 

@@ -7,7 +7,8 @@ use crate::inventory::Inventory;
 /// Errors (`Refused`): such a node would keep its pods, and get no more upgrades, certificates and routes.
 pub(super) fn refuse_running_spares(inv: &Inventory, facts: &Facts) -> Result<()> {
     let names = inv.spares.iter().map(|host| host.name.as_str());
-    let running: Vec<&str> = names.filter(|name| facts.nodes.iter().flatten().any(|node| node.name == *name)).collect();
+    let nodes = facts.nodes.require()?;
+    let running: Vec<&str> = names.filter(|name| nodes.named(name).is_some()).collect();
     if running.is_empty() {
         return Ok(());
     }

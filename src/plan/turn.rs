@@ -315,8 +315,5 @@ pub(super) fn planned_members(inv: &Inventory) -> Vec<String> {
 
 /// The members that etcd lists, and those of the inventory when it does not answer.
 pub(super) fn etcd_members(inv: &Inventory, facts: &Facts) -> Vec<String> {
-    match &facts.etcd {
-        Some(members) => members.iter().map(|member| member.name.clone()).collect(),
-        None => planned_members(inv),
-    }
+    facts.etcd_member_names(inv)
 }

@@ -175,7 +175,7 @@ fn host_with_an_old_glibc_is_refused_until_the_bundle_has_the_static_containerd(
             (load(&site.path("inventory.toml")).unwrap().inventory, Bundle::open(&site.path(out)).unwrap());
         ["glibc 2.28", "glibc 2.34", ""].map(|glibc| {
             let host = HostFacts { machine: "x86_64".into(), glibc: Some(glibc.into()), ..HostFacts::default() };
-            let facts = Facts { hosts: [("a".into(), host)].into(), ..Facts::default() };
+            let facts = Facts::without_cluster([("a".into(), host)].into());
             glibc_findings(&inventory, bundle.manifest(), &facts).first().map(|finding| finding.severity)
         })
     };

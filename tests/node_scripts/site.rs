@@ -28,7 +28,7 @@ fn findings(sites: Vec<Site>, worker: &str, check: &str) -> Vec<Finding> {
         .into_iter()
         .zip(sites)
         .map(|(name, site)| (name.into(), HostFacts { site, ..HostFacts::default() }));
-    let facts = Facts { hosts: hosts.collect(), ..Facts::default() };
+    let facts = Facts::without_cluster(hosts.collect());
     preflight(&inv, &facts).into_iter().chain(sysctl_findings(&inv, &facts)).filter(|f| f.check == check).collect()
 }
 

@@ -64,7 +64,7 @@ impl Root {
         let host: Arc<dyn Host> = Arc::new(Inside(Arc::clone(&self.dir)));
         let hosts: BTreeMap<String, Arc<dyn Host>> = [(name.clone(), host)].into();
         let found = HostFacts { machine: "x86_64".into(), os_id: os.into(), ..HostFacts::default() };
-        let facts = Facts { hosts: [(name, found)].into(), ..Facts::default() };
+        let facts = Facts::without_cluster([(name, found)].into());
         let mut wanted = desired(inv, bundle.manifest(), &facts)?;
         let ours: Vec<Digest> = bundle
             .manifest()

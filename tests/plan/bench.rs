@@ -11,9 +11,11 @@ use std::fmt::Write as _;
 use std::time::Instant;
 
 use provision::bundle::{Artifact, ArtifactKind, BUNDLE_FORMAT, BlobRef, BundleManifest, Member, Verified};
+use provision::cluster::facts::NodeList;
 use provision::cluster::facts::{CgroupVersion, Facts, HostFacts};
 use provision::cluster::kubeadm::NodeObject;
 use provision::core::Digest;
+use provision::core::Reading;
 use provision::core::error::{Error, Result};
 use provision::core::version::KubeVersion;
 use provision::engine::{End, Schedule};
@@ -121,7 +123,7 @@ fn facts(inv: &Inventory) -> Facts {
         ..HostFacts::default()
     };
     let hosts: BTreeMap<String, HostFacts> = inv.hosts.iter().map(|h| (h.name.clone(), host.clone())).collect();
-    Facts { hosts, ..Facts::default() }
+    Facts::without_cluster(hosts)
 }
 
 /// All hosts are nodes of the cluster, at this version.
@@ -144,9 +146,9 @@ fn members(inv: &Inventory, version: &str) -> Facts {
             host.upgrade.components = components.map(|c| (c.to_owned(), version.to_owned())).into();
         }
     }
-    facts.nodes = Some(inv.hosts.iter().map(|h| object(&h.name)).collect());
-    facts.etcd = Some(Vec::new());
-    facts.budgets = Some(Vec::new());
+    facts.nodes = Reading::Known(NodeList(inv.hosts.iter().map(|h| object(&h.name)).collect()));
+    facts.etcd = Reading::Known(Vec::new());
+    facts.budgets = Reading::Known(Vec::new());
     facts.api_host = planes.into_iter().next();
     facts
 }

@@ -170,7 +170,7 @@ mod tests {
     fn facts() -> Facts {
         let host = HostFacts { cpus: 4, memory_mib: 8192, ..HostFacts::default() };
         let hosts = ["cp1", "w1", "w2"].map(|name| (name.to_owned(), host.clone()));
-        Facts { hosts: hosts.into(), ..Facts::default() }
+        Facts::without_cluster(hosts.into())
     }
 
     fn pods(object: &str, copies: Copies, memory_gib: u64) -> Pods {

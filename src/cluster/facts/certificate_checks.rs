@@ -70,7 +70,7 @@ mod tests {
     /// Returns the errors for members whose certificates in `ended` expired a day ago. `answers`: whether the API
     /// answers.
     fn found(inv: &Inventory, answers: bool, ended: &[(&str, &str)]) -> Vec<(String, String)> {
-        let mut facts = Facts::default();
+        let mut facts = Facts::without_cluster(Default::default());
         for node in inv.nodes() {
             let state = NodeState {
                 kubelet_conf: true,

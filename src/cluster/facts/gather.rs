@@ -9,12 +9,15 @@ use tokio::time::Instant;
 
 use super::adoption::Adoption;
 use super::finding::{Finding, SLOW_HOST};
-use super::model::{Facts, HostFacts, budgets_probe, fact_probes};
+use super::model::{BUDGETS, Facts, HostFacts, MEMBERS, NODES, budgets_probe, fact_probes};
+use super::nodes::NodeList;
 use super::reach::{Between, reach_findings, reach_questions};
 use super::read::{Answers, host_facts};
+use crate::cluster::kubeadm::NodeObject;
 use crate::cluster::state::dns::{CoreDns, corefile_probe};
-use crate::cluster::state::{etcd_probe, is_unanswered, members_of_etcd, node_objects, nodes_probe};
+use crate::cluster::state::{Membership, etcd_probe, is_unanswered, members_of_etcd, node_objects, nodes_probe};
 use crate::cluster::{Budget, budgets, kubeadm};
+use crate::core::Reading;
 use crate::core::error::{Error, Result};
 use crate::host::{Answer, Host, Probe};
 use crate::inventory::{Inventory, Node};
@@ -48,7 +51,7 @@ pub async fn gather_some(
     };
     let first = planes.first().map(|node| &node.name);
     let asked: Vec<_> = nodes.iter().map(|node| ask(node, Some(&node.name) == first)).collect();
-    let mut found = Found::default();
+    let mut found = Found { facts: Facts::without_api(BTreeMap::new()), errors: Vec::new() };
     found.add(inv, futures::stream::iter(asked).buffer_unordered(concurrency.max(1)).collect().await);
     // The other control planes read the cluster only when the first one cannot.
     if found.facts.api_host.is_none() {
@@ -56,10 +59,22 @@ pub async fn gather_some(
         let others: Vec<_> = planes.iter().skip(1).filter(has_api).map(|node| ask(node, true)).collect();
         found.add(inv, futures::future::join_all(others).await);
     }
+    if found.facts.api_host.is_none() && has_no_cluster(inv, &found.facts) {
+        found.facts = Facts::without_cluster(found.facts.hosts);
+    }
     (found.facts, found.errors)
 }
 
-#[derive(Default)]
+/// Whether all control planes show that they have never been complete members, and no other host reaches an API.
+fn has_no_cluster(inv: &Inventory, facts: &Facts) -> bool {
+    inv.nodes().iter().all(|node| match facts.membership(inv, node) {
+        Membership::Member => false,
+        _ if !node.role.is_control_plane() => true,
+        Membership::Absent | Membership::Partial(_) => facts.hosts.contains_key(&node.name),
+        Membership::Down(_) | Membership::Foreign(_) => false,
+    })
+}
+
 struct Found {
     facts: Facts,
     errors: Vec<Error>,
@@ -92,12 +107,16 @@ fn read_cluster(inv: &Inventory, facts: &mut Facts, answers: &BTreeMap<String, A
             |h: &HostFacts| h.state.claim.as_ref() == Some(&inv.cluster.name) || h.adoption == Adoption::Reviewed;
         let host = facts.hosts.get_mut(&node.name).filter(|h| is_ours(h));
         let Some((host, all)) = host.zip(answers.get(&node.name)) else { continue };
-        let Ok(objects) = node_objects(all.to(&nodes_probe())) else { continue };
+        let objects = node_objects(all.to(&nodes_probe()));
+        facts.nodes = Reading::of(&format!("{NODES} on {}", node.name), objects.map(NodeList));
+        if !facts.nodes.is_known() {
+            continue;
+        }
         let etcd = all.to(&etcd_probe());
-        facts.nodes = Some(objects);
-        facts.etcd = etcd.output().ok().and_then(|out| kubeadm::etcd_members(out.lines().next()?).ok());
-        facts.members = members_of_etcd(etcd).ok();
-        facts.budgets = all.to(&budgets_probe(inv)).output().ok().and_then(|text| read_budgets(inv, text));
+        let listed = etcd.output().and_then(|out| kubeadm::etcd_members(out.lines().next().unwrap_or_default()));
+        facts.etcd = Reading::of(MEMBERS, listed);
+        facts.members = Reading::of(MEMBERS, members_of_etcd(etcd));
+        facts.budgets = Reading::of(BUDGETS, read_budgets(inv, all.to(&budgets_probe(inv))));
         facts.coredns = CoreDns::read(all.to(&corefile_probe()));
         // Plans compare these with the inventory, to refuse changes that would break the cluster.
         let lacks_corefile = facts.coredns == CoreDns::Unknown && inv.dns.sets_corefile();
@@ -136,12 +155,9 @@ pub async fn gather_settled(
             facts.api_host.as_ref().and_then(|name| facts.hosts.get(name)).is_some_and(|h| h.unreadable.is_empty());
         // An upgrade needs etcd, and an upgraded kubelet may restart it just after the API server has answered.
         let version = inv.version_name();
-        let is_upgrade = facts
-            .nodes
-            .iter()
-            .flatten()
-            .any(|o| o.kubelet_version.split(['+', '-']).next() != version.split(['+', '-']).next());
-        if answers && !(is_upgrade && inv.etcd.is_ours() && facts.etcd.is_none()) || facts.stopped(inv).is_some() {
+        let is_behind = |o: &NodeObject| o.kubelet_version.split(['+', '-']).next() != version.split(['+', '-']).next();
+        let is_upgrade = matches!(&facts.nodes, Reading::Known(nodes) if nodes.iter().any(is_behind));
+        if answers && !(is_upgrade && inv.etcd.is_ours() && !facts.etcd.is_known()) || facts.stopped(inv).is_some() {
             return Ok(facts);
         }
         let upgrading = facts.hosts.iter().find(|(_, host)| host.state.upgrading).map(|(name, _)| name);
@@ -168,13 +184,13 @@ pub async fn gather_settled(
     }
 }
 
-fn read_budgets(inv: &Inventory, text: &str) -> Option<Vec<Budget>> {
-    let mut lines = text.lines();
-    let mut all = budgets(lines.next()?, lines.next()?).ok()?;
+fn read_budgets(inv: &Inventory, answer: &Answer) -> Result<Vec<Budget>> {
+    let mut lines = answer.output()?.lines();
+    let mut all = budgets(lines.next().unwrap_or_default(), lines.next().unwrap_or_default())?;
     for budget in &mut all {
         budget.managed |= inv.platform.entries().any(|entry| entry.lifts_budget(&budget.namespace, &budget.name));
     }
-    Some(all)
+    Ok(all)
 }
 
 /// Tests whether the hosts reach each other at the ports that the cluster needs, and changes nothing. All hosts test at

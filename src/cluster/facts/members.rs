@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::finding::{Finding, Severity};
 use super::model::Facts;
 use crate::cluster::state::Membership;
+use crate::core::Reading;
 use crate::core::node_paths::CNI_CONF;
 use crate::inventory::{CniPlugin, EtcdMode, Inventory, Node};
 
@@ -48,9 +49,13 @@ pub(super) fn members(inv: &Inventory, facts: &Facts) -> Vec<Finding> {
     }
     let joins = planes.iter().any(|n| facts.hosts.contains_key(&n.name) && !is(n, Membership::Member));
     let known = |name: &String| inv.hosts.iter().any(|h| h.name == *name);
-    if joins && inv.etcd.mode == EtcdMode::Stacked {
-        let is_node = |name: &String| facts.nodes.iter().flatten().any(|n| n.name == *name);
-        let others = facts.members.iter().flat_map(|m| &m.0).filter(|m| !m.name.is_empty() && !known(&m.name));
+    // These findings only explain in advance why a join would fail: kubeadm itself adds no member to such an etcd.
+    if let (Reading::Known(nodes), Reading::Known(members)) = (&facts.nodes, &facts.members)
+        && joins
+        && inv.etcd.mode == EtcdMode::Stacked
+    {
+        let is_node = |name: &String| nodes.named(name).is_some();
+        let others = members.0.iter().filter(|m| !m.name.is_empty() && !known(&m.name));
         for lost in others.filter(|m| !m.healthy || !is_node(&m.name)) {
             find(
                 &lost.name,
@@ -62,7 +67,7 @@ pub(super) fn members(inv: &Inventory, facts: &Facts) -> Vec<Finding> {
         }
         // etcd accepts no new learner while it has a member that never started.
         let listed = |host: &str| inv.hosts.iter().any(|h| h.address.to_string() == host);
-        let unstarted = facts.members.iter().flat_map(|m| &m.0).filter(|m| m.name.is_empty() && !listed(&m.host));
+        let unstarted = members.0.iter().filter(|m| m.name.is_empty() && !listed(&m.host));
         for lost in unstarted {
             find(
                 &lost.host,
@@ -106,7 +111,11 @@ pub(super) fn shares(inv: &Inventory, facts: &Facts) -> Vec<Finding> {
 fn runs_control_plane(facts: &Facts, node: &Node) -> bool {
     let state = facts.hosts.get(&node.name).map(|h| &h.state);
     let pods = state.is_some_and(|s| !s.manifests.is_empty());
-    let object = facts.nodes.iter().flatten().find(|o| o.name == node.name);
-    let marked = state.is_some_and(|s| s.control_plane_label) || object.is_some_and(|o| o.is_control_plane());
+    let is_listed_so = match &facts.nodes {
+        Reading::Known(nodes) => nodes.named(&node.name).is_some_and(|o| o.is_control_plane()),
+        // The host has read its own label.
+        Reading::Unknown(_) => false,
+    };
+    let marked = state.is_some_and(|s| s.control_plane_label) || is_listed_so;
     if node.role.is_control_plane() { pods || marked } else { pods }
 }

@@ -18,6 +18,7 @@ mod kubeconfig;
 mod members;
 mod model;
 mod network_checks;
+mod nodes;
 mod preflight;
 mod program_checks;
 mod reach;
@@ -38,6 +39,7 @@ pub use gather::{Patience, gather, gather_settled, gather_some, observe, observe
 pub use glibc::glibc_findings;
 pub use kubeconfig::kubeconfig;
 pub use model::{CgroupVersion, Facts, HostCertificates, HostFacts, INOTIFY, RUNTIME_FILES, TIME_UNITS};
+pub use nodes::NodeList;
 pub use preflight::preflight;
 pub use program_checks::installs_modules;
 pub use reach::{Between, Firewall, needed, reach_findings, reach_questions};

@@ -6,10 +6,12 @@ use serde::{Deserialize, Serialize};
 
 use super::adoption::{Adoption, adoption_probes};
 use super::finding::Severity;
+use super::nodes::NodeList;
 use super::site::{Site, directories};
 use crate::cluster::Budget;
-use crate::cluster::kubeadm::{Certificate, EtcdMember, Members, NodeObject, Stranger};
+use crate::cluster::kubeadm::{Certificate, EtcdMember, Members, Stranger};
 use crate::cluster::state::dns::{CoreDns, Resolver, corefile_probe, resolver_probe};
+use crate::cluster::state::etcd_space::member_hosts;
 use crate::cluster::state::network::NetworkPrograms;
 use crate::cluster::state::packages::packages_probe;
 use crate::cluster::state::{
@@ -17,11 +19,11 @@ use crate::cluster::state::{
     etcd_identity_probe, external_etcd_probe, membership, node_keys_probe, node_state_probe, registry_probe,
     unmanaged_probe, upgrade_probe,
 };
-use crate::core::Digest;
 use crate::core::node_paths::{
     CNI_CONF, FIREWALL_UNIT_FILE, METRICS_TIMER_FILE, NETWORK_CONF, PACKAGE_UPDATE, SELINUX_BEFORE, SITE_RECORDS,
     SNAPSHOT_TIMER_FILE,
 };
+use crate::core::{Digest, Reading};
 use crate::host::{Probe, Query};
 use crate::inventory::{Arch, EtcdMode, Inventory, Node, PackageKind, SelinuxMode};
 
@@ -257,28 +259,50 @@ impl HostFacts {
 }
 
 /// The facts of all hosts, and of the cluster if a control plane answers.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Facts {
     /// By host name.
     pub hosts: BTreeMap<String, HostFacts>,
-    /// Node objects, when a control plane answers.
-    pub nodes: Option<Vec<NodeObject>>,
-    /// etcd's members, when a control plane answers.
-    pub etcd: Option<Vec<EtcdMember>>,
-    /// The members of etcd with their health. It is not part of a plan, because it changes by itself.
-    #[serde(skip)]
-    pub members: Option<Members>,
+    /// The node objects. The list is known, and empty, when the hosts show that the cluster does not exist yet.
+    pub nodes: Reading<NodeList>,
+    /// The members of etcd.
+    pub etcd: Reading<Vec<EtcdMember>>,
+    /// The members of etcd with their health.
+    pub members: Reading<Members>,
     /// The disruption budgets. They are read only when a node has another version than the inventory.
-    #[serde(skip)]
-    pub budgets: Option<Vec<Budget>>,
+    pub budgets: Reading<Vec<Budget>>,
     /// The configuration of CoreDNS.
-    #[serde(skip)]
     pub coredns: CoreDns,
     /// The control plane from which the facts of the cluster are.
     pub api_host: Option<String>,
 }
 
+pub(super) const NODES: &str = "the nodes of the cluster";
+pub(super) const MEMBERS: &str = "the members of etcd";
+pub(super) const BUDGETS: &str = "the disruption budgets of the cluster";
+
 impl Facts {
+    /// The facts of these hosts when no control plane answers for the cluster.
+    #[must_use]
+    pub fn without_api(hosts: BTreeMap<String, HostFacts>) -> Self {
+        let why = "no control plane answers";
+        Self {
+            hosts,
+            nodes: Reading::unknown(NODES, why),
+            etcd: Reading::unknown(MEMBERS, why),
+            members: Reading::unknown(MEMBERS, why),
+            budgets: Reading::unknown(BUDGETS, why),
+            coredns: CoreDns::Unknown,
+            api_host: None,
+        }
+    }
+
+    /// The facts of these hosts when the cluster does not exist yet.
+    #[must_use]
+    pub fn without_cluster(hosts: BTreeMap<String, HostFacts>) -> Self {
+        Self { nodes: Reading::Known(NodeList(Vec::new())), ..Self::without_api(hosts) }
+    }
+
     /// The severity of a finding that must not block a running cluster, an upgrade or a restore: an error only for a
     /// host that provision has not changed yet, and for all hosts until the cluster exists.
     pub(super) fn for_new_hosts(&self, host: &HostFacts) -> Severity {
@@ -287,10 +311,14 @@ impl Facts {
         if is_ours && exists() { Severity::Warning } else { Severity::Error }
     }
 
-    /// The node object of this name.
+    /// The names of the members of etcd, for a step that waits until they are healthy. When they are unknown, they are
+    /// the hosts on which the inventory has etcd: the step reads etcd itself, so a wrong name can only stop it.
     #[must_use]
-    pub fn node(&self, name: &str) -> Option<&NodeObject> {
-        self.nodes.iter().flatten().find(|object| object.name == name)
+    pub fn etcd_member_names(&self, inv: &Inventory) -> Vec<String> {
+        match &self.etcd {
+            Reading::Known(members) => members.iter().map(|member| member.name.clone()).collect(),
+            Reading::Unknown(_) => member_hosts(inv).into_iter().map(|node| node.name).collect(),
+        }
     }
 
     /// Whether the host runs a member of etcd as a unit, and etcd reports it as healthy.
@@ -298,17 +326,7 @@ impl Facts {
     pub fn serves_etcd(&self, name: &str) -> bool {
         let unit = self.hosts.get(name).and_then(|host| host.etcd.as_ref());
         unit.is_some_and(|etcd| etcd.formed && etcd.active && etcd.data)
-            && self.members.as_ref().is_some_and(|members| members.names(true).any(|healthy| healthy == name))
-    }
-
-    /// The node objects, without those of skipped hosts.
-    pub fn present<'a>(&'a self, inv: &'a Inventory) -> impl Iterator<Item = &'a NodeObject> {
-        self.nodes.iter().flatten().filter(|object| !inv.skips(&object.name))
-    }
-
-    /// The node objects of skipped hosts.
-    pub fn absent<'a>(&'a self, inv: &'a Inventory) -> impl Iterator<Item = &'a NodeObject> {
-        self.nodes.iter().flatten().filter(|object| inv.skips(&object.name))
+            && matches!(&self.members, Reading::Known(members) if members.names(true).any(|healthy| healthy == name))
     }
 
     /// Returns the state of a host in relation to the inventory's cluster; `Absent` for a host without facts.
@@ -319,7 +337,8 @@ impl Facts {
             let mut state = facts.adoption.state(&facts.state, &inv.cluster.name);
             // A host that has just booted cannot reach the API yet, but a control plane may have returned its node
             // object.
-            if state.joined && state.node.is_none() && self.nodes.iter().flatten().any(|n| n.name == node.name) {
+            let is_listed = || matches!(&self.nodes, Reading::Known(nodes) if nodes.named(&node.name).is_some());
+            if state.joined && state.node.is_none() && is_listed() {
                 state.node = Some(true);
             }
             membership(&state, &inv.cluster.name, node.role.is_control_plane(), stacked)

@@ -32,7 +32,7 @@ fn healthy_host() -> HostFacts {
 
 /// Returns the errors when `change` was applied to the facts of `cp`. Neither `cp` nor `w` is in the cluster yet.
 fn errors(inv: &Inventory, change: impl Fn(&mut HostFacts)) -> Vec<String> {
-    let mut facts = Facts::default();
+    let mut facts = Facts::without_cluster(Default::default());
     for name in ["cp", "w"] {
         let mut host = HostFacts { hostname: name.into(), machine_id: name.into(), ..healthy_host() };
         if name == "cp" {
@@ -81,10 +81,7 @@ fn cgroup_v1_is_refused_unless_both_kubelet_and_kubeadm_allow_it() {
     assert_eq!(errors(&inventory("1.34.2", ""), v1), [""; 0]);
     let found = preflight(
         &inventory("1.36.3", ""),
-        &Facts {
-            hosts: [("cp".to_owned(), HostFacts { cgroup: CgroupVersion::V1, ..healthy_host() })].into(),
-            ..Facts::default()
-        },
+        &Facts::without_cluster([("cp".to_owned(), HostFacts { cgroup: CgroupVersion::V1, ..healthy_host() })].into()),
     );
     let remedy = found.iter().find(|f| f.check == "cgroup").map(|f| f.remedy.as_str()).unwrap_or_default();
     assert!(remedy.contains("failCgroupV1 = false") && remedy.contains("SystemVerification"), "{remedy}");
@@ -147,7 +144,7 @@ fn required_programs_depend_on_kubernetes_version() {
 
 #[test]
 fn enforcing_selinux_is_a_warning_for_joining_host() {
-    let mut facts = Facts::default();
+    let mut facts = Facts::without_cluster(Default::default());
     let host =
         HostFacts { hostname: "cp".into(), selinux: Some(crate::inventory::SelinuxMode::Enforcing), ..healthy_host() };
     facts.hosts.insert("cp".into(), host);
@@ -206,7 +203,7 @@ fn programs_and_modules_are_not_missing_when_the_printed_packages_are_listed() {
     assert_eq!(said("deb", "suite = \"s\"\ncomponents = [\"main\"]\n").len(), 3, "another distribution's packages");
     let mut host = healthy_host();
     minimal(&mut host);
-    let found = preflight(&inventory("1.36.3", ""), &Facts { hosts: [("cp".into(), host)].into(), ..Facts::default() });
+    let found = preflight(&inventory("1.36.3", ""), &Facts::without_cluster([("cp".into(), host)].into()));
     assert!(
         found.iter().any(|f| f.remedy.contains("(iproute, iptables-nft), or list them in [packages]")),
         "{found:?}"

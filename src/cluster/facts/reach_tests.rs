@@ -14,7 +14,7 @@ fn inventory(endpoint: &str, more: &str) -> Inventory {
 
 fn bare(inv: &Inventory) -> Facts {
     let hosts = inv.hosts.iter().map(|h| (h.name.clone(), HostFacts::default()));
-    Facts { hosts: hosts.collect(), ..Facts::default() }
+    Facts::without_cluster(hosts.collect())
 }
 
 fn probe_line(inv: &Inventory, host: &str) -> String {
@@ -60,7 +60,7 @@ fn host_probes_only_ports_that_its_role_connects_to() {
 #[test]
 fn reachability_is_not_probed_without_joining_hosts() {
     let inv = inventory("mode = \"haproxy\"", "");
-    assert_eq!(reach_questions(&inv, &Facts::default(), Between::All), BTreeMap::new());
+    assert_eq!(reach_questions(&inv, &Facts::without_cluster(Default::default()), Between::All), BTreeMap::new());
     assert_eq!(reach_questions(&inv, &bare(&inv), Between::Joining).len(), 3);
 }
 

@@ -124,7 +124,7 @@ mod tests {
                 ..NodeState::default()
             };
             let host = HostFacts { state, ..HostFacts::default() };
-            Facts { hosts: [("cp1".to_owned(), host)].into(), ..Facts::default() }
+            Facts::without_cluster([("cp1".to_owned(), host)].into())
         };
         assert!(living(&inv, &facts(true), &inv.nodes())?);
         assert!(!living(&inv, &facts(false), &inv.nodes())?, "the API does not answer for another reason");

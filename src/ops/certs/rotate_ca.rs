@@ -5,6 +5,7 @@ use async_trait::async_trait;
 use crate::action::rotation::execute::refuse_left_behind;
 use crate::cluster::facts::{Facts, gather_settled};
 use crate::cluster::rotation::{ClusterCa, continue_with, unfinished};
+use crate::core::Reading;
 use crate::core::error::{Error, Result};
 use crate::inventory::Inventory;
 use crate::ops::operation::option;
@@ -64,7 +65,7 @@ impl Operation for RotateCa {
             return Ok(site.unchanged());
         }
         refuse(site.inv, site.facts, self.0.cluster_ca)?;
-        let Some(objects) = &site.facts.nodes else {
+        let Reading::Known(objects) = &site.facts.nodes else {
             return Err(Error::refused("no control plane lists the nodes of the cluster; nothing was changed")
                 .hint("every node must trust the new CA: run the command again when `provision status` shows that the API answers"));
         };

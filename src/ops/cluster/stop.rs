@@ -59,7 +59,7 @@ impl Operation for Stop {
         // The mark is written after the snapshot.
         let continues = facts.stopped(inv).is_some();
         let snapshot = self.0.snapshot && !continues && inv.etcd.is_ours();
-        if snapshot && facts.etcd.is_none() {
+        if snapshot && !facts.etcd.is_known() {
             return Err(Error::refused("etcd does not answer, so no snapshot can be taken; nothing was changed")
                 .hint("repair it first (see `provision status`), or pass --skip-snapshot"));
         }

@@ -80,7 +80,7 @@ fn may_drill(inv: &Inventory) -> Result<()> {
 fn may_start(inv: &Inventory, facts: &Facts) -> Result<()> {
     facts.refuse_stopped(inv)?;
     refuse_restoring(facts)?;
-    if let Some(node) = facts.present(inv).find(|node| node.marks.contains_key(UPGRADING_TO)) {
+    if let Some(node) = facts.nodes.require()?.present(inv).find(|node| node.marks.contains_key(UPGRADING_TO)) {
         return Err(Error::refused("an upgrade of this node has not ended")
             .on(&node.name)
             .hint("run `provision apply` to its end, then run this command again"));

@@ -347,7 +347,7 @@ mod tests {
             certificates: HostCertificates { all: vec![ended], ..HostCertificates::default() },
             ..HostFacts::default()
         };
-        let facts = Facts { hosts: [("cp1".to_owned(), host)].into(), ..Facts::default() };
+        let facts = Facts::without_cluster([("cp1".to_owned(), host)].into());
         assert!(preflight(&inv, &facts).iter().any(|f| f.check == "certificates"));
         let refused = may_start_over(&inv, &facts).err().map(|e| e.report());
         assert_eq!(refused, None);

@@ -239,7 +239,7 @@ mod tests {
         }
         let blob = Box::new(|_: &Digest| Err(Error::failed("no blobs here")));
         let ctx = Context::new(hosts, blob, Arc::new(inv), Arc::new(NullSink));
-        let renewal = renewal(&ctx, &Facts::default()).await.unwrap();
+        let renewal = renewal(&ctx, &Facts::without_cluster(Default::default())).await.unwrap();
         let options =
             Options { retry: RetryPolicy { pauses: Vec::new() }, ..Options::new("t".into(), "certs renew", 8) };
         let executed = execute(ctx, &renewal.plan, &options, Cancel::new()).await;

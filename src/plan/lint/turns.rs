@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use super::{Step, Violation, violation};
 use crate::action::{Action, Disruption, Impact, MISSED_RESTORE};
 use crate::cluster::facts::{Facts, RUNTIME_FILES};
+use crate::cluster::kubeadm::NodeObject;
 use crate::cluster::state::Membership;
+use crate::core::Reading;
 use crate::core::{Limit, PhaseId, Scope, Turns, spec};
 use crate::inventory::{Inventory, Role};
 use crate::plan::adoption::adopts;
@@ -33,6 +35,14 @@ pub(super) fn check(
     one_after_the_other(inv, facts, steps, &scan.absences, &ended_before(steps, places, &scan.absences), found);
 }
 
+/// The node objects. Without them only repairs are planned, which take no turns, and each pool has the lowest limit.
+fn objects(facts: &Facts) -> &[NodeObject] {
+    match &facts.nodes {
+        Reading::Known(objects) => objects,
+        Reading::Unknown(_) => &[],
+    }
+}
+
 /// The hosts by what a restart would cost.
 struct Hosts {
     planes: HashSet<String>,
@@ -57,7 +67,8 @@ impl Hosts {
         };
         let members = names(&|node| facts.membership(inv, node) == Membership::Member);
         let answers = facts.api_host.as_ref().is_some_and(|name| members.contains(name));
-        let ready = facts.present(inv).filter(|o| o.ready && !o.labels.contains_key(MISSED_RESTORE));
+        let ready =
+            objects(facts).iter().filter(|o| !inv.skips(&o.name) && o.ready && !o.labels.contains_key(MISSED_RESTORE));
         let ready: HashSet<&String> = ready.map(|object| &object.name).collect();
         let runs = |name: &String| facts.hosts.get(name).is_some_and(|host| host.state.joined && host.runs_containers);
         Self {
@@ -194,7 +205,7 @@ fn one_after_the_other(
     let pools: HashMap<&str, Group<'_>> = workers.map(|w| (w.name.as_str(), Group::Pool(w.pool.as_deref()))).collect();
     let group_of = |host: &str| pools.get(host).copied().unwrap_or(Group::ControlPlanes);
     let mut sizes: BTreeMap<Group<'_>, usize> = BTreeMap::new();
-    for object in facts.present(inv).chain(facts.absent(inv)) {
+    for object in objects(facts) {
         *sizes.entry(group_of(&object.name)).or_default() += 1;
     }
     let groups: Vec<Group<'_>> = absences.iter().map(|absence| group_of(absence.host)).collect();

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::action::{self, Action};
-use crate::cluster::facts::Facts;
+use crate::cluster::facts::{Facts, NodeList};
 use crate::cluster::state::plain_version;
 use crate::core::PhaseId;
 use crate::core::version::KubeVersion;
@@ -18,8 +18,8 @@ pub(super) fn version(text: &str) -> Option<KubeVersion> {
 }
 
 /// The versions of the API servers of the members.
-pub(super) fn api_servers(inv: &Inventory, facts: &Facts) -> BTreeSet<KubeVersion> {
-    let members = inv.control_planes().into_iter().filter(|node| facts.node(&node.name).is_some());
+pub(super) fn api_servers(inv: &Inventory, facts: &Facts, nodes: &NodeList) -> BTreeSet<KubeVersion> {
+    let members = inv.control_planes().into_iter().filter(|node| nodes.named(&node.name).is_some());
     members.filter_map(|node| version(facts.hosts.get(&node.name)?.upgrade.components.get("kube-apiserver")?)).collect()
 }
 
@@ -33,14 +33,14 @@ pub(super) fn between_steps(
     steps: &mut Steps,
 ) {
     let (inv, phase) = (input.inv, PhaseId::Snapshot);
-    let running = api_servers(inv, input.facts);
+    let running = api_servers(inv, input.facts, input.nodes);
     let is_step = |own: &KubeVersion| inv.upgrade.through.iter().any(|step| version(step) == Some(*own));
     let Some(at) = running.last().filter(|own| is_step(own) && version(&inv.cluster.version) > Some(**own)) else {
         return;
     };
     let with = When::AlwaysWith(upgrades.to_vec());
     if !inv.kubeadm.skips_kube_proxy() {
-        let skipped = input.facts.absent(inv).map(|object| object.name.clone()).collect();
+        let skipped = input.nodes.absent(inv).map(|object| object.name.clone()).collect();
         let roll = action::RollOut { name: "kube-proxy".into(), skipped, timeout_s: inv.upgrade.gate_timeout_s };
         steps.add(
             phase,

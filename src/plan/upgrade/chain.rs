@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::between::{api_servers, version};
 use crate::bundle::{ArtifactKind, BundleManifest};
-use crate::cluster::facts::Facts;
+use crate::cluster::facts::{Facts, NodeList};
 use crate::cluster::kubeadm::UPGRADING_TO;
 use crate::cluster::state::{Membership, is_marked};
 use crate::core::PhaseId;
+use crate::core::Reading;
 use crate::core::error::{Error, Result};
 use crate::core::version::{KubeVersion, Release};
 use crate::inventory::Inventory;
@@ -26,11 +27,12 @@ const CRI_V1_SINCE: u32 = 23;
 /// Errors (`Refused`): the stage is not possible with this bundle, or within `--limit`.
 pub fn stage(mut step: Inventory, bundle: &BundleManifest, facts: &Facts) -> Result<Option<Inventory>> {
     let target: KubeVersion = step.cluster.version.parse()?;
-    if api_servers(&step, facts).last().is_none_or(|newest| *newest > target) {
+    let nodes = facts.nodes.require()?;
+    if api_servers(&step, facts, nodes).last().is_none_or(|newest| *newest > target) {
         return Ok(None);
     }
     let skew = if target.minor + 1 >= WIDE_SKEW_SINCE { 3 } else { 1 };
-    let objects: BTreeMap<&String, _> = facts.nodes.iter().flatten().map(|node| (&node.name, node)).collect();
+    let objects: BTreeMap<&String, _> = nodes.iter().map(|node| (&node.name, node)).collect();
     let is_due = |name: &String| {
         let Some(node) = objects.get(name) else { return false };
         let is_begun = node.marks.get(UPGRADING_TO) == Some(&step.version_name());
@@ -40,7 +42,7 @@ pub fn stage(mut step: Inventory, bundle: &BundleManifest, facts: &Facts) -> Res
     let is_worker = |name: &String| workers.contains(name);
     let names = step.hosts.iter().map(|host| host.name.clone());
     let chosen: BTreeSet<String> = names.filter(|n| !step.is_outside(n) && (!is_worker(n) || is_due(n))).collect();
-    let mut behind = super::steps::upgrading(&step, facts);
+    let mut behind = super::steps::upgrading(&step, facts, nodes);
     behind.retain(|name| !step.skips(name) && (!is_worker(name) || is_due(name)));
     let state = facts.api_host.as_ref().and_then(|name| facts.hosts.get(name)).map(|host| &host.upgrade);
     let has_old_proxy = state.and_then(|s| version(s.proxy.as_ref()?)).is_some_and(|proxy| proxy < target);
@@ -67,8 +69,8 @@ pub fn stage(mut step: Inventory, bundle: &BundleManifest, facts: &Facts) -> Res
 
 /// Whether a step of the plan for a stage runs in it. Settings, joins and charts wait for the last version.
 #[must_use]
-pub fn is_in_stage(inv: &Inventory, facts: &Facts, step: &Step) -> bool {
-    let joins = inv.may_skip(&step.host) && facts.node(&step.host).is_none();
+pub fn is_in_stage(inv: &Inventory, nodes: &NodeList, step: &Step) -> bool {
+    let joins = inv.may_skip(&step.host) && nodes.named(&step.host).is_none();
     step.phase <= PhaseId::UpgradeWorker && !joins
 }
 
@@ -76,6 +78,7 @@ pub fn is_in_stage(inv: &Inventory, facts: &Facts, step: &Step) -> bool {
 ///
 /// Errors (`Invalid`): the bundle lacks an image of the stage.
 pub fn after(stage: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Result<Facts> {
+    let mut objects = facts.nodes.require()?.clone();
     let (mut then, name) = (facts.clone(), stage.version_name());
     let images = Parts::new(stage, &bundle.at(&stage.cluster.version)).cluster_images()?;
     for node in stage.nodes().iter().filter(|node| facts.membership(stage, node) == Membership::Member) {
@@ -89,12 +92,12 @@ pub fn after(stage: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Resul
         for (tag, new) in [(&mut state.etcd, &images.etcd_tag), (&mut state.coredns, &images.coredns_tag)] {
             *tag = tag.take().map(|old| new.clone().unwrap_or(old));
         }
-        for object in then.nodes.iter_mut().flatten().filter(|object| object.name == node.name) {
+        for object in objects.iter_mut().filter(|object| object.name == node.name) {
             if is_marked(object) {
                 (object.ready, object.unschedulable, object.marks) = (true, false, Default::default());
             }
             object.kubelet_version.clone_from(&name);
         }
     }
-    Ok(then)
+    Ok(Facts { nodes: Reading::Known(objects), ..then })
 }

@@ -32,7 +32,7 @@ fn kubeadm_upgrades(input: &Input<'_>, name: &str) -> bool {
     let version = input.inv.version_name();
     let found = input.facts.hosts.get(name).map(|h| &h.upgrade);
     let was = found.is_some_and(|u| u.mark.as_ref() == Some(&version));
-    let object = input.facts.nodes.iter().flatten().find(|o| o.name == name);
+    let object = input.nodes.named(name);
     let same = object.is_some_and(|o| plain_version(&o.kubelet_version) == version)
         && found.is_none_or(|u| u.components.values().all(|v| *v == version));
     let configured = input.facts.api_host.as_deref().and_then(|v| input.facts.hosts.get(v));

@@ -9,9 +9,9 @@ use crate::cluster::facts::Facts;
 use crate::cluster::kubeadm::CLUSTER_ADMINS_SINCE;
 use crate::cluster::never;
 use crate::cluster::state::{is_marked, plain_version};
-use crate::core::Refusal;
 use crate::core::error::{Error, Result};
 use crate::core::version::{KubeVersion, Release};
+use crate::core::{Reading, Refusal};
 use crate::inventory::{EtcdMode, Inventory, Unfinished};
 use crate::plan::absent::without_proxy;
 use crate::plan::parts::Parts;
@@ -21,7 +21,8 @@ use crate::plan::upgrade::refusals;
 /// the version of etcd.
 pub(crate) fn refuse_upgrade(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Result<()> {
     let wanted = inv.version_name();
-    let objects: Vec<_> = facts.present(inv).collect();
+    let nodes = facts.nodes.require()?;
+    let objects: Vec<_> = nodes.present(inv).collect();
     let target: KubeVersion = inv.cluster.version.parse()?;
     let running = running(inv, bundle, facts)?;
     if objects.iter().all(|o| plain_version(&o.kubelet_version) == wanted) {
@@ -38,7 +39,7 @@ pub(crate) fn refuse_upgrade(inv: &Inventory, bundle: &BundleManifest, facts: &F
             "repair the node, set `maintenance` for its host, or remove it from the cluster, before the upgrade",
         );
     }
-    if inv.etcd.is_ours() && facts.etcd.is_none() {
+    if inv.etcd.is_ours() && !facts.etcd.is_known() {
         add("etcd does not answer".into(), "repair etcd before the upgrade, which starts with a snapshot of it");
     }
     let own: BTreeSet<&str> = inv.hosts.iter().map(|h| h.name.as_str()).collect();
@@ -62,19 +63,18 @@ pub(crate) fn refuse_upgrade(inv: &Inventory, bundle: &BundleManifest, facts: &F
     let mut violations = refusals(&running, target, inv);
     violations.extend(oldest.map(|from| dropped(from, target, &InUse::of(inv))).transpose()?.unwrap_or_default());
     violations.extend(dns(inv, bundle, facts, &wanted)?);
-    violations.extend(without_proxy(inv, facts));
-    let behind = upgrading(inv, facts).into_iter().filter(|name| !inv.is_outside(name)).collect();
-    violations.extend(over_budget(&in_pools(inv, facts), &inv.upgrade, &behind));
+    violations.extend(without_proxy(inv, facts, nodes));
+    let behind = upgrading(inv, facts, nodes).into_iter().filter(|name| !inv.is_outside(name)).collect();
+    violations.extend(over_budget(&in_pools(inv, nodes), &inv.upgrade, &behind));
     match &facts.budgets {
         // With `force`, the drain deletes the remaining pods in spite of their budgets.
-        Some(budgets) if inv.upgrade.drain.unfinished != Unfinished::Force => {
+        Reading::Known(budgets) if inv.upgrade.drain.unfinished != Unfinished::Force => {
             violations.extend(never(budgets, &behind));
         }
-        Some(_) => {}
-        None => add(
-            "failed to read the disruption budgets of the cluster".into(),
-            "run `kubectl get poddisruptionbudgets,pods -A` on a control plane: it shows the cause",
-        ),
+        Reading::Known(_) => {}
+        Reading::Unknown(why) => {
+            add(why.clone(), "run `kubectl get poddisruptionbudgets,pods -A` on a control plane: it shows the cause")
+        }
     }
     found.extend(violations.into_iter().map(|r| (r.reason, r.way_out)));
     refuse(&format!("the upgrade to {wanted}"), &found)
@@ -97,7 +97,8 @@ fn dns(inv: &Inventory, bundle: &BundleManifest, facts: &Facts, wanted: &str) ->
 
 fn running(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Result<Running> {
     let version = |text: &str| plain_version(text).trim_start_matches('v').parse::<KubeVersion>().ok();
-    let objects = || facts.nodes.iter().flatten();
+    let nodes = facts.nodes.require()?;
+    let objects = || nodes.iter();
     let members: BTreeSet<&str> = objects().map(|o| o.name.as_str()).collect();
     let hosts = || facts.hosts.iter().filter(|(name, _)| members.contains(name.as_str()));
     let brought = inv.cluster.arch.first().and_then(|arch| bundle.find(ArtifactKind::Archive, "containerd", *arch));
@@ -138,7 +139,7 @@ fn running(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Result<Ru
         kubelets: objects().filter_map(|o| Some((o.name.clone(), version(&o.kubelet_version)?))).collect(),
         etcd,
         next_etcd,
-        containerd: facts
+        containerd: nodes
             .present(inv)
             .filter_map(|o| Some((o.name.clone(), brought.or_else(|| o.runtime.parse().ok())?)))
             .collect(),

@@ -7,7 +7,7 @@ use super::node::Upgrade;
 pub(crate) use super::node::kubeadm_will_upgrade;
 use super::{Presence, Wave, Worker, waves};
 use crate::action::{self, Action};
-use crate::cluster::facts::Facts;
+use crate::cluster::facts::{Facts, NodeList};
 use crate::cluster::kubeadm::NodeObject;
 use crate::cluster::state::{Membership, is_marked, plain_version};
 use crate::core::PhaseId;
@@ -20,13 +20,13 @@ use crate::plan::model::StepId;
 use crate::plan::steps::Steps;
 
 /// The names of the members that are not completely upgraded to the version of the inventory.
-pub(crate) fn upgrading(inv: &Inventory, facts: &Facts) -> BTreeSet<String> {
+pub(crate) fn upgrading(inv: &Inventory, facts: &Facts, nodes: &NodeList) -> BTreeSet<String> {
     let wanted = inv.version_name();
     let members: Vec<Node> =
         inv.nodes().into_iter().filter(|n| facts.membership(inv, n) == Membership::Member).collect();
     let upgrade = |name: &str| facts.hosts.get(name).map(|h| &h.upgrade);
     let behind = |node: &Node| {
-        let object = facts.nodes.iter().flatten().find(|o| o.name == node.name);
+        let object = nodes.named(&node.name);
         object.is_some_and(|o| plain_version(&o.kubelet_version) != wanted || is_marked(o))
             || (node.role.is_control_plane()
                 && upgrade(&node.name).is_some_and(|u| u.components.values().any(|v| *v != wanted)))
@@ -43,8 +43,8 @@ pub(crate) fn upgrading(inv: &Inventory, facts: &Facts) -> BTreeSet<String> {
 }
 
 /// The workers that are in the cluster, each with whether it serves.
-pub(crate) fn in_pools<'a>(inv: &'a Inventory, facts: &Facts) -> Vec<Worker<'a>> {
-    let objects: HashMap<&str, &NodeObject> = facts.nodes.iter().flatten().map(|o| (o.name.as_str(), o)).collect();
+pub(crate) fn in_pools<'a>(inv: &'a Inventory, nodes: &NodeList) -> Vec<Worker<'a>> {
+    let objects: HashMap<&str, &NodeObject> = nodes.iter().map(|o| (o.name.as_str(), o)).collect();
     let presence = |o: &NodeObject| match (o.ready && !o.unschedulable, is_marked(o)) {
         (serves, _) if inv.skips(&o.name) || inv.is_outside(&o.name) => {
             Presence::Skipped { serves: serves && !is_down(inv, o) }
@@ -63,8 +63,8 @@ pub(crate) fn in_pools<'a>(inv: &'a Inventory, facts: &Facts) -> Vec<Worker<'a>>
 }
 
 /// The waves of the workers that are in the cluster.
-pub(crate) fn worker_waves(inv: &Inventory, facts: &Facts) -> Vec<Wave> {
-    waves(&in_pools(inv, facts), &inv.upgrade)
+pub(crate) fn worker_waves(inv: &Inventory, nodes: &NodeList) -> Vec<Wave> {
+    waves(&in_pools(inv, nodes), &inv.upgrade)
 }
 
 /// The steps of all members that are behind, in order. Every later step of the plan comes after the last one.
@@ -95,13 +95,13 @@ pub(crate) fn upgrade_steps(input: &Input<'_>, api_host: &str, barrier: &[StepId
     }
     // kubeadm does not upgrade the addons while an API server has another version.
     upgrade.addons(&mut steps)?;
-    for node in begun_first(input.facts, planes.iter().copied().filter(|n| in_turn.contains(&n.name))) {
+    for node in begun_first(input.nodes, planes.iter().copied().filter(|n| in_turn.contains(&n.name))) {
         upgrade.control_plane_node(node)?.plan(&mut steps);
     }
     let workers = inv.workers();
     let due: BTreeMap<&String, &Node> =
         workers.iter().filter(|w| in_turn.contains(&w.name)).map(|w| (&w.name, w)).collect();
-    for (number, wave) in worker_waves(inv, input.facts).into_iter().enumerate() {
+    for (number, wave) in worker_waves(inv, input.nodes).into_iter().enumerate() {
         let nodes: Vec<&Node> = wave.nodes.iter().filter_map(|name| due.get(name).copied()).collect();
         if nodes.is_empty() {
             continue;
@@ -117,8 +117,8 @@ pub(crate) fn upgrade_steps(input: &Input<'_>, api_host: &str, barrier: &[StepId
 }
 
 /// A control plane that an interrupted run has cordoned must return before another one is cordoned.
-fn begun_first<'a>(facts: &Facts, planes: impl Iterator<Item = &'a Node>) -> Vec<&'a Node> {
+fn begun_first<'a>(nodes: &NodeList, planes: impl Iterator<Item = &'a Node>) -> Vec<&'a Node> {
     let mut planes: Vec<&Node> = planes.collect();
-    planes.sort_by_key(|plane| !facts.nodes.iter().flatten().any(|o| o.name == plane.name && is_marked(o)));
+    planes.sort_by_key(|plane| !nodes.named(&plane.name).is_some_and(is_marked));
     planes
 }
