@@ -58,6 +58,11 @@ pub(crate) fn crowded(answers: &[Answer]) -> Option<Option<Crowded>> {
     Some(list.crowded(&nodes))
 }
 
+/// Whether this output of [`dns_probe`] is a list of objects.
+pub(super) fn has_objects(output: &str) -> bool {
+    serde_json::from_str::<List>(output).is_ok()
+}
+
 #[derive(Deserialize)]
 struct List {
     items: Vec<Object>,
