@@ -25,7 +25,7 @@ pub struct TestPodNetwork {
     /// The policy of isolated namespaces. With it, a test pod must reach the API and no other pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub isolation: Option<serde_json::Value>,
-    /// Whether the test pods also connect to their Service by its name.
+    /// Whether the test pods also connect to their Service by its name. They always do when the site has its own DNS.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dns: bool,
     /// Servers outside the cluster to which the test pods connect, as `HOST:PORT`.

@@ -8,6 +8,9 @@ use std::str::FromStr;
 
 use super::error::Error;
 
+/// The first minor version in which `kubeadm upgrade` has phases for its addons, which `--skip-phases` can name.
+pub const SKIPS_ADDONS_SINCE: u32 = 32;
+
 /// A Kubernetes version, `major.minor.patch`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct KubeVersion {

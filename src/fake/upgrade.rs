@@ -7,6 +7,7 @@ use super::print;
 use super::settings::static_pod;
 use super::world::World;
 use crate::cluster::state::UpgradeState;
+use crate::cluster::state::kubeadm_addons::KubeadmAddon;
 use crate::core::Digest;
 use crate::core::version::KubeVersion;
 use crate::host::{Output, Script};
@@ -68,7 +69,9 @@ impl World {
         let Some(m) = self.machines.get(name) else { return String::new() };
         let tag = |component: &str| Some(self.component_version(name, component)).filter(|tag| !tag.is_empty());
         let answers = self.through_admin(name).is_ok();
-        let addon = |name: &str| self.addons.get(name).filter(|_| answers).cloned();
+        let addon = |addon: KubeadmAddon| {
+            self.addons.get(addon.name()).filter(|_| answers && self.has_object(addon, addon.workload())).cloned()
+        };
         let state = UpgradeState {
             mark: Some(m.text(MARK).trim().to_owned()),
             running: m.runs("provision-kubeadm-upgrade.service"),
@@ -77,8 +80,8 @@ impl World {
             configured: answers.then(|| self.configured.clone()),
             immutable: None,
             addons_read: answers,
-            proxy: addon("kube-proxy"),
-            coredns: addon("coredns"),
+            proxy: addon(KubeadmAddon::KubeProxy),
+            coredns: addon(KubeadmAddon::Coredns),
         };
         print::upgrade_state(state, self.settings.get("ClusterConfiguration").map(String::as_str).filter(|_| answers))
     }
@@ -109,8 +112,8 @@ impl World {
             }
             (Script::Cordon, [node, version]) => self.cordon(name, node, version),
             (Script::Uncordon, [node, ends]) => self.uncordon(name, node, *ends == "ends"),
-            (Script::KubeadmUpgrade, [mode, version, .., phases]) => {
-                self.kubeadm_upgrade(name, [mode, version, phases], now, half)
+            (Script::KubeadmUpgrade, [mode, version, .., skipped, phases]) => {
+                self.kubeadm_upgrade(name, [mode, version, phases, skipped], now, half)
             }
             (Script::SystemPods, _) => self.through_admin(name).map_or_else(|e| broken(1, e), |()| done("")),
             (Script::Gate, _) if self.gate_closed => broken(1, "the gate is closed"),
@@ -201,7 +204,13 @@ impl World {
         }
     }
 
-    fn kubeadm_upgrade(&mut self, name: &str, [mode, version, phases]: [&str; 3], now: u64, half: bool) -> Output {
+    fn kubeadm_upgrade(
+        &mut self,
+        name: &str,
+        [mode, version, phases, skipped]: [&str; 4],
+        now: u64,
+        half: bool,
+    ) -> Output {
         self.check_images(name);
         if self.version_of(name, "/usr/local/bin/kubeadm") != version {
             return broken(1, "kubeadm is of another version");
@@ -251,7 +260,7 @@ impl World {
         };
         if with_this {
             let there: Vec<String> = self.addons.keys().cloned().collect();
-            self.upgrade_addons(|addon| there.iter().any(|a| a == addon));
+            self.upgrade_addons(|addon| there.iter().any(|a| a == addon) && !skipped.contains(addon));
         }
         let config = self.settings.get("KubeletConfiguration").cloned().unwrap_or_default();
         self.write(name, "/var/lib/kubelet/config.yaml", config.as_bytes(), now);

@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::action::TestPodNetwork;
 use crate::action::execute::cluster::kubectl;
 use crate::action::execute::context::Context;
+use crate::action::{TestPodNetwork, kubeadm_addons};
 use crate::core::StepNote;
 use crate::core::error::{Error, Result};
 use crate::core::kubernetes::VERIFY_NAMESPACE;
 use crate::host::Script;
+use crate::inventory::NodeCheck;
 
 pub(crate) async fn test(
     ctx: &Context,
@@ -19,6 +20,7 @@ pub(crate) async fn test(
     notes: &(dyn Fn(StepNote) + Send + Sync),
 ) -> Result<()> {
     let TestPodNetwork { image, nodes, policies, isolation, dns, outside, timeout_s } = action;
+    let dns = *dns || has_site_dns(ctx, host).await?;
     new_namespace(ctx, host, *timeout_s).await?;
     let limit = timeout_s.to_string();
     let time_limit = Duration::from_secs(timeout_s + 60);
@@ -47,12 +49,19 @@ pub(crate) async fn test(
         let hint =
             "network policies may have no effect: read the logs of the pod network's agents, then run apply again";
         let policy = isolation.as_ref().map(Value::to_string).unwrap_or_default();
-        let args = [VERIFY_NAMESPACE, &limit, &policy, if *dns { "kubernetes.default.svc" } else { "" }];
+        let args = [VERIFY_NAMESPACE, &limit, &policy, if dns { "kubernetes.default.svc" } else { "" }];
         let tested =
             ctx.script(host, Script::TestPolicies, &args, time_limit, "block the test pods with a network policy");
         tested.await.map_err(|e| e.hint(hint))?;
     }
     remove(ctx, host).await
+}
+
+/// Whether the cluster has a DNS that is not kubeadm's, and the inventory does not turn its test off.
+async fn has_site_dns(ctx: &Context, host: &str) -> Result<bool> {
+    let inv = &ctx.inventory;
+    let is_tested = inv.kubeadm.skips_coredns() && !inv.verify.skip.contains(&NodeCheck::Dns);
+    Ok(is_tested && kubeadm_addons::read(ctx, host).await?.has_dns())
 }
 
 /// Replaces the namespace of the test pods by an empty one.

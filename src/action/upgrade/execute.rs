@@ -14,10 +14,12 @@ use crate::action::{
     KubeadmUpgrade, Notes, Spec as _, UpgradeAddons, WaitNodeVersion, absent, drain, encryption, kept_path, settings,
 };
 use crate::cluster::kubeadm::{Directory, ImageNames, with_image_names};
+use crate::cluster::state::kubeadm_addons::KubeadmAddon;
 use crate::cluster::state::{upgrade_probe, upgrade_state};
 use crate::core::StepNote;
 use crate::core::error::{Context as _, Error, FailedCommand, Kind, Result};
 use crate::core::node_paths::NODE_BLOB_DIR;
+use crate::core::version::{KubeVersion, SKIPS_ADDONS_SINCE};
 use crate::host::{Answer, Command, Probe, Script};
 
 /// kubeadm waits up to 5 minutes for each static pod.
@@ -95,6 +97,14 @@ pub(crate) async fn kubeadm(ctx: &Context, host: &str, action: &KubeadmUpgrade, 
     phases(ctx, host, action, "rest", notes).await
 }
 
+/// The phases of the addons that the inventory skips. kubeadm would otherwise replace those of the site by its own.
+fn skipped_addons(ctx: &Context, version: &str) -> String {
+    let has_phases =
+        version.trim_start_matches('v').parse::<KubeVersion>().is_ok_and(|v| v.minor >= SKIPS_ADDONS_SINCE);
+    let skipped = KubeadmAddon::ALL.into_iter().filter(|addon| has_phases && addon.is_skipped(&ctx.inventory));
+    skipped.map(|addon| format!("addon/{}", addon.name())).collect::<Vec<_>>().join(",")
+}
+
 /// Runs these phases of `kubeadm upgrade`: `all`, `preflight`, or the `rest`.
 async fn phases(ctx: &Context, host: &str, action: &KubeadmUpgrade, phases: &str, notes: Notes<'_>) -> Result<()> {
     let KubeadmUpgrade { version, first, control_plane, ignore_preflight_errors: ignore, .. } = action;
@@ -103,9 +113,11 @@ async fn phases(ctx: &Context, host: &str, action: &KubeadmUpgrade, phases: &str
     // kubeadm cannot renew certificates of external CAs.
     let renewal = if ctx.inventory.certificates.is_external() { "no" } else { "" };
     let patches = Directory::patches(&ctx.inventory).filter(|_| *control_plane).map(|dir| dir.path).unwrap_or_default();
-    let command = Command::script(Script::KubeadmUpgrade, &[mode, version, &ignore, renewal, &patches, phases])
-        .timeout(KUBEADM_TIMEOUT)
-        .unit(UNIT);
+    let skipped = if *control_plane { skipped_addons(ctx, version) } else { String::new() };
+    let command =
+        Command::script(Script::KubeadmUpgrade, &[mode, version, &ignore, renewal, &patches, &skipped, phases])
+            .timeout(KUBEADM_TIMEOUT)
+            .unit(UNIT);
     let only = if phases == "preflight" { &["phase", phases][..] } else { &[] };
     let shown = Command::new([&["kubeadm", "upgrade", mode], only, &[version.as_str()]].concat());
     let mut tries = 0;

@@ -1,7 +1,8 @@
 # Runs `kubeadm upgrade` and records its success, which nothing else shows on a worker.
 # $1 "apply" or "node", $2 the version, $3 the preflight errors to ignore, $4 "no" to keep the certificates,
-# $5 the directory of the patches, $6 the phases: "all", only "preflight", or the "rest".
-mode=$1 version=$2 ignore=$3 renewal=$4 patches=$5 phases=$6
+# $5 the directory of the patches, $6 the phases of addons to skip, with commas, $7 the phases: "all", only "preflight", or
+# the "rest".
+mode=$1 version=$2 ignore=$3 renewal=$4 patches=$5 skipped=$6 phases=$7
 export KUBECONFIG=/etc/kubernetes/admin.conf PATH=$PATH:/usr/local/bin
 if ! command -v crictl >/dev/null; then
     # kubeadm before 1.31 checks images with crictl. When the bundle has none, a replacement queries containerd and
@@ -25,8 +26,9 @@ set --
 case $phases$mode in
 preflightapply) kubeadm upgrade apply phase preflight "$version" --yes "$@"; exit ;;
 preflightnode) kubeadm upgrade node phase preflight "$@"; exit ;;
-rest*) set -- "$@" --skip-phases=preflight ;;
+rest*) skipped=preflight${skipped:+,$skipped} ;;
 esac
+[ -z "$skipped" ] || set -- "$@" "--skip-phases=$skipped"
 [ "$renewal" != no ] || set -- "$@" --certificate-renewal=false
 [ -z "$patches" ] || set -- "$@" "--patches=$patches"
 case $mode in
