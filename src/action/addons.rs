@@ -34,7 +34,7 @@ impl Spec for ApplyManifest {
         format!("apply manifest {}", self.name)
     }
     fn probes(&self) -> Vec<Probe> {
-        vec![manifest_probe(&self.digest, self.server_side)]
+        vec![manifest_probe(&self.name, &self.digest, self.server_side)]
     }
     fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
         first.output().is_ok()

@@ -44,6 +44,7 @@ impl Action {
             // These change objects of kube-system through the API, and Kubernetes rolls them out.
             Self::ProxySettings(_)
             | Self::PublishCas(_)
+            | Self::RepairAddon(_)
             | Self::RollOut(_)
             | Self::SpreadDns(_)
             | Self::UpgradeAddons(_)

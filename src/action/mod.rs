@@ -23,6 +23,7 @@ mod gate;
 mod images;
 mod impact;
 mod join;
+mod kubeadm_addons;
 mod leave;
 mod network;
 mod nodes;
@@ -75,6 +76,7 @@ pub use gate::{Gate, WaitGates};
 pub use images::ImportImage;
 pub use impact::Impact;
 pub use join::{KubeadmInit, KubeadmJoin};
+pub use kubeadm_addons::{RepairAddon, WaitAddons};
 pub use leave::{ForgetNode, LeaveEtcd};
 pub use network::TestPodNetwork;
 pub(crate) use nodes::same_taint;
@@ -192,6 +194,9 @@ actions! {
     WaitControlPlane: None, Repeat;
     WaitStaticPods: None, Repeat;
     WaitEtcdMembers: None, Repeat;
+    // The pods of an addon whose ServiceAccount was missing are replaced.
+    RepairAddon: RestartsService, Repeat;
+    WaitAddons: None, Repeat;
     WriteCorefile: RestartsService, Repeat;
     SpreadDns: MovesPods, Repeat;
     TestPodNetwork: None, Repeat;

@@ -28,7 +28,7 @@ pub enum PhaseId {
     Endpoint,
     /// An external etcd that provision builds, one member at a time.
     Etcd,
-    /// Changes the configuration of CoreDNS in a running cluster.
+    /// Restores kube-proxy and CoreDNS, and changes the configuration of CoreDNS, in a running cluster.
     Dns,
     /// Saves the data of etcd before the running cluster changes.
     Snapshot,
@@ -287,7 +287,7 @@ pub const fn spec(id: PhaseId) -> PhaseSpec {
         PhaseId::Endpoint => ("Change the API endpoint", AllHosts, Concurrent, true),
         // Two members that restart at the same time could cost etcd its quorum.
         PhaseId::Etcd => ("Set up etcd", EtcdHosts, InOrder, true),
-        PhaseId::Dns => ("Configure the cluster's DNS", Cluster, InOrder, true),
+        PhaseId::Dns => ("Configure DNS and Services", Cluster, InOrder, true),
         PhaseId::Snapshot => ("Save etcd's data", Cluster, InOrder, true),
         // Only one control plane may be unavailable at a time, because etcd needs its quorum.
         PhaseId::UpgradeControlPlane => ("Upgrade the control planes", ControlPlanes, InOrder, true),

@@ -2,9 +2,23 @@
 
 use super::effect::{broken, done};
 use super::world::World;
-use crate::host::{Output, Script};
+use crate::host::{Output, Query, Script};
 
 impl World {
+    /// Returns the output of a query about releases or manifests.
+    pub(super) fn addon(&self, name: &str, query: Query, args: &[String]) -> Result<String, String> {
+        match (query, args) {
+            (Query::Release, [release, namespace]) => self.release_json(name, release, namespace),
+            (Query::Releases, _) => self.releases_json(name),
+            (Query::ReleaseObjects, [release, namespace, ..]) => self.release_objects(name, release, namespace),
+            (Query::Checked, _) => self.checked(name, args),
+            (Query::Workloads, [namespace, ..]) => self.workloads_text(name, namespace),
+            (Query::Manifest, [hex, _, record]) => self.applied(name, hex, record),
+            (Query::ManifestObjects, [record]) => self.through_admin(name).map(|()| self.manifest_objects(record)),
+            _ => Err("bad arguments".into()),
+        }
+    }
+
     /// Returns the output of `helm history`.
     pub(super) fn release_json(&self, name: &str, release: &str, namespace: &str) -> Result<String, String> {
         self.through_helm(name)?;
@@ -72,10 +86,21 @@ impl World {
     }
 
     /// Succeeds when this manifest of the store is already applied.
-    pub(super) fn applied(&self, name: &str, hex: &str) -> Result<String, String> {
+    pub(super) fn applied(&self, name: &str, hex: &str, record: &str) -> Result<String, String> {
         self.through_admin(name)?;
+        let is_recorded = self.manifest_records.get(record).is_some_and(|digest| digest == hex);
         let stored = self.machines.get(name).is_some_and(|m| m.blobs.keys().any(|b| b.hex() == hex));
-        if stored && self.manifests.contains(hex) { Ok(String::new()) } else { Err("it differs".into()) }
+        if stored && is_recorded && self.manifests.contains(hex) { Ok(String::new()) } else { Err("it differs".into()) }
+    }
+
+    /// Returns the output of the probe `manifest-objects`. Each manifest has one object.
+    pub(super) fn manifest_objects(&self, record: &str) -> String {
+        match self.manifest_records.get(record) {
+            None => "unrecorded\nend\n",
+            Some(hex) if self.manifests.contains(hex) => "end\n",
+            Some(_) => "missing LimitRange default/limits\nend\n",
+        }
+        .into()
     }
 
     fn through_helm(&self, name: &str) -> Result<(), String> {
@@ -101,13 +126,14 @@ impl World {
 
     /// Imitates the script that applies a manifest.
     pub(super) fn manifest(&mut self, name: &str, args: &[&str]) -> Output {
-        let &[_, hex, _] = args else { return broken(2, "bad arguments") };
+        let &[_, hex, _, record] = args else { return broken(2, "bad arguments") };
         let stored = self.machines.get(name).is_some_and(|m| m.blobs.keys().any(|b| b.hex() == hex));
         match self.through_admin(name) {
             Err(e) => broken(1, e),
             Ok(()) if !stored => broken(65, "blob is damaged or missing"),
             Ok(()) => {
                 self.manifests.insert(hex.to_owned());
+                self.manifest_records.insert(record.to_owned(), hex.to_owned());
                 done("")
             }
         }

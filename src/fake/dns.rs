@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::effect::{broken, done};
 use super::world::World;
+use crate::cluster::state::kubeadm_addons::KubeadmAddon;
 use crate::core::node_paths::RESOLV_CONF;
 use crate::host::Output;
 
@@ -38,9 +39,21 @@ pub struct Dns {
 impl Dns {
     /// Imitates kubeadm's addon phase for CoreDNS.
     pub(super) fn install(&mut self) {
-        self.data = BTreeMap::from([("Corefile".into(), DEFAULT.into())]);
+        self.write_default();
         self.running = DEFAULT.into();
-        while self.pods.len() < 2 {
+        self.scale(self.pods.len().max(2));
+    }
+
+    pub(super) fn write_default(&mut self) {
+        self.data = BTreeMap::from([("Corefile".into(), DEFAULT.into())]);
+    }
+
+    /// Imitates `kubectl scale`.
+    pub fn scale(&mut self, replicas: usize) {
+        while self.pods.len() > replicas {
+            self.pods.pop_last();
+        }
+        while self.pods.len() < replicas {
             self.another();
         }
     }
@@ -126,9 +139,11 @@ impl World {
     pub(super) fn corefile_json(&self) -> String {
         let items = serde_json::json!([
             {"kind": "ConfigMap", "metadata": {"annotations": self.dns.annotations}, "data": self.dns.data},
-            {"kind": "Deployment", "spec": {"replicas": 2}, "status": {"readyReplicas": self.ready_dns_pods()}},
+            {"kind": "Deployment", "spec": {"replicas": self.dns.pods.len()}, "status": {"readyReplicas": self.ready_dns_pods()}},
         ]);
-        let items = if self.dns.pods.is_empty() { serde_json::json!([]) } else { items };
+        let addon = KubeadmAddon::Coredns;
+        let exists = self.has_object(addon, addon.workload()) && self.has_object(addon, addon.config_map());
+        let items = if exists { items } else { serde_json::json!([]) };
         serde_json::json!({ "items": items }).to_string()
     }
 

@@ -155,6 +155,7 @@ impl World {
             S::Release => self.release(name, args),
             S::CheckComponent | S::RecordChecks | S::Definitions => self.component_script(name, script, args),
             S::UninstallRelease => self.uninstall_release(name, args),
+            S::RepairAddon => self.repair_addon(name, args),
             S::Manifest => self.manifest(name, args),
             S::EtcdMember => self.change_members(args),
             S::EtcdDrillSpace | S::TrustPrograms | S::StopRelease | S::RemoveLeftovers => done(""),
@@ -232,6 +233,9 @@ impl World {
             }
             (Script::LeaveCordon | Script::LeaveUncordon, [node]) => {
                 self.leaving(name, node, script == Script::LeaveCordon)
+            }
+            (Script::TestPodNetwork, [_, _, _, server, ..]) if server.contains(".svc:") && !self.resolves() => {
+                broken(1, format!("no connection to {server}"))
             }
             (Script::TestPodNetwork, [_, _, count, ..]) => {
                 // `count` has only the nodes that the inventory lists. Others may be down.

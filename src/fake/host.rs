@@ -225,9 +225,9 @@ impl Host for FakeHost {
         tokio::task::yield_now().await;
         let call = self.begin()?;
         self.carry_out(call, true, |world, _| {
-            let answers = probes.iter().map(|p| world.answer(&self.name, p)).collect();
+            let answers = probes.iter().map(|p| world.read(&self.name, p)).collect();
             world.time_passes(probes);
-            Ok(answers)
+            answers
         })
     }
 

@@ -124,16 +124,13 @@ impl World {
             Query::FirewallTable => Ok(self.firewall_table(name, arg)),
             Query::OldPods => self.through_admin(name).map(|()| "end\n".into()),
             Query::TokenPods => self.through_admin(name).map(|()| self.token_pods.clone()),
-            Query::Release => self.release_json(name, arg, words.next().unwrap_or_default()),
-            Query::Manifest => self.applied(name, arg),
+            Query::Release | Query::Releases | Query::ReleaseObjects | Query::Checked => self.addon(name, query, args),
+            Query::Manifest | Query::ManifestObjects | Query::Workloads => self.addon(name, query, args),
+            Query::KubeadmAddons => self.through_admin(name).map(|()| self.addon_objects()),
             Query::Namespace => self
                 .through_admin(name)
                 .map(|()| if self.test_namespace { format!("namespace/{arg}\n") } else { String::new() }),
             Query::NodeKeys => Ok(self.node_keys(name, arg)),
-            Query::Checked => self.checked(name, args),
-            Query::Workloads => self.workloads_text(name, arg),
-            Query::Releases => self.releases_json(name),
-            Query::ReleaseObjects => self.release_objects(name, arg, words.next().unwrap_or_default()),
             Query::Reach => Ok(args.iter().map(|target| format!("open {target}\n")).collect()),
             // The machines have no firewall of the site, no rpm, no client for an unmanaged etcd, and no logs of pods.
             Query::SiteFirewall if arg.is_empty() => Ok("end\n".into()),

@@ -19,7 +19,7 @@ fn documents(text: &str) -> Vec<Value> {
     text.split("---\n").filter_map(|d| yaml_serde::from_str(d).ok()).collect()
 }
 
-fn document(text: &str, kind: &str) -> Value {
+pub(super) fn document(text: &str, kind: &str) -> Value {
     documents(text).into_iter().find(|d| d["kind"] == kind).unwrap_or_default()
 }
 
@@ -293,6 +293,7 @@ impl World {
         }
         if !change.is_empty() {
             m.reloaded = now;
+            m.units.entry("containerd.service".into()).or_default().enabled = true;
             m.start("containerd.service", now);
             self.changing.insert((name.to_owned(), RUNTIME_BEFORE.to_owned()), self.generation);
         }

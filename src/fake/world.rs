@@ -58,6 +58,7 @@ pub struct World {
     pub configured: String,
     /// The image tags of the addons `kube-proxy` and `coredns`.
     pub addons: BTreeMap<String, String>,
+    pub addon_edits: super::kubeadm_addons::AddonEdits,
     /// The time of the machines in seconds. Every call takes one second, and a probe of static pods takes longer.
     pub seconds: u64,
     /// The seconds that a probe of static pods takes. By default, a kubelet has restarted its pods after one probe.
@@ -150,6 +151,8 @@ pub struct World {
     pub lacking: BTreeSet<String>,
     /// Digests (hex) of the manifests that were applied.
     pub manifests: BTreeSet<String>,
+    /// The digests in the records of manifests, by the name of the record.
+    pub manifest_records: BTreeMap<String, String>,
     /// Static pods whose container the kubelet restarts only after a delay.
     pub held_back: BTreeSet<String>,
     /// Components that read their certificates only when they start.
@@ -158,6 +161,7 @@ pub struct World {
     pub needed_images: BTreeMap<String, BTreeSet<String>>,
     /// The expected number of control planes.
     pub control_planes: usize,
+    pub reads: super::spoil::Reads,
     /// The number of calls so far.
     pub calls: u64,
     /// Faults by the number of the call, counted over all hosts from 0.

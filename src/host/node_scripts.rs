@@ -159,6 +159,7 @@ scripts! {
         "action/reset/leftovers.sh";
     RemovePlacedFile "remove-placed-file": "action/site/use.sh", "action/site/remove.sh";
     RemoveTree "remove-tree": "host/remove.sh", "action/execute/remove_tree.sh";
+    RepairAddon "repair-addon": "action/kubeadm_addons/repair.sh";
     ReplaceEndpointPod "replace-endpoint-pod": "action/endpoint/replace_pod.sh";
     ReplaceTokens "replace-tokens": "action/token_key/replace_tokens.sh";
     RestoreRuntime "restore-runtime": "host/remove.sh", "action/other_runtime/restore.sh";
@@ -240,10 +241,12 @@ scripts! {
     Firewall "firewall": "cluster/state/firewall.sh";
     FirewallTable "firewall-table": "cluster/state/firewall_table.sh";
     Identity "identity": "cluster/state/identity.sh";
+    KubeadmAddons "kubeadm-addons": "cluster/state/kubeadm_addons.sh";
     KubeadmStatus "kubeadm-status": "cluster/state/kubeadm_status.sh";
     Kubelet "kubelet": "cluster/state/kubelet.sh";
     LeaseObject "lease-object": "cluster/state/lease_object.sh";
     Manifest "manifest": "cluster/state/manifest.sh";
+    ManifestObjects "manifest-objects": "cluster/state/manifest_objects.sh";
     Module "module": "cluster/state/module_state.sh", "cluster/state/module.sh";
     Namespace "namespace": "cluster/state/namespace.sh";
     NetworkPrograms "network-programs": "cluster/state/network_programs.sh";

@@ -20,6 +20,12 @@ impl Answer {
         Self::Shell { code, stdout: String::new(), stderr: stderr.into() }
     }
 
+    /// The answer of a script that was ended at its time limit, after it had printed this.
+    #[must_use]
+    pub fn timed_out(stdout: String) -> Self {
+        Self::Shell { code: TIMED_OUT[0], stdout, stderr: String::new() }
+    }
+
     /// The standard output of the script.
     ///
     /// Errors: the script failed or timed out. What it printed until then is incomplete.

@@ -120,6 +120,8 @@ impl<'a> Coverage<'a> {
             Action::PutBlob(_) => true,
             // Evicted pods of CoreDNS may have started on one node.
             Action::SpreadDns(_) => self.moves_pods,
+            // `kubeadm init` creates the addons after the node is complete.
+            Action::RepairAddon(_) => !self.joining.is_empty(),
             // A worker has stopped since the approval.
             Action::HoldNodes(_) => true,
             Action::RollOut(_) if self.upgrades => true,
@@ -165,6 +167,7 @@ fn is_for_the_cluster(action: &Action) -> bool {
             | Action::NodeMeta(_)
             | Action::ProxySettings(_)
             | Action::PublishCas(_)
+            | Action::RepairAddon(_)
             | Action::ReplaceTokens(_)
             | Action::SaveEncryptionKey(_)
             | Action::SignKubeletCertificates(_)

@@ -202,14 +202,19 @@ pub fn start_steps(inv: &Inventory, facts: &Facts, installed: &Installed, renewa
     steps.all
 }
 
-/// The checks of the network and the runtime of each member, with the facts after a start.
+/// The checks of the network and the runtime of each member, and of DNS and Services, with the facts after a start.
 #[must_use]
 pub fn node_checks(inv: &Inventory, facts: &Facts) -> Vec<Step> {
     let check = |(name, effects): (String, _)| {
         let check = Action::CheckNode(action::CheckNode { effects, timeout_s: inv.verify.timeout_s });
         Step::new(PhaseId::Resume, &name, "node", check, "the node must work")
     };
-    effects_of_members(inv, facts).into_iter().map(check).collect()
+    // Pods on skipped nodes are replaced only after some minutes.
+    let addons = facts.api_host.as_ref().zip(super::kubeadm_addon_steps::wait_for_addons(inv));
+    let addons = addons.filter(|_| inv.skipped.is_empty());
+    let addons =
+        addons.map(|(host, wait)| Step::new(PhaseId::Resume, host, "addons", wait, "DNS and Services must work"));
+    effects_of_members(inv, facts).into_iter().map(check).chain(addons).collect()
 }
 
 impl Steps {

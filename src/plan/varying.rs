@@ -104,6 +104,11 @@ pub const VARYING: &[Varying] = &[
         reason: "it depends on the CoreDNS that runs, which earlier steps install or upgrade",
     },
     Varying {
+        fields: &["repair-addon.config", "repair-addon.writes_all"],
+        when: Occasion::Continuation,
+        reason: "it depends on the version that runs, which earlier steps upgrade",
+    },
+    Varying {
         fields: &[
             "proxy-settings.config",
             "upgrade-addons.config",

@@ -7,6 +7,7 @@ use crate::action::execute::context::Context;
 use crate::action::execute::left_over::left_over;
 use crate::action::{ApplyDefinitions, ApplyManifest, HelmRelease, Notes, Spec as _, UninstallRelease, blob_path};
 use crate::cluster::state::addons::{RELEASE_LABEL, release_mark, render_command, values_input};
+use crate::cluster::state::manifest_objects::manifest_record;
 use crate::core::error::{Error, Result};
 use crate::core::{Digest, StepNote};
 use crate::host::{Command, ExitState, Script};
@@ -18,7 +19,7 @@ const MANIFEST_TIMEOUT: Duration = Duration::from_secs(180);
 pub(crate) async fn manifest(ctx: &Context, host: &str, action: &ApplyManifest) -> Result<()> {
     let ApplyManifest { name, digest, server_side } = action;
     let blob = blob_path(digest);
-    let args = [blob.as_str(), digest.hex(), if *server_side { "true" } else { "false" }];
+    let args = [blob.as_str(), digest.hex(), if *server_side { "true" } else { "false" }, &manifest_record(name)];
     ctx.script(host, Script::Manifest, &args, MANIFEST_TIMEOUT, &format!("apply manifest {name}"))
         .await
         .map(drop)

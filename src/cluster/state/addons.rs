@@ -2,6 +2,7 @@
 
 use base64::Engine as _;
 
+use super::manifest_objects::manifest_record;
 use crate::core::Digest;
 use crate::host::{Answer, Command, Probe, Query, Script};
 use crate::inventory::{Chart, Inventory};
@@ -45,9 +46,10 @@ pub(crate) fn is_released(answer: &Answer, mark: &str) -> bool {
     text("status") == Some("deployed") && text("description") == Some(mark)
 }
 
-/// The probe whether `kubectl diff` shows a change for the manifest. The node's content store must have the file.
-pub(crate) fn manifest_probe(digest: &Digest, server_side: bool) -> Probe {
-    Query::Manifest.probe(&[digest.hex(), if server_side { "true" } else { "false" }])
+/// The probe whether `kubectl diff` shows a change for the manifest, or its record is missing. The node's content store
+/// must have the file.
+pub(crate) fn manifest_probe(name: &str, digest: &Digest, server_side: bool) -> Probe {
+    Query::Manifest.probe(&[digest.hex(), if server_side { "true" } else { "false" }, &manifest_record(name)])
 }
 
 /// The probe for all releases that provision installed.

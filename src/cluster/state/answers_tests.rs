@@ -34,6 +34,8 @@ fn case(query: Query) -> (Reader, &'static str) {
         Query::FirewallTable => (|a| firewall::loaded(a).is_ok(), ""),
         Query::Identity => (|a| registry_ca(a).is_ok(), "now=1"),
         Query::KubeadmStatus => (|a| kubeadm_status(a).is_some(), ""),
+        Query::KubeadmAddons => (|a| kubeadm_addons::AddonObjects::read(a).is_ok(), "end"),
+        Query::ManifestObjects => (|a| manifest_objects::ManifestObjects::read(a).is_ok(), "end"),
         Query::Module => (|a| module_state(a).is_ok(), "missing"),
         Query::NetworkPrograms => (
             |a| NetworkPrograms::read(a).is_ok(),

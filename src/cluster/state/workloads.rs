@@ -26,6 +26,8 @@ pub struct Workloads {
     workloads: Vec<Workload>,
     /// By pod or workload, why it does not run.
     faults: BTreeMap<String, String>,
+    /// By DaemonSet, the nodes of its pods that are not ready.
+    waiting: BTreeMap<String, Vec<String>>,
     /// The declared states that do not hold, as sentences.
     pub unready: Vec<String>,
 }
@@ -41,14 +43,6 @@ pub struct Workload {
 }
 
 impl Workload {
-    /// Whether no pod can do the job of those that are missing. Each pod of a DaemonSet serves its own node, of which
-    /// `absent` are down for maintenance.
-    #[must_use]
-    pub fn is_broken(&self, absent: u64) -> bool {
-        let is_short = self.kind == "DaemonSet" && self.ready.saturating_add(absent) < self.wanted;
-        is_short || self.ready == 0 && self.wanted > 0
-    }
-
     /// Whether this is the name of the workload or of one of its pods.
     fn has(&self, name: &str) -> bool {
         name.strip_prefix(&self.name).is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
@@ -102,6 +96,7 @@ impl Workloads {
             ("fault", [name, why @ ..]) => {
                 self.faults.entry((*name).to_owned()).or_insert_with(|| why.join(" "));
             }
+            ("waits", [owner, node]) => self.waiting.entry((*owner).to_owned()).or_default().push((*node).to_owned()),
             ("unready", _) => self.unready.push(rest.to_owned()),
             _ => return None,
         }
@@ -114,10 +109,15 @@ impl Workloads {
         self.releases.get(release).map(|(_, status)| status.as_str())
     }
 
-    /// Whether a pod of the workload has a fault. One on a node that is down has none.
+    /// Whether no pod can do the job of those that the workload lacks. Each pod of a DaemonSet serves its own node, so only
+    /// those on the nodes `absent` are excused.
     #[must_use]
-    pub fn has_fault(&self, workload: &Workload) -> bool {
-        self.faults.keys().any(|pod| workload.has(pod))
+    pub fn is_broken(&self, workload: &Workload, absent: &[&str]) -> bool {
+        let Workload { kind, name, ready, wanted, .. } = workload;
+        let waiting = self.waiting.get(name).map_or(&[][..], Vec::as_slice);
+        let is_excused = waiting.iter().all(|node| absent.contains(&node.as_str()))
+            && ready.saturating_add(waiting.len() as u64) >= *wanted;
+        ready < wanted && (*ready == 0 || kind == "DaemonSet" && !is_excused)
     }
 
     fn of<'a>(&'a self, release: &'a str) -> impl Iterator<Item = &'a Workload> {

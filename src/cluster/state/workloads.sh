@@ -1,5 +1,6 @@
-# Prints the releases of the namespace $1, their workloads, the pods that do not run, and `end`. Then follow four
-# arguments for each state that must hold: the resource, the name or nothing for all objects, a JSONPath, and its
+# Prints the releases of the namespace $1, their workloads, the pods that do not run, the nodes on which a pod of a
+# DaemonSet is not ready, and `end`. Then follow four arguments
+# for each state that must hold: the resource, the name or nothing for all objects, a JSONPath, and its
 # values, separated by `|`.
 export KUBECONFIG=/etc/kubernetes/admin.conf PATH=$PATH:/usr/local/bin
 ns=$1
@@ -23,6 +24,10 @@ get deployments,daemonsets,statefulsets,pods -o go-template='{{range .items}}{{$
     {{- $phase := print .status.phase}}{{if or (eq $phase "Pending") (eq $phase "Running")}}
         {{- range .status.initContainerStatuses}}'"$container"'{{end}}
         {{- range .status.containerStatuses}}'"$container"'{{end}}{{end}}
+    {{- if eq .kind "Pod"}}{{$node := or .spec.nodeName "-"}}{{$ready := false}}
+        {{- range .status.conditions}}{{if eq (print .type "=" .status) "Ready=True"}}{{$ready = true}}{{end}}{{end}}
+        {{- range .metadata.ownerReferences}}{{if and (eq .kind "DaemonSet") (not $ready)}}
+            {{- print "waits " .name " " $node "\n"}}{{end}}{{end}}{{end}}
     {{- $object := .}}{{if ne .kind "Pod"}}{{with .metadata.annotations}}{{with index . "meta.helm.sh/release-name"}}
         {{- print "workload " . " " $object.kind " " $name " "}}
         {{- if eq $object.kind "DaemonSet"}}{{or $object.status.numberReady 0}} {{or $object.status.desiredNumberScheduled 0}}
