@@ -171,6 +171,7 @@ fn node_metrics_report_certificates_versions_etcd_and_backups() {
 fn status() -> Status {
     let host = |name: &str, role, certificates| HostRow {
         faults: Vec::new(),
+        lacking: Vec::new(),
         name: name.into(),
         address: "192.0.2.1".into(),
         role,
@@ -194,6 +195,8 @@ fn status() -> Status {
     let file = BTreeMap::from([("/etc/kubernetes/pki/apiserver.crt".to_owned(), 1_927_843_200)]);
     Status {
         components: Vec::new(),
+        unfinished: Vec::new(),
+        backups_scheduled: false,
         cluster: "prod".into(),
         healthy: true,
         healthy_again: true,

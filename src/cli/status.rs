@@ -7,7 +7,6 @@ use chrono::{SecondsFormat, Utc};
 
 use super::shared::{Global, load, write_whole};
 use crate::cluster::facts::{Facts, gather_some, observe};
-use crate::cluster::state::{Kubelet, cluster_status_probe, control_plane_probe, serving_probe};
 use crate::core::Event;
 use crate::core::error::{Context as _, Error, Kind, Result};
 use crate::core::escape::visible;
@@ -17,9 +16,7 @@ use crate::inventory::Inventory;
 use crate::ops::Hosts;
 use crate::plan::Observations;
 use crate::report::Format;
-use crate::status::{
-    LastOperation, Status, StatusInput, backup_probes, component_probes, estate, html, member_probes, metrics, text,
-};
+use crate::status::{LastOperation, Status, StatusInput, estate, html, metrics, questions, text};
 
 /// Prints the status of the cluster. Returns exit code 1 when a host cannot be reached, is not a member, is not Ready,
 /// or has a fault, and when a component is broken.
@@ -88,7 +85,7 @@ pub(super) async fn of_facts(
     mut errors: Vec<Error>,
     global: &Global,
 ) -> Result<(Status, Vec<Error>)> {
-    let answers = health(inv, hosts, facts, global.hosts_at_once(inv)).await.unwrap_or_else(|e| {
+    let answers = observe(hosts, &questions(inv, facts), global.hosts_at_once(inv)).await.unwrap_or_else(|e| {
         errors.push(e);
         Observations::new()
     });
@@ -107,25 +104,6 @@ pub(super) async fn of_facts(
         checked_at: Utc::now().to_rfc3339_opts(SecondsFormat::Secs, true),
     });
     Ok((status, errors))
-}
-
-/// Probes the members and the health of each control plane, and through one of them also the endpoint and etcd.
-async fn health(inv: &Inventory, hosts: &Hosts, facts: &Facts, concurrency: usize) -> Result<Observations> {
-    let mut asked = member_probes(inv, facts);
-    for node in inv.control_planes() {
-        let probes = asked.entry(node.name).or_default();
-        probes.push(control_plane_probe(&node.address.to_string()));
-        if inv.backup.schedule.is_some() {
-            probes.extend(backup_probes());
-        }
-    }
-    if let Some(api_host) = &facts.api_host {
-        let kubelets = Kubelet::all(inv);
-        let serving = (!kubelets.is_empty()).then(|| serving_probe(&kubelets));
-        let probes = std::iter::once(cluster_status_probe()).chain(serving).chain(component_probes(inv));
-        asked.entry(api_host.clone()).or_default().extend(probes);
-    }
-    observe(hosts, &asked, concurrency).await
 }
 
 /// The outcome of the last operation, from the newest journal of the cluster on this machine.

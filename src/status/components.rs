@@ -11,17 +11,35 @@ use crate::inventory::Inventory;
 /// The number of problems that are kept for each component.
 const PROBLEMS: usize = 10;
 
-/// A component of the platform, or a chart of the inventory.
+/// An addon of kubeadm, a manifest, a component of the platform, or a chart of the inventory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct ComponentRow {
-    /// The name of the component or of the release.
+    /// The name of the addon, the manifest, the component or the release.
     pub name: String,
-    /// The namespace of its releases.
+    /// The namespace of its releases. Empty for a manifest.
     pub namespace: String,
     /// A chart of `[[charts]]` is an application, so its worst health is `attention`.
     pub health: Health,
     /// What does not run, as sentences.
     pub problems: Vec<String>,
+    /// What the site has changed, and `apply` keeps.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
+}
+
+impl ComponentRow {
+    /// A row with the health of its worst problem. That problem must be the first.
+    pub(super) fn new(namespace: &str, name: &str, problems: Vec<(Health, String)>) -> Self {
+        let health = problems.first().map_or(Health::Healthy, |(health, _)| *health);
+        let problems = problems.into_iter().take(PROBLEMS).map(|(_, words)| words).collect();
+        Self { name: name.into(), namespace: namespace.into(), health, problems, note: None }
+    }
+
+    /// What the text calls it.
+    pub(super) fn label(&self) -> String {
+        let Self { name, namespace, .. } = self;
+        if namespace.is_empty() { format!("manifest {name}") } else { format!("{namespace}/{name}") }
+    }
 }
 
 /// What is probed for one row.
@@ -64,7 +82,7 @@ pub fn component_probes(inv: &Inventory) -> Vec<Probe> {
 }
 
 /// The problems, each with whether the subject does not work because of it.
-fn problems(subject: &Subject, answer: &Answer, absent: u64) -> Vec<(bool, String)> {
+fn problems(subject: &Subject, answer: &Answer, absent: &[&str]) -> Vec<(bool, String)> {
     let state = match Workloads::read(answer) {
         Ok(state) => state,
         Err(error) => return vec![(true, format!("unknown: {}", error.in_short()))],
@@ -76,11 +94,8 @@ fn problems(subject: &Subject, answer: &Answer, absent: u64) -> Vec<(bool, Strin
             Some("deployed") => {}
             Some(status) => all.push((status.starts_with("uninstall"), format!("release {release} is {status}"))),
         }
-        all.extend(
-            state.problems(release).into_iter().map(|(workload, words)| {
-                (workload.is_broken(if state.has_fault(workload) { 0 } else { absent }), words)
-            }),
-        );
+        let workloads = state.problems(release).into_iter();
+        all.extend(workloads.map(|(workload, words)| (state.is_broken(workload, absent), words)));
     }
     all.extend(state.unready.into_iter().map(|words| (true, words)));
     all.sort_by_key(|(breaks, _)| !breaks);
@@ -89,18 +104,12 @@ fn problems(subject: &Subject, answer: &Answer, absent: u64) -> Vec<(bool, Strin
 
 /// The rows in the order of installation.
 pub(super) fn components(seen: &StatusInput<'_>) -> Vec<ComponentRow> {
-    let answers = seen.facts.api_host.as_ref().and_then(|host| seen.answers.get(host));
-    let absent = seen.facts.absent(seen.inv).filter(|object| !object.ready).count() as u64;
+    let absent = seen.node_objects().iter().filter(|object| seen.inv.skips(&object.name) && !object.ready);
+    let absent: Vec<&str> = absent.map(|object| object.name.as_str()).collect();
     let row = |subject: Subject| {
-        let found =
-            problems(&subject, answers.and_then(|all| all.get(&subject.probe)).unwrap_or(&Answer::Absent), absent);
-        let health = match found.first() {
-            None => Health::Healthy,
-            Some((true, _)) => subject.worst,
-            Some((false, _)) => Health::Attention,
-        };
-        let problems = found.into_iter().take(PROBLEMS).map(|(_, words)| words).collect();
-        ComponentRow { name: subject.name, namespace: subject.namespace, health, problems }
+        let health = |(breaks, words)| (if breaks { subject.worst } else { Health::Attention }, words);
+        let problems = problems(&subject, seen.of_cluster(&subject.probe), &absent).into_iter().map(health);
+        ComponentRow::new(&subject.namespace, &subject.name, problems.collect())
     };
     subjects(seen.inv).into_iter().map(row).collect()
 }

@@ -30,11 +30,13 @@ fn cells(status: &Status) -> [String; 7] {
     };
     let healthy = status.hosts.iter().filter(|host| host.health == Health::Healthy).count();
     let backups = || status.hosts.iter().filter_map(|host| host.backups.as_ref());
+    let planes = || status.hosts.iter().filter(|host| host.role.is_control_plane());
     let backup = match backups().filter_map(|of| Some((of.age_s?, of.unproved))).min() {
         Some((age_s, unproved)) => format!("{} old{}", age(age_s), if unproved { ", not proved" } else { "" }),
         None if status.api_host.is_none() => unknown(),
-        None if backups().next().is_some() => "none yet".into(),
-        None => "no schedule".into(),
+        None if !status.backups_scheduled => "no schedule".into(),
+        None if planes().all(|host| host.backups.is_some()) => "none yet".into(),
+        None => unknown(),
     };
     [
         status.cluster.clone(),

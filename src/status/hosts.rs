@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use super::backups::{Backups, backups};
 use super::input::StatusInput;
+use super::installed::lacking;
 use crate::cluster::facts::{Facts, HostFacts};
 use crate::cluster::kubeadm::{NodeObject, UPGRADING_TO, days_left};
 use crate::cluster::state::effects::{effects_probe, faults};
@@ -75,6 +76,8 @@ pub struct HostRow {
     pub unhealthy: Vec<String>,
     /// What does not work in the network and the runtime of a member.
     pub faults: Vec<String>,
+    /// The files and units of an installation that the host lacks.
+    pub lacking: Vec<String>,
     /// Whole days until the first of its certificates expires.
     pub certificate_days: Option<i64>,
     /// The files with certificates, and when the first certificate in each expires, in seconds since the epoch.
@@ -98,7 +101,7 @@ impl HostRow {
         if self.state == "member" && self.ready == Some(false) {
             notes.push("not Ready".to_owned());
         }
-        notes.extend(self.unhealthy.iter().chain(&self.faults).cloned());
+        notes.extend(self.unhealthy.iter().chain(&self.faults).chain(&self.lacking).cloned());
         if let Some(version) = &self.upgrading_to {
             notes.push(format!("upgrading to {version}"));
         } else if self.skew {
@@ -137,7 +140,7 @@ pub(super) fn row(seen: &StatusInput<'_>, node: &Node, drift: &[Drift], leader: 
     let (inv, facts) = (seen.inv, seen.facts);
     let host = facts.hosts.get(&node.name);
     let membership = host.map(|_| facts.membership(inv, node));
-    let member = facts.etcd.iter().flatten().find(|m| m.name == node.name);
+    let member = seen.etcd_members().and_then(|all| all.iter().find(|m| m.name == node.name));
     // A host that runs only etcd is not a node of Kubernetes.
     let of_etcd = node.role == Role::Etcd && membership == Some(Membership::Absent) && member.is_some();
     let state = match &membership {
@@ -151,7 +154,7 @@ pub(super) fn row(seen: &StatusInput<'_>, node: &Node, drift: &[Drift], leader: 
         Some(Membership::Down(why)) => format!("down: {why}"),
         Some(Membership::Foreign(why)) => format!("foreign: {why}"),
     };
-    let object = facts.nodes.iter().flatten().find(|n| n.name == node.name);
+    let object = seen.node_objects().iter().find(|n| n.name == node.name);
     let kubelet = object.map(|n| n.kubelet_version.clone());
     let wanted = inv.version_name();
     let skew = kubelet.as_ref().is_some_and(|k| !k.is_empty() && plain_version(k) != plain_version(&wanted));
@@ -170,6 +173,7 @@ pub(super) fn row(seen: &StatusInput<'_>, node: &Node, drift: &[Drift], leader: 
         upgrading_to: object.and_then(upgrading),
         unhealthy: if of_etcd || membership == Some(Membership::Member) { unhealthy(seen, node) } else { Vec::new() },
         faults: Vec::new(),
+        lacking: lacking(seen, node),
         certificate_days: host
             .filter(|h| h.now_s != 0)
             .and_then(|h| h.certificates.all.iter().map(|c| days_left(c.not_after, h.now_s)).min()),
@@ -192,7 +196,7 @@ pub(super) fn row(seen: &StatusInput<'_>, node: &Node, drift: &[Drift], leader: 
         Some(Membership::Absent) if row.state != "stopped" => Health::Bare,
         Some(Membership::Member) if row.ready == Some(true) && row.unhealthy.is_empty() => {
             let changing = row.cordoned == Some(true) || row.upgrading_to.is_some();
-            if row.skew || changing || row.drift > 0 || row.has_unproved_backup() {
+            if row.skew || changing || row.drift > 0 || !row.lacking.is_empty() || row.has_unproved_backup() {
                 Health::Attention
             } else {
                 Health::Healthy
@@ -230,7 +234,14 @@ pub(super) fn with_faults(seen: &StatusInput<'_>, hosts: &mut [HostRow]) {
         if let Some(effects) = all.get(&row.name) {
             row.faults = faults(effects, seen.answers.get(&row.name).and_then(|of| of.get(&effects_probe(effects))));
         }
-        row.faults.extend(seen.facts.hosts.get(&row.name).into_iter().flat_map(|host| host.unreadable.clone()));
+        if let Some(host) = seen.facts.hosts.get(&row.name) {
+            row.faults.extend(host.unreadable.clone());
+            // Every member has the certificate of the CA.
+            let has_none = row.state == "member" && host.certificates.all.is_empty();
+            if has_none || host.certificates.unreadable.is_some() {
+                row.faults.push("its certificates are unknown".into());
+            }
+        }
         if !row.faults.is_empty() {
             row.health = Health::Bad;
         }
@@ -243,10 +254,13 @@ pub(super) fn with_serving(seen: &StatusInput<'_>, hosts: &mut [HostRow]) {
     let answers = seen.facts.api_host.as_ref().and_then(|host| seen.answers.get(host));
     let answer = answers.and_then(|all| all.get(&serving_probe(&kubelets)));
     let Some(answer) = answer else { return };
-    let unknown = |kubelet: &Kubelet| (kubelet.node.clone(), "the certificate of its kubelet is unknown".to_owned());
-    let mut problems =
-        Serving::read(answer, &kubelets).map_or_else(|| kubelets.iter().map(unknown).collect(), |s| s.problems());
+    let mut problems = Serving::read(answer, &kubelets).map(|serving| serving.problems());
     for row in hosts.iter_mut().filter(|row| row.state == "member") {
+        let Some(problems) = &mut problems else {
+            row.unhealthy.push("the certificate of its kubelet is unknown".into());
+            row.health = Health::Bad;
+            continue;
+        };
         row.serving = problems.remove(&row.name);
         if row.serving.is_some() {
             row.health = row.health.max(Health::Attention);
@@ -271,7 +285,7 @@ fn unhealthy(seen: &StatusInput<'_>, node: &Node) -> Vec<String> {
         return all;
     }
     let answer = seen.answers.get(&node.name).and_then(|a| a.get(&control_plane_probe(&node.address.to_string())));
-    if seen.facts.api_host.as_ref() == Some(&node.name) && seen.facts.etcd.is_none() && is_own_etcd(seen.inv) {
+    if seen.facts.api_host.as_ref() == Some(&node.name) && !seen.facts.etcd.is_known() && is_own_etcd(seen.inv) {
         all.push("the members of etcd are unknown".to_owned());
     }
     match answer.and_then(|answer| control_plane_health(answer).ok()) {

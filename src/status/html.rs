@@ -25,7 +25,10 @@ pub fn html(status: &Status) -> Result<String> {
             })
         })
         .collect();
-    let component = |c: &ComponentRow| json!({ "name": c.name, "namespace": c.namespace, "health": c.health.word(), "problems": c.problems });
+    let component = |c: &ComponentRow| {
+        let problems: Vec<&String> = c.problems.iter().chain(&c.note).collect();
+        json!({ "name": c.name, "namespace": c.namespace, "health": c.health.word(), "problems": problems })
+    };
     let components: Vec<_> = status.components.iter().map(component).collect();
     let (health, words) = match status.health() {
         _ if status.stopped => (Health::Bad, "The cluster is stopped"),
@@ -33,8 +36,8 @@ pub fn html(status: &Status) -> Result<String> {
         Health::Attention => (Health::Attention, "The cluster is healthy and needs attention"),
         Health::Bare | Health::Bad => (Health::Bad, "The cluster is not healthy"),
     };
-    let mut facts =
-        vec![("API", status.api_words()), ("Kubernetes", status.version_words()), ("etcd", status.etcd_words())];
+    let mut facts: Vec<_> = status.unfinished.iter().map(|words| ("Unfinished", words.clone())).collect();
+    facts.extend([("API", status.api_words()), ("Kubernetes", status.version_words()), ("etcd", status.etcd_words())]);
     facts.extend(status.space_words().into_iter().map(|words| ("etcd space", words)));
     facts.push(("Certificates", status.certificate_words()));
     facts.extend(status.backup_words().into_iter().map(|words| ("Backup", words)));

@@ -5,6 +5,9 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use crate::cluster::facts::Facts;
+use crate::cluster::kubeadm::{EtcdMember, NodeObject};
+use crate::core::Reading;
+use crate::host::{Answer, Probe};
 use crate::inventory::Inventory;
 use crate::plan::Observations;
 
@@ -13,8 +16,7 @@ pub struct StatusInput<'a> {
     pub inv: &'a Inventory,
     /// The facts of the hosts that were reached.
     pub facts: &'a Facts,
-    /// The answers to the probe `cluster-status` of the control plane that reports the state of the cluster, and to the
-    /// probe `control-plane` and to [`super::backup_probes`] of every control plane, and to [`super::member_probes`].
+    /// The answers to [`super::questions`].
     pub answers: &'a Observations,
     /// The hosts that could not be reached or probed, and why.
     pub errors: Vec<String>,
@@ -24,6 +26,29 @@ pub struct StatusInput<'a> {
     pub last: Option<LastOperation>,
     /// When the hosts were probed, RFC 3339 in UTC.
     pub checked_at: String,
+}
+
+impl StatusInput<'_> {
+    /// The node objects. When they are unknown, no host is shown as Ready, so the cluster is not healthy.
+    pub(super) fn node_objects(&self) -> &[NodeObject] {
+        match &self.facts.nodes {
+            Reading::Known(nodes) => nodes,
+            Reading::Unknown(_) => &[],
+        }
+    }
+
+    /// The answer of the control plane that reports the state of the cluster. `Absent`, which no query has, without one.
+    pub(super) fn of_cluster(&self, probe: &Probe) -> &Answer {
+        self.facts.api_host.as_ref().and_then(|host| self.answers.get(host)?.get(probe)).unwrap_or(&Answer::Absent)
+    }
+
+    /// The members of etcd, unless they are unknown. The control plane that failed to report them is not healthy then.
+    pub(super) fn etcd_members(&self) -> Option<&[EtcdMember]> {
+        match &self.facts.etcd {
+            Reading::Known(members) => Some(members),
+            Reading::Unknown(_) => None,
+        }
+    }
 }
 
 /// An operation that has a journal.

@@ -2,10 +2,12 @@
 
 use serde::Serialize;
 
+use super::addons::{addon_rows, manifest_rows};
 use super::components::{ComponentRow, components};
 use super::hosts::{Health, HostRow, row, with_faults, with_serving};
 use super::input::{LastOperation, StatusInput};
 use super::space::{Space, space};
+use super::unfinished::{is_restoring, unfinished};
 use crate::cluster::kubeadm::days_left;
 use crate::cluster::state::{cluster_status, cluster_status_probe};
 use crate::core::Drift;
@@ -18,8 +20,8 @@ pub struct Status {
     /// The cluster's name.
     pub cluster: String,
     /// Whether every host that is not in maintenance is a Ready member without faults, or runs its member of etcd if it
-    /// has nothing else, no component of the platform is broken, and etcd has no alarm. `status` exits with 1 when
-    /// this is false.
+    /// has nothing else, no component is broken, etcd has no alarm, no restore is unfinished, and all of this is known.
+    /// `status` exits with 1 when this is false.
     pub healthy: bool,
     /// The same under its first name.
     #[serde(rename = "well")]
@@ -46,13 +48,17 @@ pub struct Status {
     pub etcd_space_unknown: Vec<String>,
     /// Whether `provision cluster stop` has stopped the cluster, or begun to.
     pub stopped: bool,
+    /// The rotations, restores and renewals that have started and not ended, each with the command that continues it.
+    pub unfinished: Vec<String>,
+    /// Whether the inventory has a schedule for backups.
+    pub backups_scheduled: bool,
     /// The certificate that expires first.
     pub certificate: Option<LeastCertificate>,
     /// The last operation for which the operator's machine has a journal.
     pub last_operation: Option<LastOperation>,
     /// The hosts, in the inventory's order.
     pub hosts: Vec<HostRow>,
-    /// The components of the platform and the charts, in the order of installation.
+    /// The addons of kubeadm, the manifests, the components of the platform and the charts, in the order of installation.
     pub components: Vec<ComponentRow>,
     /// Nodes of the cluster that are not in the inventory.
     pub not_in_inventory: Vec<String>,
@@ -104,7 +110,7 @@ impl Status {
         let mut hosts: Vec<HostRow> = inv.all_machines().iter().map(|node| row(&seen, node, &drift, leader)).collect();
         with_serving(&seen, &mut hosts);
         with_faults(&seen, &mut hosts);
-        let etcd = facts.etcd.as_ref().map(|all| {
+        let etcd = seen.etcd_members().map(|all| {
             let voters: Vec<_> = all.iter().filter(|m| !m.learner).collect();
             Etcd {
                 voters: voters.len(),
@@ -124,19 +130,21 @@ impl Status {
             .min_by_key(|(days, ..)| *days)
             .map(|(days_left, host, c)| LeastCertificate { host: host.clone(), path: c.path.clone(), days_left });
         let known = |name: &str| inv.hosts.iter().any(|h| h.name == name);
-        let not_in_inventory = facts.nodes.iter().flatten().map(|n| n.name.clone()).filter(|n| !known(n)).collect();
+        let not_in_inventory = seen.node_objects().iter().map(|n| n.name.clone()).filter(|n| !known(n)).collect();
         let as_wanted = |h: &HostRow| match h.role {
             Role::Etcd => h.state == "etcd" && h.unhealthy.is_empty(),
             _ if inv.skips(&h.name) => true,
             _ => h.state == "member" && h.ready == Some(true) && h.faults.is_empty() && h.unhealthy.is_empty(),
         };
-        let components = components(&seen);
+        let components = [addon_rows(&seen), manifest_rows(&seen), components(&seen)].concat();
         let works = hosts.iter().all(as_wanted) && components.iter().all(|c| c.health != Health::Bad);
         let ((etcd_space, etcd_space_unknown), stopped) = (space(&seen), facts.stopped(inv).is_some());
         // Each member knows the alarms of all, so one report is enough.
         let no_alarm = etcd_space.as_ref().map_or(etcd_space_unknown.is_empty(), |space| space.alarms.is_empty());
         let accepts_writes = !stopped && no_alarm;
-        let healthy = seen.errors.is_empty() && facts.api_host.is_some() && works && accepts_writes;
+        let is_known = seen.errors.is_empty() && facts.api_host.is_some() && endpoint_health.is_some();
+        let healthy = is_known && works && accepts_writes && !is_restoring(&seen);
+        let unfinished = unfinished(&seen);
         Self {
             cluster: inv.cluster.name.clone(),
             healthy,
@@ -152,6 +160,8 @@ impl Status {
             etcd_space,
             etcd_space_unknown,
             stopped,
+            unfinished,
+            backups_scheduled: inv.backup.schedule.is_some(),
             certificate,
             last_operation: seen.last,
             hosts,
@@ -172,7 +182,12 @@ impl Status {
         let mut parts = self.hosts.iter().map(|h| h.health).chain(self.components.iter().map(|c| c.health));
         if !self.healthy || self.hosts.iter().any(|h| h.health == Health::Bad) {
             Health::Bad
-        } else if !api || !etcd || !self.drift.is_empty() || parts.any(|health| health != Health::Healthy) {
+        } else if !api
+            || !etcd
+            || !self.drift.is_empty()
+            || !self.unfinished.is_empty()
+            || parts.any(|health| health != Health::Healthy)
+        {
             Health::Attention
         } else {
             Health::Healthy

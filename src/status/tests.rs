@@ -1,15 +1,20 @@
 //! The text and the page of a small, a large and a hostile cluster.
 
+mod unknown_tests;
+
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 
+use self::unknown_tests::working_addons;
 use super::*;
 use crate::backup::{DrillRecord, Drilled};
-use crate::cluster::facts::{Facts, HostFacts};
+use crate::cluster::facts::{Facts, HostFacts, NodeList};
 use crate::cluster::kubeadm::{Certificate, EtcdMember, NodeObject};
 use crate::cluster::state::etcd_space::{EtcdSpace, client_url, member_hosts};
+use crate::cluster::state::kubeadm_addons::AddonObjects;
 use crate::cluster::state::{EtcdHost, NodeState, cluster_status_probe, control_plane_probe};
+use crate::core::Reading;
 use crate::host::{Answer, FileKind, FileState};
 use crate::inventory::{Inventory, Role, parse};
 use crate::plan::Observations;
@@ -53,7 +58,7 @@ fn shell(stdout: String) -> Answer {
 /// A healthy cluster.
 fn healthy(inv: Inventory) -> Cluster {
     const NOW: i64 = 1_767_225_600;
-    let mut facts = Facts { api_host: Some("cp1".into()), ..Facts::default() };
+    let mut facts = Facts { api_host: Some("cp1".into()), ..Facts::without_api(Default::default()) };
     let mut answers = Observations::new();
     let (mut objects, mut members) = (Vec::new(), Vec::new());
     for (node, id) in inv.nodes().into_iter().zip(1..) {
@@ -107,7 +112,8 @@ fn healthy(inv: Inventory) -> Cluster {
         let space = shell(format!("status.{url}={status}\nquota.{url}=0\nend=yes\n"));
         answers.entry(node.name.clone()).or_default().insert(EtcdSpace::own_probe(&node), space);
     }
-    (facts.nodes, facts.etcd) = (Some(objects), Some(members));
+    answers.entry("cp1".into()).or_default().insert(AddonObjects::probe(), working_addons());
+    (facts.nodes, facts.etcd) = (Reading::Known(NodeList(objects)), Reading::Known(members));
     let last = LastOperation {
         skipped: Default::default(),
         operation: "20260101T000000Z-1".into(),
@@ -136,8 +142,13 @@ fn set_etcd_status(cluster: &mut Cluster, endpoint: &str, members: &[u64]) {
     cluster.answers.entry("cp1".into()).or_default().insert(cluster_status_probe(), answer);
 }
 
+fn objects(cluster: &mut Cluster) -> &mut Vec<NodeObject> {
+    let Reading::Known(nodes) = &mut cluster.facts.nodes else { panic!("the nodes are unknown") };
+    &mut nodes.0
+}
+
 fn object<'a>(cluster: &'a mut Cluster, name: &str) -> &'a mut NodeObject {
-    match cluster.facts.nodes.iter_mut().flatten().find(|n| n.name == name) {
+    match objects(cluster).iter_mut().find(|n| n.name == name) {
         Some(object) => object,
         None => panic!("no {name}"),
     }
@@ -150,7 +161,7 @@ fn with_problems(mut cluster: Cluster) -> Cluster {
     object(&mut cluster, "db1").kubelet_version = "v1.35.4".into();
     let mut stranger = object(&mut cluster, "db1").clone();
     stranger.name = "old-worker".into();
-    cluster.facts.nodes.iter_mut().for_each(|all| all.push(stranger.clone()));
+    objects(&mut cluster).push(stranger);
     cluster.facts.hosts.remove("cp3");
     cluster.errors.push("cp3: failed to connect to 192.168.10.13:22".into());
     if let Some(host) = cluster.facts.hosts.get_mut("cp2") {
@@ -237,7 +248,7 @@ fn each_problem_sets_the_health_of_its_host() {
     );
     assert_eq!(seen.health(), Health::Bad);
     // When no host answers, the status contains only what is known.
-    cluster.facts = Facts::default();
+    cluster.facts = Facts::without_api(Default::default());
     cluster.answers.clear();
     let seen = status(&cluster);
     assert!(!seen.healthy && seen.etcd.is_none() && seen.certificate.is_none());
@@ -392,7 +403,7 @@ fn dedicated_etcd_hosts_affect_health_and_are_not_counted_as_nodes() {
     cluster.answers.entry("cp-1".into()).or_default().extend(said);
     let members = ["etcd-1", "etcd-2", "etcd-3"];
     let member = |(name, id): (&str, u64)| EtcdMember { id, name: name.into(), peer_urls: Vec::new(), learner: false };
-    cluster.facts.etcd = Some(members.into_iter().zip(1..).map(member).collect());
+    cluster.facts.etcd = Reading::Known(members.into_iter().zip(1..).map(member).collect());
     for name in members {
         let etcd = Some(EtcdHost { active: true, unit: true, ..EtcdHost::default() });
         cluster.facts.hosts.insert(name.into(), HostFacts { etcd, ..HostFacts::default() });
@@ -412,7 +423,8 @@ fn dedicated_etcd_hosts_affect_health_and_are_not_counted_as_nodes() {
     assert!(!seen.healthy && seen.health() == Health::Bad);
     assert_eq!(row(&seen, "etcd-2").map(|h| h.unhealthy), Some(vec!["provision-etcd.service does not run".to_owned()]));
     // A host that never became a member of etcd, or is no member any more.
-    cluster.facts.etcd.iter_mut().for_each(|all| all.retain(|m| m.name != "etcd-2"));
+    let Reading::Known(members) = &mut cluster.facts.etcd else { panic!("the members are unknown") };
+    members.retain(|m| m.name != "etcd-2");
     assert_eq!(row(&status(&cluster), "etcd-2").map(|h| h.state), Some("bare".into()));
 }
 
@@ -435,7 +447,7 @@ fn named(text: &str) -> Cluster {
         host.pool = host.pool.as_ref().map(|_| text.into());
     }
     cluster.errors = vec![text.into()];
-    for object in cluster.facts.nodes.iter_mut().flatten() {
+    for object in objects(&mut cluster) {
         object.kubelet_version = text.into();
         object.taints = vec![text.into()];
         if object.name == "old-worker" {

@@ -25,6 +25,9 @@ pub fn text(status: &Status, all: bool) -> String {
         Health::Bare | Health::Bad => "NOT HEALTHY",
     };
     line(&mut out, "cluster", &format!("{}: {word}", status.cluster));
+    for words in &status.unfinished {
+        line(&mut out, "UNFINISHED", words);
+    }
     line(&mut out, "API", &status.api_words());
     line(&mut out, "Kubernetes", &status.version_words());
     line(&mut out, "etcd", &status.etcd_words());
@@ -61,7 +64,8 @@ pub fn text(status: &Status, all: bool) -> String {
     for row in &status.components {
         let lines = row.problems.iter().map(String::as_str).chain(row.problems.is_empty().then_some("healthy"));
         for words in lines.take(if all { usize::MAX } else { 1 }) {
-            let _ = writeln!(out, "{} {}/{}: {words}", mark(row.health), row.namespace, row.name);
+            let note = row.note.as_ref().map(|note| format!("; {note}")).unwrap_or_default();
+            let _ = writeln!(out, "{} {}: {words}{note}", mark(row.health), row.label());
         }
     }
     let most = if all { usize::MAX } else { FOUND };

@@ -1,0 +1,32 @@
+//! The operations that have started on the hosts and not ended.
+
+use std::collections::BTreeSet;
+
+use super::input::StatusInput;
+use crate::cluster::rotation::{self, continue_with};
+use crate::cluster::state::NodeState;
+
+/// The states of the hosts that record an operation for the whole cluster. A worker does not speak for the cluster.
+fn states<'a>(seen: &'a StatusInput<'_>) -> impl Iterator<Item = &'a NodeState> {
+    let speaks = |name: &str| !seen.inv.may_skip(name) && seen.facts.is_claimed(seen.inv, name);
+    seen.facts.hosts.iter().filter(move |(name, _)| speaks(name)).map(|(_, host)| &host.state)
+}
+
+pub(super) fn is_restoring(seen: &StatusInput<'_>) -> bool {
+    states(seen).any(|state| state.restoring)
+}
+
+/// A sentence for each operation, with the command that continues it.
+pub(super) fn unfinished(seen: &StatusInput<'_>) -> Vec<String> {
+    let restore =
+        is_restoring(seen).then(|| "a restore of etcd has not ended: run `provision etcd restore` again".into());
+    let renewal = states(seen).any(|state| state.renewing);
+    let renewal = renewal.then(|| "a renewal of certificates has not ended: run `provision certs renew`".into());
+    let names: BTreeSet<&str> = states(seen).filter_map(|state| state.rotation.as_deref()).collect();
+    // The name comes from a host, and the operator may copy the command into a shell.
+    let rotations = names.into_iter().map(|name| match name.chars().all(|c| c.is_ascii_lowercase() || c == '-') {
+        true => format!("{}: run `{}`", rotation::unfinished(name), continue_with(name)),
+        false => "a rotation with an unknown name has not ended: see /etc/kubernetes/pki on the control planes".into(),
+    });
+    restore.into_iter().chain(renewal).chain(rotations).collect()
+}
