@@ -19,6 +19,7 @@ mod file_commands;
 mod firewall;
 mod fleet;
 mod held;
+mod installed;
 mod kubeconfig;
 mod lease;
 mod monitoring;

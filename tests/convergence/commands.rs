@@ -6,6 +6,7 @@ mod fields;
 mod safeguards;
 mod shown;
 mod turns;
+mod unknown;
 
 use std::path::{Path, PathBuf};
 

@@ -144,7 +144,48 @@ async fn status_is_not_healthy_when_a_component_is_broken_or_unknown() {
         assert!(page.contains("<td>cilium</td>") && !page.contains("<b>"));
     }
     fake.world().releases.remove("kube-system/cilium");
-    assert_eq!(status(&fake, &inv).await.components[0].health, Health::Bad);
+    let rows = status(&fake, &inv).await.components;
+    assert_eq!(rows.iter().find(|row| row.name == "cilium").unwrap().health, Health::Bad);
+}
+
+#[tokio::test(start_paused = true)]
+async fn preflight_reports_volumes_that_do_not_fit_together_and_a_disk_of_unknown_size() {
+    async fn about_disks(size: &str, site: &str) -> Vec<String> {
+        let monitoring = format!("monitoring = {{ name = \"kube-prometheus-stack\", storage = \"{size}\" }}");
+        let (inv, bundle) = with(
+            INVENTORY,
+            &format!("{LONGHORN}\n{monitoring}\nlogging = {{ name = \"loki\", storage = \"{size}\" }}"),
+        );
+        let fake = hosts(&inv, &bundle);
+        fake.world().machines.get_mut("w1").unwrap().site = site.into();
+        let connected = crate::support::world::connect(&fake, &inv).await.unwrap();
+        let facts = provision::cluster::facts::gather(&inv, &connected, 5).await.unwrap();
+        let findings = provision::cluster::facts::preflight(&inv, &facts);
+        findings.into_iter().filter(|finding| finding.check == "disk").map(|finding| finding.message).collect()
+    }
+    assert_eq!(about_disks("10Gi", "").await, [""; 0]);
+    assert!(about_disks("50Gi", "").await.concat().contains("for 2 copies of all volumes"));
+    assert!(about_disks("90Gi", "").await.concat().contains("on 2 hosts for the volume of 90Gi"));
+    for line in ["site.unmeasured=/var/lib/kubelet\n", "site.place=/var/lib/kubelet\t1 many rw /\n"] {
+        assert!(about_disks("10Gi", line).await.concat().contains("of /var/lib/kubelet are unknown"), "{line}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn pod_of_a_daemon_set_is_excused_only_on_a_skipped_node_that_is_down() {
+    let (fake, mut inv, _) = installed(INVENTORY, "cni = \"cilium\"").await;
+    fake.world().machines.get_mut("w2").unwrap().units.get_mut("kubelet.service").unwrap().active = false;
+    inv.skip([&"w2".to_owned()], "maintenance: new disk");
+    for (lines, healthy) in [
+        ("workload cilium DaemonSet cilium 4 5\nwaits cilium w2\n", true),
+        ("workload cilium DaemonSet cilium 3 4\nwaits cilium w1\n", false),
+        ("workload cilium DaemonSet cilium 3 4\nwaits cilium w1\nwaits cilium w2\n", false),
+        ("workload cilium DaemonSet cilium 3 4\n", false),
+    ] {
+        fake.world().workloads = BTreeMap::from([("kube-system".into(), lines.into())]);
+        let status = status(&fake, &inv).await;
+        assert_eq!(status.healthy, healthy, "{lines}{}", text(&status, true));
+    }
 }
 
 #[tokio::test(start_paused = true)]

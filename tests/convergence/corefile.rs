@@ -79,7 +79,8 @@ async fn running_cluster_without_dns_settings_keeps_its_corefile_unless_the_defa
     }
     let edited = crate::support::world::copy(&fake);
     edit(&edited);
-    assert_eq!(plan_ids(&edited, &inv, &bundle(&inv)).await.unwrap(), Vec::<String>::new());
+    // The edited Corefile stays, and the plan shows that no pod of CoreDNS is ready.
+    assert_eq!(plan_ids(&edited, &inv, &bundle(&inv)).await.unwrap(), ["verify/cp1/addons"]);
     assert!(settled(&fake, &inv).await.contains("rcode NXDOMAIN"));
 }
 

@@ -3,12 +3,11 @@
 
 use provision::bundle::BundleManifest;
 use provision::cluster::facts::{gather, observe};
-use provision::cluster::state::{cluster_status_probe, control_plane_probe};
 use provision::core::{Drift, DriftKind};
 use provision::fake::FakeCluster;
 use provision::inventory::Inventory;
 use provision::plan::{Step, drift};
-use provision::status::{Health, Status, StatusInput};
+use provision::status::{Health, Status, StatusInput, questions};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, Issuer, KeyPair};
 
 use crate::support::world::{assert_sound, bundle, connect, converge, inventory, plan, snapshot, undisturbed};
@@ -250,15 +249,7 @@ async fn expired_certificate_and_certificate_of_another_ca_are_reported() {
 pub(super) async fn status(fake: &FakeCluster, inv: &Inventory) -> Status {
     let hosts = connect(fake, inv).await.unwrap();
     let facts = gather(inv, &hosts, 5).await.unwrap();
-    let mut asked = provision::status::member_probes(inv, &facts);
-    for node in inv.control_planes() {
-        asked.entry(node.name).or_default().push(control_plane_probe(&node.address.to_string()));
-    }
-    if let Some(api_host) = &facts.api_host {
-        let probes = provision::status::component_probes(inv).into_iter().chain([cluster_status_probe()]);
-        asked.entry(api_host.clone()).or_default().extend(probes);
-    }
-    let answers = observe(&hosts, &asked, 5).await.unwrap();
+    let answers = observe(&hosts, &questions(inv, &facts), 5).await.unwrap();
     let (inventory, checked_at) = ("sha256:00".to_owned(), "2026-01-01T00:00:00Z".to_owned());
     Status::new(StatusInput {
         inv,

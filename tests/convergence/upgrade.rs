@@ -166,13 +166,16 @@ async fn outdated_addons_are_upgraded_in_a_separate_step() {
     converge(&fake, &inv, &bundle, 1).await.unwrap();
     for (addon, old) in [("kube-proxy", "v1.35.6"), ("coredns", "v1.11.3")] {
         fake.world().addons.insert(addon.into(), old.into());
-        let step = vec!["upgrade-control-plane/cp1/addons".to_owned()];
+        let step = ["upgrade-control-plane/cp1/addons", "verify/cp1/pod-network"];
         assert_eq!(plan_ids(&fake, &inv, &bundle).await.unwrap(), step, "{addon}");
         converge(&fake, &inv, &bundle, 1).await.unwrap();
         assert_at(&fake, "v1.36.3", addon);
     }
-    // A cluster may have no kube-proxy.
+    // A cluster may have no kube-proxy, when the inventory says so.
     fake.world().addons.remove("kube-proxy");
+    assert_eq!(plan_ids(&fake, &inv, &bundle).await.unwrap()[0], "dns/cp1/kube-proxy");
+    let mut inv = inv;
+    inv.kubeadm.skip_phases.push("addon/kube-proxy".into());
     assert_eq!(plan_ids(&fake, &inv, &bundle).await.unwrap(), Vec::<String>::new());
 }
 
