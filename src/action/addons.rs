@@ -37,7 +37,7 @@ impl Spec for ApplyManifest {
         vec![manifest_probe(&self.name, &self.digest, self.server_side)]
     }
     fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
-        first.output().is_ok()
+        first.output().is_ok_and(str::is_empty)
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
         execute::manifest(ctx, host, self).await

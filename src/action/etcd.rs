@@ -181,7 +181,7 @@ impl Spec for EtcdSnapshot {
         vec![snapshot_probe(&self.path)]
     }
     fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
-        first.output().is_ok()
+        first.output().is_ok_and(str::is_empty)
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
         upgrade::execute::snapshot(ctx, host, &self.path).await

@@ -6,16 +6,17 @@ use async_trait::async_trait;
 use serde::Serialize;
 
 use super::reset::{refuse_foreign, refuse_host_links, refuse_skipped};
+use super::survey::assembled;
 use super::{Consent, Content, Env, Hosts, Need, Operation, Progress, Run, Site, drains, refuse};
-use crate::cluster::facts::{ClusterState, Finding, cluster_state, observe, preflight};
+use crate::cluster::facts::{ClusterState, Finding, cluster_state, preflight};
 use crate::cluster::kubeadm::Member;
 use crate::core::PhaseId;
 use crate::core::Reading;
 use crate::core::error::Result;
 use crate::inventory::{Inventory, Node};
 use crate::plan::{
-    Order, Plan, Stage, Step, api_unreachable, assemble, beyond, desired, has_joined, may_replace, order, questions,
-    removal, without,
+    Order, Plan, Stage, Step, api_unreachable, beyond, desired, has_joined, may_replace, order, questions, removal,
+    without,
 };
 
 /// `provision node remove`, and with `joins` `provision node replace`.
@@ -111,7 +112,7 @@ impl Leave {
         let about = |f: &Finding| !self.names.contains(&f.host);
         refuse(&preflight(stay, &facts).into_iter().filter(about).collect::<Vec<_>>())?;
         let wanted = desired(stay, self.bundle.manifest(), &facts)?;
-        let mut steps = assemble(&wanted, &observe(hosts, &questions(&wanted), concurrency).await?);
+        let (mut steps, _) = assembled(&wanted, &questions(&wanted), hosts, &facts, site.env.probing).await?;
         drains(stay, hosts, &mut steps, concurrency).await?;
         beyond(&steps, self.joins.as_deref())?;
         Ok(Plan::of(&stay.cluster.name, steps))

@@ -21,8 +21,8 @@ use crate::host::{Answer, Host, Probe};
 use crate::inventory::Inventory;
 use crate::plan::upgrade::{check_drains, drain_questions};
 use crate::plan::{
-    Observations, Plan, Step, Unanswered, Versions, absence_warnings, assemble, desired, drift, hold_absent, limited,
-    lint, network_probes, own_removal, prune_steps, questions, refuse_other_network, refuse_replaced_addons,
+    Desired, Observations, Plan, Step, Unanswered, Versions, absence_warnings, assemble, desired, drift, hold_absent,
+    limited, lint, network_probes, own_removal, prune_steps, questions, refuse_other_network, refuse_replaced_addons,
     space_findings, sysctl_findings, unanswered,
 };
 
@@ -138,18 +138,40 @@ pub async fn planned(
     let (mut asked, addons) = (questions(&wanted), AddonObjects::probe());
     asked.values_mut().for_each(|probes| probes.push(Prune::store_probe()));
     if let Some(api_host) = &facts.api_host {
-        asked.entry(api_host.clone()).or_default().extend(network_probes().into_iter().chain([releases_probe()]));
-        asked
-            .get_mut(api_host)
-            .filter(|all| !all.contains(&addons))
-            .into_iter()
-            .for_each(|all| all.push(addons.clone()));
+        let probes = asked.entry(api_host.clone()).or_default();
+        probes.extend(network_probes().into_iter().chain([releases_probe()]));
+        if !probes.contains(&addons) {
+            probes.push(addons.clone());
+        }
     }
+    let (mut steps, answers) = assembled(&wanted, &asked, hosts, facts, probing).await?;
+    if let Some(of_cluster) = facts.api_host.as_ref().and_then(|host| answers.get(host)) {
+        refuse_other_network(inv, of_cluster)?;
+        refuse_replaced_addons(inv, &steps, of_cluster.get(&addons).unwrap_or(&Answer::Absent))?;
+    }
+    let host = facts.api_host.as_deref().unwrap_or_default();
+    steps.extend(left_over(inv, facts, &answers).iter().filter_map(|release| own_removal(host, release)));
+    steps.extend(prune_steps((inv, bundle, facts), &wanted, &answers, &steps)?);
+    let mut steps = limited(inv, facts.nodes.require()?, steps)?;
+    hold_absent(inv, facts, &mut steps);
+    Ok((steps, answers))
+}
+
+/// Sends the probes `asked`, and selects the steps of `wanted` by their answers.
+///
+/// Errors (`Refused`): a step would disrupt something only because its probe gets no answer, also when it is repeated.
+pub(super) async fn assembled(
+    wanted: &[Desired],
+    asked: &BTreeMap<String, Vec<Probe>>,
+    hosts: &Hosts,
+    facts: &Facts,
+    probing: Probing,
+) -> Result<(Vec<Step>, Observations)> {
     // Without a control plane that answers, a repeated probe of the API cannot succeed.
     let limit = if facts.api_host.is_some() { probing.patience.answer } else { Duration::ZERO };
     let until = Instant::now() + limit;
-    let mut answers = observe_answered(hosts, &asked, probing.concurrency, limit).await?;
-    let mut steps = assemble(&wanted, &answers);
+    let mut answers = observe_answered(hosts, asked, probing.concurrency, limit).await?;
+    let mut steps = assemble(wanted, &answers);
     // A cluster that does not exist yet answers nothing, and has nothing to disrupt.
     while facts.api_host.is_some() {
         let mut open = unanswered(&steps, &answers);
@@ -161,17 +183,8 @@ pub async fn planned(
         }
         tokio::time::sleep(limit / 20).await;
         ask_again(hosts, open, &mut answers, probing.concurrency).await?;
-        steps = assemble(&wanted, &answers);
+        steps = assemble(wanted, &answers);
     }
-    if let Some(of_cluster) = facts.api_host.as_ref().and_then(|host| answers.get(host)) {
-        refuse_other_network(inv, of_cluster)?;
-        refuse_replaced_addons(inv, &steps, of_cluster.get(&addons).unwrap_or(&Answer::Absent))?;
-    }
-    let host = facts.api_host.as_deref().unwrap_or_default();
-    steps.extend(left_over(inv, facts, &answers).iter().filter_map(|release| own_removal(host, release)));
-    steps.extend(prune_steps((inv, bundle, facts), &wanted, &answers, &steps)?);
-    let mut steps = limited(inv, facts.nodes.require()?, steps)?;
-    hold_absent(inv, facts, &mut steps);
     Ok((steps, answers))
 }
 

@@ -45,7 +45,8 @@ fn with(fake: &FakeCluster, spoiled: Option<SpoiledRead>) -> FakeCluster {
 async fn steps(case: &Case, fake: &FakeCluster) -> Result<Vec<Step>> {
     let dry_run = Request { dry_run: true, ..Request::default() };
     let plan = Operator::default().request(fake, &case.inv, &case.command, &dry_run).await?.unwrap();
-    Ok([plan.steps, plan.later].concat())
+    // Later steps are planned again before they run, with the waits that they need then.
+    Ok(plan.steps.into_iter().chain(plan.later.into_iter().filter(|step| step.action.is_change())).collect())
 }
 
 /// How a plan is worse than the true one: it disrupts more, or it lacks a step. Another control plane may run a step.
@@ -75,6 +76,8 @@ async fn walk(name: &str, case: &Case, is_refused: bool) -> Vec<String> {
             (Err(error), _) if error.report().contains("internal error") => vec![error.report()],
             (Err(_), _) => Vec::new(),
             (Ok(_), Err(refusal)) => vec![format!("is not refused: {refusal}")],
+            // That a kubelet does not answer is the answer: its node is removed as a dead one, without a drain.
+            (Ok(_), Ok(_)) if fault.read == Read::Query(Query::Kubelet) => Vec::new(),
             (Ok(planned), Ok(truth)) => worse(&planned, truth),
         };
         problems.extend((!wrong.is_empty()).then(|| format!("{name}, {fault:?}: {:.300}", wrong.join(", "))));
