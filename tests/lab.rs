@@ -3,6 +3,7 @@
 //!
 //! The lab needs root and podman's packages; `tests/run --cluster` runs it. It never skips a test: what cannot run fails.
 
+mod addons;
 mod adopt;
 mod approver;
 mod audit;
@@ -179,6 +180,13 @@ fn ca_rotation_keeps_the_cluster_serving() {
     serving::is_signed(&lab);
     endpoint::virtual_address_moves(&lab);
     etcd::no_secret_was_recorded(&lab);
+}
+
+/// A rotation restarts workloads just after a worker has lost its power, and that worker catches up later.
+#[test]
+#[ignore = "needs a lab: tests/run --cluster"]
+fn ca_rotation_starts_no_pod_on_a_dead_worker() {
+    rotation::beside_a_dead_worker(&Lab::prepare("dead", 1, 2));
 }
 
 /// An external etcd on three hosts: it is built and changed, and a host that lost its disk joins again.

@@ -6,13 +6,13 @@ use std::time::Instant;
 use super::etcd::{self, Keys};
 use super::harness::{Lab, stderr, stdout};
 use super::network::{change, changed, table};
-use super::{dns, install, journal, nodes, pki, release, settings, site, upgrade};
+use super::{addons, dns, install, journal, nodes, pki, release, settings, site, upgrade};
 
 type Part = fn(&Lab, &Keys);
 
 const PARTS: [(&str, Part); 9] = [
     ("installation with kills", installed),
-    ("status, audit and certificates", inspected),
+    ("status, audit, certificates, and the repair of addons", inspected),
     ("approved upgrade under load", |lab, _| upgrade::lives(lab)),
     ("changed settings under load", |lab, _| settings::are_rolled_under_load(lab)),
     ("backups, loss of two control planes, restore", restored),
@@ -51,6 +51,7 @@ fn inspected(lab: &Lab, _: &Keys) {
     lab.json("audit", &["-i", &lab.inventory()], &[0, 2]);
     etcd::certificates_are_checked(lab);
     etcd::secrets_are_encrypted(lab);
+    addons::are_missed_and_repaired(lab);
 }
 
 fn restored(lab: &Lab, keys: &Keys) {
@@ -73,6 +74,11 @@ fn reset(lab: &Lab, _: &Keys) {
     let inventory = lab.inventory();
     let rotation = ["--ca", "front-proxy", "--until", "trust", "--confirm", lab.name(), "-i", &inventory];
     assert_eq!(lab.json("certs rotate-ca", &rotation, &[0])["reached"], "trust");
+    let status = stdout(&lab.provision(&["status", "-i", &inventory]));
+    assert!(
+        status.lines().take(3).any(|line| line.contains("rotate-ca")),
+        "the open rotation is not at the top: {status}"
+    );
     lab.done(&["reset", "--all", "--confirm", lab.name(), "-i", &inventory]);
     for node in lab.nodes() {
         lab.lacks(

@@ -2,6 +2,7 @@
 
 use super::etcd::SECRETS_KEY;
 use super::harness::{Lab, stderr, stdout};
+use super::load::kubectl;
 use super::watch::Watch;
 
 /// Rotates the cluster's CA while a client writes and watches. The kubeconfig of the client is replaced twice, like
@@ -121,5 +122,31 @@ pub fn another_key(lab: &Lab) {
         assert!(!std::fs::read_to_string(&path).unwrap().contains(secret.trim()), "{}", path.display());
     }
     assert!(lab.applied().ends_with("no changes\n"));
+    lab.settled();
+}
+
+/// The scheduler would choose w2: it has no pods of the workload, and the API still reports it as Ready.
+pub fn beside_a_dead_worker(lab: &Lab) {
+    lab.applied();
+    kubectl(lab, "cordon w2");
+    kubectl(
+        lab,
+        "create deployment app --image=docker.io/library/busybox:1.36 --replicas=2 -- sh -c 'trap exit TERM; while sleep 1; do :; done'",
+    );
+    kubectl(lab, "rollout status deployment/app --timeout=120s");
+    kubectl(lab, "uncordon w2");
+    lab.power_off("w2");
+    let rotate = ["certs", "rotate-ca", "-i", &lab.inventory(), "--confirm", lab.name()];
+    lab.done(&[&rotate[..], &["--skip-unreachable", "--until", "switch", "--workloads", "restart"]].concat());
+    assert_eq!(kubectl(lab, "get node w2 -o jsonpath={.spec.unschedulable}"), "true");
+    let places = kubectl(lab, "get pods -l app=app -o 'jsonpath={.items[*].spec.nodeName}'");
+    assert!(places.contains("w1") && !places.contains("w2"), "{places}");
+    let status = stdout(&lab.provision(&["status", "-i", &lab.inventory()]));
+    print!("{status}");
+    assert!(status.lines().take(3).any(|line| line.contains("rotate-ca")), "{status}");
+    lab.power_on("w2");
+    lab.done(&rotate);
+    lab.applied();
+    assert_eq!(kubectl(lab, "get node w2 -o jsonpath={.spec.unschedulable}"), "");
     lab.settled();
 }
