@@ -242,6 +242,7 @@ pub fn lost_and_restored(lab: &Lab, keys: &Keys, backup: &str) {
     for node in ["cp1", "cp3"] {
         lab.rebuild(node);
     }
+    lab.must("cp2", "echo of the site >/etc/kubernetes/cloud.conf");
     let saved = lab.file("restore.json");
     lab.done(&[&command[..], &["--save-plan", &saved]].concat());
     lab.must("cp2", "test -e /etc/kubernetes/pki/ca.key && ! test -e /etc/provision/restoring");
@@ -254,6 +255,7 @@ pub fn lost_and_restored(lab: &Lab, keys: &Keys, backup: &str) {
     let out = restore(&["--plan", &saved]);
     assert!(out.status.success() && !stderr(&out).contains("does not show"), "{}{}", stdout(&out), stderr(&out));
     super::approver::assert_refused(&restore(&["--plan", &saved]), "the plan is used up");
+    lab.must("cp2", "grep 'of the site' /etc/kubernetes/cloud.conf && rm /etc/kubernetes/cloud.conf");
     let path = lab.file("admin.conf");
     lab.done(&["kubeconfig", "-i", inventory, "-o", &path]);
     let names = lab.kubectl(&path, &["get", "configmaps", "-o", "name"]);

@@ -1,5 +1,6 @@
 //! The CA of a real cluster is rotated, and the key of its Secrets.
 
+use super::approver::assert_refused;
 use super::etcd::SECRETS_KEY;
 use super::harness::{Lab, stderr, stdout};
 use super::load::kubectl;
@@ -125,7 +126,7 @@ pub fn another_key(lab: &Lab) {
     lab.settled();
 }
 
-/// The scheduler would choose w2: it has no pods of the workload, and the API still reports it as Ready.
+/// The switch is refused while the API reports the dead w2 as Ready. Then w2 is cordoned before the workload restarts.
 pub fn beside_a_dead_worker(lab: &Lab) {
     lab.applied();
     kubectl(lab, "cordon w2");
@@ -137,7 +138,10 @@ pub fn beside_a_dead_worker(lab: &Lab) {
     kubectl(lab, "uncordon w2");
     lab.power_off("w2");
     let rotate = ["certs", "rotate-ca", "-i", &lab.inventory(), "--confirm", lab.name()];
-    lab.done(&[&rotate[..], &["--skip-unreachable", "--until", "switch", "--workloads", "restart"]].concat());
+    let switch = [&rotate[..], &["--skip-unreachable", "--until", "switch", "--workloads", "restart"]].concat();
+    assert_refused(&lab.provision(&switch), "w2 would lose the API at the switch");
+    kubectl(lab, "wait node/w2 --for=condition=Ready=Unknown --timeout=180s");
+    lab.done(&switch);
     assert_eq!(kubectl(lab, "get node w2 -o jsonpath={.spec.unschedulable}"), "true");
     let places = kubectl(lab, "get pods -l app=app -o 'jsonpath={.items[*].spec.nodeName}'");
     assert!(places.contains("w1") && !places.contains("w2"), "{places}");
@@ -145,8 +149,8 @@ pub fn beside_a_dead_worker(lab: &Lab) {
     print!("{status}");
     assert!(status.lines().take(3).any(|line| line.contains("rotate-ca")), "{status}");
     lab.power_on("w2");
-    lab.done(&rotate);
     lab.applied();
+    lab.done(&rotate);
     assert_eq!(kubectl(lab, "get node w2 -o jsonpath={.spec.unschedulable}"), "");
     lab.settled();
 }
