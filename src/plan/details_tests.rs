@@ -113,7 +113,7 @@ fn unit_is_restarted_in_the_same_run_that_changes_its_files() {
     let path = "/etc/x.conf".to_owned();
     let desired = |content: &str| {
         let one = |what: &str, action: Action| Desired {
-            id: format!("runtime/a/{what}"),
+            id: StepId::new(PhaseId::Runtime, "a", what),
             phase: PhaseId::Runtime,
             host: "a".into(),
             action,
