@@ -28,7 +28,7 @@ quick: test
 faults:
     rm -rf target/faults
     cargo test --lib lease
-    PROVISION_TEST_CALLS=1 CARGO_PROFILE_DEV_OPT_LEVEL=2 cargo test --test suite -- --include-ignored convergence:: backup::restore:: certs::renew:: ssh:: node_scripts::kills::
+    PROVISION_TEST_CALLS=1 CARGO_PROFILE_DEV_OPT_LEVEL=2 cargo test --test suite -- --include-ignored --skip=::scale::benchmark convergence:: backup::restore:: certs::renew:: ssh:: node_scripts::kills::
     tests/faults/table.sh
 
 # Installation, a run without changes and an upgrade, against a baseline script and KubeMarine

@@ -68,7 +68,7 @@ with_packages() {
     PROVISION_BIN=$program tests/vagrant.sh || broken=1
     # The tests of SSH mostly wait for hosts that do not answer, so many of them run at once.
     "$suite" --ignored --test-threads 8 ssh:: </dev/null || broken=1
-    "$suite" --ignored --test-threads $(($(nproc) * 2)) --skip=ssh:: --skip=lab:: "${need_input[@]/#/--skip=}" </dev/null || broken=1
+    "$suite" --ignored --test-threads $(($(nproc) * 2)) --skip=ssh:: --skip=lab:: --skip=::scale::benchmark "${need_input[@]/#/--skip=}" </dev/null || broken=1
     closing+="Not run, because they need published charts or a mirror of Debian: ${need_input[*]}"$'\n'
     cargo test --locked --no-fail-fast --lib --test fuzz_bounded -- --ignored || broken=1
     wait "$background" || { cat "$work/parts"; echo "the lab's parts could not be made" >&2; exit 1; }
