@@ -20,7 +20,7 @@ install_packages() {
     for package in "${packages[@]}"; do
         dpkg-query -W -f '${Status}' "$package" 2>/dev/null | grep -q 'install ok installed' || missing+=("$package")
     done
-    fmt -w 120 <<END
+    fold -s -w 120 <<END
 These tests change this machine, so run them as root on a Debian 12 that you can discard. They:
   - install Debian packages, without starting their services: ${missing[*]:-none is missing};
   - download Kubernetes and test tools from conda-forge, Debian 13, PyPI and npm into ${kept%/*};
