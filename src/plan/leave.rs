@@ -6,6 +6,7 @@ use std::net::IpAddr;
 
 use super::model::Step;
 use super::reset::uninstall;
+use super::steps::Steps;
 use crate::action;
 use crate::action::Action;
 use crate::cluster::facts::ClusterState;
@@ -56,10 +57,16 @@ pub fn order(inv: &Inventory, cluster_state: &ClusterState, old: &str) -> Order 
     if shares && !cluster_state.has_control_plane(old.name) {
         return Order::LeaveFirst;
     }
-    let mut first = Steps { api_host: &cluster_state.api_host, all: Vec::new() };
+    let mut first = Steps::default();
     if shares {
         let what = format!("evacuate-{}", old.name);
-        first.add(&cluster_state.api_host, what, old.evacuate(inv), "the new node may get the pod subnet of this node");
+        first.add(
+            PhaseId::Leave,
+            &cluster_state.api_host,
+            &what,
+            old.evacuate(inv),
+            "the new node may get the pod subnet of this node",
+        );
     }
     // A node whose kubelet is down cannot get the changes of the other hosts. But the only control plane that answers
     // must take part, because the cluster is changed through it.
@@ -101,11 +108,12 @@ pub fn removal(inv: &Inventory, cluster_state: &ClusterState, names: &[String]) 
     for one in leaving {
         gone.push(one.name.to_owned());
         let api_host = cluster_state.api_host.as_str();
-        let mut steps = Steps { api_host, all: Vec::new() };
+        let mut steps = Steps::default();
         if one.ready {
             steps.add(
+                PhaseId::Leave,
                 api_host,
-                format!("evacuate-{}", one.name),
+                &format!("evacuate-{}", one.name),
                 one.evacuate(inv),
                 "its pods are evicted before the node leaves the cluster",
             );
@@ -113,7 +121,7 @@ pub fn removal(inv: &Inventory, cluster_state: &ClusterState, names: &[String]) 
         if one.serves {
             // The load balancers stop using the node while it still serves. No Service sends requests to its pods,
             // because they were evicted.
-            stages.push(Stage::Steps(std::mem::take(&mut steps.all)));
+            stages.push(Stage::Steps(std::mem::take(&mut steps).all));
             stages.push(Stage::Settle { without: gone.clone() });
         }
         let member = left.as_ref().and_then(|m| m.of(one.name, one.address).cloned());
@@ -129,36 +137,24 @@ pub fn removal(inv: &Inventory, cluster_state: &ClusterState, names: &[String]) 
                 timeout_s: inv.verify.timeout_s,
             });
             steps.add(
+                PhaseId::Leave,
                 api_host,
-                format!("etcd-{}", one.name),
+                &format!("etcd-{}", one.name),
                 action,
                 "etcd must not count this member for its quorum any more",
             );
         }
         if one.answers {
-            steps.add(one.name, "uninstall".into(), uninstall(inv, one.name), "removes Kubernetes from the host");
+            let more = if one.name == api_host { "" } else { ", after all previous steps have succeeded" };
+            let why = format!("removes Kubernetes from the host{more}");
+            steps.add(PhaseId::Leave, one.name, "uninstall", uninstall(inv, one.name), &why);
         }
         let forget = Action::ForgetNode(action::ForgetNode { node: one.name.to_owned() });
-        steps.add(api_host, format!("forget-{}", one.name), forget, "the node has left the cluster");
+        steps.add(PhaseId::Leave, api_host, &format!("forget-{}", one.name), forget, "the node has left the cluster");
         stages.push(Stage::Steps(steps.all));
     }
     stages.push(Stage::Settle { without: gone });
     Ok(stages)
-}
-
-struct Steps<'a> {
-    /// The control plane through which provision reads and changes the cluster.
-    api_host: &'a str,
-    all: Vec<Step>,
-}
-
-impl Steps<'_> {
-    fn add(&mut self, host: &str, what: String, action: Action, reason: &str) {
-        let more = if host == self.api_host { "" } else { ", after all previous steps have succeeded" };
-        let step = Step::new(PhaseId::Leave, host, &what, action, &format!("{reason}{more}"));
-        let previous = self.all.last().map(|s| s.id.clone());
-        self.all.push(step.after(previous));
-    }
 }
 
 /// A node that leaves.
@@ -195,7 +191,8 @@ impl<'a> Leaving<'a> {
             Some(member) => member.healthy,
             None => cluster_state.members.is_none() || !object.is_some_and(|o| o.is_control_plane()),
         };
-        let ready = object.is_some_and(|o| o.ready) && cluster_state.kubelets.contains(name);
+        // A host that has just failed is Ready for another minute. One that answers may only be cut off from the API server.
+        let ready = object.is_some_and(|o| o.ready) && (answers || cluster_state.kubelets.contains(name));
         let votes = member.is_some_and(|m| m.healthy && m.voter);
         Self {
             name,

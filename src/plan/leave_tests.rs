@@ -132,6 +132,8 @@ fn replacement_joins_before_old_control_plane_leaves_unless_it_is_lost() {
     // The member of etcd votes although the kubelet is down.
     let mut still = cluster_state.clone();
     still.kubelets.remove("cp2");
+    assert_eq!(order(&inv, &still, "cp2"), plain, "a Ready node whose host answers may only be cut off from the API");
+    still.nodes.iter_mut().filter(|node| node.name == "cp2").for_each(|node| node.ready = false);
     assert_eq!(moved(order(&inv, &still, "cp2")), Some((vec!["cp2".to_owned()], Vec::new())));
     still.answering.remove("cp2");
     assert_eq!(may_replace(&inv, &still, "cp2", "cp4").map_err(|e| e.kind()), Err(Kind::Refused), "it is hidden");

@@ -22,7 +22,7 @@ fn kind(step: &Step) -> String {
     Description::of(&step.action).kind().to_owned()
 }
 
-/// The JSON pointers of all plain values. One item stands for a list.
+/// The JSON pointers of all plain values. Of a list, only one item is used.
 fn pointers(value: &Value, at: &str) -> Vec<String> {
     match value {
         Value::Object(fields) if !fields.is_empty() => {

@@ -76,8 +76,6 @@ async fn walk(name: &str, case: &Case, is_refused: bool) -> Vec<String> {
             (Err(error), _) if error.report().contains("internal error") => vec![error.report()],
             (Err(_), _) => Vec::new(),
             (Ok(_), Err(refusal)) => vec![format!("is not refused: {refusal}")],
-            // That a kubelet does not answer is the answer: its node is removed as a dead one, without a drain.
-            (Ok(_), Ok(_)) if fault.read == Read::Query(Query::Kubelet) => Vec::new(),
             (Ok(planned), Ok(truth)) => worse(&planned, truth),
         };
         problems.extend((!wrong.is_empty()).then(|| format!("{name}, {fault:?}: {:.300}", wrong.join(", "))));
