@@ -103,7 +103,8 @@ impl HostRow {
         }
         notes.extend(self.unhealthy.iter().chain(&self.faults).chain(&self.lacking).cloned());
         if let Some(version) = &self.upgrading_to {
-            notes.push(format!("upgrading to {version}"));
+            // A worker that an operation skipped has this mark too, with the version that it has.
+            notes.push(if self.skew { format!("upgrading to {version}") } else { "apply is not complete".to_owned() });
         } else if self.skew {
             notes.push("other version".to_owned());
         }
