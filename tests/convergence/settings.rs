@@ -2,7 +2,8 @@
 
 use provision::bundle::BundleManifest;
 use provision::core::error::Kind;
-use provision::fake::FakeCluster;
+use provision::fake::{FakeCluster, Read, Spoil, SpoiledRead};
+use provision::host::Query;
 use provision::inventory::Inventory;
 
 use crate::support::sweep::{Faulted, KILLS, Sweep, apply, second_apply_converges};
@@ -238,6 +239,21 @@ async fn settings_are_not_changed_while_another_control_plane_is_unhealthy() {
     assert!(error.report().contains("on cp2 is not healthy"), "{}", error.report());
     assert!(fake.world().machines["cp1"].text(path).contains("--v=2\n"));
     assert_sound(&fake, "not well");
+}
+
+#[tokio::test(start_paused = true)]
+async fn change_waits_for_another_control_plane_that_restarts_a_component() {
+    let (fake, bundle) = start().await;
+    let (inv, read) = (after(), Read::Query(Query::ControlPlane));
+    fake.world().reads.spoiled = Some(SpoiledRead { read, host: Some("cp2".into()), how: Spoil::Garbage });
+    let said = apply_once(&fake, &inv, &bundle).await.unwrap_err().report();
+    assert!(said.contains("on cp2 is not healthy; cp1 was not changed"), "{said}");
+    let restart = async {
+        tokio::time::sleep(std::time::Duration::from_secs(20)).await;
+        fake.world().reads.spoiled = None;
+    };
+    tokio::join!(apply_once(&fake, &inv, &bundle), restart).0.unwrap_or_else(|error| panic!("{}", error.report()));
+    assert_changed(&fake, "after the restart");
 }
 
 /// Settings that no rolling change supports are refused before anything else is done, even together with other changes.

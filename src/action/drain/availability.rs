@@ -17,6 +17,8 @@ use crate::inventory::{CniPlugin, Inventory, Node};
 
 /// How long a cordon waits for the list of nodes, in seconds.
 const ANSWER_S: u64 = 60;
+/// How long a control plane may need to restart a component by itself.
+const RECOVERY: Duration = Duration::from_secs(60);
 /// How long a list of nodes is used for further cordons.
 const SHARED_FOR: Duration = Duration::from_secs(5);
 
@@ -102,7 +104,7 @@ pub(crate) async fn others_are_healthy(ctx: &Context, host: &str) -> Result<()> 
     if planes.len() > 1 && planes.iter().any(|n| n.name == host) {
         let objects = node_list(ctx).await?;
         for plane in planes.iter().filter(|n| n.name != host && objects.iter().any(|o| o.name == n.name)) {
-            if !is_healthy(ctx, plane).await? {
+            if !becomes_healthy(ctx, &WaitControlPlane::of(plane, 0)).await? {
                 return Err(not_restarted(host, &format!("the control plane on {} is not healthy", plane.name)));
             }
         }
@@ -150,4 +152,17 @@ pub(crate) async fn node_list(ctx: &Context) -> Result<Vec<NodeObject>> {
 pub(crate) async fn is_healthy(ctx: &Context, plane: &Node) -> Result<bool> {
     let health = WaitControlPlane::of(plane, 0);
     Ok(health.satisfied(&ctx.host(&plane.name)?.probe(&health.probes()).await?))
+}
+
+/// Whether another control plane is healthy now or soon. Some seconds after its API server has restarted, its scheduler or
+/// controller manager may lose its lease and restart too.
+pub(crate) async fn becomes_healthy(ctx: &Context, health: &WaitControlPlane) -> Result<bool> {
+    let until = Instant::now() + RECOVERY;
+    while !health.satisfied(&ctx.host(&health.node)?.probe(&health.probes()).await?) {
+        if Instant::now() >= until {
+            return Ok(false);
+        }
+        tokio::time::sleep(RECOVERY / 20).await;
+    }
+    Ok(true)
 }

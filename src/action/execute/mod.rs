@@ -17,7 +17,7 @@ pub(super) mod why;
 pub(crate) use super::certificates::execute::{place, share_service_accounts};
 pub(crate) use super::certificates::keys::expected_csr;
 pub use super::certificates::keys::{KeyOrder, KeysMade, make_keys};
-pub(crate) use super::drain::availability::is_healthy;
+pub(crate) use super::drain::availability::{becomes_healthy, is_healthy};
 pub(crate) use super::files::execute::write;
 pub(crate) use super::renewal::execute::{give_to_kubelet, write_kubeconfig};
 pub use super::restore::execute::older_workloads;

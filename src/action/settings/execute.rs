@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use crate::action::execute::cluster::UPGRADE_PAUSE;
 use crate::action::execute::context::Context;
 use crate::action::execute::left_over::left_over;
-use crate::action::execute::why;
+use crate::action::execute::{becomes_healthy, why};
 use crate::action::{
     ControlPlaneSettings, KubeletSettings, ProxySettings, Spec as _, UploadSettings, WaitControlPlane,
     control_plane_behind, files, ready_pods, ready_pods_probe,
@@ -90,9 +90,7 @@ pub(crate) async fn control_plane(
         timeout_s: *timeout_s,
     };
     for (name, address) in others {
-        let other = health_check(name, address);
-        let answers = ctx.host(name)?.probe(&other.probes()).await?;
-        if !other.satisfied(&answers) {
+        if !becomes_healthy(ctx, &health_check(name, address)).await? {
             return Err(Error::refused(format!("the control plane on {name} is not healthy; {node} was not changed"))
                 .on(host)
                 .hint("repair it first: a restart is safe only when all others are healthy; see `provision status`"));

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use futures::StreamExt as _;
 
-use crate::action::execute::{Context, is_healthy};
+use crate::action::WaitControlPlane;
+use crate::action::execute::{Context, becomes_healthy};
 use crate::cluster::kubeadm::held;
 use crate::cluster::rotation::{ClusterCa, NodeState, node_state, resolve, rotation_probes};
 use crate::core::error::{Error, Result};
@@ -71,7 +72,7 @@ pub(super) fn planes(ctx: &Context) -> Vec<String> {
 /// Checks that all other control planes are healthy, because they have to serve the cluster while `host` restarts.
 pub(crate) async fn others_are_healthy(ctx: &Context, host: &str) -> Result<()> {
     for other in ctx.inventory.control_planes().into_iter().filter(|n| n.name != host) {
-        if !is_healthy(ctx, &other).await? {
+        if !becomes_healthy(ctx, &WaitControlPlane::of(&other, 0)).await? {
             return Err(Error::refused(format!("the control plane is not healthy; {host} was not changed"))
                 .on(other.name)
                 .hint("repair it (`provision status` shows more), then run the same command again: it continues"));
