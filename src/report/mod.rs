@@ -38,13 +38,9 @@ pub fn reporter(format: Format, verbose: bool, is_terminal: bool) -> Arc<dyn Sin
     let dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
     match format {
         Format::Json => Arc::new(Json::new(Box::new(stderr()))),
-        Format::Text
-            if is_terminal
-                && !dumb
-                && let Some(bars) = Bars::new(verbose) =>
-        {
-            Arc::new(bars)
-        }
-        Format::Text => Arc::new(Plain::new(Box::new(stderr()), verbose)),
+        Format::Text => match (is_terminal && !dumb).then(|| Bars::new(verbose)).flatten() {
+            Some(bars) => Arc::new(bars),
+            None => Arc::new(Plain::new(Box::new(stderr()), verbose)),
+        },
     }
 }
