@@ -10,6 +10,8 @@
 //!
 //! Modules use only lower ones: see `docs/src/architecture.md`.
 
+#![forbid(unsafe_code)]
+
 pub mod action;
 pub mod audit;
 pub mod backup;

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use provision::cli::{args::Cli, run};
 
 fn main() -> ExitCode {
+    load_no_name_services();
     // The memory of this process contains keys and passwords of the cluster, which a core dump would write to disk.
     let none = rustix::process::Rlimit { current: Some(0), maximum: Some(0) };
     let _ = rustix::process::setrlimit(rustix::process::Resource::Core, none);
@@ -29,3 +30,24 @@ fn main() -> ExitCode {
         }
     }
 }
+
+/// Makes a static glibc use only its built-in name services. Otherwise it loads the modules that /etc/nsswitch.conf names,
+/// like `myhostname` or `sss`, and with them the C library of the machine, which ends the process with a signal.
+#[cfg(all(target_env = "gnu", target_feature = "crt-static"))]
+#[allow(unsafe_code, reason = "no crate wraps this function of <nss.h>")]
+fn load_no_name_services() {
+    use std::ffi::{c_char, c_int};
+    unsafe extern "C" {
+        fn __nss_configure_lookup(database: *const c_char, services: *const c_char) -> c_int;
+    }
+    for (database, services) in
+        [(c"hosts", c"files dns"), (c"passwd", c"files"), (c"group", c"files"), (c"services", c"files")]
+    {
+        // SAFETY: both strings are static and end with a null byte, and no other thread runs yet.
+        unsafe { __nss_configure_lookup(database.as_ptr(), services.as_ptr()) };
+    }
+}
+
+/// A dynamic program shares the C library of the machine with its modules.
+#[cfg(not(all(target_env = "gnu", target_feature = "crt-static")))]
+fn load_no_name_services() {}

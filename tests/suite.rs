@@ -22,6 +22,7 @@ mod journal;
 mod lab;
 mod limits;
 mod monitoring;
+mod name_services;
 mod node_scripts;
 mod packages;
 mod process;

@@ -52,16 +52,23 @@ pub(crate) fn timestamp(at: DateTime<Utc>) -> String {
 /// The names of the user and the machine that run this program, as far as they are known. With sudo, the user is the one
 /// who logged in.
 pub(crate) fn user_and_host() -> (String, String) {
-    let uid = rustix::process::getuid().as_raw();
-    let accounts = std::fs::read_to_string("/etc/passwd").unwrap_or_default();
-    let set = |name| std::env::var(name).ok().filter(|user: &String| !user.is_empty());
-    let user = account(&accounts, uid).or_else(|| set("USER")).unwrap_or_else(|| format!("uid {uid}"));
-    let user = match set("SUDO_USER") {
+    let user = user_name().unwrap_or_else(|| format!("uid {}", rustix::process::getuid().as_raw()));
+    let user = match variable("SUDO_USER") {
         Some(person) if person != user => format!("{person} as {user}"),
         _ => user,
     };
     let host = std::fs::read_to_string("/proc/sys/kernel/hostname").ok();
     (user, host.map_or_else(|| "unknown".to_owned(), |h| h.trim().to_owned()))
+}
+
+/// The name of the user that runs this program. A user of a directory service is not in `/etc/passwd`.
+pub(crate) fn user_name() -> Option<String> {
+    let accounts = std::fs::read_to_string("/etc/passwd").unwrap_or_default();
+    account(&accounts, rustix::process::getuid().as_raw()).or_else(|| variable("USER")).or_else(|| variable("LOGNAME"))
+}
+
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
 /// The name of a user id in the text of `/etc/passwd`.

@@ -255,7 +255,7 @@ impl Files for OnDisk {
     }
 
     fn local_user(&self) -> String {
-        std::env::var("USER").or_else(|_| std::env::var("LOGNAME")).unwrap_or_default()
+        std::env::var("USER").ok().or_else(crate::core::state::user_name).unwrap_or_default()
     }
 }
 

@@ -4,7 +4,11 @@ use std::path::PathBuf;
 
 /// Returns a directory with the files of sudo-rs, and of uutils and the C library that it needs. It is kept for later runs.
 pub fn programs() -> PathBuf {
-    let packages = ["sudo-rs", "rust-coreutils", "libc6"];
+    unpacked(&["sudo-rs", "rust-coreutils", "libc6"])
+}
+
+/// A directory with the files of these packages.
+pub fn unpacked(packages: &[&str]) -> PathBuf {
     let dir = provision::bundle::cache_dir().join("tests").join(packages.join("+"));
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/support/trixie.sh");
     let out = std::process::Command::new(script).arg(&dir).args(packages).output().unwrap();
