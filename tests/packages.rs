@@ -1,6 +1,10 @@
 //! Packages of the operating system: from real repositories with real signatures, installed by the real apt and dnf
 //! without a network.
 
+mod differential;
+mod layouts;
+mod manager;
+mod random;
 pub mod repository;
 mod root;
 mod signed;
@@ -52,8 +56,8 @@ fn debs() -> Debs {
         .add("pt-early", "1", "", "")
         .add("pt-mail", "1", "Provides: pt-mta\n", "")
         .add("pt-unused", "1", "", "")
-        // Every host has this package, so the bundle omits it.
-        .add("dpkg", "1.0", "Essential: yes\n", "");
+        // Every host has this package, and an older version is enough, so the bundle omits it.
+        .add("dpkg", "1.1", "Essential: yes\n", "");
     debs
 }
 
@@ -215,8 +219,9 @@ fn detached_release_signature_and_by_hash_paths_are_used() {
     let key = Key::new("Archive");
     let site = deb_site(&key, "[\"pt-early\"]");
     debs().publish(&site.upstream, &key, "Acquire-By-Hash: yes\n");
-    // The index is not published under its digest, so this request fails.
-    assert!(site.fails(1, "c", &["lock"]).contains("/by-hash/SHA256/"));
+    // The index is not published under its digest, as in a mirror that omits these directories.
+    site.ok("c", &["lock"]);
+    assert!(site.upstream.log().iter().any(|request| request.contains("/by-hash/SHA256/")));
     let release =
         b"Suite: stable\nSHA256:\n e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855 0 main/binary-amd64/Packages\n";
     let site = deb_site(&key, "[\"pt-early\"]");

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 pub struct Packages {
     /// Whether the bundle omits the packages that every minimal host has: for deb the packages that are Essential or of
     /// Priority required, systemd and apt, with all their dependencies; for rpm systemd and dnf with all their
-    /// dependencies. With `false`, the bundle contains them all.
+    /// dependencies. One is included when a package needs its newest version. With `false`, the bundle contains them all.
     pub exclude_installed_base: bool,
     /// Whether a node reboots after an update of its packages.
     #[serde(skip_serializing_if = "PackageReboot::is_needed")]
@@ -20,7 +20,7 @@ pub struct Packages {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reboot_timeout_s: Option<std::num::NonZeroU32>,
     /// The repositories. Repositories of one type are searched together, as apt and dnf do: the highest version is
-    /// used.
+    /// used. A suite with `NotAutomatic`, like backports, supplies only its own `names` and what they need.
     pub repository: Vec<PackageRepository>,
 }
 
@@ -36,7 +36,7 @@ impl Default for Packages {
 }
 
 impl Packages {
-    /// The packages of this type for all pools, without duplicates, in the order of the inventory.
+    /// The packages of this type for all pools, without duplicates and versions, in the order of the inventory.
     #[must_use]
     pub fn names(&self, kind: PackageKind) -> Vec<&str> {
         self.listed(|repository| repository.kind == kind)
@@ -57,7 +57,8 @@ impl Packages {
     fn listed(&self, counts: impl Fn(&PackageRepository) -> bool) -> Vec<&str> {
         let mut all: Vec<&str> = Vec::new();
         for name in self.repository.iter().filter(|r| counts(r)).flat_map(|r| &r.names) {
-            if !all.contains(&name.as_str()) {
+            let name = name.split_once('=').map_or(name.as_str(), |(name, _)| name);
+            if !all.contains(&name) {
                 all.push(name);
             }
         }
@@ -89,6 +90,7 @@ pub struct PackageRepository {
     #[serde(default)]
     pub signed: Signed,
     /// The packages to install on the hosts, without their dependencies, which are added automatically.
+    /// `NAME=VERSION` selects another version than the newest.
     #[serde(default)]
     pub names: Vec<String>,
     /// Install `names` only on the hosts of these pools.
@@ -173,7 +175,7 @@ impl PackageKind {
         }
     }
 
-    /// The type of packages of a distribution, by the `ID` in its os-release. `None` when `provision` cannot install
+    /// The type of packages of a distribution, by an id of its os-release. `None` when `provision` cannot install
     /// packages there.
     #[must_use]
     pub fn of_os(os_id: &str) -> Option<Self> {

@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 use provision::bundle::os_packages::{
-    Modules, PackageIndex, parse_release, parse_repomd, read_index, read_primary, resolve,
+    Modules, PackageIndex, Preference, Request, parse_release, parse_repomd, read_index, read_primary, resolve,
 };
 use provision::inventory::PackageKind;
 
@@ -38,19 +38,19 @@ const PRIMARY: &str = r#"<?xml version="1.0"?><metadata packages="2" xmlns:rpm="
 
 fn deb(release: &[u8], packages: &[u8]) -> Option<usize> {
     if let Ok(release) = parse_release("Release", &as_text(release)) {
-        let _ = release.index("Release", "main/binary-amd64/Packages");
+        let _ = release.forms("main/binary-amd64/Packages");
         let _ = release.refuse_expired("Release", 1_800_000_000);
     }
     let mut catalog = PackageIndex::new(PackageKind::Deb, "amd64");
-    read_index("Packages", &mut &*packages, 0, "amd64", &mut catalog).ok()?;
-    Some(resolve(&catalog, &["app"], false).ok()?.len())
+    read_index("Packages", &mut &*packages, 0, Preference::Automatic, &mut catalog).ok()?;
+    Some(resolve(&catalog, &[Request::parse("app")], false).ok()?.len())
 }
 
 fn rpm(repomd: &[u8], primary: &[u8]) -> Option<usize> {
     let _ = parse_repomd("repomd.xml", repomd);
     let mut catalog = PackageIndex::new(PackageKind::Rpm, "amd64");
     read_primary("primary.xml", &mut &*primary, 0, "x86_64", &Modules::default(), &mut catalog).ok()?;
-    Some(resolve(&catalog, &["app"], false).ok()?.len())
+    Some(resolve(&catalog, &[Request::parse("app")], false).ok()?.len())
 }
 
 fn sum(text: &str) -> Vec<u8> {

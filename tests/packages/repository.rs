@@ -242,7 +242,8 @@ impl Rpms {
     }
 }
 
-fn files(dir: &Path) -> Vec<PathBuf> {
+/// All files below a directory.
+pub fn files(dir: &Path) -> Vec<PathBuf> {
     let (mut all, mut open) = (Vec::new(), vec![dir.to_owned()]);
     while let Some(at) = open.pop() {
         for entry in std::fs::read_dir(at).unwrap().map(Result::unwrap) {

@@ -6,7 +6,7 @@ use std::path::Path;
 use futures::{StreamExt as _, TryStreamExt as _};
 
 use super::model::{DEB_PACKAGE_TYPE, INDEX_TYPE, LockedPackage, RPM_PACKAGE_TYPE, index_name, package_name};
-use super::{LocalPackage, index_path, local_index};
+use super::{LocalPackage, Request, index_path, local_index};
 use crate::bundle::layout::artifact_manifest;
 use crate::bundle::manifest::{Artifact, ArtifactKind, BlobRef, BundleManifest, Verified};
 use crate::bundle::place::{fetch_into, write_blob};
@@ -123,11 +123,15 @@ async fn add_index(dir: &Path, kind: PackageKind, arch: Arch, set: &[&LockedPack
 /// The packages that the inventory lists and the bundle does not contain. Pure.
 pub(crate) fn missing_packages(inv: &Inventory, manifest: &BundleManifest) -> Vec<String> {
     let mut missing = Vec::new();
-    for kind in [PackageKind::Deb, PackageKind::Rpm] {
-        for name in inv.packages.names(kind) {
+    for repository in &inv.packages.repository {
+        for name in &repository.names {
+            let (kind, relation) = (repository.kind, Request::parse(name).relation);
             for arch in &inv.cluster.arch {
-                if manifest.find(ArtifactKind::Package, &package_name(kind, name), *arch).is_none() {
-                    missing.push(format!("{} package {name} for {}", kind.as_str(), arch.as_str()));
+                let package = manifest.find(ArtifactKind::Package, &package_name(kind, &relation.name), *arch);
+                let line = format!("{} package {name} for {}", kind.as_str(), arch.as_str());
+                if !package.is_some_and(|package| relation.accepts(kind, &package.version)) && !missing.contains(&line)
+                {
+                    missing.push(line);
                 }
             }
         }

@@ -2,14 +2,25 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::pool_file::PoolFile;
 use super::relation::{Relation, Requirement, compare, parse_deb, parse_rpm};
 use super::stanza::Stanza;
-use crate::core::Digest;
 use crate::core::error::{Error, Result};
 use crate::inventory::PackageKind;
 
 /// The largest number of packages. No real set of repositories has as many.
 const MAX_PACKAGES: usize = 1_000_000;
+
+/// When a version is used, the most preferred first. These are apt's priorities 500, 100 and 1: see apt_preferences(5).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Preference {
+    /// Whenever it is the newest version.
+    Automatic,
+    /// On request, and to update a version that is newer than all automatic ones: backports.
+    ForUpdates,
+    /// Only on request: an experimental suite, or an update that is not yet released for all machines.
+    OnRequest,
+}
 
 /// A package of a repository.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,12 +36,12 @@ pub struct Candidate {
     /// The preference among several packages that provide the same name: the lowest first. Packages of the
     /// distribution's core have the lowest values.
     pub rank: u8,
-    /// Its path, relative to the base URL of the repository.
-    pub path: String,
-    /// Its size in bytes.
-    pub size: u64,
-    /// The digest of the file.
-    pub sha256: Digest,
+    /// When this version is preferred over the others.
+    pub preference: Preference,
+    /// Whether it is an update that is not yet released for all machines.
+    pub is_phased: bool,
+    /// Its file, or what is wrong with its entry in the index. That is an error only when the package is needed.
+    pub file: std::result::Result<PoolFile, String>,
     /// What it provides in addition to its name, with the version when there is one.
     pub provides: Vec<(String, Option<String>)>,
     /// The fields for the package manager, as a stanza. Relations are parsed only when they are needed: a resolution
@@ -77,6 +88,12 @@ impl PackageIndex {
     #[must_use]
     pub fn kind(&self) -> PackageKind {
         self.kind
+    }
+
+    /// Its architecture, with Debian's name.
+    #[must_use]
+    pub fn arch(&self) -> &'static str {
+        self.arch
     }
 
     /// Adds a package.
@@ -140,16 +157,28 @@ impl PackageIndex {
         0..self.all.len()
     }
 
-    /// The packages with this exact name, the newest version first. For equal versions the first repository comes
-    /// first.
+    /// The packages with this exact name, by their [`Preference`] and then the newest version first. For equal versions
+    /// the first repository comes first.
     #[must_use]
     pub fn named(&self, name: &str) -> Vec<usize> {
         let mut found = self.named.get(name).cloned().unwrap_or_default();
         found.sort_by(|a, b| {
             let (a, b) = (self.get(*a), self.get(*b));
-            compare(self.kind, &b.version, &a.version).then(a.repository.cmp(&b.repository))
+            let by_version = || compare(self.kind, &b.version, &a.version);
+            a.preference.cmp(&b.preference).then_with(by_version).then(a.repository.cmp(&b.repository))
         });
         found
+    }
+
+    /// Sorts versions of one package as [`named`](Self::named) does, but as if the suite of this repository were automatic.
+    pub fn prefer(&self, repository: usize, versions: &mut [usize]) {
+        let preference = |own: &Candidate| {
+            if own.repository == repository && !own.is_phased { Preference::Automatic } else { own.preference }
+        };
+        versions.sort_by(|a, b| {
+            let (a, b) = (self.get(*a), self.get(*b));
+            preference(a).cmp(&preference(b)).then_with(|| compare(self.kind, &b.version, &a.version))
+        });
     }
 
     /// Whether the package satisfies the relation, by its name or by what it provides.
@@ -163,7 +192,7 @@ impl PackageIndex {
     }
 
     /// The packages that satisfy a relation, the preferred one first: packages with the name itself, then those that
-    /// provide it, sorted by rank and name. The order is deterministic.
+    /// provide it, sorted by preference, rank and name. The order is deterministic.
     #[must_use]
     pub fn matching(&self, relation: &Relation) -> Vec<usize> {
         let mut found = self.named(&relation.name);
@@ -178,8 +207,8 @@ impl PackageIndex {
             .collect();
         others.sort_by(|a, b| {
             let (a, b) = (self.get(*a), self.get(*b));
-            (a.rank, &a.name)
-                .cmp(&(b.rank, &b.name))
+            (a.preference, a.rank, &a.name)
+                .cmp(&(b.preference, b.rank, &b.name))
                 .then_with(|| compare(self.kind, &b.version, &a.version))
                 .then(a.repository.cmp(&b.repository))
         });

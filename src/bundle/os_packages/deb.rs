@@ -1,8 +1,10 @@
 //! Reads a deb repository: its signature, its Release file and its indices.
 
+use std::path::PathBuf;
+
 use super::fetch::unpack;
 use super::origin::Origin;
-use super::{Keyring, PackageIndex, ReleaseFile, parse_release, read_index};
+use super::{IndexFile, Keyring, PackageIndex, ReleaseFile, parse_release, read_index};
 use crate::bundle::fetch::fetch;
 use crate::bundle::proven::Proven;
 use crate::core::error::{Context as _, Error, Result};
@@ -58,7 +60,8 @@ pub(super) async fn read_release(
     if let Some(now) = now {
         release.refuse_expired(&url, now)?;
     }
-    let origin = Origin { repository: repository.name.clone(), base, release: url, key: Some(key) };
+    let other_base = Some(dir.clone()).filter(|dir| suite.ends_with('/') && *dir != base);
+    let origin = Origin { repository: repository.name.clone(), base, other_base, release: url, key: Some(key) };
     Ok(Signed { release, dir, origin })
 }
 
@@ -75,36 +78,58 @@ pub(super) async fn read_packages(
     arch: Arch,
     mut catalog: PackageIndex,
 ) -> Result<(PackageIndex, Origin)> {
-    let flat = repository.components.is_empty();
-    let indices: Vec<String> = if flat {
-        vec!["Packages".into()]
-    } else {
-        repository.components.iter().map(|c| format!("{c}/binary-{}/Packages", arch.as_str())).collect()
-    };
-    for name in indices {
-        let (path, digest, _, unpacked) = signed.release.index(&signed.origin.release, &name)?;
-        let url = match path.rsplit_once('/') {
-            Some((dir, _)) if signed.release.by_hash => {
-                format!("{}/{dir}/by-hash/SHA256/{}", signed.dir, digest.hex())
-            }
-            None if signed.release.by_hash => format!("{}/by-hash/SHA256/{}", signed.dir, digest.hex()),
-            _ => format!("{}/{path}", signed.dir),
-        };
-        let file = fetch(&web.file(&url).within(limits::PACKAGE_INDEX), &digest, &|_, _| {}).await?;
+    for forms in indices(signed, repository, arch)? {
+        let (url, form, file) = download(web, signed, forms).await?;
+        let preference = signed.release.preference;
         catalog = tokio::task::spawn_blocking(move || {
-            let packed = Proven::of_cache(&file, &digest)?;
-            unpack(packed.reader(), &path, unpacked, |reader| {
-                read_index(&url, reader, index, arch.as_str(), &mut catalog)
+            let packed = Proven::of_cache(&file, &form.digest)?;
+            unpack(packed.reader(), &form.path, form.unpacked, |reader| {
+                read_index(&url, reader, index, preference, &mut catalog)
             })?;
             Ok::<_, Error>(catalog)
         })
         .await
         .context(|| "failed to read an index".into())??;
     }
-    let mut origin = signed.origin.clone();
-    if flat {
-        // The paths in a flat repository are relative to its Release file.
-        origin.base.clone_from(&signed.dir);
+    Ok((catalog, signed.origin.clone()))
+}
+
+/// The forms of each index with packages for this architecture.
+fn indices(signed: &Signed, repository: &PackageRepository, arch: Arch) -> Result<Vec<Vec<IndexFile>>> {
+    let release = &signed.release;
+    let of_component = |component: &String| {
+        let arches = [arch.as_str()].into_iter().chain(release.has_binary_all.then_some("all"));
+        arches.map(|arch| format!("{component}/binary-{arch}/Packages")).collect::<Vec<_>>()
+    };
+    let flat = repository.components.is_empty().then(|| vec!["Packages".to_owned()]);
+    let mut all = Vec::new();
+    for names in repository.components.iter().map(of_component).chain(flat) {
+        let listed: Vec<_> = names.iter().map(|name| release.forms(name)).filter(|forms| !forms.is_empty()).collect();
+        if listed.is_empty() {
+            return Err(Error::invalid(format!("{} lists no {}", signed.origin.release, names.join(" and no ")))
+                .hint("check that the suite has this component and architecture"));
+        }
+        all.extend(listed);
     }
-    Ok((catalog, origin))
+    Ok(all)
+}
+
+/// Downloads the first form of an index that the server has. Mirrors omit forms, and the directories `by-hash`.
+async fn download(web: &Web<'_>, signed: &Signed, forms: Vec<IndexFile>) -> Result<(String, IndexFile, PathBuf)> {
+    let mut first_error = None;
+    for form in forms {
+        let dir = form.path.rsplit_once('/').map_or(signed.dir.clone(), |(dir, _)| join(&signed.dir, dir));
+        let by_hash = signed.release.by_hash.then(|| format!("{dir}/by-hash/SHA256/{}", form.digest.hex()));
+        for url in by_hash.into_iter().chain([join(&signed.dir, &form.path)]) {
+            let request = web.file(&url).within(limits::PACKAGE_INDEX);
+            match fetch(&request, &form.digest, &|_, _| {}).await {
+                Ok(file) => return Ok((url, form, file)),
+                Err(error) if request.is_missing().await => first_error = first_error.or(Some(error.to_string())),
+                Err(error) => return Err(error),
+            }
+        }
+    }
+    Err(Error::failed(format!("the server has no form of an index that {} lists", signed.origin.release))
+        .source(first_error.unwrap_or_default())
+        .hint("the mirror is incomplete or is being updated: try again later, or use another mirror"))
 }

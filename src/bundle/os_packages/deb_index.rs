@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::io::BufRead;
 
-use super::catalog::{Candidate, PackageIndex, inside};
+use super::catalog::{Candidate, PackageIndex, Preference, inside};
+use super::pool_file::{Checksum, PoolFile};
 use super::relation::parse_deb;
 use super::stanza::{Stanza, each_stanza, render};
 use crate::core::error::{Error, Result};
@@ -30,53 +31,59 @@ const KEPT: &[&str] = &[
     "Provides",
 ];
 
-/// Adds the packages of an index to the catalog. `repository` is the index of the repository in the inventory, `arch`
-/// is the architecture to select.
+const RANKS: [(&str, u8); 4] = [("required", 0), ("important", 1), ("standard", 2), ("optional", 3)];
+
+/// Adds the packages of an index to the catalog. `repository` is the index of the repository in the inventory, and
+/// `preference` is that of its suite.
 pub fn read_index(
     what: &str,
     reader: &mut dyn BufRead,
     repository: usize,
-    arch: &str,
+    preference: Preference,
     catalog: &mut PackageIndex,
 ) -> Result<()> {
+    let arch = catalog.arch();
     each_stanza(what, reader, &mut |stanza| {
-        let own = stanza.must(what, "Architecture")?;
         // The index of a flat repository contains all architectures.
-        if own != arch && own != "all" { Ok(()) } else { catalog.add(candidate(what, *stanza, repository, arch)?) }
+        let is_for_arch = stanza.get("Architecture").is_some_and(|own| own == arch || own == "all");
+        let Some((name, version)) = stanza.get("Package").zip(stanza.get("Version")).filter(|_| is_for_arch) else {
+            return Ok(());
+        };
+        let kept = stanza.fields().filter(|(name, _)| KEPT.iter().any(|k| k.eq_ignore_ascii_case(name)));
+        let kept: BTreeMap<String, String> =
+            kept.map(|(name, value)| (name.to_owned(), value.replace('\n', " "))).collect();
+        let priority = stanza.get("Priority").unwrap_or_default();
+        let is_phased = stanza.get("Phased-Update-Percentage").is_some_and(|share| share != "100");
+        let (provides, file) = match parse_deb(&stanza.get("Provides").unwrap_or_default(), arch) {
+            Ok(provides) => (provides, file(what, *stanza)),
+            Err(error) => (Vec::new(), Err(error)),
+        };
+        let provides = provides.into_iter().flat_map(|r| r.any);
+        catalog.add(Candidate {
+            name,
+            version,
+            repository,
+            base: stanza.get("Essential").as_deref() == Some("yes") || priority == "required",
+            rank: RANKS.into_iter().find(|(name, _)| *name == priority).map_or(u8::MAX, |(_, rank)| rank),
+            preference: if is_phased { Preference::OnRequest } else { preference },
+            is_phased,
+            file: file.map_err(|error| error.to_string()),
+            provides: provides.map(|r| (r.name, r.constraint.map(|(_, version)| version))).collect(),
+            fields: render(&kept, &["Package", "Version"]),
+        })
     })
 }
 
-fn candidate(what: &str, stanza: Stanza<'_>, repository: usize, arch: &str) -> Result<Candidate> {
-    let kept = stanza.fields().filter(|(name, _)| KEPT.iter().any(|k| k.eq_ignore_ascii_case(name)));
-    let kept: BTreeMap<String, String> =
-        kept.map(|(name, value)| (name.to_owned(), value.replace('\n', " "))).collect();
-    let (name, version) = (stanza.must(what, "Package")?, stanza.must(what, "Version")?);
-    let of = || format!("{what}, package {name}");
-    let path = inside(&of(), &stanza.must(&of(), "Filename")?)?;
-    let provides = parse_deb(&stanza.get("Provides").unwrap_or_default(), arch)?;
-    let size = stanza.must(&of(), "Size")?;
-    Ok(Candidate {
-        repository,
-        base: stanza.get("Essential").as_deref() == Some("yes")
-            || stanza.get("Priority").as_deref() == Some("required"),
-        rank: match stanza.get("Priority").as_deref() {
-            Some("required") => 0,
-            Some("important") => 1,
-            Some("standard") => 2,
-            Some("optional") => 3,
-            _ => 4,
-        },
-        size: size.parse().map_err(|_| Error::invalid(format!("{} has the size `{size}`", of())))?,
-        sha256: stanza.must(&of(), "SHA256")?.parse()?,
-        provides: provides
-            .into_iter()
-            .flat_map(|r| r.any)
-            .map(|r| (r.name, r.constraint.map(|(_, version)| version)))
-            .collect(),
-        fields: render(&kept, &["Package", "Version"]),
-        name,
-        version,
-        path,
+fn file(what: &str, stanza: Stanza<'_>) -> Result<PoolFile> {
+    let size = stanza.must(what, "Size")?;
+    let checksum = match stanza.get("SHA512").filter(|_| stanza.get("SHA256").is_none()) {
+        Some(hex) => Checksum::Sha512(hex.to_ascii_lowercase()),
+        None => Checksum::Sha256(stanza.must(what, "SHA256")?.parse()?),
+    };
+    Ok(PoolFile {
+        path: inside(what, &stanza.must(what, "Filename")?)?,
+        size: size.parse().map_err(|_| Error::invalid(format!("{what} has the size `{size}`")))?,
+        checksum,
     })
 }
 
@@ -84,7 +91,7 @@ fn candidate(what: &str, stanza: Stanza<'_>, repository: usize, arch: &str) -> R
 mod tests {
     use proptest::prelude::*;
 
-    use super::super::resolve::resolve;
+    use super::super::resolve::{Request, resolve};
     use super::*;
     use crate::inventory::PackageKind;
 
@@ -99,13 +106,14 @@ mod tests {
             })
             .collect();
         let mut catalog = PackageIndex::new(PackageKind::Deb, "amd64");
-        read_index("the test", &mut text.as_bytes(), 0, "amd64", &mut catalog)?;
+        read_index("the test", &mut text.as_bytes(), 0, Preference::Automatic, &mut catalog)?;
         Ok(catalog)
     }
 
     fn set(stanzas: &[&str], names: &[&str]) -> std::result::Result<String, String> {
         let catalog = catalog(stanzas).map_err(|e| e.report())?;
-        let found = resolve(&catalog, names, true).map_err(|e| e.report())?;
+        let names: Vec<Request> = names.iter().map(|name| Request::parse(name)).collect();
+        let found = resolve(&catalog, &names, true).map_err(|e| e.report())?;
         let shown: Vec<String> =
             found.iter().map(|i| format!("{} {}", catalog.get(*i).name, catalog.get(*i).version)).collect();
         Ok(shown.join(", "))
@@ -166,13 +174,52 @@ mod tests {
         assert!(set(&["a 1\nProvides: mta\nConflicts: mta"], &["a"]).is_ok());
     }
 
+    #[test]
+    fn next_alternative_is_selected_when_the_first_cannot_be_installed() {
+        let lacks = ["app\nDepends: a | b", "a\nDepends: mid", "mid\nDepends: gone", "b"];
+        assert_eq!(set(&lacks, &["app"]).as_deref(), Ok("app 1, b 1"));
+        let conflicts = ["app\nDepends: a | b, c", "a", "b", "c\nConflicts: a"];
+        assert_eq!(set(&conflicts, &["app"]).as_deref(), Ok("app 1, b 1, c 1"));
+        let with_base = ["app\nDepends: a | b", "a\nConflicts: core", "b", "core\nPriority: required"];
+        assert_eq!(set(&with_base, &["app"]).as_deref(), Ok("app 1, b 1"));
+    }
+
+    #[test]
+    fn base_package_is_included_when_exactly_its_version_is_needed() {
+        let repository = [
+            "clock 9\nDepends: shared (= 9), libc (>= 2)",
+            "systemd 9\nDepends: shared (= 9), libc",
+            "shared 9",
+            "libc 2.5",
+            "udev 9\nDepends: systemd (= 9), libudev (= 9), kmod",
+            "libudev 9",
+            "kmod 9",
+        ];
+        assert_eq!(set(&repository, &["clock"]).as_deref(), Ok("clock 9, libudev 9, shared 9, systemd 9, udev 9"));
+    }
+
+    #[test]
+    fn phased_update_is_selected_only_on_request() {
+        let repository = ["app 1", "app 2\nPhased-Update-Percentage: 0", "app 0.5"];
+        assert_eq!(set(&repository, &["app"]).as_deref(), Ok("app 1"));
+        assert_eq!(set(&repository, &["app=2"]).as_deref(), Ok("app 2"));
+        assert!(set(&repository, &["app=3"]).is_err_and(|e| e.contains("has app (= 3)") && e.contains("1, 0.5, 2")));
+    }
+
+    #[test]
+    fn broken_entry_is_an_error_only_when_its_package_is_needed() {
+        let repository = ["app\nDepends: virt (>= 1)", "old\nProvides: virt (1.0)", "odd\nProvides: a b"];
+        assert_eq!(set(&repository, &["app"]).as_deref(), Ok("app 1, old 1"));
+        assert!(set(&repository, &["odd"]).is_err_and(|e| e.contains("odd 1") && e.contains("`a b`")));
+    }
+
     proptest! {
         #[test]
         fn deb_index_parser_does_not_panic_on_arbitrary_input(
             bytes in prop::collection::vec(any::<u8>(), 0..300), depends in "\\PC{0,40}",
         ) {
             let mut catalog = PackageIndex::new(PackageKind::Deb, "amd64");
-            let _ = read_index("the test", &mut &bytes[..], 0, "amd64", &mut catalog);
+            let _ = read_index("the test", &mut &bytes[..], 0, Preference::Automatic, &mut catalog);
             let _ = set(&[&format!("a 1\nDepends: {depends}")], &["a"]);
         }
 

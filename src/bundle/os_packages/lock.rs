@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::model::LockedPackage;
 use super::origin::Origin;
-use super::resolve::resolve_updates;
+use super::resolve::{Request, resolve_updates};
 use super::site_list::SiteList;
 use super::{Keyring, PackageIndex, deb, resolve, rpm, signed};
 use crate::bundle::progress::reported;
@@ -23,15 +23,14 @@ pub async fn lock_packages(inv: &Inventory, allow_expired: bool, sink: Arc<dyn S
     let web = Web::new(&inv.sources)?;
     let mut all = Vec::new();
     for kind in [PackageKind::Deb, PackageKind::Rpm] {
-        let names = inv.packages.names(kind);
-        if names.is_empty() && !inv.packages.has_updates(kind) {
+        if inv.packages.names(kind).is_empty() && !inv.packages.has_updates(kind) {
             continue;
         }
         for arch in &inv.cluster.arch {
             let step = format!("lock/-/{}-packages-{}", kind.as_str(), arch.as_str());
             let title = format!("{} packages for {}", kind.as_str(), arch.as_str());
             let found = reported(sink.as_ref(), &step, title, async {
-                Ok((lock_one(&web, inv, kind, *arch, &names, now).await?, Outcome::Changed))
+                Ok((lock_one(&web, inv, kind, *arch, now).await?, Outcome::Changed))
             })
             .await?;
             all.extend(found);
@@ -45,7 +44,6 @@ async fn lock_one(
     inv: &Inventory,
     kind: PackageKind,
     arch: Arch,
-    names: &[&str],
     now: Option<i64>,
 ) -> Result<Vec<LockedPackage>> {
     let mut catalog = PackageIndex::new(kind, arch.as_str());
@@ -65,7 +63,7 @@ async fn lock_one(
         catalog = filled;
         origins.insert(index, (origin, keyring));
     }
-    let mut chosen = resolve(&catalog, names, inv.packages.exclude_installed_base)?;
+    let mut chosen = resolve(&catalog, &requests(inv, kind), inv.packages.exclude_installed_base)?;
     let mut taken: BTreeSet<&String> = chosen.iter().map(|place| &catalog.get(*place).name).collect();
     chosen.extend(updates(inv, &catalog)?.into_iter().filter(|place| taken.insert(&catalog.get(*place).name)));
     chosen.sort_by_key(|place| &catalog.get(*place).name);
@@ -73,12 +71,15 @@ async fn lock_one(
     for place in chosen {
         let own = catalog.get(place);
         let Some((origin, keyring)) = origins.get(&own.repository) else { continue };
-        let url = format!("{}/{}", origin.base, own.path);
+        let file = own.file.as_ref().map_err(|flaw| Error::invalid(format!("{}: {flaw}", own.name)))?;
+        let url = origin.url_of(web, &file.path).await;
+        let sha256 = file.checksum.sha256(web, &url).await?;
         let (signed, key) = match &origin.key {
             Some(key) => (Signed::Metadata, key.clone()),
             None => {
                 let wrong = |e| named(format!("failed to use the repository {}", origin.repository), e);
-                let key = signed::key_of(&web.file(&url), own, Arc::clone(keyring), now).await.map_err(wrong)?;
+                let key =
+                    signed::key_of(&web.file(&url), own, &sha256, Arc::clone(keyring), now).await.map_err(wrong)?;
                 (Signed::Packages, key)
             }
         };
@@ -87,8 +88,8 @@ async fn lock_one(
             name: own.name.clone(),
             version: own.version.clone(),
             arch,
-            sha256: own.sha256.clone(),
-            size: own.size,
+            sha256,
+            size: file.size,
             url,
             repository: origin.repository.clone(),
             release: origin.release.clone(),
@@ -98,6 +99,16 @@ async fn lock_one(
         });
     }
     Ok(locked)
+}
+
+/// The packages that the repositories of this type list. Those with a version come first, so that they count.
+fn requests(inv: &Inventory, kind: PackageKind) -> Vec<Request> {
+    let mut all = Vec::new();
+    for (index, repository) in inv.packages.repository.iter().enumerate().filter(|(_, r)| r.kind == kind) {
+        all.extend(repository.names.iter().map(|name| Request { repository: Some(index), ..Request::parse(name) }));
+    }
+    all.sort_by_key(|request| request.relation.constraint.is_none());
+    all
 }
 
 /// The places of the updates that the repositories have for the lists in their `updates`, with their dependencies.
@@ -112,8 +123,7 @@ fn updates(inv: &Inventory, catalog: &PackageIndex) -> Result<Vec<usize>> {
                 .hint("write it at the site with `provision node packages --out FILE`")
         })?;
         let list = SiteList::parse(&text, &shown, catalog.kind())?;
-        let names: Vec<&str> = list.updates(catalog, index).collect();
-        all.extend(resolve_updates(catalog, &names, &list.present(catalog))?);
+        all.extend(resolve_updates(catalog, &list.updates(catalog, index), &list.present(catalog))?);
     }
     Ok(all)
 }

@@ -1,6 +1,7 @@
 //! Packages of the operating system in a bundle: locked with the signed metadata of their repositories, downloaded, and
 //! indexed for the nodes.
 
+mod base;
 mod build;
 mod catalog;
 mod deb;
@@ -14,6 +15,7 @@ mod modules;
 mod openpgp;
 mod origin;
 mod pool;
+mod pool_file;
 mod relation;
 mod release;
 mod resolve;
@@ -25,9 +27,10 @@ mod rpm_version;
 mod signed;
 mod site_list;
 mod stanza;
+mod walk;
 
 pub(super) use build::{add_packages, missing_packages};
-pub use catalog::{Candidate, PackageIndex};
+pub use catalog::{Candidate, PackageIndex, Preference};
 pub use deb_index::read_index;
 pub use local::{index_path, local_index, local_release, local_source, repository_dir};
 pub use lock::lock_packages;
@@ -35,9 +38,10 @@ pub use model::{LockedPackage, index_name, package_name};
 pub use modules::Modules;
 pub use openpgp::{Keyring, Open};
 pub use pool::{LocalPackage, pool_path};
+pub use pool_file::{Checksum, PoolFile};
 pub use relation::{Op, Relation, Requirement, compare, parse_deb, parse_rpm};
-pub use release::{ReleaseFile, parse_release};
-pub use resolve::resolve;
+pub use release::{IndexFile, ReleaseFile, parse_release};
+pub use resolve::{Request, resolve};
 pub use rpm_file::{SignedRpm, check_rpm};
 pub use rpm_index::{Index, Repomd, parse_repomd, read_primary};
 pub use site_list::SiteList;

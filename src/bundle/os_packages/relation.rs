@@ -137,8 +137,9 @@ pub fn parse_deb(field: &str, arch: &str) -> Result<Vec<Requirement>> {
                     let inner = inner.split_once(')').ok_or_else(bad)?.0.trim();
                     let at = inner.find(|c: char| !matches!(c, '<' | '>' | '=')).ok_or_else(bad)?;
                     let (op, version) = inner.split_at(at);
-                    // In old control files a single `<` or `>` means `<=` or `>=`.
+                    // In old control files a single `<` or `>` means `<=` or `>=`, and no operator means `=`.
                     let op = match op {
+                        "" if version.starts_with(|c: char| c.is_ascii_digit()) => "=",
                         "<" => "<=",
                         ">" => ">=",
                         other => other,

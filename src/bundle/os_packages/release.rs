@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::catalog::Preference;
 use super::stanza::Stanza;
 use crate::core::Digest;
 use crate::core::error::{Error, Result};
@@ -19,8 +20,22 @@ pub struct ReleaseFile {
     /// Whether files are also available under the name of their digest, so that the repository can change during a
     /// download.
     pub by_hash: bool,
+    /// Whether packages for all architectures have indices of their own.
+    pub has_binary_all: bool,
+    /// When the packages of this suite are used.
+    pub preference: Preference,
     /// The digest and size in bytes of each file, by its path relative to the Release file.
     pub files: BTreeMap<String, (Digest, u64)>,
+}
+
+/// A form of an index that a Release file lists.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct IndexFile {
+    /// Its path, relative to the Release file.
+    pub path: String,
+    pub digest: Digest,
+    /// The decompressed size in bytes, when the Release file has it.
+    pub unpacked: Option<u64>,
 }
 
 /// Parses a Release file. Its MD5 and SHA1 digests are ignored.
@@ -45,9 +60,17 @@ pub fn parse_release(what: &str, text: &str) -> Result<ReleaseFile> {
         }
     }
     let valid_until = stanza.get("Valid-Until").map(|date| parse_date(what, &date)).transpose()?;
-    let by_hash = stanza.get("Acquire-By-Hash").is_some_and(|v| v.eq_ignore_ascii_case("yes"));
+    let is_set = |name: &str| stanza.get(name).is_some_and(|v| v.eq_ignore_ascii_case("yes"));
+    let preference = match (is_set("NotAutomatic"), is_set("ButAutomaticUpgrades")) {
+        (false, _) => Preference::Automatic,
+        (true, true) => Preference::ForUpdates,
+        (true, false) => Preference::OnRequest,
+    };
+    // https://wiki.debian.org/DebianRepository/Format#No-Support-for-Architecture-all
+    let has_binary_all = stanza.get("No-Support-for-Architecture-all").is_none()
+        && stanza.get("Architectures").is_none_or(|all| all.split_whitespace().any(|arch| arch == "all"));
     let suites = ["Suite", "Codename"].iter().filter_map(|name| stanza.get(name)).filter(|v| !v.is_empty()).collect();
-    Ok(ReleaseFile { suites, valid_until, by_hash, files })
+    Ok(ReleaseFile { suites, valid_until, by_hash: is_set("Acquire-By-Hash"), has_binary_all, preference, files })
 }
 
 fn parse_date(what: &str, text: &str) -> Result<i64> {
@@ -86,17 +109,12 @@ impl ReleaseFile {
         }
     }
 
-    /// Finds a file of `index`, preferably a compressed one. Returns its path, digest and size in bytes, and the
-    /// decompressed size when the Release file has it.
-    pub fn index(&self, what: &str, index: &str) -> Result<(String, Digest, u64, Option<u64>)> {
-        let plain = self.files.get(index).map(|(_, size)| *size);
-        let form = ["xz", "gz"].iter().map(|end| format!("{index}.{end}")).chain([index.to_owned()]);
-        form.into_iter()
-            .find_map(|path| self.files.get(&path).map(|(d, s)| (path.clone(), d.clone(), *s, plain)))
-            .ok_or_else(|| {
-                Error::invalid(format!("{what} lists no {index}"))
-                    .hint("check that the suite has this component and architecture")
-            })
+    /// The forms of an index, the smallest first. Empty when the file does not list it.
+    #[must_use]
+    pub fn forms(&self, index: &str) -> Vec<IndexFile> {
+        let unpacked = self.files.get(index).map(|(_, size)| *size);
+        let listed = |path: String| Some(IndexFile { digest: self.files.get(&path)?.0.clone(), path, unpacked });
+        [".xz", ".zst", ".gz", ""].iter().filter_map(|end| listed(format!("{index}{end}"))).collect()
     }
 }
 
@@ -116,9 +134,10 @@ mod tests {
         assert!(release.by_hash && release.files.len() == 2);
         assert_eq!(release.valid_until, Some(1_716_063_154));
         assert!(release.refuse_expired("r", 1_716_063_155).is_err() && release.refuse_expired("r", 0).is_ok());
-        let (path, _, size, plain) = release.index("r", "main/binary-amd64/Packages")?;
-        assert_eq!((path.as_str(), size, plain), ("main/binary-amd64/Packages.gz", 3, Some(12)));
-        assert!(release.index("r", "main/binary-arm64/Packages").is_err());
+        let forms: Vec<_> =
+            release.forms("main/binary-amd64/Packages").into_iter().map(|f| (f.path, f.unpacked)).collect();
+        assert_eq!(forms, [".gz", ""].map(|end| (format!("main/binary-amd64/Packages{end}"), Some(12))));
+        assert_eq!(release.forms("main/binary-arm64/Packages"), []);
         Ok(())
     }
 

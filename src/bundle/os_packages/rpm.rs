@@ -63,7 +63,7 @@ pub(super) async fn read_packages(
         Ok(catalog)
     })
     .await?;
-    Ok((catalog, Origin { repository: repository.name.clone(), base, release, key }))
+    Ok((catalog, Origin { repository: repository.name.clone(), base, other_base: None, release, key }))
 }
 
 /// Verifies the signature of the metadata and returns the fingerprint of the key.
@@ -84,10 +84,11 @@ async fn read<T: Send + 'static>(
     index: &Index,
     read: impl FnOnce(&str, &mut dyn BufRead) -> Result<T> + Send + 'static,
 ) -> Result<T> {
-    let file = fetch(&web.file(url).within(limits::PACKAGE_INDEX), &index.sha256, &|_, _| {}).await?;
+    let digest = index.checksum.sha256(web, url).await?;
+    let file = fetch(&web.file(url).within(limits::PACKAGE_INDEX), &digest, &|_, _| {}).await?;
     let (url, index) = (url.to_owned(), index.clone());
     let work = tokio::task::spawn_blocking(move || {
-        let packed = Proven::of_cache(&file, &index.sha256)?;
+        let packed = Proven::of_cache(&file, &digest)?;
         unpack(packed.reader(), &index.path, index.unpacked, |reader| read(&url, reader))
     });
     work.await.context(|| "failed to read an index".into())?

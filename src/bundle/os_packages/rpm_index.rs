@@ -7,12 +7,12 @@ use std::io::BufRead;
 use quick_xml::events::{BytesStart, Event};
 use quick_xml::{Reader, XmlVersion};
 
-use super::catalog::{Candidate, PackageIndex, inside};
+use super::catalog::{Candidate, PackageIndex, Preference, inside};
 use super::modules::Modules;
+use super::pool_file::{Checksum, PoolFile};
 use super::relation::{Op, parse_rpm};
 use super::rpm_local::RELATIONS;
 use super::stanza::render;
-use crate::core::Digest;
 use crate::core::error::{Error, Result};
 
 /// An index in a repository.
@@ -20,8 +20,7 @@ use crate::core::error::{Error, Result};
 pub struct Index {
     /// Its path, relative to the base URL of the repository.
     pub path: String,
-    /// Its digest.
-    pub sha256: Digest,
+    pub checksum: Checksum,
     /// Its decompressed size in bytes.
     pub unpacked: Option<u64>,
 }
@@ -106,7 +105,7 @@ fn element(start: &BytesStart<'_>) -> quick_xml::Result<Element> {
 
 /// Parses a `repomd.xml`.
 ///
-/// Errors (`Invalid`): invalid XML; no primary index; an index without a sha256 digest.
+/// Errors (`Invalid`): invalid XML; no primary index; an index without a secure digest.
 pub fn parse_repomd(what: &str, bytes: &[u8]) -> Result<Repomd> {
     let mut found = [("primary", Named::default()), ("modules", Named::default())];
     each_element(what, &mut &bytes[..], &mut |around, ended| {
@@ -114,7 +113,7 @@ pub fn parse_repomd(what: &str, bytes: &[u8]) -> Result<Repomd> {
         let Some((_, index)) = found.iter_mut().find(|(name, _)| *name == kind) else { return Ok(()) };
         match ended.name.as_str() {
             "location" => index.path = Some(inside(what, ended.get("href"))?),
-            "checksum" if ended.get("type") == "sha256" => index.sha256 = Some(ended.text.trim().parse()?),
+            "checksum" => index.checksum = Checksum::read(ended.get("type"), &ended.text)?,
             "open-size" => index.unpacked = ended.text.trim().parse().ok(),
             _ => {}
         }
@@ -130,17 +129,17 @@ pub fn parse_repomd(what: &str, bytes: &[u8]) -> Result<Repomd> {
 #[derive(Default)]
 struct Named {
     path: Option<String>,
-    sha256: Option<Digest>,
+    checksum: Option<Checksum>,
     unpacked: Option<u64>,
 }
 
 impl Named {
     fn index(self, what: &str, kind: &str) -> Result<Option<Index>> {
-        match (self.path, self.sha256) {
-            (Some(path), Some(sha256)) => Ok(Some(Index { path, sha256, unpacked: self.unpacked })),
+        match (self.path, self.checksum) {
+            (Some(path), Some(checksum)) => Ok(Some(Index { path, checksum, unpacked: self.unpacked })),
             (None, _) => Ok(None),
-            (Some(_), None) => Err(Error::invalid(format!("{what} has no sha256 of the {kind}"))
-                .hint("older digests are not secure; ask the repository's owner to publish SHA256")),
+            (Some(_), None) => Err(Error::invalid(format!("{what} has no SHA-256 or SHA-512 digest of the {kind}"))
+                .hint("ask the repository's owner to publish one of these: MD5 and SHA-1 are not secure")),
         }
     }
 }
@@ -163,14 +162,14 @@ pub fn read_primary(
             if own != arch && own != "noarch" {
                 return Ok(());
             }
-            let candidate = gathered.candidate(what, repository)?;
+            let candidate = gathered.candidate(what, repository);
             return match modules.of(&candidate.name, &candidate.version, &own) {
                 Some(module) => catalog.set_aside(candidate, module),
                 None => catalog.add(candidate),
             };
         }
         if around.iter().any(|e| e.name == "package") {
-            package.take(what, around.last().map(|e| e.name.as_str()).unwrap_or_default(), &ended)?;
+            package.take(around.last().map(|e| e.name.as_str()).unwrap_or_default(), &ended);
         }
         Ok(())
     })
@@ -182,12 +181,12 @@ struct Gathered {
     version: String,
     path: String,
     size: Option<u64>,
-    sha256: Option<Digest>,
+    checksum: Option<Checksum>,
     fields: BTreeMap<String, String>,
 }
 
 impl Gathered {
-    fn take(&mut self, what: &str, parent: &str, ended: &Element) -> Result<()> {
+    fn take(&mut self, parent: &str, ended: &Element) {
         let mut line = |field: &str, text: &str| {
             let value = self.fields.entry(field.to_owned()).or_default();
             if !value.is_empty() {
@@ -209,11 +208,9 @@ impl Gathered {
                     ended.get("rel")
                 ));
             }
-            ("package", "checksum") if ended.get("type") == "sha256" => {
-                self.sha256 = Some(ended.text.trim().parse()?);
-            }
+            ("package", "checksum") => self.checksum = Checksum::read(ended.get("type"), &ended.text).ok().flatten(),
             ("package", "size") => self.size = ended.get("package").parse().ok(),
-            ("package", "location") => self.path = inside(what, ended.get("href"))?,
+            ("package", "location") => self.path = ended.get("href").to_owned(),
             ("format", "file") => line("Files", &clean(&ended.text)),
             (_, "rpm:entry") => {
                 if let Some((_, field)) = RELATIONS.iter().find(|(element, _)| *element == parent) {
@@ -222,35 +219,39 @@ impl Gathered {
             }
             _ => {}
         }
-        Ok(())
     }
 
-    fn candidate(self, what: &str, repository: usize) -> Result<Candidate> {
-        let name = self.fields.get("Name").cloned().unwrap_or_default();
-        let lacks = |thing: &str| Error::invalid(format!("{what}, package `{name}`, has no {thing}"));
-        if name.is_empty() || self.version.is_empty() || self.path.is_empty() {
-            return Err(lacks("name, version or location"));
-        }
-        let mut provides = Vec::new();
+    fn file(&self, what: &str) -> Result<PoolFile> {
+        let lacks = |thing: &str| Error::invalid(format!("{what} has no {thing} for it"));
+        Ok(PoolFile {
+            path: inside(what, &self.path)?,
+            size: self.size.ok_or_else(|| lacks("size"))?,
+            checksum: self.checksum.clone().ok_or_else(|| lacks("SHA-256 or SHA-512 digest"))?,
+        })
+    }
+
+    fn candidate(self, what: &str, repository: usize) -> Candidate {
+        let (mut provides, mut file) = (Vec::new(), self.file(what));
         for text in self.fields.get("Provides").into_iter().flat_map(|p| p.lines()) {
-            for relation in parse_rpm(text)?.into_iter().flat_map(|r| r.any) {
+            let relations = parse_rpm(text).map_err(|error| file = Err(error)).unwrap_or_default();
+            for relation in relations.into_iter().flat_map(|r| r.any) {
                 let version = relation.constraint.filter(|(op, _)| *op == Op::Equal).map(|(_, version)| version);
                 provides.push((relation.name, version));
             }
         }
         provides.extend(self.fields.get("Files").into_iter().flat_map(|f| f.lines()).map(|f| (f.to_owned(), None)));
-        Ok(Candidate {
+        Candidate {
+            name: self.fields.get("Name").cloned().unwrap_or_default(),
             repository,
             base: false,
             rank: 0,
-            size: self.size.ok_or_else(|| lacks("size"))?,
-            sha256: self.sha256.clone().ok_or_else(|| lacks("sha256"))?,
+            preference: Preference::Automatic,
+            is_phased: false,
+            file: file.map_err(|error| error.to_string()),
             provides,
             fields: render(&self.fields, &["Name", "Arch"]),
-            path: self.path.clone(),
-            version: self.version.clone(),
-            name: name.clone(),
-        })
+            version: self.version,
+        }
     }
 }
 
@@ -277,8 +278,9 @@ mod tests {
 
     use super::super::local::{local_index, local_release};
     use super::super::pool::{LocalPackage, pool_path};
-    use super::super::resolve::resolve;
+    use super::super::resolve::{Request, resolve};
     use super::*;
+    use crate::core::Digest;
     use crate::inventory::{Arch, PackageKind};
 
     const PRIMARY: &str = r#"<?xml version="1.0" encoding="UTF-8"?>
@@ -304,17 +306,18 @@ mod tests {
     #[test]
     fn resolved_rpm_packages_survive_round_trip_through_local_metadata() -> Result<()> {
         let read = catalog(PRIMARY)?;
-        let set = resolve(&read, &["app"], true)?;
+        let set = resolve(&read, &[Request::parse("app")], true)?;
         let shown: Vec<String> =
             set.iter().map(|i| format!("{} {}", read.get(*i).name, read.get(*i).version)).collect();
         assert_eq!(shown, ["app 1.0-2", "extra 1-1", "lib 1:2-1"]);
         let controls: Vec<_> = set.iter().map(|i| read.get(*i).control()).collect();
+        let sha256 = Digest::of(b"");
         let local: Vec<LocalPackage<'_>> = set
             .iter()
             .zip(&controls)
             .map(|(i, control)| {
                 let own = read.get(*i);
-                LocalPackage { name: &own.name, version: &own.version, sha256: &own.sha256, size: own.size, control }
+                LocalPackage { name: &own.name, version: &own.version, sha256: &sha256, size: 7, control }
             })
             .collect();
         let xml = local_index(PackageKind::Rpm, Arch::Amd64, &local);
@@ -322,19 +325,23 @@ mod tests {
         for index in again.places() {
             let (new, old) = (again.get(index), read.get(set[index]));
             assert_eq!((&new.name, &new.version, new.control()), (&old.name, &old.version, old.control()));
-            assert_eq!(new.path, pool_path(PackageKind::Rpm, &old.name, &old.version, Arch::Amd64));
+            let path = pool_path(PackageKind::Rpm, &old.name, &old.version, Arch::Amd64);
+            assert_eq!(new.file.clone().map(|file| file.path), Ok(path));
         }
         let digest = Digest::of(xml.as_bytes());
         let (_, repomd) = local_release(PackageKind::Rpm, Arch::Amd64, &digest, xml.len() as u64);
-        assert_eq!(parse_repomd("the test", repomd.as_bytes())?.primary.sha256, digest);
+        assert_eq!(parse_repomd("the test", repomd.as_bytes())?.primary.checksum, Checksum::Sha256(digest));
         Ok(())
     }
 
     #[test]
     fn unsupported_rpm_relation_is_reported_with_its_package() {
         let odd = PRIMARY.replace("(none or lib &gt;= 2)", "(a unless b)");
-        let said =
-            catalog(&odd).and_then(|c| resolve(&c, &["app"], true)).err().map(|e| e.report()).unwrap_or_default();
+        let said = catalog(&odd)
+            .and_then(|c| resolve(&c, &[Request::parse("app")], true))
+            .err()
+            .map(|e| e.report())
+            .unwrap_or_default();
         assert!(said.contains("(a unless b)") && said.contains("app 1.0-2"), "{said}");
     }
 
@@ -349,7 +356,7 @@ mod tests {
             let mut edited = PRIMARY.to_owned();
             edited.insert_str(at % PRIMARY.len(), &put);
             if let Ok(read) = catalog(&edited) {
-                let _ = resolve(&read, &["app"], true);
+                let _ = resolve(&read, &[Request::parse("app")], true);
             }
             let _ = parse_repomd("the test", edited.as_bytes());
         }

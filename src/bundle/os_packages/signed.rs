@@ -10,6 +10,7 @@ use std::sync::Arc;
 use super::{Candidate, Keyring, check_rpm};
 use crate::bundle::fetch::fetch;
 use crate::bundle::proven::Proven;
+use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
 use crate::oci::http::WebRequest;
 
@@ -20,11 +21,12 @@ use crate::oci::http::WebRequest;
 pub(super) async fn key_of(
     ask: &WebRequest<'_>,
     package: &Candidate,
+    digest: &Digest,
     keyring: Arc<Keyring>,
     now: Option<i64>,
 ) -> Result<String> {
-    let path = fetch(ask, &package.sha256, &|_, _| {}).await?;
-    let (digest, url) = (package.sha256.clone(), ask.url.clone());
+    let path = fetch(ask, digest, &|_, _| {}).await?;
+    let (digest, url) = (digest.clone(), ask.url.clone());
     let work = tokio::task::spawn_blocking(move || {
         let proven = Proven::of_cache(&path, &digest)?;
         check_rpm(&url, &keyring, &|| Ok(Box::new(proven.reader())), now)

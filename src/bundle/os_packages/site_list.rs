@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use super::catalog::PackageIndex;
+use super::catalog::{PackageIndex, Preference};
 use super::relation::compare;
+use super::walk::Root;
 use crate::core::error::{Error, Result};
 use crate::inventory::PackageKind;
 
@@ -67,13 +68,20 @@ impl SiteList {
         if all.0.is_empty() { Err(invalid(format!("lists no {} package", kind.as_str()))) } else { Ok(all) }
     }
 
-    /// The names of the packages of which the repository with this number has a newer version.
-    pub(super) fn updates<'a>(&'a self, catalog: &'a PackageIndex, repository: usize) -> impl Iterator<Item = &'a str> {
-        self.0.iter().filter_map(move |((kind, name), listed)| {
-            let mut offers = catalog.named(name).into_iter().map(|place| catalog.get(place));
-            let is_newer = |version: &str| compare(*kind, version, &listed.oldest).is_gt();
-            offers.any(|offer| offer.repository == repository && is_newer(&offer.version)).then_some(name.as_str())
-        })
+    /// The packages of which the repository with this number has a newer version that apt or dnf would install.
+    pub(super) fn updates(&self, catalog: &PackageIndex, repository: usize) -> Vec<Root> {
+        let update = |((kind, name), listed): (&(PackageKind, String), &Listed)| {
+            let order = |place: &usize| compare(*kind, &catalog.get(*place).version, &listed.oldest);
+            let mut versions = catalog.named(name);
+            versions.retain(|place| order(place).is_ge() && catalog.get(*place).preference != Preference::OnRequest);
+            let preferred = catalog.get(*versions.first()?).preference;
+            let is_offer = |place: &usize| {
+                let own = catalog.get(*place);
+                own.repository == repository && own.preference == preferred && order(place).is_gt()
+            };
+            versions.iter().any(is_offer).then(|| Root { name: name.clone(), versions })
+        };
+        self.0.iter().filter_map(update).collect()
     }
 
     /// The places in the catalog of the packages that every host has in that version, or a newer one.

@@ -10,7 +10,7 @@ const MAX_STANZA: usize = 1 << 20;
 
 /// Calls `each` for every stanza of `reader`. Only one stanza is in memory at a time.
 ///
-/// Errors (`Invalid`): a stanza of more than 1 MiB; text that is not UTF-8. Errors of `each` are returned unchanged.
+/// Errors (`Invalid`): a stanza of more than 1 MiB. Errors of `each` are returned unchanged.
 pub fn each_stanza(
     what: &str,
     reader: &mut dyn BufRead,
@@ -30,9 +30,8 @@ pub fn each_stanza(
         if blank {
             bytes.truncate(start);
             if !bytes.is_empty() {
-                let text = std::str::from_utf8(&bytes)
-                    .map_err(|e| Error::invalid(format!("{what} is not UTF-8 text")).source(e))?;
-                each(&Stanza(text))?;
+                // The names of maintainers are in Latin-1 in some old entries.
+                each(&Stanza(&String::from_utf8_lossy(&bytes)))?;
                 bytes.clear();
             }
         }

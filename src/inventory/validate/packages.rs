@@ -80,7 +80,7 @@ fn one(path: &Path, repository: &PackageRepository, found: &mut Vec<Finding>) {
         found.push(Finding::error(
             under(&under(path, "names"), index),
             format!("\"{}\" is not the name of a package", shown(name)),
-            "write the name alone, like \"conntrack\": the version is the newest that is found, and the lock pins it",
+            "write it like \"conntrack\" for the newest version, or like \"conntrack=1:1.4.7-1\"",
         ));
     }
 }
@@ -120,7 +120,10 @@ fn is_path(text: &str) -> bool {
 
 // Whether both dpkg and rpm accept the name. It is an argument of apt-get and dnf, so it must not begin with a dash.
 fn is_package_name(text: &str) -> bool {
-    text.len() >= 2
+    let (text, version) = text.split_once('=').unwrap_or((text, "1"));
+    version.starts_with(|c: char| c.is_ascii_digit())
+        && version.bytes().all(|b| b.is_ascii_alphanumeric() || b"+-._~:^".contains(&b))
+        && text.len() >= 2
         && text.bytes().next().is_some_and(|b| b.is_ascii_alphanumeric())
         && text.bytes().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'+' | b'-' | b'.' | b'_'))
         // apt-get reads `name+` and `name-` as "install" and "remove".
@@ -134,7 +137,7 @@ mod tests {
     #[test]
     fn package_names_and_repository_paths_are_validated() {
         assert!(is_package_name("libstdc++6") && is_package_name("python3.11") && is_package_name("NetworkManager"));
-        for bad in ["", "a", "-y", "a b", "a=1", "nano-", "a/b", "a;b"] {
+        for bad in ["", "a", "-y", "a b", "ab=", "ab=-y", "ab=1 2", "nano-", "a/b", "a;b"] {
             assert!(!is_package_name(bad), "{bad}");
         }
         assert!(is_path("bookworm") && is_path("./") && is_path("stable/updates"));
