@@ -13,6 +13,7 @@ use super::probe::{Answer, FileKind, FileState, Probe, UnitState};
 use crate::core::Digest;
 use crate::core::error::{Error, Result};
 use crate::core::escape::{shell_quote, visible};
+use crate::core::kubernetes::other_sysctl_form;
 use crate::core::node_paths::NODE_BLOB_DIR;
 
 /// The maximum number of bytes that a `Content` probe reads of a file. `probe.sh` contains the same number.
@@ -40,7 +41,7 @@ pub fn render(probes: &[Probe]) -> String {
             Probe::Content(path) => writeln!(script, "file {n} {} 1", shell_quote(path)),
             Probe::Unit(name) => writeln!(script, "unit {n} {}", shell_quote(name)),
             Probe::Sysctl(key) => {
-                writeln!(script, "sysctl_ {n} {}", shell_quote(&format!("/proc/sys/{}", key.replace('.', "/"))))
+                writeln!(script, "sysctl_ {n} {}", shell_quote(&format!("/proc/sys/{}", other_sysctl_form(key))))
             }
             Probe::Dir(path) => writeln!(script, "dir {n} {}", shell_quote(path)),
             Probe::Blob(digest) if blobs.is_empty() => {

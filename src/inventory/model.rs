@@ -384,7 +384,7 @@ pub enum CgroupDriver {
 pub struct Cni {
     /// The pod network plugin.
     pub plugin: CniPlugin,
-    /// The MTU of pod interfaces. Default: the plugin's own default.
+    /// With "bridge": the MTU of pod interfaces. Default: 1500, or the lower MTU of the node's own interface.
     pub mtu: Option<u32>,
     /// With "bridge": whether packets of pods leave the cluster with the address of their node. Default: true. Set it to
     /// false where the routers of the site have routes to the pods.
@@ -482,6 +482,14 @@ pub struct Preflight {
     /// How many workers `--skip-unreachable` may skip: a number, or a share of the workers, rounded down to at least one.
     #[schemars(with = "super::formats::ShareText")]
     pub max_unreachable: Share,
+}
+
+impl Preflight {
+    /// Whether the failure of this check is only a warning.
+    #[must_use]
+    pub fn ignores(&self, check: &str) -> bool {
+        self.ignore.iter().any(|own| own == check)
+    }
 }
 
 impl Default for Preflight {

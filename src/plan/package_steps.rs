@@ -31,7 +31,7 @@ fn wanted(input: &Input<'_>, node: &Node, arch: Arch) -> Result<Option<InstallPa
     }
     let host = input.facts.hosts.get(&node.name);
     let os = host.map(|f| f.os_id.as_str()).unwrap_or_default();
-    let kind = PackageKind::of_os(os).ok_or_else(|| {
+    let kind = host.and_then(HostFacts::package_kind).ok_or_else(|| {
         Error::invalid(format!("[packages] lists packages, but provision cannot install packages on the system `{os}`"))
             .on(&node.name)
             .hint("remove [packages] and install the packages yourself")

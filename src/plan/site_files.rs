@@ -87,7 +87,7 @@ pub(super) fn time(inv: &Inventory, node: &Node, host: &HostFacts) -> Result<Opt
         return Ok(None);
     }
     let [of_debian, chronyd, timesyncd] = TIME_UNITS;
-    let kind = PackageKind::of_os(&host.os_id);
+    let kind = host.package_kind();
     let packages = kind.filter(|_| node.role != Role::Etcd).map(|kind| inv.packages.of_pool(kind, node.pool.as_ref()));
     let has = |unit: &str| host.time_units.iter().any(|own| own == unit);
     let gets = |package: &str| packages.iter().flatten().any(|name| *name == package);
@@ -117,8 +117,8 @@ pub(super) fn time(inv: &Inventory, node: &Node, host: &HostFacts) -> Result<Opt
 fn trust_store(inv: &Inventory, node: &Node, host: &HostFacts) -> Option<Wanted> {
     let files: Vec<&PathBuf> = inv.levels(node.pool.as_deref()).flat_map(|level| &level.ca_files).collect();
     let text = files.iter().map(|file| Some(text_of(inv, file)?.trim_end().to_owned() + "\n")).collect();
-    let (dir, update) = match PackageKind::of_os(&host.os_id) {
-        _ if host.os_id.contains("suse") || host.os_id == "sles" => {
+    let (dir, update) = match host.package_kind() {
+        _ if host.distributions().any(|id| id.contains("suse") || id == "sles") => {
             ("/etc/pki/trust/anchors", "update-ca-certificates")
         }
         Some(PackageKind::Deb) => ("/usr/local/share/ca-certificates", "update-ca-certificates --fresh"),

@@ -1,7 +1,7 @@
 //! The kernel settings of a node. Pure.
 
 use crate::cluster::facts::{HostFacts, INOTIFY};
-use crate::core::kubernetes::{FILTER_BRIDGES, FORWARD_IPV4, FORWARD_IPV6, KERNEL_DEFAULTS};
+use crate::core::kubernetes::{FILTER_BRIDGES, FORWARD_IPV4, FORWARD_IPV6, KERNEL_DEFAULTS, other_sysctl_form};
 use crate::inventory::{Inventory, Node};
 
 /// A kernel setting of a node.
@@ -26,6 +26,14 @@ pub(super) fn sysctls(inv: &Inventory, node: &Node, facts: &HostFacts, bridge_nf
     }
     let mut all: Vec<Sysctl> =
         all.into_iter().map(|(key, reason)| Sysctl { key: key.into(), value: "1".into(), reason }).collect();
+    // Before forwarding, which removes these routes at once.
+    let advertised =
+        facts.site.advertised.iter().filter(|_| forwarding(inv).contains(&FORWARD_IPV6)).map(|link| Sysctl {
+            key: other_sysctl_form(&format!("net/ipv6/conf/{link}/accept_ra")),
+            value: "2".into(),
+            reason: "the host must keep the routes of router advertisements while it forwards",
+        });
+    all = advertised.chain(all).collect();
     if inv.kubelet.config.get("protectKernelDefaults") == Some(&true.into()) {
         let reason = "the kubelet does not start with other values (protectKernelDefaults)";
         all.extend(KERNEL_DEFAULTS.map(|(key, value)| Sysctl { key: key.into(), value: value.into(), reason }));
@@ -38,7 +46,12 @@ pub(super) fn sysctls(inv: &Inventory, node: &Node, facts: &HostFacts, bridge_nf
     }));
     let mut tuning = inv.tuning(node.pool.as_deref());
     tuning.sysctls.extend(tuning.huge_pages.map(|count| ("vm.nr_hugepages".to_owned(), count.to_string())));
-    all.retain(|sysctl| !tuning.sysctls.contains_key(&sysctl.key));
+    all.retain(|sysctl| match tuning.sysctls.get(&sysctl.key) {
+        Some(value) if *value == sysctl.value && sysctl.key.ends_with(".accept_ra") => {
+            tuning.sysctls.remove(&sysctl.key).is_some()
+        }
+        own => own.is_none(),
+    });
     all.extend(tuning.sysctls.into_iter().map(|(key, value)| Sysctl {
         key,
         value,

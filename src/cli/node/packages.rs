@@ -34,7 +34,7 @@ pub(super) async fn packages(args: &Packages, global: &Global) -> Result<ExitCod
     for (name, host) in &facts.hosts {
         let of =
             |kind| Some((kind, installed(kind, answers.get(name)?.get(&packages_probe(kind, &[]))?.output().ok()?)));
-        all.push(PackageKind::of_os(&host.os_id).and_then(of).filter(|(_, own)| !own.is_empty()).ok_or_else(|| {
+        all.push(host.package_kind().and_then(of).filter(|(_, own)| !own.is_empty()).ok_or_else(|| {
             Error::failed("failed to list the installed packages; no list was written")
                 .on(name)
                 .hint("check that `dpkg-query -W` or `rpm -qa` works there, or set `maintenance` for the worker")

@@ -8,7 +8,7 @@ use crate::cluster::state::Membership;
 use crate::inventory::{CatalogEntry, Inventory, NeededPackage, Node, PackageKind};
 
 fn package_name<'a>(package: &'a NeededPackage, host: &HostFacts) -> &'a str {
-    if PackageKind::of_os(&host.os_id) == Some(PackageKind::Rpm) { &package.rpm } else { &package.deb }
+    if host.package_kind() == Some(PackageKind::Rpm) { &package.rpm } else { &package.deb }
 }
 
 /// The packages of a component that a host neither has nor gets from `[packages]`.

@@ -10,6 +10,7 @@ echo "kernel=$release"
 echo "glibc=$(getconf GNU_LIBC_VERSION 2>/dev/null)"
 [ ! -r /etc/os-release ] || . /etc/os-release
 echo "os_id=${ID:-unknown}"
+echo "os_like=${ID_LIKE:-}"
 echo "os_version=${VERSION_ID:-}"
 # Only GNU's date limits the digits of %N, and that of BusyBox may have no %N.
 now=$(date +%s.%N)

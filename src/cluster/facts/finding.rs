@@ -27,3 +27,10 @@ pub struct Finding {
 /// The remedy for a probe that failed or timed out.
 pub(super) const SLOW_HOST: &str =
     "check that `systemctl status` and `df` answer on the host and that /run is not full, then run the command again";
+
+impl std::fmt::Display for Finding {
+    /// The form of a warning in a plan.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}: {}: {}", self.host, self.check, self.message)
+    }
+}

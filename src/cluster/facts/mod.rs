@@ -4,6 +4,7 @@ mod adoption;
 mod capacity;
 mod certificate_checks;
 mod certificates;
+mod clock_checks;
 mod cluster_state;
 mod component_checks;
 mod disk_checks;

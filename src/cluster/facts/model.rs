@@ -71,6 +71,9 @@ pub struct HostFacts {
     pub glibc: Option<String>,
     /// ID of os-release.
     pub os_id: String,
+    /// ID_LIKE of os-release: the distributions that it is derived from.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub os_like: Vec<String>,
     /// VERSION_ID of os-release.
     pub os_version: String,
     /// The node's clock minus the operator's, in milliseconds. The round trip limits the accuracy.
@@ -241,6 +244,15 @@ impl HostFacts {
     #[must_use]
     pub fn arch(&self) -> Option<Arch> {
         Arch::from_uname(&self.machine)
+    }
+    /// The id of its distribution, and then those that it is derived from.
+    pub fn distributions(&self) -> impl Iterator<Item = &str> {
+        std::iter::once(&self.os_id).chain(&self.os_like).map(String::as_str)
+    }
+    /// The type of its packages; `None` when provision cannot install packages there.
+    #[must_use]
+    pub fn package_kind(&self) -> Option<PackageKind> {
+        self.distributions().find_map(PackageKind::of_os)
     }
     /// Whether the host is neither a node nor a member of etcd yet.
     #[must_use]

@@ -41,7 +41,7 @@ pub(super) fn macs(node: &Node, host: &HostFacts) -> Vec<String> {
         host.site.addresses.iter().filter(|a| !a.mac.is_empty() && node.addresses().any(|own| own == a.net.addr()));
     let mut own: Vec<String> = own.map(|a| a.mac.clone()).collect();
     own.dedup();
-    if own.is_empty() { host.macs.clone() } else { own }
+    if host.site.addresses.is_empty() { host.macs.clone() } else { own }
 }
 
 /// The servers that the inventory names by their address.
@@ -131,5 +131,22 @@ pub(super) fn other_subnet(
             format!("{name} ({ip}) is in another subnet, and the pod network `bridge` needs all nodes in one"),
             "put all nodes into one subnet, or set platform.cni to a pod network with tunnels, like \"cilium\"",
         );
+    }
+}
+
+/// Reports pods whose packets would be too large for the interface of their node.
+pub(super) fn mtu(
+    inv: &Inventory,
+    node: &Node,
+    host: &HostFacts,
+    new: Severity,
+    find: &mut impl FnMut(&str, Severity, String, &str),
+) {
+    let Some((link, most)) = host.site.link_of(node.address).filter(|_| inv.cni.plugin == CniPlugin::Bridge) else {
+        return;
+    };
+    if let Some(mtu) = inv.cni.mtu.filter(|mtu| *mtu > most) {
+        let remedy = "lower cni.mtu, or remove it: the default fits the interface";
+        find("mtu", new, format!("cni.mtu is {mtu}, and its interface {link} has an MTU of {most}"), remedy);
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::adoption::Adoption;
 use super::certificate_checks::{expired_certificates, remedy_of_silence};
+use super::clock_checks::clocks;
 use super::disk_checks::{free_space, mount_options};
 use super::endpoint_checks::interface;
 use super::finding::{Finding, SLOW_HOST, Severity};
@@ -11,7 +12,7 @@ use super::firewall_checks::{closed_ports, dropped_pods};
 use super::kubeadm_checks::{etcd_data, external_etcd, kubeadm_checks, refused_by_kubeadm};
 use super::members::{members, shares};
 use super::model::{CgroupVersion, Facts, HostFacts, INOTIFY};
-use super::network_checks::{hidden, macs, other_subnet};
+use super::network_checks::{hidden, macs, mtu, other_subnet};
 use super::program_checks::{modules, programs};
 use super::runtime_checks::other_runtimes;
 use super::site_checks::{at_boot, fapolicyd};
@@ -180,6 +181,7 @@ fn of_site(
     if node.role != Role::Etcd {
         hidden(inv, host, new, find);
         other_subnet(inv, node, host, new, find);
+        mtu(inv, node, host, new, find);
         at_boot(inv, host, find);
     }
 }
@@ -404,30 +406,6 @@ fn between_hosts(inv: &Inventory, facts: &Facts, all: &mut Vec<Finding>) {
     }
     clocks(inv, facts, all);
     authorities(inv, facts, all);
-}
-
-/// Compares all clocks with the one in the middle, so that a host whose clock is wrong is reported, and not all others.
-fn clocks(inv: &Inventory, facts: &Facts, all: &mut Vec<Finding>) {
-    let mut offsets: Vec<(&String, &HostFacts)> = facts.hosts.iter().collect();
-    offsets.sort_by_key(|(_, host)| host.clock_offset_ms);
-    let Some(&(base, middle)) = offsets.get(offsets.len().saturating_sub(1) / 2) else { return };
-    for (name, host) in offsets {
-        // Each offset has an uncertainty, so only a difference beyond both uncertainties counts.
-        let apart = host.clock_offset_ms.abs_diff(middle.clock_offset_ms);
-        let doubt = host.clock_uncertainty_ms + middle.clock_uncertainty_ms;
-        if apart.saturating_sub(doubt) > inv.preflight.clock_skew_ms {
-            // Such a host gets its time servers and waits for them before it joins.
-            let pool = inv.hosts.iter().find(|own| own.name == *name).and_then(|own| own.pool.as_deref());
-            let is_set = host.is_new() && !inv.time_servers(pool).is_empty();
-            all.push(Finding {
-                check: "clock".into(),
-                host: name.clone(),
-                severity: if is_set { Severity::Warning } else { Severity::Error },
-                message: format!("its clock differs from that of {base} by {apart} ms (uncertainty {doubt} ms)"),
-                remedy: "run an NTP client (chrony) on every host against the same source".into(),
-            });
-        }
-    }
 }
 
 /// Checks that the CA of every member is one that the cluster trusts. During the rotation of a CA the nodes trust both

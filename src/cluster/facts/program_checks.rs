@@ -22,18 +22,18 @@ const PACKAGES: [(&str, &[&str], &[&str]); 13] = [
     ("sysctl", &["procps"], &["procps-ng"]),
 ];
 /// How the names of packages with kernel modules begin.
-const MODULE_PACKAGES: [&str; 4] = ["kernel-modules", "kernel-uek-modules", "linux-modules", "linux-image"];
+pub(super) const MODULE_PACKAGES: [&str; 4] = ["kernel-modules", "kernel-uek-modules", "linux-modules", "linux-image"];
 /// Programs that a node can run without, until a step needs them.
 const NOT_FOR_MEMBERS: [&str; 3] = ["awk", "find", "gzip"];
 
 /// The packages that `apply` installs on a host. A host that runs only etcd gets none.
 pub(super) fn listed<'a>(inv: &'a Inventory, node: &Node, host: &HostFacts) -> Vec<&'a str> {
-    let kind = PackageKind::of_os(&host.os_id).filter(|_| node.role != Role::Etcd);
+    let kind = host.package_kind().filter(|_| node.role != Role::Etcd);
     kind.map(|kind| inv.packages.of_pool(kind, node.pool.as_ref())).unwrap_or_default()
 }
 
 fn packages_of(host: &HostFacts, program: &str) -> &'static [&'static str] {
-    let rpm = PackageKind::of_os(&host.os_id) == Some(PackageKind::Rpm);
+    let rpm = host.package_kind() == Some(PackageKind::Rpm);
     PACKAGES.iter().find(|row| row.0 == program).map_or(&[], |row| if rpm { row.2 } else { row.1 })
 }
 
@@ -90,10 +90,21 @@ pub(super) fn modules(
                       preflight.ignore if pods work without it";
         (Severity::Error, remedy.to_owned())
     };
-    for module in host.modules.keys().filter(|module| host.module(module) == ModuleState::Missing) {
-        // The pods of a member may have worked without it.
-        let is_essential = ["overlay", "br_netfilter"].contains(&module.as_str());
-        let severity = if host.state.joined && !is_essential { Severity::Warning } else { severity };
-        find("modules", severity, format!("kernel module {module} is neither built in nor loadable"), &remedy);
+    for (module, most) in missing_modules(host) {
+        find(
+            "modules",
+            severity.min(most),
+            format!("kernel module {module} is neither built in nor loadable"),
+            &remedy,
+        );
     }
+}
+
+/// The modules that a host lacks, each with how severe that is. The pods of a member may have worked without one.
+pub(super) fn missing_modules(host: &HostFacts) -> impl Iterator<Item = (&str, Severity)> {
+    let missing = host.modules.keys().map(String::as_str).filter(|module| host.module(module) == ModuleState::Missing);
+    missing.map(|module| {
+        let is_essential = ["overlay", "br_netfilter"].contains(&module);
+        (module, if host.state.joined && !is_essential { Severity::Warning } else { Severity::Error })
+    })
 }

@@ -62,7 +62,7 @@ pub(super) fn host_facts(all: &Answers, sent_ms: i64, received_ms: i64) -> Resul
     all.required(Query::Facts, check_numbers).unwrap_or_else(&mut note);
     let machine = all.required(Query::Facts, |answer| machine(answer, sent_ms, received_ms))?;
     Ok(HostFacts {
-        packages: packages(all, &machine.os_id).map_err(&mut note).unwrap_or_default(),
+        packages: packages(all, machine.package_kind()).map_err(&mut note).unwrap_or_default(),
         updates_packages: exists(PACKAGE_UPDATE),
         state: all.required(Query::NodeState, node_state)?,
         upgrade: all.required(Query::Upgrade, upgrade_state)?,
@@ -98,8 +98,8 @@ pub(super) fn host_facts(all: &Answers, sent_ms: i64, received_ms: i64) -> Resul
 
 /// Errors: the package manager lists nothing. The packages of the inventory would count as missing, and be installed
 /// without a drain.
-fn packages(all: &Answers, os_id: &str) -> Result<String> {
-    let probe = PackageKind::of_os(os_id).map(|kind| packages_probe(kind, &[]));
+fn packages(all: &Answers, kind: Option<PackageKind>) -> Result<String> {
+    let probe = kind.map(|kind| packages_probe(kind, &[]));
     let Some(probe) = probe.filter(|probe| all.probes.contains(probe)) else { return Ok(String::new()) };
     let is_package = |line: &str| line.starts_with(|c: char| c.is_ascii_alphanumeric()) && line.contains(' ');
     let listed = all.to(&probe).output().ok().filter(|text| text.lines().any(is_package));
@@ -138,6 +138,7 @@ fn machine(answer: &Answer, sent_ms: i64, received_ms: i64) -> Result<HostFacts>
         kernel: text("kernel")?,
         glibc: text("glibc").ok(),
         os_id: text("os_id")?,
+        os_like: fields.optional("os_like").unwrap_or_default().split_whitespace().map(str::to_owned).collect(),
         os_version: text("os_version")?,
         now_s: now_ms / 1000,
         clock_offset_ms: if now_ms == 0 { 0 } else { now_ms.saturating_sub(i64::midpoint(sent_ms, received_ms)) },

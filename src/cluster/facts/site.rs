@@ -1,11 +1,12 @@
 //! How the site has set up a host: file systems, networks, and programs that change the host at boot.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
+use crate::core::kubernetes::other_sysctl_form;
 use crate::core::node_paths::STATE_DIR;
 use crate::inventory::{EtcdMode, Inventory, Node, Role};
 
@@ -25,6 +26,10 @@ pub struct Site {
     pub unmeasured: Vec<String>,
     /// The addresses with global scope.
     pub addresses: Vec<Address>,
+    /// The MTU of each interface that has such an address.
+    pub mtus: BTreeMap<String, u32>,
+    /// The interfaces on which the kernel takes routes from IPv6 router advertisements.
+    pub advertised: BTreeSet<String>,
     /// The routes of the main table. On a host that provision has changed, only those without a gateway.
     pub routes: Vec<Route>,
     /// The addresses that the host needs, each with what it is, like a name server.
@@ -114,10 +119,19 @@ fn address(line: &str) -> Option<Address> {
     Some(Address { net, interface, mac: mac.unwrap_or_default().into() })
 }
 
+/// Whether a name from a host can be a part of the name of a sysctl.
+fn is_interface(name: &str) -> bool {
+    let is_word =
+        |part: &str| !part.is_empty() && part.bytes().all(|b| b.is_ascii_alphanumeric() || b"_-".contains(&b));
+    name.len() < 16 && name.split('.').all(is_word)
+}
+
 fn sysctl(line: &str) -> Option<(String, (String, String))> {
     let (file, setting) = line.split_once('\t')?;
     let (key, value) = setting.split_once('=')?;
-    let key = key.trim().trim_start_matches('-').replace('/', ".");
+    let key = key.trim().trim_start_matches('-');
+    let is_path = key.chars().find(|c| "./".contains(*c)) == Some('/');
+    let key = if is_path { other_sysctl_form(key) } else { key.to_owned() };
     // Two names of one setting.
     let key = if key == "net.ipv4.conf.all.forwarding" { "net.ipv4.ip_forward".into() } else { key };
     Some((key, (file.into(), value.split_whitespace().collect::<Vec<_>>().join(" "))))
@@ -136,6 +150,10 @@ impl Site {
                 },
                 "unmeasured" => site.unmeasured.push(value.into()),
                 "address" => site.addresses.extend(address(value)),
+                "mtu" => site
+                    .mtus
+                    .extend(value.split_once(' ').and_then(|(link, mtu)| Some((link.into(), mtu.parse().ok()?)))),
+                "advertised" => site.advertised.extend(is_interface(value).then(|| value.into())),
                 "route" => site.route(value),
                 "name_server" => site.peers.extend(value.parse().ok().map(|ip| (ip, "the name server".into()))),
                 "host" => {
@@ -168,6 +186,13 @@ impl Site {
             _ if *to == "default" => self.peers.extend(via.map(|via| (via, "the gateway".into()))),
             _ => {}
         }
+    }
+
+    /// The interface with this address, and its MTU. `None` when that is the loopback interface, or has no usable MTU.
+    #[must_use]
+    pub fn link_of(&self, address: IpAddr) -> Option<(&str, u32)> {
+        let own = self.addresses.iter().find(|own| own.net.addr() == address && own.interface != "lo")?;
+        self.mtus.get(&own.interface).filter(|mtu| **mtu >= 576).map(|mtu| (own.interface.as_str(), *mtu))
     }
 
     /// Whether fapolicyd is in use and reads the files of /etc/fapolicyd/trust.d.

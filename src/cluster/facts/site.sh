@@ -3,7 +3,14 @@ site() {
     for dir; do place "$dir" || echo "site.unmeasured=$dir"; done
     ip -o addr show scope global 2>/dev/null | head -n 200 | while read -r _ link _ address _; do
         echo "site.address=$address $link $(cat "/sys/class/net/$link/address" 2>/dev/null)"
+        echo "site.mtu=$link $(cat "/sys/class/net/$link/mtu" 2>/dev/null)"
     done
+    # With forwarding, the kernel drops the routes of advertisements unless accept_ra is 2. Network managers that read
+    # advertisements themselves set it to 0.
+    ip -6 route show proto ra 2>/dev/null | sed -n 's/.* dev \([^ ]*\).*/\1/p' | sort -u | while read -r link; do
+        ! grep -qsx 1 "/proc/sys/net/ipv6/conf/$link/accept_ra" || echo "site.advertised=$link"
+    done
+    sed -n 's/^net\.ipv6\.conf\.\(.*\)\.accept_ra = 2$/site.advertised=\1/p' /etc/sysctl.d/90-provision.conf 2>/dev/null | tr / .
     # A node has a route for each other node or pod, and they look like those of the site.
     own='^$' && [ ! -s /etc/provision/cluster ] || own=' via '
     { ip -4 route && ip -6 route; } 2>/dev/null | grep -vE "$own| dev (cali|lxc)" | head -n 500 | sed 's/^/site.route=/'

@@ -200,7 +200,7 @@ pub fn kube_vip_pod(inv: &Inventory, _node: &Node, image: &str, first: bool) -> 
 ///
 /// `ipMasq` is off because it would also masquerade packets to the pods of other nodes. The node masquerades only what
 /// leaves the cluster: see [`super::network::Network`].
-pub fn cni_conflist(inv: &Inventory, shares: &[IpNet]) -> Result<String> {
+pub fn cni_conflist(inv: &Inventory, shares: &[IpNet], link_mtu: Option<u32>) -> Result<String> {
     let ranges: Vec<_> = shares.iter().map(|s| json!([{ "subnet": s.to_string() }])).collect();
     let routes: Vec<_> =
         shares.iter().map(|s| json!({ "dst": if matches!(s, IpNet::V4(_)) { "0.0.0.0/0" } else { "::/0" } })).collect();
@@ -208,7 +208,8 @@ pub fn cni_conflist(inv: &Inventory, shares: &[IpNet]) -> Result<String> {
         "type": "bridge", "bridge": "cni0", "isGateway": true, "isDefaultGateway": false, "ipMasq": false,
         "hairpinMode": true, "ipam": { "type": "host-local", "ranges": ranges, "routes": routes },
     });
-    if let Some(mtu) = inv.cni.mtu {
+    // Jumbo frames may end at the next router, so a larger MTU than the plugin's own is the site's decision.
+    if let Some(mtu) = inv.cni.mtu.or(link_mtu.filter(|mtu| *mtu < 1500)) {
         bridge["mtu"] = json!(mtu);
     }
     let list = json!({

@@ -13,7 +13,7 @@ pub use etcd::{external_etcd_floor, floor_before, stacked_etcd_floor};
 pub use flags::{UnknownFlag, unknown_flag};
 pub use gates::{GateFault, gate_fault, kubeadm_gate_fault, locked_between};
 pub use removals::{Gone, GoneFlags, Table, table};
-pub use sysctls::{FILTER_BRIDGES, FORWARD_IPV4, FORWARD_IPV6, KERNEL_DEFAULTS, is_required_sysctl};
+pub use sysctls::{FILTER_BRIDGES, FORWARD_IPV4, FORWARD_IPV6, KERNEL_DEFAULTS, is_required_sysctl, other_sysctl_form};
 
 /// The first minor version that needs containerd 2. Its kubelet reads the cgroup driver with `RuntimeConfig` of CRI and
 /// has no fallback, and only containerd 2 supports that call. `getCgroupDriverFromCRI` in cmd/kubelet/app/server.go of

@@ -23,3 +23,15 @@ pub fn is_required_sysctl(key: &str) -> bool {
     let mut all = KERNEL_DEFAULTS.iter().map(|(key, _)| *key).chain(FILTER_BRIDGES).chain([FORWARD_IPV4, FORWARD_IPV6]);
     all.any(|required| required == key)
 }
+
+/// Converts the name of a sysctl to its path below /proc/sys, and back. As in sysctl.d(5), a name has a slash where the
+/// path has a dot: `net.ipv4.conf.bond0/100.rp_filter`.
+#[must_use]
+pub fn other_sysctl_form(name: &str) -> String {
+    let swapped = |c: char| match c {
+        '.' => '/',
+        '/' => '.',
+        other => other,
+    };
+    name.chars().map(swapped).collect()
+}

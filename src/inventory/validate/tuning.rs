@@ -58,7 +58,9 @@ fn sysctl(key: &str, value: &str, path: Path, found: &mut Vec<Finding>) {
     let is_word = |word: &str, more: &[u8]| {
         !word.is_empty() && word.bytes().all(|b| b.is_ascii_alphanumeric() || more.contains(&b))
     };
-    let (message, help) = if !key.contains('.') || !key.split('.').all(|part| is_word(part, b"_-")) {
+    let is_dotted = key.split('.').next().is_some_and(|first| !first.contains('/'));
+    let (message, help) = if !key.contains('.') || !key.split(['.', '/']).all(|part| is_word(part, b"_-")) || !is_dotted
+    {
         (format!("\"{}\" is not the name of a sysctl", shown(key)), "write it in quotes, like \"vm.max_map_count\"")
     } else if key == "vm.nr_hugepages" {
         ("the kubelet must restart to offer huge pages".into(), "set `huge_pages` in its place")
