@@ -11,6 +11,7 @@ mod signed;
 mod updates;
 
 use std::cmp::Ordering;
+use std::os::unix::fs::MetadataExt as _;
 use std::process::Command;
 
 use proptest::prelude::*;
@@ -283,6 +284,19 @@ async fn apt_installs_from_the_local_repository_without_a_network() {
     assert!(said.contains("damaged or missing"), "{said}");
     root.apply(&inv, &newer, "debian").await.unwrap_or_else(|e| panic!("{}", e.report()));
     assert_eq!(root.read("/usr/share/pt/pt-mail"), "1");
+    // unattended-upgrades holds the locks of apt and dpkg, and needrestart is a hook of apt.
+    root.shell("dpkg --purge pt-tool && echo 'DPkg::Post-Invoke {\"echo $NEEDRESTART_SUSPEND >/pt-hook\";};' >/etc/apt/apt.conf.d/99pt");
+    let hold = "import fcntl, sys, time\nfor path in sys.argv[1:]:\n file = open(path, 'w'); fcntl.lockf(file, fcntl.LOCK_EX)\n \
+                sys.modules[path] = file\ntime.sleep(6); sys.modules[sys.argv[1]].close(); time.sleep(4)";
+    let locks = ["/var/lib/dpkg/lock-frontend", "/var/lib/apt/lists/lock"].map(|path| root.path(path));
+    let mut holder = Command::new("python3").args(["-c", hold]).args(&locks).spawn().unwrap();
+    root.shell(&format!(
+        "until grep -q ':{} ' /proc/locks; do sleep 0.1; done",
+        std::fs::metadata(&locks[1]).unwrap().ino()
+    ));
+    root.apply(&inv, &newer, "debian").await.unwrap_or_else(|e| panic!("{}", e.report()));
+    assert!(holder.wait().unwrap().success());
+    assert_eq!(root.read("/pt-hook"), "1\n");
     // An unsupported system is named before anything is done.
     let said = root.apply(&inv, &newer, "plan9").await.unwrap_err().to_string();
     assert!(said.contains("plan9"), "{said}");
