@@ -55,6 +55,10 @@ pub struct Machine {
     pub containers: super::care::Containers,
     /// Installed packages: name to version.
     pub packages: BTreeMap<String, String>,
+    /// The packages that the site holds.
+    pub held_packages: BTreeSet<String>,
+    /// The packages that the package manager refuses to install or update.
+    pub unwanted_packages: BTreeSet<String>,
     /// The digest of the kubelet that was started last.
     pub kubelet: Option<Digest>,
     pub lease: super::lease::MachineLease,

@@ -12,7 +12,19 @@ pub(super) fn list(m: &Machine, names: &[&str]) -> String {
         return String::new();
     }
     let all = m.packages.iter().map(|(name, version)| (name.as_str(), version.as_str())).chain([("dpkg", "1.21")]);
-    all.filter(|(name, _)| names.is_empty() || names.contains(name)).map(|(n, v)| format!("{n} {v}\n")).collect()
+    let line = |(name, version): (&str, &str)| {
+        format!("{name} {version}{}\n", if m.held_packages.contains(name) { " held" } else { "" })
+    };
+    all.filter(|(name, _)| names.is_empty() || names.contains(name)).map(line).collect()
+}
+
+/// The simulation for these packages. It fails as [`install`] does.
+pub(super) fn simulate(m: &Machine, names: &[String]) -> String {
+    let line = |name: &String| match m.unwanted_packages.contains(name) {
+        true => format!("refuses {name} : Depends: missing\n"),
+        false => format!("gets {name}\n"),
+    };
+    names.iter().map(line).chain(["end\n".to_owned()]).collect()
 }
 
 /// Installs packages from the repository of the machine. The names of libraries begin with `lib`: every package needs
@@ -29,6 +41,9 @@ pub(super) fn install(m: &mut Machine, names: &str, mode: &str, now: u64) -> Out
         }
         let (has, is_library) = (m.packages.contains_key(name), name.starts_with("lib"));
         if if has { mode != "missing" } else { is_library || names.split(' ').any(|n| n == name) } {
+            if m.held_packages.contains(name) || m.unwanted_packages.contains(name) {
+                return broken(100, "Unable to correct problems, you have held broken packages");
+            }
             let before = m.packages.insert(name.to_owned(), version.to_owned());
             needs_reboot |= is_library && before.is_some_and(|before| before != version);
         }

@@ -84,6 +84,9 @@ impl World {
                 let names: Vec<&str> = std::iter::once(arg).chain(words).filter(|name| !name.is_empty()).collect();
                 Ok(self.machines.get(name).map(|m| super::packages::list(m, &names)).unwrap_or_default())
             }
+            Query::SimulateDeb | Query::SimulateRpm => {
+                Ok(self.machines.get(name).map(|m| super::packages::simulate(m, &args[2..])).unwrap_or_default())
+            }
             Query::Budgets => self.through_admin(name).map(|()| format!("{}\n{}\n", self.budgets, self.pods_json)),
             Query::Upgrade => Ok(self.upgrade_text(name)),
             Query::ClusterSettings => self.through_admin(name).map(|()| self.settings_text()),

@@ -274,6 +274,8 @@ scripts! {
     Runtimes "runtimes": "cluster/state/other_runtimes.sh", "cluster/state/runtimes.sh";
     Selinux "selinux": "cluster/state/selinux_common.sh", "cluster/state/selinux.sh";
     Serving "serving": "cluster/state/serving.sh";
+    SimulateDeb "simulate-deb": "cluster/state/simulate_deb.sh";
+    SimulateRpm "simulate-rpm": "cluster/state/simulate_rpm.sh";
     SiteFirewall "site-firewall": "cluster/state/site_firewall_common.sh", "cluster/state/site_firewall.sh";
     Snapshot "snapshot": "cluster/state/snapshot.sh";
     Starts "starts": "cluster/state/starts.sh";

@@ -38,6 +38,12 @@ impl Query {
         Probe::Shell(self, arguments.iter().map(|&word| word.to_owned()).collect())
     }
 
+    /// Whether the script finds its first argument in the file `$INPUT`, because it may be too long for a command line.
+    #[must_use]
+    pub fn has_input(self) -> bool {
+        matches!(self, Self::SimulateDeb | Self::SimulateRpm)
+    }
+
     /// The text for `sh -c`, after a line that sets the arguments.
     #[must_use]
     pub fn text_with(self, arguments: &[impl AsRef<str>]) -> String {

@@ -49,6 +49,10 @@ pub fn render(probes: &[Probe]) -> String {
             }
             Probe::Blob(digest) => write!(blobs, " {}", digest.hex()),
             Probe::Images => writeln!(script, "images {n}"),
+            Probe::Shell(query, args) if query.has_input() && !args.is_empty() => {
+                let (input, text) = (shell_quote(&args[0]), shell_quote(&query.text_with(&args[1..])));
+                writeln!(script, "export INPUT=\"$t/input\"\nprintf %s {input} >\"$INPUT\"\nshell {n} {text}")
+            }
             Probe::Shell(query, args) => writeln!(script, "shell {n} {}", shell_quote(&query.text_with(args))),
         };
     }

@@ -1,18 +1,29 @@
 //! The bundle of an operation.
 
+use std::collections::BTreeSet;
+use std::io::Read as _;
+
+use async_trait::async_trait;
+
 use crate::bundle::{Bundle, BundleManifest, ByRelease, release_changes};
-use crate::core::error::Result;
+use crate::core::error::{Context as _, Error, Result};
 use crate::core::{Blob, Digest};
 use crate::inventory::Inventory;
 
 /// What operations read from a bundle.
+#[async_trait(?Send)]
 pub trait Content: Send + Sync {
     fn manifest(&self) -> &BundleManifest;
     fn blob(&self, digest: &Digest) -> Result<Blob>;
+    /// The content of a small blob, after its digest was checked.
+    fn bytes(&self, digest: &Digest) -> Result<Vec<u8>>;
+    /// The names of its images that the external registry of the inventory lacks.
+    async fn missing_in_registry(&self, inv: &Inventory) -> Result<BTreeSet<String>>;
     /// What the upgrade of each installed release changes. Blocks.
     fn release_changes(&self, inv: &Inventory, installed: &ByRelease) -> Result<ByRelease>;
 }
 
+#[async_trait(?Send)]
 impl Content for Bundle {
     fn manifest(&self) -> &BundleManifest {
         self.manifest()
@@ -20,6 +31,19 @@ impl Content for Bundle {
 
     fn blob(&self, digest: &Digest) -> Result<Blob> {
         self.blob(digest)
+    }
+
+    fn bytes(&self, digest: &Digest) -> Result<Vec<u8>> {
+        let (blob, mut bytes) = (self.blob(digest)?, Vec::new());
+        blob.reader().read_to_end(&mut bytes).context(|| format!("failed to read {blob}"))?;
+        if Digest::of(&bytes) != *digest {
+            return Err(Error::invalid(format!("{blob} is damaged; nothing was changed")).hint("copy the bundle again"));
+        }
+        Ok(bytes)
+    }
+
+    async fn missing_in_registry(&self, inv: &Inventory) -> Result<BTreeSet<String>> {
+        crate::registry::missing_images(inv, self.manifest()).await
     }
 
     fn release_changes(&self, inv: &Inventory, installed: &ByRelease) -> Result<ByRelease> {

@@ -27,6 +27,7 @@ pub mod lock;
 mod node;
 mod notify;
 mod operation;
+mod package_simulation;
 pub mod pki;
 mod reboot;
 mod recorder;

@@ -8,6 +8,7 @@ use super::approval::{Permit, save};
 use super::env::Env;
 use super::fleet::{Need, skip_absent};
 use super::operation::Operation;
+use super::package_simulation::simulate_packages;
 use super::recorder::Recorder;
 use super::request::Request;
 use super::site::Site;
@@ -113,6 +114,10 @@ async fn on_hosts<O: Operation>(
     let (mut plan, planned) = operation.plan(site).await?;
     hold_absent(inv, facts, &mut plan.steps);
     refuse_broken(inv, facts, &plan.steps)?;
+    if let Some(bundle) = operation.bundle() {
+        env.announced("the package managers of the hosts", simulate_packages(site, &*bundle, &mut plan)).await?;
+        env.announced("the registry", check_registry(site, &*bundle, &plan)).await?;
+    }
     frame.inputs.hosts = std::mem::take(&mut plan.inputs.hosts);
     let outside = inv.hosts.iter().filter(|h| inv.is_outside(&h.name)).map(|h| (h.name.clone(), OUTSIDE_LIMIT.into()));
     let skipped =

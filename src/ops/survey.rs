@@ -9,8 +9,8 @@ use tokio::time::Instant;
 use crate::action::Prune;
 use crate::bundle::BundleManifest;
 use crate::cluster::facts::{
-    Between, Facts, Finding, Patience, Severity, gather_settled, glibc_findings, observe, observe_answered, preflight,
-    reach,
+    Between, Facts, Finding, Patience, Severity, gather_settled, glibc_findings, observe, observe_answered,
+    package_findings, preflight, reach,
 };
 use crate::cluster::release::ReleaseName;
 use crate::cluster::state::kubeadm_addons::AddonObjects;
@@ -75,7 +75,7 @@ pub(super) async fn plan_for(
     let bundle = &*bundle.at(&inv.cluster.version);
     refuse_weakened(inv, facts)?;
     let mut findings = preflight(inv, facts);
-    findings.extend(glibc_findings(inv, bundle, facts));
+    findings.extend(glibc_findings(inv, bundle, facts).into_iter().chain(package_findings(inv, bundle, facts)));
     refuse(&findings)?;
     findings.extend(reach(inv, facts, Between::Joining, hosts, probing.concurrency).await?);
     refuse(&findings)?;
@@ -83,8 +83,7 @@ pub(super) async fn plan_for(
     findings.extend(space_findings(inv, bundle, facts, &steps).into_iter().chain(sysctl_findings(inv, facts)));
     refuse(&findings)?;
     drains(inv, hosts, &mut steps, probing.concurrency).await?;
-    let mut warnings: Vec<String> =
-        findings.iter().map(|f| format!("{}: {}: {}", f.host, f.check, f.message)).collect();
+    let mut warnings: Vec<String> = findings.iter().map(Finding::to_string).collect();
     for left in left_over(inv, facts, &answers).into_iter().filter(|release| own_removal("", release).is_none()) {
         // The name comes from a host, and the operator may copy the command into a shell.
         let how = left.parse::<ReleaseName>().map(|name| format!(", and `provision chart remove {name}` removes it"));

@@ -14,13 +14,13 @@ use crate::bundle::os_packages::{
 };
 use crate::cluster::facts::{HostFacts, lacking_packages};
 use crate::cluster::state::Membership;
-use crate::cluster::state::packages::installed;
+use crate::cluster::state::packages::{held, installed};
 use crate::core::PhaseId;
 use crate::core::error::{Error, Result};
 use crate::core::refusal::listed;
 use crate::inventory::{Arch, Inventory, Node, PackageKind};
 
-/// What a host must have of `[packages]`, without the files of packages that it has. `None` when it gets no packages.
+/// What a host must have of `[packages]`, without the files of packages that it has or holds. `None` when it gets no packages.
 ///
 /// Errors (`Invalid`): the host's distribution is not supported, or the inventory lists no packages of its type.
 fn wanted(input: &Input<'_>, node: &Node, arch: Arch) -> Result<Option<InstallPackages>> {
@@ -52,10 +52,12 @@ fn wanted(input: &Input<'_>, node: &Node, arch: Arch) -> Result<Option<InstallPa
     if !gets(&kind) || names.is_empty() && all.is_empty() {
         return Ok(None);
     }
-    let has = installed(kind, host.map_or("", |host| &host.packages));
+    let listing = host.map_or("", |host| &host.packages);
+    let (has, held) = (installed(kind, listing), held(listing));
     let file = |a: &&crate::bundle::Artifact| {
         let (_, name) = a.name.split_once('/')?;
-        has.get(name).is_none_or(|version| compare(kind, version, &a.version).is_lt()).then(|| LocalFile {
+        let is_newer = |version: &&str| !held.contains(name) && compare(kind, version, &a.version).is_lt();
+        has.get(name).is_none_or(is_newer).then(|| LocalFile {
             name: name.to_owned(),
             version: a.version.clone(),
             digest: a.digest.clone(),

@@ -193,3 +193,27 @@ async fn package_whose_version_would_add_a_line_to_the_list_of_a_node_is_refused
     assert!(error.kind() == Kind::Invalid && error.report().contains("white space"), "{}", error.report());
     assert_eq!(changes(&fake), [""; 0]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn held_package_is_named_and_stays_while_the_other_hosts_get_the_update() {
+    let (fake, inv) = running().await;
+    fake.world().machines.get_mut("w1").unwrap().held_packages.insert("socat".into());
+    let dry_run = Request { dry_run: true, ..Request::default() };
+    let command = Command::Apply(newer(&inv, "socat"));
+    let plan = Operator::default().request(&fake, &inv, &command, &dry_run).await.unwrap().unwrap();
+    assert!(plan.warnings.iter().any(|w| w.starts_with("w1: packages: the host holds socat")), "{:?}", plan.warnings);
+    Operator::default().run(&fake, &inv, &command).await.unwrap_or_else(|e| panic!("{}", e.report()));
+    let versions = NODES.map(|node| fake.world().machines[node].packages["socat"].clone());
+    assert_eq!(versions, ["9", "9", "9", "1.7-1", "9"]);
+    assert_eq!(count(&fake, "w1 drain"), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn update_that_the_last_host_would_refuse_is_refused_before_the_first_drain() {
+    let (fake, inv) = running().await;
+    fake.world().machines.get_mut("w2").unwrap().unwanted_packages.insert("socat".into());
+    let error = Operator::default().run(&fake, &inv, &Command::Apply(newer(&inv, "socat"))).await.unwrap_err();
+    let report = error.report();
+    assert!(error.kind() == Kind::Refused && report.contains("w2: packages: apt-get would refuse"), "{report}");
+    assert_eq!(changes(&fake), [""; 0]);
+}

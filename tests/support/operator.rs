@@ -50,6 +50,7 @@ pub fn content(bundle: BundleManifest) -> Arc<dyn Content> {
     Arc::new(InMemory(bundle))
 }
 
+#[async_trait::async_trait(?Send)]
 impl Content for InMemory {
     fn manifest(&self) -> &BundleManifest {
         &self.0
@@ -57,6 +58,16 @@ impl Content for InMemory {
 
     fn blob(&self, _: &Digest) -> Result<Blob> {
         Ok(Blob { pieces: Vec::new() })
+    }
+
+    fn bytes(&self, _: &Digest) -> Result<Vec<u8>> {
+        Ok(Vec::new())
+    }
+
+    /// The registry `empty.example` has no images, and every other one has all.
+    async fn missing_in_registry(&self, inv: &Inventory) -> Result<std::collections::BTreeSet<String>> {
+        let is_empty = inv.registry.urls.iter().any(|url| url.contains("empty.example"));
+        Ok(self.0.artifacts.iter().filter(|a| is_empty && a.name.contains(':')).map(|a| a.name.clone()).collect())
     }
 
     fn release_changes(&self, _: &Inventory, installed: &ByRelease) -> Result<ByRelease> {

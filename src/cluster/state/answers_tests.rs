@@ -55,6 +55,7 @@ fn case(query: Query) -> (Reader, &'static str) {
         Query::Certs => (|a| is_rotation(a, &Answer::printed(NO_ROTATION)), ""),
         Query::Runtimes => (|a| runtimes::other_runtimes(a).is_some(), "end"),
         Query::Serving => (|a| Serving::read(a, &[]).is_some(), ""),
+        Query::SimulateDeb | Query::SimulateRpm => (|a| transaction::Transaction::default().obstacle(a).is_ok(), "end"),
         Query::Starts => (|a| starts::starts(a).is_some(), ""),
         Query::Workloads => (|a| super::Workloads::read(a).is_ok(), "end"),
         Query::Swap => (system::swap_is_off, ""),

@@ -32,6 +32,7 @@ pub(crate) mod static_pods;
 pub mod stored;
 pub(crate) mod system;
 pub mod template;
+pub mod transaction;
 pub(crate) mod unit;
 mod unmanaged;
 pub(crate) mod upgrade;
