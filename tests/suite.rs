@@ -5,6 +5,7 @@
 
 mod adoption;
 mod architecture;
+mod arguments;
 mod backup;
 mod bundle;
 mod catalog;

@@ -59,9 +59,20 @@ pub(super) fn node_state(state: NodeState, ca_file: Option<&[u8]>) -> String {
     .concat()
 }
 
-/// `immutable` is read from `configuration`, the ClusterConfiguration.
+/// `immutable` and `kept_arguments` are read from `configuration`, the ClusterConfiguration.
 pub(super) fn upgrade_state(state: UpgradeState, configuration: Option<&str>) -> String {
-    let UpgradeState { mark, running, components, etcd, configured, immutable: _, addons_read, proxy, coredns } = state;
+    let UpgradeState {
+        mark,
+        running,
+        components,
+        etcd,
+        configured,
+        immutable: _,
+        kept_arguments: _,
+        addons_read,
+        proxy,
+        coredns,
+    } = state;
     [
         format!("mark={}\n", mark.unwrap_or_default()),
         optional("running", running.then_some("yes")),

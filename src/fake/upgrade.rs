@@ -79,6 +79,7 @@ impl World {
             etcd: tag("etcd"),
             configured: answers.then(|| self.configured.clone()),
             immutable: None,
+            kept_arguments: None,
             addons_read: answers,
             proxy: addon(KubeadmAddon::KubeProxy),
             coredns: addon(KubeadmAddon::Coredns),

@@ -21,6 +21,7 @@ use super::etcd::Etcd;
 use super::git::GitRepository;
 use super::host::{Host, HostSettings};
 use super::images::Images;
+use super::kubeadm::Kubeadm;
 use super::kubelet::Kubelet;
 use super::monitoring::Monitoring;
 use super::notify::Notify;
@@ -28,7 +29,7 @@ use super::packages::Packages;
 use super::platform::Platform;
 use super::registry::Registry;
 use super::security::Security;
-use super::site::{Hook, Patch, SiteFile, SiteRegistry};
+use super::site::{Hook, SiteFile, SiteRegistry};
 use super::sources::Sources;
 use super::ssh_config::SshFound;
 use super::trust::Trust;
@@ -201,6 +202,10 @@ pub struct Inventory {
     #[serde(skip)]
     #[schemars(skip)]
     pub weakened: Vec<Diagnostic>,
+    /// The warnings about other settings that only a running cluster may have.
+    #[serde(skip)]
+    #[schemars(skip)]
+    pub unfit_for_new_cluster: Vec<Diagnostic>,
 }
 
 /// `[cluster]`
@@ -406,55 +411,6 @@ pub enum CniPlugin {
     Bridge,
     /// No plugin: install one yourself. Until then nodes may stay NotReady, and `verify` does not wait for them.
     None,
-}
-
-/// `[kubeadm]`
-#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields, default)]
-pub struct Kubeadm {
-    /// kubeadm init phases to skip, like "addon/coredns".
-    pub skip_phases: Vec<String>,
-    /// kubeadm preflight errors to ignore, like "SystemVerification".
-    pub ignore_preflight_errors: Vec<String>,
-    /// Feature gates of kubeadm.
-    pub feature_gates: BTreeMap<String, bool>,
-    /// The image repository of the control plane.
-    pub image_repository: Option<String>,
-    /// The tag of the pause image, when it is not the default of this Kubernetes version.
-    pub pause_tag: Option<String>,
-    /// The tag of the CoreDNS image, when it is not the default of this Kubernetes version.
-    pub coredns_tag: Option<String>,
-    /// Changes of the static pods that no other key makes.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub patches: Vec<Patch>,
-}
-
-impl Kubeadm {
-    /// Whether kubeadm ignores this preflight check. As in kubeadm, letter case has no effect, and `all` means every
-    /// check.
-    #[must_use]
-    pub fn ignores(&self, check: &str) -> bool {
-        self.ignore_preflight_errors.iter().any(|i| i.eq_ignore_ascii_case("all") || i.eq_ignore_ascii_case(check))
-    }
-
-    /// Whether kubeadm does not install CoreDNS.
-    #[must_use]
-    pub fn skips_coredns(&self) -> bool {
-        self.skip_phases.iter().any(|p| matches!(p.as_str(), "addon" | "addon/coredns"))
-    }
-
-    /// Whether kubeadm does not install kube-proxy.
-    #[must_use]
-    pub fn skips_kube_proxy(&self) -> bool {
-        self.skip_phases.iter().any(|p| matches!(p.as_str(), "addon" | "addon/kube-proxy"))
-    }
-
-    /// Whether the preflight checks of `kubeadm init` and `kubeadm join` are skipped. This has no effect on the checks
-    /// of `kubeadm upgrade`.
-    #[must_use]
-    pub fn skips_preflight(&self) -> bool {
-        self.skip_phases.iter().any(|p| p == "preflight")
-    }
 }
 
 /// `[kube_proxy]`

@@ -312,6 +312,11 @@ fn diagnose(
         let refused = weak.iter().filter(|(_, refused)| *refused).map(|(finding, _)| finding.clone());
         inventory.weakened.extend(tree.place(refused.collect()));
         findings.extend(weak.into_iter().map(|(finding, _)| finding));
+        if texts.all.contains("\r\n") {
+            inventory.end_lines_as_hosts_do();
+        }
+        let unfit = validate::unfit_for_new_cluster(inventory);
+        inventory.unfit_for_new_cluster = tree.place(unfit.clone());
         let inventory = &*inventory;
         let poisoned: BTreeSet<&[String]> = shape.poisoned.iter().map(Vec::as_slice).collect();
         let spoken_of = |f: &Finding| {
@@ -325,6 +330,8 @@ fn diagnose(
         let all = all.chain(validate::missing_upstream_keys(inventory, beside)).chain(authorities).chain(wrong);
         let all = all.chain(validate::missing_ca(inventory, beside));
         findings.extend(all.filter(|f| !spoken_of(f)));
+        let is_new = |own: &Finding| !spoken_of(own) && findings.iter().all(|other| other.path != own.path);
+        findings.extend(unfit.into_iter().filter(is_new).collect::<Vec<_>>());
     }
     let mut diagnostics = [tree.place(findings), of_names].concat();
     diagnostics.sort_by_key(|d| (d.file.as_ref().map(|file| file.name.clone()), d.line, d.column));

@@ -138,6 +138,9 @@ pub struct Patch {
     pub target: PatchTarget,
     /// A strategic merge patch of the Pod, like `{ spec.priority = 2000001000 }`.
     pub patch: BTreeMap<String, Value>,
+    /// Images of the patch that are not locked, because the control planes pull them from a registry of the site.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ignore_images: Vec<String>,
 }
 
 /// A static pod of kubeadm.

@@ -38,12 +38,14 @@ pub struct Probing {
     pub patience: Patience,
 }
 
-/// Refuses to install a cluster with settings that disable a protection of its profile.
-fn refuse_weakened(inv: &Inventory, facts: &Facts) -> Result<()> {
+/// Refuses to install a cluster with settings that break it, or that disable a protection of its profile.
+fn refuse_new_cluster(inv: &Inventory, facts: &Facts) -> Result<()> {
     let runs = inv.nodes().iter().any(|node| facts.membership(inv, node) == Membership::Member);
-    let Some(first) = inv.weakened.first().filter(|_| !runs) else { return Ok(()) };
+    let weakened = inv.weakened.first().map(|first| (first, "the profile \"hardened\" refuses"));
+    let unfit = inv.unfit_for_new_cluster.first().map(|first| (first, "no new cluster is installed with"));
+    let Some((first, verdict)) = weakened.or(unfit).filter(|_| !runs) else { return Ok(()) };
     let file = first.file.as_ref().map_or("the inventory", |file| &file.name);
-    let message = format!("the profile \"hardened\" refuses line {} of {file}: {first}", first.line);
+    let message = format!("{verdict} line {} of {file}: {first}", first.line);
     Err(Error::refused(format!("{message}; no host was changed")).hint(first.help.clone()))
 }
 
@@ -73,7 +75,7 @@ pub(super) async fn plan_for(
     probing: Probing,
 ) -> Result<Plan> {
     let bundle = &*bundle.at(&inv.cluster.version);
-    refuse_weakened(inv, facts)?;
+    refuse_new_cluster(inv, facts)?;
     let mut findings = preflight(inv, facts);
     findings.extend(glibc_findings(inv, bundle, facts).into_iter().chain(package_findings(inv, bundle, facts)));
     refuse(&findings)?;
@@ -91,7 +93,7 @@ pub(super) async fn plan_for(
         warnings.push(format!("release {left} of provision is not in the inventory any more; it is not changed{how}"));
     }
     let nodes = facts.nodes.require()?;
-    warnings.extend(absence_warnings(inv, nodes, &steps));
+    warnings.extend(absence_warnings(inv, nodes, &steps).into_iter().chain(kept_prefix_warning(inv, facts)));
     let hosts = host_digests(facts, &steps, &answers)?;
     let mut running = BTreeMap::new();
     nodes

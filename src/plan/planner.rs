@@ -15,6 +15,7 @@ use super::firewall_steps::in_turn;
 use super::host_steps::{before_join, etcd_alone, new_runtime};
 use super::immutable::refuse_immutable;
 use super::input::{Input, Joined, ignored_checks};
+use super::kept_arguments::{refuse_new_etcd_directory, with_kept_prefixes};
 use super::kubeadm_addon_steps::repair_steps;
 use super::metrics_steps::node_metrics;
 use super::model::StepId;
@@ -52,7 +53,9 @@ pub const HOSTS_MARKER: &str = "provision api endpoint";
 /// Errors: the bundle does not contain a required part (`Invalid`); the upgrade, a changed network setting or a missing
 /// certificate forbids the plan (`Refused`).
 pub fn desired(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Result<Vec<Desired>> {
+    let inv = &*with_kept_prefixes(inv, facts);
     refuse_immutable(inv, facts)?;
+    refuse_new_etcd_directory(inv, facts)?;
     refuse_running_spares(inv, facts)?;
     refuse_older(inv, bundle, facts)?;
     super::adoption::refuse_adoption(inv, bundle, facts)?;

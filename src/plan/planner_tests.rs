@@ -275,6 +275,7 @@ fn only_hosts_of_builtin_registry_store_images_of_addons() -> Result<()> {
         inputs: Digest::of(b""),
         images: vec![chart.into(), "docker.io/library/busybox:1.36".into()],
         apis: Vec::new(),
+        needs: Vec::new(),
         named: Vec::new(),
     });
     let mut facts = bare(&inv);

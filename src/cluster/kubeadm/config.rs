@@ -17,6 +17,21 @@ use crate::core::escape::environment_word;
 use crate::core::version::{KubeVersion, KubeadmApi};
 use crate::inventory::{self, CgroupDriver, CniPlugin, EtcdAccess, EtcdMode, Inventory, Node, Role};
 
+/// The argument of the controller manager for the prefix of a node.
+pub(super) const MASK: &str = "node-cidr-mask-size";
+
+/// The lengths of the prefix of each node's share of the pod networks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct NodePrefixes {
+    pub v4: u8,
+    pub v6: u8,
+}
+
+impl NodePrefixes {
+    /// Those of the controller manager without arguments.
+    pub const DEFAULT: Self = Self { v4: 24, v6: 64 };
+}
+
 /// The images in kubeadm's configuration. They are those of the bundle, so that kubeadm uses no others.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterImages {
@@ -33,6 +48,8 @@ pub struct ClusterImages {
 /// The first minor version whose API servers get `--shutdown-send-retry-after`. 1.22 has the flag, so during an upgrade
 /// to 1.24 every API server of the cluster has it.
 const RETRY_AFTER: u32 = 24;
+/// The first minor version whose controller manager always accepts the mask of a node for each IP family.
+const MASK_BY_FAMILY: u32 = 23;
 /// The port of every API server.
 pub(crate) const API_PORT: u16 = 6443;
 
@@ -209,6 +226,17 @@ pub(super) fn controller_manager_args(inv: &Inventory) -> BTreeMap<String, Strin
         // provision assigns the pod subnets itself, so that a node keeps its subnet when it joins again, and the routes
         // are known before it joins.
         args.insert("allocate-node-cidrs".to_owned(), "false".to_owned());
+    } else if !inv.controller_manager.extra_args.keys().any(|name| name.starts_with(MASK)) {
+        let has_families = inv.network.is_dual_stack()
+            || inv.cluster.version.parse::<KubeVersion>().is_ok_and(|v| v.minor >= MASK_BY_FAMILY);
+        for pods in &inv.network.pods {
+            let (family, length, default) = match pods {
+                ipnet::IpNet::V4(_) => ("ipv4", inv.network.node_prefix, NodePrefixes::DEFAULT.v4),
+                ipnet::IpNet::V6(_) => ("ipv6", inv.network.node_prefix_v6, NodePrefixes::DEFAULT.v6),
+            };
+            let name = if has_families { format!("{MASK}-{family}") } else { MASK.to_owned() };
+            args.extend((length != default).then(|| (name, length.to_string())));
+        }
     }
     args.extend(inv.controller_manager.extra_args.clone());
     args

@@ -10,6 +10,7 @@ mod discovery;
 mod expired;
 mod image_names;
 mod immutable;
+mod kept_arguments;
 mod members;
 mod parse;
 mod pki;
@@ -27,12 +28,15 @@ pub use certificates::{Certificate, Validity, certificates, days_left, validity}
 pub(crate) use certificates::{blocks as pem_blocks, unreadable};
 pub use cluster_status::{names_endpoint, without_endpoint};
 pub(crate) use config::{API_PORT, merge};
-pub use config::{ClusterImages, init_documents, join_document, settings_documents, upload_certs_document};
+pub use config::{
+    ClusterImages, NodePrefixes, init_documents, join_document, settings_documents, upload_certs_document,
+};
 pub use csr::checked_csr;
 pub use discovery::{Discovery, with_discovery};
 pub use expired::{Expired, expired};
 pub use image_names::{ImageNames, images_in, with_image_names};
 pub use immutable::ImmutableSettings;
+pub use kept_arguments::{ETCD_DIRECTORIES, KeptArguments};
 pub use members::{Left, Member, Members};
 pub use parse::{
     CORDONED_BY, EtcdHealth, EtcdMember, EtcdStatus, LEAVING, MARK_PREFIX, NodeObject, UPGRADING_TO, certificate_key,

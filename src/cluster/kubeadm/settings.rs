@@ -179,7 +179,7 @@ impl ControlPlaneSettings {
 }
 
 /// Reads extra arguments in both formats: a map, or a list of names and values.
-fn arguments(value: &Value) -> BTreeMap<String, String> {
+pub(super) fn arguments(value: &Value) -> BTreeMap<String, String> {
     let text = |v: &Value| v.as_str().map_or_else(|| v.to_string(), str::to_owned);
     match value {
         Value::Object(map) => map.iter().map(|(k, v)| (k.clone(), text(v))).collect(),

@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 
 use super::cluster::{COMPONENTS, node_object};
-use crate::cluster::kubeadm::{CORDONED_BY, ImmutableSettings, NodeObject, UPGRADING_TO};
+use crate::cluster::kubeadm::{CORDONED_BY, ImmutableSettings, KeptArguments, NodeObject, UPGRADING_TO};
 use crate::core::error::{Error, Result};
 use crate::core::kubernetes::VERIFY_NAMESPACE;
 use crate::core::version::KubeVersion;
@@ -29,6 +29,9 @@ pub struct UpgradeState {
     /// The settings that a running cluster keeps. `None` when this host could not read them.
     #[serde(default)]
     pub immutable: Option<ImmutableSettings>,
+    /// The arguments that it keeps too.
+    #[serde(skip)]
+    pub kept_arguments: Option<KeptArguments>,
     /// Whether this host could read the configuration of the cluster, and the versions of kube-proxy and CoreDNS.
     #[serde(default)]
     pub addons_read: bool,
@@ -66,16 +69,15 @@ pub fn upgrade_probe() -> Probe {
 /// Reads the answer to [`upgrade_probe`].
 pub fn upgrade_state(answer: &Answer) -> Result<UpgradeState> {
     let fields = answer.fields()?;
+    let configuration = fields.optional("cluster").and_then(|text| String::from_utf8(STANDARD.decode(text).ok()?).ok());
     Ok(UpgradeState {
         mark: Some(fields.text("mark")?.to_owned()).filter(|mark| !mark.is_empty()),
         running: fields.has("running", "yes"),
         etcd: fields.optional("etcd"),
         components: COMPONENTS.iter().filter_map(|c| Some(((*c).to_owned(), fields.optional(c)?))).collect(),
         configured: fields.optional("configured"),
-        immutable: fields
-            .optional("cluster")
-            .and_then(|encoded| String::from_utf8(STANDARD.decode(encoded).ok()?).ok())
-            .and_then(|configuration| ImmutableSettings::read(&configuration)),
+        immutable: configuration.as_deref().and_then(ImmutableSettings::read),
+        kept_arguments: configuration.as_deref().and_then(KeptArguments::read),
         addons_read: fields.has("addons", "read"),
         proxy: fields.optional("proxy"),
         coredns: fields.optional("coredns"),

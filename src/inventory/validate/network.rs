@@ -70,6 +70,17 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
     outside(inventory, found);
 }
 
+/// Linux removes all IPv6 addresses from an interface whose MTU is below the minimum of RFC 8200.
+pub(super) fn mtu_of_ipv6(inventory: &Inventory) -> Option<Finding> {
+    let has_ipv6 = inventory.network.pods.iter().any(|net| net.addr().is_ipv6());
+    let mtu = inventory.cni.mtu.filter(|mtu| has_ipv6 && (576..1280).contains(mtu))?;
+    Some(Finding::warning(
+        at(["cni", "mtu"]),
+        format!("pods with an MTU of {mtu} get no IPv6 address"),
+        "use at least 1280",
+    ))
+}
+
 /// Reports servers of `verify.outside` to which no pod could connect.
 fn outside(inventory: &Inventory, found: &mut Vec<Finding>) {
     let usable = |(host, _): (&str, u16)| is_host_name(host) || host.parse::<IpAddr>().is_ok();

@@ -2,8 +2,8 @@
 
 use super::{
     arguments, backup, certificates, chain, charts, cluster, component_files, dns, dual_stack, endpoint, firewall, git,
-    hidden, hosts, images, kubernetes, network, packages, platform, pools, registry, runtime, secrets, security, site,
-    site_files, sources, spans, spread, trust, tuning, upgrade, upstream, weak,
+    hidden, hosts, images, kubernetes, network, owned, packages, platform, pools, registry, runtime, secrets, security,
+    site, site_files, sources, spans, spread, trust, tuning, upgrade, upstream, weak,
 };
 use crate::inventory::model::Inventory;
 use crate::inventory::tree::Finding;
@@ -15,6 +15,7 @@ pub(crate) fn validate(inventory: &Inventory, json: &serde_json::Value) -> Vec<F
     cluster::check(inventory, &mut found);
     arguments::check(inventory, &mut found);
     arguments::check_repeated(inventory, json, &mut found);
+    owned::check(inventory, &mut found);
     component_files::check(inventory, &mut found);
     security::check(inventory, &mut found);
     security::check_notify(inventory, &mut found);

@@ -47,7 +47,7 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
     let minor = inventory.cluster.version.parse::<KubeVersion>().map_or(u32::MAX, |version| version.minor);
     for (name, pool) in &inventory.pools {
         level(pool, &at(["pools", name]), found);
-        kubelet(pool, &at(["pools", name, "kubelet"]), minor, found);
+        kubelet(inventory, pool, &at(["pools", name, "kubelet"]), minor, found);
     }
     level(&inventory.defaults, &at(["defaults"]), found);
     if !inventory.defaults.kubelet.is_empty() {
@@ -117,7 +117,7 @@ fn level(settings: &HostSettings, path: &Path, found: &mut Vec<Finding>) {
     }
 }
 
-fn kubelet(pool: &HostSettings, path: &Path, minor: u32, found: &mut Vec<Finding>) {
+fn kubelet(inventory: &Inventory, pool: &HostSettings, path: &Path, minor: u32, found: &mut Vec<Finding>) {
     let (config, args) = (under(path, "config"), under(path, "extra_args"));
     if !pool.kubelet.config.is_empty() && minor < CONFIG_DIR_SINCE {
         let message = format!("the configuration of a pool needs Kubernetes 1.{CONFIG_DIR_SINCE} or later");
@@ -127,7 +127,8 @@ fn kubelet(pool: &HostSettings, path: &Path, minor: u32, found: &mut Vec<Finding
     for (table, key) in keys.chain(pool.kubelet.extra_args.keys().map(|key| (&args, key))) {
         let plain = key.replace('-', "").to_ascii_lowercase();
         let (message, help) = if OF_ALL_NODES.iter().any(|start| plain.starts_with(start)) {
-            (format!("`{}` is the same on all nodes", shown(key)), "move it to [kubelet]")
+            let instead = super::owned::conflict(inventory, "kubelet", key, "");
+            (format!("`{}` is the same on all nodes", shown(key)), instead.unwrap_or("move it to [kubelet]"))
         } else if *table == args && !is_argument_name(key) {
             (format!("\"{}\" is not the name of an argument", shown(key)), "write it without the leading dashes")
         } else {
