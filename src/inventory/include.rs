@@ -1,6 +1,6 @@
 //! `include`: reads the files of an inventory and merges their tables.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -241,12 +241,17 @@ fn shifted<T>(span: std::ops::Range<usize>, origin: &Origin<'_>, value: T) -> Sp
 pub(super) fn merge<'i>(base: &mut DeTable<'i>, over: DeTable<'i>, text: &str) {
     for (key, value) in over {
         let (span, is_hosts) = (value.span(), key.get_ref() == "hosts");
+        let is_files = key.get_ref() == "files";
         let adds = text.get(span.start..).is_some_and(|rest| rest.starts_with("[["));
         match (base.get_mut(key.get_ref().as_ref()).map(Spanned::get_mut), value.into_inner()) {
             (Some(DeValue::Table(base)), DeValue::Table(over)) => merge(base, over, text),
             (Some(DeValue::Array(base)), DeValue::Array(over))
                 if adds && over.iter().all(|v| v.get_ref().is_table()) =>
             {
+                if is_files {
+                    let replaced: HashSet<_> = over.iter().map(target_of_file).collect();
+                    *base = base.iter().filter(|file| !replaced.contains(&target_of_file(file))).cloned().collect();
+                }
                 // Two hosts of one name are a mistake, unless the second one only amends the first.
                 let earlier = if is_hosts { HashMap::new() } else { places_by_name(base) };
                 for item in over {
@@ -269,6 +274,15 @@ pub(super) fn merge<'i>(base: &mut DeTable<'i>, over: DeTable<'i>, text: &str) {
 
 fn word<'v>(table: &'v Spanned<DeValue<'_>>, key: &str) -> Option<&'v str> {
     table.get_ref().as_table()?.get(key)?.get_ref().as_str()
+}
+
+/// The path of an entry of `[[files]]`, with the pools and the roles that get it.
+fn target_of_file(file: &Spanned<DeValue<'_>>) -> (Option<String>, [Vec<String>; 2]) {
+    let list = |key: &str| {
+        let items = file.get_ref().get(key).and_then(|list| list.get_ref().as_array()).into_iter().flatten();
+        items.filter_map(|item| item.get_ref().as_str().map(str::to_owned)).collect()
+    };
+    (word(file, "path").map(str::to_owned), [list("pools"), list("roles")])
 }
 
 /// The place of the first table of a list with each `name`, and with each pair of `name` and `namespace`.

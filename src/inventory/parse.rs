@@ -189,10 +189,28 @@ pub fn read(path: &Path) -> Result<String> {
         };
         Error::invalid(format!("failed to read the inventory {}", path.display())).source(e).hint(hint)
     })?;
-    text::decode(bytes).map_err(|e| {
+    let text = text::decode(bytes).map_err(|e| {
         Error::invalid(format!("failed to read the inventory {}: {e}", path.display()))
             .hint("the inventory is a TOML file, like the ones `provision init` writes")
-    })
+    })?;
+    if is_of_ansible(&text) {
+        return Err(Error::invalid(format!(
+            "{} is an inventory of Ansible or Kubespray, and provision reads TOML",
+            path.display()
+        ))
+        .hint("for a running cluster, `provision adopt` writes the inventory; for a new one, `provision init` does"));
+    }
+    Ok(text)
+}
+
+/// Whether the text has the groups of Kubespray in the INI or YAML form of Ansible.
+fn is_of_ansible(text: &str) -> bool {
+    let lines = || text.lines().map(str::trim);
+    let is_group = |line: &str| {
+        let name = line.trim_matches(['[', ']', ':']);
+        name != line && ["kube_control_plane", "kube_node", "k8s_cluster", "kube-master", "kube-node"].contains(&name)
+    };
+    lines().any(is_group) && !lines().any(|line| line.starts_with("[cluster]") || line.starts_with("include"))
 }
 
 /// Parses and validates an inventory without reading any file. The files of the components count as empty.

@@ -69,6 +69,15 @@ impl Inventory {
         self.levels(pool).rev().find_map(|level| level.max_unavailable).unwrap_or(self.upgrade.max_unavailable)
     }
 
+    /// Removes the carriage returns that an inventory with CRLF has in the commands and files that hosts get.
+    pub(super) fn end_lines_as_hosts_do(&mut self) {
+        let files = self.files.iter_mut().flat_map(|file| file.content.iter_mut().chain(&mut file.run));
+        let gates = self.upgrade.gates.iter_mut().flat_map(|gate| &mut gate.command);
+        for text in files.chain(gates).chain(self.hooks.iter_mut().map(|hook| &mut hook.command)) {
+            *text = text.replace("\r\n", "\n");
+        }
+    }
+
     /// The hooks of a node at this time, in their order.
     pub fn hooks_of<'a>(&'a self, node: &'a Node, when: HookTime) -> impl Iterator<Item = &'a Hook> {
         self.hooks.iter().filter(move |hook| hook.when == when && selects(&hook.pools, &hook.roles, node))

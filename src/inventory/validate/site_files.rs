@@ -5,7 +5,7 @@ use std::path::Path as FilePath;
 
 use super::component_files::{is_in, is_plain};
 use super::syntax::{is_base_url, is_dns_label};
-use crate::core::node_paths::INSTALLED_FILES;
+use crate::core::node_paths::{INSTALLED_FILES, MANIFEST_DIR};
 use crate::inventory::redact::shown;
 use crate::inventory::tree::{Finding, Path, at, under};
 use crate::inventory::{Inventory, SiteFile, selects};
@@ -85,6 +85,13 @@ fn one_file(file: &SiteFile, path: &Path, found: &mut Vec<Finding>) {
     if !is_plain(own) || own.len() > LONGEST_PATH || own.contains(['%', ',']) {
         let help = "write an absolute path of at most 200 bytes, without blanks, `%` and `,`, like \"/etc/motd\"";
         wrong("path", format!("\"{written}\" is not a path of a file"), help);
+    } else if is_in(own, MANIFEST_DIR) {
+        let help = "run the pod as a DaemonSet of [[manifests]], or as a further container of [[kubeadm.patches]]";
+        wrong(
+            "path",
+            "a static pod cannot be placed: the bundle would lack its image, and no drain stops it".into(),
+            help,
+        );
     } else if let Some(ours) = OURS.iter().chain(INSTALLED_FILES).find(|ours| is_in(own, ours) || is_in(ours, own)) {
         let help = "use the key of the inventory that sets its content, or another path";
         wrong("path", format!("{written} would replace what provision manages at {ours}"), help);
@@ -147,7 +154,18 @@ pub(crate) fn read_site_sources(
                     "use PEM, without a key",
                 ));
             }
-            Some(Ok(text)) => _ = texts.insert(file.clone(), text.into()),
+            Some(Ok(text)) => {
+                if text.starts_with("#!") && text.split('\n').next().is_some_and(|first| first.ends_with('\r')) {
+                    let message =
+                        format!("the script {name} has CRLF line ends, so a host does not find its interpreter");
+                    found.push(Finding::warning(
+                        place,
+                        message,
+                        "save it with LF line ends: files are copied as they are",
+                    ));
+                }
+                texts.insert(file.clone(), text.into());
+            }
         }
     }
     inventory.site_texts = texts;
