@@ -91,8 +91,8 @@ pub(super) fn etcd_image<'l>(inv: &Inventory, lock: &'l Lock) -> Option<&'l str>
 
 /// Whether this is a tag of etcd in kubeadm's repository.
 pub(super) fn is_etcd_image(inv: &Inventory, name: &str) -> bool {
-    let repository = inv.kubeadm.image_repository.as_deref().unwrap_or("registry.k8s.io");
-    name.strip_prefix(repository).is_some_and(|rest| rest.starts_with("/etcd:"))
+    let repository = &inv.kubeadm.repository();
+    name.strip_prefix(repository.as_str()).is_some_and(|rest| rest.starts_with("/etcd:"))
 }
 
 /// The release of etcd that a cluster runs with this lock; `None` for an etcd of the site.

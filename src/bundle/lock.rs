@@ -246,7 +246,7 @@ pub(super) async fn kubeadm_images(
     reported(sink, "lock/-/kubeadm-images", "kubeadm config images list".into(), async {
         let path = fetch(&registries.web.file(&kubeadm.url), &kubeadm.sha256, &|_, _| {}).await?;
         let (_dir, runnable) = runnable(path, &kubeadm.sha256).await?;
-        let repository = inv.kubeadm.image_repository.as_deref().unwrap_or("registry.k8s.io");
+        let repository = &inv.kubeadm.repository();
         let version = inv.version_name();
         let args = ["config", "images", "list", "--kubernetes-version", &version, "--image-repository", repository];
         let output = tokio::process::Command::new(&runnable)

@@ -95,5 +95,5 @@ pub use upstream::{
     CosignForm, CosignKey, CosignSignature, CosignWorth, UpstreamChecks, check_upstream, cosign_keys, cosign_payload,
     cosign_signatures, cosign_worth, lock_signatures,
 };
-pub use verify::closure;
+pub use verify::{closure, missing_patch_images};
 pub use wanted::{FileWant, Wanted, own_images, wanted};

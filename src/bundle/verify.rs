@@ -113,6 +113,14 @@ pub(super) fn lacks_image(inv: &Inventory, manifest: &BundleManifest, name: &str
     })
 }
 
+/// Lists the images of kubeadm's patches that the bundle does not contain. They are not part of [`closure`], because a
+/// running cluster may have them from elsewhere.
+#[must_use]
+pub fn missing_patch_images(inv: &Inventory, manifest: &BundleManifest) -> Vec<String> {
+    let lacks = |image: String| inv.cluster.arch.iter().find_map(|arch| lacks_image(inv, manifest, &image, *arch));
+    inv.kubeadm.patch_images().filter_map(lacks).collect()
+}
+
 /// Lists what the inventory needs and the bundle does not contain; empty when the bundle is sufficient. Pure.
 #[must_use]
 pub fn closure(inv: &Inventory, manifest: &BundleManifest) -> Vec<String> {
@@ -140,6 +148,9 @@ pub fn closure(inv: &Inventory, manifest: &BundleManifest) -> Vec<String> {
             None => missing.push(format!("{} {} for {}", file.name, file.version, file.arch.as_str())),
         }
     }
+    let listed: Vec<String> = inv.images.all().chain(super::wanted::own_images(inv)).collect();
+    let is_only_of_patch =
+        |image: &String| !listed.contains(image) && inv.kubeadm.patch_images().any(|own| own == *image);
     let mut named = vec!["kube-apiserver", "kube-controller-manager", "kube-scheduler", "pause"];
     if inv.etcd.mode == EtcdMode::Stacked {
         named.push("etcd");
@@ -153,7 +164,8 @@ pub fn closure(inv: &Inventory, manifest: &BundleManifest) -> Vec<String> {
         let lacks = |image: &str| lacks_image(inv, manifest, image, *arch);
         let has_former =
             |image: &str| super::wanted::former_default(inv, image).is_some_and(|old| lacks(old).is_none());
-        missing.extend(wanted.images.iter().filter(|image| !has_former(image)).filter_map(|image| lacks(image)));
+        let needed = wanted.images.iter().filter(|image| !is_only_of_patch(image));
+        missing.extend(needed.filter(|image| !has_former(image)).filter_map(|image| lacks(image)));
         let images: Vec<&str> = manifest
             .artifacts
             .iter()

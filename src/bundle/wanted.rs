@@ -123,7 +123,8 @@ pub fn wanted(inv: &Inventory) -> Result<Wanted> {
             add(ArtifactKind::Archive, "helm", v, url.clone(), Some(format!("{url}.sha256sum")));
         }
     }
-    let images: BTreeSet<String> = own_images(inv).into_iter().chain(inv.images.all()).collect();
+    let listed = inv.images.all().chain(inv.kubeadm.patch_images());
+    let images: BTreeSet<String> = own_images(inv).into_iter().chain(listed).collect();
     Ok(Wanted { files, images: images.into_iter().collect() })
 }
 

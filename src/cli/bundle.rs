@@ -36,7 +36,9 @@ pub(super) async fn bundle(command: BundleCommand, global: &Global) -> Result<Ex
             let maker = Maker { sources: &inv.sources, builder: &builder };
             let made = bundle::build(&locked, &maker, &out, global.transfers_at_once(), sink(global)).await?;
             let mut missing = closure(&inv, &made);
-            missing.extend(addon_gaps(&inv, &made, &made.addons));
+            missing.extend(
+                addon_gaps(&inv, &made, &made.addons).into_iter().chain(bundle::missing_patch_images(&inv, &made)),
+            );
             if !missing.is_empty() {
                 return Err(Error::invalid(format!(
                     "the lock lacks what the inventory specifies:\n  {}",

@@ -22,8 +22,8 @@ use crate::inventory::Inventory;
 use crate::plan::upgrade::{check_drains, drain_questions};
 use crate::plan::{
     Desired, Observations, Plan, Step, Unanswered, Versions, absence_warnings, assemble, desired, drift, hold_absent,
-    limited, lint, network_probes, own_removal, prune_steps, questions, refuse_other_network, refuse_replaced_addons,
-    space_findings, sysctl_findings, unanswered,
+    image_findings, kept_prefix_warning, limited, lint, missing_sysctls, network_probes, own_removal, prune_steps,
+    questions, refuse_other_network, refuse_replaced_addons, space_findings, sysctl_findings, unanswered,
 };
 
 /// Connected hosts by name.
@@ -83,6 +83,8 @@ pub(super) async fn plan_for(
     refuse(&findings)?;
     let (mut steps, answers) = planned(inv, bundle, hosts, facts, probing).await?;
     findings.extend(space_findings(inv, bundle, facts, &steps).into_iter().chain(sysctl_findings(inv, facts)));
+    findings
+        .extend(missing_sysctls(inv, facts, &steps, &answers).into_iter().chain(image_findings(inv, bundle, facts)));
     refuse(&findings)?;
     drains(inv, hosts, &mut steps, probing.concurrency).await?;
     let mut warnings: Vec<String> = findings.iter().map(Finding::to_string).collect();

@@ -2,13 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::assemble::Observations;
 use super::model::Step;
 use super::sysctls::sysctls;
 use crate::action::Action;
-use crate::bundle::BundleManifest;
+use crate::bundle::{ArtifactKind, BundleManifest};
 use crate::cluster::facts::{Facts, Finding, Severity, containerd_dir, lacks_space};
 use crate::core::Digest;
 use crate::core::node_paths::STATE_DIR;
+use crate::host::{Answer, Probe};
 use crate::inventory::Inventory;
 
 /// containerd keeps each layer as it is and unpacked, which is at least about twice as large.
@@ -76,6 +78,62 @@ pub fn sysctl_findings(inv: &Inventory, facts: &Facts) -> Vec<Finding> {
                 });
             }
         }
+    }
+    all
+}
+
+/// Reports the sysctls of `tuning` that a host does not have. A module or a package of the plan may add one, but no interface.
+#[must_use]
+pub fn missing_sysctls(inv: &Inventory, facts: &Facts, steps: &[Step], answers: &Observations) -> Vec<Finding> {
+    let may_add = |step: &&Step| matches!(step.action, Action::LoadModule(_) | Action::InstallPackages(_));
+    let changing: BTreeSet<&str> = steps.iter().filter(may_add).map(|step| step.host.as_str()).collect();
+    let is_ignored = inv.preflight.ignores("sysctl");
+    let mut all = Vec::new();
+    for node in inv.nodes() {
+        let Some((host, answers)) = facts.hosts.get(&node.name).zip(answers.get(&node.name)) else { continue };
+        for key in inv.tuning(node.pool.as_deref()).sysctls.into_keys() {
+            let is_of_interface = matches!(key.split('.').collect::<Vec<_>>()[..], ["net", _, "conf" | "neigh", ..]);
+            let is_absent = answers.get(&Probe::Sysctl(key.clone())) == Some(&Answer::Absent);
+            if is_absent && (is_of_interface || !changing.contains(node.name.as_str())) {
+                let remedy = if is_of_interface {
+                    format!(
+                        "name one of its interfaces ({}), with a slash for a dot in the name",
+                        host.interfaces.join(", ")
+                    )
+                } else {
+                    "correct the key in `tuning`, or add its module to `kernel_modules`".into()
+                };
+                let severity = if is_ignored { Severity::Warning } else { Severity::Error };
+                let message = format!("its kernel has no setting {key}");
+                all.push(Finding { check: "sysctl".into(), host: node.name.clone(), severity, message, remedy });
+            }
+        }
+    }
+    all
+}
+
+/// Reports the images of patches that the bundle lacks. A control plane that runs may have got them in another way.
+#[must_use]
+pub fn image_findings(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Vec<Finding> {
+    let mut all = Vec::new();
+    for node in inv.control_planes() {
+        let Some((host, arch)) = facts.hosts.get(&node.name).and_then(|host| Some((host, host.arch()?))) else {
+            continue;
+        };
+        let lacking =
+            inv.kubeadm.patch_images().filter(|image| bundle.find(ArtifactKind::Image, image, arch).is_none());
+        all.extend(lacking.map(|image| Finding {
+            check: "images".into(),
+            host: node.name.clone(),
+            severity: if host.state.joined || inv.preflight.ignores("images") {
+                Severity::Warning
+            } else {
+                Severity::Error
+            },
+            message: format!("the bundle lacks the image {image}, which a patch of kubeadm adds"),
+            remedy: "run `provision bundle lock` and `provision bundle build` with this inventory, or list the image in \
+                     `ignore_images` of the patch".into(),
+        }));
     }
     all
 }

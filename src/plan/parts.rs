@@ -74,27 +74,30 @@ impl<'a> Parts<'a> {
     pub(super) fn preloaded(&self, arch: Arch, control_plane: bool) -> Result<Vec<&'a Artifact>> {
         const CONTROL_PLANE_ONLY: [&str; 6] =
             ["kube-apiserver", "kube-controller-manager", "kube-scheduler", "etcd", "kube-vip", "keepalived"];
-        let (pulled, listed) = (self.pulled(), self.inv.images.all().collect::<BTreeSet<_>>());
-        Ok(self
-            .images()
-            .into_iter()
-            .filter(|a| a.arch == Some(arch) && !pulled.contains(a.name.as_str()))
-            .filter(|a| control_plane || listed.contains(&a.name) || !CONTROL_PLANE_ONLY.contains(&base_name(&a.name)))
-            .collect())
+        let (pulled, of_workloads) = (self.pulled(), self.of_workloads());
+        let of_patches: Vec<String> = self.inv.kubeadm.patch_images().collect();
+        let is_for_workers = |name: &String| {
+            let is_of_control_plane = CONTROL_PLANE_ONLY.contains(&base_name(name)) || of_patches.contains(name);
+            !is_of_control_plane || of_workloads.contains(name.as_str()) || *name == self.inv.verify.image
+        };
+        let images = self.images().into_iter().filter(|a| a.arch == Some(arch) && !pulled.contains(a.name.as_str()));
+        Ok(images.filter(|a| control_plane || is_for_workers(&a.name)).collect())
     }
 
     /// The images that nodes pull from a registry when they need them.
     fn pulled(&self) -> BTreeSet<&'a str> {
-        const OWN: [&str; 7] =
-            ["kube-apiserver", "kube-controller-manager", "kube-scheduler", "kube-proxy", "etcd", "pause", "coredns"];
+        const OF_KUBEADM: [&str; 6] =
+            ["kube-apiserver", "kube-controller-manager", "kube-scheduler", "kube-proxy", "etcd", "coredns"];
         if self.inv.registry.mode == RegistryMode::Preload {
             return BTreeSet::new();
         }
-        let own = own_images(self.inv);
-        self.of_workloads()
-            .into_iter()
-            .filter(|i| !OWN.contains(&base_name(i)) && !own.iter().any(|o| o == i))
-            .collect()
+        let repository = self.inv.kubeadm.repository();
+        let of_kubeadm = OF_KUBEADM.iter().filter_map(|name| self.image_named(name).ok()).chain(self.pause().ok());
+        let of_kubeadm: Vec<&str> = of_kubeadm.filter(|image| image.starts_with(&repository)).collect();
+        let own: Vec<String> = own_images(self.inv).into_iter().chain(self.inv.kubeadm.patch_images()).collect();
+        let mut all = self.of_workloads();
+        all.retain(|image| !of_kubeadm.contains(image) && !own.iter().any(|own| own == image));
+        all
     }
 
     /// The images of charts, manifests and `[images]`.
@@ -116,13 +119,13 @@ impl<'a> Parts<'a> {
     /// Errors (`Invalid`): the bundle has no such image.
     pub(super) fn image_named(&self, name: &str) -> Result<&'a str> {
         let (others, own) = (self.of_workloads(), own_images(self.inv));
-        let repository = self.inv.kubeadm.image_repository.as_deref().unwrap_or("registry.k8s.io");
+        let repository = self.inv.kubeadm.repository();
         self.images()
             .into_iter()
             .map(|a| a.name.as_str())
             .filter(|image| base_name(image) == name)
             .min_by_key(|image| {
-                (!own.iter().any(|o| o == image), others.contains(image), !image.starts_with(repository))
+                (!own.iter().any(|o| o == image), others.contains(image), !image.starts_with(&repository))
             })
             .ok_or_else(|| Error::invalid(format!("the bundle has no image named {name}")))
     }
@@ -151,6 +154,12 @@ impl<'a> Parts<'a> {
             pause: self.pause()?.to_owned(),
         })
     }
+}
+
+/// The images that nodes pull from a registry when they need them. They get the others from the bundle.
+#[must_use]
+pub fn pulled_images<'a>(inv: &'a Inventory, bundle: &'a BundleManifest) -> BTreeSet<&'a str> {
+    Parts::new(inv, bundle).pulled()
 }
 
 /// The last part of an image's repository: `kube-proxy` for `registry.k8s.io/kube-proxy:v1.36.2`.

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::apis::apis_of;
-use super::possible::{LISTS, PLACEHOLDER, hub, in_words, is_candidate, is_prose, pair, with_hub};
+use super::possible::{LISTS, PLACEHOLDER, behind_transport, hub, in_words, is_candidate, is_prose, pair, with_hub};
 use super::pulls::{Pull, pulls_of};
 use super::table::{Known, known};
 use super::yaml::{MAX_DEPTH, Node, budget, documents};
@@ -244,6 +244,10 @@ impl Search<'_> {
             return Ok(());
         }
         let trimmed = text.trim();
+        if let Some(image) = behind_transport(trimmed) {
+            self.possible(image, object, at.path);
+            return Ok(());
+        }
         if is_candidate(trimmed, at.key) {
             self.possible(trimmed, object, at.path);
             return Ok(());

@@ -1,6 +1,6 @@
 //! Detects strings of Kubernetes objects that may be images, outside of the containers of pods. Pure.
 //!
-//! URLs, `host:port`, `namespace/service:port`, paths, versions, patterns and templates are no candidates. The
+//! URLs other than `docker://`, `host:port`, `namespace/service:port`, paths, versions, patterns and templates are no candidates. The
 //! inventory dismisses a candidate that is not an image with `ignore_images`.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
@@ -121,6 +121,12 @@ pub(super) fn is_candidate(text: &str, key: &str) -> bool {
     }
 }
 
+/// The image in `docker://NAME`, as skopeo and the importer of KubeVirt write it.
+pub(super) fn behind_transport(text: &str) -> Option<&str> {
+    text.strip_prefix("docker://")
+        .filter(|name| name.len() <= MAX_REFERENCE && name.contains(['/', ':']) && full_name(name).is_some())
+}
+
 /// The candidates among the words of a text: a command line, a list with commas, a script, a template. The word before
 /// a candidate is considered too, because it may be its flag or key.
 pub(super) fn in_words(text: &str) -> Vec<&str> {
@@ -139,6 +145,7 @@ pub(super) fn in_words(text: &str) -> Vec<&str> {
             if tagged && sure && versioned && is_candidate(word, before) {
                 found.push(word);
             }
+            found.extend(behind_transport(word));
             before = word;
         }
     }

@@ -50,7 +50,7 @@ pub(super) fn known(chart: &str, version: &str) -> Result<Known> {
         return Ok(Known::Images(entry.images.iter().map(|i| i.replace("{version}", plain)).collect()));
     }
     let others: Vec<&str> = entries.iter().flat_map(|e| &e.versions).map(String::as_str).collect();
-    Ok(if others.is_empty() { Known::Nothing } else { Known::Others(others) })
+    Ok(if entries.is_empty() { Known::Nothing } else { Known::Others(others) })
 }
 
 #[cfg(test)]
@@ -65,7 +65,7 @@ mod tests {
         let table = TABLE.as_ref().unwrap_or_else(|e| panic!("{e}"));
         let mut seen = BTreeSet::new();
         for entry in &table.chart {
-            assert!(!entry.versions.is_empty() && !entry.images.is_empty());
+            assert_eq!(entry.versions.is_empty(), entry.images.is_empty());
             assert!(!entry.source.is_empty() && entry.source.iter().all(|s| s.starts_with("https://github.com/")));
             for version in &entry.versions {
                 assert!(!version.starts_with('v') && seen.insert((&entry.name, version)), "{} {version}", entry.name);
@@ -84,6 +84,7 @@ mod tests {
         assert!(images.contains(&"docker.io/calico/node:v3.30.3".to_owned()), "{images:?}");
         let others = known("tigera-operator", "v2.0.0").unwrap_or_else(|e| panic!("{e}"));
         assert!(matches!(&others, Known::Others(all) if all.contains(&"3.30.3")), "{others:?}");
+        assert_eq!(known("rancher", "2.12.3").ok(), Some(Known::Others(Vec::new())));
         assert_eq!(known("web", "1.0.0").ok(), Some(Known::Nothing));
     }
 }

@@ -132,7 +132,7 @@ pub fn chart_warnings(inv: &Inventory, lock: &Lock) -> Result<Vec<String>> {
                 "the operator of {} starts images that no object names, and they are not known for this version of the chart \
                  (known: {}): name them with `images = [...]`",
                 of_chart(locked),
-                versions.join(", ")
+                if versions.is_empty() { "none".into() } else { versions.join(", ") }
             ));
         }
     }

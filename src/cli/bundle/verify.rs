@@ -13,7 +13,7 @@ use crate::bundle::scan::is_of_scan;
 use crate::bundle::{
     Bundle, BundleManifest, Outside, Policy, UpstreamChecks, Verdict, Verified, check_upstream, decide, egress,
 };
-use crate::cli::shared::{Global, closed, load, sink};
+use crate::cli::shared::{Global, closed, load, refuse_lacking, sink};
 use crate::core::error::{Error, Result};
 use crate::inventory::{Inventory, PublicKey};
 use crate::report::Format;
@@ -48,6 +48,7 @@ pub(super) async fn verify(dir: &Path, asked: &Requirements<'_>, global: &Global
             insist(dir, &seen, &policy)?;
             waived = scan_passes(&bundle, inv)?;
             closed(&bundle, dir, inv)?;
+            refuse_lacking(dir, &crate::bundle::missing_patch_images(inv, bundle.manifest()))?;
             if asked.egress {
                 stays_inside(&bundle, inv)?;
             }

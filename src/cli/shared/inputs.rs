@@ -64,6 +64,11 @@ pub(in crate::cli) fn closed(bundle: &Bundle, path: &Path, inv: &Inventory) -> R
     let mut missing = closure(inv, bundle.manifest());
     missing.extend(missing_steps(inv, bundle.manifest()));
     missing.extend(addon_gaps(inv, bundle.manifest(), &known_addons(inv, bundle)?));
+    refuse_lacking(path, &missing)
+}
+
+/// Returns an error that lists what the bundle at `path` lacks, if it lacks anything.
+pub(in crate::cli) fn refuse_lacking(path: &Path, missing: &[String]) -> Result<()> {
     if missing.is_empty() {
         return Ok(());
     }

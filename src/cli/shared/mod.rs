@@ -8,5 +8,5 @@ pub(super) mod print;
 
 pub(super) use args::{ChangeArgs, ConfirmArg, Global, Inputs, InventoryArg, LimitArg, PasswordArg, Window, YesArg};
 pub(super) use console::{Terminal, sink};
-pub(super) use inputs::{bundle_of, closed, content, load, open_bundle, open_for, reached};
+pub(super) use inputs::{bundle_of, closed, content, load, open_bundle, open_for, reached, refuse_lacking};
 pub(super) use output::write_whole;
