@@ -26,6 +26,9 @@ pub struct ApplyManifest {
     pub digest: Digest,
     /// Whether to use server-side apply, which is not reliable before Kubernetes 1.22.
     pub server_side: bool,
+    /// The namespace of objects that name none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<String>,
 }
 
 #[async_trait]
@@ -34,7 +37,7 @@ impl Spec for ApplyManifest {
         format!("apply manifest {}", self.name)
     }
     fn probes(&self) -> Vec<Probe> {
-        vec![manifest_probe(&self.name, &self.digest, self.server_side)]
+        vec![manifest_probe(&self.name, &self.digest, self.server_side, self.namespace.as_deref())]
     }
     fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
         first.output().is_ok_and(str::is_empty)

@@ -131,6 +131,9 @@ pub struct LockedManifest {
     /// The API versions that its objects define.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub apis: Vec<String>,
+    /// The custom resources that a manifest has objects of, as `group/version/kind`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub needs: Vec<String>,
     /// What refers to each image. Locks of earlier versions do not have it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub named: Vec<NamedImage>,

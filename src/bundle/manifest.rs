@@ -60,6 +60,9 @@ pub struct Addon {
     /// `group/version/kind`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub apis: Vec<String>,
+    /// The custom resources that a manifest has objects of, as `group/version/kind`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub needs: Vec<String>,
     /// What refers to each image, sorted. Bundles of earlier versions do not have it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub named: Vec<NamedImage>,

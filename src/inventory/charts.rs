@@ -272,6 +272,10 @@ pub struct RawManifest {
     /// The URL of the file.
     #[serde(default)]
     pub url: Option<String>,
+    /// The namespace of objects that name none, as with `kubectl apply -n`. It is created if it does not exist. Default:
+    /// `default`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<String>,
     /// The digest that the file must have. Default: `bundle lock` pins the digest of the file that it reads.
     #[serde(default)]
     pub sha256: Option<String>,

@@ -17,8 +17,8 @@ use crate::inventory::{CatalogEntry, Inventory};
 /// (kubernetes/kubernetes#98576).
 const SERVER_SIDE_FROM_MINOR: u32 = 22;
 
-/// The steps in the order of the inventory, manifests first, because charts may depend on them. Each comes after
-/// `after`.
+/// The steps in the order of the inventory, manifests first, because charts may depend on them. A manifest that needs
+/// the definitions of a chart follows that chart. Each step comes after `after`.
 pub(super) fn addon_steps(input: &Input<'_>, api_host: &str, after: &[StepId]) -> Result<Vec<Desired>> {
     let mut steps = HostSteps::new(api_host);
     let version: KubeVersion = input.inv.cluster.version.parse()?;
@@ -44,15 +44,13 @@ pub(super) fn addon_steps(input: &Input<'_>, api_host: &str, after: &[StepId]) -
         steps.add(PhaseId::Addons, &what, action, why);
         steps.after(after.iter().cloned());
     };
-    for manifest in &input.inv.manifests {
-        let addon = find(input, ArtifactKind::Manifest, "", &manifest.name)?;
-        let action = Action::ApplyManifest(action::ApplyManifest {
-            name: manifest.name.clone(),
-            digest: addon.digest.clone(),
-            server_side,
-        });
-        let why = format!("the objects of {} must match the bundle", manifest.name);
-        add(format!("manifest-{}", manifest.name), addon, None, action, why);
+    let manifests = manifests_in_order(input)?;
+    let after_release = |release: Option<&Addon>| {
+        let own = manifests.iter().filter(|manifest| manifest.after == release);
+        own.map(|manifest| (manifest, manifest.action(server_side))).collect::<Vec<_>>()
+    };
+    for (manifest, action) in after_release(None) {
+        add(format!("manifest-{}", manifest.addon.name), manifest.addon, None, action, manifest.reason());
     }
     let larger = input.inv.charts_with_more_workers();
     // A release whose file is missing must not block a restore or the removal of a node.
@@ -82,9 +80,53 @@ pub(super) fn addon_steps(input: &Input<'_>, api_host: &str, after: &[StepId]) -
         });
         let why = format!("chart version {} with the values of the inventory", addon.version);
         add(release_step(&chart.namespace, &chart.name), addon, definitions, action, why);
+        for (manifest, action) in after_release(Some(addon)) {
+            add(format!("manifest-{}", manifest.addon.name), manifest.addon, None, action, manifest.reason());
+        }
     }
     waits(input, api_host, after, &mut steps);
     Ok(steps.into_steps())
+}
+
+/// A manifest with its place in the order.
+struct Manifest<'a> {
+    addon: &'a Addon,
+    namespace: Option<String>,
+    /// The last release that defines a custom resource which it needs.
+    after: Option<&'a Addon>,
+}
+
+impl Manifest<'_> {
+    fn action(&self, server_side: bool) -> Action {
+        let (name, digest, namespace) = (self.addon.name.clone(), self.addon.digest.clone(), self.namespace.clone());
+        Action::ApplyManifest(action::ApplyManifest { name, digest, server_side, namespace })
+    }
+
+    fn reason(&self) -> String {
+        let after = self.after.map(|release| format!("; they need definitions of {}", release.name));
+        format!("the objects of {} must match the bundle{}", self.addon.name, after.unwrap_or_default())
+    }
+}
+
+/// The manifests in the order of the inventory, except that definitions come before the objects that need them.
+fn manifests_in_order<'a>(input: &Input<'a>) -> Result<Vec<Manifest<'a>>> {
+    let charts = input.inv.charts.iter().filter(|chart| chart.missing_file.is_none());
+    let releases: Vec<&Addon> =
+        charts.map(|chart| find(input, ArtifactKind::Chart, &chart.namespace, &chart.name)).collect::<Result<_>>()?;
+    let addons = input.inv.manifests.iter().map(|manifest| find(input, ArtifactKind::Manifest, "", &manifest.name));
+    let addons: Vec<&Addon> = addons.collect::<Result<_>>()?;
+    let mut all: Vec<Manifest<'a>> = Vec::new();
+    for (manifest, &addon) in input.inv.manifests.iter().zip(&addons) {
+        let of_charts: Vec<&String> =
+            addon.needs.iter().filter(|api| !addons.iter().any(|other| other.apis.contains(api))).collect();
+        let after = releases.iter().rfind(|release| of_charts.iter().any(|api| release.apis.contains(api))).copied();
+        let is_user = |earlier: &Manifest<'_>| {
+            earlier.addon.needs.iter().any(|api| addon.apis.contains(api) && !earlier.addon.apis.contains(api))
+        };
+        let place = all.iter().position(is_user).unwrap_or(all.len());
+        all.insert(place, Manifest { addon, namespace: manifest.namespace.clone(), after });
+    }
+    Ok(all)
 }
 
 /// The waits come after all releases, so that a component that is not ready blocks the repair of no other.

@@ -46,6 +46,7 @@ skip_schema_validation = true
         inputs: Digest::of(b""),
         images: Vec::new(),
         apis: Vec::new(),
+        needs: Vec::new(),
         named: Vec::new(),
     };
     bundle.addons = vec![

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use provision::bundle::os_packages::{Candidate, PackageIndex, resolve};
+use provision::bundle::os_packages::{Candidate, Checksum, PackageIndex, PoolFile, Preference, Request, resolve};
 use provision::core::{Digest, limits};
 use provision::inventory::PackageKind;
 
@@ -85,15 +85,18 @@ fn tens_of_thousands_of_packages_with_dependencies_resolve_in_seconds() {
             repository: 0,
             base: false,
             rank: 0,
-            path: name.clone(),
-            size: 1,
-            sha256: Digest::of(b""),
+            preference: Preference::Automatic,
+            is_phased: false,
+            file: Ok(PoolFile { path: name.clone(), size: 1, checksum: Checksum::Sha256(Digest::of(b"")) }),
             provides: Vec::new(),
             fields: "Depends: p59999\n".into(),
         };
         index.add(package).unwrap();
     }
     let begun = Instant::now();
-    assert_eq!(resolve(&index, &names.iter().map(String::as_str).collect::<Vec<_>>(), false).unwrap().len(), 60_000);
+    assert_eq!(
+        resolve(&index, &names.iter().map(|n| Request::parse(n)).collect::<Vec<_>>(), false).unwrap().len(),
+        60_000
+    );
     assert!(begun.elapsed() < Duration::from_secs(60), "{:?}", begun.elapsed());
 }

@@ -120,6 +120,7 @@ fn addon(kind: ArtifactKind, namespace: &str, name: &str) -> Addon {
         inputs: Digest::of(b""),
         images: Vec::new(),
         apis: Vec::new(),
+        needs: Vec::new(),
         named: Vec::new(),
     }
 }

@@ -17,9 +17,11 @@ use crate::inventory::{Chart, PodSecurity};
 const MANIFEST_TIMEOUT: Duration = Duration::from_secs(180);
 
 pub(crate) async fn manifest(ctx: &Context, host: &str, action: &ApplyManifest) -> Result<()> {
-    let ApplyManifest { name, digest, server_side } = action;
+    let ApplyManifest { name, digest, server_side, namespace } = action;
     let blob = blob_path(digest);
-    let args = [blob.as_str(), digest.hex(), if *server_side { "true" } else { "false" }, &manifest_record(name)];
+    let record = manifest_record(name);
+    let mut args = vec![blob.as_str(), digest.hex(), if *server_side { "true" } else { "false" }, &record];
+    args.extend(namespace.as_deref());
     ctx.script(host, Script::Manifest, &args, MANIFEST_TIMEOUT, &format!("apply manifest {name}"))
         .await
         .map(drop)

@@ -31,6 +31,7 @@ pub(crate) fn addons(lock: &Lock) -> Vec<Addon> {
         inputs: c.inputs.clone(),
         images: c.images.clone(),
         apis: c.apis.clone(),
+        needs: Vec::new(),
         named: c.named.clone(),
     });
     let manifests = lock.manifests.iter().map(|m| Addon {
@@ -42,6 +43,7 @@ pub(crate) fn addons(lock: &Lock) -> Vec<Addon> {
         inputs: m.inputs.clone(),
         images: m.images.clone(),
         apis: m.apis.clone(),
+        needs: m.needs.clone(),
         named: m.named.clone(),
     });
     charts.chain(manifests).collect()

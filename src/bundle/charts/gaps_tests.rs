@@ -48,6 +48,7 @@ fn site(dir: &Path, helm: &[u8]) -> (Inventory, Bundle) {
         inputs: Digest::of(b"other"),
         images: Vec::new(),
         apis: Vec::new(),
+        needs: Vec::new(),
         named: Vec::new(),
     };
     let manifest = BundleManifest {

@@ -8,7 +8,7 @@ use super::helm::{Helm, HelmRelease};
 use super::images::{Scan, images_in};
 use super::keys::refuse_unknown_keys;
 use super::local::{form, keep, path_source, read_chart, read_file};
-use super::objects::check_objects;
+use super::objects::{check_objects, custom_resources};
 use super::pack::{Meta, meta_of};
 use super::pulls::refuse_pulls;
 use super::repo::{Listed, find};
@@ -332,7 +332,8 @@ async fn lock_manifest(inv: &Inventory, manifest: &RawManifest, registries: &Reg
             manifest.name
         )));
     }
-    let scan = scan(&sha256, manifest).await.context(|| format!("failed to use manifest {}", manifest.name))?;
+    let (scan, needs) =
+        scan(&sha256, manifest).await.context(|| format!("failed to use manifest {}", manifest.name))?;
     refuse_pulls(inv, &format!("manifest {}", manifest.name), &scan.pulls)?;
     Ok(LockedManifest {
         name: manifest.name.clone(),
@@ -342,14 +343,16 @@ async fn lock_manifest(inv: &Inventory, manifest: &RawManifest, registries: &Reg
         images: scan.images(),
         named: scan.named(),
         apis: scan.apis.into_iter().collect(),
+        needs,
     })
 }
 
-async fn scan(sha256: &Digest, manifest: &RawManifest) -> Result<Scan> {
+/// The images and definitions in a manifest, and the custom resources that it needs.
+async fn scan(sha256: &Digest, manifest: &RawManifest) -> Result<(Scan, Vec<String>)> {
     let bytes = read_cached(&cached(sha256), sha256).await?;
     let text = crate::core::text::decode(bytes).map_err(|e| Error::invalid(e.to_string()))?;
     check_objects(&text)?;
     let mut scan = images_in(&text, &manifest.ignore_images)?;
     scan.add_others(&manifest.images, NamedBy::Inventory, "the inventory's `images`", &[]);
-    Ok(scan)
+    Ok((scan, custom_resources(&text, manifest.namespace.as_deref())?))
 }

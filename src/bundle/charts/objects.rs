@@ -1,5 +1,7 @@
 //! Checks that a file contains Kubernetes objects and nothing else. Pure.
 
+use std::collections::BTreeSet;
+
 use super::yaml::{Node, budget, documents};
 use crate::core::error::{Error, Result};
 
@@ -26,6 +28,38 @@ pub(super) fn check_objects(text: &str) -> Result<()> {
         }
     }
     if objects == 0 { Err(refused("it contains no Kubernetes object".into())) } else { Ok(()) }
+}
+
+/// The groups of custom resources that end like those of Kubernetes itself.
+const CUSTOM_GROUPS: [&str; 3] = ["gateway.networking.k8s.io", "snapshot.storage.k8s.io", "autoscaling.k8s.io"];
+
+/// The custom resources that the text has objects of, as `group/version/kind`, sorted.
+///
+/// Errors (`Invalid`): an object names another namespace than `namespace`, which kubectl refuses.
+pub(super) fn custom_resources(text: &str, namespace: Option<&str>) -> Result<Vec<String>> {
+    let (left, mut all) = (budget(text, 1), BTreeSet::new());
+    for document in documents(text, &left).flatten() {
+        let objects = if let Some(Node::List(items)) = document.get("items") {
+            &items[..]
+        } else {
+            std::slice::from_ref(&document)
+        };
+        for object in objects {
+            let own = object.get("metadata").and_then(|metadata| metadata.get("namespace")?.text());
+            if let Some((own, wanted)) = own.zip(namespace).filter(|(own, wanted)| own != wanted && !own.is_empty()) {
+                return Err(Error::invalid(format!(
+                    "an object is in the namespace {own}, and the inventory sets {wanted}"
+                ))
+                .hint("remove `namespace` from the manifest in the inventory, or split the file"));
+            }
+            let field = |key: &str| object.get(key).and_then(Node::text).unwrap_or_default();
+            let group = field("apiVersion").rsplit_once('/').map_or("", |(group, _)| group);
+            if group.contains('.') && (!group.ends_with(".k8s.io") || CUSTOM_GROUPS.contains(&group)) {
+                all.insert(format!("{}/{}", field("apiVersion"), field("kind")));
+            }
+        }
+    }
+    Ok(all.into_iter().collect())
 }
 
 /// The number of objects in a document. `typed` is whether it is an item of a list like `PodList`, whose items need no

@@ -48,8 +48,10 @@ pub(crate) fn is_released(answer: &Answer, mark: &str) -> bool {
 
 /// The probe whether `kubectl diff` shows a change for the manifest, or its record is missing. The node's content store
 /// must have the file.
-pub(crate) fn manifest_probe(name: &str, digest: &Digest, server_side: bool) -> Probe {
-    Query::Manifest.probe(&[digest.hex(), if server_side { "true" } else { "false" }, &manifest_record(name)])
+pub(crate) fn manifest_probe(name: &str, digest: &Digest, server_side: bool, namespace: Option<&str>) -> Probe {
+    let record = manifest_record(name);
+    let arguments = [digest.hex(), if server_side { "true" } else { "false" }, &record];
+    Query::Manifest.probe(&arguments.into_iter().chain(namespace).collect::<Vec<_>>())
 }
 
 /// The probe for all releases that provision installed.

@@ -43,6 +43,9 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
             found.push(twice(&path, &format!("manifest \"{}\"", shown(&manifest.name))));
         }
         check_manifest(manifest, &path, found);
+        if let Some(namespace) = &manifest.namespace {
+            name(&under(&path, "namespace"), namespace, 63, found);
+        }
     }
 }
 
