@@ -3,10 +3,11 @@
 
 mod conformance;
 mod faulty;
+mod hosted;
 mod made;
 mod pinned;
 mod push;
 mod relay;
-mod running;
+pub mod running;
 mod serve;
 mod tools;

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::path::Path;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use reqwest::header::{ACCEPT, CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE, LOCATION};
@@ -43,7 +44,21 @@ pub(crate) struct Remote {
     own: Option<(String, SecretString)>,
     /// The Authorization headers, by the scopes that they are for.
     logins: Mutex<HashMap<String, SecretString>>,
+    /// Whether it has refused a piece of a blob, so that each blob is sent in one request.
+    pub(crate) takes_no_pieces: AtomicBool,
 }
+
+/// The cause of an error with the status 404.
+#[derive(Debug)]
+pub(crate) struct UnknownRepository;
+
+impl std::fmt::Display for UnknownRepository {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("the registry does not have the repository, and a push does not create it")
+    }
+}
+
+impl std::error::Error for UnknownRepository {}
 
 impl std::fmt::Debug for Remote {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -70,7 +85,7 @@ impl Remote {
             // registry.
             .redirect(reqwest::redirect::Policy::none());
         let client = builder.build().context(|| "failed to set up HTTPS".into())?;
-        Ok(Self { client, base, own, logins: Mutex::new(HashMap::new()) })
+        Ok(Self { client, base, own, logins: Mutex::new(HashMap::new()), takes_no_pieces: AtomicBool::new(false) })
     }
 
     /// A URL below `/v2/`.
@@ -207,6 +222,7 @@ impl Remote {
                 .hint("the bundle's blob does not match its digest: `provision bundle verify` lists what is damaged")
                 .into(),
             (404, _) => Error::failed(attempted)
+                .source(UnknownRepository)
                 .hint("create the project at the head of the prefix in the registry, or name one that exists")
                 .into(),
             (413, _) => Error::failed(attempted)

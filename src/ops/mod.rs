@@ -31,6 +31,7 @@ mod package_simulation;
 pub mod pki;
 mod reboot;
 mod recorder;
+mod registry_check;
 mod release;
 mod release_changes;
 pub mod renewal;

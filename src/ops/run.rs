@@ -10,6 +10,7 @@ use super::fleet::{Need, skip_absent};
 use super::operation::Operation;
 use super::package_simulation::simulate_packages;
 use super::recorder::Recorder;
+use super::registry_check::check_registry;
 use super::request::Request;
 use super::site::Site;
 use super::stages::Run;

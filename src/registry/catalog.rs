@@ -81,9 +81,14 @@ impl Catalog {
     ///
     /// Errors (`Invalid`): a manifest or a blob is missing, or a manifest does not match its digest.
     pub async fn read(bundle: &Bundle, raw: bool) -> Result<Self> {
+        Self::of(bundle, |artifact| is_published(artifact, raw)).await
+    }
+
+    /// As [`read`](Self::read), with only some artifacts.
+    pub(super) async fn of(bundle: &Bundle, has: impl Fn(&Artifact) -> bool) -> Result<Self> {
         let mut this = Self { repositories: BTreeMap::new(), blobs: HashMap::new(), by_upstream: HashMap::new() };
         let mut tagged: BTreeMap<(String, String), Vec<&Artifact>> = BTreeMap::new();
-        for artifact in bundle.manifest().artifacts.iter().filter(|a| is_published(a, raw)) {
+        for artifact in bundle.manifest().artifacts.iter().filter(|a| has(a)) {
             let place = place(artifact)?;
             this.add(bundle, artifact, &place).await.context(|| format!("failed to serve {}", artifact.name))?;
             if let Some((host, repository)) = place.upstream {

@@ -3,7 +3,7 @@
 //! Therefore a client never pulls an incomplete image. To continue an interrupted push, push again: content that the
 //! registry already has is not sent twice.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -13,10 +13,10 @@ use secrecy::SecretString;
 use super::catalog::{Catalog, Manifest, Repository, read_manifest};
 use super::names::is_repository;
 use super::upload::Came;
-use crate::bundle::{Bundle, reported};
+use crate::bundle::{Artifact, ArtifactKind, Bundle, reported};
 use crate::core::error::{Error, Kind, Result};
 use crate::core::{Digest, Event, Outcome, Sink};
-use crate::oci::push::Remote;
+use crate::oci::push::{Remote, UnknownRepository};
 
 /// The target and the settings of a push.
 #[derive(Debug, Clone)]
@@ -35,6 +35,8 @@ pub struct PushOptions {
     pub overwrite_tags: bool,
     /// Whether to push raw manifests too. They may contain Secrets.
     pub manifests: bool,
+    /// Whether to push only images, for a registry that accepts no other artifacts.
+    pub images_only: bool,
 }
 
 /// The result of a push.
@@ -63,10 +65,16 @@ pub async fn push(bundle: &Bundle, options: &PushOptions, sink: Arc<dyn Sink>) -
         return Err(Error::new(Kind::Usage, format!("`{}` is not a registry to push to", options.target))
             .hint("write its host, its port when it has one, and a prefix, like harbor.example/k8s"));
     }
-    let catalog = Catalog::read(bundle, options.manifests).await?;
+    let is_image = |artifact: &Artifact| artifact.kind == ArtifactKind::Image;
+    let catalog = if options.images_only {
+        Catalog::of(bundle, is_image).await?
+    } else {
+        Catalog::read(bundle, options.manifests).await?
+    };
+    let others = bundle.manifest().artifacts.iter().filter(|a| !is_image(a)).map(|a| &a.manifest).collect();
     let remote = Remote::new(host, options.plain_http, options.ca.as_deref(), options.login.clone())?;
     remote.check().await?;
-    let work = Work { catalog: &catalog, remote: &remote, prefix, sink: sink.as_ref() };
+    let work = Work { catalog: &catalog, others, remote: &remote, prefix, sink: sink.as_ref() };
     let concurrency = options.concurrency.max(1);
     if !options.overwrite_tags {
         work.refuse_changed_tags(concurrency).await?;
@@ -76,8 +84,11 @@ pub async fn push(bundle: &Bundle, options: &PushOptions, sink: Arc<dyn Sink>) -
     // first, so that the error occurs before the rest is sent.
     let (first, rest): (Vec<_>, Vec<_>) =
         catalog.repositories.iter().partition(|(_, r)| r.manifests.values().any(|m| r.sparse(m).is_some()));
-    work.part(&first, &[], concurrency, &mut done).await?;
-    work.part(&rest, &first, concurrency, &mut done).await?;
+    for (these, before) in [(&first[..], &[][..]), (&rest, &first)] {
+        if let Err(error) = work.part(these, before, concurrency, &mut done).await {
+            return Err(work.with_missing_repositories(error).await);
+        }
+    }
     let tags = catalog.repositories.iter().flat_map(|(name, repository)| {
         repository.tags.iter().filter_map(move |(tag, d)| Some((name, tag.clone(), d, repository.manifests.get(d)?)))
     });
@@ -90,6 +101,8 @@ type Named<'a> = (&'a String, &'a Repository);
 
 struct Work<'a> {
     catalog: &'a Catalog,
+    /// The manifests of the artifacts that are not images.
+    others: BTreeSet<&'a Digest>,
     remote: &'a Remote,
     prefix: &'a str,
     sink: &'a dyn Sink,
@@ -120,6 +133,27 @@ impl Work<'_> {
             moved.join("\n  ")
         ))
         .hint("push to another prefix, or replace the tags with --overwrite-tags: clients that pull them then get the images of the bundle"))
+    }
+
+    /// Replaces the error for one repository that the registry does not have by a list of all.
+    async fn with_missing_repositories(&self, error: Error) -> Error {
+        if !std::error::Error::source(&error).is_some_and(|cause| cause.is::<UnknownRepository>()) {
+            return error;
+        }
+        let mut missing = Vec::new();
+        for name in self.catalog.repositories.keys().map(|name| self.full(name)) {
+            match self.remote.lacks_repository(&name).await {
+                Ok(lacks) => missing.extend(lacks.then_some(name)),
+                Err(_) => return error,
+            }
+        }
+        if missing.is_empty() {
+            return error;
+        }
+        Error::failed(format!("the registry lacks these repositories; no tag was set:\n  {}", missing.join("\n  ")))
+            .source(error.to_string())
+            .hint("create the project at the head of the prefix in the registry, or name one that exists")
+            .hint("if a push creates no repositories there, create each of these; with --images-only, fewer are needed")
     }
 
     fn full(&self, repository: &str) -> String {
@@ -221,7 +255,11 @@ impl Work<'_> {
                         let put = self.remote.put_index(&full, &reference, &bytes, &manifest.media_type).await?;
                         put.map_err(|said| rejected(&full, digest, here, manifest.names.len()).source(said))?;
                     }
-                    None => self.remote.put_manifest(&full, &reference, &bytes, &manifest.media_type).await?,
+                    None => {
+                        let put = self.remote.put_manifest(&full, &reference, &bytes, &manifest.media_type).await;
+                        let hint = "if the registry accepts only images, add --images-only: nodes pull nothing else";
+                        put.map_err(|error| if self.others.contains(digest) { error.hint(hint) } else { error })?;
+                    }
                 }
                 Ok((1, Outcome::Changed))
             })

@@ -1,5 +1,7 @@
 //! Pushes one blob or manifest into a registry.
 
+use std::sync::atomic::Ordering;
+
 use reqwest::header::RANGE;
 use reqwest::{Method, Response, StatusCode, Url};
 
@@ -11,6 +13,14 @@ use crate::oci::push::{Carried, Remote};
 /// The maximum size of a request, in bytes: small enough to be sent again, and for the limits of proxies in front of
 /// registries.
 const CHUNK: u64 = 16 << 20;
+
+/// The answers of registries that accept no pieces, only one, or only smaller ones. docker and containerd send none.
+const NO_PIECES: [StatusCode; 4] = [
+    StatusCode::BAD_REQUEST,
+    StatusCode::METHOD_NOT_ALLOWED,
+    StatusCode::RANGE_NOT_SATISFIABLE,
+    StatusCode::NOT_IMPLEMENTED,
+];
 
 /// How a blob got into a repository.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,6 +41,18 @@ impl Remote {
     /// Checks that this is a registry and accepts the login.
     pub(super) async fn check(&self) -> Result<()> {
         self.send(&Method::GET, &self.url(""), &[], Carried::Nothing, &[StatusCode::OK]).await.map(drop)
+    }
+
+    /// Whether the registry refuses an upload because it does not have the repository.
+    pub(super) async fn lacks_repository(&self, repository: &str) -> Result<bool> {
+        let (start, scopes) = (self.url(&format!("{repository}/blobs/uploads/")), [push_scope(repository)]);
+        let fine = [StatusCode::ACCEPTED, StatusCode::NOT_FOUND];
+        let answer = self.send(&Method::POST, &start, &scopes, Carried::Nothing, &fine).await?;
+        if let Ok(upload) = self.location(&answer) {
+            // A registry removes an unused upload by itself too.
+            let _ = self.once(&Method::DELETE, &upload, &scopes, Carried::Nothing, &[StatusCode::NO_CONTENT]).await;
+        }
+        Ok(answer.status() == StatusCode::NOT_FOUND)
     }
 
     /// Whether the repository has the blob.
@@ -139,7 +161,7 @@ impl Remote {
         let least = answer.headers().get("oci-chunk-min-length").and_then(|l| l.to_str().ok()?.parse::<u64>().ok());
         let chunk = CHUNK.max(least.unwrap_or(0));
         let place = self.location(&answer)?;
-        let (place, last) = if size <= chunk {
+        let (place, last) = if size <= chunk || self.takes_no_pieces.load(Ordering::Relaxed) {
             (place, Carried::Stretch(blob, 0, size, false))
         } else {
             (self.put_chunks(place, &scopes, blob, chunk, progress, FIRST_PAUSE).await?, Carried::Nothing)
@@ -167,8 +189,14 @@ impl Remote {
         while offset < size {
             let len = chunk.min(size - offset);
             let carried = Carried::Stretch(blob, offset, len, true);
-            let fine = [StatusCode::ACCEPTED, StatusCode::NO_CONTENT, StatusCode::CREATED];
+            let fine = [&[StatusCode::ACCEPTED, StatusCode::NO_CONTENT, StatusCode::CREATED], &NO_PIECES[..]].concat();
             match self.once(&Method::PATCH, &place, scopes, carried, &fine).await {
+                Ok(answer) if NO_PIECES.contains(&answer.status()) => {
+                    self.takes_no_pieces.store(true, Ordering::Relaxed);
+                    let refusal =
+                        Error::failed(format!("the registry answered {} to a piece of a blob", answer.status()));
+                    return Err(Failure::passing(refusal));
+                }
                 Ok(answer) => {
                     let end = upload_end(&answer).unwrap_or(offset + len);
                     if end <= offset {

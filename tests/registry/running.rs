@@ -115,7 +115,11 @@ pub fn serve_with_files(made: &Made, args: &[&str], files: u32) -> Running {
 
 /// A real registry with its own storage. `http` and `auth` are added to its configuration.
 pub fn docker_registry(dir: &Path, http: &str, auth: &str) -> Running {
-    let address = format!("127.0.0.1:{}", free_port());
+    docker_registry_at(format!("127.0.0.1:{}", free_port()), dir, http, auth)
+}
+
+/// As [`docker_registry`], at this address and port.
+pub fn docker_registry_at(address: String, dir: &Path, http: &str, auth: &str) -> Running {
     let store = dir.join("store");
     let config = format!(
         "version: 0.1\nlog: {{ level: warn }}\nstorage:\n  filesystem: {{ rootdirectory: {} }}\nhttp:\n  addr: {address}\n{http}{auth}",

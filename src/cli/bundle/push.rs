@@ -44,6 +44,9 @@ pub struct Push {
     /// Push raw manifests too, which may contain Secrets
     #[arg(long)]
     pub manifests: bool,
+    /// Push only images, to a registry that accepts no charts, programs or other artifacts
+    #[arg(long, conflicts_with = "manifests")]
+    pub images_only: bool,
 }
 
 /// `provision bundle push-git`
@@ -84,6 +87,7 @@ pub(super) async fn push(args: &Push, global: &Global) -> Result<ExitCode> {
         login,
         overwrite_tags: args.overwrite_tags,
         manifests: args.manifests,
+        images_only: args.images_only,
         concurrency: global.transfers_at_once(),
     };
     let done = registry::push(&bundle, &options, sink(global)).await?;

@@ -78,7 +78,8 @@ impl Refused {
         for hint in hints(settings, self.status, who, self.other.as_deref()) {
             error = error.hint(hint);
         }
-        if self.status == StatusCode::BAD_REQUEST && url.starts_with("http://") {
+        // An error code comes from a registry that has understood the request.
+        if self.status == StatusCode::BAD_REQUEST && url.starts_with("http://") && self.words.code.is_empty() {
             error = error.hint(format!("if the server requires encryption at this port, {}", settings.encrypted()));
         }
         let passing = is_passing(self.status);
