@@ -102,7 +102,7 @@ fn own(error: &(dyn StdError + 'static)) -> Option<Cause> {
     // The types of these errors are private in hyper-util.
     match error.to_string().as_str() {
         "dns error" => Some(Cause::Name),
-        "proxy authorization required" => Some(Cause::ProxyLogin),
+        "tunnel error: proxy authorization required" => Some(Cause::ProxyLogin),
         _ => None,
     }
 }

@@ -9,6 +9,7 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use secrecy::zeroize::Zeroizing;
 
+use super::proxy::with_proxies;
 use super::trust::Trust;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::limits;
@@ -69,7 +70,7 @@ pub(super) fn builder_as(
     named: Vec<CertificateDer<'static>>,
     own: Option<&ClientCertificate>,
 ) -> Result<ClientBuilder> {
-    Ok(ClientBuilder::new()
+    Ok(with_proxies(ClientBuilder::new())?
         .tls_backend_preconfigured(tls_config_as(named, own)?)
         .user_agent(concat!("provision/", env!("CARGO_PKG_VERSION")))
         .connect_timeout(Duration::from_secs(15)))

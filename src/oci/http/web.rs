@@ -154,6 +154,12 @@ impl WebRequest<'_> {
         }
     }
 
+    /// Whether the server answers that it has no such file. Object stores answer 403 for that.
+    pub(crate) async fn is_missing(&self) -> bool {
+        let missing = [StatusCode::NOT_FOUND, StatusCode::FORBIDDEN, StatusCode::GONE];
+        self.once(0).await.is_ok_and(|answer| missing.contains(&answer.status()))
+    }
+
     /// Sends one request and returns a successful response.
     pub(crate) async fn good(&self) -> Result<Response, Failure> {
         let answer = self.once(0).await?;
