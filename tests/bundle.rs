@@ -4,6 +4,7 @@ mod delta;
 mod formats;
 mod full;
 mod git;
+mod media;
 mod once;
 mod sbom;
 mod scan;

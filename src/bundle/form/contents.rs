@@ -76,7 +76,7 @@ impl Contents {
             std::fs::metadata(place.join(MANIFEST)).map_err(missing)?;
             walk(place).map_err(|e| Error::new(e.kind(), opening()).source(e))?
         } else {
-            tar_index::index(&Blob::of_file(place)?, place)?
+            without_top_directory(tar_index::index(&Blob::of_file(place)?, place)?)
         };
         Ok(Self { place: place.to_owned(), volumes: None, files: stored(files) })
     }
@@ -155,4 +155,13 @@ fn walk(root: &Path) -> Result<BTreeMap<String, Blob>> {
         }
     }
     Ok(files)
+}
+
+/// The files of a tar that `tar -c` has made of a bundle's directory, by their names in that directory.
+fn without_top_directory(files: BTreeMap<String, Blob>) -> BTreeMap<String, Blob> {
+    let top = files.keys().find_map(|name| name.strip_suffix(MANIFEST)).filter(|top| top.ends_with('/'));
+    let Some(top) = top.filter(|top| files.keys().all(|name| name.starts_with(top))).map(str::len) else {
+        return files;
+    };
+    files.into_iter().map(|(name, blob)| (name[top..].to_owned(), blob)).collect()
 }

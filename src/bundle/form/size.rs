@@ -3,7 +3,8 @@
 use crate::core::error::{Error, Result};
 
 /// Parses a size like `650MB`, `4GiB` or `4G`, or a number of bytes, and returns bytes. The units are those of `split`
-/// in coreutils: `KB`, `MB` ... are powers of 1000; `K`, `KiB`, `M`, `MiB` ... of 1024.
+/// in coreutils: `KB`, `MB` ... are powers of 1000; `K`, `KiB`, `M`, `MiB` ... of 1024. `4GiB` is one byte
+/// less, which is the largest file on FAT32.
 ///
 /// Errors (`Usage`): no number, an unknown unit, less than 1 KiB, 2^63 bytes or more.
 pub fn parse_size(text: &str) -> Result<u64> {
@@ -27,6 +28,7 @@ pub fn parse_size(text: &str) -> Result<u64> {
         },
     };
     let bytes = scale.and_then(|s| number.checked_mul(s)).ok_or_else(bad)?;
+    let bytes = if bytes == 4 << 30 { bytes - 1 } else { bytes };
     if (1024..=i64::MAX as u64).contains(&bytes) { Ok(bytes) } else { Err(bad()) }
 }
 
@@ -43,7 +45,7 @@ mod tests {
             ("2KB", 2000),
             ("2K", 2048),
             ("650MB", 650_000_000),
-            ("4GiB", 4 << 30),
+            ("4GiB", (4 << 30) - 1),
             ("1 tb", 1_000_000_000_000),
         ] {
             assert_eq!(parse_size(text).ok(), Some(bytes), "{text}");

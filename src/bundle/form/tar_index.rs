@@ -21,6 +21,8 @@ pub(super) const END: u64 = 2 * BLOCK;
 const MAX_MEMBERS: usize = limits::BUNDLE_FILES.most as usize;
 /// The largest extended header that is accepted, in bytes. Other programs store times in them.
 const MAX_EXTENDED: u64 = 64 << 10;
+/// How files of gzip, zstd, xz and zip begin.
+const COMPRESSED: [&[u8]; 4] = [b"\x1f\x8b", b"\x28\xb5\x2f\xfd", b"\xfd7zXZ", b"PK\x03\x04"];
 
 /// The regular files in `tar` by name. `place` names the bundle in errors. Blocks.
 ///
@@ -48,6 +50,11 @@ pub(super) fn index(tar: &Blob, place: &Path) -> Result<BTreeMap<String, Blob>> 
         let header = Header::from_byte_slice(&block);
         let garbage = || bad(format!("is not a tar, or is damaged: there is no header at byte {at}"));
         if checksum(&block) != header.cksum().ok() {
+            if at == 0 && COMPRESSED.iter().any(|start| block.starts_with(start)) {
+                let message = format!("{} is compressed, and a bundle is read in place", place.display());
+                return Err(Error::invalid(message)
+                    .hint("unpack it with `tar -xf`, and name the directory that has bundle.json"));
+            }
             return Err(garbage());
         }
         let size = header.entry_size().map_err(|_| garbage())?;

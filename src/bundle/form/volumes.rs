@@ -32,6 +32,16 @@ pub(super) fn list_path(base: &Path) -> PathBuf {
     with_suffix(base, ".volumes")
 }
 
+/// The path, or else the file whose name differs from it only in letter case. Systems write names in upper case to FAT.
+fn in_any_case(path: PathBuf) -> PathBuf {
+    let Some(name) = path.file_name().filter(|_| !path.exists()) else { return path };
+    let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let mut names = std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.file_name());
+    names
+        .find(|other| other.eq_ignore_ascii_case(name))
+        .map_or_else(|| path.clone(), |other| path.with_file_name(other))
+}
+
 impl VolumeSet {
     /// Finds the split tar that `place` belongs to: any volume, the list, or the name of the complete tar. Returns
     /// `None` when `place` is something else. Checks the sizes of the volumes and does not read them. Blocks.
@@ -42,7 +52,8 @@ impl VolumeSet {
         let Some(base) = base_of(place) else {
             return Ok(None);
         };
-        let path = list_path(&base);
+        let path = in_any_case(list_path(&base));
+        let base = path.with_extension("");
         let text = limits::read(&path, limits::LOCK).and_then(crate::core::text::decode).map_err(|e| {
             Error::invalid(format!(
                 "failed to open the split bundle {}: its list of volumes {} cannot be read",
@@ -133,11 +144,12 @@ fn base_of(place: &Path) -> Option<PathBuf> {
         return None;
     }
     let name = place.file_name()?.to_str()?;
-    let stem = name.strip_suffix(".volumes").or_else(|| {
-        let (stem, number) = name.rsplit_once('.')?;
-        (number.len() == 3 && number.bytes().all(|b| b.is_ascii_digit())).then_some(stem)
-    });
-    let of_set = |base: &Path| list_path(base).exists() || volume_path(base, 1).exists();
+    let is_number = |end: &str| end.len() == 3 && end.bytes().all(|b| b.is_ascii_digit());
+    let stem = name
+        .rsplit_once('.')
+        .filter(|(_, end)| end.eq_ignore_ascii_case("volumes") || is_number(end))
+        .map(|(stem, _)| stem);
+    let of_set = |base: &Path| in_any_case(list_path(base)).exists() || volume_path(base, 1).exists();
     match stem {
         Some(stem) if !stem.is_empty() => Some(place.with_file_name(stem)).filter(|base| of_set(base)),
         _ => Some(place.to_owned()).filter(|base| !base.exists() && of_set(base)),

@@ -17,7 +17,7 @@ pub struct OutArg {
     /// The form of the bundle; by default a tar when PATH ends in .tar, and a directory otherwise
     #[arg(long, value_enum)]
     pub form: Option<FormArg>,
-    /// Write volumes of this size, like 4GiB or 650MB: PATH.001, PATH.002 ... and their list PATH.volumes
+    /// Write volumes of this size, like 4GiB (which fits FAT32) or 650MB: PATH.001, PATH.002 ... and their list PATH.volumes
     #[arg(long, value_name = "SIZE", value_parser = crate::bundle::parse_size)]
     pub split: Option<u64>,
 }
