@@ -3,7 +3,7 @@
 
 use super::diff::tagged;
 use super::lockfile::{Lock, LockedFile};
-use super::versions::{ETCD_IMAGE, versions};
+use super::versions::{ETCD_IMAGE, has_security_fixes, versions};
 use super::wanted::{FileWant, STATIC_CONTAINERD, wanted};
 use crate::core::error::Result;
 use crate::core::kubernetes::floor_before;
@@ -118,8 +118,9 @@ pub fn version_warnings(inv: &Inventory, lock: &Lock) -> Result<Vec<String>> {
         let (name, default) = (want.name.as_str(), &want.version);
         let Some(locked) = file(lock, name) else { continue };
         if locked.version != *default && want.earlier.contains(&locked.version) {
+            let fixes = if has_security_fixes(name, default) { ", which has security fixes" } else { "" };
             all.push(format!(
-                "{name} is {}, for the cluster of the previous lock, and the default is {default}: once that cluster runs this \
+                "{name} is {}, for the cluster of the previous lock, and the default is {default}{fixes}: once that cluster runs this \
                  bundle, `provision bundle lock --update {name}` changes it",
                 locked.version
             ));

@@ -221,7 +221,12 @@ async fn available_etcd(
     let Some(own) = listed.iter().find(was_default).filter(|_| inv.etcd.image_tag.is_none()) else { return Ok(()) };
     for image in images.iter_mut().filter(|image| is_etcd_image(inv, image) && *image != own) {
         let name = ImageName::parse(image)?;
-        if registries.manifest(&name, &name.tag).await.is_err() {
+        if registries
+            .manifest_if_any(&name, &name.tag)
+            .await
+            .context(|| format!("failed to resolve {image}"))?
+            .is_none()
+        {
             image.clone_from(own);
         }
     }

@@ -35,19 +35,25 @@ impl Versions {
 }
 
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
 struct Table {
+    security_fixes: BTreeMap<String, Vec<String>>,
     kubernetes: Vec<Versions>,
 }
 
-static TABLE: LazyLock<std::result::Result<Vec<Versions>, toml::de::Error>> = LazyLock::new(|| {
-    toml::from_str::<Table>(include_str!("../../bundles/versions.toml")).map(|table| table.kubernetes)
-});
+static TABLE: LazyLock<std::result::Result<Table, toml::de::Error>> =
+    LazyLock::new(|| toml::from_str(include_str!("../../bundles/versions.toml")));
+
+/// Whether this default has security fixes that the earlier defaults lack.
+pub(super) fn has_security_fixes(name: &str, version: &str) -> bool {
+    TABLE.as_ref().is_ok_and(|table| table.security_fixes.get(name).into_iter().flatten().any(|own| own == version))
+}
 
 /// The defaults for a minor version. A minor version older than all entries uses the oldest entry.
 pub(super) fn versions(minor: u32) -> Result<&'static Versions> {
     // The table is embedded, and a test parses it, so this error does not occur in a release.
     let table = TABLE.as_ref().map_err(|e| Error::failed(format!("failed to read bundles/versions.toml: {e}")))?;
+    let table = &table.kubernetes;
     table
         .iter()
         .find(|v| minor >= v.minor)
@@ -63,7 +69,7 @@ mod tests {
 
     #[test]
     fn version_table_is_valid_and_sorted_by_minor_version() {
-        let table = TABLE.as_ref().unwrap_or_else(|e| panic!("{e}"));
+        let table = &TABLE.as_ref().unwrap_or_else(|e| panic!("{e}")).kubernetes;
         assert_eq!(table.first().map(|v| v.minor), Some(NEWEST_MINOR));
         assert!(table.windows(2).all(|w| w[0].minor > w[1].minor), "the newest stands first, none twice");
         for v in table {
@@ -79,9 +85,9 @@ mod tests {
     #[test]
     fn default_component_versions_match_each_kubernetes_minor_version() {
         let containerd = |minor| versions(minor).map(|v| v.containerd.clone()).unwrap_or_else(|e| panic!("{e}"));
-        assert_eq!(containerd(99), "2.3.4");
-        assert_eq!(containerd(CONTAINERD_2_DEFAULT_FROM), "2.3.4");
-        assert_eq!(containerd(CONTAINERD_2_DEFAULT_FROM - 1), "1.7.34");
+        assert_eq!(containerd(99), "2.3.6");
+        assert_eq!(containerd(CONTAINERD_2_DEFAULT_FROM), "2.3.6");
+        assert_eq!(containerd(CONTAINERD_2_DEFAULT_FROM - 1), "1.7.36");
         assert_eq!(containerd(1), "1.6.38");
         // The etcd versions of kubeadm, by minor version.
         let etcd = |minor| versions(minor).map(|v| v.etcd.clone()).unwrap_or_else(|e| panic!("{e}"));

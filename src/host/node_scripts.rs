@@ -164,13 +164,13 @@ scripts! {
     ReplaceTokens "replace-tokens": "action/token_key/replace_tokens.sh";
     RestoreRuntime "restore-runtime": "host/remove.sh", "action/other_runtime/restore.sh";
     RollOut "roll-out": "cluster/state/daemon_pods.sh", "action/absent/roll.sh", "action/absent/roll_out.sh";
-    Rollback "rollback": "host/sha256.sh", "action/files/trust.sh", "action/upgrade/rollback.sh";
+    Rollback "rollback": "host/sha256.sh", "action/files/trust.sh", "action/settings/drop_ins.sh", "action/upgrade/rollback.sh";
     RotationKeep "rotation-keep": "action/rotation/execute/keep.sh";
     RotationKubeconfig "rotation-kubeconfig": "action/renewal/kubeconfig.sh";
     RotationKubeletPem "rotation-kubelet-pem": "action/renewal/kubelet_pem.sh";
     RotationPlaceKey "rotation-place-key": "action/rotation/execute/place_key.sh";
     RotationPublish "rotation-publish": "action/rotation/execute/publish.sh";
-    RuntimeSettings "runtime-settings": "host/remove.sh", "action/settings/settings_runtime.sh";
+    RuntimeSettings "runtime-settings": "host/remove.sh", "action/settings/drop_ins.sh", "action/settings/settings_runtime.sh";
     SaveRuntime "save-runtime": "host/remove.sh", "cluster/state/other_runtimes.sh", "action/other_runtime/save.sh";
     ServedCertificates "served-certificates": "action/renewal/served.sh";
     SetSelinux "set-selinux":

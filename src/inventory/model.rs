@@ -36,6 +36,7 @@ use super::trust::Trust;
 use super::upgrade::{Share, Upgrade};
 use super::verify::Verify;
 use crate::core::secret::SecretText;
+use crate::core::version::Release;
 
 /// An inventory file.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -362,6 +363,25 @@ pub struct Runtime {
     /// and its configuration. `reset` restores them, and keeps the data of containerd.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub allow_other_runtime: Option<OtherRuntime>,
+}
+
+impl Runtime {
+    /// The version of config.toml for a release of containerd 2. From 2.3 on, containerd refuses to start with a drop-in of
+    /// a higher version than this one, and tools like the GPU operator write version 4.
+    #[must_use]
+    pub fn config_version(&self, containerd: &str) -> u32 {
+        let has_4 = containerd.parse::<Release>().is_ok_and(|release| (release.major(), release.minor()) >= (2, 3));
+        if has_4 && self.table_of_version_3().is_none() { 4 } else { 3 }
+    }
+
+    /// A table of `containerd_config` that version 4 has moved to a plugin. containerd converts it only in version 3.
+    pub(super) fn table_of_version_3(&self) -> Option<&'static str> {
+        let has_level_only = |table: &serde_json::Value| {
+            table.as_object().is_some_and(|keys| keys.keys().all(|key| key == "level" || key == "format"))
+        };
+        let is_set = |name: &&str| self.containerd_config.get(*name).is_some_and(|table| !has_level_only(table));
+        ["grpc", "ttrpc", "debug", "metrics"].into_iter().find(is_set)
+    }
 }
 
 /// The exact text that allows hosts with another container runtime.

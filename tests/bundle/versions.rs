@@ -7,6 +7,7 @@ use provision::core::version::{KubeVersion, NEWEST_MINOR, OLDEST_MINOR, Release}
 use provision::inventory::load;
 use provision::plan::upgrade::{Running, refusals};
 
+use crate::support::server::Fault;
 use crate::support::site::{Site, text};
 
 /// The etcd that kubeadm lists in the first releases of a minor version, and from then on: `DefaultEtcdVersion` in
@@ -132,9 +133,14 @@ fn lock_of_an_unchanged_inventory_keeps_earlier_defaults_until_they_are_updated(
     let said = lock(&site, &[]);
     assert_eq!((read(), locked(&site)), (before, ["2.2.5", "3.6.8", "3.6.8"].map(String::from)));
     assert!(said.contains("--update containerd") && said.contains("--update etcd"), "{said}");
+    assert_eq!(
+        said.split_whitespace().collect::<Vec<_>>().join(" ").matches("has security fixes").count(),
+        1,
+        "{said}"
+    );
     let said = lock(&site, &["--update", "containerd", "--update", "etcd"]);
-    assert_eq!(locked(&site), ["2.3.4", "3.6.11", "3.6.11"]);
-    assert!(!said.contains("warning: ") && read().contains("/containerd-static-2.3.4-"), "{said}");
+    assert_eq!(locked(&site), ["2.3.6", "3.6.11", "3.6.11"]);
+    assert!(!said.contains("warning: ") && read().contains("/containerd-static-2.3.6-"), "{said}");
     builds(&site);
 }
 
@@ -144,12 +150,22 @@ fn etcd_that_is_too_old_for_the_next_default_is_upgraded_in_two_steps() {
     release(&site, 37);
     for _ in 0..2 {
         assert!(lock(&site, &[]).contains("--update etcd"));
-        assert_eq!(locked(&site), ["2.3.4", "3.6.11", "3.6.11"]);
+        assert_eq!(locked(&site), ["2.3.6", "3.6.11", "3.6.11"]);
     }
     builds(&site);
     lock(&site, &["--update", "etcd"]);
-    assert_eq!(locked(&site), ["2.3.4", "3.7.1", "3.7.0"]);
+    assert_eq!(locked(&site), ["2.3.6", "3.7.1", "3.7.0"]);
     builds(&site);
+}
+
+#[test]
+fn registry_that_refuses_the_default_etcd_does_not_cause_a_lock_of_an_older_one() {
+    let site = site();
+    release(&site, 36);
+    site.upstream.fail("/v2/etcd/manifests/3.6.11-0", &[Fault::Status(403)]);
+    let said = site.fails(1, "c", &["lock"]);
+    assert!(said.contains("etcd:3.6.11-0") && said.contains("403"), "{said}");
+    assert!(!site.path("bundle.lock.toml").exists());
 }
 
 #[test]

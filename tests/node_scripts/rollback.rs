@@ -55,3 +55,18 @@ fn etcd_is_rolled_back_within_its_minor_version_and_when_the_newer_one_wrote_not
         assert_eq!(on_control_plane(&format!("{prepare}change 3.6.4-0; back")), "3.5.21-0\nold\n");
     }
 }
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
+fn drop_in_that_the_previous_containerd_would_refuse_is_set_aside() {
+    let test = r##"
+program() { write "/usr/local/bin/$1" "#!/bin/sh
+$2"; chmod +x "/usr/local/bin/$1"; }
+program systemctl :; program ctr 'echo "io.containerd.grpc.v1 cri linux/amd64 ok"'
+write /run/kept/config.toml 'version = 3'; write /etc/containerd/config.toml 'version = 4'
+write /etc/containerd/conf.d/gpu.toml 'version = 4'; write /etc/containerd/conf.d/site.toml 'version = 3'
+run "$SETTINGS" back /run/kept 2>/dev/null; ls /etc/containerd/conf.d; cat /etc/containerd/config.toml
+"##;
+    let said = on_scratch_host(&[("SETTINGS", &text(Script::RuntimeSettings))], test);
+    assert_eq!(said, "gpu.toml.newer\nsite.toml\nversion = 3\n");
+}

@@ -54,6 +54,7 @@ back)
         # Before its adoption, a node may have had only the unit of a package.
         if [ -e "$kept/${f##*/}" ]; then put "$kept/${f##*/}" "$f" 644; elif [ -d "$kept" ]; then rm -f "$f"; fi || exit 1
     done
+    set_newer_drop_ins_aside || exit 1
     up || { echo "containerd does not answer with the previous settings either" >&2; exit 1; }
     ;;
 esac

@@ -15,6 +15,7 @@ done <"$2"
 trust $(cut -d' ' -f3 "$2")
 systemctl daemon-reload
 if grep -q ' /usr/local/bin/containerd$' "$2"; then
+    set_newer_drop_ins_aside || exit 1
     systemctl reset-failed containerd 2>/dev/null
     systemctl restart containerd || { journalctl --no-pager -n 8 -u containerd >&2 2>/dev/null; exit 1; }
 fi

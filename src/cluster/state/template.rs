@@ -30,6 +30,7 @@ pub fn containerd_config_of(
     let rendered = render(
         name,
         json!({
+            "version": inv.runtime.config_version(containerd_version),
             "pause": pause,
             "systemd_cgroup": inv.runtime.cgroup_driver == CgroupDriver::Systemd,
             "restrict_oom_score_adj": inv.runtime.restrict_oom_score_adj,

@@ -17,9 +17,8 @@ pub use sysctls::{FILTER_BRIDGES, FORWARD_IPV4, FORWARD_IPV6, KERNEL_DEFAULTS, i
 
 /// The first minor version that needs containerd 2. Its kubelet reads the cgroup driver with `RuntimeConfig` of CRI and
 /// has no fallback, and only containerd 2 supports that call. `getCgroupDriverFromCRI` in cmd/kubelet/app/server.go of
-/// 1.36 still has the fallback. According to CHANGELOG-1.36 (kubernetes/kubernetes pull requests 136846 and 136898) it
-/// ends with 1.37.
-pub const CONTAINERD_2_FROM: u32 = 37;
+/// 1.36 still has the fallback. Upstream has deferred its removal from 1.37 to 1.38.
+pub const CONTAINERD_2_FROM: u32 = 38;
 
 /// The first minor version whose default in `bundles/versions.toml` is containerd 2.
 pub const CONTAINERD_2_DEFAULT_FROM: u32 = 34;

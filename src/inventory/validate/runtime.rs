@@ -5,6 +5,7 @@ use serde_json::Value;
 use crate::core::kubernetes::CONTAINERD_2_DEFAULT_FROM;
 use crate::core::version::KubeVersion;
 use crate::inventory::model::Inventory;
+use crate::inventory::model::Runtime;
 use crate::inventory::redact::shown;
 use crate::inventory::tree::{Finding, Path, at, under};
 
@@ -46,6 +47,17 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
     let mut warn = |path: Path, message: String, help: String| {
         found.push(Finding { on_key: true, ..Finding::warning(path, message, help) });
     };
+    let default = if first { "1.7.0" } else { "2.3.0" };
+    let has_version_4 =
+        Runtime::default().config_version(runtime.containerd_version.as_deref().unwrap_or(default)) == 4;
+    if let Some(table) = runtime.table_of_version_3().filter(|_| has_version_4) {
+        warn(
+            at(["runtime", "containerd_config", table]),
+            "this table keeps config.toml at version 3, so containerd does not start with a drop-in of version 4"
+                .into(),
+            format!("move its settings to plugins.\"io.containerd.server.v1.{table}\""),
+        );
+    }
     for (plugin, table) in entries(runtime.containerd_config.get("plugins")) {
         let path = at(["runtime", "containerd_config", "plugins", plugin]);
         match plugin.as_str() {

@@ -336,11 +336,13 @@ mod tests {
         around.containerd = nodes(&[("a", "containerd://1.7.28"), ("b", "2.1.4"), ("c", "1.6.20~ds1")]);
         let mut last = around.clone();
         last.api_servers = nodes(&[("a", "1.36.1")]);
+        assert_eq!(reasons(&last, "1.37.0"), [""; 0]);
+        last.api_servers = nodes(&[("a", "1.37.1")]);
         assert_eq!(
-            reasons(&last, "1.37.0"),
+            reasons(&last, "1.38.0"),
             [
-                "Kubernetes 1.37.0 does not work with containerd 1.6.20, on c",
-                "Kubernetes 1.37.0 does not work with containerd 1.7.28, on a"
+                "Kubernetes 1.38.0 does not work with containerd 1.6.20, on c",
+                "Kubernetes 1.38.0 does not work with containerd 1.7.28, on a"
             ]
         );
         // The kubelet of 1.36 still has a fallback for a runtime that does not support RuntimeConfig.
