@@ -40,6 +40,7 @@ mod serving;
 mod settings;
 mod site;
 mod site_files;
+mod sites;
 mod token_key;
 mod units;
 mod unreadable;

@@ -10,6 +10,7 @@ mod audit;
 mod care;
 mod chain;
 mod chart;
+mod closed_site;
 mod component;
 mod dns;
 mod drift;
