@@ -7,7 +7,7 @@ use chrono::{SecondsFormat, Utc};
 
 use super::shared::{Global, load, reached, write_whole};
 use crate::audit::{Benchmark, assess, catalogue, html, junit, oscal, questions, text};
-use crate::cluster::facts::{gather, observe};
+use crate::cluster::facts::observe;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::escape::visible;
 use crate::report::Format;
@@ -35,12 +35,15 @@ pub(super) async fn audit(path: &Path, benchmark: Benchmark, files: &Files, glob
     }
     let nodes = inv.nodes();
     let hosts = reached(&mut inv, &nodes, global).await?;
-    let facts = gather(&inv, &hosts, global.hosts_at_once(&inv)).await?;
+    let env = global.env(&inv);
+    let facts = env.gather(&inv, &hosts).await?;
     let Some(api_host) = &facts.api_host else {
         return Err(Error::failed("no control plane answers, so the audit has no evidence")
             .hint("`provision status` shows the state of each host"));
     };
-    let answers = observe(&hosts, &questions(&catalogue, &inv, api_host), global.hosts_at_once(&inv)).await?;
+    let asked = questions(&catalogue, &inv, api_host);
+    let answers =
+        env.announced("the evidence of the nodes", observe(&hosts, &asked, global.hosts_at_once(&inv))).await?;
     let now = Utc::now();
     let report = assess(&catalogue, &inv, api_host, &answers, &now.format("%Y-%m-%d").to_string());
     let at = now.to_rfc3339_opts(SecondsFormat::Secs, true);

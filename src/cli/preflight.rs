@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use super::shared::{Global, Inputs, bundle_of, load, open_bundle, reached};
 use crate::bundle::{Bundle, requests};
 use crate::cluster::facts::{
-    Between, Facts, Finding, Severity, capacity, gather, glibc_findings, observe, preflight as check, reach,
+    Between, Facts, Finding, Severity, capacity, glibc_findings, observe, preflight as check, reach,
 };
 use crate::core::error::{Error, Result};
 use crate::inventory::{CHECKS, Inventory};
@@ -22,10 +22,12 @@ pub(super) async fn preflight(inputs: &Inputs, global: &Global) -> Result<ExitCo
     };
     let machines = inv.machines();
     let hosts = reached(&mut inv, &machines, global).await?;
-    let facts = gather(&inv, &hosts, global.hosts_at_once(&inv)).await?;
+    let env = global.env(&inv);
+    let facts = env.gather(&inv, &hosts).await?;
     let mut findings = check(&inv, &facts);
     findings.extend(bundle.iter().flat_map(|bundle| glibc_findings(&inv, bundle.manifest(), &facts)));
-    findings.extend(reach(&inv, &facts, Between::All, &hosts, global.hosts_at_once(&inv)).await?);
+    let ports = reach(&inv, &facts, Between::All, &hosts, global.hosts_at_once(&inv));
+    findings.extend(env.announced("the test of the ports between the hosts", ports).await?);
     findings.extend(sysctl_findings(&inv, &facts));
     let mut fit = None;
     match bundle.as_ref().ok().map(|bundle| requests(&inv, bundle)) {
@@ -39,7 +41,7 @@ pub(super) async fn preflight(inputs: &Inputs, global: &Global) -> Result<ExitCo
     }
     let lost = match bundle {
         Ok(_) if refuse(&findings).is_err() => Err(Error::refused("other checks failed")),
-        Ok(bundle) => of_plan(&inv, &bundle, &hosts, &facts, global).await,
+        Ok(bundle) => env.announced("the list of pods to evict", of_plan(&inv, &bundle, &hosts, &facts, global)).await,
         Err(error) => Err(error),
     };
     match lost {

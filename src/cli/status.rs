@@ -13,7 +13,7 @@ use crate::core::escape::visible;
 use crate::core::refusal::lines_up_to;
 use crate::engine::{list_journals, verify_journal};
 use crate::inventory::Inventory;
-use crate::ops::Hosts;
+use crate::ops::{FACTS, Hosts};
 use crate::plan::Observations;
 use crate::report::Format;
 use crate::status::{LastOperation, Status, StatusInput, estate, html, metrics, questions, text};
@@ -39,7 +39,7 @@ pub(super) async fn status(paths: &[PathBuf], files: &[Option<PathBuf>; 2], glob
         }
         Format::Text => {
             print!("{}", text(&status, global.verbose));
-            errors.iter().for_each(|error| eprintln!("Warning: {error}"));
+            errors.iter().for_each(|error| eprintln!("Warning: {}", error.in_short()));
         }
     }
     Ok(if status.healthy { ExitCode::SUCCESS } else { ExitCode::FAILURE })
@@ -71,10 +71,11 @@ async fn of_estate(paths: &[PathBuf], files: &[Option<PathBuf>; 2], global: &Glo
 
 /// The status, and the errors of the hosts.
 async fn of_cluster(inv: &Inventory, global: &Global) -> Result<(Status, Vec<Error>)> {
-    let (hosts, mut errors) = global.env(inv).connect_some(&inv.machines()).await;
-    let (facts, unread) = gather_some(inv, &hosts, global.hosts_at_once(inv)).await;
+    let env = global.env(inv);
+    let (hosts, mut errors) = env.connect_some(&inv.machines()).await;
+    let (facts, unread) = env.announced(FACTS, gather_some(inv, &hosts, global.hosts_at_once(inv))).await;
     errors.extend(unread);
-    of_facts(inv, &hosts, &facts, errors, global).await
+    env.announced("the health of the cluster", of_facts(inv, &hosts, &facts, errors, global)).await
 }
 
 /// As [`of_cluster`], for hosts whose facts are gathered.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -24,10 +25,17 @@ use crate::plan::Plan;
 /// the API server answered before and is now too busy.
 const PATIENCE: Patience = Patience { upgrade: Duration::from_secs(300), answer: Duration::from_secs(30) };
 
+/// After this time, a command says what it waits for.
+const SILENCE: Duration = Duration::from_secs(2);
+/// What a command waits for while it gathers facts.
+pub const FACTS: &str = "the hosts to report their state";
+
 /// The user of a command.
 pub trait Console: Send + Sync {
     /// Shows a line that is not the result of the command.
     fn message(&self, line: &str);
+    /// Says what the command has been waiting for since some seconds.
+    fn waits_for(&self, what: &str);
     /// Shows a plan. With `is_result`, the command ends with it.
     fn plan(&self, plan: &Plan, is_result: bool) -> Result<()>;
     /// A receiver for the events of one operation.
@@ -62,6 +70,7 @@ pub struct Env {
     /// `--skip-unreachable`
     pub skip_unreachable: bool,
     opened_key: OnceLock<Arc<SigningKey>>,
+    is_announcing: AtomicBool,
 }
 
 impl Env {
@@ -81,6 +90,7 @@ impl Env {
             without_approval: None,
             skip_unreachable: false,
             opened_key: OnceLock::new(),
+            is_announcing: AtomicBool::new(false),
         }
     }
 
@@ -100,6 +110,26 @@ impl Env {
 
     pub(super) fn warn(&self, text: impl std::fmt::Display) {
         self.console.message(&format!("Warning: {text}"));
+    }
+
+    /// Does work that shows no progress, and says what it waits for when it takes long. Only the outermost call speaks.
+    pub fn announced<'a, T>(&'a self, what: &'a str, work: impl Future<Output = T> + 'a) -> impl Future<Output = T> {
+        // The future of a plan is too large to be moved on the stack.
+        let mut work = Box::pin(work);
+        async move {
+            if self.is_announcing.swap(true, Ordering::Relaxed) {
+                return work.await;
+            }
+            let done = match tokio::time::timeout(SILENCE, &mut work).await {
+                Ok(done) => done,
+                Err(_) => {
+                    self.console.waits_for(what);
+                    work.await
+                }
+            };
+            self.is_announcing.store(false, Ordering::Relaxed);
+            done
+        }
     }
 
     pub(super) fn state_dir(&self) -> Result<PathBuf> {
@@ -166,7 +196,7 @@ impl Env {
 
     /// Gathers the facts of these hosts.
     pub async fn gather(&self, inv: &Inventory, hosts: &Hosts) -> Result<Facts> {
-        gather(inv, hosts, self.probing.concurrency).await
+        self.announced(FACTS, gather(inv, hosts, self.probing.concurrency)).await
     }
 
     /// Connects to all these nodes in parallel. The error lists every node that cannot be reached.
@@ -192,7 +222,8 @@ impl Env {
         let connecting =
             nodes.iter().map(|node| async move { (node.name.clone(), self.connector.connect(node).await) });
         let at_once = self.probing.concurrency.max(1);
-        let results: Vec<_> = futures::stream::iter(connecting).buffer_unordered(at_once).collect().await;
+        let all = futures::stream::iter(connecting).buffer_unordered(at_once).collect::<Vec<_>>();
+        let results = self.announced("the SSH connections", all).await;
         let (mut hosts, mut errors) = (Hosts::new(), Vec::new());
         for (name, result) in results {
             match result {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::approval::{Permit, save};
-use super::env::Env;
+use super::env::{Env, FACTS};
 use super::fleet::{Need, skip_absent};
 use super::operation::Operation;
 use super::package_simulation::simulate_packages;
@@ -99,7 +99,7 @@ async fn on_hosts<O: Operation>(
     mut frame: Plan,
     mut permit: Permit<'_>,
 ) -> Result<Outcome<O::Done>> {
-    let mut facts = operation.gather(env, &inv, &hosts).await?;
+    let mut facts = env.announced(FACTS, operation.gather(env, &inv, &hosts)).await?;
     if !operation.runs_while_stopped() {
         facts.refuse_stopped(&inv)?;
     }
@@ -112,7 +112,8 @@ async fn on_hosts<O: Operation>(
     frame.subject = frame.subject.map(|subject| with_hosts(subject, inv, facts));
     permit.on_hosts(hosts, facts, &frame).await?;
     let site = &Site { env, inv, hosts, facts, saved: permit.saved(), progress: permit.progress() };
-    let (mut plan, planned) = operation.plan(site).await?;
+    let (mut plan, planned) =
+        env.announced("the answers of the hosts that the plan depends on", operation.plan(site)).await?;
     hold_absent(inv, facts, &mut plan.steps);
     refuse_broken(inv, facts, &plan.steps)?;
     if let Some(bundle) = operation.bundle() {

@@ -110,6 +110,8 @@ impl Console for Shown {
         *self.text.lock().unwrap() += &format!("{line}\n");
     }
 
+    fn waits_for(&self, _: &str) {}
+
     fn plan(&self, plan: &Plan, _: bool) -> Result<()> {
         *self.text.lock().unwrap() += &render(plan, false);
         *self.plan.lock().unwrap() = Some(plan.clone());

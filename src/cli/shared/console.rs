@@ -53,6 +53,13 @@ impl Console for Terminal {
         eprintln!("{line}");
     }
 
+    /// Programs and logs get the same lines however long a command takes.
+    fn waits_for(&self, what: &str) {
+        if std::io::stderr().is_terminal() {
+            eprintln!("waiting for {what}");
+        }
+    }
+
     fn plan(&self, plan: &Plan, is_result: bool) -> Result<()> {
         match self.global.format {
             Format::Json if is_result => {
