@@ -135,6 +135,8 @@ pub fn closure(inv: &Inventory, manifest: &BundleManifest) -> Vec<String> {
     };
     for file in wanted.files {
         match manifest.find(file.kind, &file.name, file.arch) {
+            // A bundle outlives the release that has built it, and nodes may run the program of that one.
+            Some(_) if file.name == "provision" => {}
             Some(found) if found.version == file.version || file.earlier.contains(&found.version) => {
                 missing.extend(lacks_etcdutl(found))
             }

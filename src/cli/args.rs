@@ -28,7 +28,7 @@ use super::verify::Verify;
 
 /// Build offline bundles, and install highly available kubeadm clusters on Linux hosts over SSH.
 #[derive(Debug, Parser)]
-#[command(name = "provision", version, disable_help_subcommand = true, max_term_width = 110)]
+#[command(name = "provision", version = PROGRAM_VERSION, disable_help_subcommand = true, max_term_width = 110)]
 #[command(
     after_help = "Exit codes: 0 done or nothing to do; 1 failed; 2 changes pending; 3 bad inventory, lock or bundle; \
 4 host unreachable or not trusted; 5 refused by a safeguard; 64 wrong usage; 130 interrupted."

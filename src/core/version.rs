@@ -8,6 +8,9 @@ use std::str::FromStr;
 
 use super::error::Error;
 
+/// The version of `provision` with its commit, like `0.9.0+1a2b3c4d`.
+pub const PROGRAM_VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "+", env!("PROVISION_BUILD"));
+
 /// The first minor version in which `kubeadm upgrade` has phases for its addons, which `--skip-phases` can name.
 pub const SKIPS_ADDONS_SINCE: u32 = 32;
 

@@ -30,7 +30,7 @@ pub const JOURNAL_FORMAT: u32 = 1;
 pub struct Header {
     /// [`JOURNAL_FORMAT`] of the program that wrote the journal.
     pub journal_format: u32,
-    /// The version of `provision`.
+    /// The version of `provision`, with its commit after a `+`.
     pub tool: String,
     /// The id of the operation.
     pub operation: String,
@@ -104,7 +104,7 @@ impl Journal {
         let (user, host) = user_and_host();
         let header = Header {
             journal_format: JOURNAL_FORMAT,
-            tool: env!("CARGO_PKG_VERSION").to_owned(),
+            tool: crate::core::version::PROGRAM_VERSION.to_owned(),
             operation: operation.to_owned(),
             cluster: cluster.to_owned(),
             user,

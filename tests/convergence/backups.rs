@@ -20,6 +20,8 @@ async fn backup_timer_and_drill_programs_are_installed_after_a_kill_at_any_call(
     let programs = ["etcd-v3/etcd", "etcd-v3/etcdctl", "etcd-v3/etcdutl"];
     bundle.artifacts.push(artifact(ArtifactKind::Archive, "etcd", "3.6.8", &programs));
     bundle.artifacts.push(artifact(ArtifactKind::Binary, "provision", "0.1.0", &[]));
+    let lacks = provision::bundle::closure(&inv, &bundle);
+    assert!(!lacks.iter().any(|part| part.starts_with("provision")), "a bundle of an earlier release: {lacks:?}");
     let start = undisturbed(&inventory(), &bundle).await;
     let has = |fake: &FakeCluster, path: &str| {
         let world = fake.world();

@@ -94,7 +94,7 @@ impl Archive {
         };
         let index = Index {
             support_format: FORMAT,
-            tool: env!("CARGO_PKG_VERSION"),
+            tool: crate::core::version::PROGRAM_VERSION,
             cluster: self.cluster.clone(),
             collected_at: now.to_rfc3339_opts(chrono::SecondsFormat::Secs, true),
             anonymized: self.anonymized,
