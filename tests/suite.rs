@@ -36,3 +36,4 @@ mod runner;
 mod ssh;
 mod support;
 mod support_bundle;
+mod usage;

@@ -24,7 +24,9 @@ use super::reset::Reset;
 use super::serve::Serve;
 use super::shared::{Global, Inputs, InventoryArg};
 use super::support_bundle::SupportBundle;
+use super::usage;
 use super::verify::Verify;
+use crate::core::version::PROGRAM_VERSION;
 
 /// Build offline bundles, and install highly available kubeadm clusters on Linux hosts over SSH.
 #[derive(Debug, Parser)]
@@ -57,7 +59,9 @@ impl Cli {
                 .mut_args(|arg| if is_path(&arg) { arg.value_parser(parser.clone()) } else { arg })
                 .mut_subcommands(expanding)
         }
-        let matches = expanding(<Self as clap::CommandFactory>::command()).try_get_matches()?;
+        let command = usage::with_groups(expanding(<Self as clap::CommandFactory>::command()));
+        let arguments = usage::with_help_last(std::env::args_os().collect());
+        let matches = command.try_get_matches_from(&arguments).map_err(|error| usage::with_tip(error, &arguments))?;
         clap::FromArgMatches::from_arg_matches(&matches)
     }
 }
@@ -174,7 +178,7 @@ pub enum Command {
     /// Check, renew and rotate the cluster's certificates
     #[command(subcommand)]
     Certs(CertsCommand),
-    /// Show and end the lock that one operation has on the cluster
+    /// Show and end the lock that a running operation has on the cluster (not `bundle lock`)
     #[command(subcommand)]
     Lock(LockCommand),
     /// Show and check journals

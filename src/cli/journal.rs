@@ -18,8 +18,9 @@ use crate::report::{ExportFormat, journal_page, messages, render_journal};
 pub enum JournalCommand {
     /// Show a journal, by default the newest
     Show {
-        /// The cluster
-        cluster: String,
+        /// The name of the cluster, or the file of a journal
+        #[arg(required_unless_present = "file")]
+        cluster: Option<String>,
         /// The journal's file
         #[arg(long, value_name = "FILE")]
         file: Option<PathBuf>,
@@ -78,18 +79,26 @@ pub struct VerifyJournal {
 pub(super) async fn journal(command: JournalCommand, global: &Global) -> Result<ExitCode> {
     match command {
         JournalCommand::Show { cluster, file } => {
-            let path = match file {
-                Some(path) => path,
-                None => list_journals(&cluster)?
-                    .pop()
-                    .ok_or_else(|| Error::failed(format!("there is no journal of cluster {cluster}")))?,
-            };
+            let path = file.map_or_else(|| newest_or_file(&cluster.unwrap_or_default()), Ok)?;
             print!("{}", render_journal(&verify_journal(&path)?));
         }
         JournalCommand::Export(args) => export(&args).await?,
         JournalCommand::Verify(args) => verify(&args, global).await?,
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// The newest journal of the cluster with this name, or else the file with it.
+fn newest_or_file(name: &str) -> Result<PathBuf> {
+    match list_journals(name).map(|mut all| all.pop()) {
+        Ok(Some(newest)) => Ok(newest),
+        _ if Path::new(name).is_file() => Ok(name.into()),
+        Ok(None) => Err(Error::failed(format!("there is no journal of cluster {name}, and no file with that name"))
+            .hint(
+                "journals are on the machine that ran the command, below PROVISION_STATE or ~/.local/state/provision",
+            )),
+        Err(error) => Err(error),
+    }
 }
 
 /// Prints the messages, sends them to a server, or writes a page.

@@ -45,6 +45,7 @@ mod serve;
 mod shared;
 mod status;
 mod support_bundle;
+mod usage;
 mod validate;
 mod verify;
 

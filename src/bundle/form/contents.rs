@@ -73,7 +73,12 @@ impl Contents {
         let meta = std::fs::metadata(place).map_err(missing)?;
         let files = if meta.is_dir() {
             // Check for the manifest first, so that a wrong directory is not searched.
-            std::fs::metadata(place.join(MANIFEST)).map_err(missing)?;
+            std::fs::metadata(place.join(MANIFEST)).map_err(|e| match e.kind() {
+                std::io::ErrorKind::NotFound => {
+                    missing(std::io::Error::other(format!("the directory has no {MANIFEST}")))
+                }
+                _ => missing(e),
+            })?;
             walk(place).map_err(|e| Error::new(e.kind(), opening()).source(e))?
         } else {
             without_top_directory(tar_index::index(&Blob::of_file(place)?, place)?)

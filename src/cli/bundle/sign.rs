@@ -92,6 +92,10 @@ fn given(from: &PasswordArg) -> Result<Option<SecretString>> {
 
 fn prompt(question: &str) -> Result<SecretString> {
     rpassword::prompt_password(question).map(SecretString::from).map_err(|e| {
-        Error::failed("failed to read the password").source(e).hint("pass it with --password-env or --password-file")
+        let error = match rustix::io::Errno::from_io_error(&e) {
+            Some(rustix::io::Errno::NXIO) => Error::failed("failed to read the password: there is no terminal"),
+            _ => Error::failed("failed to read the password").source(e),
+        };
+        error.hint("pass it with --password-env or --password-file")
     })
 }

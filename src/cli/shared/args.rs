@@ -13,6 +13,7 @@ use crate::report::Format;
 
 /// Settings of every command.
 #[derive(Debug, Clone, Args)]
+#[command(next_help_heading = "Options of every command")]
 pub struct Global {
     /// text for people, json for programs: data on stdout, progress on stderr
     #[arg(long, global = true, value_enum, default_value = "text")]

@@ -1,0 +1,88 @@
+//! The first page of the help, and tips for commands that users guess.
+
+use std::ffi::OsString;
+
+use clap::builder::StyledStr;
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+
+/// The commands by task. A test checks that each command is in one group.
+const GROUPS: [(&str, &str); 6] = [
+    ("Describe a cluster", "init adopt validate inventory catalog"),
+    ("Cross the air gap", "bundle serve"),
+    ("Install, upgrade and change", "preflight plan apply kubeconfig"),
+    ("Inspect", "status verify audit journal support-bundle"),
+    ("Maintain and repair", "node etcd certs chart cluster lock reset"),
+    ("Try and set up", "lab completion man"),
+];
+
+const EXAMPLES: [(&str, &str); 7] = [
+    ("init", "write inventory.toml, then edit it"),
+    ("bundle lock", "pin what the inventory needs, on a host with internet access"),
+    ("bundle build", "download it, then carry the bundle to the site"),
+    ("plan", "show what would change"),
+    ("apply", "install the cluster, or upgrade it to the inventory's version"),
+    ("etcd snapshot", "back it up"),
+    ("help node reboot", "show the options of a command"),
+];
+
+/// Commands of other tools, and what does their job here.
+const GUESSES: [(&str, &str); 7] = [
+    ("install create deploy up", "`provision apply` installs the cluster of the inventory"),
+    ("upgrade update", "change cluster.version in the inventory, build a bundle for it, and run `provision apply`"),
+    ("backup snapshot", "`provision etcd snapshot` writes a backup"),
+    ("restore", "`provision etcd restore` restores a backup"),
+    ("uninstall destroy delete", "`provision reset` uninstalls hosts, and `provision node remove` removes a node"),
+    ("join scale add", "add the host to the inventory, and run `provision apply`"),
+    ("version", "`provision --version` prints it"),
+];
+
+const CONFIRM: &str = "--yes does not confirm this command. TEXT is the names of its nodes, with commas, or the name of \
+    the cluster; without both options, the command says which";
+
+/// Replaces the one list of commands in the help by groups and examples.
+pub(super) fn with_groups(root: clap::Command) -> clap::Command {
+    let (heading, literal) = (*root.get_styles().get_header(), *root.get_styles().get_literal());
+    let mut text = String::new();
+    for (title, names) in GROUPS {
+        text += &format!("{heading}{title}:{heading:#}\n");
+        for command in names.split(' ').filter_map(|name| root.find_subcommand(name)) {
+            let (name, about) = (command.get_name(), command.get_about().cloned().unwrap_or_default());
+            text += &format!("  {literal}{name:14}{literal:#}  {about}\n");
+        }
+        text.push('\n');
+    }
+    text += &format!("{heading}Examples:{heading:#}\n");
+    text.extend(EXAMPLES.map(|(command, what)| format!("  provision {command:17} {what}\n")));
+    root.help_template(format!(
+        "{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{text}\n{heading}Options of every command:{heading:#}\n{{options}}{{after-help}}"
+    ))
+}
+
+/// Turns `provision help COMMAND` into `provision COMMAND --help`.
+pub(super) fn with_help_last(mut arguments: Vec<OsString>) -> Vec<OsString> {
+    if arguments.get(1).is_some_and(|first| first == "help") {
+        arguments.remove(1);
+        arguments.push("--help".into());
+    }
+    arguments
+}
+
+/// Adds a tip to an error in these arguments, where there is a better one than a similar name.
+pub(super) fn with_tip(mut error: clap::Error, arguments: &[OsString]) -> clap::Error {
+    let tip = match (error.kind(), error.get(ContextKind::InvalidSubcommand), error.get(ContextKind::InvalidArg)) {
+        (ErrorKind::InvalidSubcommand, Some(ContextValue::String(word)), _)
+            if arguments.get(1).is_some_and(|first| first == word.as_str()) =>
+        {
+            GUESSES.iter().find(|(words, _)| words.split(' ').any(|own| own == word)).map(|(_, tip)| *tip)
+        }
+        (ErrorKind::MissingRequiredArgument, _, Some(ContextValue::Strings(missing))) => {
+            missing.iter().any(|name| name.starts_with("--confirm")).then_some(CONFIRM)
+        }
+        _ => None,
+    };
+    if let Some(tip) = tip {
+        error.insert(ContextKind::SuggestedSubcommand, ContextValue::None);
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![StyledStr::from(tip)]));
+    }
+    error
+}
