@@ -29,6 +29,8 @@ pub struct Coverage<'a> {
     upgrades: bool,
     /// The control planes whose upgrade includes their settings.
     with_settings: BTreeSet<&'a str>,
+    /// The hosts whose kubelet restarts with its settings.
+    with_kubelet: BTreeSet<&'a str>,
     joining: BTreeSet<&'a str>,
     /// The hosts from which Kubernetes is removed.
     cleared: BTreeSet<&'a str>,
@@ -59,6 +61,7 @@ impl<'a> Coverage<'a> {
             moves_pods: steps().any(|s| s.action.disruption() >= Disruption::MovesPods),
             upgrades: steps().any(|s| matches!(s.action, Action::KubeadmUpgrade(_))),
             with_settings: hosts(|s| matches!(&s.action, Action::KubeadmUpgrade(u) if u.static_pods.is_some())),
+            with_kubelet: hosts(|s| matches!(s.action, Action::KubeletSettings(_))),
             joining: hosts(|s| matches!(s.action, Action::KubeadmInit(_) | Action::KubeadmJoin(_))),
             cleared: hosts(|s| matches!(s.action, Action::ResetHost(_) | Action::ClearControlPlane(_))),
             renewed: hosts(is_renewal),
@@ -125,8 +128,9 @@ impl<'a> Coverage<'a> {
             // A worker has stopped since the approval.
             Action::HoldNodes(_) => true,
             Action::RollOut(_) if self.upgrades => true,
-            // An interrupted upgrade may have written only a part of the cluster's configuration.
-            Action::UploadSettings(_) => self.upgrades,
+            // An interrupted upgrade may have written only a part of the cluster's configuration. An interrupted restart of
+            // the kubelet has removed the record which shows that this configuration has no other settings.
+            Action::UploadSettings(_) => self.upgrades || self.with_kubelet.contains(host),
             Action::ControlPlaneSettings(_) if self.with_settings.contains(host) => true,
             // On a member, the last two replace the plain files of a host that has not joined yet.
             Action::ResetPartial(_) | Action::ReplaceEndpointPod(_) | Action::ControlPlaneSettings(_) => {
