@@ -12,9 +12,9 @@ test:
 test-cluster:
     tests/run --cluster
 
-# The static release binary, proved to be so
+# The packages of the last commit for amd64 and arm64, in target/dist
 release:
-    tests/static.sh
+    release/build.sh
 
 # One node that is a virtual machine: kernel modules, sysctls, swap, cgroup v2, a reset in the middle of a phase
 vm *ARGS:

@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 # Scripts for nodes are joined from fragments, so a variable is often set in another fragment (SC2034, SC2154).
 mapfile -t nodes < <(find src -name '*.sh' | sort)
-mapfile -t tests < <(find tests .ci vagrant -name '*.sh' | sort)
+mapfile -t tests < <(find tests .ci release vagrant -name '*.sh' | sort)
 shellcheck --severity warning --shell sh --exclude SC2034,SC2154 "${nodes[@]}"
 shellcheck --severity warning --external-sources "${tests[@]}" tests/run .ci/run
 echo "shellcheck: ${#nodes[@]} scripts of nodes, $((${#tests[@]} + 2)) of tests"
