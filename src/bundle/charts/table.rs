@@ -65,7 +65,9 @@ mod tests {
         let table = TABLE.as_ref().unwrap_or_else(|e| panic!("{e}"));
         let mut seen = BTreeSet::new();
         for entry in &table.chart {
-            assert_eq!(entry.versions.is_empty(), entry.images.is_empty());
+            // The entry of rancher only causes the warning.
+            let is_warning = entry.name == "rancher";
+            assert_eq!([entry.versions.is_empty(), entry.images.is_empty()], [is_warning; 2], "{}", entry.name);
             assert!(!entry.source.is_empty() && entry.source.iter().all(|s| s.starts_with("https://github.com/")));
             for version in &entry.versions {
                 assert!(!version.starts_with('v') && seen.insert((&entry.name, version)), "{} {version}", entry.name);
