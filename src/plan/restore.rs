@@ -124,6 +124,10 @@ pub fn restore_steps(restore: &Restore<'_>, before: Vec<Step>, init: Vec<Step>) 
     }
     let ids = init.iter().map(|s| s.id.clone()).collect();
     for mut step in init {
+        // The cluster ran with this etcd. Patch releases of kubeadm raise their minimum, and only init checks it.
+        if let (Action::KubeadmInit(init), false) = (&mut step.action, inv.etcd.hosts.is_empty()) {
+            init.ignore_preflight_errors = ignored_checks(&init.ignore_preflight_errors, &["ExternalEtcdVersion"]);
+        }
         step.needs.extend(steps.previous.iter().cloned());
         steps.all.push(step);
     }

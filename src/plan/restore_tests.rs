@@ -78,6 +78,16 @@ fn restore_moves_old_data_of_the_chosen_control_plane_last() -> Result<()> {
     let needs = |step: &Step, id: &str| step.needs.iter().any(|need| need == id);
     let last = steps.iter().skip_while(|s| !s.id.starts_with("restore/")).collect::<Vec<_>>();
     assert!(last.windows(2).all(|pair| needs(pair[1], &pair[0].id)));
+
+    // kubeadm 1.34.3 refuses etcd 3.5.16, with which a cluster that was upgraded to that release runs.
+    let mut apart = inv.clone();
+    apart.etcd.hosts = vec!["cp1".into()];
+    for (inv, is_ignored) in [(&inv, false), (&apart, true)] {
+        let steps = restore_steps(&Restore { inv, ..restore }, Vec::new(), of(|p| p == PhaseId::Init));
+        let ignores =
+            |init: &action::KubeadmInit| init.ignore_preflight_errors.iter().any(|c| c == "ExternalEtcdVersion");
+        assert_eq!(steps.iter().any(|s| matches!(&s.action, Action::KubeadmInit(init) if ignores(init))), is_ignored);
+    }
     Ok(())
 }
 

@@ -196,7 +196,7 @@ async fn failure(ctx: &Context, host: &str, verb: &str, command: &Command, outpu
     Error::failed(format!("kubeadm {verb} failed"))
         .on(host)
         .command(why::kubeadm(ctx, host, command, output).await)
-        .hint("repair the cause and run apply again: it cleans up the incomplete run and repeats it")
+        .hint("repair the cause and run the command again: it cleans up the incomplete run and repeats it")
 }
 
 #[cfg(test)]
