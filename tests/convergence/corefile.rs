@@ -165,3 +165,25 @@ fn script_reads_the_named_resolv_conf_and_the_copy_has_only_its_settings() {
     );
     assert!(!found.text(Some(&[])).contains("search"));
 }
+
+#[tokio::test(start_paused = true)]
+async fn upgrade_that_kubeadm_would_fail_or_that_breaks_the_corefile_is_refused_until_it_skips_coredns() {
+    let before = inventory();
+    let mut next = inventory();
+    next.cluster.version = "1.36.3".into();
+    for (block, why) in [
+        ("route53 a.:Z1", "plugins of the Corefile: route53"),
+        ("hosts /etc/coredns/Hosts", "unmount /etc/coredns/Hosts"),
+    ] {
+        let fake = undisturbed(&before, &bundle(&before)).await;
+        let text = format!("{}a:53 {{\n    {block}\n}}\n", fake.world().dns.running);
+        fake.world().dns.data.insert("Corefile".into(), text);
+        next.kubeadm.skip_phases.clear();
+        let error = plan_ids(&fake, &next, &bundle(&next)).await.unwrap_err().report();
+        assert!(error.contains(why) && error.contains("add \"addon/coredns\" to kubeadm.skip_phases"), "{error}");
+        next.kubeadm.skip_phases.push("addon/coredns".into());
+        assert!(
+            plan_ids(&fake, &next, &bundle(&next)).await.unwrap().iter().any(|id| id.ends_with("/kubeadm-upgrade"))
+        );
+    }
+}

@@ -8,8 +8,10 @@ use crate::bundle::{ArtifactKind, BundleManifest};
 use crate::cluster::facts::Facts;
 use crate::cluster::kubeadm::CLUSTER_ADMINS_SINCE;
 use crate::cluster::never;
+use crate::cluster::state::dns::{Author, CoreDns};
 use crate::cluster::state::{is_marked, plain_version};
 use crate::core::error::{Error, Result};
+use crate::core::escape::visible;
 use crate::core::version::{KubeVersion, Release};
 use crate::core::{Reading, Refusal};
 use crate::inventory::{EtcdMode, Inventory, Unfinished};
@@ -63,6 +65,7 @@ pub(crate) fn refuse_upgrade(inv: &Inventory, bundle: &BundleManifest, facts: &F
     let mut violations = refusals(&running, target, inv);
     violations.extend(oldest.map(|from| dropped(from, target, &InUse::of(inv))).transpose()?.unwrap_or_default());
     violations.extend(dns(inv, bundle, facts, &wanted)?);
+    violations.extend(site_corefile(inv, facts, &wanted));
     violations.extend(without_proxy(inv, facts, nodes));
     let behind = upgrading(inv, facts, nodes).into_iter().filter(|name| !inv.is_outside(name)).collect();
     violations.extend(over_budget(&in_pools(inv, nodes), &inv.upgrade, &behind));
@@ -93,6 +96,26 @@ fn dns(inv: &Inventory, bundle: &BundleManifest, facts: &Facts, wanted: &str) ->
         None => Parts::new(inv, bundle).cluster_images()?.coredns_tag,
     };
     Ok(dns_refusal(tag, own.as_deref()))
+}
+
+/// The reason why kubeadm would fail at a Corefile of the site, or break it.
+fn site_corefile(inv: &Inventory, facts: &Facts, wanted: &str) -> Option<Refusal> {
+    let CoreDns::Installed(now) = &facts.coredns else { return None };
+    let state = &facts.hosts.get(facts.api_host.as_ref()?)?.upgrade;
+    let stays = !inv.dns.sets_corefile() && now.author(&inv.network.domain) == Author::User;
+    if inv.kubeadm.skips_coredns() || !stays {
+        return None;
+    }
+    let is_checked = state.configured.as_deref() != Some(wanted) && !inv.kubeadm.ignores("CoreDNSUnsupportedPlugins");
+    let list = |names: BTreeSet<&str>| visible(&Vec::from_iter(names).join(", ")).to_string();
+    let reason = match (now.own_files(), now.unsupported_plugins()) {
+        (files, _) if !files.is_empty() => format!("kubeadm would unmount {}, which the Corefile names", list(files)),
+        (_, plugins) if is_checked && !plugins.is_empty() => {
+            format!("kubeadm cannot migrate these plugins of the Corefile: {}", list(plugins))
+        }
+        _ => return None,
+    };
+    Some(Refusal::new(reason, "add \"addon/coredns\" to kubeadm.skip_phases: CoreDNS then stays as it is"))
 }
 
 fn running(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Result<Running> {

@@ -1,5 +1,6 @@
 //! The configuration of CoreDNS: the text that the inventory specifies, and who wrote the one in the cluster. Pure.
 
+use std::collections::BTreeSet;
 use std::fmt::{self, Write as _};
 use std::net::{IpAddr, SocketAddr};
 
@@ -15,6 +16,13 @@ const HEADER: &str = "# Written by provision: change it with [dns] of the invent
 pub(crate) const ROLLOUT_MARK: &str = "provision.dev/dns-rollout";
 /// The port in the pod of CoreDNS at which no name exists.
 const NO_NAMES_PORT: u16 = 8053;
+
+/// The plugins that kubeadm accepts: `plugins_1_11_0` in migration/versions.go of github.com/coredns/corefile-migration.
+#[rustfmt::skip]
+const MIGRATED_PLUGINS: [&str; 16] = [
+    "autopath", "cache", "errors", "forward", "health", "hosts", "k8s_external", "kubernetes", "loadbalance", "log", "loop",
+    "prometheus", "ready", "reload", "rewrite", "transfer",
+];
 
 /// The probe for the ConfigMap and the Deployment of CoreDNS, on a control plane.
 #[must_use]
@@ -63,7 +71,12 @@ pub enum CoreDns {
 impl CoreDns {
     #[must_use]
     pub(crate) fn read(answer: &Answer) -> Self {
-        let Ok(stdout) = answer.output() else { return Self::Unknown };
+        answer.output().map_or(Self::Unknown, Self::parse)
+    }
+
+    /// Reads the ConfigMap and the Deployment as a JSON list.
+    #[must_use]
+    pub fn parse(stdout: &str) -> Self {
         let list: Value = serde_json::from_str(stdout).unwrap_or_default();
         let Some(items) = list["items"].as_array() else { return Self::Unknown };
         let of_kind = |kind: &str| items.iter().find(|item| item["kind"] == kind);
@@ -91,6 +104,28 @@ impl Installed {
         let servers: Vec<SocketAddr> = forward?.split(' ').map(name_server).collect::<Option<_>>()?;
         let outside = servers.into_iter().filter(|server| !server.ip().is_loopback()).collect();
         (self.author(domain) == Author::Provision).then_some(Upstream::Servers(outside))
+    }
+
+    /// The plugins of the Corefile at which the check `CoreDNSUnsupportedPlugins` of `kubeadm upgrade` fails.
+    pub(crate) fn unsupported_plugins(&self) -> BTreeSet<&str> {
+        let (mut depth, mut found) = (0_usize, BTreeSet::new());
+        for words in self.lines() {
+            found.extend(words.first().filter(|name| depth == 1 && **name != "}" && !MIGRATED_PLUGINS.contains(name)));
+            let count = |brace: &str| words.iter().filter(|word| **word == brace).count();
+            depth = (depth + count("{")).saturating_sub(count("}"));
+        }
+        found
+    }
+
+    /// The files that the Corefile names, and that the pods do not have when kubeadm has written their Deployment.
+    pub(crate) fn own_files(&self) -> BTreeSet<&str> {
+        let is_own = |word: &&str| word.starts_with('/') && !["/etc/resolv.conf", "/etc/hosts"].contains(word);
+        self.lines().flatten().filter(is_own).collect()
+    }
+
+    /// The words of each line of the Corefile, without comments.
+    fn lines(&self) -> impl Iterator<Item = Vec<&str>> {
+        self.corefile().lines().map(|line| line.split_whitespace().take_while(|word| !word.starts_with('#')).collect())
     }
 
     /// Whether pods may still run with an earlier Corefile.
