@@ -40,6 +40,11 @@ pub trait Host: Send + Sync {
         None
     }
 
+    /// The SSH key with which the host was verified, as `host_key` of an inventory has it. `None` for a certificate.
+    fn host_key(&self) -> Option<&str> {
+        None
+    }
+
     /// Answers all `probes` in one round trip. The answers have the order of the probes.
     async fn probe(&self, probes: &[Probe]) -> Result<Vec<Answer>>;
 

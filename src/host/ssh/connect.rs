@@ -103,6 +103,8 @@ pub(super) struct Session {
     pub(super) handle: Handle<Verifier>,
     /// The fingerprint of the key of the login.
     pub(super) key: Option<String>,
+    /// The key of the host, unless it showed a certificate.
+    pub(super) host_key: Option<String>,
     /// Whether a login on this connection has started `/bin/sh`.
     pub(super) reaches_sh: AtomicBool,
     _jumps: Vec<Session>,
@@ -212,12 +214,16 @@ impl SshConnector {
             accepted: OnceLock::new(),
         };
         let deadline = Deadline::after(self.options.login_timeout);
-        let (mut handle, guard, proxy) = self.exchange_keys(hop, end, deadline).await?;
+        let own = [&self.options.known_hosts].into_iter().chain(&end.client.known_hosts).map(|file| expand_home(file));
+        let files: Vec<PathBuf> = own.chain([GLOBAL_KNOWN_HOSTS.into()]).collect();
+        let alias = end.client.host_key_alias.as_deref();
+        let trust = Trust::new(end.node, end.address, end.port, alias, end.host_key, &files)?;
+        let (mut handle, guard, proxy) = self.exchange_keys(hop, end, trust.clone(), deadline).await?;
         login(&mut handle, &credentials, deadline).await?;
         // From here on the connection ends when its handle is dropped, or when keepalives remain unanswered.
         guard.disarm();
-        let key = credentials.accepted.into_inner();
-        Ok(Session { handle, key, reaches_sh: AtomicBool::new(false), _jumps: Vec::new(), _proxy: proxy })
+        let (key, host_key) = (credentials.accepted.into_inner(), trust.accepted.get().cloned());
+        Ok(Session { handle, key, host_key, reaches_sh: AtomicBool::new(false), _jumps: Vec::new(), _proxy: proxy })
     }
 
     /// Connects to a host, exchanges keys and verifies the host. When the server closes the connection before that, this
@@ -226,12 +232,9 @@ impl SshConnector {
         &self,
         hop: Option<Hop<'_>>,
         end: &End<'_>,
+        mut trust: Trust,
         deadline: Deadline,
     ) -> Result<(Handle<Verifier>, DropGuard, Option<Proxy>)> {
-        let own = [&self.options.known_hosts].into_iter().chain(&end.client.known_hosts).map(|file| expand_home(file));
-        let files: Vec<PathBuf> = own.chain([GLOBAL_KNOWN_HOSTS.into()]).collect();
-        let alias = end.client.host_key_alias.as_deref();
-        let mut trust = Trust::new(end.node, end.address, end.port, alias, end.host_key, &files)?;
         let shown = format!("{}:{}", end.address, end.port);
         let (mut pauses, mut tried) = (DROPPED_MS.into_iter().map(Duration::from_millis), 0);
         loop {

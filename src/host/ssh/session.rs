@@ -56,6 +56,7 @@ pub struct SshHost {
     name: String,
     target: SshTarget,
     identity: Identity,
+    host_key: Option<String>,
     root: Root,
     control: Mutex<Option<Arc<Session>>>,
     bulk: Mutex<Option<Arc<Session>>>,
@@ -76,6 +77,7 @@ impl SshHost {
             name: node.name.clone(),
             target: node.ssh.clone(),
             identity: Identity { user: node.ssh.user.clone(), key: session.key.clone() },
+            host_key: session.host_key.clone(),
             root,
             control: Mutex::new(Some(Arc::new(session))),
             bulk: Mutex::new(None),
@@ -312,6 +314,10 @@ impl Host for SshHost {
 
     fn identity(&self) -> Option<Identity> {
         Some(self.identity.clone())
+    }
+
+    fn host_key(&self) -> Option<&str> {
+        self.host_key.as_deref()
     }
 
     async fn page_from_here(&self, address: std::net::SocketAddr, path: &str) -> Option<String> {

@@ -2,7 +2,7 @@
 //! certificate of an authority in known_hosts. A key that known_hosts revokes is always refused.
 
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use russh::client::Handler;
 use russh::keys::PublicKeyOrCertificate;
@@ -29,6 +29,8 @@ pub(super) struct Trust {
     origin: Origin,
     /// The known_hosts files, as errors show them.
     files: String,
+    /// The key with which the host was accepted, in the format of OpenSSH. Clones share it. A certificate sets none.
+    pub(super) accepted: Arc<OnceLock<String>>,
 }
 
 #[derive(Debug, Clone)]
@@ -71,7 +73,16 @@ impl Trust {
         };
         let files = known_hosts.iter().map(|file| file.display().to_string()).collect::<Vec<_>>().join(" or ");
         let principal = alias.unwrap_or(address).to_owned();
-        Ok(Self { node: node.into(), address: address.into(), port, principal, known, origin, files })
+        Ok(Self {
+            node: node.into(),
+            address: address.into(),
+            port,
+            principal,
+            known,
+            origin,
+            files,
+            accepted: Arc::default(),
+        })
     }
 
     pub(super) fn accepts_certificates(&self) -> bool {
@@ -225,7 +236,10 @@ impl Handler for Verifier {
 
     async fn check_server_key(&mut self, shown: &PublicKeyOrCertificate) -> Result<bool, Self::Error> {
         let checked = match shown {
-            PublicKeyOrCertificate::PublicKey { key, .. } if self.trust.accepts(key) => Ok(()),
+            PublicKeyOrCertificate::PublicKey { key, .. } if self.trust.accepts(key) => {
+                _ = key.to_openssh().map(|text| self.trust.accepted.set(text));
+                Ok(())
+            }
             PublicKeyOrCertificate::PublicKey { key, .. } => Err(Refusal::Final(self.trust.refusal(key))),
             PublicKeyOrCertificate::Certificate(cert) => self.trust.check_certificate(cert),
         };
