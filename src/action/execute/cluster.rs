@@ -76,7 +76,7 @@ pub(crate) async fn wait(
                 .hint("`provision status` shows the whole cluster; on the node: `journalctl -u kubelet`"));
         }
         if !reported {
-            notes(StepNote::Text(what.to_owned()));
+            notes(StepNote::Text(format!("waiting for up to {timeout_s} s")));
             reported = true;
         }
         tokio::time::sleep(PAUSE).await;
