@@ -135,7 +135,9 @@ pub fn version_warnings(inv: &Inventory, lock: &Lock) -> Result<Vec<String>> {
     let Some(server) = etcd_server(inv, lock) else { return Ok(all) };
     let next = inv.cluster.version.parse::<KubeVersion>()?.minor.saturating_add(1);
     let floor = floor_before(versions(next)?.etcd.parse()?);
-    if let Some(floor) = floor.filter(|floor| line(server) == line(*floor) && server < *floor) {
+    // An adoption must keep the release that runs, which `provision adopt` pins.
+    let is_pinned = !inv.adopt.is_empty() && (inv.etcd.version.is_some() || inv.etcd.image_tag.is_some());
+    if let Some(floor) = floor.filter(|floor| !is_pinned && line(server) == line(*floor) && server < *floor) {
         all.push(format!(
             "etcd {server} cannot be upgraded directly to the etcd of Kubernetes 1.{next}, which needs {floor}: `provision bundle \
              lock --update etcd` locks that release, when [etcd] names no other and the source has it"
