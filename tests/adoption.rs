@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 
 use provision::cluster::adoption::{
-    Draft, FoundCluster, FoundNode, Manifests, Verdict, compare_pods, describe_cluster, describe_nodes, take_arguments,
-    take_patches,
+    Draft, FoundCluster, FoundFile, FoundMember, FoundNode, Manifests, Verdict, compare_pods, describe_cluster,
+    describe_nodes, normalize, take_arguments, take_component_files, take_patches,
 };
 use provision::cluster::kubeadm::nodes;
+use provision::cluster::state::{CoreDns, SiteBalancer};
 use provision::host::Answer;
-use provision::inventory::{Inventory, parse};
+use provision::inventory::{EndpointMode, Inventory, parse};
 use serde_json::{Value, json};
 
 const CRI: &str = "io.containerd.grpc.v1.cri";
@@ -34,6 +35,11 @@ fn cluster(more: &Value) -> FoundCluster {
 }
 
 fn described(cluster: &FoundCluster, edit: impl Fn(&str, &mut FoundNode)) -> Draft {
+    described_with_pods(cluster, edit).0
+}
+
+/// Also returns the static pods of n1, as they are compared with those of kubeadm.
+fn described_with_pods(cluster: &FoundCluster, edit: impl Fn(&str, &mut FoundNode)) -> (Draft, Manifests) {
     let node = |name: &str| {
         let mut node = FoundNode {
             hostname: name.into(),
@@ -49,10 +55,15 @@ fn described(cluster: &FoundCluster, edit: impl Fn(&str, &mut FoundNode)) -> Dra
     };
     let mut draft = Draft::default();
     draft.set(&["defaults", "user"], "root");
+    draft.directory = "copies".into();
     describe_cluster(&mut draft, cluster, None);
     let inv = inventory(&draft);
-    describe_nodes(&mut draft, &inv, cluster, &BTreeMap::from(["n1", "n2"].map(node)));
-    draft
+    let mut nodes = BTreeMap::from(["n1", "n2"].map(node));
+    normalize(&mut draft, &inv, cluster, &mut nodes);
+    take_component_files(&mut draft, &mut nodes);
+    describe_nodes(&mut draft, &inv, cluster, &nodes);
+    draft.finish();
+    (draft, nodes.remove("n1").unwrap().pods)
 }
 
 fn inventory(draft: &Draft) -> Inventory {
@@ -64,16 +75,153 @@ fn with(draft: &Draft, verdict: Verdict) -> Vec<String> {
     all.map(|d| format!("{}: {}", d.hosts.join(","), d.what)).collect()
 }
 
+fn file(content: &str) -> FoundFile {
+    FoundFile { mode: 0o644, content: content.to_owned().into() }
+}
+
+fn kubespray() -> FoundCluster {
+    let files = "/etc/ssl/etcd/ssl";
+    let etcd = json!({"endpoints": ["https://192.168.1.1:2379"], "caFile": format!("{files}/ca.pem"),
+        "certFile": format!("{files}/node-n1.pem"), "keyFile": format!("{files}/node-n1-key.pem")});
+    let mut found = cluster(
+        &json!({"certificatesDir": "/etc/kubernetes/ssl", "controlPlaneEndpoint": "192.168.1.1:6443", "etcd": {"external": etcd}}),
+    );
+    (found.proxy, found.proxy_image) = (json!({"hostnameOverride": "n1"}), "registry.k8s.io/kube-proxy:v1.33.4".into());
+    found
+}
+
+fn node_of_kubespray(name: &str, node: &mut FoundNode) {
+    (node.tool, node.has_directories) = (Some("Kubespray".into()), [true; 2]);
+    node.kubelet_config["address"] = format!("192.168.1.{}", &name[1..]).into();
+    node.kubelet_config["authentication"] = json!({"x509": {"clientCAFile": "/etc/kubernetes/ssl/ca.crt"}});
+    node.units[0] = "[Service]\nEnvironment=\"KUBELET_ARGS=--v=2\"\nUMask=0077".into();
+    node.units[1] =
+        "[Service]\nExecStart=/x \\\n  y=1\nLimitNOFILE=1048576\nTasksMax=infinity\n[Install]\nLimitAS=1".into();
+    node.files.insert("/etc/systemd/system/containerd.service.d/proxy.conf".into(), file("u:hunter2@proxy"));
+    if name == "n2" {
+        node.server = "https://localhost:6443".into();
+        node.balancer = SiteBalancer::read("/etc/kubernetes/manifests/nginx-proxy.yml 192.168.1.1:6443");
+        node.manifests = vec!["nginx-proxy.yml".into()];
+        return;
+    }
+    let command = [
+        "kube-apiserver",
+        "--bind-address=192.168.1.1",
+        "--encryption-provider-config=/etc/kubernetes/ssl/secrets.yaml",
+        "--admission-control-config-file=/etc/kubernetes/admission.yaml",
+    ];
+    let mounts = json!([{"name": "a", "mountPath": "/etc/kubernetes"}, {"name": "log", "mountPath": "/var/log/api"}]);
+    let volumes = json!([{"name": "a", "hostPath": {"path": "/etc/kubernetes/admission"}}, {"name": "log", "hostPath": {"path": "/var/log/api"}}]);
+    let pod = json!({"spec": {"containers": [{"command": command, "volumeMounts": mounts}], "volumes": volumes}});
+    node.pods.insert("kube-apiserver".into(), pod);
+    for path in ["pki/secrets.yaml", "admission/admission.yaml", "admission/limits.yaml"] {
+        node.files.insert(format!("/etc/kubernetes/{path}"), file("hunter2"));
+    }
+    let ca = "/etc/ssl/etcd/ssl/ca.pem";
+    let settings = [
+        ("name", "etcd1"),
+        ("initial-advertise-peer-urls", "https://192.168.1.1:2380"),
+        ("listen-metrics-urls", "http://192.168.1.1:2381,http://127.0.0.1:2381"),
+        ("trusted-ca-file", ca),
+        ("peer-trusted-ca-file", ca),
+        ("client-cert-auth", "True"),
+        ("election-timeout", "5000"),
+    ];
+    let settings = settings.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+    node.etcd = Some(FoundMember { settings, version: "3.5.16".into(), has_ca_key: true, can_move: true });
+}
+
 #[test]
-fn cluster_of_kubespray_is_recognised_and_refused_for_its_certificates() {
-    let found = cluster(&json!({"certificatesDir": "/etc/kubernetes/ssl", "controlPlaneEndpoint": "192.168.1.1:6443"}));
-    let draft = described(&found, |_, node| {
-        (node.tool, node.server) = (Some("Kubespray".into()), "https://localhost:6443".into())
+fn cluster_of_kubespray_gets_a_local_endpoint_its_etcd_and_no_value_of_one_node() {
+    let (draft, pods) = described_with_pods(&kubespray(), node_of_kubespray);
+    assert_eq!(with(&draft, Verdict::Refused), [""; 0]);
+    let (inv, text, report) = (inventory(&draft), draft.text().unwrap(), draft.report.text());
+    assert!(report.starts_with("Cluster cluster-local can be adopted: Kubernetes 1.33.4, installed by Kubespray\n"));
+    assert_eq!((inv.endpoint.mode, inv.etcd.hosts.concat()), (EndpointMode::Local, "n1".into()));
+    assert_eq!(
+        json!(inv.etcd.extra_args),
+        json!({"election-timeout": "5000", "listen-metrics-urls": "http://0.0.0.0:2381"})
+    );
+    assert!(
+        inv.pools.is_empty() && inv.kube_proxy.config.is_empty() && !inv.kubelet.config.contains_key("address"),
+        "{text}"
+    );
+    assert!(!text.contains("/ssl") && !(text + &report).contains("hunter2") && !report.contains("drift"), "{report}");
+    assert!(report.contains("kubelet.service loses its UMask") && !report.contains("its Environment"), "{report}");
+    let files: Vec<_> = inv.files.iter().map(|file| (file.content.as_deref(), file.mode.as_str())).collect();
+    assert_eq!(files, [(Some("[Service]\nLimitNOFILE=1048576\n"), "0644"), (None, "0640")]);
+    let mounted: Vec<&str> = inv.apiserver.files.iter().map(|file| &file.path["/etc/kubernetes/".len()..]).collect();
+    assert_eq!((mounted, draft.copies.len()), (vec!["admission.yaml", "limits.yaml", "secrets.yaml"], 4));
+    let spec = &pods["kube-apiserver"]["spec"];
+    assert_eq!(spec["containers"][0]["command"][1], "--bind-address=0.0.0.0");
+    assert_eq!(spec["containers"][0]["command"][2], "--encryption-provider-config=/etc/kubernetes/secrets.yaml");
+    assert_eq!(spec["volumes"], json!([{"name": "log", "hostPath": {"path": "/var/log/api"}}]));
+}
+
+#[test]
+fn etcd_that_cannot_be_taken_over_stays_external_with_the_reason() {
+    type Edit = fn(&mut FoundMember);
+    let cases: [(Edit, &str); 3] = [
+        (|member| member.can_move = false, "is on another mount"),
+        (|member| member.has_ca_key = false, "no member has /etc/ssl/etcd/ssl/ca-key.pem"),
+        (|member| _ = member.settings.insert("wal-dir".into(), "/wal".into()), "wal-dir names a path"),
+    ];
+    for (edit, why) in cases {
+        let draft = described(&kubespray(), |name, node| {
+            node_of_kubespray(name, node);
+            node.etcd.iter_mut().for_each(edit);
+        });
+        assert!(!inventory(&draft).etcd.is_ours() && with(&draft, Verdict::Kept).concat().contains(why), "{why}");
+    }
+}
+
+#[test]
+fn refused_report_has_only_its_reasons_each_once() {
+    let draft = described(&kubespray(), |name, node| {
+        node_of_kubespray(name, node);
+        node.has_directories = [false; 2];
     });
-    assert_eq!(draft.report.installer, "Kubespray");
-    let reason = ": the certificates are in /etc/kubernetes/ssl, and provision renews, saves and restores only /etc/kubernetes/pki";
-    assert_eq!(with(&draft, Verdict::Refused), [reason]);
-    assert!(draft.report.text().contains("the kubelet reaches the API at localhost:6443"));
+    let wanted = "Cluster cluster-local cannot be adopted: Kubernetes 1.33.4, installed by Kubespray\n\nPrevents the adoption\n  \
+        n1, n2: kubeadm uses /etc/kubernetes/ssl, and provision renews, saves and restores only /etc/kubernetes/pki\n      \
+        Hint: move /etc/kubernetes/pki away if it exists, then run `ln -s /etc/kubernetes/ssl /etc/kubernetes/pki` on these hosts\n";
+    assert_eq!(draft.report.text(), wanted);
+}
+
+#[test]
+fn file_of_one_node_or_with_a_path_that_leaves_the_directory_is_not_copied() {
+    let draft = described(&cluster(&json!({})), |name, node| {
+        node.files.insert("/etc/systemd/system/kubelet.service.d/own.conf".into(), file(name));
+        node.files.insert("/etc/systemd/system/../../../.ssh/config".into(), file("same"));
+    });
+    assert!(draft.copies.is_empty() && inventory(&draft).files.is_empty(), "{:?}", draft.copies);
+}
+
+#[test]
+fn coredns_that_an_upgrade_would_break_is_left_alone() {
+    for (plugin, is_skipped) in
+        [("log", false), ("template IN A {\n answer \"{{ .Name }}\"\n}", true), ("hosts /etc/coredns/Hosts", true)]
+    {
+        let mut found = cluster(&json!({}));
+        let corefile = format!(".:53 {{\n health {{\n lameduck 5s\n }}\n {plugin}\n forward . /etc/resolv.conf\n}}\n");
+        let map = json!({"kind": "ConfigMap", "metadata": {}, "data": {"Corefile": corefile}});
+        found.coredns = CoreDns::parse(&json!({"items": [map, {"kind": "Deployment"}]}).to_string());
+        found.coredns_image = "registry.k8s.io/coredns/coredns:v1.12.0".into();
+        assert_eq!(inventory(&described(&found, |_, _| {})).kubeadm.skips_coredns(), is_skipped, "{plugin}");
+    }
+}
+
+#[test]
+fn balancer_of_kubekey_becomes_a_local_endpoint_with_its_name() {
+    let draft = described(&cluster(&json!({"controlPlaneEndpoint": "lb.kubesphere.local:6443"})), |name, node| {
+        (node.server, node.server_is_local) = ("https://lb.kubesphere.local:6443".into(), name == "n2");
+        node.balancer =
+            SiteBalancer::read("/etc/kubernetes/manifests/haproxy.yaml 192.168.1.1:6443").filter(|_| name == "n2");
+    });
+    let inv = inventory(&draft);
+    assert_eq!(
+        (inv.endpoint.mode, inv.api_endpoint().authority()),
+        (EndpointMode::Local, "lb.kubesphere.local:6443".into())
+    );
 }
 
 #[test]

@@ -21,6 +21,7 @@ mod fleet;
 mod held;
 mod installed;
 mod kubeconfig;
+mod kubespray;
 mod lease;
 mod monitoring;
 mod names;

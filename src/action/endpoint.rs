@@ -27,6 +27,9 @@ pub struct ReplaceEndpointPod {
     pub config: Option<WriteFile>,
     /// The pod that accepts connections during the change.
     pub standby: Option<StandbyPod>,
+    /// The manifest of the balancer of another tool that has the port now. It is restored when the new pod does not serve.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replaces: Option<String>,
     /// The timeout of each wait, in seconds.
     pub timeout_s: u64,
 }
@@ -55,7 +58,11 @@ impl ReplaceEndpointPod {
         let standby = self.standby.as_ref().map_or("", |standby| &standby.manifest);
         let input =
             [self.manifest.content.as_str(), content, standby].map(|text| STANDARD.encode(text) + "\n").concat();
-        let args = [self.name.as_str(), host, &self.timeout_s.to_string(), &port, path, &format!("{mode:04o}")];
+        let (limit, mode) = (self.timeout_s.to_string(), format!("{mode:04o}"));
+        let args: Vec<&str> = [self.name.as_str(), host, &limit, &port, path, &mode]
+            .into_iter()
+            .chain(self.replaces.as_deref())
+            .collect();
         // The script waits for the lock, for three pods and for the API.
         let timeout = Duration::from_secs(self.timeout_s.saturating_mul(5).saturating_add(60));
         Command::script(Script::ReplaceEndpointPod, &args).stdin(input).timeout(timeout)
@@ -65,14 +72,18 @@ impl ReplaceEndpointPod {
 #[async_trait]
 impl Spec for ReplaceEndpointPod {
     fn title(&self) -> String {
-        format!("replace the static pod {}", self.name)
+        match &self.replaces {
+            Some(_) => format!("replace the balancer of the API by {}", self.name),
+            None => format!("replace the static pod {}", self.name),
+        }
     }
     fn probes(&self) -> Vec<Probe> {
         let standby = self.standby.iter().map(|_| Probe::File(format!("{MANIFEST_DIR}/{}-next.yaml", self.name)));
-        self.files().flat_map(Spec::probes).chain(standby).collect()
+        let replaced = self.replaces.clone().filter(|path| *path != self.manifest.path).map(Probe::File);
+        self.files().flat_map(Spec::probes).chain(standby).chain(replaced).collect()
     }
     fn is_done(&self, _: &Answer, answers: &[Answer]) -> bool {
-        let Some((files, standby)) = answers.split_at_checked(self.files().count()) else { return false };
+        let Some((files, others)) = answers.split_at_checked(self.files().count()) else { return false };
         let is = |answer: &Answer, file: &WriteFile| is_file_except_comments(answer, &file.content, file.mode);
         let has_files = match (&self.config, files) {
             (None, [manifest]) => is(manifest, &self.manifest),
@@ -86,7 +97,7 @@ impl Spec for ReplaceEndpointPod {
             }
             _ => false,
         };
-        has_files && standby.iter().all(|answer| *answer == Answer::Absent)
+        has_files && others.iter().all(|answer| *answer == Answer::Absent)
     }
     fn reads_one_host(&self) -> bool {
         true
@@ -95,5 +106,23 @@ impl Spec for ReplaceEndpointPod {
         ctx.must(host, self.command(host), &self.title()).await.map(drop).map_err(|e| {
             e.hint("correct the cause in [endpoint] or on the host, and run the same command again: it continues")
         })
+    }
+}
+
+/// Point the kubeconfigs of a control plane at its own API server. Kubespray points some at the first control plane.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct UseOwnApiServer {
+    /// The URL of the API server.
+    pub url: String,
+}
+
+#[async_trait]
+impl Spec for UseOwnApiServer {
+    fn title(&self) -> String {
+        "point the kubeconfigs at the local API server".to_owned()
+    }
+    async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
+        ctx.script(host, Script::UseOwnApiServer, &[&self.url], Duration::from_secs(60), &self.title()).await.map(drop)
     }
 }

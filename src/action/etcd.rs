@@ -112,6 +112,33 @@ impl Spec for EtcdEnter {
     }
 }
 
+/// Stop the member that Kubespray or KubeKey installed, move its data, and start it with the unit of provision. The
+/// previous unit runs again when the member does not become healthy.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct TakeOverEtcd {
+    /// The name that the member has so far. From then on it has that of its host.
+    pub member: String,
+    /// The timeout in seconds.
+    pub timeout_s: u64,
+}
+
+#[async_trait]
+impl Spec for TakeOverEtcd {
+    fn title(&self) -> String {
+        format!("take over the etcd member {}", self.member)
+    }
+    fn probes(&self) -> Vec<Probe> {
+        vec![etcd_host_probe()]
+    }
+    fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
+        first.fields().is_ok_and(|fields| fields.has("data", "yes") && fields.optional("site_name").is_none())
+    }
+    async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
+        execute::take_over(ctx, host, self.timeout_s).await
+    }
+}
+
 /// Wait until etcd has exactly these members and all of them are healthy.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

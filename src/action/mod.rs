@@ -63,8 +63,8 @@ pub use effects::CheckNode;
 pub use encryption::{
     CheckEncryption, EncryptObjects, RemoveEncryptionKey, SaveEncryptionKey, StoreEncryptionKeys, UseEncryptionKeys,
 };
-pub use endpoint::{ReplaceEndpointPod, StandbyPod};
-pub use etcd::{EtcdClient, EtcdEnter, EtcdIdentity, EtcdSnapshot, WaitEtcdMembers};
+pub use endpoint::{ReplaceEndpointPod, StandbyPod, UseOwnApiServer};
+pub use etcd::{EtcdClient, EtcdEnter, EtcdIdentity, EtcdSnapshot, TakeOverEtcd, WaitEtcdMembers};
 pub use etcd_space::{CompactEtcd, DefragmentEtcd, DisarmEtcd, WaitEtcdQuorum};
 pub(crate) use files::blob_path;
 pub use files::{
@@ -178,11 +178,13 @@ actions! {
     OpenFirewall: Quiet, Repeat;
     ImportImage: Quiet, Repeat;
     ReplaceEndpointPod: RestartsService, Repeat;
+    UseOwnApiServer: Quiet, Repeat;
     RegistryIdentity: Quiet, Repeat;
     RegistryTrust: Quiet, Repeat;
     EtcdIdentity: Quiet, Repeat;
     EtcdClient: Quiet, Repeat;
     EtcdEnter: Membership, Repeat;
+    TakeOverEtcd: RestartsService, Once;
     CreateKeys: Quiet, Repeat;
     PlaceCertificates: Quiet, Repeat;
     ResetPartial: Destructive, Repeat;

@@ -160,7 +160,7 @@ pub fn own_images(inv: &Inventory) -> Vec<String> {
     let mut images = vec![inv.verify.image.clone()];
     let endpoint = |default: &str| inv.endpoint.image.clone().unwrap_or_else(|| default.to_owned());
     match inv.endpoint.mode {
-        EndpointMode::Haproxy => images.push(endpoint("docker.io/library/haproxy:3.2")),
+        EndpointMode::Haproxy | EndpointMode::Local => images.push(endpoint("docker.io/library/haproxy:3.2")),
         EndpointMode::KeepalivedHaproxy => {
             images.push(endpoint("docker.io/library/haproxy:3.2"));
             images.push(inv.endpoint.keepalived_image.clone().unwrap_or_else(|| KEEPALIVED.into()));

@@ -1,5 +1,6 @@
 //! `provision adopt ADDRESS`
 
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -8,7 +9,9 @@ use serde_json::json;
 
 use super::shared::{Global, write_whole};
 use crate::core::error::{Context as _, Error, Result};
-use crate::ops;
+use crate::core::escape::shell_quote;
+use crate::core::write_private;
+use crate::ops::{self, Adopted};
 use crate::report::Format;
 
 /// The arguments of `provision adopt`.
@@ -48,22 +51,61 @@ pub(super) async fn adopt(args: &Adopt, global: &Global) -> Result<ExitCode> {
         include: args.with.as_ref().map(beside).transpose()?,
         name: args.name.clone(),
         dir: dir.clone(),
+        files: format!("{}-files", args.out.file_stem().unwrap_or_default().to_string_lossy()),
     };
-    let (report, inventory) = adopt.read(&global.env(&adopt.entry()?)).await?;
+    let (mut report, adopted) = adopt.read(&global.env(&adopt.entry()?)).await?;
+    if let Some(adopted) = &adopted {
+        write_copies(&dir, &adopt.files, adopted)?;
+        write_whole(&args.out, &adopted.text)?;
+        report.next = next_commands(&args.out, adopted, global);
+    }
     match global.format {
         Format::Json => println!("{:#}", json!(report)),
         Format::Text => print!("{}", report.text()),
     }
-    let Some(text) = inventory else {
+    let Some(adopted) = adopted else {
         return Err(Error::refused(
             "the cluster cannot be adopted as it is; nothing was changed, and no inventory was written",
         )
         .hint("remove the reasons in the report, then run the command again"));
     };
-    write_whole(&args.out, &text)?;
-    eprintln!(
-        "\nwrote {out}; no host was changed\nNext: review it, create a bundle from it, then run\n  provision plan -i {out} -b \
-         bundle\n  provision apply -i {out} -b bundle"
-    );
+    let copies = if adopted.copies.is_empty() {
+        String::new()
+    } else {
+        format!(" and {}, which may contain secrets", adopt.files)
+    };
+    eprintln!("\nwrote {out}{copies}; no host was changed");
     Ok(ExitCode::SUCCESS)
+}
+
+/// Writes the copies of the files of the nodes into the new directory `name` in `dir`.
+fn write_copies(dir: &Path, name: &str, adopted: &Adopted) -> Result<()> {
+    if !adopted.copies.is_empty() && dir.join(name).exists() {
+        let error = Error::refused(format!("{} already exists; no inventory was written", dir.join(name).display()));
+        return Err(error.hint("remove it, or name another inventory with -o"));
+    }
+    for (source, content) in &adopted.copies {
+        let path = dir.join(source);
+        let parent = path.parent().unwrap_or(dir);
+        let made = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(parent);
+        made.context(|| format!("failed to create {}", parent.display()))?;
+        write_private(&path, content.expose().as_bytes())?;
+    }
+    Ok(())
+}
+
+fn next_commands(out: &Path, adopted: &Adopted, global: &Global) -> Vec<String> {
+    let word = |path: &Path| shell_quote(&path.to_string_lossy()).to_string();
+    let inventory = format!("-i {}", word(out));
+    let known = global.known_hosts.as_deref().map(|file| format!(" --known-hosts {}", word(file))).unwrap_or_default();
+    let sign = match adopted.has_signers {
+        true => vec!["bundle sign bundle --key KEY    # the key of a signer in [trust]".to_owned()],
+        false => vec![
+            "bundle keygen -o release    # add the key that it prints to [trust]".to_owned(),
+            "bundle sign bundle --key release.key".to_owned(),
+        ],
+    };
+    let build = ["lock", "build"].map(|command| format!("bundle {command} {inventory}"));
+    let apply = ["plan", "apply"].map(|command| format!("{command} {inventory} -b bundle{known}"));
+    build.into_iter().chain(sign).chain(apply).map(|command| format!("provision {command}")).collect()
 }

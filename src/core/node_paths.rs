@@ -67,6 +67,10 @@ pub const ETCD_DIR: &str = "/etc/provision/etcd";
 /// The directory on a control plane for the client certificate and key of an external etcd that `provision` built. It
 /// is not below /etc/kubernetes, because that directory is deleted when a failed join is cleaned up.
 pub const ETCD_CLIENT_DIR: &str = "/etc/provision/etcd-client";
+/// The certificates and keys of the etcd that Kubespray and KubeKey install as a unit.
+pub const SITE_ETCD_DIR: &str = "/etc/ssl/etcd";
+/// The certificate and the key of its CA.
+pub const SITE_ETCD_CA: [&str; 2] = ["/etc/ssl/etcd/ssl/ca.pem", "/etc/ssl/etcd/ssl/ca-key.pem"];
 /// The settings of the scheduled backups: an inventory that lists only this host.
 pub const SNAPSHOT_SETTINGS: &str = "/etc/provision/etcd-snapshot.toml";
 /// The file that records that the member was once part of a healthy etcd.

@@ -151,6 +151,7 @@ impl World {
             S::Hook | S::PlaceFile | S::RemovePlacedFile => self.site_script(name, script, args, now),
             S::RelayStart | S::RelayFetch | S::RelayEnd => self.relay_script(name, script, args, stdin),
             S::EtcdMaintain | S::StopContainers | S::Prune => self.care_script(name, script, args, stdin),
+            S::EtcdTakeOver => self.take_over_etcd(name, now, half),
             S::EtcdMemberPlace => self.place_member(name, args, now),
             S::Release => self.release(name, args),
             S::CheckComponent | S::RecordChecks | S::Definitions => self.component_script(name, script, args),
@@ -158,7 +159,7 @@ impl World {
             S::RepairAddon => self.repair_addon(name, args),
             S::Manifest => self.manifest(name, args),
             S::EtcdMember => self.change_members(args),
-            S::EtcdDrillSpace | S::TrustPrograms | S::StopRelease | S::RemoveLeftovers => done(""),
+            S::EtcdDrillSpace | S::TrustPrograms | S::StopRelease | S::RemoveLeftovers | S::UseOwnApiServer => done(""),
             S::Systemctl => self.systemctl(name, args, now),
             S::Clear | S::ApiAnswers | S::RollOut | S::TestAccount | S::TestPolicies | S::TestPodNetwork => {
                 self.cluster_script(name, script, args, now)
@@ -250,7 +251,7 @@ impl World {
     fn restart_static_pod(&mut self, name: &str, script: Script, args: &[&str], now: u64) -> Output {
         // A control plane with expired certificates does not serve anyway, so it does not count as down.
         let ended = |plane: &str| !self.api_server_is_accepted(plane) || !self.etcd_is_accepted(plane);
-        let away = |plane: &String| *plane != name && !self.api_up(plane) && !ended(plane);
+        let away = |plane: &String| *plane != name && self.plane_is_down(plane) && !ended(plane);
         if self.api_answers(name) && self.etcd.keys().any(away) {
             self.violations.push(format!("a restart on {name} while another control plane is down"));
         }

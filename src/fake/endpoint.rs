@@ -20,7 +20,8 @@ impl World {
     ) -> Output {
         let Some(m) = self.machines.get_mut(name) else { return broken(255, "no machine") };
         let texts: Vec<Vec<u8>> = stdin.split(|b| *b == b'\n').filter_map(|line| STANDARD.decode(line).ok()).collect();
-        let ([pod, _, _, _, path, mode], [manifest, config, standby, ..]) = (args, texts.as_slice()) else {
+        let ([pod, _, _, _, path, mode, replaces @ ..], [manifest, config, standby, ..]) = (args, texts.as_slice())
+        else {
             return broken(2, "wrong arguments");
         };
         if m.read_only {
@@ -29,6 +30,7 @@ impl World {
         if !path.is_empty() {
             m.write(path, config, u32::from_str_radix(mode, 8).unwrap_or(0), now);
         }
+        m.files.retain(|path, _| half || !replaces.contains(&path.as_str()));
         m.write(&format!("{MANIFEST_DIR}/{pod}.yaml"), manifest, 0o600, now);
         let next = format!("{MANIFEST_DIR}/{pod}-next.yaml");
         if half && !standby.is_empty() {

@@ -5,16 +5,25 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use super::effect::{broken, done};
 use super::print;
 use super::world::World;
-use crate::cluster::state::{ETCD_CLIENT, ETCD_UNIT, EtcdHost};
-use crate::core::node_paths::{ETCD_CLIENT_DIR, ETCD_DIR, ETCD_FORMED, ETCD_INITIAL};
+use crate::cluster::state::{ETCD_CLIENT, ETCD_UNIT, EtcdHost, SiteMember};
+use crate::core::Digest;
+use crate::core::node_paths::{ETCD_CLIENT_DIR, ETCD_DIR, ETCD_FORMED, ETCD_INITIAL, SITE_ETCD_CA};
 use crate::host::Output;
 
 const DATA: &str = "/var/lib/provision-etcd/member";
+/// The unit and the data of a member of Kubespray.
+pub(super) const SITE_UNIT: &str = "etcd.service";
+const SITE_DATA: &str = "/var/lib/etcd/member";
 
 impl World {
     /// Whether etcd runs as units and not as static pods.
     pub(super) fn etcd_is_apart(&self) -> bool {
-        self.machines.values().any(|m| m.has_unit(ETCD_UNIT))
+        self.machines.values().any(|m| m.has_unit(ETCD_UNIT) || m.has_unit(SITE_UNIT))
+    }
+
+    /// Whether the API server beside this member of etcd is down. A member that runs as a unit may have none yet.
+    pub(super) fn plane_is_down(&self, member: &str) -> bool {
+        !self.api_up(member) && (self.is_plane(member) || !self.etcd_is_apart())
     }
 
     /// Whether this machine has the certificate with which its API server is a client of the external etcd.
@@ -60,6 +69,24 @@ impl World {
         done("")
     }
 
+    /// Imitates the script that takes over a member of Kubespray. With `half`, it ends while no unit of the member runs.
+    pub(super) fn take_over_etcd(&mut self, name: &str, now: u64, half: bool) -> Output {
+        self.check_restart(name);
+        let Some(m) = self.machines.get_mut(name) else { return broken(255, "no machine") };
+        m.units.remove(SITE_UNIT);
+        if let Some(data) = m.files.remove(SITE_DATA) {
+            m.files.insert(DATA.into(), data);
+        }
+        if half {
+            self.call.interrupted = true;
+            return done("");
+        }
+        m.reloaded = now;
+        m.units.entry(ETCD_UNIT.into()).or_default().enabled = true;
+        m.files.remove(&format!("/etc/systemd/system/{SITE_UNIT}"));
+        self.start_etcd(name, now)
+    }
+
     /// Imitates the script that replaces the data of a member.
     pub(super) fn place_member(&mut self, name: &str, args: &[&str], now: u64) -> Output {
         let (&[dir, aside], Some(m)) = (args, self.machines.get_mut(name)) else { return broken(2, "bad arguments") };
@@ -76,7 +103,7 @@ impl World {
     }
 
     fn check_restart(&mut self, name: &str) {
-        let formed = self.machines.values().any(|m| m.has(ETCD_FORMED));
+        let formed = self.machines.values().any(|m| m.has(ETCD_FORMED) || m.has_unit(SITE_UNIT));
         let others = self.etcd.keys().filter(|n| *n != name && self.etcd_up(n)).count();
         if formed && self.etcd_up(name) && others * 2 <= self.etcd.len() && self.etcd.len() > 1 {
             self.violations.push(format!("etcd on {name} restarts while only {others} others run"));
@@ -116,6 +143,11 @@ impl World {
             unit: m.has_unit(ETCD_UNIT),
             active: m.runs(ETCD_UNIT),
             version: None,
+            site: m.has_unit(SITE_UNIT).then(|| SiteMember {
+                name: name.to_owned(),
+                active: m.runs(SITE_UNIT),
+                ca: m.has(SITE_ETCD_CA[1]).then(|| Digest::of(m.text(SITE_ETCD_CA[0]).as_bytes())),
+            }),
         };
         print::etcd_host(host, m.text(ETCD_INITIAL).lines().find_map(|l| l.strip_prefix("ETCD_INITIAL_CLUSTER_STATE=")))
     }

@@ -89,9 +89,13 @@ pub(super) fn upgrade_state(state: UpgradeState, configuration: Option<&str>) ->
 
 /// `initial` is the initial state of the member. Another query reads `ca`.
 pub(super) fn etcd_host(host: EtcdHost, initial: Option<&str>) -> String {
-    let EtcdHost { ca: _, data, formed, unit, active, version } = host;
+    let EtcdHost { ca: _, data, formed, unit, active, version, site } = host;
+    let site = site.map(|site| {
+        let ca = optional("site_ca", site.ca.as_ref().map(|ca| ca.hex()));
+        format!("site_name={}\n{}{ca}", site.name, flag("site_active", site.active))
+    });
     let flags = [flag("data", data), flag("formed", formed), flag("unit", unit), flag("active", active)];
-    flags.concat() + &optional("version", version) + &optional("initial", initial)
+    flags.concat() + &optional("version", version) + &optional("initial", initial) + &site.unwrap_or_default()
 }
 
 pub(super) fn network_programs(programs: NetworkPrograms) -> String {

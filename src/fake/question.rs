@@ -207,6 +207,10 @@ impl World {
                 let unit = path.strip_prefix("/etc/systemd/system/").and_then(|rest| rest.split_once(".d/"));
                 match unit {
                     Some(("kubelet.service" | "containerd.service", _)) => Some(format!("dropin {path}\n")),
+                    // The content of this file is the list of its backends.
+                    _ if path.ends_with("/manifests/nginx-proxy.yml") => {
+                        Some(format!("balancer={path} {}\npod {path} \n", self.machines.get(name)?.text(path)))
+                    }
                     _ if path.starts_with("/etc/kubernetes/manifests/") => Some(format!("pod {path} \n")),
                     _ => None,
                 }

@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use super::effect::{broken, done, wrong_arguments};
 use super::world::World;
+use crate::cluster::kubeadm::etcd_arguments;
 use crate::core::node_paths::RUNTIME_BEFORE;
 use crate::host::{Output, Script};
 
@@ -42,7 +43,10 @@ pub(super) fn static_pod(component: &str, version: &str, cluster: &str) -> Strin
         "kube-scheduler" => (&all["scheduler"], version),
         _ => (&all["etcd"]["local"], all["etcd"]["local"]["imageTag"].as_str().unwrap_or("0")),
     };
-    let command: String = arguments(&part["extraArgs"]).iter().map(|a| format!("    - {a}\n")).collect();
+    let of_etcd = etcd_arguments(&all["etcd"]["external"]).into_iter().filter(|_| component == "kube-apiserver");
+    let of_etcd = of_etcd.map(|(name, value)| format!("--{name}={value}"));
+    let command: String =
+        arguments(&part["extraArgs"]).into_iter().chain(of_etcd).map(|a| format!("    - {a}\n")).collect();
     let (mut volumes, mut mounts) = (String::new(), String::new());
     for volume in part["extraVolumes"].as_array().into_iter().flatten() {
         let text = |key: &str| volume[key].as_str().unwrap_or_default();
@@ -221,7 +225,7 @@ impl World {
         kept: &str,
         now: u64,
     ) -> Output {
-        if self.etcd.keys().any(|other| other != name && !self.api_up(other)) {
+        if self.etcd.keys().any(|other| other != name && self.plane_is_down(other)) {
             self.violations.push(format!("new settings on {name} while another control plane is down"));
         }
         let version = self.version_of(name, "/usr/local/bin/kubeadm");

@@ -244,6 +244,7 @@ impl World {
                     && m.runs("containerd.service")
                     && !self.is_stopped(name, "etcd")
                     || m.runs(crate::cluster::state::ETCD_UNIT)
+                    || m.runs(super::etcd_units::SITE_UNIT)
             })
     }
 

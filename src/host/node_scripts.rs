@@ -85,6 +85,7 @@ scripts! {
         "action/execute/etcd_util.sh",
         "action/backup/snapshot.sh";
     EtcdStage "etcd-stage": "host/remove.sh", "action/execute/etcd_util.sh", "action/restore/etcd_stage.sh";
+    EtcdTakeOver "etcd-take-over": "cluster/state/etcd_access.sh", "action/etcd/take_over.sh";
     FirewallConfirm "firewall-confirm": "action/firewall/firewall_previous.sh", "action/firewall/firewall_confirm.sh";
     FirewallRemove "firewall-remove": "action/firewall/firewall_previous.sh", "action/firewall/firewall_remove.sh";
     FirewallTry "firewall-try": "action/firewall/firewall_previous.sh", "action/firewall/firewall_try.sh";
@@ -208,6 +209,7 @@ scripts! {
     Unpack "unpack": "host/sha256.sh", "action/files/check_blob.sh", "action/files/trust.sh", "action/files/unpack.sh";
     UpgradeAddons "upgrade-addons": "cluster/state/daemon_pods.sh", "action/absent/roll.sh", "action/upgrade/upgrade_addons.sh";
     UploadSettings "upload-settings": "action/settings/settings_upload.sh";
+    UseOwnApiServer "use-own-api-server": "action/endpoint/own_api_server.sh";
     StopRelease "stop-release": "action/addons/stop_release.sh";
     Why "why": "action/execute/why.sh";
     WhyJob "why-job": "action/execute/why_job.sh";
@@ -218,7 +220,12 @@ scripts! {
     Query;
     AdoptCluster "adopt-cluster": "cluster/adoption/say.sh", "cluster/adoption/cluster.sh";
     AdoptManifests "adopt-manifests": "cluster/adoption/manifests.sh";
-    AdoptNode "adopt-node": "cluster/adoption/say.sh", "cluster/adoption/node.sh";
+    AdoptNode "adopt-node":
+        "cluster/adoption/say.sh",
+        "cluster/state/site_balancer.sh",
+        "cluster/adoption/node.sh",
+        "cluster/adoption/files.sh",
+        "cluster/adoption/etcd.sh";
     Audit "audit": "cluster/state/api_flags.sh", "cluster/state/audit.sh";
     Bounded "bounded": "cluster/state/etcd_access.sh", "ops/support/bounded.sh";
     Budgets "budgets": "cluster/state/budgets.sh";
@@ -283,7 +290,7 @@ scripts! {
     Stored "stored": "cluster/state/stored.sh";
     Swap "swap": "cluster/state/swap.sh";
     TokenPods "token-pods": "cluster/state/token_pods.sh";
-    Unmanaged "unmanaged": "cluster/state/unmanaged.sh";
+    Unmanaged "unmanaged": "cluster/state/site_balancer.sh", "cluster/state/unmanaged.sh";
     Upgrade "upgrade": "cluster/state/upgrade.sh";
     Workloads "workloads": "cluster/state/workloads.sh";
 }

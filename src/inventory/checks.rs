@@ -35,6 +35,7 @@ pub const CHECKS: &[&str] = &[
     "interface",
     "network",
     "mtu",
+    "paths",
     "etcd-data",
     "etcd",
     "certificates",

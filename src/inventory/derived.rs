@@ -3,7 +3,9 @@
 use std::path::PathBuf;
 
 use super::component::{Component, ComponentFile};
+use super::etcd::EtcdMode;
 use super::firewall::{Firewall, FirewallMode};
+use super::host::Host;
 use super::model::Inventory;
 use super::security::ENCRYPTION;
 use crate::core::secret::SecretText;
@@ -27,6 +29,12 @@ impl Inventory {
     pub fn encryption_file(&self) -> Option<&ComponentFile> {
         let path = self.apiserver.extra_args.get(ENCRYPTION)?;
         self.apiserver.files.iter().find(|file| file.path == *path)
+    }
+
+    /// Whether a member of etcd runs on this host, as a static pod or as a unit.
+    #[must_use]
+    pub fn has_member_on(&self, host: &Host) -> bool {
+        self.etcd.mode == EtcdMode::Stacked && host.role.is_control_plane() || self.etcd.runs_on(&host.name)
     }
 
     /// The interface for the virtual address that the inventory names for this host.

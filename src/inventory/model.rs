@@ -297,8 +297,8 @@ pub struct Endpoint {
     /// How clients and nodes reach the API.
     pub mode: EndpointMode,
     /// The name (or, for a VIP and `external`, the address) of the endpoint, as written into kubeconfigs and
-    /// certificates. With `haproxy`, every node resolves this name to itself through /etc/hosts. Default with
-    /// `first-node`: the address of the first control plane.
+    /// certificates. With `haproxy` and `local`, every node resolves this name to itself through /etc/hosts. Default
+    /// with `first-node`: the address of the first control plane.
     #[serde(default)]
     pub host: Option<String>,
     /// The endpoint's port. Default: 6443, or 8443 with the haproxy modes (the API servers use 6443).
@@ -317,6 +317,10 @@ pub struct Endpoint {
     /// The image of keepalived in mode keepalived-haproxy, when it is not the default.
     #[serde(default)]
     pub keepalived_image: Option<String>,
+    /// With `local`: replace the balancers of Kubespray or KubeKey by the haproxy of `provision`, in the waves of an upgrade.
+    /// Without it, a worker keeps its balancer as long as that lists exactly the control planes of the inventory.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub replace_balancers: bool,
 }
 
 /// How clients and nodes reach the API.
@@ -333,6 +337,16 @@ pub enum EndpointMode {
     KeepalivedHaproxy,
     /// A virtual address held by kube-vip on the control planes.
     KubeVip,
+    /// Port 6443 of every node: the API server on a control plane, and a TCP balancer on a worker, as with Kubespray.
+    Local,
+}
+
+impl EndpointMode {
+    /// Whether every node resolves the name of the endpoint to itself, so that only nodes can use it.
+    #[must_use]
+    pub fn is_on_every_node(self) -> bool {
+        matches!(self, Self::Haproxy | Self::Local)
+    }
 }
 
 /// `[runtime]`

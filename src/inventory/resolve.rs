@@ -209,6 +209,7 @@ impl Inventory {
         let (host, port) = match self.endpoint.mode {
             EndpointMode::FirstNode => (first(), 6443),
             EndpointMode::Haproxy => (format!("api.{}.internal", self.cluster.name), 8443),
+            EndpointMode::Local => (format!("api.{}.internal", self.cluster.name), 6443),
             EndpointMode::KeepalivedHaproxy => (first(), 8443),
             EndpointMode::External | EndpointMode::KubeVip => (first(), 6443),
         };

@@ -10,10 +10,12 @@ use super::env::Env;
 use super::survey::Hosts;
 use crate::cluster::adoption::{
     Draft, FoundCluster, FoundNode, Manifests, Report, Verdict, cluster_probe, compare_pods, describe_cluster,
-    describe_nodes, manifests, manifests_probe, node_probes, take_arguments, take_patches,
+    describe_nodes, manifests, manifests_probe, node_probes, normalize, take_arguments, take_component_files,
+    take_patches,
 };
 use crate::cluster::facts::{Severity, observe, preflight};
 use crate::core::error::{Context as _, Error, Result};
+use crate::core::secret::SecretText;
 use crate::host::{Answer, Probe};
 use crate::inventory::{self, Diagnostic, Inventory, Node};
 
@@ -30,11 +32,25 @@ pub struct Adopt {
     pub name: Option<String>,
     /// The directory of the new inventory.
     pub dir: PathBuf,
+    /// The name of the directory in `dir` for the copies of files.
+    pub files: String,
+}
+
+/// What `provision adopt` writes.
+#[derive(Debug)]
+pub struct Adopted {
+    /// The text of the inventory.
+    pub text: String,
+    /// The files that it names, by their path relative to it.
+    pub copies: BTreeMap<String, SecretText>,
+    /// Whether it names a signer of bundles.
+    pub has_signers: bool,
 }
 
 impl Adopt {
     fn draft(&self) -> Draft {
         let mut draft = Draft::default();
+        draft.directory.clone_from(&self.files);
         draft.set(&["include"], self.include.as_ref().map(|path| json!([path.to_string_lossy()])));
         draft.set(&["defaults"], self.defaults.clone());
         draft
@@ -59,7 +75,7 @@ impl Adopt {
     /// Returns the report, and the inventory unless something prevents the adoption.
     ///
     /// Errors: the first control plane does not answer, or is none.
-    pub async fn read(&self, env: &Env) -> Result<(Report, Option<String>)> {
+    pub async fn read(&self, env: &Env) -> Result<(Report, Option<Adopted>)> {
         let mut entry = self.entry()?.nodes();
         if entry.len() != 1 {
             return Err(Error::invalid("the file of --with has hosts").hint("remove them: the cluster lists its nodes"));
@@ -74,21 +90,24 @@ impl Adopt {
         })?;
         let mut draft = self.draft();
         describe_cluster(&mut draft, &cluster, self.name.as_deref());
-        let is_complete = self.complete(env, &mut draft, &cluster).await?.is_some();
-        let text = draft.text()?;
-        let is_adoptable = is_complete && draft.report.refusals() == 0;
-        Ok((draft.report, is_adoptable.then_some(text)))
+        let inv = self.complete(env, &mut draft, &cluster).await?.filter(|_| draft.report.refusals() == 0);
+        let (text, copies) = (draft.text()?, draft.copies);
+        Ok((draft.report, inv.map(|inv| Adopted { text, copies, has_signers: !inv.trust.signers.is_empty() })))
     }
 
     /// Reads the nodes. `None` when a refusal in the report prevents the remaining checks.
-    async fn complete(&self, env: &Env, draft: &mut Draft, cluster: &FoundCluster) -> Result<Option<()>> {
+    async fn complete(&self, env: &Env, draft: &mut Draft, cluster: &FoundCluster) -> Result<Option<Inventory>> {
         let Some(inv) = self.valid(draft)? else { return Ok(None) };
         env.console.message(&format!("reading {} nodes", inv.hosts.len()));
         let hosts = env.connect(&inv.nodes()).await?;
-        let asked = hosts.keys().map(|name| (name.clone(), node_probes())).collect();
+        for (name, key) in hosts.iter().filter_map(|(name, host)| Some((name, host.host_key()?))) {
+            draft.set_of_host(name, "host_key", key);
+        }
+        let probes = node_probes(cluster);
+        let asked = hosts.keys().map(|name| (name.clone(), probes.clone())).collect();
         let mut nodes = BTreeMap::new();
         for (name, answers) in observe(&hosts, &asked, env.probing.concurrency).await? {
-            let answers: Vec<Answer> = node_probes().iter().filter_map(|probe| answers.get(probe).cloned()).collect();
+            let answers: Vec<Answer> = probes.iter().filter_map(|probe| answers.get(probe).cloned()).collect();
             match FoundNode::read(&answers) {
                 Ok(node) => _ = nodes.insert(name, node),
                 Err(_) => {
@@ -96,6 +115,8 @@ impl Adopt {
                 }
             }
         }
+        let is_comparable = normalize(draft, &inv, cluster, &mut nodes);
+        take_component_files(draft, &mut nodes);
         describe_nodes(draft, &inv, cluster, &nodes);
         // With this gate, kubeadm creates users and changes the owners of files.
         let is_rootless = inv.kubeadm.feature_gates.get("RootlessControlPlane") == Some(&true);
@@ -104,7 +125,7 @@ impl Adopt {
             .into_iter()
             .filter_map(|node| nodes.get(&node.name).map(|found| (node, found)))
             .collect();
-        let Some((first, found)) = planes.first().filter(|_| !is_rootless) else { return Ok(None) };
+        let Some((first, found)) = planes.first().filter(|_| is_comparable && !is_rootless) else { return Ok(None) };
         env.console.message("comparing the static pods with those of kubeadm");
         for take in [take_arguments, take_patches] {
             let Some(inv) = self.valid(draft)? else { return Ok(None) };
@@ -117,6 +138,8 @@ impl Adopt {
                 compare_pods(draft, &node.name, &found.pods, &pods);
             }
         }
+        draft.finish();
+        let Some(inv) = self.valid(draft)? else { return Ok(None) };
         // The probes of a plan leave a cache in /run, so they are sent only to a cluster that can be adopted.
         if draft.report.refusals() == 0 {
             let findings = preflight(&inv, &env.gather(&inv, &hosts).await?);
@@ -127,7 +150,7 @@ impl Adopt {
                 draft.report.add(verdict, &finding.host, what, &finding.remedy);
             }
         }
-        Ok(Some(()))
+        Ok(Some(inv))
     }
 
     /// The draft as an inventory. Its errors become refusals.

@@ -48,7 +48,7 @@ mod survey;
 mod token_key;
 mod verify;
 
-pub use adopt::Adopt;
+pub use adopt::{Adopt, Adopted};
 pub use apply::Apply;
 pub use approval::{Progress, SavedPlan};
 pub use chart::RemoveChart;

@@ -107,7 +107,11 @@ impl Leave {
     /// Errors (`Refused`): a check of these hosts fails, or the inventory has an upgrade or another new host.
     async fn foresee(&self, site: &Site<'_>, stay: &Inventory) -> Result<Plan> {
         let (hosts, concurrency) = (site.hosts, site.env.probing.concurrency);
-        let facts = site.env.gather(stay, hosts).await?;
+        let mut facts = site.env.gather(stay, hosts).await?;
+        // These members are removed before the steps run.
+        if let (Reading::Known(members), false) = (&mut facts.etcd, stay.etcd_nodes().is_empty()) {
+            members.retain(|member| !self.names.contains(&member.name) || stay.etcd.runs_on(&member.name));
+        }
         // Findings about the nodes that leave do not matter.
         let about = |f: &Finding| !self.names.contains(&f.host);
         refuse(&preflight(stay, &facts).into_iter().filter(about).collect::<Vec<_>>())?;
@@ -120,8 +124,9 @@ impl Leave {
 
     /// The stages until the new node has joined, and those that probably follow.
     async fn join_first(&self, site: &Site<'_>, mut state: ClusterState, first: [Stage; 2]) -> Result<[Vec<Stage>; 2]> {
-        let new = site.inv.control_planes().into_iter().find(|node| Some(&node.name) == self.joins.as_ref());
-        if let Some((new, members)) = new.zip(state.members.as_mut()) {
+        let new =
+            site.inv.hosts.iter().find(|host| Some(&host.name) == self.joins.as_ref() && site.inv.has_member_on(host));
+        if let Some((new, members)) = new.cloned().zip(state.members.as_mut()) {
             members.0.retain(|member| member.name != new.name && member.host != new.address.to_string());
             members.0.push(Member { id: 0, name: new.name, host: new.address.to_string(), voter: true, healthy: true });
         }

@@ -3,9 +3,11 @@
 
 use super::desired::HostSteps;
 use super::input::Input;
+use super::steps::Steps;
 use crate::action::{self, Action};
 use crate::bundle::{ArtifactKind, BundleManifest};
 use crate::cluster::facts::{ADOPTING_FILE, Facts};
+use crate::cluster::kubeadm::API_PORT;
 use crate::cluster::state::plain_version;
 use crate::core::error::{Error, Result};
 use crate::core::version::Release;
@@ -32,6 +34,30 @@ pub(super) fn begin(input: &Input<'_>, node: &Node, steps: &mut HostSteps<'_>) {
     }
 }
 
+/// Adds the steps after which no control plane of `planes` needs another one to reach the API.
+pub(super) fn own_api_servers(input: &Input<'_>, planes: &[Node], steps: &mut Steps) {
+    for node in planes.iter().filter(|node| moves_endpoint(input, node)) {
+        let url = format!("https://{}", std::net::SocketAddr::new(node.address, API_PORT));
+        let (action, why) =
+            (Action::UseOwnApiServer(action::UseOwnApiServer { url }), "any other control plane may fail");
+        steps.add(PhaseId::SettingsControlPlane, &node.name, "kubeconfigs", action, why);
+    }
+}
+
+/// Adds the step that names the new endpoint to joining hosts. All API servers must have it in their certificates.
+pub(super) fn publish_endpoint(input: &Input<'_>, api_host: &str, steps: &mut Steps) {
+    if input.planes.iter().any(|node| moves_endpoint(input, node)) {
+        let url = format!("https://{}", input.inv.api_endpoint().authority());
+        let (action, why) =
+            (Action::PublishEndpoint(action::PublishEndpoint { url }), "new nodes use their own balancer");
+        steps.add(PhaseId::SettingsControlPlane, api_host, "endpoint", action, why);
+    }
+}
+
+fn moves_endpoint(input: &Input<'_>, node: &Node) -> bool {
+    input.inv.endpoint.mode == EndpointMode::Local && adopts(input.facts, node)
+}
+
 /// An adoption does not drain, so it replaces programs only by others of the same version.
 ///
 /// Errors (`Refused`): the inventory or the bundle would change more than that.
@@ -54,7 +80,7 @@ pub(super) fn refuse_adoption(inv: &Inventory, bundle: &BundleManifest, facts: &
             found.push(format!("{name} runs {}, and the bundle has containerd {}", object.runtime, new.version));
         }
     }
-    let is_theirs = matches!(inv.endpoint.mode, EndpointMode::External | EndpointMode::FirstNode);
+    let is_theirs = matches!(inv.endpoint.mode, EndpointMode::External | EndpointMode::FirstNode | EndpointMode::Local);
     if !nodes.is_empty() && (!is_theirs || inv.platform.pod_network().is_some()) {
         found.push("endpoint.mode or platform.cni would replace the load balancer or the pod network".into());
     }

@@ -95,6 +95,7 @@ fn own_static_pods(inv: &Inventory, node: &Node) -> Vec<&'static str> {
     }
     match inv.endpoint.mode {
         EndpointMode::Haproxy => own.extend(["haproxy", "haproxy-next"]),
+        EndpointMode::Local if !control_plane => own.extend(["haproxy", "haproxy-next"]),
         EndpointMode::KeepalivedHaproxy if control_plane => own.extend(["haproxy", "haproxy-next", "keepalived"]),
         EndpointMode::KubeVip if control_plane => own.push("kube-vip"),
         _ => {}
@@ -103,8 +104,9 @@ fn own_static_pods(inv: &Inventory, node: &Node) -> Vec<&'static str> {
 }
 
 fn unmanaged(inv: &Inventory, node: &Node, host: &HostFacts, all: &mut Vec<Drift>) {
-    let own: Vec<String> =
+    let mut own: Vec<String> =
         own_static_pods(inv, node).iter().map(|name| format!("{MANIFEST_DIR}/{name}.yaml")).collect();
+    own.extend(host.site_balancer(inv, node).map(|balancer| balancer.manifest.clone()));
     for (path, image) in host.unmanaged.pods.iter().filter(|(path, _)| !own.contains(path)) {
         let image = if image.is_empty() { String::new() } else { format!(" of image {image}") };
         all.push(Drift {

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use super::desired::{Desired, HostSteps, When};
 use super::input::Input;
 use super::model::StepId;
-use crate::action::{Action, ReplaceEndpointPod, StandbyPod, WriteFile};
-use crate::cluster::state::{Membership, template};
+use crate::action::{Action, RemoveFile, ReplaceEndpointPod, StandbyPod, WriteFile};
+use crate::cluster::state::{Membership, SiteBalancer, template};
 use crate::core::PhaseId;
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::MANIFEST_DIR;
@@ -17,6 +17,18 @@ type Pod = (ReplaceEndpointPod, &'static str, &'static str);
 
 fn is_member(input: &Input<'_>, node: &Node) -> bool {
     input.facts.membership(input.inv, node) == Membership::Member
+}
+
+fn site_balancer<'a>(input: &Input<'a>, node: &Node) -> Option<&'a SiteBalancer> {
+    input.facts.hosts.get(&node.name)?.site_balancer(input.inv, node)
+}
+
+/// Whether the balancer of another tool stays. An interrupted replacement has left a second manifest beside it.
+fn keeps(input: &Input<'_>, node: &Node, theirs: &SiteBalancer) -> bool {
+    let ours = format!("{MANIFEST_DIR}/haproxy.yaml");
+    let mut pods = input.facts.hosts.get(&node.name).into_iter().flat_map(|host| &host.unmanaged.pods);
+    let has_begun = theirs.manifest != ours && pods.any(|(path, _)| *path == ours);
+    is_member(input, node) && !has_begun && !input.inv.endpoint.replace_balancers && theirs.serves(&input.planes)
 }
 
 /// The inventory with the interface of this control plane for the virtual address: the named one, or that of its address.
@@ -47,6 +59,7 @@ fn pods(input: &Input<'_>, node: &Node, init: bool) -> Result<Vec<Pod>> {
         manifest: WriteFile { path: format!("{MANIFEST_DIR}/{name}.yaml"), content, mode: 0o600 },
         config,
         standby: None,
+        replaces: None,
         timeout_s: inv.upgrade.gate_timeout_s,
     };
     let haproxy = |why: &'static str| -> Result<Pod> {
@@ -62,6 +75,17 @@ fn pods(input: &Input<'_>, node: &Node, init: bool) -> Result<Vec<Pod>> {
     let control_plane = node.role.is_control_plane();
     Ok(match inv.endpoint.mode {
         EndpointMode::Haproxy => vec![haproxy("load balancer for the API on this host")?],
+        EndpointMode::Local if !control_plane => match site_balancer(input, node) {
+            Some(theirs) if keeps(input, node, theirs) => Vec::new(),
+            Some(theirs) => {
+                let (pod, of_config, why) = haproxy(match inv.endpoint.replace_balancers {
+                    true => "endpoint.replace_balancers is set",
+                    false => "the balancer of this host does not list the control planes of the inventory",
+                })?;
+                vec![(ReplaceEndpointPod { replaces: Some(theirs.manifest.clone()), ..pod }, of_config, why)]
+            }
+            None => vec![haproxy("load balancer for the API on this host")?],
+        },
         EndpointMode::KeepalivedHaproxy if control_plane => {
             let own = with_interface(input, node)?;
             let content = template::keepalived_conf(&own, node)?;
@@ -94,7 +118,10 @@ pub(super) fn before_start(
     }
     let first = input.planes.first().is_some_and(|first| first.name == node.name);
     let init = first && !input.planes.iter().any(|plane| is_member(input, plane));
-    for (ReplaceEndpointPod { name, manifest, config, .. }, of_config, why) in pods(input, node, init)? {
+    for (ReplaceEndpointPod { name, manifest, config, replaces, .. }, of_config, why) in pods(input, node, init)? {
+        if let Some(path) = replaces.filter(|path| *path != manifest.path) {
+            add("site-balancer", Action::RemoveFile(RemoveFile { path }), "haproxy needs its port");
+        }
         if let Some(config) = config {
             add(&format!("{name}-config"), Action::WriteFile(config), of_config);
         }

@@ -12,14 +12,51 @@ use crate::cluster::state::{ETCD_UNIT, EtcdHost, template};
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::{ETCD_CLIENT_DIR, ETCD_DIR, ETCD_FORMED, ETCD_INITIAL, ETCD_PROGRAM};
 use crate::core::{Digest, PhaseId};
-use crate::inventory::{Node, Role};
+use crate::inventory::{Inventory, Node, Role};
 
 impl Steps {
     /// Adds a step after all previous ones, so that two members never change at the same time.
-    fn etcd(&mut self, host: &str, what: &str, action: Action, reason: &str, when: When) -> StepId {
+    pub(super) fn etcd(&mut self, host: &str, what: &str, action: Action, reason: &str, when: When) -> StepId {
         let id = self.add(PhaseId::Etcd, host, what, action, reason);
         self.when(when);
         id
+    }
+
+    /// Adds the certificates of all members, from the CA with this digest.
+    pub(super) fn etcd_identities(&mut self, inv: &Inventory, ca: Option<&Digest>) -> Vec<StepId> {
+        let why = "the etcd member needs certificates";
+        let add =
+            |node: Node| self.etcd(&node.name, "identity", identity(&node, &inv.etcd.hosts, ca), why, When::Drift);
+        inv.etcd_nodes().into_iter().map(add).collect()
+    }
+
+    pub(super) fn etcd_initial(&mut self, inv: &Inventory, node: &Node, when: When) -> StepId {
+        let urls: Vec<(String, String)> = inv.etcd_nodes().iter().map(|n| (n.name.clone(), peer_url(n))).collect();
+        let initial = file(ETCD_INITIAL, template::etcd_initial(&inv.cluster.name, &urls, "new"));
+        self.etcd(&node.name, "initial", initial, "initial members of etcd", when)
+    }
+
+    pub(super) fn etcd_unit(&mut self, inv: &Inventory, node: &Node) -> Result<StepId> {
+        let unit = file(&unit_path(), template::etcd_unit(inv, node)?);
+        Ok(self.etcd(&node.name, "unit", unit, "the etcd member's unit", When::Drift))
+    }
+
+    pub(super) fn etcd_formed(&mut self, inv: &Inventory) {
+        for node in inv.etcd_nodes() {
+            let mark = file(ETCD_FORMED, format!("{}\n", inv.cluster.name));
+            self.etcd(&node.name, "formed", mark, "records that the member was part of a healthy etcd", When::Drift);
+        }
+    }
+
+    /// Adds the client certificate of each control plane on the condition `when`, and its list of endpoints.
+    pub(super) fn etcd_clients(&mut self, inv: &Inventory, ca: Option<&Digest>, when: &When) {
+        let endpoints = format!("{}\n", inv.etcd_access().endpoints.join(","));
+        for node in inv.control_planes() {
+            let client = client(&inv.etcd.hosts, ca);
+            self.etcd(&node.name, "client", client, "the API server needs a client certificate for etcd", when.clone());
+            let endpoints = file(&format!("{ETCD_CLIENT_DIR}/endpoints"), endpoints.clone());
+            self.etcd(&node.name, "endpoints", endpoints, "endpoints of etcd", When::Drift);
+        }
     }
 }
 
@@ -38,30 +75,17 @@ pub(super) fn etcd_steps(input: &Input<'_>, barrier: &[StepId]) -> Result<Vec<De
     let ca = nodes.iter().find_map(|n| state(n).ca);
     refuse(input, &nodes, formed && ca.is_none())?;
     let mut steps = Steps::following(barrier);
-    let mut identities = Vec::new();
-    for node in &nodes {
-        let identity = identity(node, &peers, ca.as_ref());
-        identities.push(steps.etcd(
-            &node.name,
-            "identity",
-            identity,
-            "the etcd member needs certificates",
-            When::Drift,
-        ));
-    }
-    let urls: Vec<(String, String)> = nodes.iter().map(|n| (n.name.clone(), peer_url(n))).collect();
-    let initial = template::etcd_initial(&inv.cluster.name, &urls, "new");
+    let identities = steps.etcd_identities(inv, ca.as_ref());
     let initially = |steps: &mut Steps, node: &Node| {
         // `Action::EtcdEnter` writes another content to this file.
         let when = When::DriftOrWith(vec![StepId::new(PhaseId::Etcd, &node.name, "enter")]);
-        steps.etcd(&node.name, "initial", file(ETCD_INITIAL, initial.clone()), "initial members of etcd", when)
+        steps.etcd_initial(inv, node, when)
     };
     for node in &nodes {
         if !formed {
             initially(&mut steps, node);
         }
-        let unit = file(&unit_path(), template::etcd_unit(inv, node)?);
-        steps.etcd(&node.name, "unit", unit, "the etcd member's unit", When::Drift);
+        steps.etcd_unit(inv, node)?;
     }
     if formed {
         change(input, &nodes, state, &mut steps, initially);
@@ -81,18 +105,8 @@ pub(super) fn etcd_steps(input: &Input<'_>, barrier: &[StepId]) -> Result<Vec<De
         let wait = health(peers.clone(), input);
         steps.etcd(&peers[0], "health", wait, "all etcd members must be healthy", When::DriftOrWith(services));
     }
-    for node in &nodes {
-        let mark = file(ETCD_FORMED, format!("{}\n", inv.cluster.name));
-        steps.etcd(&node.name, "formed", mark, "records that the member was part of a healthy etcd", When::Drift);
-    }
-    let access = inv.etcd_access();
-    for node in inv.control_planes() {
-        let when = if ca.is_some() { When::Drift } else { When::AlwaysWith(identities.clone()) };
-        let client = client(&peers, ca.as_ref());
-        steps.etcd(&node.name, "client", client, "the API server needs a client certificate for etcd", when);
-        let endpoints = file(&format!("{ETCD_CLIENT_DIR}/endpoints"), format!("{}\n", access.endpoints.join(",")));
-        steps.etcd(&node.name, "endpoints", endpoints, "endpoints of etcd", When::Drift);
-    }
+    steps.etcd_formed(inv);
+    steps.etcd_clients(inv, ca.as_ref(), &if ca.is_some() { When::Drift } else { When::AlwaysWith(identities) });
     Ok(steps.into_desired())
 }
 
@@ -179,7 +193,7 @@ fn refuse(input: &Input<'_>, nodes: &[Node], without_ca: bool) -> Result<()> {
         .hint("add them to [etcd] hosts, or remove each with `etcdctl member remove` while the others are healthy"))
 }
 
-fn health(members: Vec<String>, input: &Input<'_>) -> Action {
+pub(super) fn health(members: Vec<String>, input: &Input<'_>) -> Action {
     Action::WaitEtcdMembers(action::WaitEtcdMembers { members, timeout_s: input.inv.verify.timeout_s })
 }
 

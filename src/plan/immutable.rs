@@ -1,11 +1,13 @@
 //! Refuses settings that no rolling change can apply to a running cluster. Pure.
 
+use std::net::SocketAddr;
+
 use ipnet::IpNet;
 
 use crate::cluster::facts::Facts;
-use crate::cluster::kubeadm::ImmutableSettings;
+use crate::cluster::kubeadm::{API_PORT, ImmutableSettings};
 use crate::core::error::{Error, Result};
-use crate::inventory::{EndpointMode, EtcdMode, Inventory};
+use crate::inventory::{EndpointMode, EtcdMode, Inventory, Node};
 
 /// Refuses a change of the networks, the DNS domain, the endpoint or the place of etcd, and lists every difference.
 /// Does nothing when no control plane reports the current settings. The name of the cluster is not compared here, but
@@ -37,7 +39,12 @@ pub(super) fn refuse_immutable(inv: &Inventory, facts: &Facts) -> Result<()> {
         "restore the previous endpoint, which is part of every kubeconfig and certificate; its name or address can \
          lead to another host"
     };
-    say("API endpoint", "endpoint", both(&has.endpoint, &wanted.endpoint, |e| e.to_lowercase()), endpoint);
+    // Kubespray names its first control plane, although every node has a balancer. The adoption corrects that.
+    let is_of_plane = |node: &Node| has.endpoint == Some(SocketAddr::new(node.address, API_PORT).to_string());
+    let is_adopted = api_host.is_some_and(|host| host.adoption.is_pending());
+    if !(is_adopted && inv.endpoint.mode == EndpointMode::Local && inv.control_planes().iter().any(is_of_plane)) {
+        say("API endpoint", "endpoint", both(&has.endpoint, &wanted.endpoint, |e| e.to_lowercase()), endpoint);
+    }
     let place = |mode: &EtcdMode| match mode {
         EtcdMode::Stacked => "stacked on the control planes".to_owned(),
         EtcdMode::External => "external".to_owned(),

@@ -49,8 +49,13 @@ const OF_CONTROL_PLANES: [&str; 6] = [
 pub fn installed_files(inv: &Inventory, node: &Node) -> Vec<String> {
     let plane = node.role.is_control_plane();
     let bridge = inv.cni.plugin == CniPlugin::Bridge;
-    let has_haproxy =
-        inv.endpoint.mode == EndpointMode::Haproxy || plane && inv.endpoint.mode == EndpointMode::KeepalivedHaproxy;
+    let has_haproxy = match inv.endpoint.mode {
+        EndpointMode::Haproxy => true,
+        EndpointMode::KeepalivedHaproxy => plane,
+        // An adopted worker may have the balancer of another tool.
+        EndpointMode::Local => !plane && !inv.adopt.contains_key(&node.name),
+        EndpointMode::FirstNode | EndpointMode::External | EndpointMode::KubeVip => false,
+    };
     let has_keepalived = plane && inv.endpoint.mode == EndpointMode::KeepalivedHaproxy;
     let files: [(bool, &[&str]); 9] = [
         (true, &OF_ALL_NODES),

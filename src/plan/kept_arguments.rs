@@ -1,10 +1,11 @@
-//! Keeps the data directory of etcd and the size of the nodes' subnets in a running cluster. Pure.
+//! Keeps the data of etcd and the size of the nodes' subnets in a running cluster. Pure.
 
 use std::borrow::Cow;
 
 use crate::cluster::facts::Facts;
 use crate::cluster::kubeadm::{ETCD_DIRECTORIES, KeptArguments, NodePrefixes};
 use crate::core::error::{Error, Result};
+use crate::core::escape::visible;
 use crate::inventory::{CniPlugin, EtcdMode, Inventory};
 
 fn of_cluster(facts: &Facts) -> Option<&KeptArguments> {
@@ -23,6 +24,19 @@ pub(super) fn refuse_new_etcd_directory(inv: &Inventory, facts: &Facts) -> Resul
         }
     }
     Ok(())
+}
+
+/// Refuses hosts of etcd of which the API servers use none. They would change to an etcd without the cluster's data.
+pub(super) fn refuse_other_etcd(inv: &Inventory, facts: &Facts) -> Result<()> {
+    let Some(kept) = of_cluster(facts).filter(|kept| !kept.etcd_endpoints.is_empty()) else { return Ok(()) };
+    if inv.etcd_nodes().is_empty() || inv.etcd_access().endpoints.iter().any(|url| kept.etcd_endpoints.contains(url)) {
+        return Ok(());
+    }
+    let running = visible(&kept.etcd_endpoints.join(", ")).to_string();
+    Err(Error::refused(format!(
+        "the cluster uses the etcd at {running}, and [etcd] hosts lists none of its hosts; nothing was changed"
+    ))
+    .hint("restore the previous [etcd]; replace the hosts of etcd one at a time"))
 }
 
 /// The prefixes of the running cluster, when the inventory has others for one of its pod networks. With two sizes, the

@@ -71,16 +71,20 @@ pub fn order(inv: &Inventory, cluster_state: &ClusterState, old: &str) -> Order 
     // A node whose kubelet is down cannot get the changes of the other hosts. But the only control plane that answers
     // must take part, because the cluster is changed through it.
     let follows = old.serves || cluster_state.api_host == old.name;
+    // Its member would remain in an etcd whose hosts do not include it.
+    if !follows && inv.etcd.runs_on(old.name) {
+        return Order::LeaveFirst;
+    }
     let without = if follows { Vec::new() } else { vec![old.name.to_owned()] };
     Order::JoinFirst { without, first: first.all }
 }
 
 /// Checks that the new node has joined etcd as a voter and is healthy, before the old node leaves. Returns `Ok` when
-/// the new node is no control plane or etcd does not run on the control planes.
+/// the new node runs no member of etcd.
 ///
 /// Errors (`Refused`): the new node has not joined etcd as a voter, or is not healthy.
 pub fn has_joined(inv: &Inventory, cluster_state: &ClusterState, old: &str, new: &str) -> Result<()> {
-    let plane = inv.hosts.iter().find(|h| h.name == new).filter(|h| h.role.is_control_plane());
+    let plane = inv.hosts.iter().find(|h| h.name == new).filter(|h| inv.has_member_on(h));
     let (Some(members), Some(host)) = (&cluster_state.members, plane) else { return Ok(()) };
     if members.of(new, Some(host.address)).is_some_and(|m| m.voter && m.healthy) {
         return Ok(());
@@ -118,11 +122,15 @@ pub fn removal(inv: &Inventory, cluster_state: &ClusterState, names: &[String]) 
                 "its pods are evicted before the node leaves the cluster",
             );
         }
-        if one.serves {
-            // The load balancers stop using the node while it still serves. No Service sends requests to its pods,
-            // because they were evicted.
-            stages.push(Stage::Steps(std::mem::take(&mut steps).all));
-            stages.push(Stage::Settle { without: gone.clone() });
+        // The load balancers stop using the node while it still serves. No Service sends requests to its pods, because they
+        // were evicted.
+        let mut settle = |steps: &mut Steps| {
+            stages.extend([Stage::Steps(std::mem::take(steps).all), Stage::Settle { without: gone.clone() }]);
+        };
+        // A plan refuses a member that is a unit unless [etcd] hosts lists it. Its API server uses the other members too.
+        let is_unit = inv.etcd.runs_on(one.name);
+        if one.serves && !is_unit {
+            settle(&mut steps);
         }
         let member = left.as_ref().and_then(|m| m.of(one.name, one.address).cloned());
         if let (Some(member), Some(members)) = (member, left.as_mut()) {
@@ -143,6 +151,9 @@ pub fn removal(inv: &Inventory, cluster_state: &ClusterState, names: &[String]) 
                 action,
                 "etcd must not count this member for its quorum any more",
             );
+        }
+        if one.serves && is_unit {
+            settle(&mut steps);
         }
         if one.answers {
             let more = if one.name == api_host { "" } else { ", after all previous steps have succeeded" };
@@ -189,7 +200,8 @@ impl<'a> Leaving<'a> {
         // The member of a control plane is removed before its node object, so this one is already leaving.
         let has_etcd = match member {
             Some(member) => member.healthy,
-            None => cluster_state.members.is_none() || !object.is_some_and(|o| o.is_control_plane()),
+            None if cluster_state.members.is_none() || host.is_some_and(|host| !inv.has_member_on(host)) => true,
+            None => !object.is_some_and(|o| o.is_control_plane()),
         };
         // A host that has just failed is Ready for another minute. One that answers may only be cut off from the API server.
         let ready = object.is_some_and(|o| o.ready) && (answers || cluster_state.kubelets.contains(name));

@@ -26,6 +26,7 @@ mod dual_stack_tests;
 mod encryption;
 mod endpoint_steps;
 mod etcd_steps;
+mod etcd_takeover;
 mod firewall_steps;
 mod groups;
 mod host_steps;

@@ -21,7 +21,7 @@ use crate::core::kubernetes::FILTER_BRIDGES;
 use crate::core::node_paths::{
     CNI_CONF, NETWORK_CONF, NETWORK_MANAGER_DROP_IN, NETWORK_PROGRAM, NETWORKD_DROP_IN, UNIT_DIR,
 };
-use crate::inventory::{CniPlugin, EndpointMode, Inventory, Node, NodeCheck, Profile};
+use crate::inventory::{CniPlugin, Inventory, Node, NodeCheck, Profile};
 
 /// The unit that keeps the routes and the other network settings of a node.
 pub const ROUTES_UNIT: &str = "provision-pod-routes.service";
@@ -37,7 +37,7 @@ fn network(inv: &Inventory, nodes: &[Node], node: &Node, subnets: &Subnets) -> N
     let mut network = Network {
         forwarding: forwarding(inv),
         services: inv.network.services.iter().filter_map(|net| Some((*net, in_family(node, net)?))).collect(),
-        endpoint: (inv.endpoint.mode == EndpointMode::Haproxy).then(|| inv.api_endpoint().host),
+        endpoint: inv.endpoint.mode.is_on_every_node().then(|| inv.api_endpoint().host),
         ..Network::default()
     };
     if inv.cni.plugin != CniPlugin::Bridge {

@@ -11,11 +11,12 @@ use super::desired::{Desired, HostSteps, When};
 use super::dns_steps::{corefile_step, first_corefile, refuse_dns, resolv_conf, with_resolv_conf};
 use super::endpoint_steps::{after_init, in_waves};
 use super::etcd_steps::etcd_steps;
+use super::etcd_takeover::takeover_steps;
 use super::firewall_steps::in_turn;
 use super::host_steps::{before_join, etcd_alone, new_runtime};
 use super::immutable::refuse_immutable;
 use super::input::{Input, Joined, ignored_checks};
-use super::kept_arguments::{refuse_new_etcd_directory, with_kept_prefixes};
+use super::kept_arguments::{refuse_new_etcd_directory, refuse_other_etcd, with_kept_prefixes};
 use super::kubeadm_addon_steps::repair_steps;
 use super::metrics_steps::node_metrics;
 use super::model::StepId;
@@ -56,6 +57,7 @@ pub fn desired(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Resul
     let inv = &*with_kept_prefixes(inv, facts);
     refuse_immutable(inv, facts)?;
     refuse_new_etcd_directory(inv, facts)?;
+    refuse_other_etcd(inv, facts)?;
     refuse_running_spares(inv, facts)?;
     refuse_older(inv, bundle, facts)?;
     super::adoption::refuse_adoption(inv, bundle, facts)?;
@@ -84,7 +86,7 @@ pub fn desired(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Resul
     let waves: Vec<Vec<String>> = worker_waves(inv, input.nodes).into_iter().map(|wave| wave.nodes).collect();
     let endpoint = in_waves(&input, &waves, &barrier)?;
     barrier.extend(endpoint.iter().map(|d| d.id.clone()));
-    let etcd = etcd_steps(&input, &barrier)?;
+    let etcd = takeover_steps(&input, &barrier)?.map_or_else(|| etcd_steps(&input, &barrier), Ok)?;
     barrier.extend(etcd.last().map(|d| d.id.clone()));
     let mut dns = repair_steps(&input, &barrier)?;
     barrier.extend(dns.last().map(|d| d.id.clone()));
@@ -241,7 +243,7 @@ fn join(
     let control_plane = node.role.is_control_plane();
     let init = phase == PhaseId::Init;
     let membership = input.facts.membership(inv, node);
-    let local_balancer = inv.endpoint.mode == EndpointMode::Haproxy;
+    let local_balancer = inv.endpoint.mode.is_on_every_node();
     let endpoint = inv.api_endpoint();
     let step_id = StepId::new(phase, &node.name, "kubeadm");
     // Only a cluster with a local load balancer writes this name into /etc/hosts, so only there an invalid name is an
@@ -254,7 +256,7 @@ fn join(
             lines: to.iter().map(|to| format!("{to} {endpoint_name}")).collect(),
         })
     };
-    let mark = |steps: &mut HostSteps<'_>| mark_joined(inv, node, phase, steps);
+    let mark = |steps: &mut HostSteps<'_>| mark_joined(input, node, phase, steps);
     let own_endpoint =
         (|| hosts_block(&["127.0.0.1".into()]), "the name of the API endpoint must resolve to this host");
     if membership == Membership::Member {
@@ -268,21 +270,17 @@ fn join(
     if let Membership::Partial(why) = &membership
         && !running
     {
-        steps.add(
-            phase,
-            "clear",
-            Action::ResetPartial(action::ResetPartial {
-                node: node.name.clone(),
-                control_plane,
-                keeps: input.inv.etcd.site_paths(control_plane),
-            }),
-            format!("an earlier {} did not finish: {why}", if init { "init" } else { "join" }),
-        );
+        let keeps = inv.etcd.site_paths(control_plane);
+        let clear = Action::ResetPartial(action::ResetPartial { node: node.name.clone(), control_plane, keeps });
+        let reason = format!("an earlier {} did not finish: {why}", if init { "init" } else { "join" });
+        steps.add(phase, "clear", clear, reason);
         steps.after(previous.iter().cloned());
     }
     let mut bootstrap = None;
+    // The API server of a joining host accepts connections, and answers none until its member of etcd has joined.
+    let avoids_own = control_plane && !init && inv.endpoint.mode == EndpointMode::Local;
     if local_balancer && !init {
-        let block = |address: String| hosts_block(&["127.0.0.1".into(), address]);
+        let block = |address: String| hosts_block(&["127.0.0.1".into(), address][usize::from(avoids_own)..]);
         bootstrap = through_join_host(inv, phase, &step_id, join_hosts.first(), block, steps);
     } else if local_balancer {
         steps.add(phase, "endpoint", own_endpoint.0(), own_endpoint.1);
@@ -310,8 +308,20 @@ fn join(
 }
 
 /// Adds the record of the join. The hooks after the join come first, so that the next run repeats one that failed.
-fn mark_joined(inv: &Inventory, node: &Node, phase: PhaseId, steps: &mut HostSteps<'_>) -> StepId {
+fn mark_joined(input: &Input<'_>, node: &Node, phase: PhaseId, steps: &mut HostSteps<'_>) -> StepId {
+    let inv = input.inv;
     let with = ["kubeadm", "joined"].map(|what| StepId::new(phase, &node.name, what));
+    let joins_plane = phase == PhaseId::JoinControlPlane && !super::adoption::adopts(input.facts, node);
+    if joins_plane && inv.endpoint.mode == EndpointMode::Local && !inv.kubeadm.skips_kube_proxy() {
+        let restart = Action::RestartPods(action::RestartPods { components: vec!["kube-proxy".into()] });
+        steps.add(
+            phase,
+            "kube-proxy",
+            restart,
+            "it keeps the /etc/hosts of its start, which named another control plane",
+        );
+        steps.when(When::AlwaysWith(with.to_vec()));
+    }
     hooks((inv, node, phase), HookTime::AfterJoin, (&with, &[]), steps);
     let content = format!("{}\n", inv.cluster.name);
     let action = Action::WriteFile(action::WriteFile { path: JOINED_FILE.into(), content, mode: 0o644 });

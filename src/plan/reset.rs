@@ -9,7 +9,7 @@ use crate::action::{self, Action};
 use crate::backup::ENCRYPTION_CONFIG;
 use crate::cluster::state::ETCD_UNIT;
 use crate::core::PhaseId;
-use crate::core::node_paths::INSTALLED_FILES;
+use crate::core::node_paths::{INSTALLED_FILES, SITE_ETCD_DIR};
 use crate::inventory::Inventory;
 
 const CNI_DIR: &str = "/opt/cni/bin";
@@ -38,6 +38,8 @@ pub(super) fn uninstall(inv: &Inventory, name: &str) -> Action {
     let mut keeps = inv.etcd.site_paths(inv.hosts.iter().any(|host| host.name == name && host.role.is_control_plane()));
     // The pod network of an adopted node owns its plugins.
     keeps.extend(inv.adopt.contains_key(name).then(|| CNI_DIR.to_owned()));
+    // The keys in this directory are still valid for the other members.
+    let of_taken_etcd = (inv.adopt.contains_key(name) && inv.etcd.runs_on(name)).then_some(&SITE_ETCD_DIR);
     files.retain(|file| !keeps.contains(file));
     Action::ResetHost(action::ResetHost {
         node: name.to_owned(),
@@ -54,7 +56,12 @@ pub(super) fn uninstall(inv: &Inventory, name: &str) -> Action {
         ]
         .map(str::to_owned)
         .into(),
-        dirs: DIRS.iter().map(|d| (*d).to_owned()).filter(|dir| !keeps.contains(dir)).collect(),
+        dirs: of_taken_etcd
+            .into_iter()
+            .chain(DIRS)
+            .map(|d| (*d).to_owned())
+            .filter(|dir| !keeps.contains(dir))
+            .collect(),
         leftovers: inv.platform.leftovers(),
         keeps,
     })

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::adoption::adopts;
+use super::adoption::{adopts, own_api_servers, publish_endpoint};
 use super::desired::{Desired, HostSteps, When};
 use super::host_steps::{adopted_installs, containerd_texts, kubelet_files, kubelet_unit, settings_phase};
 use super::input::{Input, control_plane_settings, has_kubelet_turn, has_runtime_turn};
@@ -82,10 +82,12 @@ pub(super) fn settings_steps(input: &Input<'_>, api_host: &str, previous: &[Step
     let settings = Settings { input, api_host, planes: &planes, kubelet_map: kubelet_map(inv) };
     let mut steps = Steps::following(previous);
     settings.before_adoption(speaker, &mut steps);
+    own_api_servers(input, &planes, &mut steps);
     settings.upload(speaker, &mut steps)?;
     for node in &planes {
         settings.control_plane(node)?.plan(&mut steps);
     }
+    publish_endpoint(input, api_host, &mut steps);
     let is_adopted = |n: &Node| adopts(input.facts, n);
     for node in planes.iter().filter(|n| is_adopted(n)) {
         settings.take_over(node, &mut steps)?;

@@ -81,6 +81,7 @@ pub const VARYING: &[Varying] = &[
             "put-blob.artifact",
             "renew-certificates.expire",
             "renew-kubelet.paths",
+            "replace-endpoint-pod.replaces",
             "uncordon.ends",
             "unit.started_after",
             "update-packages.packages",

@@ -21,7 +21,7 @@ use provision::ops::certs::RotateKey;
 use provision::ops::rotation::Wish;
 use provision::ops::{Request, SavedPlan, etcd};
 
-use super::{adoption, care, encryption, nodes, rotation, settings, token_key, upgrade};
+use super::{adoption, care, encryption, kubespray, nodes, rotation, settings, token_key, upgrade};
 use crate::support::operator::{Command, Operator};
 use crate::support::running_cluster::running_cluster;
 use crate::support::world::{self, bundle, copy, fresh, undisturbed};
@@ -50,7 +50,7 @@ const NAMES: [&str; 20] = [
 ];
 
 /// Other plans of the same commands.
-const MORE_NAMES: [&str; 4] = ["site", "upgrade with settings", "adoption", "restore of lost hosts"];
+const MORE_NAMES: [&str; 5] = ["site", "upgrade with settings", "adoption", "takeover", "restore of lost hosts"];
 
 const SITE: &str = r#"
 [upgrade]
@@ -136,8 +136,9 @@ impl Case {
                 inv = world::read(&format!("{}{SITE}", world::INVENTORY));
                 (fake, Command::Apply(parts))
             }
-            "adoption" => {
-                let (fake, parts, text) = adoption::foreign().await;
+            "adoption" | "takeover" => {
+                let (fake, parts, text) =
+                    if name == "adoption" { adoption::foreign().await } else { kubespray::sprayed().await };
                 inv = adoption::reviewed(&fake, &text).await;
                 (fake, Command::Apply(parts))
             }

@@ -1,9 +1,9 @@
 # Changes a static pod of the API endpoint, and ends when the new one serves.
 # $1 its name, $2 the node, $3 a timeout in seconds, $4 the port on which it listens, $5 the path and $6 the mode of its
-# configuration. The last three may be empty. Standard input has three lines in base64: the manifest, the configuration, and
+# configuration. The last three may be empty. $7 (optional) the manifest of the balancer that it replaces. Standard input has three lines in base64: the manifest, the configuration, and
 # the manifest of the pod $1-next, which listens on the same port meanwhile (SO_REUSEPORT).
 export PATH=$PATH:/usr/local/bin
-name=$1 node=$2 limit=$3 port=$4 config=$5 mode=$6
+name=$1 node=$2 limit=$3 port=$4 config=$5 mode=$6 replaces=$7
 manifest=/etc/kubernetes/manifests/$name.yaml next=/etc/kubernetes/manifests/$name-next.yaml next_config=/etc/provision/$name-next.cfg
 mkdir -p /run/provision /etc/provision "${manifest%/*}" && exec 9>/run/provision/endpoint.lock || exit 1
 flock -w "$limit" 9 || { echo "another run is still changing $name on this host: wait until it has ended" >&2; exit 1; }
@@ -60,7 +60,20 @@ write() { { [ -z "$config" ] || put "$t/config" "$config" "$mode"; } && put "$t/
 
 old=$(serving "$name")
 if answers; then answered=yes; else answered=; fi
-if cmp -s "$t/manifest" "$manifest"; then
+if [ -n "$replaces" ] && [ -e "$replaces" ] && ! cmp -s "$t/manifest" "$replaces"; then
+    # That balancer does not share its port, so the node lacks the API for some seconds. One manifest exists at any time.
+    saved=/etc/provision/replaced-balancer.yaml
+    [ "$replaces" = "$manifest" ] || old=
+    [ "$limit" -lt 60 ] || limit=60
+    put "$replaces" "$saved" && write && { [ "$replaces" = "$manifest" ] || rm -f "$replaces"; } || exit 1
+    if ! await started "$name" "$old" || { [ -n "$answered" ] && ! await answers; }; then
+        put "$saved" "$replaces" && { [ "$replaces" = "$manifest" ] || rm -f "$manifest"; }
+        # Without the API, a kubelet that runs does not start a static pod again that it has ended before.
+        systemctl restart kubelet
+        fail "$name" "$name does not serve the API; $replaces was restored"
+    fi
+    old=
+elif cmp -s "$t/manifest" "$manifest"; then
     old=
 elif [ -s "$t/next" ] && [ -n "$old" ]; then
     # An interrupted run may have left another one.

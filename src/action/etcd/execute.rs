@@ -6,19 +6,20 @@ use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 
 use crate::action::execute::ca::{Authority, Leaf};
 use crate::action::execute::context::Context;
+use crate::action::execute::left_over::left_over;
 use crate::action::files::execute::write;
 use crate::cluster::kubeadm::{EtcdMember, etcd_health, etcd_members};
 use crate::cluster::state::{ETCD_CLIENT, etcd_probe, template};
 use crate::core::Digest;
 use crate::core::error::{Error, Result};
-use crate::core::node_paths::{ETCD_CLIENT_DIR, ETCD_DIR, ETCD_INITIAL};
-use crate::host::Script;
+use crate::core::node_paths::{ETCD_CLIENT_DIR, ETCD_DIR, ETCD_INITIAL, SITE_ETCD_CA};
+use crate::host::{Command, Script};
 
 const TIMEOUT: Duration = Duration::from_secs(150);
 
 fn authority<'a>(ctx: &Context, peers: &'a [String]) -> Authority<'a> {
     let name = format!("provision etcd CA of {}", ctx.inventory.cluster.name);
-    Authority { title: "etcd's CA", name, dir: ETCD_DIR, peers }
+    Authority { title: "etcd's CA", name, dir: ETCD_DIR, peers, inherited: Some(SITE_ETCD_CA) }
 }
 
 /// Writes the certificates of an etcd host for `names`. They are from the CA that one of `peers` has, or from a new CA.
@@ -101,4 +102,16 @@ pub(crate) async fn enter(ctx: &Context, host: &str, member: &str, peer_url: &st
 /// Changes the list of etcd members. `through` is the host that runs the command.
 pub(crate) async fn change(ctx: &Context, through: &str, args: &[&str], attempted: &str) -> Result<()> {
     ctx.script(through, Script::EtcdMember, args, TIMEOUT, attempted).await.map(drop)
+}
+
+/// Moves the member of another tool to the unit of provision. The script continues when the connection is lost.
+pub(crate) async fn take_over(ctx: &Context, host: &str, timeout_s: u64) -> Result<()> {
+    const UNIT: &str = "provision-take-over-etcd";
+    // The script waits for the new unit, and after a rollback for the previous one.
+    let limit = TIMEOUT + Duration::from_secs(timeout_s.saturating_mul(2));
+    left_over(ctx, host, UNIT, limit).await?;
+    let command = Command::script(Script::EtcdTakeOver, &[&timeout_s.to_string()]).timeout(limit).unit(UNIT);
+    ctx.must(host, command, "take over the etcd member").await.map(drop).map_err(|e| {
+        e.hint("read `journalctl -u provision-etcd -u etcd` on the host, correct the cause or [etcd], and run apply again; no further member was changed")
+    })
 }

@@ -38,6 +38,15 @@ pub(crate) struct Authority<'a> {
     pub(crate) dir: &'a str,
     /// The hosts that have the CA, in the order in which they are probed.
     pub(crate) peers: &'a [String],
+    /// The certificate and the key of a CA that another tool created. It is used only when a plan names its digest.
+    pub(crate) inherited: Option<[&'a str; 2]>,
+}
+
+/// A CA on a host.
+struct Found<'a> {
+    peer: &'a str,
+    cert: String,
+    key_path: String,
 }
 
 /// A CA with its key.
@@ -60,7 +69,7 @@ impl Authority<'_> {
     /// Errors: no host has the planned CA `wanted`.
     pub(crate) async fn obtain(&self, ctx: &Context, host: &str, wanted: Option<&Digest>) -> Result<Ca> {
         match self.existing(ctx, wanted).await? {
-            Some((peer, cert)) => self.with_key(ctx, peer, cert).await,
+            Some(found) => self.with_key(ctx, found).await,
             None if wanted.is_none() => Ca::new(&self.name),
             None => {
                 Err(Error::failed(format!("{} has changed since the plan: no host has the planned one", self.title))
@@ -72,35 +81,38 @@ impl Authority<'_> {
 
     /// The existing CA, to sign a certificate for a host that does not receive the CA's key.
     pub(crate) async fn of_hosts(&self, ctx: &Context, host: &str, wanted: Option<&Digest>) -> Result<Ca> {
-        let (peer, cert) = self.existing(ctx, wanted).await?.ok_or_else(|| self.missing(host))?;
-        self.with_key(ctx, peer, cert).await
+        self.with_key(ctx, self.existing(ctx, wanted).await?.ok_or_else(|| self.missing(host))?).await
     }
 
     /// The certificate of the existing CA, without its key.
     pub(crate) async fn certificate(&self, ctx: &Context, host: &str, wanted: Option<&Digest>) -> Result<String> {
-        Ok(self.existing(ctx, wanted).await?.ok_or_else(|| self.missing(host))?.1)
+        Ok(self.existing(ctx, wanted).await?.ok_or_else(|| self.missing(host))?.cert)
     }
 
     fn missing(&self, host: &str) -> Error {
         Error::failed(format!("no host has {}", self.title)).on(host).hint("run apply again: it creates a new one")
     }
 
-    async fn with_key(&self, ctx: &Context, peer: &str, cert: String) -> Result<Ca> {
-        let key = content(ctx, peer, &format!("{}/ca.key", self.dir)).await?;
+    async fn with_key(&self, ctx: &Context, Found { peer, cert, key_path }: Found<'_>) -> Result<Ca> {
+        let key = content(ctx, peer, &key_path).await?;
         let key = key.ok_or_else(|| Error::failed(format!("the key of {} is missing", self.title)).on(peer))?;
         Ok(Ca { cert, key: key.into() })
     }
 
-    /// Finds a valid CA on the hosts: the one with the digest `wanted`, or the first one. Returns the host and the
-    /// certificate. The host also has the key, which is not read here.
-    async fn existing(&self, ctx: &Context, wanted: Option<&Digest>) -> Result<Option<(&str, String)>> {
-        for peer in self.peers {
-            let key = ctx.probe(peer, Probe::File(format!("{}/ca.key", self.dir))).await?;
-            let cert = content(ctx, peer, &format!("{}/ca.crt", self.dir)).await?;
-            let Some(cert) = cert.filter(|_| matches!(key, Answer::File(_))) else { continue };
-            let fits = wanted.is_none_or(|w| *w == Digest::of(cert.as_bytes()));
-            if fits && is_valid_ca(&cert, now()) {
-                return Ok(Some((peer, cert)));
+    /// Finds a valid CA on the hosts: the one with the digest `wanted`, or the first one. The host also has the key, which
+    /// is not read here.
+    async fn existing(&self, ctx: &Context, wanted: Option<&Digest>) -> Result<Option<Found<'_>>> {
+        let own = ["crt", "key"].map(|ending| format!("{}/ca.{ending}", self.dir));
+        let inherited = self.inherited.filter(|_| wanted.is_some()).map(|paths| paths.map(str::to_owned));
+        for [cert_path, key_path] in [own].into_iter().chain(inherited) {
+            for peer in self.peers {
+                let key = ctx.probe(peer, Probe::File(key_path.clone())).await?;
+                let cert = content(ctx, peer, &cert_path).await?;
+                let Some(cert) = cert.filter(|_| matches!(key, Answer::File(_))) else { continue };
+                let fits = wanted.is_none_or(|w| *w == Digest::of(cert.as_bytes()));
+                if fits && is_valid_ca(&cert, now()) {
+                    return Ok(Some(Found { peer, cert, key_path }));
+                }
             }
         }
         Ok(None)

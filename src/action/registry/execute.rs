@@ -11,7 +11,7 @@ use crate::core::node_paths::{REGISTRY_CA, REGISTRY_DIR};
 
 fn authority<'a>(ctx: &Context, peers: &'a [String]) -> Authority<'a> {
     let name = format!("provision registry CA of {}", ctx.inventory.cluster.name);
-    Authority { title: "the registry's CA", name, dir: REGISTRY_DIR, peers }
+    Authority { title: "the registry's CA", name, dir: REGISTRY_DIR, peers, inherited: None }
 }
 
 fn leaf(names: &[String]) -> Leaf<'_> {

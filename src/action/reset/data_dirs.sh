@@ -3,6 +3,8 @@ site_paths='/var/lib/kubelet/seccomp /var/lib/kubelet/config.json'
 # spare PATHS: adds to them. The tools of etcd stay with an etcd of the site.
 spare() {
     site_paths="$site_paths $1"
+    # The member of Kubespray or KubeKey, before its takeover.
+    [ ! -e /etc/systemd/system/etcd.service ] || [ ! -e /etc/etcd.env ] || site_paths="$site_paths /usr/local/bin/etcd /etc/ssl/etcd"
     if is_of_site /usr/local/bin/etcd && [ -e /usr/local/bin/etcd ] || { is_of_site /var/lib/etcd && [ -d /var/lib/etcd/member ]; }; then
         site_paths="$site_paths /usr/local/bin/etcdctl /usr/local/bin/etcdutl"
     fi

@@ -22,9 +22,11 @@ pub(super) fn print(path: &Path, inv: &Inventory, removed: &[(String, Fate)], jo
         if *fate != Fate::NotInInventory {
             let elsewhere = || " (`provision inventory` shows its range or file)".to_owned();
             let line = line_of(&text, name).map_or_else(elsewhere, |n| format!(":{n}"));
-            let registry = if inv.registry.hosts.contains(name) { ", and from [registry] hosts" } else { "" };
+            let lists = [("etcd", &inv.etcd.hosts), ("registry", &inv.registry.hosts)].into_iter();
+            let lists = lists.filter(|(_, hosts)| hosts.contains(name));
+            let lists = lists.map(|(table, _)| format!(", and from [{table}] hosts")).collect::<Vec<_>>().concat();
             let path = path.display();
-            println!("  remove its [[hosts]] from {path}{line}{registry}: `provision apply` would join it again");
+            println!("  remove its [[hosts]] from {path}{line}{lists}: `provision apply` would join it again");
         }
     }
 }

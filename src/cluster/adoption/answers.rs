@@ -6,13 +6,20 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 
+use super::tree::text as text_of;
 use crate::cluster::facts::{fingerprint, fingerprint_probes};
 use crate::cluster::kubeadm::{self, ClusterImages, Directory, NodeObject, settings_documents};
+use crate::cluster::state::SiteBalancer;
+use crate::cluster::state::dns::CoreDns;
 use crate::core::error::{Error, Result};
 use crate::core::limits::yaml;
+use crate::core::node_paths::{ETCD_DATA_DIR, PKI_DIR};
+use crate::core::secret::SecretText;
 use crate::host::{Answer, Fields, Probe, Query};
 use crate::inventory::{EtcdMode, Inventory, Node};
 
+/// The nodes by name.
+pub type Nodes = BTreeMap<String, FoundNode>;
 /// The static pods of kubeadm, by component.
 pub type Manifests = BTreeMap<String, Value>;
 
@@ -44,6 +51,11 @@ pub struct FoundCluster {
     pub nodes: Vec<(NodeObject, Value)>,
     /// The KubeProxyConfiguration. Null without kube-proxy.
     pub proxy: Value,
+    /// The URL at which kube-proxy reaches the API.
+    pub proxy_server: String,
+    pub coredns: CoreDns,
+    /// The DaemonSets and Deployments of kube-system.
+    pub workloads: Vec<String>,
     /// The image of kube-proxy. Empty without it.
     pub proxy_image: String,
     /// The image of CoreDNS. Empty without it.
@@ -85,6 +97,13 @@ impl FoundCluster {
             config: document(fields, "cluster")?,
             nodes: kubeadm::nodes(&text)?.into_iter().map(with_item).collect(),
             proxy: document(fields, "proxy")?,
+            proxy_server: text_of(&document(fields, "proxy_kubeconfig")?["clusters"][0]["cluster"]["server"])
+                .to_owned(),
+            coredns: CoreDns::parse(&decoded(fields, "coredns")?),
+            workloads: lines(fields, "workloads")?
+                .iter()
+                .filter_map(|name| Some(name.split_once('/')?.1.to_owned()))
+                .collect(),
             proxy_image: decoded(fields, "proxy_image")?,
             coredns_image: decoded(fields, "coredns_image")?,
             endpoints: lines(fields, "endpoints")?,
@@ -92,6 +111,12 @@ impl FoundCluster {
             default_proxy: default("KubeProxyConfiguration")?,
             default_images: lines(fields, "images")?,
         })
+    }
+
+    /// The directories of the certificates and of the data of etcd in kubeadm's configuration, each with that of provision.
+    pub(super) fn directories(&self) -> [(&str, &'static str); 2] {
+        [(&self.config["certificatesDir"], PKI_DIR), (&self.config["etcd"]["local"]["dataDir"], ETCD_DATA_DIR)]
+            .map(|(theirs, ours)| (theirs.as_str().map_or(ours, |dir| dir.trim_end_matches('/')), ours))
     }
 
     /// The tag that kubeadm has for an image like `etcd`.
@@ -140,23 +165,77 @@ pub struct FoundNode {
     pub pods: Manifests,
     /// The files of all static pods.
     pub manifests: Vec<String>,
+    /// Whether /etc/hosts resolves the name in `server` to the node itself.
+    pub server_is_local: bool,
+    pub balancer: Option<SiteBalancer>,
+    /// The number of sockets that listen on port 6443.
+    pub api_listeners: usize,
+    /// For each of [`FoundCluster::directories`], whether both paths lead to the same directory.
+    pub has_directories: [bool; 2],
+    /// The CA file of the kubelet's configuration, when it does not exist.
+    pub lost_ca: Option<String>,
+    /// The units of the kubelet and of containerd, without their drop-ins.
+    pub units: [String; 2],
+    /// The text files that the static pods, the units and containerd read, by path.
+    pub files: BTreeMap<String, FoundFile>,
+    pub etcd: Option<FoundMember>,
+}
+
+/// A text file of a node. It may contain a secret.
+#[derive(Debug, Clone)]
+pub struct FoundFile {
+    pub mode: u32,
+    pub content: SecretText,
+}
+
+/// A member of etcd that Kubespray or KubeKey installed as a unit.
+#[derive(Debug, Clone, Default)]
+pub struct FoundMember {
+    /// Its settings under the names of the arguments, like `data-dir`.
+    pub settings: BTreeMap<String, String>,
+    pub version: String,
+    pub has_ca_key: bool,
+    /// Whether its data can be renamed to the directory of provision.
+    pub can_move: bool,
+}
+
+fn files(fields: &Fields<'_>) -> BTreeMap<String, FoundFile> {
+    let file = |(path, line): (String, String)| {
+        let (mode, content) = line.split_once(' ').unwrap_or((&line, ""));
+        let content = String::from_utf8(STANDARD.decode(content).ok()?).ok()?.into();
+        Some((path, FoundFile { mode: u32::from_str_radix(mode, 8).ok()?, content }))
+    };
+    fields.prefixed("file.").into_iter().filter_map(file).collect()
+}
+
+fn member(fields: &Fields<'_>, version: String) -> Result<FoundMember> {
+    let setting = |line: &String| {
+        let (name, value) = line.strip_prefix("ETCD_")?.split_once('=')?;
+        Some((name.to_lowercase().replace('_', "-"), value.to_owned()))
+    };
+    Ok(FoundMember {
+        settings: lines(fields, "etcd_variables")?.iter().filter_map(setting).collect(),
+        version,
+        has_ca_key: fields.has("etcd_ca_key", "yes"),
+        can_move: fields.has("etcd_can_move", "yes"),
+    })
 }
 
 /// The probes for [`FoundNode::read`]. The fingerprint comes first, so that it does not cover a later edit.
 #[must_use]
-pub fn node_probes() -> Vec<Probe> {
-    [fingerprint_probes(), vec![Query::AdoptNode.probe(&[])]].concat()
+pub fn node_probes(cluster: &FoundCluster) -> Vec<Probe> {
+    [fingerprint_probes(), vec![Query::AdoptNode.probe(&cluster.directories().map(|(theirs, _)| theirs))]].concat()
 }
 
 impl FoundNode {
     /// Reads the answers to [`node_probes`].
     pub fn read(answers: &[Answer]) -> Result<Self> {
-        let (answer, files) = answers.split_last().unwrap_or((&Answer::Absent, &[]));
+        let (answer, reviewed) = answers.split_last().unwrap_or((&Answer::Absent, &[]));
         let fields = &answer.fields()?;
         let text = |key: &str| fields.text(key).map(str::to_owned);
         let settings = |key: &str| toml::from_str::<Value>(&decoded(fields, key)?).map_err(|_| unreadable(key));
         Ok(Self {
-            fingerprint: fingerprint(files),
+            fingerprint: fingerprint(reviewed),
             hostname: text("hostname")?,
             claim: fields.optional("claim"),
             tool: fields.optional("tool"),
@@ -178,6 +257,14 @@ impl FoundNode {
             certificate: decoded(fields, "certificate")?,
             pods: manifests(answer)?,
             manifests: lines(fields, "manifests")?,
+            server_is_local: fields.has("server_is_local", "yes"),
+            balancer: fields.optional("balancer").as_deref().and_then(SiteBalancer::read),
+            api_listeners: fields.parsed("api_listeners")?,
+            has_directories: ["has_pki", "has_etcd_dir"].map(|key| fields.has(key, "yes")),
+            lost_ca: fields.optional("lost_ca"),
+            units: [decoded(fields, "kubelet_unit")?, decoded(fields, "containerd_unit")?],
+            files: files(fields),
+            etcd: fields.optional("etcd_version").map(|version| member(fields, version)).transpose()?,
         })
     }
 }

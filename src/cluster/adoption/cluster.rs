@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 use super::answers::FoundCluster;
 use super::draft::Draft;
 use super::tree::{Settings, added, differences, keys, release, text};
-use crate::cluster::kubeadm::{API_PORT, ImmutableSettings, NodeObject};
+use crate::cluster::kubeadm::{ImmutableSettings, NodeObject};
+use crate::cluster::state::dns::CoreDns;
 use crate::cluster::state::plain_version;
 
 const REGISTRY: &str = "registry.k8s.io";
@@ -42,6 +43,10 @@ pub fn describe_cluster(draft: &mut Draft, found: &FoundCluster, name: Option<&s
     let name = name.map_or_else(|| text(&config["clusterName"]).to_lowercase().replace(['.', '_'], "-"), str::to_owned);
     let arch: BTreeSet<&str> =
         found.nodes.iter().map(|(_, item)| text(&item["status"]["nodeInfo"]["architecture"])).collect();
+    if name != text(&config["clusterName"]) {
+        let what = format!("kubeadm's clusterName {} becomes {name}", text(&config["clusterName"]));
+        draft.changed("", what, "none; it is the name of the context in new kubeconfigs");
+    }
     draft.set(&["cluster"], json!({ "name": name, "version": release(version), "arch": arch }));
     (draft.report.cluster, draft.report.version) = (name, release(version).into());
     draft.report.installer = "kubeadm".into();
@@ -54,7 +59,7 @@ pub fn describe_cluster(draft: &mut Draft, found: &FoundCluster, name: Option<&s
     }
     draft.set(&["cni", "plugin"], "none");
     hosts(draft, found, settings.pods.as_ref().is_some_and(|pods| pods.len() > 1));
-    endpoint(draft, settings.endpoint.as_deref());
+    draft.set(&["endpoint", "mode"], "first-node");
     kubeadm(draft, config);
     addons(draft, found);
     for (object, item) in &found.nodes {
@@ -102,25 +107,6 @@ fn hosts(draft: &mut Draft, found: &FoundCluster, is_dual: bool) {
     draft.set(&["hosts"], all);
 }
 
-fn endpoint(draft: &mut Draft, endpoint: Option<&str>) {
-    let first = text(&draft.get(&["hosts"])[0]["address"]).to_owned();
-    let parts = endpoint
-        .and_then(|e| e.rsplit_once(':'))
-        .map(|(host, port)| (host.trim_matches(['[', ']']), port.parse::<u16>().ok()));
-    match parts.filter(|parts| *parts != (first.as_str(), Some(API_PORT))) {
-        None => draft.set(&["endpoint", "mode"], "first-node"),
-        Some((host, port)) => {
-            draft.set(&["endpoint"], json!({ "mode": "external", "host": host, "port": port }));
-            let what = format!("the API endpoint {}", endpoint.unwrap_or_default());
-            draft.kept(
-                "",
-                what,
-                "provision does not manage it: add new control planes to it, and let new nodes reach it",
-            );
-        }
-    }
-}
-
 fn kubeadm(draft: &mut Draft, config: &Value) {
     draft.set(&["kubeadm", "feature_gates"], config["featureGates"].clone());
     draft.set(&["kubeadm", "image_repository"], config["imageRepository"].as_str().filter(|own| *own != REGISTRY));
@@ -129,17 +115,6 @@ fn kubeadm(draft: &mut Draft, config: &Value) {
             [("endpoints", "endpoints"), ("ca_file", "caFile"), ("cert_file", "certFile"), ("key_file", "keyFile")];
         keys.into_iter().for_each(|(ours, theirs)| draft.set(&["etcd", ours], etcd[theirs].clone()));
         draft.set(&["etcd", "mode"], "external");
-        draft.kept("", "etcd runs outside of the static pods", "provision neither upgrades it nor backs it up");
-    }
-    for (what, value, ours) in [
-        ("the certificates are", &config["certificatesDir"], "/etc/kubernetes/pki"),
-        ("the data of etcd is", &config["etcd"]["local"]["dataDir"], "/var/lib/etcd"),
-    ] {
-        if let Some(dir) = value.as_str().filter(|dir| dir.trim_end_matches('/') != ours) {
-            let remedy =
-                format!("move the directory to {ours}, and correct the static pods and the ConfigMap kubeadm-config");
-            draft.refuse("", format!("{what} in {dir}, and provision renews, saves and restores only {ours}"), remedy);
-        }
     }
     if config["featureGates"]["RootlessControlPlane"] == true {
         draft.refuse(
@@ -168,7 +143,8 @@ fn addons(draft: &mut Draft, found: &FoundCluster) {
     let dns = ["coredns/coredns", "coredns"]
         .iter()
         .find_map(|name| found.coredns_image.strip_prefix(&format!("{repository}/{name}:")));
-    match dns.filter(|_| found.config["dns"]["disabled"] != true) {
+    let is_edited = matches!(&found.coredns, CoreDns::Installed(now) if !now.own_files().is_empty() || !now.unsupported_plugins().is_empty());
+    match dns.filter(|_| found.config["dns"]["disabled"] != true && !is_edited) {
         Some(tag) => {
             draft.set(&["kubeadm", "coredns_tag"], Some(tag).filter(|tag| found.default_tag("coredns") != Some(tag)));
             draft.kept("", format!("CoreDNS {tag} with its Corefile"), upgrades);
@@ -177,12 +153,18 @@ fn addons(draft: &mut Draft, found: &FoundCluster) {
         }
         None => {
             skipped.push("addon/coredns");
-            draft.kept("", "the cluster's DNS is not the CoreDNS of kubeadm", "provision does not upgrade it");
+            let what = match is_edited {
+                true => "the cluster's DNS has plugins or files that an upgrade by kubeadm would break",
+                false => "the cluster's DNS is not the CoreDNS of kubeadm",
+            };
+            draft.kept("", what, "no command changes it, and upgrades skip it; update its image yourself");
         }
     }
     if found.proxy_image == format!("{repository}/kube-proxy:{version}") && found.proxy.is_object() {
         let mut own = added(&found.default_proxy, &found.proxy);
         own.retain(|key, value| key != "clusterCIDR" || *value != found.config["networking"]["podSubnet"]);
+        // This is the name of the node that ran `kubeadm init`. Each pod has an argument with the name of its own node.
+        own.retain(|key, value| key != "hostnameOverride" || found.nodes.iter().all(|(node, _)| *value != node.name));
         let settings = if own.is_empty() { "kubeadm's defaults".into() } else { keys(&own) };
         draft.kept("", format!("kube-proxy with {settings}"), upgrades);
         draft.set(&["kube_proxy", "config"], own);
@@ -194,6 +176,12 @@ fn addons(draft: &mut Draft, found: &FoundCluster) {
         draft.refuse("", what, "run `kubeadm init phase addon kube-proxy` with that configuration");
     }
     draft.set(&["kubeadm", "skip_phases"], skipped);
+    let others: Vec<&str> =
+        found.workloads.iter().map(String::as_str).filter(|name| !["coredns", "kube-proxy"].contains(name)).collect();
+    if !others.is_empty() {
+        let detail = "no command changes them; a new node pulls their images, unless you list these in [images]";
+        draft.kept("", format!("the workloads {} of kube-system", others.join(", ")), detail);
+    }
 }
 
 fn node(draft: &mut Draft, object: &NodeObject, item: &Value, version: &str) {

@@ -7,6 +7,9 @@ version=$(printf '%s\n' "$out" | sed -n 's/^kubernetesVersion: *//p')
 [ -n "$version" ] || { echo "the cluster has no ConfigMap kubeadm-config with a version" >&2; exit 1; }
 say nodes get nodes -o json
 say proxy system configmap/kube-proxy '{.data.config\.conf}'
+say proxy_kubeconfig system configmap/kube-proxy '{.data.kubeconfig\.conf}'
+say coredns get -n kube-system --ignore-not-found configmap/coredns deployment/coredns -o json
+say workloads get -n kube-system daemonsets,deployments -o name
 say proxy_image system daemonset/kube-proxy '{.spec.template.spec.containers[0].image}'
 say coredns_image system deployment/coredns '{.spec.template.spec.containers[0].image}'
 say endpoints get endpoints --all-namespaces -o \

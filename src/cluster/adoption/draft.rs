@@ -1,10 +1,13 @@
 //! The inventory of an adopted cluster while it is collected, with the report.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Value, json};
 
 use super::report::{Report, Verdict};
 use super::tree::Settings;
 use crate::core::error::{Context as _, Result};
+use crate::core::secret::SecretText;
 
 /// The tables in the order of the file. Others follow.
 const ORDER: [&str; 7] = ["include", "cluster", "network", "endpoint", "cni", "defaults", "etcd"];
@@ -13,6 +16,12 @@ const ORDER: [&str; 7] = ["include", "cluster", "network", "endpoint", "cni", "d
 #[derive(Debug, Clone, Default)]
 pub struct Draft {
     tables: Value,
+    /// The keys that change the static pods. They are set when those of the nodes have been compared.
+    later: Vec<(Vec<&'static str>, Value)>,
+    /// The directory for the copies of files, relative to the inventory.
+    pub directory: String,
+    /// The copies, by their path relative to the inventory.
+    pub copies: BTreeMap<String, SecretText>,
     pub report: Report,
 }
 
@@ -31,6 +40,30 @@ impl Draft {
             at = &mut at[*key];
         }
         *at = value;
+    }
+
+    pub(super) fn set_later(&mut self, path: &[&'static str], value: impl Into<Value>) {
+        self.later.push((path.to_vec(), value.into()));
+    }
+
+    /// Sets the keys with which the first apply changes the static pods.
+    pub fn finish(&mut self) {
+        for (path, value) in std::mem::take(&mut self.later) {
+            self.set(&path, value);
+        }
+    }
+
+    /// Adds a copy of the file at this path of a node, and returns its `source`.
+    pub(super) fn copy(&mut self, path: &str, content: &SecretText) -> String {
+        let source = format!("{}{path}", self.directory);
+        self.copies.insert(source.clone(), content.clone());
+        source
+    }
+
+    /// Sets a key of a host.
+    pub fn set_of_host(&mut self, name: &str, key: &str, value: &str) {
+        let hosts = self.tables.get_mut("hosts").and_then(Value::as_array_mut).into_iter().flatten();
+        hosts.filter(|host| host["name"] == name).for_each(|host| host[key] = value.into());
     }
 
     pub(super) fn get(&self, path: &[&str]) -> &Value {

@@ -11,8 +11,8 @@ use crate::cluster::kubeadm::{KUBEADM_FLAGS, has_all, kubelet_flags};
 use crate::inventory::Inventory;
 
 /// The arguments that the unit or the inventory's hosts replace, or that count only when a node registers.
-const REPLACED: [&str; 5] =
-    ["bootstrap-kubeconfig", "config", "node-ip", "pod-infra-container-image", "register-with-taints"];
+const REPLACED: [&str; 6] =
+    ["bootstrap-kubeconfig", "config", "node-ip", "pod-infra-container-image", "provider-id", "register-with-taints"];
 
 /// Arguments and configuration.
 type Own = [Settings; 2];
@@ -59,7 +59,8 @@ pub(super) fn describe_kubelets(
 fn put(draft: &mut Draft, table: &[&str], host: &str, own: &Own) {
     for (key, settings) in ["extra_args", "config"].into_iter().zip(own).filter(|(_, settings)| !settings.is_empty()) {
         let path = [table, &[key]].concat();
-        draft.kept(host, format!("settings of the kubelet: {}", keys(settings)), format!("in [{}]", path.join(".")));
+        let of = table.get(1).map_or("the kubelets".to_owned(), |pool| format!("the kubelets of pool {pool}"));
+        draft.kept(host, format!("settings of {of}: {}", keys(settings)), format!("in [{}]", path.join(".")));
         draft.set(&path, settings.clone());
     }
 }
@@ -93,6 +94,8 @@ fn own_config(draft: &mut Draft, name: &str, node: &FoundNode, default: &Value) 
     let mut all = added(default, &node.kubelet_config);
     // kubeadm sets these two for each node.
     all.remove("containerRuntimeEndpoint");
+    // The node object has it.
+    all.remove("providerID");
     all.retain(|key, value| key != "resolvConf" || value != "/run/systemd/resolve/resolv.conf");
     all.insert("cgroupDriver".into(), node.kubelet_config["cgroupDriver"].as_str().unwrap_or("cgroupfs").into());
     for (path, value, has) in differences("", default, &node.kubelet_config) {

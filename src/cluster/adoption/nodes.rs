@@ -5,20 +5,30 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::answers::{FoundCluster, FoundNode};
 use super::containerd::describe_containerd;
 use super::draft::Draft;
+use super::endpoint::describe_endpoint;
+use super::etcd::describe_etcd;
+use super::files::describe_files;
 use super::kubelets::describe_kubelets;
 use super::tree::{minor, text};
-use crate::cluster::kubeadm::{API_PORT, sans};
+use crate::cluster::kubeadm::sans;
 use crate::inventory::{Inventory, Node};
 
 /// Adds all that the nodes show, except the settings of the static pods. `inv` is the draft so far.
 pub fn describe_nodes(draft: &mut Draft, inv: &Inventory, cluster: &FoundCluster, nodes: &BTreeMap<String, FoundNode>) {
-    if let Some(tool) =
-        nodes.values().filter_map(|node| node.tool.as_deref()).find(|t| ["Kubespray", "KubeKey"].contains(t))
+    if let Some(tool) = nodes
+        .values()
+        .filter_map(|node| node.tool.as_deref())
+        .find(|t| ["Kubespray", "KubeKey", "KubeMarine"].contains(t))
     {
         draft.report.installer = tool.into();
-        let detail = format!("do not run {tool} on the cluster again, and disable its timer k8s-certs-renew");
-        draft.kept("", format!("the files, units and addons of {tool}"), detail);
+        draft.kept(
+            "",
+            format!("the other files and timers of {tool}"),
+            format!("do not run {tool} on the cluster again"),
+        );
     }
+    let endpoint = describe_endpoint(draft, inv, cluster, nodes);
+    describe_etcd(draft, inv, nodes);
     let mut names: BTreeSet<String> = BTreeSet::new();
     for (node, found) in inv.nodes().iter().filter_map(|node| Some((node, nodes.get(&node.name)?))) {
         draft.set(&["adopt", &node.name], found.fingerprint.clone());
@@ -33,6 +43,7 @@ pub fn describe_nodes(draft: &mut Draft, inv: &Inventory, cluster: &FoundCluster
             }
         }
     }
+    names.retain(|name| Some(name) != endpoint.as_ref());
     draft.set(&["apiserver", "cert_sans"], Vec::from_iter(names));
     let etcd = nodes
         .values()
@@ -40,7 +51,9 @@ pub fn describe_nodes(draft: &mut Draft, inv: &Inventory, cluster: &FoundCluster
     draft.set(&["etcd", "image_tag"], etcd.map(|(_, tag)| tag).filter(|tag| cluster.default_tag("etcd") != Some(tag)));
     describe_kubelets(draft, inv, cluster, nodes);
     describe_containerd(draft, cluster, nodes);
-    let what = "all nodes get the files of provision: records, programs, images, kernel modules and sysctls";
+    describe_files(draft, inv, nodes);
+    let what = "all nodes get the files of provision: records, programs, images, kernel modules, sysctls, and the unit \
+                provision-pod-routes, which keeps forwarding on and adds a route to the Services where none exists";
     draft.changed("", what, "none; `provision plan` lists them");
     let what = "containerd and the kubelet restart with the units and programs of provision, one node after the other";
     draft.changed(
@@ -71,16 +84,6 @@ fn refusals(draft: &mut Draft, inv: &Inventory, node: &Node, found: &FoundNode) 
         let what = format!("{unit} has an HTTP proxy from a file that the unit of provision does not read");
         draft.refuse(name, what, format!("set the variables in a drop-in in /etc/systemd/system/{unit}.service.d"));
     }
-    let own = std::net::SocketAddr::new(node.address, API_PORT).to_string();
-    let (server, endpoint) = (found.server.trim_start_matches("https://"), inv.api_endpoint().authority());
-    if !server.eq_ignore_ascii_case(&endpoint) && server != own {
-        let what = format!("the kubelet reaches the API at {server}, and the cluster's endpoint is {endpoint}");
-        draft.kept(
-            name,
-            what,
-            "new nodes and new kubeconfigs use the endpoint, and so does kube-proxy after an upgrade",
-        );
-    }
 }
 
 /// What provision finds on a node and does not manage.
@@ -91,7 +94,14 @@ fn others(draft: &mut Draft, name: &str, found: &FoundNode) {
         let detail = "it is not used any more; hold its package, whose removal stops the unit of the same name";
         draft.kept(name, format!("{program} stays installed"), detail);
     }
-    for file in found.manifests.iter().filter(|file| !found.pods.contains_key(file.trim_end_matches(".yaml"))) {
+    let is_local = draft.get(&["endpoint", "mode"]) == "local";
+    let balancer = found
+        .balancer
+        .as_ref()
+        .filter(|_| is_local && found.pods.is_empty())
+        .and_then(|own| own.manifest.rsplit('/').next());
+    let is_known = |file: &str| found.pods.contains_key(file.trim_end_matches(".yaml")) || Some(file) == balancer;
+    for file in found.manifests.iter().filter(|file| !is_known(file)) {
         draft.kept(
             name,
             format!("the static pod {file}"),
@@ -108,7 +118,7 @@ fn further_names(inv: &Inventory, found: &FoundNode) -> BTreeSet<String> {
     let planes = inv.control_planes().into_iter().flat_map(|node| [node.address.to_string(), node.name]);
     let first =
         inv.network.services.iter().filter_map(|net| net.hosts().find(|a| *a != net.network())).map(|a| a.to_string());
-    for name in fixed.map(str::to_owned).into_iter().chain(planes).chain(first).chain([inv.api_endpoint().host]) {
+    for name in fixed.map(str::to_owned).into_iter().chain(planes).chain(first) {
         all.remove(&name);
     }
     all

@@ -39,16 +39,27 @@ pub struct Report {
     pub cluster: String,
     /// Its version of Kubernetes.
     pub version: String,
-    /// `kubeadm`, `Kubespray` or `KubeKey`.
+    /// `kubeadm`, `Kubespray`, `KubeKey` or `KubeMarine`.
     pub installer: String,
     pub differences: Vec<Difference>,
+    /// The commands that complete the adoption. Empty when it is refused.
+    pub next: Vec<String>,
+}
+
+/// A text as one line that is cut after a whole word.
+fn line(text: &str) -> String {
+    let mut line: String = text.chars().take(LONGEST).map(|c| if c.is_control() { ' ' } else { c }).collect();
+    if text.chars().nth(LONGEST).is_some() {
+        line.truncate(line.rfind(' ').unwrap_or(line.len()));
+        line += " ...";
+    }
+    line
 }
 
 impl Report {
     /// Adds a difference of a node, or with an empty `host` of the cluster.
     pub fn add(&mut self, verdict: Verdict, host: &str, what: impl AsRef<str>, detail: impl AsRef<str>) {
-        let line = |text: &str| text.chars().take(LONGEST).map(|c| if c.is_control() { ' ' } else { c }).collect();
-        let (what, detail): (String, String) = (line(what.as_ref()), line(detail.as_ref()));
+        let (what, detail) = (line(what.as_ref()), line(detail.as_ref()));
         let hosts = Some(host.to_owned()).filter(|host| !host.is_empty());
         match self.differences.iter_mut().find(|d| d.verdict == verdict && d.what == what) {
             Some(same) => same.hosts.extend(hosts.filter(|host| !same.hosts.contains(host))),
@@ -62,24 +73,29 @@ impl Report {
         self.differences.iter().filter(|d| d.verdict == Verdict::Refused).count()
     }
 
-    /// The report for people.
+    /// The report for people. That of a refused cluster has only the reasons, because they end some checks early.
     #[must_use]
     pub fn text(&self) -> String {
+        let refused = [(Verdict::Refused, "Prevents the adoption", "Hint: ")];
+        let others = [(Verdict::Changed, "Changed by the first apply", "Disruption: "), (Verdict::Kept, "Kept", "")];
+        let (can, sections) = if self.refusals() == 0 { ("can", &others[..]) } else { ("cannot", &refused[..]) };
+        let Self { cluster, version, installer, .. } = self;
         let mut out =
-            format!("Cluster {}: Kubernetes {}, installed by {}\n", self.cluster, self.version, self.installer);
-        for (verdict, title, label) in [
-            (Verdict::Kept, "Kept", ""),
-            (Verdict::Changed, "Changed by the first apply", "Disruption: "),
-            (Verdict::Refused, "Prevents the adoption", "Hint: "),
-        ] {
-            for (at, d) in self.differences.iter().filter(|d| d.verdict == verdict).enumerate() {
-                if at == 0 {
-                    let _ = writeln!(out, "\n{title}");
-                }
+            line(&format!("Cluster {cluster} {can} be adopted: Kubernetes {version}, installed by {installer}")) + "\n";
+        for (verdict, title, label) in sections {
+            let _ = writeln!(out, "\n{title}");
+            let mut all = self.differences.iter().filter(|d| d.verdict == *verdict).peekable();
+            while let Some(d) = all.next() {
                 let hosts =
                     if d.hosts.is_empty() { "cluster".into() } else { compress(d.hosts.iter().map(String::as_str)) };
-                let _ = writeln!(out, "  {hosts}: {}\n      {label}{}", d.what, d.detail);
+                let _ = writeln!(out, "  {hosts}: {}", d.what);
+                if *verdict != Verdict::Refused || all.peek().is_none_or(|next| next.detail != d.detail) {
+                    let _ = writeln!(out, "      {label}{}", d.detail);
+                }
             }
+        }
+        if !self.next.is_empty() {
+            let _ = writeln!(out, "\nNext: review the inventory, then run\n  {}", self.next.join("\n  "));
         }
         out
     }

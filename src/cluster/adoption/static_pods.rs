@@ -6,10 +6,11 @@ use serde_json::{Value, json};
 use super::answers::Manifests;
 use super::draft::Draft;
 use super::tree::{Settings, added, arguments, differences, keys, take, text};
+use crate::core::node_paths::MANIFEST_DIR;
 use crate::inventory::is_secret_key;
 
 /// The components, each with its table in the inventory.
-const TABLES: [(&str, &str); 4] = [
+pub(super) const TABLES: [(&str, &str); 4] = [
     ("etcd", "etcd"),
     ("kube-apiserver", "apiserver"),
     ("kube-controller-manager", "controller_manager"),
@@ -104,11 +105,9 @@ pub fn take_arguments(draft: &mut Draft, running: &Manifests, created: &Manifest
         if !own.is_empty() {
             draft.kept("", format!("arguments of {component}: {}", keys(&own)), format!("in [{table}.extra_args]"));
         }
-        if let Some(prefix) =
-            own.get("node-cidr-mask-size").and_then(|size| text(size).parse::<u8>().ok()).filter(|p| *p <= 32)
-        {
-            draft.set(&["network", "node_prefix"], prefix);
-        }
+        let prefix = |family: &str| text(own.get(&format!("node-cidr-mask-size{family}"))?).parse::<u8>().ok();
+        draft.set(&["network", "node_prefix"], prefix("-ipv4").or(prefix("")).filter(|length| *length <= 32));
+        draft.set(&["network", "node_prefix_v6"], prefix("-ipv6"));
         draft.set(&[table, "extra_args"], own);
     }
     let what = format!(
@@ -124,6 +123,8 @@ pub fn take_patches(draft: &mut Draft, running: &Manifests, created: &Manifests)
         let pod = parts(running, component).1;
         let mut own = added(&parts(created, component).1, &pod);
         take(&mut own, &["spec", "containers", component, "image"]);
+        // Kubespray declares one of these volumes again, and kubeadm adds it only where the host has the directory.
+        OF_CAS.iter().for_each(|name| _ = take(&mut own, &["spec", "volumes", name, "hostPath", "type"]));
         without_secrets(draft, component, &mut own);
         let own = Value::Object(own);
         for volume in own["spec"]["volumes"].as_object().into_iter().flat_map(Settings::values) {
@@ -167,13 +168,15 @@ fn without_secrets(draft: &mut Draft, component: &str, patch: &mut Settings) {
 
 /// Refuses every setting of a control plane that the pods `created` from the final inventory do not have, and the reverse.
 pub fn compare_pods(draft: &mut Draft, host: &str, running: &Manifests, created: &Manifests) {
-    let remedy = "make the static pods equal on all control planes, and restore what was removed from kubeadm's";
     for (component, _) in TABLES {
+        let remedy = &format!(
+            "make this change in {MANIFEST_DIR}/{component}.yaml on these hosts, and wait until the pod is ready"
+        );
         if running.contains_key(component) != created.contains_key(component) {
             draft.refuse(
                 host,
                 format!("{component}.yaml does not fit kubeadm's configuration: only one has this pod"),
-                remedy,
+                "correct the ConfigMap kube-system/kubeadm-config, or restore the manifest",
             );
             continue;
         }
@@ -197,7 +200,7 @@ pub fn compare_pods(draft: &mut Draft, host: &str, running: &Manifests, created:
                 .iter()
                 .any(|name| ["volumes", "volumeMounts"].iter().any(|list| path.contains(&format!(".{list}.{name}"))));
             let effect = match (has, gets) {
-                (Value::Null, _) if of_cas => continue,
+                _ if of_cas && (has.is_null() || path.ends_with(".hostPath.type")) => continue,
                 (Value::Null, _) => "would be added",
                 (_, Value::Null) => "would be lost",
                 _ => "would change",

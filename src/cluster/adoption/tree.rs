@@ -79,3 +79,8 @@ pub(super) fn release(version: &str) -> &str {
 pub(super) fn minor(version: &str) -> &str {
     release(version).rsplit_once('.').unwrap_or_default().0
 }
+
+/// The words of the command of a static pod.
+pub(super) fn command_of(pod: &mut Value) -> impl Iterator<Item = &mut Value> {
+    pod.pointer_mut("/spec/containers/0/command").and_then(Value::as_array_mut).into_iter().flatten()
+}

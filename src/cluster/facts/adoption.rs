@@ -10,7 +10,7 @@ use crate::inventory::{Inventory, Node};
 pub const ADOPTING_FILE: &str = "/etc/provision/adopting";
 
 /// The CA, and the files whose settings an adoption replaces by those of the inventory.
-const REVIEWED: [&str; 14] = [
+const REVIEWED: [&str; 16] = [
     "/etc/kubernetes/pki/ca.crt",
     "/etc/kubernetes/manifests/etcd.yaml",
     "/etc/kubernetes/manifests/kube-apiserver.yaml",
@@ -25,7 +25,11 @@ const REVIEWED: [&str; 14] = [
     "/etc/systemd/system/kubelet.service.d/10-kubeadm.conf",
     CONTAINERD_CONFIG,
     CONTAINERD_UNIT,
+    "/etc/etcd.env",
+    "/etc/kubernetes/kubelet.env",
 ];
+/// How many of them the digest covers in an inventory of a release before 0.9.
+const REVIEWED_BEFORE: usize = 14;
 
 /// How far the adoption of a host is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -51,8 +55,9 @@ impl Adoption {
                 Self::Begun
             };
         }
+        let of_first = |count: usize| fingerprint(fingerprint_probes().iter().take(count).map(&answer));
         match allowed.filter(|_| state.kubelet_conf) {
-            Some(digest) if *digest == fingerprint(fingerprint_probes().iter().map(answer)) => Self::Reviewed,
+            Some(digest) if [REVIEWED.len(), REVIEWED_BEFORE].map(of_first).contains(digest) => Self::Reviewed,
             Some(_) => Self::Changed,
             None => Self::None,
         }

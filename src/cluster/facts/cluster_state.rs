@@ -8,7 +8,7 @@ use crate::cluster::kubeadm::{Members, NodeObject};
 use crate::cluster::state::{etcd_probe, members_of_etcd, node_objects, nodes_probe};
 use crate::core::error::{Error, Result};
 use crate::host::{Answer, Host, Probe, Query};
-use crate::inventory::{EtcdMode, Inventory};
+use crate::inventory::Inventory;
 
 /// The state of a cluster from which nodes are removed.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -58,7 +58,7 @@ pub async fn cluster_state(
     concurrency: usize,
 ) -> Result<Option<ClusterState>> {
     let facts = gather(stay, hosts, concurrency).await?;
-    let stacked = stay.etcd.mode == EtcdMode::Stacked;
+    let has_members = stay.hosts.iter().any(|host| host.role.is_control_plane() && stay.has_member_on(host));
     let kubelet = |name: &String| Query::Kubelet.probe(&[name]);
     let asked: Vec<Probe> = [nodes_probe(), etcd_probe()].into_iter().chain(leaving.iter().map(kubelet)).collect();
     let ours = |name: &String| {
@@ -71,8 +71,8 @@ pub async fn cluster_state(
     let mut without_etcd = None;
     for api_host in planes {
         let Ok(nodes) = node_objects(said(&api_host, &nodes_probe())) else { continue };
-        let members = members_of_etcd(said(&api_host, &etcd_probe())).ok().filter(|_| stacked);
-        if stacked && members.is_none() {
+        let members = members_of_etcd(said(&api_host, &etcd_probe())).ok().filter(|_| has_members);
+        if has_members && members.is_none() {
             without_etcd = Some(api_host);
             continue;
         }

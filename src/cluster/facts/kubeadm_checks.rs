@@ -169,11 +169,14 @@ pub(super) fn external_etcd(
     }
     // The other control planes get the files from the first one, through the cluster.
     let first = inv.control_planes().first().is_some_and(|n| n.name == node.name);
-    if first && !host.missing_files.is_empty() && refused_by_kubeadm(inv, "ExternalEtcdClientCertificates") {
+    let mut missing = super::path_checks::etcd_files(inv, node);
+    missing.retain(|file| host.missing_files.contains(file));
+    missing.sort();
+    if first && !missing.is_empty() && refused_by_kubeadm(inv, "ExternalEtcdClientCertificates") {
         find(
             "etcd",
             Severity::Error,
-            format!("etcd.ca_file, cert_file or key_file is not there: {}", host.missing_files.join(", ")),
+            format!("etcd.ca_file, cert_file or key_file is not there: {}", missing.join(", ")),
             "copy the files of the external etcd to these paths on the host",
         );
     }

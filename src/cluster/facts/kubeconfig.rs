@@ -9,12 +9,12 @@ use crate::cluster::state::{control_plane_health, control_plane_probe};
 use crate::core::error::Result;
 use crate::core::node_paths::ADMIN_CONF;
 use crate::host::{Answer, Host, Probe};
-use crate::inventory::{EndpointMode, Inventory, Node};
+use crate::inventory::{Inventory, Node};
 
 /// Returns the text of an administrator's kubeconfig, which is a secret. It is from the first control plane in `hosts`
 /// whose API server is ready, else from the first one that has such a file; `None` when none has.
 ///
-/// The kubeconfig uses the cluster's endpoint. In the mode "haproxy", only nodes can use that endpoint. The kubeconfig
+/// The kubeconfig uses the cluster's endpoint. In the modes "haproxy" and "local", only nodes can use it. The kubeconfig
 /// then uses the API server of that control plane, and has a context for each control plane.
 ///
 /// Errors: the connection to a host was lost, or its `admin.conf` is damaged.
@@ -37,7 +37,7 @@ pub async fn kubeconfig(inv: &Inventory, hosts: &BTreeMap<String, Arc<dyn Host>>
         found = found.or(Some((admin, node)));
     }
     let Some((admin, node)) = found else { return Ok(None) };
-    if inv.endpoint.mode != EndpointMode::Haproxy {
+    if !inv.endpoint.mode.is_on_every_node() {
         return admin_kubeconfig(&admin, &inv.cluster.name, &inv.api_endpoint().authority(), &[]).map(Some);
     }
     let others = planes.iter().filter(|_| planes.len() > 1);

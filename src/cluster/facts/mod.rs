@@ -21,6 +21,7 @@ mod model;
 mod network_checks;
 mod nodes;
 mod package_checks;
+mod path_checks;
 mod preflight;
 mod program_checks;
 mod reach;

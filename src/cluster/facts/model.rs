@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::adoption::{Adoption, adoption_probes};
 use super::finding::Severity;
 use super::nodes::NodeList;
+use super::path_checks::{asks_external_etcd, named_paths};
 use super::site::{Site, directories};
 use crate::cluster::Budget;
 use crate::cluster::kubeadm::{Certificate, EtcdMember, Members, Stranger};
@@ -15,9 +16,9 @@ use crate::cluster::state::etcd_space::member_hosts;
 use crate::cluster::state::network::NetworkPrograms;
 use crate::cluster::state::packages::packages_probe;
 use crate::cluster::state::{
-    EtcdHost, Membership, ModuleState, NodeKeys, NodeState, Unmanaged, UpgradeState, certs_probe, etcd_host_probe,
-    etcd_identity_probe, external_etcd_probe, membership, node_keys_probe, node_state_probe, registry_probe,
-    unmanaged_probe, upgrade_probe,
+    EtcdHost, Membership, ModuleState, NodeKeys, NodeState, SiteBalancer, Unmanaged, UpgradeState, certs_probe,
+    etcd_host_probe, etcd_identity_probe, external_etcd_probe, membership, node_keys_probe, node_state_probe,
+    registry_probe, unmanaged_probe, upgrade_probe,
 };
 use crate::core::node_paths::{
     CNI_CONF, FIREWALL_UNIT_FILE, METRICS_TIMER_FILE, NETWORK_CONF, PACKAGE_UPDATE, SELINUX_BEFORE, SITE_RECORDS,
@@ -25,7 +26,7 @@ use crate::core::node_paths::{
 };
 use crate::core::{Digest, Reading};
 use crate::host::{Probe, Query};
-use crate::inventory::{Arch, EtcdMode, Inventory, Node, PackageKind, SelinuxMode};
+use crate::inventory::{Arch, EndpointMode, Inventory, Node, PackageKind, SelinuxMode};
 
 /// Commands that a host must have before provision changes it.
 pub const NEEDED_COMMANDS: &str =
@@ -240,6 +241,12 @@ pub struct HostCertificates {
 }
 
 impl HostFacts {
+    /// The balancer of another tool through which this worker reaches the API.
+    #[must_use]
+    pub fn site_balancer(&self, inv: &Inventory, node: &Node) -> Option<&SiteBalancer> {
+        let is_endpoint = inv.endpoint.mode == EndpointMode::Local && !node.role.is_control_plane();
+        self.unmanaged.balancer.as_ref().filter(|_| is_endpoint)
+    }
     /// The architecture; `None` when provision does not support it.
     #[must_use]
     pub fn arch(&self) -> Option<Arch> {
@@ -362,7 +369,7 @@ impl Facts {
 /// also reads the state of the cluster.
 #[must_use]
 pub fn fact_probes(inv: &Inventory, node: &Node, of_cluster: bool) -> Vec<Probe> {
-    let files: Vec<&str> = external_files(inv, node).into_iter().filter(|f| !f.contains(char::is_whitespace)).collect();
+    let files: Vec<String> = named_paths(inv, node).into_iter().filter(|f| !f.contains(char::is_whitespace)).collect();
     let components = if node.role.runs_workloads() { inv.declared_components() } else { Vec::new() };
     let (mut commands, mut modules, mut dirs) = (vec![NEEDED_COMMANDS], vec![NEEDED_MODULES], directories(inv, node));
     commands.extend(inv.own_firewall().is_some().then_some("nft"));
@@ -423,19 +430,6 @@ pub fn fact_probes(inv: &Inventory, node: &Node, of_cluster: bool) -> Vec<Probe>
     probes.extend(RUNTIME_FILES.map(|path| Probe::File(path.into())));
     probes.push(Probe::Unit(RUNTIME_UNIT.into()));
     probes
-}
-
-/// The files for an external etcd that provision does not build. A control plane must have them.
-fn external_files<'a>(inv: &'a Inventory, node: &Node) -> Vec<&'a str> {
-    if !asks_external_etcd(inv, node) {
-        return Vec::new();
-    }
-    [&inv.etcd.ca_file, &inv.etcd.cert_file, &inv.etcd.key_file].into_iter().filter_map(|f| f.as_deref()).collect()
-}
-
-/// Whether the node is a control plane of a cluster with an external etcd that provision does not build.
-fn asks_external_etcd(inv: &Inventory, node: &Node) -> bool {
-    inv.etcd.mode == EtcdMode::External && inv.etcd.hosts.is_empty() && node.role.is_control_plane()
 }
 
 /// The probe for the disruption budgets. It returns them only when a node has another version than the inventory.

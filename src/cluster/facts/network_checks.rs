@@ -6,6 +6,7 @@ use ipnet::IpNet;
 
 use super::finding::Severity;
 use super::model::HostFacts;
+use super::site::NAME_SERVER;
 use super::site::Route;
 use crate::inventory::{CniPlugin, Inventory, Node};
 
@@ -75,7 +76,9 @@ pub(super) fn hidden(
             report(new, format!("the address {} of {}", address.net, address.interface));
         }
         let peers = site.peers.iter().map(|(ip, what)| (*ip, what.as_str())).chain(servers(inv));
-        for (ip, what) in peers.filter(|(ip, _)| net.contains(ip)).take(5) {
+        // Kubespray lists the DNS of the cluster in /etc/resolv.conf of its nodes.
+        let is_cluster_dns = |what: &str| key == "services" && what == NAME_SERVER && host.state.kubelet_conf;
+        for (ip, what) in peers.filter(|(ip, what)| net.contains(ip) && !is_cluster_dns(what)).take(5) {
             report(new, format!("{what} {ip}"));
         }
         let of_cluster = |route: &Route| {

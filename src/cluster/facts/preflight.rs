@@ -40,7 +40,9 @@ fn needed_ports(inv: &Inventory, node: &Node, host: &HostFacts) -> Vec<u16> {
             ports.extend([2379, 2380]);
         }
     }
-    if matches!(inv.endpoint.mode, EndpointMode::Haproxy | EndpointMode::KeepalivedHaproxy) {
+    if matches!(inv.endpoint.mode, EndpointMode::Haproxy | EndpointMode::KeepalivedHaproxy)
+        || inv.endpoint.mode == EndpointMode::Local && !node.role.is_control_plane()
+    {
         ports.push(inv.api_endpoint().port);
     }
     if inv.registry.is_served_by(&node.name) {
@@ -113,6 +115,7 @@ fn one_host(inv: &Inventory, facts: &Facts, node: &Node, host: &HostFacts, all: 
         other_runtimes(inv, node, host, &mut find);
         interface(inv, node, host, new, &mut find);
         super::dns_checks::name_servers(inv, facts, host, joins, &mut find);
+        super::path_checks::missing_paths(inv, &host.missing_files, joins, &mut find);
         if joins {
             kubeadm_checks(inv, node, host, &mut find);
         }

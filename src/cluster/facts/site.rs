@@ -15,6 +15,9 @@ pub(super) const SBIN_DIR: &str = "/usr/local/sbin";
 pub(super) const CNI_DIR: &str = "/opt/cni/bin";
 pub(super) const KUBELET_DIR: &str = "/var/lib/kubelet";
 
+/// What a name server is called in [`Site::peers`].
+pub(super) const NAME_SERVER: &str = "the name server";
+
 /// The facts that `site.sh` prints.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -155,7 +158,7 @@ impl Site {
                     .extend(value.split_once(' ').and_then(|(link, mtu)| Some((link.into(), mtu.parse().ok()?)))),
                 "advertised" => site.advertised.extend(is_interface(value).then(|| value.into())),
                 "route" => site.route(value),
-                "name_server" => site.peers.extend(value.parse().ok().map(|ip| (ip, "the name server".into()))),
+                "name_server" => site.peers.extend(value.parse().ok().map(|ip| (ip, NAME_SERVER.into()))),
                 "host" => {
                     let entry = value.split_once(' ').and_then(|(ip, name)| Some((ip.parse().ok()?, name)));
                     if let Some((ip, name)) = entry {

@@ -16,6 +16,8 @@ pub const ETCD_DIRECTORIES: [&str; 2] = ["data-dir", "wal-dir"];
 pub struct KeptArguments {
     /// Those of [`ETCD_DIRECTORIES`] that are set.
     pub etcd_directories: BTreeMap<String, String>,
+    /// The endpoints of an external etcd.
+    pub etcd_endpoints: Vec<String>,
     /// `None` when the controller manager assigns no subnets.
     pub node_prefixes: Option<NodePrefixes>,
 }
@@ -35,6 +37,8 @@ impl KeptArguments {
             v6: mask(&format!("{MASK}-ipv6")).or(mask(MASK).filter(|_| is_v6)).unwrap_or(NodePrefixes::DEFAULT.v6),
         };
         let assigns = manager.get("allocate-node-cidrs").is_none_or(|assigns| assigns != "false");
-        Some(Self { etcd_directories, node_prefixes: assigns.then_some(prefixes) })
+        let endpoints = all["etcd"]["external"]["endpoints"].as_array().into_iter().flatten();
+        let etcd_endpoints = endpoints.filter_map(|url| Some(url.as_str()?.to_owned())).collect();
+        Some(Self { etcd_directories, etcd_endpoints, node_prefixes: assigns.then_some(prefixes) })
     }
 }

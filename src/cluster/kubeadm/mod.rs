@@ -47,6 +47,7 @@ pub use quorum::{MemberState, Quorum, member_state, quorum, voters};
 pub use requests::{Authority, KubeConfig, Placed, Request, Usage, placed, requests};
 pub(crate) use requests::{CLUSTER_ADMINS_SINCE, held, purpose, serving_request, subject};
 pub(crate) use serving::approval;
+pub(crate) use settings::etcd_arguments;
 pub use settings::{ClusterSettings, ControlPlaneSettings, KubeletSettings, StaticPods, has_all};
 pub(crate) use settings::{KUBEADM_FLAGS, sans, words as kubelet_flags};
 pub use signed::{Signed, signed, signed_for};

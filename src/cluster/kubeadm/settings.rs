@@ -11,7 +11,7 @@ use std::net::IpAddr;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Value, json};
 use x509_parser::extensions::GeneralName;
 use x509_parser::pem::Pem;
 
@@ -25,7 +25,7 @@ use crate::core::error::{Context as _, Result};
 use crate::core::escape::{environment_quoted, environment_value, environment_word, environment_words};
 use crate::core::limits::yaml;
 use crate::core::pem::address;
-use crate::inventory::{EtcdMode, Inventory, Node, REPEATED};
+use crate::inventory::{EtcdAccess, EtcdMode, Inventory, Node, REPEATED};
 
 const API_SERVER: &str = "kube-apiserver";
 const CONTROLLER_MANAGER: &str = "kube-controller-manager";
@@ -48,6 +48,9 @@ pub struct ControlPlaneSettings {
     /// The digest of the patches, by component.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub patches: BTreeMap<String, String>,
+    /// The arguments with which the API server reaches the etcd of `[etcd] hosts`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub etcd_access: BTreeMap<String, String>,
 }
 
 impl ControlPlaneSettings {
@@ -78,6 +81,7 @@ impl ControlPlaneSettings {
             mounts: mounts.collect(),
             etcd_tag,
             patches: patch_digests(inv),
+            etcd_access: etcd_access(inv),
         }
     }
 
@@ -99,10 +103,11 @@ impl ControlPlaneSettings {
     }
 
     /// Whether these settings were the last ones that were applied to a host that keeps the copy `kept`. The tag of
-    /// etcd does not count: an older image leaves nothing behind, and the manifest itself shows which image runs.
+    /// etcd and the access to it do not count: earlier values leave nothing behind, and the manifests show the present ones.
     #[must_use]
     pub fn is_kept(&self, kept: &str) -> bool {
-        Self::read(kept).is_some_and(|k| k.without_etcd_tag() == self.clone().without_etcd_tag())
+        let lasting = |settings: Self| Self { etcd_access: BTreeMap::new(), ..settings.without_etcd_tag() };
+        Self::read(kept).is_some_and(|kept| lasting(kept) == lasting(self.clone()))
     }
 
     /// Returns the components in the order in which they are restarted.
@@ -130,7 +135,8 @@ impl ControlPlaneSettings {
         };
         let has = |name: &str| {
             let pod = found.pods.get(name);
-            let args = self.extra_args.get(name).into_iter().flatten();
+            let of_etcd = self.etcd_access.iter().filter(|_| name == API_SERVER);
+            let args = self.extra_args.get(name).into_iter().flatten().chain(of_etcd);
             let mut mounts = self.mounts.get(name).into_iter().flatten();
             pod.is_some_and(|pod| {
                 args.into_iter()
@@ -173,9 +179,26 @@ impl ControlPlaneSettings {
             all["apiServer"]["certSANs"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
         self.extra_args.iter().all(|(name, wanted)| has(&arguments(&part(name)["extraArgs"]), wanted))
             && self.mounts.iter().all(|(name, wanted)| mounted(name, wanted))
+            && has(&etcd_arguments(&all["etcd"]["external"]), &self.etcd_access)
             && self.cert_sans.iter().all(|s| sans.contains(s.as_str()))
             && self.etcd_tag.as_deref().is_none_or(|tag| all["etcd"]["local"]["imageTag"].as_str() == Some(tag))
     }
+}
+
+fn etcd_access(inv: &Inventory) -> BTreeMap<String, String> {
+    let EtcdAccess { endpoints, ca_file, cert_file, key_file } = inv.etcd_access();
+    let external = json!({ "endpoints": endpoints, "caFile": ca_file, "certFile": cert_file, "keyFile": key_file });
+    let mut all = etcd_arguments(&external);
+    all.retain(|name, _| !inv.etcd_nodes().is_empty() && !inv.apiserver.extra_args.contains_key(name));
+    all
+}
+
+/// The arguments of the API server that kubeadm creates from `etcd.external` of its configuration.
+pub(crate) fn etcd_arguments(external: &Value) -> BTreeMap<String, String> {
+    let urls: Vec<&str> = external["endpoints"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
+    let files = [("etcd-cafile", "caFile"), ("etcd-certfile", "certFile"), ("etcd-keyfile", "keyFile")];
+    let files = files.into_iter().filter_map(|(name, key)| Some((name.to_owned(), external[key].as_str()?.to_owned())));
+    files.chain((!urls.is_empty()).then(|| ("etcd-servers".to_owned(), urls.join(",")))).collect()
 }
 
 /// Reads extra arguments in both formats: a map, or a list of names and values.

@@ -91,10 +91,12 @@ fn case(query: Query) -> (Reader, &'static str) {
 
 /// `Cg==` is an empty line in base64.
 const FOUND_CLUSTER: &str = "cluster=Cg==\nproxy=Cg==\nproxy_image=Cg==\ncoredns_image=Cg==\nendpoints=Cg==\nimages=Cg==\n\
+    proxy_kubeconfig=Cg==\ncoredns=Cg==\nworkloads=Cg==\n\
     nodes=eyJpdGVtcyI6W119\ndefaults=a2luZDogS3ViZWxldENvbmZpZ3VyYXRpb24KLS0tCmtpbmQ6IEt1YmVQcm94eUNvbmZpZ3VyYXRpb24=";
 const FOUND_NODE: &str = "hostname=a\nserver=a\nkubeadm=a\nrunc=a\nkubelet_program=a\ncontainerd_program=a\noverrides=\n\
     kubelet_command=Cg==\nkubelet_config=Cg==\nkubelet_flags=Cg==\ncontainerd_command=Cg==\ncontainerd_config=Cg==\n\
-    containerd_default=Cg==\ncontainerd_imports=Cg==\nnetworks=Cg==\ncertificate=Cg==\nmanifests=Cg==";
+    containerd_default=Cg==\ncontainerd_imports=Cg==\nnetworks=Cg==\ncertificate=Cg==\nmanifests=Cg==\n\
+    api_listeners=0\nkubelet_unit=Cg==\ncontainerd_unit=Cg==";
 const NO_ROTATION: &str = "begun=no\nkey=no\nstaged=no";
 
 fn is_rotation(certificates: &Answer, state: &Answer) -> bool {

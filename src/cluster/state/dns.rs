@@ -8,8 +8,9 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
+pub use self::corefile::CoreDns;
 pub(crate) use self::corefile::{
-    Author, CoreDns, Installed, ROLLOUT_MARK, Upstream, corefile, corefile_probe, without_credentials,
+    Author, Installed, ROLLOUT_MARK, Upstream, corefile, corefile_probe, without_credentials,
 };
 pub use self::resolver::Resolver;
 pub(crate) use self::resolver::resolver_probe;

@@ -32,6 +32,19 @@ pub struct EtcdHost {
     /// The release of the installed etcd.
     #[serde(default)]
     pub version: Option<String>,
+    #[serde(skip)]
+    pub site: Option<SiteMember>,
+}
+
+/// A member that Kubespray or KubeKey installed as a unit, and that provision has not taken over.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SiteMember {
+    /// Its name in etcd.
+    pub name: String,
+    /// Whether its unit runs.
+    pub active: bool,
+    /// The digest of its CA if the host has the key.
+    pub ca: Option<Digest>,
 }
 
 /// The probe for the certificates of a member.
@@ -71,7 +84,12 @@ pub fn external_etcd(answer: &Answer) -> Result<BTreeMap<String, String>> {
 /// Reads the answers to [`etcd_host_probe`] and [`etcd_identity_probe`].
 pub fn etcd_host(host: &Answer, identity: &Answer) -> Result<EtcdHost> {
     let fields = host.fields()?;
+    let site = |name: String| -> Result<SiteMember> {
+        let ca = fields.optional("site_ca").map(|hex| hex.parse()).transpose()?;
+        Ok(SiteMember { name, active: fields.flag("site_active")?, ca })
+    };
     Ok(EtcdHost {
+        site: fields.optional("site_name").map(site).transpose()?,
         ca: Identity::read(identity)?.ca(),
         data: fields.flag("data")?,
         formed: fields.flag("formed")?,

@@ -7,4 +7,10 @@ echo "active=$(yes_no systemctl is-active --quiet provision-etcd.service)"
 v=$(timeout 5 /usr/local/bin/etcd --version 2>/dev/null | sed -n 's/^etcd Version: *\([0-9A-Za-z.+-]\{1,40\}\)$/\1/p')
 [ -z "$v" ] || echo "version=$v"
 sed -n 's/^ETCD_INITIAL_CLUSTER_STATE=/initial=/p' /etc/provision/etcd/initial.env 2>/dev/null
+# The member of Kubespray or KubeKey. Its takeover removes the unit last.
+if [ -e /etc/systemd/system/etcd.service ] && [ -s /etc/etcd.env ]; then
+    echo "site_name=$(sed -n 's/^ETCD_NAME=//p' /etc/etcd.env | tail -n 1 | tr -d '"')"
+    echo "site_active=$(yes_no systemctl is-active --quiet etcd.service)"
+    [ ! -s /etc/ssl/etcd/ssl/ca-key.pem ] || echo "site_ca=$(sha256sum </etc/ssl/etcd/ssl/ca.pem | cut -c1-64)"
+fi
 exit 0

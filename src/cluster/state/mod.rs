@@ -45,10 +45,10 @@ pub use cluster::{
     ControlPlaneHealth, certs_probe, cluster_status, cluster_status_probe, control_plane_health, control_plane_probe,
     etcd_probe, etcd_quorum_probe, health_of_etcd, is_unanswered, members_of_etcd, node_objects, nodes_probe,
 };
-pub use dns::Resolver;
+pub use dns::{CoreDns, Resolver};
 pub(crate) use dns::{Crowded, DNS, DNS_MARK, crowded};
 pub use etcd::{
-    ETCD_CLIENT, ETCD_UNIT, EtcdHost, etcd_client_probe, etcd_host, etcd_host_probe, etcd_identity_probe,
+    ETCD_CLIENT, ETCD_UNIT, EtcdHost, SiteMember, etcd_client_probe, etcd_host, etcd_host_probe, etcd_identity_probe,
     external_etcd, external_etcd_probe,
 };
 pub use file::{block_of, with_block};
@@ -63,7 +63,7 @@ pub use readable::readable;
 pub use registry::{registry_ca, registry_probe};
 pub use serving::{Approval, Kubelet, Serving, serving_probe};
 pub use system::{ModuleState, module_probe, module_state};
-pub use unmanaged::{Unmanaged, unmanaged, unmanaged_probe};
+pub use unmanaged::{SiteBalancer, Unmanaged, unmanaged, unmanaged_probe};
 pub use upgrade::{UpgradeState, is_marked, plain_version, upgrade_probe, upgrade_state};
 pub(crate) use upgrade::{losses, movable_pods, pods_probe};
 pub use workloads::{Workload, Workloads};

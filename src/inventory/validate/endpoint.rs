@@ -45,11 +45,12 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
             "add host = \"api.example.internal\", or its address",
         )),
         EndpointMode::External => {}
-        EndpointMode::Haproxy => {
+        EndpointMode::Haproxy | EndpointMode::Local => {
             if address.is_some() {
+                let mode = if endpoint.mode == EndpointMode::Local { "local" } else { "haproxy" };
                 found.push(Finding::error(
                     at(["endpoint", "host"]),
-                    "with mode \"haproxy\" the host is a name, not an address",
+                    format!("with mode \"{mode}\" the host is a name, not an address"),
                     "every node resolves it to itself through /etc/hosts; remove it to use a default name",
                 ));
             }
@@ -64,7 +65,7 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
             "remove the key to use 8443, or choose another port",
         ));
     }
-    let direct = matches!(endpoint.mode, EndpointMode::FirstNode | EndpointMode::KubeVip);
+    let direct = matches!(endpoint.mode, EndpointMode::FirstNode | EndpointMode::KubeVip | EndpointMode::Local);
     if direct && endpoint.port.is_some_and(|p| p != API_PORT) {
         found.push(Finding::error(
             at(["endpoint", "port"]),
@@ -187,6 +188,7 @@ fn useless(inventory: &Inventory, found: &mut Vec<Finding>) {
         ("virtual_router_id", endpoint.virtual_router_id.is_some(), keepalived),
         ("keepalived_image", endpoint.keepalived_image.is_some(), keepalived),
         ("image", endpoint.image.is_some(), pods),
+        ("replace_balancers", endpoint.replace_balancers, endpoint.mode == EndpointMode::Local),
     ] {
         if set && !read {
             found.push(Finding::warning(

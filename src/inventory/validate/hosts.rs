@@ -11,7 +11,7 @@ use super::syntax::{
 };
 use crate::inventory::redact::shown;
 use crate::inventory::tree::{Finding, Path, at, under};
-use crate::inventory::{EndpointMode, EtcdMode, Host, Inventory, Jumps, Node, Role, Sudo, SudoMethod};
+use crate::inventory::{EtcdMode, Host, Inventory, Jumps, Node, Role, Sudo, SudoMethod};
 
 /// The maximum length of a label's value.
 const MAX_NODE_NAME: usize = 63;
@@ -88,7 +88,7 @@ fn check_name(inventory: &Inventory, host: &Host, path: &Path, found: &mut Vec<F
         ));
     }
     // Every node resolves the endpoint's name to itself, so no host can have that name.
-    if inventory.endpoint.mode == EndpointMode::Haproxy && inventory.api_endpoint().host == host.name {
+    if inventory.endpoint.mode.is_on_every_node() && inventory.api_endpoint().host == host.name {
         found.push(Finding::error(
             path(),
             format!("\"{}\" is the name of the API endpoint too", shown(&host.name)),

@@ -10,11 +10,11 @@ use crate::plan::model::Step;
 
 /// The inventory after these hosts are removed from it.
 ///
-/// Errors (`Refused`): one of them runs a member of an external etcd, or the other hosts could not replace what only
+/// Errors (`Refused`): one of them runs only a member of etcd, or the other hosts could not replace what only
 /// these hosts do.
 pub fn without(inv: &Inventory, names: &[String]) -> Result<Inventory> {
     let gone = |name: &String| names.contains(name);
-    if let Some(member) = names.iter().find(|n| inv.etcd.runs_on(n)) {
+    if let Some(member) = inv.etcd_nodes().iter().find(|n| n.role == Role::Etcd && gone(&n.name)).map(|n| &n.name) {
         return Err(Error::refused(format!("{member} runs a member of the etcd of [etcd] hosts; nothing was changed"))
             .on(member)
             .hint(format!(
@@ -29,6 +29,7 @@ pub fn without(inv: &Inventory, names: &[String]) -> Result<Inventory> {
     let mut rest = inv.clone();
     rest.hosts.retain(|h| !gone(&h.name));
     rest.registry.hosts.retain(|h| !gone(h));
+    rest.etcd.hosts.retain(|h| !gone(h));
     if rest.control_planes().is_empty() {
         return Err(Error::refused(format!("without {} the inventory has no control plane", names.join(", ")))
             .hint("to end the cluster, run `provision reset --all`")
@@ -36,6 +37,10 @@ pub fn without(inv: &Inventory, names: &[String]) -> Result<Inventory> {
                 "to move the control plane, add another one to the inventory and run `provision node replace OLD NEW`, \
                  which joins the new one first",
             ));
+    }
+    if rest.etcd_nodes().is_empty() && !inv.etcd_nodes().is_empty() {
+        return Err(Error::refused(format!("without {} etcd has no member", names.join(", ")))
+            .hint("add another control plane to [etcd] hosts, then run this command again"));
     }
     if rest.registry.mode == RegistryMode::Builtin && rest.registry.hosts.is_empty() {
         return Err(Error::refused(format!("{} serves all images of the built-in registry", names.join(", ")))
@@ -109,6 +114,10 @@ pub fn may_replace(inv: &Inventory, cluster_state: &ClusterState, old: &str, new
         return Err(Error::refused(format!("{old} is a {was}, and {new} would be a {is}")).hint(format!(
             "set the role of {new} to that of {old}, or run `provision apply`, then `provision node remove {old}`"
         )));
+    }
+    if !inv.has_member_on(host) && cluster_state.members.as_ref().is_some_and(|all| all.of(old, None).is_some()) {
+        return Err(Error::refused(format!("{old} runs a member of etcd, and {new} would not"))
+            .hint(format!("add {new} to [etcd] hosts, then run this command again")));
     }
     let leaving = Leaving::new(inv, cluster_state, old);
     if leaving.hidden {

@@ -58,7 +58,7 @@ async fn continues(name: &str, one_in: usize) {
         }
         assert_sound(&case.fake, &what);
         // New keys differ in every run.
-        if !["ca", "encryption key", "token key", "renewal"].contains(&name) {
+        if !["ca", "encryption key", "token key", "renewal", "takeover"].contains(&name) {
             let mut found = snapshot(&case.fake);
             found.forget_kept();
             assert_eq!(found, wanted, "{what}");
@@ -98,5 +98,6 @@ tests! {
     killed_upgrade_with_settings_continues_under_its_plan: "upgrade with settings", 2;
     killed_change_of_files_continues_under_its_plan: "site", 1;
     killed_adoption_continues_under_its_plan: "adoption", 1;
+    killed_takeover_of_etcd_continues_under_its_plan: "takeover", 1;
     killed_reboot_continues_under_its_plan: "reboot", 1;
 }
