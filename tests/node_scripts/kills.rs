@@ -1,12 +1,12 @@
 //! The scripts that change the most state, killed at each of their commands. Actions, scripts and probes are real;
-//! `kills/programs` imitates systemctl, ctr, kubeadm, kubectl and swapon.
+//! `kills/programs` imitates systemctl, ctr, etcdctl, kubeadm, kubectl and swapon.
 
 mod node;
 mod sweep;
 
 use provision::action::{
     Action, ControlPlaneSettings, KeepVersion, KubeadmUpgrade, KubeletSettings, PlaceCertificates, ResetHost,
-    ResetPartial, RuntimeSettings, WaitNodeVersion,
+    ResetPartial, RuntimeSettings, TakeOverEtcd, WaitNodeVersion,
 };
 use provision::cluster::kubeadm::Placed;
 
@@ -132,6 +132,44 @@ fn adopted_kubelet_that_does_not_start_gets_its_previous_unit_after_any_kill() {
     let sweep = Sweep { rolls_back: true, ..Sweep::of("adoption of a kubelet, rolled back") };
     let (start, end) = adopt_kubelet(&sweep, "broken");
     assert_eq!(below(&end, &["/run/node/", "/etc/"]), below(&start, &["/run/node/", "/etc/"]));
+}
+
+/// Moves the etcd member of Kubespray to a unit with this text.
+fn take_over_etcd(sweep: Sweep<'_>, unit: &str) -> (State, State) {
+    let node = Node::new(&format!(
+        "worker; cd /etc/systemd/system; mkdir -p multi-user.target.wants /etc/provision/etcd
+        files $PWD/etcd.service /var/lib/etcd/member/db /usr/local/bin/etcd; write $PWD/provision-etcd.service {unit}
+        write /etc/etcd.env ETCD_NAME=etcd1 ETCD_DATA_DIR=/var/lib/etcd; systemctl enable --now etcd"
+    ));
+    // A unit that starts without the data would begin as an empty member.
+    let only_the_unit_with_the_data_starts = |now: &State| {
+        let units =
+            [("etcd", "/var/lib/etcd/member/db"), ("provision-etcd", "/var/lib/private/provision-etcd/member/db")];
+        let starts = |unit| ["enabled", "active"].iter().any(|is| now.contains_key(&format!("/run/node/{is}/{unit}")));
+        units.iter().filter(|(_, data)| now.contains_key(*data)).count() == 1
+            && units.iter().all(|(unit, data)| now.contains_key(*data) || !starts(unit))
+    };
+    // systemd forgets a unit that is neither enabled nor active, also without a reload.
+    let (invariant, ignored) = (&only_the_unit_with_the_data_starts, &["/run/node/units"]);
+    let unguarded = &["/var/lib/etcd/member/db"];
+    Sweep { invariant, ignored, unguarded, ..sweep }.run(&node, &TakeOverEtcd { member: "etcd1".into(), timeout_s: 0 })
+}
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
+fn etcd_member_is_taken_over_with_its_data_after_any_kill() {
+    let (_, end) = take_over_etcd(Sweep::of("takeover of an etcd member"), "ours");
+    assert!(end["/run/node/active/provision-etcd"].1.starts_with("old /var/lib/etcd/member/db\nours"));
+    assert!(!end.contains_key("/etc/systemd/system/etcd.service"));
+}
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
+fn etcd_member_that_does_not_start_gets_its_previous_unit_after_any_kill() {
+    let sweep = Sweep { rolls_back: true, ..Sweep::of("takeover of an etcd member, rolled back") };
+    let (start, end) = take_over_etcd(sweep, "broken");
+    let paths = ["/run/node/active/", "/run/node/enabled/", "/etc/", "/var/lib/etcd/", "/var/lib/private/"];
+    assert_eq!(below(&end, &paths), below(&start, &paths));
 }
 
 fn change_runtime(sweep: Sweep<'_>, text: &str) -> (State, State) {

@@ -12,9 +12,14 @@ start() {
     case $unit in
     kubelet) set -- /var/lib/kubelet/config.yaml /var/lib/kubelet/kubeadm-flags.env ;;
     containerd) set -- /etc/containerd/config.toml ;;
+    etcd) set -- /var/lib/etcd/member/db ;;
+    provision-etcd)
+        command ln -sfn private/provision-etcd /var/lib/provision-etcd
+        set -- /var/lib/provision-etcd/member/db /etc/systemd/system/provision-etcd.service
+        ;;
     esac
     if grep -qs broken "$@"; then command rm -f "$node/active/$unit"; exit 1; fi
-    cat "$@" "/usr/local/bin/$unit" >"$node/active/$unit"
+    cat "$@" "/usr/local/bin/${unit#provision-}" >"$node/active/$unit"
     read -r up _ </proc/uptime
     echo $((${up%.*} * 1000000 + (1${up#*.} - 98) * 10000)) >/run/private/started
     [ "$unit" = kubelet ] || return 0
@@ -40,7 +45,10 @@ show)
 start) [ -e "$node/active/$unit" ] || { step systemctl start "$unit"; start; } ;;
 restart) step systemctl restart "$unit"; start ;;
 stop) [ ! -e "$node/active/$unit" ] || rm "$node/active/$unit" ;;
-enable) [ -e "$node/enabled/$unit" ] || { step systemctl enable "$unit"; : >"$node/enabled/$unit"; } ;;
+enable)
+    [ -e "$node/enabled/$unit" ] || { step systemctl enable "$unit"; : >"$node/enabled/$unit"; }
+    [ "$1" != --now ] || exec "$0" start "$unit"
+    ;;
 disable) ! any_exists "$node/enabled/$unit" "$node/active/$unit" || rm -f "$node/enabled/$unit" "$node/active/$unit" ;;
 daemon-reload) step systemctl daemon-reload; cat /etc/systemd/system/*.service >$node/units 2>/dev/null || : ;;
 esac
