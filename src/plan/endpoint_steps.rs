@@ -23,12 +23,22 @@ fn site_balancer<'a>(input: &Input<'a>, node: &Node) -> Option<&'a SiteBalancer>
     input.facts.hosts.get(&node.name)?.site_balancer(input.inv, node)
 }
 
+/// The reason why haproxy replaces the balancer of another tool although that lists the control planes.
+///
+/// A new kubelet starts the containers of a static pod again before it stops the old ones. A balancer that does not share
+/// its port then fails for a while, and kube-proxy misses the pods that the drain of the next node moves.
+fn replaced_anyway(input: &Input<'_>, node: &Node) -> Option<&'static str> {
+    let upgrade = "the restart of its balancer by a new kubelet would cut the node off from the API";
+    let asked = input.inv.endpoint.replace_balancers.then_some("endpoint.replace_balancers is set");
+    asked.or(input.upgrading.contains(&node.name).then_some(upgrade))
+}
+
 /// Whether the balancer of another tool stays. An interrupted replacement has left a second manifest beside it.
 fn keeps(input: &Input<'_>, node: &Node, theirs: &SiteBalancer) -> bool {
     let ours = format!("{MANIFEST_DIR}/haproxy.yaml");
     let mut pods = input.facts.hosts.get(&node.name).into_iter().flat_map(|host| &host.unmanaged.pods);
     let has_begun = theirs.manifest != ours && pods.any(|(path, _)| *path == ours);
-    is_member(input, node) && !has_begun && !input.inv.endpoint.replace_balancers && theirs.serves(&input.planes)
+    is_member(input, node) && !has_begun && replaced_anyway(input, node).is_none() && theirs.serves(&input.planes)
 }
 
 /// The inventory with the interface of this control plane for the virtual address: the named one, or that of its address.
@@ -78,10 +88,8 @@ fn pods(input: &Input<'_>, node: &Node, init: bool) -> Result<Vec<Pod>> {
         EndpointMode::Local if !control_plane => match site_balancer(input, node) {
             Some(theirs) if keeps(input, node, theirs) => Vec::new(),
             Some(theirs) => {
-                let (pod, of_config, why) = haproxy(match inv.endpoint.replace_balancers {
-                    true => "endpoint.replace_balancers is set",
-                    false => "the balancer of this host does not list the control planes of the inventory",
-                })?;
+                let stale = "the balancer of this host does not list the control planes of the inventory";
+                let (pod, of_config, why) = haproxy(replaced_anyway(input, node).unwrap_or(stale))?;
                 vec![(ReplaceEndpointPod { replaces: Some(theirs.manifest.clone()), ..pod }, of_config, why)]
             }
             None => vec![haproxy("load balancer for the API on this host")?],

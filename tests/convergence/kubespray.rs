@@ -17,18 +17,24 @@ const NGINX: &str = "/etc/kubernetes/manifests/nginx-proxy.yml";
 const HAPROXY: &str = "/etc/kubernetes/manifests/haproxy.yaml";
 const SPARE: &str = "[[hosts]]\nname = \"cp4\"\nrole = \"control-plane\"\naddress = \"192.168.10.14\"\n";
 
+/// A bundle that has etcd as a program.
+fn with_etcd(inv: &Inventory) -> BundleManifest {
+    let mut parts = bundle(inv);
+    parts.artifacts.retain(|artifact| !artifact.name.contains("/etcd:"));
+    let etcd = parts.artifacts.iter_mut().find(|artifact| artifact.name == "etcd").unwrap();
+    let mut program = etcd.members[0].clone();
+    (program.path, program.digest) = ("etcd-v3/etcd".into(), Digest::of(b"etcd"));
+    etcd.members.push(program);
+    parts
+}
+
 /// The cluster, and the text of the inventory that `provision adopt` would write, without `[adopt]`.
 pub async fn sprayed() -> (FakeCluster, BundleManifest, String) {
     let text = INVENTORY.replace("mode = \"haproxy\"", "mode = \"local\"")
         + "[upgrade]\nsoak_s = 0\n[controller_manager.extra_args]\nallocate-node-cidrs = \"false\"\n\
            [etcd]\nmode = \"external\"\nhosts = [\"cp1\", \"cp2\", \"cp3\"]\n";
     let inv = read(&text);
-    let mut parts = bundle(&inv);
-    parts.artifacts.retain(|artifact| !artifact.name.contains("/etcd:"));
-    let etcd = parts.artifacts.iter_mut().find(|artifact| artifact.name == "etcd").unwrap();
-    let mut program = etcd.members[0].clone();
-    (program.path, program.digest) = ("etcd-v3/etcd".into(), Digest::of(b"etcd"));
-    etcd.members.push(program);
+    let parts = with_etcd(&inv);
     let fake = FakeCluster::new(&read(&format!("{text}{SPARE}")).nodes(), &inv.cluster.version);
     need(&fake, &inv, &parts);
     apply_once(&fake, &inv, &parts).await.unwrap_or_else(|e| panic!("{}", e.report()));
@@ -137,6 +143,17 @@ async fn balancers_are_replaced_on_request_also_after_a_kill() {
     while let Some(Faulted { fake, what, .. }) = sweep.next_fault().await {
         converge(&fake, &inv, &parts, 1).await.unwrap_or_else(|e| panic!("{what}: {e}"));
         assert!(is_replaced(&fake), "{what}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn balancers_are_replaced_before_an_upgrade_drains_a_node() {
+    let (fake, _, mut inv, _) = adopted().await;
+    inv.cluster.version = "1.36.3".into();
+    let ids = plan_ids(&fake, &inv, &with_etcd(&inv)).await.unwrap();
+    let first_drain = ids.iter().position(|id| id.ends_with("/drain")).unwrap();
+    for worker in ["endpoint/w1/", "endpoint/w2/"] {
+        assert!(ids[..first_drain].iter().any(|id| id.starts_with(worker)), "{ids:?}");
     }
 }
 

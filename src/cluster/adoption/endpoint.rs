@@ -85,7 +85,7 @@ fn local(draft: &mut Draft, inv: &Inventory, moved: Option<&String>, nodes: &Nod
             Some(theirs) if theirs.serves(&inv.control_planes()) => draft.kept(
                 name,
                 format!("the balancer {}", theirs.manifest),
-                "haproxy replaces it when the control planes change, or with endpoint.replace_balancers; new workers get haproxy",
+                "haproxy replaces it before an upgrade, when the control planes change, or with endpoint.replace_balancers; new workers get haproxy",
             ),
             Some(theirs) => draft.changed(
                 name,
