@@ -23,6 +23,7 @@ mod gateway;
 mod harness;
 mod install;
 mod kills;
+mod kubespray;
 mod life;
 mod load;
 mod login;
@@ -155,6 +156,21 @@ fn kubeadm_cluster_is_adopted_and_upgraded_under_load() {
         2,
         &more.iter().map(String::as_str).collect::<Vec<_>>(),
     ));
+}
+
+/// The first part of the next test, which is short enough for CI.
+#[test]
+#[ignore = "needs a lab: tests/run --cluster"]
+fn layout_of_kubespray_is_adopted_and_gets_a_worker() {
+    kubespray::adopted(&Lab::prepare_from("spray", 3, 2, &[]));
+}
+
+#[test]
+#[ignore = "needs a lab: tests/run --cluster"]
+fn layout_of_kubespray_is_adopted_and_operated_under_load() {
+    let more = release::upgrade_args();
+    let more: Vec<&str> = more.iter().map(String::as_str).collect();
+    kubespray::adopted_and_operated(&Lab::prepare_from("spray", 4, 2, &more));
 }
 
 /// A worker joins and leaves, the first control plane is destroyed and replaced, and then another one.

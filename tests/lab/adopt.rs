@@ -28,12 +28,12 @@ fn load_balancer(lab: &Lab) -> (Ends, String) {
     (Ends(haproxy.unwrap()), endpoint)
 }
 
-fn table(path: &str) -> Table {
+pub fn table(path: &str) -> Table {
     std::fs::read_to_string(path).unwrap().parse().unwrap()
 }
 
 /// Writes what no cluster shows: the login, the signers and the sources of the bundle.
-fn write_site(lab: &Lab) {
+pub fn write_site(lab: &Lab) {
     let mut site = table(&lab.inventory());
     let parts = [
         ("runtime", &["cni_plugins_version", "crictl_version"][..]),
@@ -138,9 +138,13 @@ fn review_leaves_no_trace(lab: &Lab) -> [String; 6] {
     println!("-- adopt");
     let (code, kept) = adopt(lab, "kept");
     assert_eq!(code, 0, "{kept}");
-    for what in ["20-site.conflist", "/usr/bin/kubelet stays", "mounts /etc/site/audit.yaml", "env.GOGC", ":7443"] {
+    for what in ["20-site.conflist", "/usr/bin/kubelet stays", "mounts /var/log/site", "env.GOGC", ":7443"] {
         assert!(kept.contains(what), "{what}: {kept}");
     }
+    let audit = &table(&lab.file("adopted.toml"))["apiserver"]["files"][0];
+    assert_eq!(audit["path"].as_str(), Some("/etc/site/audit.yaml"));
+    let copy = std::fs::read_to_string(lab.file(audit["source"].as_str().unwrap())).unwrap();
+    assert_eq!(copy.trim(), lab.exec("cp1", "cat /etc/site/audit.yaml").1.trim());
     let all = ["-i", &lab.file("adopted.toml"), "-b", &lab.bundle(), "--known-hosts", &lab.file("known_hosts")]
         .map(str::to_owned);
     let plan = [&["plan"][..], &all.each_ref().map(String::as_str)].concat();
