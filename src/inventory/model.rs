@@ -318,7 +318,7 @@ pub struct Endpoint {
     #[serde(default)]
     pub keepalived_image: Option<String>,
     /// With `local`: replace the balancers of Kubespray or KubeKey by the haproxy of `provision`, in the waves of an upgrade.
-    /// Without it, a worker keeps its balancer as long as that lists exactly the control planes of the inventory.
+    /// Without it, a worker keeps its balancer as long as that lists exactly the control planes, and until an upgrade.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub replace_balancers: bool,
 }
