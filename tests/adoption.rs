@@ -98,6 +98,7 @@ fn node_of_kubespray(name: &str, node: &mut FoundNode) {
     node.units[1] =
         "[Service]\nExecStart=/x \\\n  y=1\nLimitNOFILE=1048576\nTasksMax=infinity\n[Install]\nLimitAS=1".into();
     node.files.insert("/etc/systemd/system/containerd.service.d/proxy.conf".into(), file("u:hunter2@proxy"));
+    node.files.insert("/etc/containerd/certs.d/a.example/hosts.toml".into(), file("[header]\nX-Access = 'hunter2'"));
     if name == "n2" {
         node.server = "https://localhost:6443".into();
         node.balancer = SiteBalancer::read("/etc/kubernetes/manifests/nginx-proxy.yml 192.168.1.1:6443");
@@ -142,6 +143,7 @@ fn cluster_of_kubespray_gets_a_local_endpoint_its_etcd_and_no_value_of_one_node(
         json!(inv.etcd.extra_args),
         json!({"election-timeout": "5000", "listen-metrics-urls": "http://0.0.0.0:2381"})
     );
+    assert!(with(&draft, Verdict::Changed).concat().contains("etcd serves its metrics at http://0.0.0.0:2381"));
     assert!(
         inv.pools.is_empty() && inv.kube_proxy.config.is_empty() && !inv.kubelet.config.contains_key("address"),
         "{text}"
@@ -149,9 +151,9 @@ fn cluster_of_kubespray_gets_a_local_endpoint_its_etcd_and_no_value_of_one_node(
     assert!(!text.contains("/ssl") && !(text + &report).contains("hunter2") && !report.contains("drift"), "{report}");
     assert!(report.contains("kubelet.service loses its UMask") && !report.contains("its Environment"), "{report}");
     let files: Vec<_> = inv.files.iter().map(|file| (file.content.as_deref(), file.mode.as_str())).collect();
-    assert_eq!(files, [(Some("[Service]\nLimitNOFILE=1048576\n"), "0644"), (None, "0640")]);
+    assert_eq!(files, [(Some("[Service]\nLimitNOFILE=1048576\n"), "0644"), (None, "0640"), (None, "0640")]);
     let mounted: Vec<&str> = inv.apiserver.files.iter().map(|file| &file.path["/etc/kubernetes/".len()..]).collect();
-    assert_eq!((mounted, draft.copies.len()), (vec!["admission.yaml", "limits.yaml", "secrets.yaml"], 4));
+    assert_eq!((mounted, draft.copies.len()), (vec!["admission.yaml", "limits.yaml", "secrets.yaml"], 5));
     let spec = &pods["kube-apiserver"]["spec"];
     assert_eq!(spec["containers"][0]["command"][1], "--bind-address=0.0.0.0");
     assert_eq!(spec["containers"][0]["command"][2], "--encryption-provider-config=/etc/kubernetes/secrets.yaml");

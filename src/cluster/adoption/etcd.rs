@@ -32,6 +32,8 @@ const DERIVED: [&str; 18] = [
     "trusted-ca-file",
 ];
 
+const METRICS: &str = "listen-metrics-urls";
+
 fn url(node: &Node, port: u16) -> String {
     format!("https://{}", SocketAddr::new(node.address, port))
 }
@@ -51,6 +53,14 @@ pub(super) fn describe_etcd(draft: &mut Draft, inv: &Inventory, nodes: &Nodes) {
             );
             if let Some(own) = table["extra_args"].as_object().filter(|own| !own.is_empty()) {
                 draft.kept("", format!("settings of etcd: {}", super::tree::keys(own)), "in [etcd.extra_args]");
+            }
+            if let Some(urls) = table["extra_args"][METRICS].as_str() {
+                let had = |member: &FoundMember| member.settings.get(METRICS).is_some_and(|old| old == urls);
+                if !nodes.values().filter_map(|node| node.etcd.as_ref()).all(had) {
+                    let disruption =
+                        format!("all addresses of the hosts serve them; {METRICS} in [etcd.extra_args] sets that");
+                    draft.changed("", format!("etcd serves its metrics at {urls}"), disruption);
+                }
             }
             draft.set_later(&["etcd"], table);
         }
@@ -113,7 +123,7 @@ fn own_settings(node: &Node, member: &FoundMember) -> Result<BTreeMap<String, St
         return Err(format!("its setting {key} names a path or a secret"));
     }
     // Each member has its own address in this list.
-    if let Some(urls) = own.get_mut("listen-metrics-urls").filter(|urls| urls.contains(&node.address.to_string())) {
+    if let Some(urls) = own.get_mut(METRICS).filter(|urls| urls.contains(&node.address.to_string())) {
         let port = urls.split(',').next().and_then(|url| url.rsplit(':').next()).unwrap_or_default();
         *urls = format!("http://{}:{port}", if node.address.is_ipv4() { "0.0.0.0" } else { "[::]" });
     }

@@ -54,10 +54,10 @@ pub(super) fn describe_files(draft: &mut Draft, inv: &Inventory, nodes: &Nodes) 
                 continue;
             };
             if files.iter().all(|entry| entry["path"] != *path) {
-                // Plans show the content of a file that all may read, and a URL may contain a password.
-                let mode = if file.content.expose().contains('@') { file.mode & 0o770 } else { file.mode };
+                // Plans show the content of a file that all may read, and nothing proves that this one has no secret.
+                let mode = file.mode & 0o770;
                 let source = draft.copy(path, &file.content);
-                draft.kept("", path, format!("in [[files]], from {source}"));
+                draft.kept("", path, format!("in [[files]], from {source}, with mode {mode:04o}"));
                 files.push(json!({ "path": path, "source": source, "mode": format!("{mode:04o}") }));
             }
         }
