@@ -71,3 +71,20 @@ fn interrupted_replacement_is_completed_and_a_stopped_kubelet_is_not_awaited() {
         touch no-kubelet; kill -STOP $kubelets; replace old 1; installed old",
     );
 }
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
+fn balancer_of_the_site_is_restored_when_haproxy_does_not_serve_in_its_place() {
+    on_node(
+        "m=/etc/kubernetes/manifests; exec 7>>requests; flock 7
+        kubelet site 7>&- &
+        cp old/config /etc/site.cfg; sed 's#path: /etc/provision/haproxy.cfg#path: /etc/site.cfg#' old/manifest >site.yaml
+        rm $m/haproxy.yaml; cp site.yaml $m; while [ -e /proc/$(cat pods/haproxy.pid) ] || ! kubectl; do sleep 0.1; done
+        if replace bad 3 $m/site.yaml 2>said; then exit 1; fi
+        grep 'site.yaml was restored' said; cmp site.yaml $m/site.yaml; test -e restarted; test ! -e $m/haproxy.yaml
+        until kubectl; do sleep 0.1; done
+        replace new 60 $m/site.yaml; cmp new/manifest $m/haproxy.yaml; test ! -e $m/site.yaml
+        while [ -e /proc/$(cat pods/site.pid) ]; do sleep 0.1; done
+        flock -u 7; until [ $(wc -l <requests) -gt 5 ]; do sleep 0.1; done",
+    );
+}

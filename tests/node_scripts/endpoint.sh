@@ -10,7 +10,7 @@ OPENSSL_CONF=/dev/null openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P
 cat cert key >api.pem
 printf 'defaults\n mode http\n timeout client 1h\nfrontend api\n bind 127.0.0.1:6443 ssl crt api.pem\n http-request return status 200\n' >api.cfg
 haproxy -db -f api.cfg >/dev/null 2>&1 &
-printf '#!/bin/sh\n[ ! -e no-kubelet ]\n' >bin/systemctl
+printf '#!/bin/sh\n[ "$1" != restart ] || touch restarted\n[ ! -e no-kubelet ]\n' >bin/systemctl
 printf '#!/bin/sh\nexec curl -sfk --noproxy "*" -m 3 https://127.0.0.1:8443/readyz\n' >bin/kubectl
 cat >bin/ctr <<'END'
 #!/bin/sh
@@ -54,7 +54,7 @@ kubelet() {
 }
 replace() {
     for f in manifest config next; do base64 -w0 "$1/$f"; echo; done |
-        sh replace haproxy w1 "${2:-60}" 8443 /etc/provision/haproxy.cfg 0644
+        sh replace haproxy w1 "${2:-60}" 8443 /etc/provision/haproxy.cfg 0644 "${3:-}"
 }
 # A connection that stays open, like a watch.
 watch() {
@@ -72,6 +72,7 @@ kubelet haproxy-next &
 kubelets="$kubelets $!"
 replace old
 until kubectl; do sleep 0.1; done
+# A test that replaces a balancer without a shared port holds the lock of `requests` meanwhile.
 while sleep 0.02; do if flock requests kubectl; then echo ok; else echo "failed $?"; fi >>requests; done &
 set -x
 # shellcheck disable=SC1090
