@@ -41,7 +41,7 @@ impl Health {
         match self {
             Self::Healthy => "healthy",
             Self::Attention => "attention",
-            Self::Bare => "bare",
+            Self::Bare => "empty",
             Self::Bad => "bad",
         }
     }
@@ -94,6 +94,12 @@ pub struct HostRow {
 }
 
 impl HostRow {
+    /// The state for people. Programs read `state`, whose values stay as they are.
+    #[must_use]
+    pub fn state_words(&self) -> &str {
+        if self.state == "bare" { "no Kubernetes" } else { &self.state }
+    }
+
     /// Returns short notes in addition to the state.
     #[must_use]
     pub fn notes(&self) -> Vec<String> {

@@ -21,7 +21,7 @@ pub fn html(status: &Status) -> Result<String> {
                 "name": h.name, "address": h.address, "role": h.role_name(), "pool": h.pool, "health": h.health.word(),
                 "ready": h.ready, "kubelet": h.kubelet, "skew": h.skew, "days": h.certificate_days,
                 "etcd": if h.etcd_leader { Some("leader") } else { h.etcd },
-                "state": h.state, "notes": h.notes(),
+                "state": h.state_words(), "notes": h.notes(),
             })
         })
         .collect();

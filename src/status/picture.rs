@@ -165,14 +165,14 @@ fn framed(y: usize, title: String, words: String, boxes: &Boxes, mut shapes: Vec
 
 fn shape(host: &HostRow, boxes: &Boxes) -> Shape {
     let notes = host.notes();
-    let mut full = format!("{} ({}, {}): {}", host.name, host.role_name(), host.address, host.state);
+    let mut full = format!("{} ({}, {}): {}", host.name, host.role_name(), host.address, host.state_words());
     for note in &notes {
         full += &format!(", {note}");
     }
     let state = if host.state == "member" && host.ready == Some(true) {
         host.kubelet.clone().unwrap_or_default()
     } else {
-        host.state.split(':').next().unwrap_or_default().to_owned()
+        host.state_words().split(':').next().unwrap_or_default().to_owned()
     };
     let words = notes.first().map_or_else(|| state.clone(), |note| format!("{state}, {note}"));
     let etcd = match (host.etcd_leader, host.etcd) {

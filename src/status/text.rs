@@ -110,7 +110,7 @@ pub(super) fn mark(health: Health) -> char {
 fn cells(row: &HostRow) -> [String; 8] {
     let yes = |b: bool| if b { "yes" } else { "no" }.to_owned();
     let none = || "-".to_owned();
-    let state = std::iter::once(row.state.clone()).chain(row.notes()).collect::<Vec<_>>().join(", ");
+    let state = std::iter::once(row.state_words().to_owned()).chain(row.notes()).collect::<Vec<_>>().join(", ");
     [
         row.name.clone(),
         row.address.clone(),

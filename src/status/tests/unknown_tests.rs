@@ -37,3 +37,16 @@ fn estate_does_not_take_backups_that_no_host_reports_for_no_schedule() {
     let table = estate(&[status(&cluster)]);
     assert!(table.contains(" unknown ") && !table.contains("no schedule"), "{table}");
 }
+
+#[test]
+fn host_without_kubernetes_is_bare_only_in_json() {
+    let mut cluster = healthy(inventory(&SMALL));
+    cluster.facts.hosts.values_mut().for_each(|host| host.state = NodeState::default());
+    let seen = status(&cluster);
+    let screen = text(&seen, true);
+    assert!(seen.hosts.iter().any(|host| host.state == "bare"), "{screen}");
+    assert!(
+        screen.contains("no Kubernetes") && !screen.contains("bare") && !page(&cluster).contains("bare"),
+        "{screen}"
+    );
+}
