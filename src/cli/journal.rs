@@ -93,11 +93,10 @@ fn newest_or_file(name: &str) -> Result<PathBuf> {
     match list_journals(name).map(|mut all| all.pop()) {
         Ok(Some(newest)) => Ok(newest),
         _ if Path::new(name).is_file() => Ok(name.into()),
-        Ok(None) => Err(Error::failed(format!("there is no journal of cluster {name}, and no file with that name"))
-            .hint(
-                "journals are on the machine that ran the command, below PROVISION_STATE or ~/.local/state/provision",
-            )),
-        Err(error) => Err(error),
+        Err(error) if !name.contains('/') => Err(error),
+        _ => Err(Error::failed(format!("there is no journal of cluster {name}, and no file with that name")).hint(
+            "journals are on the machine that ran the command, below PROVISION_STATE or ~/.local/state/provision",
+        )),
     }
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::args::{Cli, Command};
 use super::catalog::CatalogCommand;
 use super::chart::ChartCommand;
+use super::shared::Global;
 use super::{
     apply, audit, bundle, catalog, certs, chart, cluster, etcd, help, init, inventory, journal, kubeconfig, lab, lock,
     node, plan, preflight, relay, reset, serve, status, support_bundle, validate, verify,
@@ -23,6 +24,7 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
         .build()
         .context(|| "failed to start the async runtime".into())?;
     let global = cli.global;
+    warn_of_unused_options(&cli.command, &global);
     let result = runtime.block_on(async move {
         match cli.command {
             Command::Init { dir, profile } => init::init(&dir, profile).map(|()| ExitCode::SUCCESS),
@@ -70,4 +72,23 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
         runtime.shutdown_timeout(STILL_RUNNING);
     }
     result
+}
+
+/// Scripts may pass the same options to every command, so an option that this one does not use is no error.
+fn warn_of_unused_options(command: &Command, global: &Global) {
+    let has_no_hosts = matches!(
+        command,
+        Command::Init { .. }
+            | Command::Catalog(_)
+            | Command::Validate(_)
+            | Command::Inventory(_)
+            | Command::Bundle(_)
+            | Command::Completion { .. }
+            | Command::Man { .. }
+    );
+    let options =
+        [("--without-approval", global.without_approval.is_some()), ("--skip-unreachable", global.skip_unreachable)];
+    for (option, _) in options.into_iter().filter(|(_, is_given)| has_no_hosts && *is_given) {
+        eprintln!("Warning: {option} has no effect, because this command changes no host");
+    }
 }

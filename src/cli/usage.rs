@@ -81,7 +81,7 @@ pub(super) fn with_tip(mut error: clap::Error, arguments: &[OsString]) -> clap::
         _ => None,
     };
     if let Some(tip) = tip {
-        error.insert(ContextKind::SuggestedSubcommand, ContextValue::None);
+        error.remove(ContextKind::SuggestedSubcommand);
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![StyledStr::from(tip)]));
     }
     error

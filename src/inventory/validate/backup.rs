@@ -76,7 +76,7 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
                 "remove this line; its owner creates the backups",
             );
         } else {
-            let help = "remove this line, and take snapshots with `etcdctl snapshot save` on a host of etcd";
+            let help = "remove this line, and run `provision etcd snapshot` from a timer on the operator's machine";
             wrong("provision has no schedule for an etcd outside of Kubernetes", help);
         }
     }
