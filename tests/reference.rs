@@ -106,6 +106,7 @@ impl<'a> Tables<'a> {
             }
             (Some("object"), _) => "table".into(),
             (_, Some("ip")) => "IP address".into(),
+            (_, Some("share")) => "integer, or percentage like `\"10%\"`".into(),
             (_, Some("cidr")) => "network".into(),
             (other, _) => other.unwrap_or("any").into(),
         }
