@@ -22,6 +22,7 @@ mod fleet;
 mod gateway;
 mod harness;
 mod install;
+mod journals;
 mod kills;
 mod kubespray;
 mod life;

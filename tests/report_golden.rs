@@ -84,6 +84,18 @@ fn verbose_plain_report_shows_every_step() {
 }
 
 #[test]
+fn report_by_phase_has_one_line_for_each_phase_and_keeps_failures() {
+    let buffer = Buffer::default();
+    let sink = Plain::by_phase(Box::new(buffer.clone()));
+    for host in ["cp1", "w1"] {
+        let title = "start the nodes".into();
+        sink.event(&Event::StepStarted { step: format!("lab/{host}/start"), host: host.into(), title });
+    }
+    recorded().iter().for_each(|event| sink.event(event));
+    insta::assert_snapshot!(buffer.text());
+}
+
+#[test]
 fn json_report_has_one_event_per_line_and_reads_back() -> Result<(), serde_json::Error> {
     let one = Buffer::default();
     let json = Json::new(Box::new(one.clone()));

@@ -53,8 +53,31 @@ fn guessed_command_leads_to_the_real_one() {
     ] {
         let (code, said) = provision(guess);
         assert!(code == 64 && said.contains(tip), "{said}");
+        assert!(said.lines().all(|line| line.trim() != "tip:"), "{said}");
     }
     assert!(!provision("lab upgrade").1.contains("cluster.version"));
+}
+
+#[test]
+fn option_without_an_effect_is_accepted_with_a_warning() {
+    let (code, said) = provision("init --without-approval why --skip-unreachable");
+    assert!(code == 0 && said.matches("has no effect").count() == 2, "{said}");
+    assert!(!provision("init").1.contains("Warning"));
+}
+
+#[test]
+fn bundle_lock_of_a_lab_says_that_its_download_site_has_ended() {
+    let inventory = "[cluster]\nname = 'lab'\nversion = '1.34.3'\n[endpoint]\nmode = 'first-node'\n\
+        [[hosts]]\nname = 'a'\naddress = '192.0.2.1'\nrole = 'both'\nuser = 'root'\n[sources]\n";
+    let sources = ["kubernetes", "containerd", "runc", "cni_plugins", "etcd", "crictl"];
+    let sources = sources.map(|key| format!("{key} = 'http://127.0.0.1:9'\n")).concat();
+    let registry = "[sources.registries]\n'registry.k8s.io' = 'http://127.0.0.1:9'\n";
+    for (header, is_of_lab) in [("# The inventory of lab `lab`\n", true), ("", false)] {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join("inventory.toml"), [header, inventory, &sources, registry].concat()).unwrap();
+        let (code, said) = shell(dir.path(), "PROVISION_CACHE=cache $0 bundle lock");
+        assert!(code == 1 && said.contains("only during `lab up`") == is_of_lab, "{said}");
+    }
 }
 
 #[test]
@@ -71,6 +94,7 @@ fn mistakes_with_files_are_named() {
         assert!(code == 0 && said.contains("of cluster shop"), "{said}");
     }
     assert!(provision("journal show shop").1.contains("Hint: journals are on the machine"));
+    assert!(provision("journal show ./no/x").1.contains("no file with that name"));
     assert!(provision("bundle inspect .").1.contains("the directory has no bundle.json"));
     let (_, said) = shell(tempfile::tempdir().unwrap().path(), "setsid -w $0 bundle keygen --out key");
     assert!(said.contains("there is no terminal") && !said.contains("os error"), "{said}");

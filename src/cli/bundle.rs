@@ -12,6 +12,7 @@ pub(super) mod sign;
 pub(super) mod trust;
 mod verify;
 
+use std::path::Path;
 use std::process::ExitCode;
 
 use self::args::BundleCommand;
@@ -20,12 +21,14 @@ use super::shared::{Global, load, sink};
 use crate::bundle;
 use crate::bundle::{Lock, Maker, addon_gaps, closure};
 use crate::core::error::{Error, Result};
+use crate::inventory::Inventory;
 
 pub(super) async fn bundle(command: BundleCommand, global: &Global) -> Result<ExitCode> {
     match command {
         BundleCommand::Lock { inventory, lock, update, allow_expired } => {
             let inv = load(&inventory.inventory)?;
-            lock::lock(&inv, &lock, &update, allow_expired, global).await?;
+            let locked = lock::lock(&inv, &lock, &update, allow_expired, global).await;
+            locked.map_err(|error| with_hint_for_labs(error, &inventory.inventory, &inv))?;
         }
         BundleCommand::Build { inventory, lock, out, builder } => {
             let inv = load(&inventory.inventory)?;
@@ -78,4 +81,16 @@ pub(super) async fn bundle(command: BundleCommand, global: &Global) -> Result<Ex
         BundleCommand::Sbom { bundle, form, out } => inspect::sbom(&bundle, form, out.as_deref()).await?,
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Adds a hint for the inventory of a lab with its own download site, which has ended.
+fn with_hint_for_labs(error: Error, path: &Path, inv: &Inventory) -> Error {
+    let is_of_lab = crate::core::text::read(path).is_ok_and(|text| crate::lab::is_of_lab(&text));
+    if !is_of_lab || !inv.sources.kubernetes.starts_with("http://127.0.0.1:") {
+        return error;
+    }
+    error.hint(
+        "the download site of a lab runs only during `lab up`: create the lab again with `--also VERSION` for another \
+         version of Kubernetes, or with `--with FILE` for charts, images and packages",
+    )
 }

@@ -15,6 +15,7 @@ use crate::bundle;
 use crate::bundle::{ArtifactKind, Bundle, Form, Hashed, Maker, Output};
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::escape::shell_quote;
+use crate::engine::list_journals;
 use crate::inventory::{Arch, Inventory};
 use crate::lab;
 use crate::lab::{LabFiles, LabOptions, LabState};
@@ -22,11 +23,14 @@ use crate::ops::{self, Apply, Given, Request};
 
 pub(super) async fn lab(command: LabCommand, global: &Global) -> Result<ExitCode> {
     match command {
-        LabCommand::Up(up) => lab_up(&up, global).await,
+        LabCommand::Up(up) => lab_up(&up, &Global { by_phase: true, ..global.clone() }).await,
         LabCommand::Down { name } => {
             // This comes first because it refuses names that no lab can have.
             let dir = lab::lab_dir(&name)?;
             lab::remove(&name).await?;
+            if let Some(fingerprint) = (LabState { dir: dir.clone() }).key_fingerprint().await {
+                lab::remove_journals(&list_journals(&name)?, &fingerprint)?;
+            }
             if dir.exists() {
                 std::fs::remove_dir_all(&dir).context(|| format!("failed to remove {}", dir.display()))?;
             }
@@ -42,8 +46,13 @@ pub(super) async fn lab(command: LabCommand, global: &Global) -> Result<ExitCode
     }
 }
 
-/// Locks, builds, verifies and signs a bundle in `to`, with the key of `signer`.
 async fn make_bundle(inv: &Inventory, to: &LabState, signer: &LabState, global: &Global) -> Result<()> {
+    let title = format!("lock, build, verify and sign the bundle of {}", inv.cluster.version);
+    lab::part(sink(global).as_ref(), "-", &title, write_bundle(inv, to, signer, global)).await
+}
+
+/// Locks, builds, verifies and signs a bundle in `to`, with the key of `signer`.
+async fn write_bundle(inv: &Inventory, to: &LabState, signer: &LabState, global: &Global) -> Result<()> {
     let mut lock = bundle::lock(inv, sink(global)).await?;
     lock.packages = bundle::os_packages::lock_packages(inv, false, sink(global)).await?;
     lock.number(None, Utc::now().date_naive());
@@ -73,7 +82,6 @@ async fn lab_up(up: &LabUp, global: &Global) -> Result<ExitCode> {
     };
     let begun = Instant::now();
     let LabFiles { made, state, upstream } = lab::prepare(&options, sink(global).as_ref()).await?;
-    eprintln!("lab: hosts and upstream ready after {:.0} s", begun.elapsed().as_secs_f64());
     let inv = load(&state.inventory())?;
     make_bundle(&inv, &state, &state, global).await?;
     let ports = upstream.as_ref().map(|u| u.ports);
@@ -90,19 +98,28 @@ async fn lab_up(up: &LabUp, global: &Global) -> Result<ExitCode> {
         }
     }
     keep_kubectl(&state)?;
-    eprintln!("lab: bundle built, verified and signed after {:.0} s", begun.elapsed().as_secs_f64());
     if !up.no_apply {
         let env = Terminal { global: global.clone(), shows_plans: global.verbose }.env(&inv);
         let request = Request { given: Given { yes: true, name: None }, ..Request::default() };
-        ops::run(&env, &inv, &request, Apply(Arc::new(open_bundle(&state.bundle(), &inv)?))).await?;
+        let apply = Apply(Arc::new(open_bundle(&state.bundle(), &inv)?));
+        ops::run(&env, &inv, &request, apply).await.map_err(|error| {
+            let (program, inventory) = (this_program(), shell_quote(&state.inventory().display().to_string()));
+            error.hint(format!(
+                "the nodes are kept: continue with `{program} apply -i {inventory}`, or remove them with `{program} lab \
+                 down --name {}`",
+                up.name
+            ))
+        })?;
         let text = ops::kubeconfig::of_lab(&env, &inv).await?;
         crate::core::write_private(&state.kubeconfig(), text.as_bytes())?;
     }
     let first = inv.nodes().first().map(|n| n.address.to_string()).unwrap_or_default();
     println!("lab {} is up after {:.0} s. Next:", up.name, begun.elapsed().as_secs_f64());
+    // The files of the lab belong to root.
+    let sudo = if std::env::var_os("SUDO_USER").is_some() { "sudo " } else { "" };
     for command in next(&state, &up.name, &first, !up.no_apply) {
         let words: Vec<String> = command.iter().map(|word| shell_quote(word)).collect();
-        println!("  {}", words.join(" "));
+        println!("  {sudo}{}", words.join(" "));
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 
+use super::kernel::Kernel;
 use super::model::{LabOptions, Made};
 use super::source::Parts;
 use super::upstream::Upstream;
@@ -16,18 +17,29 @@ const NO_CGROUP_V1: u32 = 35;
 /// kubeadm lists.
 const ETCD_3_6: u32 = 34;
 
-/// The text of the inventory for `version`.
+/// The first words of a lab's inventory.
+const HEADER: &str = "# The inventory of lab ";
+
+/// Whether a lab wrote this inventory.
+#[must_use]
+pub fn is_of_lab(inventory: &str) -> bool {
+    inventory.starts_with(HEADER)
+}
+
+/// The text of the inventory for `version`. `kernel` is that of this machine.
 pub(super) fn inventory(
     options: &LabOptions,
     version: &str,
     made: &Made,
     local: Option<(&Parts, &Upstream)>,
+    kernel: Kernel,
 ) -> String {
+    let has_cgroup_v1 = !options.vm && !kernel.has_cgroup_v2;
     let mut out = String::new();
     let minor = version.parse::<KubeVersion>().map_or(0, |v| v.minor);
     let _ = write!(
         out,
-        "# The inventory of lab `{name}`: {hosts} on this machine.\n\n\
+        "{HEADER}`{name}`: {hosts} on this machine.\n\n\
          [cluster]\nname = \"{name}\"\nversion = {version}\n\n\
          [network]\npods = [\"10.244.0.0/16\"]\nservices = [\"10.96.0.0/16\"]\n\n\
          # Test pods may run as root.\n[security]\nprofile = \"hardened\"\npod_security = \"baseline\"\nencryption = {encryption}\n\n\
@@ -39,23 +51,25 @@ pub(super) fn inventory(
         mode = toml_string(&options.endpoint),
     );
     out.push_str(&endpoint(&options.endpoint, made, local.is_some()));
-    if !options.vm {
-        out.push_str(
-            "\n# The nodes are containers: they cannot lower oom_score_adj, may have cgroup v1 without systemd's\n\
-             # delegation, and cannot change the conntrack table of the kernel.\n",
-        );
-    }
     out.push_str("\n[runtime]\n");
     if !options.vm {
-        out.push_str("cgroup_driver = \"cgroupfs\"\nrestrict_oom_score_adj = true\n");
+        out.push_str("# A container cannot lower oom_score_adj.\nrestrict_oom_score_adj = true\n");
+    }
+    if has_cgroup_v1 {
+        out.push_str("# This machine has cgroup v1, which systemd does not delegate.\ncgroup_driver = \"cgroupfs\"\n");
     }
     if let Some((parts, _)) = local {
         out.push_str(&versions(parts, minor));
     }
     out.push_str(&kubeadm(minor, options.vm, local.map(|(parts, _)| parts)));
     out.push_str("\n[kubelet.config]\n");
-    if minor >= NO_CGROUP_V1 && !options.vm {
+    if minor >= NO_CGROUP_V1 && has_cgroup_v1 {
         out.push_str("failCgroupV1 = false\n");
+    }
+    if kernel.has_swap && !options.vm {
+        out.push_str(
+            "# The swap of the nodes is that of this machine, so they must not turn it off.\nfailSwapOn = false\n",
+        );
     }
     if minor < 25 {
         // Before 1.25, a busy kubelet may check the static pod of etcd before it has read the size of its disk, and
@@ -69,7 +83,7 @@ pub(super) fn inventory(
          evictionHard = { \"memory.available\" = \"50Mi\", \"nodefs.available\" = \"1%\", \"imagefs.available\" = \"1%\" }\n\n",
     );
     if !options.vm {
-        out.push_str("[kube_proxy.config]\nconntrack = { maxPerCore = 0, min = 0 }\n\n");
+        out.push_str("[kube_proxy.config]\n# A container cannot change the conntrack table of the kernel.\nconntrack = { maxPerCore = 0, min = 0 }\n\n");
     }
     if options.os == super::node::Os::Site {
         out.push_str("[security.firewall]\nmode = \"host\"\n\n");
@@ -97,7 +111,7 @@ fn sources(upstream: &Upstream) -> String {
     let from = |part: &str| toml_string(&format!("{}/{part}", upstream.http));
     let _ = write!(
         out,
-        "\n[sources]\nkubernetes = {}\ncontainerd = {}\nrunc = {}\ncni_plugins = {}\ncrictl = {}\netcd = {}\n\n\
+        "\n# These servers run only during `lab up`.\n[sources]\nkubernetes = {}\ncontainerd = {}\nrunc = {}\ncni_plugins = {}\ncrictl = {}\netcd = {}\n\n\
          [sources.registries]\n",
         from("k8s/release"),
         from("containerd"),
@@ -221,6 +235,10 @@ mod tests {
     }
 
     fn made_at(endpoint: &str, vm: bool, version: &str, local: Option<&str>) -> (String, Inventory) {
+        made_on(Kernel::default(), endpoint, vm, version, local)
+    }
+
+    fn made_on(kernel: Kernel, endpoint: &str, vm: bool, version: &str, local: Option<&str>) -> (String, Inventory) {
         let options = LabOptions {
             name: "t".into(),
             control_planes: 1,
@@ -245,7 +263,7 @@ mod tests {
         };
         let parts = local.map(parts);
         let upstream = local.map(|_| Upstream::named("http://127.0.0.1:1", "http://127.0.0.1:2"));
-        let text = inventory(&options, version, &made, parts.as_ref().zip(upstream.as_ref()));
+        let text = inventory(&options, version, &made, parts.as_ref().zip(upstream.as_ref()), kernel);
         let read = parse(&text).unwrap_or_else(|e| panic!("{e:?}\n{text}"));
         (text, read.inventory)
     }
@@ -298,6 +316,17 @@ mod tests {
         assert!(!text.contains("cgroup_driver") && !text.contains("restrict_oom_score_adj"), "{text}");
         let (_, container) = made("1.36.3", Some(DIST));
         assert!(inv.verify.timeout_s > container.verify.timeout_s, "{text}");
+    }
+
+    #[test]
+    fn containers_on_cgroup_v2_use_the_driver_of_systemd_and_keep_the_swap_of_this_machine() {
+        let laptop = Kernel { has_cgroup_v2: true, has_swap: true };
+        let (text, inv) = made_on(laptop, "haproxy", false, "1.36.3", Some(DIST));
+        assert!(is_of_lab(&text) && !text.contains("cgroup_driver") && !text.contains("failCgroupV1"), "{text}");
+        assert_eq!(inv.kubelet.config.get("failSwapOn"), Some(&serde_json::Value::Bool(false)), "{text}");
+        assert!(!made_on(laptop, "haproxy", true, "1.36.3", Some(DIST)).0.contains("failSwapOn"));
+        let text = made("1.36.3", Some(DIST)).0;
+        assert!(text.contains("cgroup_driver = \"cgroupfs\"") && !text.contains("failSwapOn"), "{text}");
     }
 
     #[test]

@@ -4,6 +4,8 @@
 
 mod conda;
 mod inventory;
+mod journals;
+mod kernel;
 mod model;
 mod needs;
 mod node;
@@ -17,8 +19,11 @@ mod up;
 mod upstream;
 mod vm;
 
+pub use inventory::is_of_lab;
+pub use journals::remove_journals;
 pub use model::{LabOptions, Made};
 pub use node::{NODE_LABEL, NewNode, Os, destroy, list, reach, remove, start};
+pub use part::part;
 pub use source::Source;
 pub use state::{LabState, lab_dir};
 pub use up::{LabFiles, another, prepare, sign};

@@ -7,8 +7,17 @@ use crate::core::Sink;
 use crate::core::error::{Error, Result};
 
 /// For nodes that are containers, and for every lab.
-const NODES: &[&str] =
-    &["podman", "runc", "netavark", "aardvark-dns", "iptables", "iproute2", "mmdebstrap", "openssh-client"];
+const NODES: &[&str] = &[
+    "podman",
+    "runc",
+    "netavark",
+    "aardvark-dns",
+    "iptables",
+    "iproute2",
+    "debian-archive-keyring",
+    "mmdebstrap",
+    "openssh-client",
+];
 /// For nodes that are virtual machines.
 const MACHINES: &[&str] = &["qemu-system-x86", "e2fsprogs"];
 /// For a local upstream and its images.
@@ -20,7 +29,7 @@ const BUILD: &[&str] =
 /// Installs the missing packages if run as root. Otherwise the error contains the command that installs them.
 pub(super) async fn ensure(source: &Source, vm: bool, sink: &dyn Sink) -> Result<()> {
     let groups: &[&[&str]] = match source {
-        Source::Upstream => &[NODES],
+        Source::Upstream(_) => &[NODES],
         Source::Conda(_) | Source::Dir(_) => &[NODES, UPSTREAM],
         Source::Debian => &[NODES, UPSTREAM, BUILD],
     };
@@ -44,7 +53,7 @@ pub(super) async fn ensure(source: &Source, vm: bool, sink: &dyn Sink) -> Result
     // The services of the packages would use ports of this machine. policy-rc.d prevents their start.
     let script = format!(
         "set -e; export DEBIAN_FRONTEND=noninteractive; exec >&2\n\
-         echo 'lab: install {packages}'\n\
+         echo 'lab: install the packages {packages}'\n\
          if [ ! -e /usr/sbin/policy-rc.d ]; then printf '#!/bin/sh\\nexit 101\\n' >/usr/sbin/policy-rc.d; chmod 755 /usr/sbin/policy-rc.d; trap 'rm -f /usr/sbin/policy-rc.d' EXIT; fi\n\
          {install}",
         packages = missing.join(" "),

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use super::kernel::{Kernel, allow_forwarding, end_forwarding};
 use super::part::{part, run_local};
 use super::process::run;
 use super::vm;
@@ -159,11 +160,14 @@ pub(super) async fn network(lab: &str) -> Result<String> {
 /// Assigns this machine its address on the lab's network. podman does not do that for an internal network without DNS.
 /// The address exists as long as one of the nodes runs.
 pub async fn reach(lab: &str, prefix: &str) -> Result<()> {
-    let name = format!("provision-{lab}");
-    let bridge =
-        podman(&["network", "inspect", "-f", "{{.NetworkInterface}}", &name], "", "find the lab's bridge").await?;
-    let address = format!("{prefix}.1/24");
-    run(&["ip", "address", "replace", &address, "dev", bridge.trim()], "", "reach the lab's network").await.map(drop)
+    let (bridge, address) = (bridge(&format!("provision-{lab}")).await?, format!("{prefix}.1/24"));
+    run(&["ip", "address", "replace", &address, "dev", &bridge], "", "reach the lab's network").await?;
+    allow_forwarding(&bridge).await
+}
+
+async fn bridge(network: &str) -> Result<String> {
+    let inspect = ["network", "inspect", "-f", "{{.NetworkInterface}}", network];
+    Ok(podman(&inspect, "", "find the lab's bridge").await?.trim().to_owned())
 }
 
 /// The properties of a new node.
@@ -248,7 +252,7 @@ pub async fn start(node: &NewNode<'_>) -> Result<String> {
         None => vec!["--dns=198.51.100.53", "--dns-search=.", &image],
     });
     args.push("/sbin/init");
-    args.extend(node.os.init_arguments(!std::path::Path::new("/sys/fs/cgroup/cgroup.controllers").exists()));
+    args.extend(node.os.init_arguments(!Kernel::read().has_cgroup_v2));
     podman(&args, "", &format!("start node {}", node.name)).await?;
     set_up(node, site).await
 }
@@ -322,6 +326,7 @@ pub async fn remove(lab: &str) -> Result<()> {
     }
     let networks = podman(&["network", "ls", "-q", "--filter", &filter], "", "list the lab's networks").await?;
     for network in networks.split_whitespace() {
+        end_forwarding(&bridge(network).await?).await?;
         podman(&["network", "rm", "-f", network], "", "remove the lab's network").await?;
     }
     Ok(())

@@ -14,7 +14,8 @@ pub(super) fn overlay(base: &str, more: &str, shown: &Path) -> Result<String> {
         more.parse().map_err(|e| Error::invalid(format!("failed to read {}", shown.display())).source(e))?;
     lay(&mut table, more);
     let text = toml::to_string(&table).context(|| "failed to write the lab's inventory".into())?;
-    Ok(format!("# A lab's inventory, merged with {}.\n\n{text}", comment(&shown.display().to_string())))
+    let header = base.lines().next().filter(|line| line.starts_with('#')).unwrap_or("#");
+    Ok(format!("{header}\n# It is merged with {}.\n\n{text}", comment(&shown.display().to_string())))
 }
 
 fn lay(base: &mut toml::Table, more: toml::Table) {

@@ -16,12 +16,7 @@ const PAUSE: Duration = Duration::from_secs(15);
 const LINE: usize = 160;
 
 /// Runs `work` as a step with this title on `host`, where `-` means this machine.
-pub(super) async fn part<T>(
-    sink: &dyn Sink,
-    host: &str,
-    title: &str,
-    work: impl Future<Output = Result<T>>,
-) -> Result<T> {
+pub async fn part<T>(sink: &dyn Sink, host: &str, title: &str, work: impl Future<Output = Result<T>>) -> Result<T> {
     let step = format!("lab/{host}/{title}");
     reported(sink, &step, host, title.to_owned(), async { work.await.map(|value| (value, Outcome::Changed)) }).await
 }

@@ -22,8 +22,8 @@ const UPSTREAM_VERSION: &str = "1.36.3";
 /// A source of Kubernetes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Source {
-    /// The download sites on the internet, as for every bundle.
-    Upstream,
+    /// The download sites on the internet, as for every bundle, with the version that the lab starts with.
+    Upstream(KubeVersion),
     /// The packages of conda-forge, with the version that the lab starts with.
     Conda(KubeVersion),
     /// Debian's source package, which is built on this machine.
@@ -36,7 +36,7 @@ pub enum Source {
 impl fmt::Display for Source {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Upstream => f.write_str("the upstream sites"),
+            Self::Upstream(_) => f.write_str("the upstream sites"),
             Self::Conda(_) => f.write_str("conda-forge"),
             Self::Debian => f.write_str(
                 "Debian's source package: a release of 2021, without DNS, that takes 6 to 15 minutes to compile once. \
@@ -89,19 +89,19 @@ impl Source {
 
     async fn select(asked: Option<&str>, also: Option<KubeVersion>) -> Result<Self> {
         match asked.map(|text| text.split_once(':').map_or((text, None), |(kind, rest)| (kind, Some(rest)))) {
-            Some(("upstream", None)) => Ok(Self::Upstream),
+            Some(("upstream", version)) => version.unwrap_or(UPSTREAM_VERSION).parse().map(Self::Upstream),
             Some(("debian", None)) => Ok(Self::Debian),
             Some(("conda-forge", None)) => conda::first(&conda_versions().await?, also).map(Self::Conda),
             Some(("conda-forge", Some(version))) => version.parse().map(Self::Conda),
             Some(("dir", Some(path))) => Ok(Self::Dir(PathBuf::from(path))),
             Some(_) => Err(Error::new(Kind::Usage, format!("`{}` is not a source", asked.unwrap_or_default()))
-                .hint("use upstream, conda-forge, conda-forge:VERSION, debian, or dir:PATH")),
+                .hint("use upstream, upstream:VERSION, conda-forge, conda-forge:VERSION, debian, or dir:PATH")),
             None => {
                 if let Some(dir) = std::env::var_os("PROVISION_LAB_DIST") {
                     return Ok(Self::Dir(PathBuf::from(dir)));
                 }
                 if upstream_answers().await {
-                    return Ok(Self::Upstream);
+                    return UPSTREAM_VERSION.parse().map(Self::Upstream);
                 }
                 match conda_versions().await {
                     Ok(versions) => conda::first(&versions, also).map(Self::Conda),
@@ -115,8 +115,7 @@ impl Source {
     /// oldest.
     pub(super) async fn version(&self) -> Result<String> {
         match self {
-            Self::Upstream => Ok(UPSTREAM_VERSION.into()),
-            Self::Conda(version) => Ok(version.to_string()),
+            Self::Upstream(version) | Self::Conda(version) => Ok(version.to_string()),
             Self::Debian => Ok(DEBIAN_VERSION.into()),
             Self::Dir(dir) if !dir.join("kubeadm").exists() => {
                 let oldest = versions_in(dir)?.into_iter().min();
@@ -140,7 +139,7 @@ impl Source {
         let cache = cache_dir().join("lab/debian");
         let ready = format!("images-{version}-{}/.ready", recipe());
         match self {
-            Self::Upstream => false,
+            Self::Upstream(_) => false,
             Self::Debian => cache.join(ready).exists(),
             // The script puts the parts into a directory whose name depends on the content of the source, so all are
             // searched.
@@ -154,7 +153,7 @@ impl Source {
     pub(super) async fn parts(&self, version: &str, sink: &dyn Sink) -> Result<Option<Parts>> {
         let cache = cache_dir().join("lab/debian");
         let dist = match self {
-            Self::Upstream => return Ok(None),
+            Self::Upstream(_) => return Ok(None),
             Self::Conda(_) => conda::install(version, sink).await?.to_string_lossy().into_owned(),
             Self::Debian => String::new(),
             Self::Dir(dir) => {

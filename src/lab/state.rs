@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use super::process::run;
 use crate::core::error::{Context as _, Error, Kind, Result};
 use crate::core::state_dir;
 
@@ -65,6 +66,12 @@ impl LabState {
     #[must_use]
     pub fn key(&self) -> PathBuf {
         self.dir.join("id_ed25519")
+    }
+    /// The fingerprint of the SSH key, as journals record it. `None` when the lab has no key.
+    pub async fn key_fingerprint(&self) -> Option<String> {
+        let key = self.key().to_string_lossy().into_owned();
+        let list = ["ssh-keygen", "-l", "-E", "sha256", "-f", &key];
+        Some(run(&list, "", "read the lab's SSH key").await.ok()?.split(' ').nth(1)?.to_owned())
     }
     /// The keys that sign the bundle: `signer.key` and `signer.pub`.
     #[must_use]

@@ -6,6 +6,7 @@ use std::path::Path;
 use futures::{StreamExt as _, TryStreamExt as _};
 
 use super::inventory::inventory;
+use super::kernel::{Kernel, load_modules};
 use super::model::{LabOptions, Made, MadeNode};
 use super::needs::ensure;
 use super::node::{NewNode, Os, image, list, network, reach, remove, start};
@@ -141,6 +142,7 @@ impl Hosts {
             return vm::Shared::prepare(&options.name, options.os, sink).await.map(Self::Machines);
         }
         image(options.os, sink).await?;
+        load_modules().await;
         network(&options.name).await.map(Self::Containers)
     }
 
@@ -153,7 +155,7 @@ impl Hosts {
 
     async fn start(&self, new: &NewNode<'_>, sink: &dyn Sink) -> Result<String> {
         match self {
-            Self::Containers(_) => part(sink, new.name, "start the node", start(new)).await,
+            Self::Containers(_) => part(sink, new.name, "start the nodes", start(new)).await,
             Self::Machines(shared) => vm::start(new, shared, sink).await,
         }
     }
@@ -200,7 +202,7 @@ fn write_inventory(
     made: &Made,
     local: Option<(&Parts, &Upstream)>,
 ) -> Result<()> {
-    let mut text = inventory(options, version, made, local);
+    let mut text = inventory(options, version, made, local, Kernel::read());
     if !through.is_empty() {
         text += &format!("\n[upgrade]\nthrough = {}\n", toml::Value::from(through.to_vec()));
     }

@@ -31,17 +31,15 @@ struct State {
 }
 
 impl Bars {
-    /// `verbose`: print a permanent line for every step. `None` when standard error cannot show bars, because then
-    /// nothing at all would be shown.
+    /// `None` when standard error cannot show bars, because then nothing at all would be shown.
     #[must_use]
-    pub fn new(verbose: bool) -> Option<Self> {
-        let bars = Self::on(ProgressDrawTarget::stderr(), verbose);
+    pub(super) fn new(lines: Lines) -> Option<Self> {
+        let bars = Self::on(ProgressDrawTarget::stderr(), lines);
         (!bars.all.is_hidden()).then_some(bars)
     }
 
-    fn on(target: ProgressDrawTarget, verbose: bool) -> Self {
-        let state =
-            State { lines: Lines::new(verbose), overall: None, running: HashMap::new(), titles: HashMap::new() };
+    fn on(target: ProgressDrawTarget, lines: Lines) -> Self {
+        let state = State { lines, overall: None, running: HashMap::new(), titles: HashMap::new() };
         Self { all: MultiProgress::with_draw_target(target), state: Mutex::new(state) }
     }
 }
@@ -146,7 +144,7 @@ mod tests {
 
     #[test]
     fn control_characters_in_a_step_title_are_removed_from_its_progress_bar() {
-        let bars = Bars::on(ProgressDrawTarget::hidden(), false);
+        let bars = Bars::on(ProgressDrawTarget::hidden(), Lines::new(false));
         let step = || "prepare/a/swap".to_owned();
         bars.event(&Event::StepStarted { step: step(), host: "a".into(), title: "turn swap\n\u{1b}off".into() });
         bars.event(&Event::Note { step: step(), text: "still on".into() });
@@ -156,7 +154,7 @@ mod tests {
 
     #[test]
     fn every_progress_bar_is_closed_when_the_operation_ends() {
-        let bars = Bars::on(ProgressDrawTarget::hidden(), false);
+        let bars = Bars::on(ProgressDrawTarget::hidden(), Lines::new(false));
         let step = || "prepare/a/swap".to_owned();
         bars.event(&Event::Started { operation: "op".into(), command: "apply".into(), steps: 1 });
         bars.event(&Event::StepStarted { step: step(), host: "a".into(), title: "turn swap off".into() });

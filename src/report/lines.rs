@@ -17,6 +17,8 @@ pub struct Lines {
     verbose: bool,
     /// Whether to print the start and the notes of a lab's steps, which take long. Bars show them by themselves.
     announces: bool,
+    /// The lines that were shown, if only the start of each phase and what goes wrong are shown.
+    by_phase: Option<BTreeSet<String>>,
     steps: usize,
     ended: usize,
     counts: Counts,
@@ -59,13 +61,25 @@ impl Lines {
         Self { announces: true, ..Self::new(verbose) }
     }
 
+    /// Only a line at the start of each phase, and lines for what goes wrong.
+    #[must_use]
+    pub fn by_phase() -> Self {
+        Self { by_phase: Some(BTreeSet::new()), ..Self::default() }
+    }
+
     fn announces(&self, step: &str) -> bool {
         self.announces && phase(step) == "lab"
     }
 
     /// Returns the lines for the next event, often none. They are escaped for a terminal.
     pub fn take(&mut self, event: &Event) -> Vec<String> {
-        self.lines(event).iter().map(|line| one_line(line)).collect()
+        let mut lines = self.lines(event);
+        if let Some(shown) = &mut self.by_phase
+            && !is_trouble(event)
+        {
+            lines = phase_line(event).filter(|line| shown.insert(line.clone())).into_iter().collect();
+        }
+        lines.iter().map(|line| one_line(line)).collect()
     }
 
     fn lines(&mut self, event: &Event) -> Vec<String> {
@@ -206,6 +220,24 @@ impl Lines {
         lines.push(format!("{word} in {seconds:.1}s: {}", counts.join(", ")));
         lines
     }
+}
+
+fn is_trouble(event: &Event) -> bool {
+    matches!(
+        event,
+        Event::StepEnded { outcome: Outcome::Failed { .. }, .. } | Event::Retry { .. } | Event::Stopping { .. }
+    )
+}
+
+/// The line for the start of a phase. Each step of a lab's creation counts as a phase.
+fn phase_line(event: &Event) -> Option<String> {
+    let title = match event {
+        Event::PhaseStarted { phase, .. } => spec(*phase).title,
+        Event::StepStarted { step, title, .. } if phase(step) == "lab" => title,
+        _ => return None,
+    };
+    let (first, rest) = title.split_at_checked(1)?;
+    Some(format!("lab: {}{rest}", first.to_lowercase()))
 }
 
 /// The phase in a step's id, `<phase>/<host>/<what>`.

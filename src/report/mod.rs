@@ -12,9 +12,10 @@ mod plain;
 use std::io::stderr;
 use std::sync::Arc;
 
+use self::bars::Bars;
+use self::lines::Lines;
 use crate::core::Sink;
 
-pub use bars::Bars;
 pub use export::{ExportFormat, messages};
 pub use journal::render as render_journal;
 pub use json::Json;
@@ -31,16 +32,29 @@ pub enum Format {
     Json,
 }
 
-/// Returns the report for standard error: JSON lines, bars on a terminal, or plain lines. With `verbose` it shows every
-/// step, not only those that change something or fail.
+/// What a report for people has a line for. Failures always have one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Detail {
+    /// Each phase.
+    Phases,
+    /// Each step that changes something.
+    Changes,
+    /// Each step.
+    Steps,
+}
+
+/// Returns the report for standard error: JSON lines, bars on a terminal, or plain lines.
 #[must_use]
-pub fn reporter(format: Format, verbose: bool, is_terminal: bool) -> Arc<dyn Sink> {
+pub fn reporter(format: Format, detail: Detail, is_terminal: bool) -> Arc<dyn Sink> {
+    if format == Format::Json {
+        return Arc::new(Json::new(Box::new(stderr())));
+    }
     let dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
-    match format {
-        Format::Json => Arc::new(Json::new(Box::new(stderr()))),
-        Format::Text => match (is_terminal && !dumb).then(|| Bars::new(verbose)).flatten() {
-            Some(bars) => Arc::new(bars),
-            None => Arc::new(Plain::new(Box::new(stderr()), verbose)),
-        },
+    let (by_phase, verbose) = (detail == Detail::Phases, detail == Detail::Steps);
+    let lines = if by_phase { Lines::by_phase() } else { Lines::new(verbose) };
+    match (is_terminal && !dumb).then(|| Bars::new(lines)).flatten() {
+        Some(bars) => Arc::new(bars),
+        None if by_phase => Arc::new(Plain::by_phase(Box::new(stderr()))),
+        None => Arc::new(Plain::new(Box::new(stderr()), verbose)),
     }
 }

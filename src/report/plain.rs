@@ -18,6 +18,12 @@ impl Plain {
     pub fn new(out: Box<dyn Write + Send>, verbose: bool) -> Self {
         Self { state: Mutex::new((Lines::alone(verbose), out)) }
     }
+
+    /// Writes a line for each phase to `out`.
+    #[must_use]
+    pub fn by_phase(out: Box<dyn Write + Send>) -> Self {
+        Self { state: Mutex::new((Lines::by_phase(), out)) }
+    }
 }
 
 impl Sink for Plain {

@@ -31,8 +31,8 @@ pub struct LabUp {
     /// Workers [default: 2, with --vm 0]
     #[arg(long, value_name = "N")]
     pub workers: Option<u8>,
-    /// Where Kubernetes comes from: upstream, conda-forge[:VERSION] (needs micromamba), debian (1.20 of 2021, without
-    /// DNS), or dir:PATH; by default the first that answers
+    /// Where Kubernetes comes from: upstream[:VERSION], conda-forge[:VERSION] (needs micromamba), debian (1.20 of
+    /// 2021, without DNS), or dir:PATH; by default the first that answers
     #[arg(long, value_name = "SOURCE")]
     pub source: Option<String>,
     /// How the API is reached: haproxy, first-node or keepalived-haproxy

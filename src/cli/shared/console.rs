@@ -13,7 +13,7 @@ use crate::engine::Cancel;
 use crate::inventory::Inventory;
 use crate::ops::{Console, Env};
 use crate::plan::{Plan, render};
-use crate::report::{Format, reporter};
+use crate::report::{Detail, Format, reporter};
 
 /// The environment variable with the password of the operator's key.
 const PASSWORD: &str = "PROVISION_OPERATOR_PASSWORD";
@@ -45,7 +45,12 @@ impl Global {
 
 /// The progress report.
 pub(in crate::cli) fn sink(global: &Global) -> Arc<dyn Sink> {
-    reporter(global.format, global.verbose, std::io::stderr().is_terminal())
+    let detail = match (global.verbose, global.by_phase) {
+        (true, _) => Detail::Steps,
+        (false, true) => Detail::Phases,
+        (false, false) => Detail::Changes,
+    };
+    reporter(global.format, detail, std::io::stderr().is_terminal())
 }
 
 impl Console for Terminal {
@@ -55,7 +60,7 @@ impl Console for Terminal {
 
     /// Programs and logs get the same lines however long a command takes.
     fn waits_for(&self, what: &str) {
-        if std::io::stderr().is_terminal() {
+        if std::io::stderr().is_terminal() && !self.global.by_phase {
             eprintln!("waiting for {what}");
         }
     }

@@ -4,8 +4,8 @@
 use std::path::Path;
 use std::time::Duration;
 
+use crate::core::Sink;
 use crate::core::error::{Error, Result};
-use crate::core::{Event, Sink};
 use crate::lab::part::part;
 use crate::lab::process::run;
 
@@ -60,8 +60,7 @@ impl Accelerator {
         }
     }
 
-    /// Boots `kernel` with KVM. Returns `Software`, and reports the reason as an event, when the kernel does not run to
-    /// its end.
+    /// Boots `kernel` with KVM. Returns `Software`, and prints the reason, when the kernel does not run to its end.
     pub(super) async fn choose(kernel: &Path, sink: &dyn Sink) -> Result<Self> {
         part(sink, "-", TITLE, async {
             let kernel = kernel.to_string_lossy();
@@ -71,9 +70,7 @@ impl Accelerator {
                 Err(Error::failed("there is no /dev/kvm"))
             };
             let Err(error) = found else { return Ok(Self::Kvm) };
-            let text =
-                format!("KVM does not run a kernel: {error}; the machines run in software, about ten times slower");
-            sink.event(&Event::Note { step: format!("lab/-/{TITLE}"), text });
+            eprintln!("lab: KVM does not run a kernel: {error}; the machines run in software, about ten times slower");
             Ok(Self::Software)
         })
         .await
