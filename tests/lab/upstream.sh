@@ -1,23 +1,24 @@
 #!/usr/bin/env bash
-# The first steps of a user with internet access, with the real names: `lab up --source upstream`, and lock, build and
-# verify for an inventory of `provision init` with every default. The names lead to servers on this machine, with a
-# certificate of a CA that is created for this run. The servers have binaries and images of this lab under the names,
-# versions and tags of upstream. They redirect, require tokens and write checksum files like upstream. This shows that
-# addresses, layouts, checksums and tags fit together, but not that upstream has them.
-# Usage: upstream.sh
-# Needs PROVISION_LAB_DIST with the version that `lab up --source upstream` uses, with CoreDNS, pause, etcd and crictl.
+# Runs a command while the names of upstream's sites lead to servers on this machine, with a certificate of a CA that is
+# created for this run. The servers have binaries and images of the lab under the names, versions and tags of upstream.
+# They redirect, require tokens and write checksum files like upstream. This shows that addresses, layouts, checksums and
+# tags fit together, but not that upstream has them.
+# Usage: upstream.sh COMMAND...        like: upstream.sh tests/nightly.sh defaults upgrade
+# Needs PROVISION_LAB_DIST with two versions of Kubernetes and with CoreDNS. The command gets them in PROVISION_TEST_FROM and
+# PROVISION_TEST_TO. PROVISION_TEST_WITH is a part of an inventory for the programs that cannot stand in for the defaults.
 # Needs root, because it mounts a file with the names over /etc/hosts, in a mount namespace that ends with this script.
 # PROVISION_LAB_PROGRAM: the program to test; by default, the release binary is built
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 : "${PROVISION_LAB_DIST:?needs a directory of release binaries}"
+: "${1:?usage: upstream.sh COMMAND...}"
 if [ -z "${PROVISION_UPSTREAM_INSIDE:-}" ]; then
     hosts=$(sha256sum </etc/hosts)
     code=0
     # Only mounts over the root file system stay inside of this namespace. The network namespaces of containers are
     # mounts too, and podman outside of this namespace must find those of this lab.
-    PROVISION_UPSTREAM_INSIDE=1 unshare --mount --propagation unchanged sh -c 'mount --make-slave / && exec bash "$@"' sh "$0" "$@" || code=$?
-    left=$({ podman ps -a --format '{{.Names}}'; podman volume ls --format '{{.Name}}'; podman network ls --format '{{.Name}}'; } | grep '^provision-upstream\b' || true)
+    PROVISION_UPSTREAM_INSIDE=1 unshare --mount --propagation unchanged sh -c 'mount --make-slave / && exec bash "$@"' sh tests/lab/upstream.sh "$@" || code=$?
+    left=$({ podman ps -a --format '{{.Names}}'; podman volume ls --format '{{.Name}}'; podman network ls --format '{{.Name}}'; } | grep -E '^provision-(upstream|nightly)\b' || true)
     [ -z "$left" ] || { echo "failed: left behind: $left" >&2; code=1; }
     [ "$hosts" = "$(sha256sum </etc/hosts)" ] || { echo "failed: /etc/hosts was changed" >&2; code=1; }
     [ -z "$(ss -Hltn src 127.0.89.1)" ] || { echo "failed: a server still listens at 127.0.89.1" >&2; code=1; }
@@ -51,25 +52,42 @@ step() { # LOG COMMAND...
     "$@" >"$log" 2>&1 || { tail -n 30 "$log" >&2; fail "${*/#$provision/provision}"; }
 }
 
-version=$(sed -n 's/^const UPSTREAM_VERSION: &str = "\(.*\)";/\1/p' src/lab/source.rs)
-minor=${version#1.}
-minor=${minor%%.*}
-default() { awk -v m="$minor" -v k="$1" '$1 == "minor" {on = ($3 <= m)} on && !done && $1 == k {gsub(/"/, "", $3); print $3; done = 1}' bundles/versions.toml; }
+mapfile -t versions < <(find "$dist" -mindepth 1 -maxdepth 1 -name 'v*' -printf '%f\n' | sort -V | sed -n 's/^v//; 1p; $p')
+from=${versions[0]} to=${versions[1]}
+default() { # VERSION PART
+    awk -v m="$(cut -d. -f2 <<<"$1")" -v k="$2" '$1 == "minor" {if (on) exit; on = ($3 <= m)} on && $1 == k {gsub(/"/, "", $3); print $3}' bundles/versions.toml
+}
+own() { sed -n "s/^$1 = \"\(.*\)\"/\1/p" "$work/own.toml" | tail -n 1; } # KEY in the inventory of a lab with these binaries
 
 # The parts are built as for any lab with these binaries, in the cache of all labs.
-step parts "$provision" lab up --name upstream --source "dir:$dist/v$version" --control-planes 1 --workers 0 --no-apply
+step parts "$provision" lab up --name upstream --source "dir:$dist" --also "$to" --control-planes 1 --workers 0 --no-apply
+cp "$PROVISION_LAB_DIR/upstream/$to/inventory.toml" "$work/own.toml"
 step down "$provision" lab down --name upstream
 parts=${PROVISION_CACHE:-$HOME/.cache/provision}/lab/debian
-www=$(ls -td "$parts"/dist-*/www-"$version"-* | head -n 1)
-images=${www/www-/images-}
+www_of() { find "$parts"/dist-* -maxdepth 1 -name "www-$1-*" ! -name '*.partial' -printf '%T@ %p\n' | sort -n | sed -n '$s/^[^ ]* //p'; }
+www=$(www_of "$to")
 # From here on, an empty cache is used.
 export PROVISION_CACHE=$work/cache
-say "parts of $version"
+say "parts of $from and $to"
+
+# Another minor version of these programs needs another configuration.
+differs() { [ "$(default "$from" "$1" | cut -d. -f1,2) $(default "$to" "$1" | cut -d. -f1,2)" != "${2%.*} ${2%.*}" ]; } # PART VERSION
+{
+    echo '[runtime]'
+    ! differs containerd "$(own containerd_version)" || echo "containerd_version = \"$(own containerd_version)\""
+    [ -n "$(own crictl_version)" ] || echo 'crictl_version = ""'
+    echo '[etcd]'
+    ! differs etcd "$(own version)" || printf 'version = "%s"\nimage_tag = "%s-0"\n' "$(own version)" "$(own version)"
+    echo '[kubeadm]'
+    [ -z "$(own coredns_tag)" ] || echo "coredns_tag = \"$(own coredns_tag)\""
+} >"$work/with.toml"
 
 site=$work/site
 nothing=$(printf %064d 0)
 put() { # PART VERSION FILE SUMS FORM REPOSITORY: copies a part to its upstream name, and writes its digest
     local from to dir
+    # Without crictl in the lab, no node installs this archive.
+    [ -d "$www/$1" ] || set -- containerd "${@:2}"
     from=$(find "$www/$1" -type f ! -name '*sha256*' ! -name SHA256SUMS)
     dir=$site/github.com/$6/releases/download/v$2
     to=$dir/$3
@@ -89,14 +107,17 @@ put() { # PART VERSION FILE SUMS FORM REPOSITORY: copies a part to its upstream 
     } >"$dir/$4" ;;
     esac
 }
-v=$(default containerd); put containerd "$v" "containerd-static-$v-linux-amd64.tar.gz" "containerd-static-$v-linux-amd64.tar.gz.sha256sum" line containerd/containerd
-v=$(default runc); put runc "$v" runc.amd64 runc.sha256sum signed opencontainers/runc
-v=$(default cni-plugins); put cni "$v" "cni-plugins-linux-amd64-v$v.tgz" "cni-plugins-linux-amd64-v$v.tgz.sha256" line containernetworking/plugins
-v=$(default crictl); put crictl "$v" "crictl-v$v-linux-amd64.tar.gz" "crictl-v$v-linux-amd64.tar.gz.sha256" bare kubernetes-sigs/cri-tools
-v=$(default etcd); put etcd "$v" "etcd-v$v-linux-amd64.tar.gz" SHA256SUMS lines etcd-io/etcd
-mkdir -p "$site/dl.k8s.io"
-cp -r "$www/k8s/release" "$site/dl.k8s.io/release"
-echo "v$version" >"$site/dl.k8s.io/release/stable.txt"
+served() { default "$from" "$1"; default "$to" "$1"; [ $# = 1 ] || own "$2"; } # PART [KEY of its own version]
+for v in $(served containerd containerd_version); do
+    put containerd "$v" "containerd-static-$v-linux-amd64.tar.gz" "containerd-static-$v-linux-amd64.tar.gz.sha256sum" line containerd/containerd
+done
+for v in $(served runc); do put runc "$v" runc.amd64 runc.sha256sum signed opencontainers/runc; done
+for v in $(served cni-plugins); do put cni "$v" "cni-plugins-linux-amd64-v$v.tgz" "cni-plugins-linux-amd64-v$v.tgz.sha256" line containernetworking/plugins; done
+for v in $(served crictl); do put crictl "$v" "crictl-v$v-linux-amd64.tar.gz" "crictl-v$v-linux-amd64.tar.gz.sha256" bare kubernetes-sigs/cri-tools; done
+for v in $(served etcd version); do put etcd "$v" "etcd-v$v-linux-amd64.tar.gz" SHA256SUMS lines etcd-io/etcd; done
+mkdir -p "$site/dl.k8s.io/release"
+for v in "$from" "$to"; do ln -s "$(www_of "$v")/k8s/release/v$v" "$site/dl.k8s.io/release/"; done
+echo "v$to" >"$site/dl.k8s.io/release/stable.txt"
 
 # The servers: dl.k8s.io and github.com redirect every file. registry.k8s.io redirects manifests to one place and blobs
 # to another, and issues tokens to clients that request /v2/ (kubernetes/registry.k8s.io
@@ -169,7 +190,7 @@ mount --bind "$work/hosts" /etc/hosts
 # The CAs that this machine trusts, and the CA of this run.
 cat /etc/ssl/certs/ca-certificates.crt "$work/ca.crt" >"$work/trusted.crt"
 export SSL_CERT_FILE=$work/trusted.crt no_proxy='*' NO_PROXY='*'
-for _ in $(seq 50); do [ "$(curl -sL --cacert "$work/ca.crt" https://dl.k8s.io/release/stable.txt)" = "v$version" ] && break; sleep 0.2; done
+for _ in $(seq 50); do [ "$(curl -sL --cacert "$work/ca.crt" https://dl.k8s.io/release/stable.txt)" = "v$to" ] && break; sleep 0.2; done
 until curl -sf "http://127.0.0.1:$registry/v2/" >/dev/null; do kill -0 "${servers[0]}" || fail "the registry does not run"; sleep 0.2; done
 
 # Images as upstream publishes them: an index for several architectures. That of Kubernetes is a manifest list of
@@ -210,49 +231,31 @@ kind = oci + "index.v1+json" if docker else "application/vnd.docker.distribution
 call("PUT", f"{base}/manifests/{tag}", json.dumps({"schemaVersion": 2, "mediaType": kind, "manifests": entries}).encode(), kind)
 END
 haproxy=$(sed -n 's/.*endpoint("docker.io\/\(library\/haproxy:[^"]*\)").*/\1/p' src/bundle/wanted.rs | head -n 1)
-for name in $(python3 -c 'import json, sys; [print(m["annotations"]["org.opencontainers.image.ref.name"]) for m in json.load(open(sys.argv[1]))["manifests"]]' "$images/index.json"); do
-    case $name in
-    library/haproxy:*) to=docker/$haproxy ;;
-    library/*) to=docker/$name ;;
-    etcd:*) to=k8s/etcd:$(printf '%s\n' "${name#etcd:}" "$(awk -v m="$minor" '$1 == "minor" {on = ($3 == m)} on && $1 == "etcd-image" {gsub(/"/, "", $3); print $3}' bundles/versions.toml)" | sort -V | tail -n 1) ;;
-    *) to=k8s/$name ;;
-    esac
-    skopeo copy --quiet --dest-tls-verify=false "oci:$images:$name" "docker://127.0.0.1:$registry/$to"
-    case $to in docker/*) kind=docker.io ;; *) kind=registry.k8s.io ;; esac
-    python3 "$work/index.py" "127.0.0.1:$registry" "${to%:*}" "${to##*:}" $kind
+publish() { # LAYOUT NAME PATH in the registry
+    local kind=registry.k8s.io
+    [[ $3 != docker/* ]] || kind=docker.io
+    ! curl -sfI -H 'Accept: application/vnd.oci.image.index.v1+json' "http://127.0.0.1:$registry/v2/${3%:*}/manifests/${3##*:}" >/dev/null || return 0
+    skopeo copy --quiet --dest-tls-verify=false "oci:$1:$2" "docker://127.0.0.1:$registry/$3"
+    python3 "$work/index.py" "127.0.0.1:$registry" "${3%:*}" "${3##*:}" $kind
+}
+for v in "$from" "$to"; do
+    images=$(www_of "$v")
+    images=${images/www-/images-}
+    listed=$("$dist/v$v/kubeadm" config images list --kubernetes-version "v$v" 2>/dev/null | sed 's#^registry.k8s.io/##')
+    for name in $(python3 -c 'import json, sys; [print(m["annotations"]["org.opencontainers.image.ref.name"]) for m in json.load(open(sys.argv[1]))["manifests"]]' "$images/index.json"); do
+        case $name in
+        library/haproxy:*) paths=docker/$haproxy ;;
+        library/*) paths=docker/$name ;;
+        *) paths=$({ echo "$name"; grep "^${name%:*}:" <<<"$listed" || true; } | sort -u | sed 's#^#k8s/#') ;;
+        esac
+        [[ $name != etcd:* ]] || paths+=" $(default "$v" etcd-image | sed 's#^#k8s/etcd:#')"
+        for path in $paths; do publish "$images" "$name" "$path"; done
+    done
 done
 say "servers for ${names[*]}"
 : >"$work/access.log"
 
-lab=$PROVISION_LAB_DIR/upstream
-step up "$provision" lab up --name upstream --source upstream --control-planes 1 --workers 1
-! grep -nE '^(skip_phases|\[sources|[a-z_]+_version|image_tag)' "$lab/inventory.toml" || fail "the lab's inventory leaves a default"
-[ "$(grep '^ignore_preflight_errors' "$lab/inventory.toml")" = 'ignore_preflight_errors = ["SystemVerification"]' ] || fail "preflight errors are ignored"
-kubectl() { "$lab/kubectl" --kubeconfig "$lab/kubeconfig" "$@"; }
-[ "$(kubectl get nodes --no-headers | awk -v v="v$version" '$2 == "Ready" && $5 == v' | wc -l)" = 2 ] || { kubectl get nodes >&2; fail "not two Ready nodes of $version"; }
-kubectl -n kube-system rollout status deployment/coredns daemonset/kube-proxy --timeout 60s >"$work/rollout.log" 2>&1 || { cat "$work/rollout.log" >&2; fail "CoreDNS or kube-proxy is not there"; }
-step again "$provision" apply -y -i "$lab/inventory.toml"
-grep -q '^no changes$' "$work/again.log" || { tail -n 30 "$work/again.log" >&2; fail "a second apply is not without changes"; }
-say "lab up --source upstream: a control plane and a worker of $version with CoreDNS, then no changes"
-step down "$provision" lab down --name upstream
-
-# An empty cache, and not the one that the lab filled.
-export PROVISION_CACHE=$work/plain-cache
-step init "$provision" init "$work/plain"
-cd "$work/plain"
-grep -q "^version = \"$version\"" inventory.toml || fail "the inventory of provision init is not of $version"
-step lock "$provision" bundle lock
-say "provision init, bundle lock: $(tail -n 1 "$work/lock.log")"
-step build "$provision" bundle build
-say "bundle build: $(tail -n 1 "$work/build.log")"
-openssl rand -hex 16 >password
-step keygen "$provision" bundle keygen -o release --password-file password
-printf '\n[[trust.signers]]\nname = "release"\nkey = "%s"\n' "$(tail -n 1 release.pub)" >>inventory.toml
-step sign "$provision" bundle sign bundle --key release.key --password-file password
-step verify "$provision" bundle verify bundle -i inventory.toml --strict
-say "bundle keygen, sign, verify: $(tail -n 1 "$work/verify.log")"
-hosts=$(sed -n 's/.*"https:\/\/\([^/"]*\).*/\1/p' bundle.lock.toml | sort | uniq -c | awk '{printf "%s%s of %s", (NR > 1 ? ", " : ""), $1, $2}')
-say "addresses in the lock: $hosts"
+PROVISION_LAB_PROGRAM=$provision PROVISION_TEST_FROM=$from PROVISION_TEST_TO=$to PROVISION_TEST_WITH=$work/with.toml "$@"
 
 for name in "${names[@]}"; do grep -q "^$name 20[06] \|^$name 30[27] " "$work/access.log" || fail "nothing was fetched of $name"; done
 bad=$(awk '$2 !~ /^(200|206|302|307)$/ && !($1 == "registry-1.docker.io" && $2 == 401)' "$work/access.log")
