@@ -2,7 +2,7 @@
 
 # A lab cluster from nothing
 lab:
-    cargo run --release -- lab up
+    cargo build && sudo target/debug/provision lab up
 
 # The tests that need no root
 test:

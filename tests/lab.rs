@@ -46,6 +46,7 @@ mod settings;
 mod site;
 mod takeover;
 mod tokens;
+mod tutorial;
 mod upgrade;
 mod watch;
 

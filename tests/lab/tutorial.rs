@@ -1,0 +1,121 @@
+//! The commands of the manual's tutorial, as they are printed, on empty hosts and with the imitation of upstream's sites.
+
+use std::process::Command;
+
+use regex::Regex;
+
+use super::harness::{Lab, stderr, stdout};
+
+const ROOT: &str = env!("CARGO_MANIFEST_DIR");
+/// The line that the script prints before each command.
+const MARK: &str = "#### next command\n";
+
+/// A command or a block of commands, and the lines of its output that a page shows.
+struct Printed {
+    command: String,
+    output: Vec<String>,
+}
+
+fn printed(page: &str) -> Vec<Printed> {
+    let text = std::fs::read_to_string(format!("{ROOT}/{page}")).unwrap();
+    let mut all: Vec<Printed> = Vec::new();
+    for (language, block) in text.split("```").skip(1).step_by(2).filter_map(|block| block.split_once('\n')) {
+        if language == "sh" {
+            all.push(Printed { command: block.to_owned(), output: Vec::new() });
+        }
+        for line in block.lines().filter(|_| language == "console") {
+            match line.strip_prefix("$ ") {
+                Some(command) => all.push(Printed { command: command.to_owned(), output: Vec::new() }),
+                None => all.last_mut().unwrap().output.push(line.to_owned()),
+            }
+        }
+    }
+    all
+}
+
+/// The first line that a page shows and `output` does not have in this order. Numbers and spaces may differ, and `...`
+/// stands for any text.
+fn stale_line<'a>(shown: &'a [String], output: &str) -> Option<&'a String> {
+    let (numbers, spaces) = (Regex::new(r" *\d+").unwrap(), Regex::new(" +").unwrap());
+    let plain = |line: &str| spaces.replace_all(&numbers.replace_all(line.trim(), "0"), " ").into_owned();
+    let mut lines = output.lines().map(plain);
+    shown.iter().filter(|line| !matches!(line.trim(), "" | "...")).find(|line| {
+        let parts: Vec<String> = line.split("...").map(|part| regex::escape(&plain(part))).collect();
+        let pattern = Regex::new(&format!("^{}$", parts.join(".*"))).unwrap();
+        !lines.any(|line| pattern.is_match(&line))
+    })
+}
+
+#[test]
+fn changed_word_or_order_makes_a_printed_output_stale() {
+    let shown = ["[ 3/12] drain w1  changed 1.5s", "...", "done in ... changed"].map(str::to_owned);
+    assert_eq!(stale_line(&shown, "x\n[10/200] drain w1 changed 18.0s\ny\ndone in 3s: 4 changed"), None);
+    assert_eq!(stale_line(&shown, "[1/2] cordon w1 changed 1.0s\ndone in 3s: 4 changed"), Some(&shown[0]));
+    assert_eq!(stale_line(&shown, "done in 3s: 4 changed\n[1/2] drain w1 changed 1.0s"), Some(&shown[2]));
+}
+
+#[test]
+fn example_of_the_readme_is_a_part_of_the_tutorial() {
+    let (tutorial, readme) = (printed("docs/src/tutorial.md"), printed("README.md"));
+    assert!(readme.iter().any(|example| !example.output.is_empty()));
+    for Printed { command, output } in &readme {
+        let same = tutorial.iter().find(|own| own.command == *command).expect(command);
+        assert_eq!(stale_line(output, &same.output.join("\n")), None, "{command}");
+    }
+}
+
+/// The settings that containers need, and the pins of the imitation, as a shell line that appends them to the inventory.
+fn settings_of(lab: &Lab) -> String {
+    let own: toml::Table = std::fs::read_to_string(lab.inventory()).unwrap().parse().unwrap();
+    let keys_of = |table: &str, keys: &[&str]| {
+        let values = keys.iter().filter_map(|key| Some(format!("{key} = {}\n", own[table].get(key)?)));
+        let file = lab.file(&format!("{table}.toml"));
+        std::fs::write(&file, values.collect::<String>()).unwrap();
+        format!("-e '/^\\[{table}\\]/r {file}'")
+    };
+    let runtime = keys_of("runtime", &["cgroup_driver", "restrict_oom_score_adj"]);
+    let kubeadm = keys_of("kubeadm", &["ignore_preflight_errors"]);
+    let tables: toml::Table = ["kubelet", "kube_proxy"].map(|key| (key.into(), own[key].clone())).into_iter().collect();
+    let file = lab.file("tables.toml");
+    std::fs::write(&file, tables.to_string()).unwrap();
+    format!("sed {runtime} {kubeadm} \"$PROVISION_TEST_WITH\" | cat - {file} >>inventory.toml\n")
+}
+
+#[test]
+#[ignore = "needs a lab: tests/run --cluster"]
+fn commands_work_as_printed() {
+    let lab = Lab::prepare("tutorial", 3, 0);
+    let commands = printed("docs/src/tutorial.md");
+    let (home, hosts) = (lab.file("home"), ["cp1", "cp2", "cp3"].map(|node| lab.address(node)).join(" "));
+    let mut script = format!(
+        "set -euo pipefail; exec 2>&1; export HOME={home}; mkdir -p ~/.ssh ~/bin; cd; cp {key} .ssh\n\
+         ln -s \"$PROVISION_LAB_PROGRAM\" bin/provision; PATH=~/bin:$PATH\n",
+        key = lab.file("id_ed25519")
+    );
+    for Printed { command, .. } in &commands {
+        script += &format!("printf %s '{MARK}'\n{command}\n");
+        if command.starts_with("HOSTS=") {
+            script += &format!("HOSTS=({hosts}) VERSION=$PROVISION_TEST_FROM NEXT_VERSION=$PROVISION_TEST_TO\n");
+        } else if command.starts_with("cat >inventory.toml") {
+            script += &settings_of(&lab);
+        }
+    }
+    let mut run = Command::new(format!("{ROOT}/tests/lab/upstream.sh"));
+    let out = run.args(["bash", "-c", &script]).env("PROVISION_LAB_PROGRAM", lab.command(&[]).get_program()).output();
+    let out = out.unwrap();
+    std::fs::write(lab.transcript(), &out.stdout).unwrap();
+    let said = stdout(&out);
+    assert!(out.status.success(), "{said}{}", stderr(&out));
+    let outputs: Vec<&str> = said.split(MARK).skip(1).collect();
+    assert_eq!(outputs.len(), commands.len());
+    for (Printed { command, output }, real) in commands.iter().zip(outputs) {
+        assert_eq!(stale_line(output, real), None, "the tutorial shows a line that `{command}` did not print:\n{real}");
+    }
+    let [_, to] = super::release::upgrade();
+    let versions = super::load::kubectl(&lab, "get nodes --no-headers");
+    assert_eq!(
+        versions.lines().filter(|node| node.contains(" Ready ") && node.ends_with(&to)).count(),
+        3,
+        "{versions}"
+    );
+}
