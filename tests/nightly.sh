@@ -21,6 +21,7 @@ if [ -z "$provision" ]; then
 fi
 from=${PROVISION_TEST_FROM:-1.35.6}
 to=${PROVISION_TEST_TO:-$(sed -n 's/^version = "\([^"]*\)".*/\1/p' inventories/sample.toml)}
+of_lab=$(sed -n 's/^const UPSTREAM_VERSION: &str = "\(.*\)";/\1/p' src/lab/source.rs)
 evidence=$PWD/lab-evidence/nightly work=$(mktemp -d)
 export PROVISION_LAB_DIR=$work PROVISION_STATE=$work/state
 lab=$work/nightly
@@ -39,10 +40,12 @@ trap 'exit 130' INT TERM HUP
 fail() { echo "failed: $*" >&2; exit 1; }
 kubectl() { "$lab/kubectl" --kubeconfig "$lab/kubeconfig" "$@"; }
 
-# The cluster of the inventory in the working directory works, and a plan has no changes.
+# The cluster of the inventory in the working directory works, and neither a plan nor a second apply has changes.
 is_settled() {
     "$provision" verify
     "$provision" plan --detailed-exitcode || fail "the plan has changes"
+    "$provision" apply --yes 2>&1 | tee "$work/again.log"
+    grep -qx 'no changes' "$work/again.log" || fail "a second apply is not without changes"
 }
 has_version() {
     [ "$(kubectl get nodes --no-headers | awk -v v="v$1" '$2 == "Ready" && $5 == v' | wc -l)" = 2 ] || fail "not two Ready nodes of $1"
@@ -54,6 +57,7 @@ defaults() {
     local -x PROVISION_CACHE=$work/cache
     "$provision" init "$work/defaults"
     cd "$work/defaults"
+    grep -q "^version = \"$of_lab\"" inventory.toml || fail "provision init and the lab differ in their default version"
     sed -i "s/^version = \"[^\"]*\"/version = \"$to\"/" inventory.toml
     "$provision" bundle lock
     "$provision" bundle build
