@@ -34,7 +34,7 @@ fn printed(page: &str) -> Vec<Printed> {
 }
 
 /// The first line that a page shows and `output` does not have in this order. Numbers and spaces may differ, and `...`
-/// stands for any text.
+/// matches any text.
 fn stale_line<'a>(shown: &'a [String], output: &str) -> Option<&'a String> {
     let (numbers, spaces) = (Regex::new(r" *\d+").unwrap(), Regex::new(" +").unwrap());
     let plain = |line: &str| spaces.replace_all(&numbers.replace_all(line.trim(), "0"), " ").into_owned();

@@ -5,7 +5,7 @@
 # tags fit together, but not that upstream has them.
 # Usage: upstream.sh COMMAND...        like: upstream.sh tests/nightly.sh defaults upgrade
 # Needs PROVISION_LAB_DIST with two versions of Kubernetes and with CoreDNS. The command gets them in PROVISION_TEST_FROM and
-# PROVISION_TEST_TO. PROVISION_TEST_WITH is a part of an inventory for the programs that cannot stand in for the defaults.
+# PROVISION_TEST_TO. PROVISION_TEST_WITH is a part of an inventory for the programs that cannot replace the defaults.
 # Needs root, because it mounts a file with the names over /etc/hosts, in a mount namespace that ends with this script.
 # PROVISION_LAB_PROGRAM: the program to test; by default, the release binary is built
 set -euo pipefail
