@@ -5,7 +5,7 @@ use async_trait::async_trait;
 use super::command::{Command, Output};
 use super::lease::Fence;
 use super::probe::{Answer, Probe};
-use crate::core::error::Result;
+use crate::core::error::{Error, Result};
 use crate::core::{Blob, Digest};
 
 /// A file to write to a host.
@@ -55,6 +55,13 @@ pub trait Host: Send + Sync {
     /// to disk, and renames it. Creates missing parent directories.
     async fn write_file(&self, file: &FileSpec) -> Result<()>;
 
+    /// As [`Self::write_file`] for each of these files, in their order.
+    ///
+    /// Errors: that of the first file that fails, with the number of files that are known to be written.
+    async fn write_files(&self, files: &[FileSpec]) -> Result<(), (usize, Error)> {
+        write_each(self, files).await
+    }
+
     /// Writes a blob of the bundle into the node's content store (`NODE_BLOB_DIR`) under its digest. The blob is
     /// streamed, hashed on the node, and renamed only when the digest matches. `sent` is called with the number of
     /// bytes sent since the last call.
@@ -81,6 +88,14 @@ pub trait Host: Send + Sync {
 
     /// The number of round trips (commands sent) so far, for the benchmark and `-v`.
     fn round_trips(&self) -> u64;
+}
+
+/// [`Host::write_files`] with one call for each file.
+pub(super) async fn write_each(host: &(impl Host + ?Sized), files: &[FileSpec]) -> Result<(), (usize, Error)> {
+    for (done, file) in files.iter().enumerate() {
+        host.write_file(file).await.map_err(|error| (done, error))?;
+    }
+    Ok(())
 }
 
 /// Connects to hosts.

@@ -47,7 +47,12 @@ async fn upload_to_a_full_disk_is_reported_and_keeps_the_previous_file() {
         let host = connect(&node(&sshd)).await.unwrap();
         let path = sshd.file("small/config").to_str().unwrap().to_owned();
         let file = |content: Vec<u8>| FileSpec { path: path.clone(), content, mode: 0o644 };
-        host.write_file(&file(b"old".to_vec())).await.unwrap();
+        let other = FileSpec { path: sshd.file("other").to_str().unwrap().into(), ..file(b"other".to_vec()) };
+        let trips = host.round_trips();
+        host.write_files(&[other.clone(), file(b"old".to_vec())]).await.unwrap();
+        assert_eq!(host.round_trips() - trips, 1);
+        let (written, error) = host.write_files(&[other, file(vec![b'x'; 20_000])]).await.unwrap_err();
+        assert!(written == 1 && error.report().contains(&format!("no space left for {path}")), "{}", error.report());
         let report = host.write_file(&file(vec![7; 100_000])).await.unwrap_err().report();
         let wanted = format!("here: no space left for {path}; the file was not changed");
         assert!(report.contains(&wanted) && report.contains("Hint: free some space"), "{report}");

@@ -17,13 +17,14 @@ use super::link::{LARGE, gzip};
 use super::password::Verdict;
 use super::shell::Stage;
 use super::sudo::{Root, Wrapped};
-use super::upload::{PUT_BLOB, WRITE_FILE, WRONG_CONTENT, not_stored};
+use super::upload::{PUT_BLOB, WRITE_FILE, WRITE_FILES, WRONG_CONTENT, input_of, not_stored};
 use super::{sudo, transient};
 use crate::core::blob::streamed;
 use crate::core::error::{Context as _, Error, FailedCommand, Result};
 use crate::core::escape::shell_line;
 use crate::core::node_paths::NODE_BLOB_DIR;
 use crate::core::{Blob, Digest};
+use crate::host::api::write_each;
 use crate::host::{
     Answer, Command, Connector, DEFAULT_TIMEOUT, ExitState, Fence, FileSpec, Host, Identity, Output, Probe, script,
 };
@@ -377,6 +378,20 @@ impl Host for SshHost {
             }
             _ => output.check(&self.name, &Command::new([shown]), &format!("write {}", file.path)).map(drop),
         }
+    }
+
+    async fn write_files(&self, files: &[FileSpec]) -> Result<(), (usize, Error)> {
+        if let [first, _, ..] = files {
+            let shown = format!("write {} and {} more", first.path, files.len() - 1);
+            let (args, stdin) = input_of(files);
+            let args: Vec<&str> = args.iter().map(String::as_str).collect();
+            let output = self.script(WRITE_FILES, &args, &shown, &stdin).await.map_err(|error| (0, error))?;
+            if output.ok() || output.exit == ExitState::Lost {
+                return output.check(&self.name, &Command::new([&shown]), &shown).map(drop).map_err(|error| (0, error));
+            }
+        }
+        // After a failure, this shows which file is the cause.
+        write_each(self, files).await
     }
 
     async fn put_blob(

@@ -1,8 +1,12 @@
 //! Uploads files and blobs to a host: to a temporary file, whose digest is compared on the host before it is renamed.
 //! Files, but not blobs, are synced to disk before that.
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+
+use crate::core::Digest;
 use crate::core::error::{Error, FailedCommand};
-use crate::host::{DiskFault, ExitState, Output};
+use crate::host::{DiskFault, ExitState, FileSpec, Output};
 
 /// Writes a file. `$1` path, `$2` mode, `$3` SHA-256 in hex; the content is on standard input.
 pub(super) const WRITE_FILE: &str = concat!(
@@ -15,6 +19,17 @@ cat >"$p" || { rm -f -- "$p"; exit 28; }
 chown -- 0:0 "$p" && chmod -- "$2" "$p" && sync -- "$p" && mv -fT -- "$p" "$1" || { rm -f -- "$p"; exit 1; }
 "#
 );
+
+/// Writes several files. Its arguments and its input are those of [`input_of`].
+pub(super) const WRITE_FILES: &str = concat!(include_str!("../put.sh"), include_str!("write_files.sh"));
+
+/// The arguments and the standard input of [`WRITE_FILES`].
+pub(super) fn input_of(files: &[FileSpec]) -> (Vec<String>, Vec<u8>) {
+    let args =
+        |file: &FileSpec| [file.path.clone(), format!("{:04o}", file.mode), Digest::of(&file.content).hex().into()];
+    let lines: String = files.iter().map(|file| BASE64.encode(&file.content) + "\n").collect();
+    (files.iter().flat_map(args).collect(), lines.into_bytes())
+}
 
 /// Stores a blob. `$1` directory, `$2` SHA-256 in hex, `$3` size in bytes, `$4` `gzip` when the content on standard input is
 /// compressed. The exit status is [`WRONG_CONTENT`], [`NOT_WRITTEN`] or another one.
@@ -72,7 +87,6 @@ mod tests {
     use std::process::{Child, Command, Stdio};
 
     use super::*;
-    use crate::core::Digest;
 
     /// Starts a writer of `content`, which waits for its input.
     fn writer(path: &str, content: &str) -> Child {
@@ -117,5 +131,38 @@ mod tests {
         assert!(shell.stdin(Stdio::null()).status().unwrap().success());
         let mode = std::fs::metadata(dir.path().join("etc")).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o755);
+    }
+
+    #[test]
+    #[ignore = "needs root or packages: tests/run --cluster"]
+    fn several_files_are_replaced_only_when_all_have_arrived() {
+        use std::os::unix::fs::PermissionsExt as _;
+        let dir = tempfile::tempdir().unwrap();
+        let file = |name: &str, content: &[u8], mode| FileSpec {
+            path: dir.path().join(name).to_str().unwrap().into(),
+            content: content.into(),
+            mode,
+        };
+        let files = [file("a b", b"\0\xff\n", 0o600), file("new/.empty", b"", 0o644), file("c", b"no line end", 0o755)];
+        let (args, whole) = input_of(&files);
+        let run = |input: &[u8]| {
+            let mut shell = Command::new("sh");
+            let mut child = shell.args(["-c", WRITE_FILES, "sh"]).args(&args).stdin(Stdio::piped()).spawn().unwrap();
+            child.stdin.take().unwrap().write_all(input).unwrap();
+            child.wait().unwrap().success()
+        };
+        let count = |below: &str| std::fs::read_dir(dir.path().join(below)).unwrap().count();
+        std::fs::write(&files[0].path, "old").unwrap();
+        let changed = String::from_utf8(whole.clone()).unwrap().replace("bm8g", "bm9g");
+        for input in [&whole[..whole.len() - 5], changed.as_bytes()] {
+            assert!(!run(input));
+            assert_eq!((std::fs::read(&files[0].path).unwrap(), count(""), count("new")), (b"old".into(), 2, 0));
+        }
+        assert!(run(&whole));
+        assert_eq!((count(""), count("new")), (3, 1));
+        for FileSpec { path, content, mode } in &files {
+            let now = std::fs::metadata(path).unwrap().permissions().mode() & 0o7777;
+            assert_eq!((&std::fs::read(path).unwrap(), now), (content, *mode));
+        }
     }
 }
