@@ -51,6 +51,8 @@ mod upgrade;
 
 use serde::{Deserialize, Serialize};
 
+use self::execute::context::WrittenFile;
+
 pub use absent::{HoldNodes, RollOut};
 pub use addons::{ApplyDefinitions, ApplyManifest, HelmRelease, UninstallRelease, WaitComponent};
 pub use backup::{DrillSnapshot, FetchSnapshot, ReadBackupFiles, SaveSnapshot, SendSnapshot};
@@ -293,5 +295,19 @@ impl Action {
     #[must_use]
     pub fn is_upload(&self) -> bool {
         matches!(self, Self::PutBlob(_))
+    }
+
+    /// The file, if the action does nothing but write one.
+    #[must_use]
+    pub(crate) fn written_file(&self) -> Option<WrittenFile<'_>> {
+        match self {
+            Self::WriteFile(WriteFile { path, content, mode }) => {
+                Some(WrittenFile { path, content: content.as_bytes(), mode: *mode, is_secret: false })
+            }
+            Self::WriteSecretFile(WriteSecretFile { path, content, mode }) => {
+                Some(WrittenFile { path, content: content.expose().as_bytes(), mode: *mode, is_secret: true })
+            }
+            _ => None,
+        }
     }
 }

@@ -217,7 +217,8 @@ pub struct PhaseSpec {
     /// How many of its steps may run at the same time.
     pub concurrency: Limit,
     /// Whether its steps start only when all hosts have their images. A host whose kubeadm fails halfway because of an
-    /// image leaves a cluster to repair. An image that is missing before that leaves nothing to repair.
+    /// image leaves a cluster to repair. An image that is missing before that leaves nothing to repair. The hosts of a new
+    /// cluster wait only for their own images.
     pub after_images: bool,
     /// Whether a failure concerns only its host: later phases start, and the operation reports the failure at its end.
     pub isolated: bool,

@@ -5,12 +5,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use async_trait::async_trait;
 
+use super::batch::{MOST_STEPS, is_batched};
 use super::{Cancel, Options, Runner, Summary, run};
 use crate::action::execute::Context;
 use crate::action::execute::turn::{wait_for_earlier_change, wait_for_other_members};
 use crate::action::relay::execute::Relays;
 use crate::action::{Action, Impact, Notes};
-use crate::core::error::Result;
+use crate::core::error::{Error, Result};
 use crate::core::{StepNote, Turns};
 use crate::host::{Answer, Probe};
 use crate::plan::{Plan, Step, StepId};
@@ -34,7 +35,7 @@ pub async fn execute(context: Context, plan: &Plan, options: &Options, cancel: C
 /// Executes steps on real (or fake) hosts.
 ///
 /// Every step is probed, executed, and probed again. A probe costs a round trip, so the probe after a step
-/// also requests what the next step of that host needs. These answers are valid until the next change on the
+/// also requests what the next step or batch of that host needs. These answers are valid until the next change on the
 /// host. They are discarded then.
 pub struct HostRunner {
     context: Context,
@@ -98,11 +99,16 @@ impl HostRunner {
             let more = rest.iter().take(UPLOADS_AHEAD).take_while(|s| s.action.is_upload()).count();
             return &rest[..more];
         }
-        // Before a change the answer would be useless, because the change discards it. The next step has to be in the
-        // same phase, because a later phase may start minutes later, and has to depend on this host only.
-        let next =
-            probes_again && rest.first().is_some_and(|s| s.phase == step.phase && s.action.spec().reads_one_host());
-        &rest[..usize::from(next)]
+        // The next steps have to be in the same phase, because a later phase may start minutes later.
+        let mut rest = rest.iter().take(MOST_STEPS).take_while(|s| s.phase == step.phase).peekable();
+        let mut count = 0;
+        while (probes_again || is_batched(step)) && rest.next_if(|s| is_batched(s)).is_some() {
+            count += 1;
+        }
+        // Before a change the answer would be useless, because the change discards it.
+        let is_after_changes = probes_again && (count == 0 || is_batched(step));
+        count += usize::from(is_after_changes && rest.next().is_some_and(|s| s.action.spec().reads_one_host()));
+        &steps[at + 1..][..count]
     }
 
     /// Waits until a step of a turn may disturb its host.
@@ -187,5 +193,17 @@ impl Runner for HostRunner {
         }
         self.state().applied.insert(step.id.clone());
         Ok(())
+    }
+
+    async fn apply_together(&self, steps: &[&Step]) -> Result<(), (usize, Error)> {
+        let Some(host) = steps.first().map(|step| step.host.as_str()) else { return Ok(()) };
+        let not_a_file = |step: &Step| (0, Error::failed(format!("internal error: {} writes no file", step.id)));
+        let files = steps.iter().map(|step| step.action.written_file().ok_or_else(|| not_a_file(step)));
+        let files: Vec<_> = files.collect::<Result<_, _>>()?;
+        self.state().ahead.remove(host);
+        let result = self.context.write_all(host, &files).await;
+        let done = result.as_ref().map_or_else(|(done, _)| *done, |()| steps.len());
+        self.state().applied.extend(steps.iter().take(done).map(|step| step.id.clone()));
+        result
     }
 }

@@ -1,6 +1,8 @@
 //! Runs the steps of a plan: order, retries, journal, lease and cancellation.
 
+mod batch;
 mod cancel;
+mod head_start;
 mod host_runner;
 mod journal;
 mod lease;
@@ -10,6 +12,7 @@ pub mod run;
 mod runner;
 mod schedule;
 mod signed_line;
+mod step;
 mod tally;
 
 pub use cancel::Cancel;

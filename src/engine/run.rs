@@ -1,9 +1,7 @@
 //! Executes a plan in the order of the [`Schedule`]. Each step probes its host, changes it, and probes it again.
 
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::sync::Arc;
 
 use tokio::task::{Id, JoinError, JoinSet};
 use tokio::time::Instant;
@@ -11,18 +9,17 @@ use tokio::time::Instant;
 use crate::core::error::{Error, Kind, Result};
 use crate::plan::{Plan, Step};
 
+use super::batch::{MOST_STEPS, perform_all};
 use super::cancel::Cancel;
-use super::retry::{RetryPolicy, with_retries};
+use super::head_start;
+use super::retry::RetryPolicy;
 use super::runner::Runner;
 use super::schedule::{End, Schedule, Skip};
 use super::tally::Tally;
 use crate::core::event::{Event, Outcome, Sink};
-use crate::core::{StepNote, spec};
+use crate::core::spec;
 
 pub use super::tally::Summary;
-
-/// The minimum time between two [`Event::Progress`] events of a step.
-const PROGRESS_EVERY: Duration = Duration::from_millis(100);
 
 /// How a plan is executed.
 #[derive(Debug, Clone)]
@@ -89,12 +86,16 @@ pub async fn run(
     result
 }
 
+/// The results of the steps of one task. A step without a result did not run.
+type Results = Vec<Option<Result<Outcome>>>;
+
 struct Engine {
     steps: Vec<Arc<Step>>,
     schedule: Schedule,
     tally: Tally,
-    tasks: JoinSet<Result<Outcome>>,
-    running: HashMap<Id, (usize, Instant)>,
+    tasks: JoinSet<Results>,
+    /// The steps of each task, and its start.
+    running: HashMap<Id, (Vec<usize>, Instant)>,
     policy: RetryPolicy,
     runner: Arc<dyn Runner>,
     sink: Arc<dyn Sink>,
@@ -105,6 +106,7 @@ impl Engine {
     async fn run(mut self) -> Result<Summary> {
         let mut stopping = false;
         let mut at_once = false;
+        let mut next_hosts = Instant::now() + head_start::LONGEST;
         loop {
             if !stopping && self.cancel.is_requested() {
                 stopping = true;
@@ -122,6 +124,10 @@ impl Engine {
                 // The loop stops the operation.
                 () = self.cancel.requested(), if !stopping => {}
                 Some(joined) = self.tasks.join_next_with_id() => self.joined(joined),
+                () = tokio::time::sleep_until(next_hosts), if self.schedule.holds_hosts() => {
+                    self.schedule.admit_next_hosts();
+                    next_hosts += head_start::LONGEST;
+                }
             }
         }
         if at_once {
@@ -129,9 +135,9 @@ impl Engine {
             self.skipped(skips);
             self.tasks.shutdown().await;
             let mut cut: Vec<_> = self.running.drain().map(|(_, running)| running).collect();
-            cut.sort_unstable_by_key(|&(index, _)| index);
-            for (index, started) in cut {
-                self.tally.cut_short(index, started.elapsed());
+            cut.sort_unstable();
+            for (batch, started) in cut {
+                batch.into_iter().for_each(|index| self.tally.cut_short(index, started.elapsed()));
             }
         }
         self.tally.finish(self.cancel.is_requested())
@@ -144,33 +150,45 @@ impl Engine {
         self.skipped(skips);
     }
 
-    fn start(&mut self, index: usize) {
-        let step = Arc::clone(&self.steps[index]);
-        self.tally.started(index);
+    /// Starts the step, and those that follow it in its batch.
+    fn start(&mut self, first: usize) {
+        let mut batch = vec![first];
+        while batch.len() < MOST_STEPS
+            && let Some(next) = batch.last().and_then(|&last| self.schedule.start_in_batch(last))
+        {
+            batch.push(next);
+        }
+        batch.iter().for_each(|&index| self.tally.started(index));
+        let steps: Vec<Arc<Step>> = batch.iter().map(|&index| Arc::clone(&self.steps[index])).collect();
         let (runner, sink) = (Arc::clone(&self.runner), Arc::clone(&self.sink));
         let (policy, cancel) = (self.policy.clone(), self.cancel.clone());
-        // A journal that failed to record the start of this step has requested a stop.
+        // A journal that failed to record the start of these steps has requested a stop.
         let may_run = !cancel.is_requested();
         let task = self.tasks.spawn(async move {
             if !may_run {
-                return Err(Error::new(Kind::Interrupted, "interrupted before it changed the host"));
+                return vec![Some(Err(Error::new(Kind::Interrupted, "interrupted before it changed the host")))];
             }
-            perform(&step, &*runner, &policy, &*sink, &cancel).await
+            perform_all(&steps, &*runner, &policy, &*sink, &cancel).await
         });
-        self.running.insert(task.id(), (index, Instant::now()));
+        self.running.insert(task.id(), (batch, Instant::now()));
     }
 
-    fn joined(&mut self, joined: Result<(Id, Result<Outcome>), JoinError>) {
-        let (id, result) = match joined {
+    fn joined(&mut self, joined: Result<(Id, Results), JoinError>) {
+        let (id, mut results) = match joined {
             Ok(done) => done,
             // A bug in the code of one step must not interrupt the steps that run on other hosts.
-            Err(e) => (e.id(), Err(Error::failed("a bug in provision ended the step").source(e))),
+            Err(e) => (e.id(), vec![Some(Err(Error::failed("a bug in provision ended the step").source(e)))]),
         };
-        let Some((index, started)) = self.running.remove(&id) else { return };
-        let end = result.as_ref().map_or_else(|e| end_of(&self.steps[index], e), |_| End::Succeeded);
-        self.tally.ended(index, result, started.elapsed());
-        let skips = self.schedule.end(index, end);
-        self.skipped(skips);
+        let Some((batch, started)) = self.running.remove(&id) else { return };
+        results.resize_with(batch.len(), || None);
+        let left = batch.iter().zip(&results).filter(|(_, result)| result.is_none());
+        left.for_each(|(&index, _)| self.schedule.leave_batch(index));
+        for (index, result) in batch.into_iter().zip(results).filter_map(|(index, result)| Some((index, result?))) {
+            let end = result.as_ref().map_or_else(|e| end_of(&self.steps[index], e), |_| End::Succeeded);
+            self.tally.ended(index, result, started.elapsed());
+            let skips = self.schedule.end(index, end);
+            self.skipped(skips);
+        }
     }
 
     fn skipped(&mut self, skips: Vec<Skip>) {
@@ -185,74 +203,6 @@ impl Engine {
 fn end_of(step: &Step, error: &Error) -> End {
     let skipped = step.action.spec().is_optional() && error.kind() == Kind::Failed || spec(step.phase).isolated;
     if skipped { End::Left } else { End::Failed }
-}
-
-/// Executes one step: probes the host, changes it if it differs from the plan, and probes it again. An action that is
-/// not repeatable is applied at most once.
-async fn perform(
-    step: &Step,
-    runner: &dyn Runner,
-    policy: &RetryPolicy,
-    sink: &dyn Sink,
-    cancel: &Cancel,
-) -> Result<Outcome> {
-    let again = |attempt, error: &Error| {
-        sink.event(&Event::Retry { step: step.id.to_string(), attempt, error: error.to_string() });
-    };
-    let is_satisfied = || with_retries(policy, cancel, again, || runner.satisfied(step));
-    let notes = notes(step, sink);
-    if step.action.is_repeatable() {
-        // After a lost reply it is unknown whether the change took effect. Therefore every attempt starts with a probe.
-        let applied = AtomicBool::new(false);
-        return with_retries(policy, cancel, again, || converge(step, runner, &notes, &applied)).await;
-    }
-    if is_satisfied().await? {
-        return Ok(Outcome::Unchanged);
-    }
-    if let Err(error) = runner.apply(step, &notes).await {
-        let lost = error.kind() == Kind::Unreachable;
-        return if lost && is_satisfied().await.unwrap_or(false) { Ok(Outcome::Changed) } else { Err(error) };
-    }
-    if is_satisfied().await? { Ok(Outcome::Changed) } else { Err(not_converged(step)) }
-}
-
-async fn converge(
-    step: &Step,
-    runner: &dyn Runner,
-    notes: &(dyn Fn(StepNote) + Send + Sync),
-    applied: &AtomicBool,
-) -> Result<Outcome> {
-    if runner.satisfied(step).await? {
-        return Ok(if applied.load(Ordering::Relaxed) { Outcome::Changed } else { Outcome::Unchanged });
-    }
-    if !step.action.is_change() {
-        return runner.apply(step, notes).await.map(|()| Outcome::Unchanged);
-    }
-    applied.store(true, Ordering::Relaxed);
-    runner.apply(step, notes).await?;
-    if runner.satisfied(step).await? { Ok(Outcome::Changed) } else { Err(not_converged(step)) }
-}
-
-fn not_converged(step: &Step) -> Error {
-    Error::failed("not converged: the change ended without an error, but the host still differs from the plan")
-        .on(&step.host)
-        .hint(format!("another program on {} may revert the change; `provision plan` shows the difference", step.host))
-}
-
-/// Converts the notes of a step to events. Progress is reported at most once per
-/// [`PROGRESS_EVERY`], and always at the end.
-fn notes<'a>(step: &'a Step, sink: &'a dyn Sink) -> impl Fn(StepNote) + Send + Sync + 'a {
-    let last: Mutex<Option<Instant>> = Mutex::new(None);
-    move |note| match note {
-        StepNote::Text(text) => sink.event(&Event::Note { step: step.id.to_string(), text }),
-        StepNote::Bytes { done, total } => {
-            let mut last = last.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-            if done >= total || last.is_none_or(|at| at.elapsed() >= PROGRESS_EVERY) {
-                *last = Some(Instant::now());
-                sink.event(&Event::Progress { step: step.id.to_string(), done, total });
-            }
-        }
-    }
 }
 
 #[cfg(test)]

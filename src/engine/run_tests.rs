@@ -1,13 +1,15 @@
 #![expect(clippy::unwrap_used, reason = "a panic is how a test fails")]
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Mutex;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use proptest::prelude::*;
 
 use super::*;
 use crate::action::{self, Action, Disruption};
-use crate::core::PhaseId;
+use crate::core::{PhaseId, StepNote};
 
 /// A fault of the next change by a step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -306,4 +308,47 @@ proptest! {
         let (rest, _) = runtime.block_on(go(&plan, &memory, Cancel::new()));
         prop_assert_eq!(rest.unwrap().changed, 0);
     }
+}
+
+/// Three files of one batch, and a step after it.
+fn files() -> Plan {
+    let file =
+        |path: &str| Action::WriteFile(action::WriteFile { path: path.into(), content: "x".into(), mode: 0o644 });
+    let mut steps = ["1", "2", "3"].map(|id| (id, PhaseId::Runtime, "a", file(id))).to_vec();
+    steps.push(("4", PhaseId::Runtime, "a", Action::SwapOff(action::SwapOff {})));
+    plan(&steps)
+}
+
+#[tokio::test]
+async fn each_step_of_a_batch_reports_what_happened_to_its_file() {
+    for (faults, wanted, applied) in [
+        (&[][..], "changed changed changed changed", [1, 1, 1]),
+        (&[Fault::Fails], "changed failed skipped skipped", [1, 1, 0]),
+        (&[Fault::LostBefore], "changed changed changed changed", [1, 2, 1]),
+        (&[Fault::LostAfter], "changed changed changed changed", [1, 1, 1]),
+        (&[Fault::NoEffect, Fault::NoEffect], "changed failed changed skipped", [1, 2, 1]),
+    ] {
+        let memory = Memory::with_faults(&[("2", faults)]);
+        let (result, record) = go(&files(), &memory, Cancel::new()).await;
+        let word = |outcome| match outcome {
+            Outcome::Changed => "changed",
+            Outcome::Unchanged => "unchanged",
+            Outcome::Failed { .. } => "failed",
+            Outcome::Skipped { .. } => "skipped",
+        };
+        assert_eq!(record.outcomes().into_values().map(word).collect::<Vec<_>>().join(" "), wanted, "{faults:?}");
+        assert_eq!(
+            (result.is_err(), ["1", "2", "3"].map(|id| memory.applied(id))),
+            (wanted.contains("failed"), applied)
+        );
+    }
+}
+
+#[tokio::test]
+async fn batch_changes_nothing_unless_the_journal_has_the_start_of_all_its_steps() {
+    let (memory, cancel) = (Arc::new(Memory::default()), Cancel::new());
+    let sink = Arc::new(FullAt("3", cancel.clone()));
+    let result =
+        run(&files(), Arc::<Memory>::clone(&memory), &Options::new("op".into(), "apply", 4), sink, cancel).await;
+    assert_eq!((result.unwrap_err().kind(), memory.applied("1")), (Kind::Interrupted, 0));
 }

@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 
-use crate::core::error::Result;
+use crate::core::error::{Error, Result};
 use crate::core::event::StepNote;
 use crate::plan::Step;
 
@@ -17,4 +17,14 @@ pub trait Runner: Send + Sync {
     ///
     /// After an error of kind `Unreachable` it is unknown whether the change took effect.
     async fn apply(&self, step: &Step, notes: &(dyn Fn(StepNote) + Send + Sync)) -> Result<()>;
+
+    /// Applies the changes of steps that write files to one host, in their order.
+    ///
+    /// Errors: as [`Self::apply`], with the number of steps that are known to be applied.
+    async fn apply_together(&self, steps: &[&Step]) -> Result<(), (usize, Error)> {
+        for (done, step) in steps.iter().enumerate() {
+            self.apply(step, &|_| {}).await.map_err(|error| (done, error))?;
+        }
+        Ok(())
+    }
 }

@@ -210,3 +210,93 @@ fn host_runs_two_uploads_at_once_and_the_next_step_waits_for_all_uploads() {
     schedule.end(2, End::Succeeded);
     assert_eq!(schedule.start_next(), Some(3));
 }
+
+/// An upload, an image and kubeadm on each of three control planes and a worker.
+fn installation(is_new: bool) -> Vec<Step> {
+    let hosts = ["cp1", "cp2", "cp3", "w1"];
+    let of = |phase: PhaseId, host: &str| step(format!("{}/{host}", phase.as_str()), phase, host.into(), vec![]);
+    let mut steps: Vec<Step> = [PhaseId::Distribute, PhaseId::Images]
+        .into_iter()
+        .flat_map(|phase| hosts.map(|host| of(phase, host)))
+        .collect();
+    let phases = [PhaseId::Init, PhaseId::JoinControlPlane, PhaseId::JoinControlPlane, PhaseId::JoinWorker];
+    for (host, phase) in hosts.into_iter().zip(phases).skip(usize::from(!is_new)) {
+        let mut action = serde_json::json!({
+            "do": "kubeadm-init", "node": host, "cluster": "c", "stacked": true, "config": "", "skip_phases": [],
+            "ignore_preflight_errors": [],
+        });
+        if phase != PhaseId::Init {
+            action["do"] = "kubeadm-join".into();
+            (action["control_plane"], action["join_hosts"]) = ((host != "w1").into(), serde_json::json!([]));
+        }
+        let needs = steps.last().filter(|before| before.phase > PhaseId::Images).map(|before| before.id.clone());
+        steps.push(Step { action: serde_json::from_value(action).unwrap(), ..of(phase, host) }.after(needs));
+    }
+    steps
+}
+
+/// Ends these steps, and returns all that may start then.
+fn started_after(schedule: &mut Schedule, steps: &[Step], ended: &[&str]) -> String {
+    for id in ended {
+        schedule.end(steps.iter().position(|step| step.id == *id).unwrap(), End::Succeeded);
+    }
+    std::iter::from_fn(|| schedule.start_next()).map(|index| steps[index].id.as_str()).collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn hosts_of_a_new_cluster_are_prepared_while_kubeadm_runs_on_those_before_them() {
+    let steps = installation(true);
+    let mut schedule = Schedule::new(&steps, 10).unwrap();
+    for (ended, started) in [
+        (&[][..], "distribute/cp1 distribute/cp2"),
+        (&["distribute/cp1", "distribute/cp2"], "images/cp1 images/cp2"),
+        (&["images/cp1"], "init/cp1 distribute/cp3"),
+        (&["init/cp1"], ""),
+        (&["images/cp2"], "join-control-plane/cp2 distribute/w1"),
+        (&["join-control-plane/cp2", "distribute/cp3"], "images/cp3"),
+        (&["images/cp3"], "join-control-plane/cp3"),
+        (&["join-control-plane/cp3", "distribute/w1"], "images/w1"),
+        (&["images/w1"], "join-worker/w1"),
+    ] {
+        assert_eq!(started_after(&mut schedule, &steps, ended), started, "after {ended:?}");
+    }
+}
+
+#[test]
+fn head_start_ends_after_its_time_and_after_a_failure() {
+    let steps = installation(true);
+    let mut schedule = Schedule::new(&steps, 10).unwrap();
+    started_after(&mut schedule, &steps, &[]);
+    schedule.admit_next_hosts();
+    assert_eq!(started_after(&mut schedule, &steps, &[]), "distribute/cp3");
+    (0..3).for_each(|index| drop(schedule.end(index, End::Failed)));
+    assert_eq!(started_after(&mut schedule, &steps, &[]), "distribute/w1");
+}
+
+#[test]
+fn no_host_joins_a_running_cluster_before_all_have_their_images() {
+    let steps = installation(false);
+    let mut schedule = Schedule::new(&steps, 10).unwrap();
+    let uploads = ["distribute/cp1", "distribute/cp2", "distribute/cp3", "distribute/w1"];
+    assert_eq!(started_after(&mut schedule, &steps, &[]), uploads.join(" "));
+    started_after(&mut schedule, &steps, &uploads);
+    assert_eq!(started_after(&mut schedule, &steps, &["images/cp1", "images/cp2", "images/cp3"]), "");
+    assert_eq!(started_after(&mut schedule, &steps, &["images/w1"]), "join-control-plane/cp2");
+}
+
+#[test]
+fn batch_ends_before_a_step_that_waits_for_another_host() {
+    let file = |id: &str, host: &str, needs: &[&str]| Step {
+        action: Action::WriteFile(action::WriteFile { path: id.into(), content: String::new(), mode: 0o644 }),
+        ..step(id.into(), PhaseId::Runtime, host.into(), needs.iter().map(|&need| need.to_owned()).collect())
+    };
+    let steps = [file("a1", "a", &[]), file("a2", "a", &["a1"]), file("b1", "b", &[]), file("a3", "a", &["b1"])];
+    let mut schedule = Schedule::new(&steps, 2).unwrap();
+    assert_eq!(
+        (schedule.start_next(), schedule.start_in_batch(0), schedule.start_in_batch(1)),
+        (Some(0), Some(1), None)
+    );
+    assert_eq!(started_after(&mut schedule, &steps, &[]), "b1");
+    assert_eq!(started_after(&mut schedule, &steps, &["a1", "a2"]), "");
+    assert_eq!(started_after(&mut schedule, &steps, &["b1"]), "a3");
+}

@@ -10,7 +10,8 @@ use crate::host::Output;
 const CA: &[u8] = include_bytes!("ca.pem");
 
 impl World {
-    /// Records a violation when kubeadm runs on `name` while a machine lacks an image. A worker with a fault does not count.
+    /// Records a violation when kubeadm runs on `name` while a machine lacks an image. A worker with a fault does not count,
+    /// and neither do other machines while those of a new cluster are prepared.
     pub(super) fn check_images(&mut self, name: &str) {
         let is_absent = |host: &String, m: &Machine| {
             let failed = m.dead || m.disk_full || m.read_only || self.dead.contains(host);
@@ -22,12 +23,14 @@ impl World {
                 .is_none_or(|m| !is_absent(host, m) && !images.iter().all(|i| m.images.contains_key(i)))
         };
         let missing: Vec<&String> = self.needed_images.iter().filter(lacks).map(|(host, _)| host).collect();
-        if !missing.is_empty() {
+        self.is_forming &= !missing.is_empty();
+        if missing.iter().any(|host| !self.is_forming || *host == name) {
             self.violations.push(format!("kubeadm on {name} before all images are on {missing:?}"));
         }
     }
 
     pub(super) fn kubeadm(&mut self, name: &str, args: &[&str], stdin: &[u8], now: u64, half: bool) -> Output {
+        self.is_forming |= matches!(args, ["init", "--config", ..]) && self.nodes.is_empty();
         self.check_images(name);
         if self.machines.get(name).is_some_and(|m| m.read_only) {
             return broken(1, "open /etc/kubernetes/pki: read-only file system");

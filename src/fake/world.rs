@@ -159,6 +159,8 @@ pub struct World {
     pub reads_once: BTreeSet<String>,
     /// The images that each host must have before kubeadm runs on any host.
     pub needed_images: BTreeMap<String, BTreeSet<String>>,
+    /// From `kubeadm init` of a new cluster until kubeadm runs while all machines have their images.
+    pub(super) is_forming: bool,
     /// The expected number of control planes.
     pub control_planes: usize,
     pub reads: super::spoil::Reads,

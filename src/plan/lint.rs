@@ -81,7 +81,8 @@ fn no_minor_skipped(facts: &Facts, steps: &[Step], found: &mut Vec<Violation>) {
     }
 }
 
-/// Between hosts, the engine keeps this order: no step of such a phase starts before all images are imported.
+/// Between hosts, the engine keeps this order: no step of such a phase starts before all images are imported, except
+/// in a new cluster.
 fn images_before_kubeadm(steps: &[Step], found: &mut Vec<Violation>) {
     let mut ran: BTreeSet<&str> = BTreeSet::new();
     for step in steps {

@@ -15,6 +15,12 @@ pub fn drawn(what: &str, limit: u64) -> u64 {
     u64::from_str_radix(&Digest::of(format!("{seed} {what}").as_bytes()).hex()[..15], 16).unwrap() % limit
 }
 
+/// Whether a control plane of a new cluster joins while other hosts are still in this phase. A later kill would leave a
+/// test nothing to do in the joins.
+fn is_overtaken(phase: &str, step: &Value) -> bool {
+    ["distribute", "runtime", "images"].contains(&phase) && step == "join-control-plane/cp2/kubeadm"
+}
+
 /// Kills `apply` with SIGKILL in a drawn step of this phase, up to `within_ms` after the start of the step, and at the
 /// latest when the phase ends. `both` are the arguments for inventory and bundle.
 pub fn in_phase(lab: &Lab, both: &[&str], phase: &str, within_ms: u64) {
@@ -36,6 +42,8 @@ pub fn in_phase(lab: &Lab, both: &[&str], phase: &str, within_ms: u64) {
         } else if let Some(step) = step.filter(|_| event["event"] == "step-started") {
             let Some(fewer) = left.checked_sub(1) else { break step.to_owned() };
             left = fewer;
+        } else if event["event"] == "step-started" && is_overtaken(phase, &event["step"]) {
+            break event["step"].to_string();
         }
         before.push(line);
     };

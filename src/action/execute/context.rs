@@ -136,19 +136,27 @@ impl Context {
 
     /// Writes a file that belongs to root, and records it with its digest.
     pub(crate) async fn write(&self, host: &str, path: &str, content: &[u8], mode: u32) -> Result<()> {
-        self.write_recorded(host, FileSpec { path: path.into(), content: content.into(), mode }, true).await
+        let file = WrittenFile { path, content, mode, is_secret: false };
+        self.write_all(host, &[file]).await.map_err(|(_, error)| error)
     }
 
     /// Writes a file with a secret that belongs to root, and records it without its digest.
     pub(crate) async fn write_secret(&self, host: &str, path: &str, content: &[u8], mode: u32) -> Result<()> {
-        self.write_recorded(host, FileSpec { path: path.into(), content: content.into(), mode }, false).await
+        let file = WrittenFile { path, content, mode, is_secret: true };
+        self.write_all(host, &[file]).await.map_err(|(_, error)| error)
     }
 
-    async fn write_recorded(&self, host: &str, file: FileSpec, with_digest: bool) -> Result<()> {
-        self.host(host)?.write_file(&file).await?;
-        let (mode, digest) = (format!("{:04o}", file.mode), with_digest.then(|| Digest::of(&file.content)));
-        self.sink.event(&Event::FileWritten { host: host.to_owned(), path: file.path, mode, digest });
-        Ok(())
+    /// Writes files that belong to root in their order, and records them. Errors: see [`Host::write_files`].
+    pub(crate) async fn write_all(&self, host: &str, files: &[WrittenFile<'_>]) -> Result<(), (usize, Error)> {
+        let spec =
+            |file: &WrittenFile<'_>| FileSpec { path: file.path.into(), content: file.content.into(), mode: file.mode };
+        let specs: Vec<FileSpec> = files.iter().map(spec).collect();
+        let result = self.host(host).map_err(|error| (0, error))?.write_files(&specs).await;
+        for file in files.iter().take(result.as_ref().map_or_else(|(done, _)| *done, |()| files.len())) {
+            let (mode, digest) = (format!("{:04o}", file.mode), (!file.is_secret).then(|| Digest::of(file.content)));
+            self.sink.event(&Event::FileWritten { host: host.to_owned(), path: file.path.into(), mode, digest });
+        }
+        result
     }
 
     /// Sends one probe to a host.
@@ -156,6 +164,15 @@ impl Context {
         let mut answers = self.host(host)?.probe(&[probe]).await?;
         answers.pop().ok_or_else(|| Error::failed("the host gave no answer").on(host))
     }
+}
+
+/// A file for [`Context::write_all`].
+pub(crate) struct WrittenFile<'a> {
+    pub(crate) path: &'a str,
+    pub(crate) content: &'a [u8],
+    pub(crate) mode: u32,
+    /// The journal does not have the digest of a secret.
+    pub(crate) is_secret: bool,
 }
 
 /// A backup that was verified.
