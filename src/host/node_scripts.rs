@@ -95,10 +95,16 @@ scripts! {
     Import "import":
         "host/remove.sh",
         "host/sha256.sh",
+        "action/files/check_blob.sh",
         "action/images/unpacked.sh",
         "action/images/tar.sh",
         "action/images/import.sh";
-    Install "install": "host/sha256.sh", "action/files/check_blob.sh", "action/files/trust.sh", "action/files/install.sh";
+    Install "install":
+        "host/sha256.sh",
+        "action/files/check_blob.sh",
+        "action/files/hashed.sh",
+        "action/files/trust.sh",
+        "action/files/install.sh";
     Keep "keep": "host/sha256.sh", "action/upgrade/keep.sh";
     Kubeadm "kubeadm": "action/execute/kubeadm_flushed.sh", "action/execute/kubeadm.sh";
     KubeadmUpgrade "kubeadm-upgrade":
@@ -206,7 +212,12 @@ scripts! {
         "action/selinux/selinux_config.sh",
         "action/reset/uninstall.sh";
     UninstallRelease "uninstall-release": "action/addons/uninstall_release.sh";
-    Unpack "unpack": "host/sha256.sh", "action/files/check_blob.sh", "action/files/trust.sh", "action/files/unpack.sh";
+    Unpack "unpack":
+        "host/sha256.sh",
+        "action/files/check_blob.sh",
+        "action/files/hashed.sh",
+        "action/files/trust.sh",
+        "action/files/unpack.sh";
     UpgradeAddons "upgrade-addons": "cluster/state/daemon_pods.sh", "action/absent/roll.sh", "action/upgrade/upgrade_addons.sh";
     UploadSettings "upload-settings": "action/settings/settings_upload.sh";
     UseOwnApiServer "use-own-api-server": "action/endpoint/own_api_server.sh";

@@ -25,7 +25,8 @@ meta "$t" || exit 1
 s=${s##* }
 now_us=$((${s%.*} * 1000000 + 1${s#*.} / 1000 - 1000000))
 boot_us=$((now_us - ${up%.*} * 1000000 - 1${up#*.} * 10000 + 1000000))
-# The digest of a large file is cached for up to ten minutes, as long as its metadata does not change.
+# The digest of a large file is cached for up to ten minutes, as long as its metadata does not change. hashed.sh
+# writes such records too.
 digests=/run/provision/digests period=$((now_us / 600000000))
 for d in "$digests"/*; do [ "$d" = "$digests/$period" ] || [ ! -e "$d" ] || rm -rf -- "$d"; done
 b64() { base64 -w0; }

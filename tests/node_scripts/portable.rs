@@ -87,3 +87,36 @@ fn directory_behind_a_link_is_copied_with_each_cp() {
         assert_eq!(on_scratch_host(&[("COPY", copy)], &test), "kept\n", "{tools}");
     }
 }
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
+fn installed_program_is_hashed_once_and_again_after_a_change() {
+    let probe = provision::host::script::render(&[provision::host::Probe::File("/opt/bin/a".into())]);
+    for tools in ["rm /usr/bin/openssl", "minimal_busybox; rm /usr/local/bin/sha256sum"] {
+        let test = format!(
+            r#"{tools}; head -c 2000000 /dev/urandom >/opt/blob; sum=$(/usr/bin/sha256sum /opt/blob | cut -c1-64)
+            write /usr/local/bin/sha256sum 'echo >>/run/hashed; exec /usr/bin/sha256sum'; chmod +x /usr/local/bin/sha256sum
+            state() {{ echo "$(run "$PROBE" | grep -c "$sum") $(wc -l </run/hashed)"; }}
+            # The records of digests expire at every tenth minute.
+            while [ $(($(date +%s) % 600)) -gt 580 ]; do sleep 1; done
+            run "$INSTALL" /opt/blob "$sum" /opt/bin/a 0755; state
+            sleep 0.1; printf 12345678 | dd of=/opt/bin/a conv=notrunc 2>/dev/null; state
+            echo x >>/opt/blob; rm /opt/bin/a; run "$INSTALL" /opt/blob "$sum" /opt/bin/a 0755 2>/dev/null || echo $? $(ls -A /opt /opt/bin)"#
+        );
+        let said = on_scratch_host(&[("INSTALL", &text(Script::Install)), ("PROBE", &probe)], &test);
+        assert_eq!(said, "1 1\n0 2\n65 /opt: bin /opt/bin:\n", "{tools}");
+    }
+}
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
+fn files_with_the_same_content_or_another_directory_are_unpacked_without_leftovers() {
+    let said = on_scratch_host(
+        &[("UNPACK", &text(Script::Unpack))],
+        r#"write in/a same; write in/b same; write in/c other; write in/unused unused; mkdir /var/lib/provision
+        tar -czf archive -C in .; sum() { sha256sum "$1" | cut -c1-64; }
+        run "$UNPACK" archive "$(sum archive)" a /opt/x/a "$(sum in/a)" 0755 b /opt/x/b "$(sum in/b)" 0700 c /opt/y/c "$(sum in/c)" 0644
+        for f in $(find /opt /var/lib/provision -type f | sort); do echo $f $(stat -c %a $f) $(cat $f); done"#,
+    );
+    assert_eq!(said, "/opt/x/a 755 same\n/opt/x/b 700 same\n/opt/y/c 644 other\n");
+}

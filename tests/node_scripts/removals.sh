@@ -83,7 +83,8 @@ covers uninstall-release web shop 1
 covers encrypted-objects secrets k8s check
 covers install "$(blob damaged)" "$hex" /usr/local/bin/kubelet 0755
 covers unpack "$(blob)" "$hex"
-covers import r.test/a:1 "$hex" 2 type "$(blob)"
+write $state/import/"$hex"/index.json
+covers import r.test/a:1 "$hex" 2 type "$(blob damaged)"
 for script in make-keys sign-certificates; do covers $script "$(blob)" $state/pki remove sign; done
 for script in packages-deb packages-rpm; do
     write $state/repo/deb/pool/old && : >$state/repo/deb/list
