@@ -1,8 +1,9 @@
 # $1 the unit, $2 "yes" to enable it (otherwise it is disabled), $3 "run" to restart it, "start" to start it
 # unless it runs, or "stop" to stop it.
 u=$1
+# Both commands read the files of the unit, and would reload systemd themselves.
+if [ "$2" = yes ]; then systemctl --quiet enable --no-reload "$u"; else systemctl --quiet disable --no-reload "$u"; fi || exit 1
 systemctl daemon-reload || exit 1
-if [ "$2" = yes ]; then systemctl --quiet enable "$u"; else systemctl --quiet disable "$u"; fi || exit 1
 case $3 in
     stop) systemctl stop "$u" ;;
     run | start)

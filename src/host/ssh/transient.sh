@@ -17,8 +17,10 @@ else
         sh -c 'f=$1; sh "$f.run" <"$f.in" >"$f.out" 2>"$f.err"; echo $? >"$f.exit.partial"; rm -f "$f.in" "$f.run"; mv "$f.exit.partial" "$f.exit"' sh "$f" ||
         { rm -f "$f.in" "$f.run" "$f.id"; exit 1; }
 fi
+n=0
 while [ ! -e "$f.exit" ]; do
-    if ! alive; then sleep 1; [ -e "$f.exit" ] && break; rm -f "$f.id" "$f.in" "$f.run"; echo "the unit $u.service ended without an exit status (was the host rebooted?)" >&2; cat "$f.err" >&2 2>/dev/null; exit 125; fi
+    # Asking systemd costs several times as much as the rest of the loop.
+    if [ $(((n += 1) % 10)) = 1 ] && ! alive; then sleep 1; [ -e "$f.exit" ] && break; rm -f "$f.id" "$f.in" "$f.run"; echo "the unit $u.service ended without an exit status (was the host rebooted?)" >&2; cat "$f.err" >&2 2>/dev/null; exit 125; fi
     sleep 0.2
 done
 cat "$f.out" && : >"$f.seen"
