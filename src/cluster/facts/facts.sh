@@ -3,9 +3,9 @@
 (timeout 5 getent -s dns hosts "$3" >/dev/null 2>&1; case $? in 124 | 143) echo name_server=silent ;; esac) &
 # Each process costs time on every host in every plan.
 first_line() { line='' && { read -r line <"$2"; } 2>/dev/null; echo "$1=$line"; } # KEY FILE
-release=$(uname -r)
-echo "hostname=$(uname -n)"
-echo "machine=$(uname -m)"
+names=$(uname -nrm) && release=${names% *} && release=${release##* }
+echo "hostname=${names%% *}"
+echo "machine=${names##* }"
 echo "kernel=$release"
 echo "glibc=$(getconf GNU_LIBC_VERSION 2>/dev/null)"
 [ ! -r /etc/os-release ] || . /etc/os-release
@@ -25,9 +25,11 @@ echo "macs=$(for i in /sys/class/net/*; do
     case ${i##*/} in lo | veth* | cni* | cali* | lxc* | docker* | kube-*) continue ;; esac
     case $(readlink "$i") in */virtual/*) ;; *) cat "$i/address" 2>/dev/null ;; esac
 done | grep -vx '[0:]*' | sort -u | tr '\n' ',')"
-echo "addresses=$(ip -o addr show scope global 2>/dev/null | while read -r _ _ _ a _; do printf '%s,' "${a%/*}"; done)"
+addresses=$(ip -o addr show scope global 2>/dev/null)
+each_address() { [ -z "$addresses" ] || printf '%s\n' "$addresses"; }
+echo "addresses=$(each_address | while read -r _ _ _ a _; do printf '%s,' "${a%/*}"; done)"
 echo "interfaces=$(for i in /sys/class/net/*; do [ ! -d "$i" ] || printf '%s,' "${i##*/}"; done)"
-ip -o addr show scope global 2>/dev/null | while read -r _ i _ a _; do echo "interface_of.${a%/*}=$i"; done
+each_address | while read -r _ i _ a _; do echo "interface_of.${a%/*}=$i"; done
 echo "memory_mib=$(($(sed -n 's/^MemTotal: *\([0-9]*\).*/\1/p' /proc/meminfo) / 1024))"
 echo "disk_free_mib=$(($(stat -fc '%a * %S' /var/lib 2>/dev/null || echo 0) / 1048576))"
 echo "read_only=$(for d in /etc /usr/local/bin /var/lib; do [ ! -d "$d" ] || [ -w "$d" ] || printf '%s,' "$d"; done)"
@@ -36,7 +38,7 @@ case $(stat -fc %T /sys/fs/cgroup) in
     cgroup2fs) echo cgroup=v2 ;;
     *) if [ -d /sys/fs/cgroup/unified ]; then echo cgroup=hybrid; else echo cgroup=v1; fi ;;
 esac
-case $(cat /sys/fs/selinux/enforce 2>/dev/null) in 1) echo selinux=enforcing ;; 0) echo selinux=permissive ;; esac
+[ ! -e /sys/fs/selinux/enforce ] || case $(cat /sys/fs/selinux/enforce 2>/dev/null) in 1) echo selinux=enforcing ;; 0) echo selinux=permissive ;; esac
 echo "swap=$(tail -n +2 /proc/swaps | wc -l)"
 echo "systemd=$(systemctl is-system-running 2>/dev/null)"
 missing=

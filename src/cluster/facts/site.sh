@@ -16,6 +16,8 @@ site() {
     { ip -4 route && ip -6 route; } 2>/dev/null | grep -vE "$own| dev (cali|lxc)" | head -n 500 | sed 's/^/site.route=/'
     cat /etc/resolv.conf /run/systemd/resolve/resolv.conf 2>/dev/null | awk '$1 == "nameserver" && ++n <= 20 { print "site.name_server=" $2 }'
     sed '/^# BEGIN provision/,/^# END provision/d; s/#.*//' /etc/hosts 2>/dev/null | awk 'NF > 1 && ++n <= 100 { print "site.host=" $1, $2 }'
+    may_run=yes
+    systemctl -q is-active fapolicyd nm-cloud-setup.timer nm-cloud-setup 2>/dev/null || may_run=no
     if starts fapolicyd; then
         sources=$(sed -n 's/^ *trust *= *//p' /etc/fapolicyd/fapolicyd.conf 2>/dev/null)
         echo "site.fapolicyd=${sources:-rpmdb,file}"
@@ -29,7 +31,7 @@ site() {
             /var/lib/cloud/instance/cloud-config.txt | tail -n 1 | grep -iE ': *.?(true|yes|on|template)' | sed 's/:.*//; s/^/site.cloud_init_hosts=/'
     if starts nm-cloud-setup.timer || starts nm-cloud-setup; then echo site.cloud_setup=yes; fi
 }
-starts() { systemctl -q is-active "$1" 2>/dev/null || is_enabled "$1"; }
+starts() { { [ "$may_run" != no ] && systemctl -q is-active "$1" 2>/dev/null; } || is_enabled "$1"; }
 # place DIRECTORY: the file system that has the directory, or will have it: device, free MiB, options and mount point.
 place() {
     at=$1

@@ -2,7 +2,7 @@
 # /proc/sys/net/bridge even where no module tree is installed.
 module_state() {
     m=$1
-    u=$(printf %s "$m" | tr - _)
+    case $m in *-*) u=$(printf %s "$m" | tr - _) ;; *) u=$m ;; esac
     if [ -d "/sys/module/$u" ] || grep -qw "$m" /proc/filesystems; then echo present
     elif [ "$u" = br_netfilter ] && [ -d /proc/sys/net/bridge ]; then echo present
     elif grep -q "/$m\.ko" "/lib/modules/$(uname -r)/modules.builtin" 2>/dev/null; then echo present

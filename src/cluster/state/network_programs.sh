@@ -1,11 +1,14 @@
 # Prints key=value lines: the programs that manage the network of this host, and whether its firewall passes the packets
 # of the pod networks that the arguments name. It reads files, because firewall-cmd and ufw take a second to start.
+may_run=yes
+runs() { [ $may_run = yes ] && systemctl is-active --quiet "$@" 2>/dev/null; }
+runs NetworkManager.service systemd-networkd.service firewalld.service || may_run=no
 for unit in NetworkManager systemd-networkd; do
-    if systemctl is-active --quiet "$unit.service" 2>/dev/null; then echo "$unit=yes"; else echo "$unit=no"; fi
+    if runs "$unit.service"; then echo "$unit=yes"; else echo "$unit=no"; fi
 done
 if [ -e /etc/provision/firewall-added ]; then echo own_rules=yes; else echo own_rules=no; fi
 firewall=none passes=yes
-if systemctl is-active --quiet firewalld.service 2>/dev/null; then
+if runs firewalld.service; then
     firewall=firewalld
     zones=$(grep -ls 'target="ACCEPT"' /etc/firewalld/zones/*.xml)
     # shellcheck disable=SC2086 # The names of zones contain no white space.

@@ -1,6 +1,10 @@
 # other_runtimes: prints `runtime.NAME=EVIDENCE` for each container runtime that provision did not install and that runs,
 # starts at boot or has data. A program that was never used is not reported.
 other_runtimes() {
+    # On most hosts, one question about all their units is enough.
+    _may_run=yes
+    systemctl -q is-active docker.socket snap.docker.dockerd docker crio k3s-agent k3s rke2-agent rke2-server k0sworker k0scontroller \
+        snap.microk8s.daemon-containerd 2>/dev/null || _may_run=no
     other_runtime Docker 'docker.socket snap.docker.dockerd docker' /var/lib/docker /var/snap/docker/common/var-lib-docker \
         "$(sed -n 's/.*"data-root" *: *"\([^"]*\)".*/\1/p' /etc/docker/daemon.json 2>/dev/null)"
     other_runtime CRI-O crio /var/lib/crio
@@ -8,6 +12,7 @@ other_runtimes() {
     other_runtime RKE2 'rke2-agent rke2-server' /var/lib/rancher/rke2
     other_runtime k0s 'k0sworker k0scontroller' /var/lib/k0s
     other_runtime MicroK8s snap.microk8s.daemon-containerd /var/snap/microk8s/common
+    _may_run=yes
     if [ -s /var/lib/provision-runtime/containerd ]; then
         echo 'runtime.containerd=it was there before provision'
     elif [ ! -s /etc/provision/cluster ]; then
@@ -22,7 +27,7 @@ other_runtimes() {
 other_runtime() {
     _name=$1 _units=$2; shift 2
     # shellcheck disable=SC2086 # A list of units.
-    if systemctl -q is-active $_units 2>/dev/null; then echo "runtime.$_name=it runs"; return; fi
+    if [ "$_may_run" != no ] && systemctl -q is-active $_units 2>/dev/null; then echo "runtime.$_name=it runs"; return; fi
     for _dir; do
         for _file in "${_dir:-/nonexistent}"/*; do
             if [ -e "$_file" ] && [ "${_file##*/}" != lost+found ]; then echo "runtime.$_name=it has data in $_dir"; return; fi
