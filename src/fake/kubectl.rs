@@ -2,6 +2,7 @@
 
 use super::effect::{broken, done};
 use super::world::World;
+use crate::core::kubernetes::VERIFY_NAMESPACE;
 use crate::host::Output;
 
 impl World {
@@ -72,7 +73,7 @@ impl World {
             }
             ["drain", node, flags @ ..] => self.drain(node, flags),
             ["get", "poddisruptionbudgets", ..] => done(""),
-            ["apply", "-f", "-"] => done(""),
+            ["apply" | "create", .., "-f", "-"] | ["-n", VERIFY_NAMESPACE, "delete", "pods", "--all", ..] => done(""),
             ["create", "namespace", _] => {
                 self.test_namespace = true;
                 done("")

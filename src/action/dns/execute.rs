@@ -2,17 +2,20 @@
 
 use std::time::Duration;
 
+use tokio::time::Instant;
+
 use crate::action::execute::cluster::kubectl;
 use crate::action::execute::context::Context;
 use crate::action::{Spec as _, SpreadDns};
 use crate::cluster::kubeadm::MARK_PREFIX;
+use crate::cluster::state::dns::{dns_pods, dns_probe};
 use crate::cluster::state::{Crowded, DNS, DNS_MARK, crowded};
 use crate::core::StepNote;
 use crate::core::error::{Error, Result};
 
 pub(super) const NAMESPACE: &str = "kube-system";
-/// The time for a pod to end: its grace period of 30 s, and 5 s during which CoreDNS still answers requests.
-const END: Duration = Duration::from_secs(90);
+/// The pause between two probes for the new pod.
+const PAUSE: Duration = Duration::from_millis(300);
 
 /// Deletes one of the pods, so that the scheduler places another one while the rest continue to answer. The scheduler
 /// prefers a node without such a pod. If it selects the same node again, an annotation of the Deployment records this,
@@ -26,8 +29,15 @@ pub(crate) async fn spread(
     let timeout_s = action.timeout_s;
     available(ctx, host, timeout_s).await?;
     let Some(before) = read_placement(ctx, host, action).await? else { return Ok(()) };
-    let delete = kubectl(["-n", NAMESPACE, "delete", "pod", &before.pod, "--ignore-not-found", "--timeout=60s"]);
-    ctx.must(host, delete.timeout(END), &format!("delete the pod {}", before.pod)).await?;
+    // The pod answers for five more seconds, but the Deployment replaces it at once.
+    let delete = kubectl(["-n", NAMESPACE, "delete", "pod", &before.pod, "--ignore-not-found", "--wait=false"]);
+    ctx.must(host, delete, &format!("delete the pod {}", before.pod)).await?;
+    // Until then, the status of the Deployment is that of the time before.
+    let until = Instant::now() + Duration::from_secs(timeout_s);
+    while dns_pods(&ctx.probe(host, dns_probe()).await?).is_none_or(|pods| pods < before.pods) && Instant::now() < until
+    {
+        tokio::time::sleep(PAUSE).await;
+    }
     available(ctx, host, timeout_s).await?;
     let Some(after) = read_placement(ctx, host, action).await? else { return Ok(()) };
     notes(StepNote::Text(format!("the scheduler keeps all pods of CoreDNS on {}", after.node.escape_debug())));

@@ -13,6 +13,9 @@ use crate::core::kubernetes::VERIFY_NAMESPACE;
 use crate::host::Script;
 use crate::inventory::NodeCheck;
 
+/// The number of test pods that kubectl deletes sooner than Kubernetes does with their namespace.
+const FEW_PODS: usize = 24;
+
 pub(crate) async fn test(
     ctx: &Context,
     host: &str,
@@ -25,7 +28,8 @@ pub(crate) async fn test(
     let limit = timeout_s.to_string();
     let time_limit = Duration::from_secs(timeout_s + 60);
     let manifest = manifest(image, nodes);
-    ctx.must(host, kubectl(["apply", "-f", "-"]).stdin(manifest), "create the test pods").await?;
+    // To validate or to apply objects, kubectl would first load the schemas of the whole API.
+    ctx.must(host, kubectl(["create", "--validate=false", "-f", "-"]).stdin(manifest), "create the test pods").await?;
     notes(StepNote::Text(format!("{} test pods connect to each other", nodes.len())));
     let count = nodes.len().to_string();
     let name = dns.then(|| format!("provision-verify.{VERIFY_NAMESPACE}.svc:8080"));
@@ -54,7 +58,14 @@ pub(crate) async fn test(
             ctx.script(host, Script::TestPolicies, &args, time_limit, "block the test pods with a network policy");
         tested.await.map_err(|e| e.hint(hint))?;
     }
-    remove(ctx, host).await
+    // The pods end at once. Kubernetes waits five seconds before it removes the rest, which needs nothing of provision.
+    let pods = kubectl(["-n", VERIFY_NAMESPACE, "delete", "pods", "--all", "--wait=false"]);
+    let namespace = kubectl(["delete", "namespace", VERIFY_NAMESPACE, "--ignore-not-found", "--wait=false"]);
+    // kubectl deletes one pod after the other.
+    for command in (nodes.len() <= FEW_PODS).then_some(pods).into_iter().chain([namespace]) {
+        ctx.must(host, command, "remove the test pods").await?;
+    }
+    Ok(())
 }
 
 /// Whether the cluster has a DNS that is not kubeadm's, and the inventory does not turn its test off.

@@ -38,6 +38,8 @@ pub(crate) struct Crowded {
     pub(crate) node: String,
     /// The name of the newest of these pods.
     pub(crate) pod: String,
+    /// The number of these pods.
+    pub(crate) pods: usize,
     /// A digest of the names of the other nodes that could run the pods.
     pub(crate) mark: String,
     /// Whether a move was already attempted with the same nodes.
@@ -57,6 +59,12 @@ pub(crate) fn crowded(answers: &[Answer]) -> Option<Option<Crowded>> {
     let nodes = node_objects(nodes).ok()?;
     let list: List = serde_json::from_str(dns.output().ok()?).ok()?;
     Some(list.crowded(&nodes))
+}
+
+/// The number of pods in the answer to [`dns_probe`], without those that are being deleted.
+pub(crate) fn dns_pods(answer: &Answer) -> Option<usize> {
+    let list: List = serde_json::from_str(answer.output().ok()?).ok()?;
+    Some(list.items.iter().filter(|o| o.kind == "Pod" && o.metadata.deletion_timestamp.is_none()).count())
 }
 
 /// Whether this output of [`dns_probe`] is a list of objects.
@@ -194,7 +202,7 @@ impl List {
         let digest = Digest::of(others.join(" ").as_bytes());
         let mark = digest.hex().get(..16).unwrap_or_default().to_owned();
         let attempted = deployment.metadata.annotations.get(&format!("{MARK_PREFIX}{DNS_MARK}")) == Some(&mark);
-        Some(Crowded { node: node.clone(), pod: last.metadata.name.clone(), mark, attempted })
+        Some(Crowded { node: node.clone(), pod: last.metadata.name.clone(), pods: pods.len(), mark, attempted })
     }
 }
 
