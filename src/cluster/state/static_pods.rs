@@ -1,9 +1,9 @@
 //! Whether the kubelet of a control plane has synced its static pods.
 //!
-//! A kubelet of another minor version computes another hash for each container. So it restarts all static pods, also
-//! etcd, with its first sync of each. Before that sync its list of pods has no status of them, and afterwards the
-//! containers are not ready until they run again. The API reports the state of static pods up to a minute late, so the
-//! probe reads it from the kubelet.
+//! A kubelet of another minor version computes another hash for each container or, as 1.34 does, for each static pod.
+//! So it restarts all static pods, also etcd, with its first sync of each. Before that sync its list of pods has no
+//! status of them, and afterwards the containers are not ready until they run again. The API reports the state of static
+//! pods up to a minute late, so the probe reads it from the kubelet.
 
 use std::collections::BTreeMap;
 
