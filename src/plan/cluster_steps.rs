@@ -15,7 +15,7 @@ use crate::action::Action;
 use crate::cluster::state::{Kubelet, Membership};
 use crate::core::PhaseId;
 use crate::core::version::KubeVersion;
-use crate::inventory::{EtcdMode, Inventory, Node, RUNTIME_LABEL, Role};
+use crate::inventory::{CniPlugin, EtcdMode, Inventory, Node, RUNTIME_LABEL, Role};
 
 /// The taints with which kubeadm keeps workloads off a control plane, the current name first.
 pub(super) const CONTROL_PLANE_TAINTS: [&str; 2] =
@@ -23,6 +23,8 @@ pub(super) const CONTROL_PLANE_TAINTS: [&str; 2] =
 
 /// kubeadm sets this label on control planes. MetalLB announces no address from a node that has it.
 const NO_LOAD_BALANCERS: &str = "node.kubernetes.io/exclude-from-external-load-balancers";
+
+const SPREAD: &str = "CoreDNS must run on more than one node";
 
 /// The steps that run through the control plane `api_host` after the last steps of all hosts (`lasts`), and the health
 /// checks on each control plane.
@@ -89,7 +91,8 @@ pub(super) fn cluster_steps(
     }
     let own = steps.into_steps();
     let before: Vec<StepId> = renewed.iter().map(|d| d.id.clone()).chain(repaired(&own, lasts, releases)).collect();
-    let mut all = renewed;
+    let mut all = early_spread(input, first, joined);
+    all.extend(renewed);
     all.extend(own);
     all.extend(inv.control_planes().iter().flat_map(|node| health(node, timeout_s, joined, lasts)));
     all.extend(checks(input, joined, &before));
@@ -115,10 +118,33 @@ fn dns_checks(input: &Input<'_>, host_ids: &BTreeMap<&str, Vec<StepId>>, repairs
     let spread = (!inv.kubeadm.skips_coredns() && inv.nodes().len() > 1).then(|| Check {
         what: "coredns",
         action: Action::SpreadDns(action::SpreadDns { timeout_s: inv.verify.timeout_s }),
-        why: "CoreDNS must run on more than one node",
+        why: SPREAD,
         with: host_ids.values().flatten().filter(moves).chain(repairs).cloned().collect(),
     });
     wait.into_iter().chain(spread).collect()
+}
+
+/// A moved pod of CoreDNS is ready only at its second probe, after ten seconds. In a new cluster it moves to the second
+/// control plane while the third one joins.
+fn early_spread(input: &Input<'_>, first: &str, joined: &BTreeMap<&str, Joined>) -> Vec<Desired> {
+    let inv = input.inv;
+    let has_dns =
+        inv.cni.plugin == CniPlugin::Bridge && !inv.kubeadm.skips_coredns() && !inv.kubeadm.skips_kube_proxy();
+    let is_new = input.facts.api_host.is_none() && input.planes.len() > 2;
+    let second = input.planes.iter().find(|node| node.name != first).filter(|_| has_dns && is_new);
+    let mut steps = HostSteps::new(first);
+    if let Some((node, join)) = second.and_then(|node| joined.get_key_value(node.name.as_str())) {
+        let timeout_s = inv.verify.timeout_s;
+        let ready = Action::WaitNodeReady(action::WaitNodeReady { node: (*node).into(), timeout_s, through: None });
+        let spread = Action::SpreadDns(action::SpreadDns { timeout_s });
+        // The other steps of this phase have the names of nodes, which contain no underscore.
+        for (what, action) in [("coredns_node", ready), ("coredns_pods", spread)] {
+            steps.add(PhaseId::Label, what, action, SPREAD);
+            steps.when(When::AlwaysWith(vec![join.step.clone()]));
+            steps.first_after(std::slice::from_ref(&join.marker));
+        }
+    }
+    steps.into_steps()
 }
 
 /// The steps after which the pod network, Services and DNS are tested. They include the last ones of an upgrade, because a
@@ -229,13 +255,18 @@ fn health(node: &Node, timeout_s: u64, joined: &BTreeMap<&str, Joined>, lasts: &
     own.into_steps()
 }
 
+/// Whether kubeadm adds a member to etcd as a voter, and not as a learner first.
+pub(super) fn joins_as_voter(inv: &Inventory) -> bool {
+    const ETCD_LEARNERS_SINCE: u32 = 29;
+    inv.cluster.version.parse::<KubeVersion>().is_ok_and(|v| v.minor < ETCD_LEARNERS_SINCE)
+}
+
 /// While the second member joins, etcd has no leader for some seconds, because kubeadm before 1.29 adds it as a voter
 /// at once. A client that watches the API of the first control plane may then wait forever for events (observed with
 /// 1.20: no Service of the cluster got an endpoint). A restart of the client ends this. The same can happen to
 /// kube-proxy on workers that already were in the cluster, above all after a restore of etcd, which lowers its
 /// revisions.
 fn watches(input: &Input<'_>, first: &str, joined: &BTreeMap<&str, Joined>, lasts: &[StepId]) -> Vec<Desired> {
-    const ETCD_LEARNERS_SINCE: u32 = 29;
     let inv = input.inv;
     let planes = inv.control_planes();
     let alone = planes.iter().filter(|n| input.facts.membership(inv, n) == Membership::Member).count() <= 1;
@@ -244,7 +275,7 @@ fn watches(input: &Input<'_>, first: &str, joined: &BTreeMap<&str, Joined>, last
     }
     let joins = planes.iter().filter(|n| n.name != first).filter_map(|n| joined.get(n.name.as_str()));
     let joins: Vec<StepId> = joins.map(|j| j.step.clone()).collect();
-    let voters = inv.cluster.version.parse::<KubeVersion>().is_ok_and(|v| v.minor < ETCD_LEARNERS_SINCE);
+    let voters = joins_as_voter(inv);
     let skipped = inv.kubeadm.skips_kube_proxy();
     let mut all = Vec::new();
     for node in inv.nodes() {

@@ -6,7 +6,7 @@ use super::absent::after_restore;
 use super::addon_steps::addon_steps;
 use super::backup_steps::snapshots;
 use super::certificates::{place, refuse_certificates};
-use super::cluster_steps::cluster_steps;
+use super::cluster_steps::{cluster_steps, joins_as_voter};
 use super::desired::{Desired, HostSteps, When};
 use super::dns_steps::{corefile_step, first_corefile, refuse_dns, resolv_conf, with_resolv_conf};
 use super::endpoint_steps::{after_init, in_waves};
@@ -83,6 +83,7 @@ pub fn desired(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Resul
     let alone: Vec<HostSteps<'_>> = dedicated.iter().map(|node| etcd_alone(&input, node)).collect::<Result<_>>()?;
     // No host runs kubeadm before all hosts have their images and the external etcd of the inventory is ready.
     let mut barrier: Vec<StepId> = hosts.iter().chain(&alone).filter_map(HostSteps::last_id).collect();
+    let prepared = barrier.len();
     let waves: Vec<Vec<String>> = worker_waves(inv, input.nodes).into_iter().map(|wave| wave.nodes).collect();
     let endpoint = in_waves(&input, &waves, &barrier)?;
     barrier.extend(endpoint.iter().map(|d| d.id.clone()));
@@ -105,7 +106,9 @@ pub fn desired(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Resul
     upgrades.extend(settings_steps(&input, &api_host, &before)?);
     // A joining host gets the new version, so it must join after all members are upgraded.
     let upgraded = upgrades.last().map(|d| d.id.clone());
-    let joined = join_all(&input, first, &nodes, &mut hosts, &barrier, upgraded.clone())?;
+    // A new cluster serves nothing, so a host that joins it does not wait until the others are prepared.
+    let before_joins = if member(first) { &barrier[..] } else { &barrier[prepared..] };
+    let joined = join_all(&input, first, &nodes, &mut hosts, before_joins, upgraded.clone())?;
     let lasts: Vec<StepId> = hosts.iter().filter_map(HostSteps::last_id).chain(upgraded).collect();
     let mut host_ids: BTreeMap<&str, Vec<StepId>> =
         nodes.iter().zip(&hosts).map(|(n, h)| (n.name.as_str(), h.ids())).collect();
@@ -155,7 +158,8 @@ fn input<'a>(inv: &'a Inventory, bundle: &'a BundleManifest, facts: &'a Facts) -
 }
 
 /// Adds the steps with which every host joins: first the control plane that runs init or is already a member, then the
-/// other control planes one after the other, then the workers. All of them come after `barrier` and `upgraded`.
+/// other control planes one after the other, then the workers. All of them come after `barrier` and `upgraded`. In a new
+/// cluster whose nodes balance only to API servers that are ready, the workers join beside the third control plane.
 fn join_all<'a>(
     input: &Input<'_>,
     first: &Node,
@@ -169,6 +173,7 @@ fn join_all<'a>(
     let exists = control_planes.iter().any(member);
     let mut joined: BTreeMap<&str, Joined> = BTreeMap::new();
     let mut previous: Vec<StepId> = barrier.iter().cloned().chain(upgraded.clone()).collect();
+    let mut before_workers: Option<Vec<StepId>> = None;
     let mut order: Vec<&Node> = vec![first];
     order.extend(control_planes.iter().filter(|n| n.name != first.name));
     let workers = input.inv.workers();
@@ -193,16 +198,22 @@ fn join_all<'a>(
             (_, true) => PhaseId::JoinControlPlane,
             _ => PhaseId::JoinWorker,
         };
-        let made = join(input, node, steps, phase, join_hosts, &previous)?;
+        let needs = before_workers.as_ref().filter(|_| phase == PhaseId::JoinWorker).unwrap_or(&previous);
+        let made = join(input, node, steps, phase, join_hosts, needs)?;
         snapshots(input, node, phase, upgraded.clone(), steps)?;
         node_metrics(input, node, phase, steps)?;
         if node.role.is_control_plane() {
             if init {
-                // The others depend on the images of all hosts through the init.
+                // The others depend on the barrier through the init.
                 previous.clear();
-                previous.extend(first_corefile(input, steps));
+                // The rollout of CoreDNS needs the API, which only the join of a voter interrupts.
+                previous.extend(first_corefile(input, steps).filter(|_| joins_as_voter(input.inv)));
             }
             previous.push(made.marker.clone());
+            // etcd may have no leader while its second member joins.
+            if !exists && joined.len() == 1 && input.inv.endpoint.mode == EndpointMode::Haproxy {
+                before_workers = Some(previous.clone());
+            }
         }
         joined.insert(&nodes[at].name, made);
     }

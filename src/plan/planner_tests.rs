@@ -362,11 +362,11 @@ proptest! {
             let mark = format!("join-control-plane/{}/joined", pair[0].host);
             prop_assert!(reaches(&steps, &pair[1].id, &mark), "{} does not wait for {mark}", pair[1].id);
         }
-        // No host runs kubeadm before all images are on all hosts.
+        // No host runs kubeadm before it has its images, and in a running cluster not before all hosts have theirs.
         let images: Vec<&Step> = steps.iter().filter(|s| s.phase == PhaseId::Images).collect();
         for kubeadm in steps.iter().filter(|s| matches!(s.action, Action::KubeadmInit(_) | Action::KubeadmJoin(_))) {
             let before = needed(&steps, &kubeadm.id);
-            for image in &images {
+            for image in images.iter().filter(|image| any_plane || image.host == kubeadm.host) {
                 prop_assert!(before.contains(image.id.as_str()), "{} does not wait for {}", kubeadm.id, image.id);
             }
         }

@@ -74,6 +74,10 @@ fn during_a_join(lab: &Lab) {
     for phase in ["distribute", "runtime", "images"] {
         kills::in_phase(lab, &both, phase, 1000);
     }
+    // The workers of a new cluster would join beside cp3.
+    if !lab.exec("cp1", "test -e /etc/provision/joined").0 {
+        lab.apply_killed_at("join-control-plane/cp2/kubeadm", 0);
+    }
     stops(lab, &both, "join-control-plane/cp3/kubeadm", "cp3: kubeadm join failed", |_| {
         lab.until("cp3", "kubeadm to download the CAs", 120, "test -e /etc/kubernetes/pki/ca.key");
     });
