@@ -12,6 +12,7 @@ mod chain;
 mod chart;
 mod closed_site;
 mod component;
+mod delay;
 mod dns;
 mod drift;
 mod endpoint;

@@ -3,10 +3,11 @@
 # without checks, plan and journal, and with everything sent to all nodes in parallel. It uses the same parts and the
 # same file contents (from the bundle and a saved plan), so that only the method differs.
 # FILES has the secret files of the plan in its order, each as a line of base64.
+# FLOOR_SSH_CONFIG: a configuration file for ssh
 # Usage: floor.sh LAB_DIR PLAN.json FILES     Prints seconds per stage; the last line is the total.
 set -euo pipefail
 lab=$1 plan=$2 secrets=$3 bundle=$1/bundle
-ssh_() { ssh -q -i "$lab/id_ed25519" -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null -o LogLevel=ERROR "admin@$1" "${@:2}"; }
+ssh_() { ssh -q -F "${FLOOR_SSH_CONFIG:-none}" -i "$lab/id_ed25519" -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null -o LogLevel=ERROR "admin@$1" "${@:2}"; }
 hosts=$(awk -F'"' '/^\[\[hosts/ {h=1} h && /^name/ {n=$2} h && /^address/ {print n "=" $2}' "$lab/inventory.toml")
 address() { sed -n "s/^$1=//p" <<<"$hosts"; }
 planes=$(sed -n 's/^\(cp[0-9]*\)=.*/\1/p' <<<"$hosts") workers=$(sed -n 's/^\(w[0-9]*\)=.*/\1/p' <<<"$hosts")
