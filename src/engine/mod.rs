@@ -2,7 +2,6 @@
 
 mod batch;
 mod cancel;
-mod head_start;
 mod host_runner;
 mod journal;
 mod lease;

@@ -11,7 +11,6 @@ use crate::plan::{Plan, Step};
 
 use super::batch::{MOST_STEPS, perform_all};
 use super::cancel::Cancel;
-use super::head_start;
 use super::retry::RetryPolicy;
 use super::runner::Runner;
 use super::schedule::{End, Schedule, Skip};
@@ -106,7 +105,6 @@ impl Engine {
     async fn run(mut self) -> Result<Summary> {
         let mut stopping = false;
         let mut at_once = false;
-        let mut next_hosts = Instant::now() + head_start::LONGEST;
         loop {
             if !stopping && self.cancel.is_requested() {
                 stopping = true;
@@ -124,10 +122,6 @@ impl Engine {
                 // The loop stops the operation.
                 () = self.cancel.requested(), if !stopping => {}
                 Some(joined) = self.tasks.join_next_with_id() => self.joined(joined),
-                () = tokio::time::sleep_until(next_hosts), if self.schedule.holds_hosts() => {
-                    self.schedule.admit_next_hosts();
-                    next_hosts += head_start::LONGEST;
-                }
             }
         }
         if at_once {

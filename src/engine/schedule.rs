@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap, VecDeque};
 
 use super::batch::is_batched;
-use super::head_start::{HeadStart, is_new_cluster, starts_control_plane};
+use crate::action::Action;
 use crate::core::error::{Error, Result};
 use crate::core::{Limit, PhaseId, spec};
 use crate::plan::{Step, StepId};
@@ -45,11 +45,10 @@ struct Node {
     id: StepId,
     phase: PhaseId,
     host: usize,
-    /// The rank of the host in the [`HeadStart`].
+    /// Of the steps that may start, those of a lower rank start first.
     rank: usize,
     upload: bool,
     batched: bool,
-    starts_control_plane: bool,
     state: State,
     /// The number of unfinished steps that this step waits for.
     blockers: usize,
@@ -66,7 +65,7 @@ struct Node {
 /// - In a phase with [`Limit::InOrder`] every step waits for the previous step of the phase, on whichever host.
 /// - In a phase with `after_images` no step starts before every step of the phase `images` succeeded, even
 ///   if the plan does not say so. In a new cluster, which serves nothing, a host joins when it has its own images.
-/// - The uploads to the hosts of a new cluster start in the order of the [`HeadStart`].
+/// - The control planes of a new cluster are prepared first when more steps may start than the concurrency allows.
 /// - When a step excludes its host ([`End::Left`]), only the remaining steps of the phase on that host are skipped.
 /// - When a step fails, the steps that wait for it, the remaining steps of its host and all later phases are skipped.
 ///   Other hosts continue to the end of the phase in which the step failed.
@@ -75,7 +74,6 @@ pub struct Schedule {
     nodes: Vec<Node>,
     /// The rank and the index of each step that waits for no other one.
     ready: BTreeSet<(usize, usize)>,
-    head_start: HeadStart,
     running: usize,
     running_on: Vec<usize>,
     concurrency: usize,
@@ -92,7 +90,9 @@ impl Schedule {
         let mut by_id = HashMap::new();
         let mut hosts = HashMap::new();
         let mut nodes = Vec::with_capacity(steps.len());
-        let (head_start, is_new) = (HeadStart::of(steps), is_new_cluster(steps));
+        let is_new = is_new_cluster(steps);
+        let joins_first = |step: &&Step| matches!(step.phase, PhaseId::Init | PhaseId::JoinControlPlane);
+        let control_planes: BTreeSet<&str> = steps.iter().filter(joins_first).map(|step| step.host.as_str()).collect();
         let joins = |phase| matches!(phase, PhaseId::Init | PhaseId::JoinControlPlane | PhaseId::JoinWorker);
         for (index, step) in steps.iter().enumerate() {
             if by_id.insert(step.id.as_str(), index).is_some() {
@@ -103,10 +103,9 @@ impl Schedule {
                 id: step.id.clone(),
                 phase: step.phase,
                 host: *hosts.entry(step.host.as_str()).or_insert(next),
-                rank: head_start.rank(&step.host),
+                rank: usize::from(is_new && !control_planes.contains(step.host.as_str())),
                 upload: step.action.is_upload(),
                 batched: is_batched(step),
-                starts_control_plane: starts_control_plane(step),
                 state: State::Waiting,
                 blockers: 0,
                 followers: Vec::new(),
@@ -132,7 +131,7 @@ impl Schedule {
         refuse_cycles(&nodes, images_left)?;
         let ready = (0..nodes.len()).filter(|&i| nodes[i].blockers == 0).map(|i| (nodes[i].rank, i)).collect();
         let running_on = vec![0; hosts.len()];
-        Ok(Self { nodes, ready, head_start, running: 0, running_on, concurrency: concurrency.max(1), images_left })
+        Ok(Self { nodes, ready, running: 0, running_on, concurrency: concurrency.max(1), images_left })
     }
 
     /// The index of a step that may start now. The step counts as running from then on. `None`: no step may
@@ -141,28 +140,16 @@ impl Schedule {
         if self.running >= self.concurrency {
             return None;
         }
-        let index = loop {
-            // Any step except an upload becomes ready only when its host is idle, so it is enough to
-            // count the steps of the host.
-            let may_start = |node: &Node| match node.upload {
-                true => self.running_on[node.host] < UPLOADS_PER_HOST && self.head_start.admits(node.rank),
-                false => self.running_on[node.host] == 0,
-            };
-            match self.ready.iter().find(|(_, index)| may_start(&self.nodes[*index])) {
-                Some((_, index)) => break *index,
-                // The hosts with the head start have failed, or wait for the others.
-                None if self.running == 0 && self.holds_hosts() => self.admit_next_hosts(),
-                None => return None,
-            }
-        };
-        let node = &mut self.nodes[index];
-        self.ready.remove(&(node.rank, index));
-        node.state = State::Running;
+        // Any step except an upload becomes ready only when its host is idle, so it is enough to
+        // count the steps of the host.
+        let (rank, index) = self.ready.iter().copied().find(|&(_, i)| {
+            let node = &self.nodes[i];
+            self.running_on[node.host] < if node.upload { UPLOADS_PER_HOST } else { 1 }
+        })?;
+        self.ready.remove(&(rank, index));
+        self.nodes[index].state = State::Running;
         self.running += 1;
-        self.running_on[node.host] += 1;
-        if node.starts_control_plane {
-            self.head_start.kubeadm_starts(node.rank);
-        }
+        self.running_on[self.nodes[index].host] += 1;
         Some(index)
     }
 
@@ -182,17 +169,6 @@ impl Schedule {
     /// Records that a step of a batch did not run. The failure of the step before it must be recorded next.
     pub fn leave_batch(&mut self, index: usize) {
         self.nodes[index].state = State::Waiting;
-    }
-
-    /// Whether some hosts may not get their files yet.
-    #[must_use]
-    pub fn holds_hosts(&self) -> bool {
-        self.head_start.holds_hosts()
-    }
-
-    /// Lets the next hosts get their files.
-    pub fn admit_next_hosts(&mut self) {
-        self.head_start.admit_next();
     }
 
     /// Records that a running step ended. Returns the steps that will not run for that reason.
@@ -314,6 +290,12 @@ impl Schedule {
         self.ready.remove(&(self.nodes[index].rank, index));
         Some(Skip { index, why: why() })
     }
+}
+
+/// Whether the steps create a cluster. A restore also runs `kubeadm init`, but for nodes that serve.
+fn is_new_cluster(steps: &[Step]) -> bool {
+    steps.iter().any(|step| matches!(step.action, Action::KubeadmInit(_)))
+        && steps.iter().all(|step| step.phase != PhaseId::Restore)
 }
 
 /// The steps that each step waits for by the rules of [`Schedule`], without its `needs` and the images of all hosts.

@@ -244,15 +244,15 @@ fn started_after(schedule: &mut Schedule, steps: &[Step], ended: &[&str]) -> Str
 }
 
 #[test]
-fn hosts_of_a_new_cluster_are_prepared_while_kubeadm_runs_on_those_before_them() {
+fn control_planes_of_a_new_cluster_start_before_a_worker_is_prepared_when_steps_are_limited() {
     let steps = installation(true);
-    let mut schedule = Schedule::new(&steps, 10).unwrap();
+    let mut schedule = Schedule::new(&steps, 3).unwrap();
     for (ended, started) in [
-        (&[][..], "distribute/cp1 distribute/cp2"),
+        (&[][..], "distribute/cp1 distribute/cp2 distribute/cp3"),
         (&["distribute/cp1", "distribute/cp2"], "images/cp1 images/cp2"),
-        (&["images/cp1"], "init/cp1 distribute/cp3"),
-        (&["init/cp1"], ""),
-        (&["images/cp2"], "join-control-plane/cp2 distribute/w1"),
+        (&["images/cp1"], "init/cp1"),
+        (&["init/cp1"], "distribute/w1"),
+        (&["images/cp2"], "join-control-plane/cp2"),
         (&["join-control-plane/cp2", "distribute/cp3"], "images/cp3"),
         (&["images/cp3"], "join-control-plane/cp3"),
         (&["join-control-plane/cp3", "distribute/w1"], "images/w1"),
@@ -260,17 +260,6 @@ fn hosts_of_a_new_cluster_are_prepared_while_kubeadm_runs_on_those_before_them()
     ] {
         assert_eq!(started_after(&mut schedule, &steps, ended), started, "after {ended:?}");
     }
-}
-
-#[test]
-fn head_start_ends_after_its_time_and_after_a_failure() {
-    let steps = installation(true);
-    let mut schedule = Schedule::new(&steps, 10).unwrap();
-    started_after(&mut schedule, &steps, &[]);
-    schedule.admit_next_hosts();
-    assert_eq!(started_after(&mut schedule, &steps, &[]), "distribute/cp3");
-    (0..3).for_each(|index| drop(schedule.end(index, End::Failed)));
-    assert_eq!(started_after(&mut schedule, &steps, &[]), "distribute/w1");
 }
 
 #[test]

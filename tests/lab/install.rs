@@ -91,18 +91,18 @@ fn bad_input_changes_nothing(lab: &Lab) {
 /// blobs, and the next run continues.
 fn full_disk(lab: &Lab) {
     println!("-- full disk");
-    lab.must("cp2", "mkdir -p /var/lib/provision && mount -t tmpfs -o size=24m tmpfs /var/lib/provision");
+    lab.must("cp3", "mkdir -p /var/lib/provision && mount -t tmpfs -o size=24m tmpfs /var/lib/provision");
     let out = lab.apply();
-    assert!(out.status.code() == Some(5) && stderr(&out).contains("cp2: disk: 24 MiB free"), "{}", stderr(&out));
+    assert!(out.status.code() == Some(5) && stderr(&out).contains("cp3: disk: 24 MiB free"), "{}", stderr(&out));
     // A disk can also fill up after that check.
     let unchecked = lab.edited("unchecked.toml", |t| t.replace("[preflight]\n", "[preflight]\nignore = [\"disk\"]\n"));
     let out = lab.provision(&["apply", "-y", "-i", &unchecked, "-b", &lab.bundle()]);
     assert_eq!(out.status.code(), Some(1), "{}", stderr(&out));
     let said = stderr(&out);
-    assert!(said.contains("cp2: no space left for a blob") && said.contains("Hint: free some space"), "{said}");
+    assert!(said.contains("cp3: no space left for a blob") && said.contains("Hint: free some space"), "{said}");
     lab.must("w1", "ls /var/lib/provision/blobs/sha256 | grep -v partial");
-    lab.lacks("cp2", "/var/lib/provision/blobs/sha256/*partial* /var/lib/provision/blobs/sha256/.*partial*");
-    lab.must("cp2", "umount /var/lib/provision");
+    lab.lacks("cp3", "/var/lib/provision/blobs/sha256/*partial* /var/lib/provision/blobs/sha256/.*partial*");
+    lab.must("cp3", "umount /var/lib/provision");
 }
 
 /// `kill -9` during distribute, init and join, and at a place that the commit selects: the next run continues every time.
