@@ -117,37 +117,45 @@ async fn first_server_that_fails_costs_few_uploads() {
 #[tokio::test(start_paused = true)]
 async fn installation_completes_when_a_serving_worker_dies() {
     let inv = fleet(7, "1.36.2");
-    for call in calls_of_fetches(&inv).await {
+    let (worker, calls) = calls_of_fetches(&inv).await;
+    for call in calls {
         let fake = fresh(&inv, &large(&inv));
-        fake.world().host_faults.insert(("w3".into(), call), Fault::Die);
+        fake.world().host_faults.insert((worker.clone(), call), Fault::Die);
         install(Operator { skip_unreachable: true, ..Operator::default() }, &fake, &inv).await;
         assert_eq!(fake.world().nodes.len(), 6);
-        assert!(!fake.world().machines["w3"].relay.sources.is_empty(), "it died before the distribution");
+        assert!(!fake.world().machines[&worker].relay.sources.is_empty(), "it died before the distribution");
         assert!(sent(&fake) <= 200, "{call}: {}", sent(&fake));
     }
 }
 
-/// The numbers of some calls at which w3 fetches a blob, after its first ones.
-async fn calls_of_fetches(inv: &Inventory) -> Vec<u64> {
+/// The worker that fetches the most blobs, and the numbers of some calls at which it does so, after its first ones. Another
+/// one may be the first to need each blob, and get it from the operator.
+async fn calls_of_fetches(inv: &Inventory) -> (String, Vec<u64>) {
     let fake = fresh(inv, &large(inv));
     fake.world().trace = Some(Vec::new());
     install(Operator::default(), &fake, inv).await;
     let world = fake.world();
-    let fetches = |call: &&Call| {
-        call.changed && world.log.get(call.logged).is_some_and(|line| line.starts_with("w3: relay-fetch"))
+    let of = |name: String| {
+        let fetch = format!("{name}: relay-fetch");
+        let fetches =
+            |call: &&Call| call.changed && world.log.get(call.logged).is_some_and(|line| line.starts_with(&fetch));
+        let calls = world.trace.iter().flatten().filter(fetches).map(|call| call.number);
+        (name, calls.skip(3).step_by(5).collect::<Vec<u64>>())
     };
-    let calls: Vec<u64> =
-        world.trace.iter().flatten().filter(fetches).map(|call| call.number).skip(3).step_by(5).collect();
-    assert!(calls.len() > 1, "{calls:?}");
-    calls
+    let all: Vec<_> = inv.workers().into_iter().map(|node| of(node.name)).collect();
+    let most = all.iter().max_by_key(|(_, calls)| calls.len()).unwrap();
+    // Only the first host to need a blob may get it from the operator.
+    assert!(all.iter().filter(|(_, calls)| calls.len() < 2).count() <= 1, "{all:?}");
+    most.clone()
 }
 
 #[tokio::test(start_paused = true)]
 async fn killed_distribution_is_completed_by_the_next_run() {
     let inv = fleet(6, "1.36.2");
-    for call in calls_of_fetches(&inv).await {
+    let (worker, calls) = calls_of_fetches(&inv).await;
+    for call in calls {
         let fake = fresh(&inv, &large(&inv));
-        fake.world().host_faults.insert(("w3".into(), call), Fault::KillAfterEffect);
+        fake.world().host_faults.insert((worker.clone(), call), Fault::KillAfterEffect);
         assert_eq!(converge(&fake, &inv, &large(&inv), 2).await, Ok(2), "{call}");
     }
 }
