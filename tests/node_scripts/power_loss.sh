@@ -54,6 +54,8 @@ import_until_killed() {
 
 # Prints how often the probe of images lists the image, and the content of its unpacked files.
 report() {
+    # containerd deletes the files of a removed layer with its next collection of garbage, which a slow disk delays.
+    { ctr leases create --id collect && ctr leases delete --sync collect; } >/dev/null
     listed=$(sh -c "$PROBE" | sed -n 's/^0 images //p' | base64 -d | grep -c example.com/app:1 || true)
     echo "listed $listed: $(cat /var/lib/containerd/*.overlayfs/snapshots/*/fs/* | sort | xargs)"
 }
