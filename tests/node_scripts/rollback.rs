@@ -58,6 +58,18 @@ fn etcd_is_rolled_back_within_its_minor_version_and_when_the_newer_one_wrote_not
 
 #[test]
 #[ignore = "needs root or packages: tests/run --cluster"]
+fn container_does_not_count_as_ended_when_containerd_does_not_answer() {
+    for unanswered in ["containers ls", "tasks ls"] {
+        let said = on_control_plane(&format!(
+            r#"change 3.6.4-0; program ctr 'case $* in *"{unanswered}"*) exit 1 ;; esac; echo 1'
+            run "$BACK" $kept/before 2>&1 || sed -n 's/.*etcd://p' $manifests/etcd.yaml"#
+        ));
+        assert_eq!(said, "containerd does not say whether a container of etcd runs\n3.6.4-0\n");
+    }
+}
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn drop_in_that_the_previous_containerd_would_refuse_is_set_aside() {
     let test = r##"
 program() { write "/usr/local/bin/$1" "#!/bin/sh

@@ -7,7 +7,7 @@ case $* in
 'plugins ls') echo 'io.containerd.grpc.v1 cri linux/amd64 ok' ;;
 *'containers ls -q labels'*)
     pod=${last#*==}
-    read -r id <"/run/private/${pod%%,*}" && echo "$id"
+    if read -r id <"/run/private/${pod%%,*}"; then echo "$id"; fi
     ;;
 *'tasks ls'*)
     for pod in /run/node/pods/*; do
