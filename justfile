@@ -31,9 +31,9 @@ faults:
     PROVISION_TEST_CALLS=1 CARGO_PROFILE_DEV_OPT_LEVEL=2 cargo test --test suite -- --include-ignored --skip=::scale::benchmark convergence:: backup::restore:: certs::renew:: ssh:: node_scripts::kills::
     tests/faults/table.sh
 
-# Installation, a run without changes and an upgrade, against a baseline script and KubeMarine
-bench:
-    tests/lab/bench.sh tests/lab/peers/kubemarine.sh
+# Installation, a run without changes and an upgrade, against a baseline script, KubeMarine and further peers
+bench *PEERS:
+    tests/lab/bench.sh tests/lab/peers/kubemarine.sh {{PEERS}}
 
 # The other benchmarks: large fleets, a slow link, small changes, and the bundle against other tools
 bench-more:

@@ -31,15 +31,14 @@ profile() {
 }
 
 ask() { curl --noproxy '*' -sf -m 5 -o /dev/null "http://$1:30080/hostname"; }
-read_() {
-    local succeeded=0 failed=0 a
+read_() { # Appends a line for each request, so that a kill loses none.
+    local a
     while :; do
         for a in "$@"; do
-            if ask "$a"; then succeeded=$((succeeded + 1)); else failed=$((failed + 1)); fi
-            echo "$succeeded of $((succeeded + failed)) requests answered, $failed failed" >"$work/reads"
+            if ask "$a"; then echo answered; else echo failed; fi
             sleep 0.1
         done
-    done
+    done >"$work/reads"
 }
 # Before 1.21 disruption budgets are policy/v1beta1.
 case $newest in 1.20.*) objects='s,policy/v1$,policy/v1beta1,' ;; *) objects= ;; esac
@@ -59,6 +58,6 @@ load() { # A workload that is requested through every node, and a client that wr
 unload() {
     kill "$reader"; wait "$reader" 2>/dev/null || true; reader=
     echo 'touch /run/stop; while systemctl is-active --quiet lab-writer; do sleep 0.2; done' | on w1
-    echo "load: $(cat "$work/reads"); writes: $(echo 'cat /run/writes' | on w1 | awk '{print $1 " at the first try, " $2 " at the second, " $3 " lost"}')"
+    echo "load: $(grep -cx failed "$work/reads") of $(wc -l <"$work/reads") requests failed; writes: $(echo 'cat /run/writes' | on w1 | awk '{print $1 " at the first try, " $2 " at the second, " $3 " lost"}')"
     kubectl_ get nodes -o "'jsonpath={range .items[*]}{.metadata.name} {.status.nodeInfo.kubeletVersion}{\"  \"}{end}'"; echo
 }
