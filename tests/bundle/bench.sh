@@ -2,25 +2,30 @@
 # The benchmark of bundles: build, verify and serve, compared with the usual tools on the same bytes from the same local
 # upstream, in one run. Then the delta of a patch release (bench_delta.sh). Prints ratios and checks nothing. Needs
 # root, because it starts a lab once for its parts.
+# PROVISION_LAB_PROGRAM: the program to measure; by default, the release binary is built
+# PROVISION_LAB_DIST: a directory for each version of Kubernetes, of which the newest is used; by default, Debian's source
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 for p in curl skopeo docker-registry nginx-light apache2-utils time zstd rsync; do
     dpkg-query -W -f '${Status}' "$p" 2>/dev/null | grep -q 'install ok installed' || apt-get -qq install -y --no-install-recommends "$p" >/dev/null
 done
-cargo build --quiet --release
-provision=$PWD/target/release/provision work=$(mktemp -d) pids=()
+provision=${PROVISION_LAB_PROGRAM:-}
+[ -n "$provision" ] || { cargo build --quiet --release; provision=$PWD/target/release/provision; }
+work=$(mktemp -d) pids=()
 cache=${PROVISION_CACHE:-$HOME/.cache/provision}
 export PROVISION_LAB_DIR=$work/labs PROVISION_STATE=$work/state
 trap '"$provision" lab down --name bundlebench >/dev/null 2>&1 || true; kill "${pids[@]}" 2>/dev/null || true; rm -rf "$work"' EXIT
 "$provision" lab down --name bundlebench >/dev/null
-"$provision" lab up --name bundlebench --source debian --control-planes 1 --workers 0 --no-apply >/dev/null 2>"$work/up.log" || { tail "$work/up.log"; exit 1; }
+dist=${PROVISION_LAB_DIST:+$(printf '%s\n' "$PROVISION_LAB_DIST"/v* | sort -V | tail -n 1)}
+source=${dist:+dir:$dist}
+"$provision" lab up --name bundlebench --source "${source:-debian}" --control-planes 1 --workers 0 --no-apply >/dev/null 2>"$work/up.log" || { tail "$work/up.log"; exit 1; }
 cp "$work/labs/bundlebench/inventory.toml" "$work/inventory.toml"
 "$provision" lab down --name bundlebench >/dev/null
 
 # The lab's upstream again, on other ports.
 free() { python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])'; }
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' "$work/inventory.toml" | head -n 1)
-www=$(sh src/lab/debian.sh "$cache/lab/debian" "$version" | sed -n 's/^www=//p')
+www=$(sh src/lab/debian.sh "$cache/lab/debian" "$(sha256sum <src/lab/debian.sh | cut -c1-12)" "$version" "$dist" | sed -n 's/^www=//p')
 http=$(free) registry=$(free) serve=$(free)
 cat >"$work/nginx.conf" <<N
 daemon off; master_process off; pid $work/nginx.pid; error_log $work/nginx.log; events {}

@@ -16,7 +16,7 @@ trap 'kill "${pids[@]}" 2>/dev/null || true; rm -rf "$work"' EXIT
 parts=${PROVISION_CACHE:-$HOME/.cache/provision}/lab/debian
 export PROVISION_CACHE=$work/cache
 # Both versions are built when they do not exist. The second one takes about a minute after the first.
-for v in 1.20.2 1.20.5; do sh src/lab/debian.sh "$parts" "$v" >"$work/parts-$v"; done
+for v in 1.20.2 1.20.5; do sh src/lab/debian.sh "$parts" "$(sha256sum <src/lab/debian.sh | cut -c1-12)" "$v" >"$work/parts-$v"; done
 
 www() { sed -n 's#^www=.*/##p' "$work/parts-$1"; }
 free() { python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])'; }
