@@ -245,6 +245,29 @@ async fn production_platform_is_locked_built_closed_and_planned_as_a_whole() {
 }
 
 #[test]
+fn package_that_the_production_profile_needs_is_named_before_a_bundle_is_built() {
+    let site = Site::new();
+    let run = |args: &[&str]| {
+        text(&Command::new(env!("CARGO_BIN_EXE_provision")).current_dir(site.path("")).args(args).output().unwrap())
+    };
+    let note = "longhorn needs the package open-iscsi (iscsi-initiator-utils with dnf) on each worker";
+    assert!(!run(&["init", "plain"]).contains("Note:"));
+    assert!(run(&["init", "--profile", "production", "new"]).contains(note));
+    let written = std::fs::read_to_string(site.path("new/inventory.toml")).unwrap();
+    let (before, repository) = written.split_at(written.find("# [[packages.repository]]").unwrap());
+    let listed = format!("{before}{}", repository.replace("# ", ""));
+    let for_other_pool = format!("{listed}pools = ['other']\n[pools.other]\n");
+    for (inventory, is_named) in [(&written, true), (&listed, false), (&for_other_pool, true)] {
+        std::fs::write(site.path("new/inventory.toml"), inventory).unwrap();
+        let said = run(&["validate", "-i", "new/inventory.toml"]);
+        assert!(said.contains("is valid") && said.contains(note) == is_named, "{said}");
+    }
+    site.edit("[[hosts]]", "[platform]\nstorage = { name = 'longhorn', source.path = 'absent' }\n[[hosts]]");
+    let said = text(&site.bundle("c", &["lock"]));
+    assert!(said.contains(note), "{said}");
+}
+
+#[test]
 fn own_catalogue_is_checked_listed_and_replaces_built_in_components() {
     let site = Site::new();
     let run = |args: &[&str]| {

@@ -8,7 +8,7 @@ use clap::ValueEnum;
 
 use crate::core::error::{Context, Error, Result};
 use crate::core::write_private;
-use crate::inventory::{SAMPLE, production_sample};
+use crate::inventory::{SAMPLE, parse, production_sample};
 use crate::ops::encryption_configuration;
 
 /// The content of a new inventory.
@@ -50,8 +50,9 @@ pub fn init(dir: &Path, profile: InitProfile) -> Result<()> {
         write_private(&key, encryption_configuration()?.expose().as_bytes())?;
     }
     let (path, key) = (path.display(), key.display());
+    let notes = parse(&text).map(|loaded| loaded.inventory.notes_on_packages()).unwrap_or_default();
     let next = format!(
-        "wrote {path}\nwrote {key}: the key that encrypts Secrets in etcd; keep it secret, and keep a copy\nNext: add your hosts to it, then run\n  provision validate -i {path}\n  provision bundle lock \
+        "wrote {path}\nwrote {key}: the key that encrypts Secrets in etcd; keep it secret, and keep a copy\n{notes}Next: add your hosts to it, then run\n  provision validate -i {path}\n  provision bundle lock \
          -i {path}\n  provision bundle build -i {path}\n  provision bundle keygen -o release    (and add the key that \
          it prints to [trust])\n  provision bundle sign bundle --key release.key\n  provision plan -i {path} -b \
          bundle\n  provision apply -i {path} -b bundle"

@@ -92,7 +92,8 @@ pub fn validate(path: &Path, json: bool) -> Result<()> {
         let loaded = loaded.strict().map_err(|found| inventory::invalid(path, &text, &found))?;
         let shown = inventory::render_for_stderr(&path.display().to_string(), &loaded.text, &loaded.warnings);
         std::io::stderr().write_all(shown.as_bytes()).context(|| "failed to write to stderr".into())?;
-        return print(&(summary(path, &loaded.inventory) + &never_run(&loaded.inventory)));
+        let notes = never_run(&loaded.inventory) + &loaded.inventory.notes_on_packages();
+        return print(&(summary(path, &loaded.inventory) + &notes));
     }
     let text = inventory::read(path)?;
     let (diagnostics, inventory) = match inventory::parse_at(path, &text).and_then(inventory::Loaded::strict) {

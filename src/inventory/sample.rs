@@ -3,8 +3,26 @@
 /// A sample inventory that validates; the same as `inventories/sample.toml`.
 pub const SAMPLE: &str = include_str!("../../inventories/sample.toml");
 
-const THIRD_WORKER: &str = "\n# Volumes have a copy on each of three workers. `provision preflight` names the packages that they need.\n\
-    [[hosts]]\nname = \"worker-3\"\naddress = \"192.0.2.23\"\nrole = \"worker\"\npool = \"general\"\n";
+/// What the storage of the platform needs.
+const FOR_STORAGE: &str = r#"
+# Volumes have a copy on each of three workers. For that of Prometheus, each needs 286 GiB free in /var/lib/longhorn.
+[[hosts]]
+name = "worker-3"
+address = "192.0.2.23"
+role = "worker"
+pool = "general"
+
+# Longhorn needs open-iscsi on the workers. If they lack it, remove the `#` of these lines and name the site's mirror of
+# their distribution. With dnf, the type is "rpm" and the package is iscsi-initiator-utils.
+# [[packages.repository]]
+# name = "debian"
+# type = "deb"
+# url = "https://mirror.example.internal/debian"
+# suite = "bookworm"
+# components = ["main"]
+# keyring = "/usr/share/keyrings/debian-archive-keyring.gpg"
+# names = ["open-iscsi"]
+"#;
 
 /// The sample with the platform of a production cluster: the lines of its `[platform]` without the `#`, up to the first
 /// one that is a sentence.
@@ -18,7 +36,7 @@ pub fn production_sample() -> String {
         all += if inside { line.trim_start_matches("# ") } else { line };
         all.push('\n');
     }
-    all + THIRD_WORKER
+    all + FOR_STORAGE
 }
 
 #[cfg(test)]

@@ -21,6 +21,7 @@ pub(super) async fn lock(
     allow_expired: bool,
     global: &Global,
 ) -> Result<()> {
+    eprint!("{}", inv.notes_on_packages());
     if !update.is_empty() {
         return relock(inv, path, update, allow_expired, global).await;
     }
