@@ -13,7 +13,7 @@ use crate::core::kubernetes::VERIFY_NAMESPACE;
 pub(super) const MOST_REPLICAS: usize = 3;
 
 /// The placeholders that every component can use: see [`site`].
-pub(super) const FACTS: [&str; 22] = [
+pub(super) const FACTS: [&str; 23] = [
     "cluster",
     "domain",
     "dual-stack",
@@ -22,6 +22,7 @@ pub(super) const FACTS: [&str; 22] = [
     "services-v4",
     "api-host",
     "api-port",
+    "api-service",
     "no-kube-proxy",
     "port-plugin",
     "snapshots",
@@ -58,6 +59,7 @@ pub(super) fn site(inv: &Inventory, default: bool, nodes: usize) -> BTreeMap<&'s
         ("services-v4", json!(inv.network.services.iter().find(|network| network.addr().is_ipv4()))),
         ("api-host", json!(inv.api_endpoint().host)),
         ("api-port", json!(inv.api_endpoint().port)),
+        ("api-service", json!(inv.api_service())),
         ("no-kube-proxy", json!(inv.kubeadm.skips_kube_proxy())),
         ("port-plugin", json!((!inv.kubeadm.skips_kube_proxy()).then_some("portmap"))),
         ("snapshots", json!(inv.platform.snapshots.is_some())),

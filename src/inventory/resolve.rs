@@ -1,7 +1,7 @@
 //! The inventory as the planner reads it: defaults, pools and hosts merged into one [`Node`] for each host.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::PathBuf;
 
 use super::host::{
@@ -197,6 +197,15 @@ impl Inventory {
     pub fn tuning(&self, pool: Option<&str>) -> Tuning {
         let own = pool.and_then(|name| self.pools.get(name)).map(|pool| pool.tuning.clone());
         own.unwrap_or_default().over(self.defaults.tuning.clone())
+    }
+
+    /// The address of the Service `kubernetes`, which is the first one of the network.
+    #[must_use]
+    pub fn api_service(&self) -> Option<IpAddr> {
+        Some(match self.network.services.first()?.network() {
+            IpAddr::V4(first) => Ipv4Addr::from_bits(first.to_bits().checked_add(1)?).into(),
+            IpAddr::V6(first) => Ipv6Addr::from_bits(first.to_bits().checked_add(1)?).into(),
+        })
     }
 
     /// The API endpoint with its defaults applied.

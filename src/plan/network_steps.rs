@@ -1,7 +1,7 @@
 //! The network of a node: what it keeps, the steps that install this, and the effects that show that it works. Pure.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::IpAddr;
 
 use ipnet::IpNet;
 
@@ -99,14 +99,6 @@ pub(super) fn cni(input: &Input<'_>, nodes: &[Node], node: &Node, steps: &mut Ho
     Ok(())
 }
 
-/// The address of the Service `kubernetes`, which is the first one of the network.
-fn api_service(inv: &Inventory) -> Option<IpAddr> {
-    Some(match inv.network.services.first()?.network() {
-        IpAddr::V4(first) => Ipv4Addr::from_bits(first.to_bits().checked_add(1)?).into(),
-        IpAddr::V6(first) => Ipv6Addr::from_bits(first.to_bits().checked_add(1)?).into(),
-    })
-}
-
 fn effects(inv: &Inventory, facts: &Facts, nodes: &[Node], node: &Node, subnets: &Subnets) -> Vec<Effect> {
     let Network { forwarding, pods, services, masquerade, endpoint, .. } = network(inv, nodes, node, subnets);
     let bridge = inv.cni.plugin == CniPlugin::Bridge;
@@ -114,7 +106,7 @@ fn effects(inv: &Inventory, facts: &Facts, nodes: &[Node], node: &Node, subnets:
     let filters = bridge && facts.hosts.get(&node.name).is_some_and(can_filter);
     let sysctls = forwarding.into_iter().chain(FILTER_BRIDGES.into_iter().filter(|_| filters));
     // With neither, the user installs the program that implements Services, at any time.
-    let service = api_service(inv).filter(|_| !inv.kubeadm.skips_kube_proxy() || inv.platform.pod_network().is_some());
+    let service = inv.api_service().filter(|_| !inv.kubeadm.skips_kube_proxy() || inv.platform.pod_network().is_some());
     let routes = pods.into_iter().map(|(to, via)| Effect::PodRoute(to, via));
     let disks = ["/var/lib/containerd", "/var/lib/kubelet"].map(|dir| Effect::Writable(dir.into()));
     let all: [(NodeCheck, Vec<Effect>); 7] = [
