@@ -63,7 +63,7 @@ with_packages() {
     lab_parts >"$work/parts" 2>&1 </dev/null &
     background=$!
     local check
-    for check in tests/shellcheck.sh tests/deny.sh tests/book.sh; do $check || broken=1; done
+    for check in tests/shellcheck.sh tests/ruff.sh tests/deny.sh tests/book.sh; do $check || broken=1; done
     tests/static.sh "$program" || broken=1
     PROVISION_BIN=$program tests/vagrant.sh || broken=1
     # The tests of SSH mostly wait for hosts that do not answer, so many of them run at once.
