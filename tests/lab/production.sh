@@ -10,50 +10,10 @@
 # With steps, only these run, and the lab stays. Its files are in PROVISION_LAB_WORK, which must then be set.
 # PROVISION_LAB_DIST: two minor versions of Kubernetes. PROVISION_LAB_PROGRAM: the program; by default, the release binary.
 set -euo pipefail
-dir=$(realpath "${1:?usage: production.sh DIR [STEP...]}")
-shift
-cd "$(dirname "$0")/../.."
-provision=${PROVISION_LAB_PROGRAM:+$(realpath "$PROVISION_LAB_PROGRAM")}
-[ -n "$provision" ] || { cargo build --quiet --release; provision=$PWD/target/release/provision; }
-to=$(find "${PROVISION_LAB_DIST:?needs release binaries}" -mindepth 1 -maxdepth 1 -name 'v*' -printf '%f\n' | sort -V | tail -n 1 | tr -d v)
-steps=("$@")
-if [ $# = 0 ]; then
-    steps=(hosts install application upgrade component reboot remove restore)
-    work=$(mktemp -d)
-    is_temporary=1
-else
-    work=${PROVISION_LAB_WORK:?needs a directory for the lab}
-    mkdir -p "$work"
-fi
-servers=()
-end() {
-    [ ${#servers[@]} = 0 ] || kill "${servers[@]}"
-    [ -z "${is_temporary:-}" ] || { "$provision" lab down --name production >/dev/null 2>&1; rm -rf "$work"; }
-}
-trap end EXIT
-root=$PWD lab=$work/production
-export PROVISION_LAB_DIR=$work PROVISION_STATE=$work/state PROVISION_INVENTORY=$work/inventory.toml PROVISION_BUNDLE=$work/bundle
-cd "$work"
+name=production steps=(hosts install application upgrade component reboot remove restore)
+# shellcheck source=tests/lab/production/common.sh
+. "$(dirname "$0")/production/common.sh"
 
-say() { printf '%5d s  %s\n' $SECONDS "$*"; }
-fail() { echo "failed: $*" >&2; exit 1; }
-on() { podman --runtime runc exec -i "provision-production-$1" sh -c "$2"; }
-k() { podman --runtime runc exec -i provision-production-cp1 kubectl --kubeconfig /etc/kubernetes/admin.conf "$@"; }
-must() { # WHAT COMMAND...: must succeed within PROVISION_LAB_WAIT seconds
-    local what=$1 until=$((SECONDS + ${PROVISION_LAB_WAIT:-600})) out
-    shift
-    until out=$("$@" 2>&1); do
-        [ $SECONDS -lt $until ] || fail "not so: $what: $out"
-        sleep 3
-    done
-    say "$what"
-}
-says() { local wanted=$1 out; shift; out=$("$@" 2>&1) || true; grep -qF -- "$wanted" <<<"$out" || { echo "$out"; return 1; }; }
-settled() {
-    must "the cluster is healthy" "$provision" status
-    "$provision" plan --detailed-exitcode >plan.log 2>&1 || fail "the plan has changes: $(cat plan.log)"
-    say "no changes"
-}
 door() { k -n traefik get service traefik -o 'jsonpath={.status.loadBalancer.ingress[0].ip}'; }
 page() { curl -fsS --noproxy '*' -m 5 --cacert web.crt --resolve "shop.example.internal:443:$1" https://shop.example.internal/; }
 under_load() { # COMMAND...: no request through the Ingress may fail while it runs
@@ -70,13 +30,6 @@ under_load() { # COMMAND...: no request through the Ingress may fail while it ru
     [ $code = 0 ] || fail "$*"
     grep -qx ok requests.log && ! grep -vx ok requests.log || fail "requests failed"
 }
-use() { # DIRECTORY of the lab with an inventory and a bundle
-    local network
-    network=$(sed -n 's/^address = "\(.*\)\.11"$/\1/p' "$1/inventory.toml")
-    sed "s/192\.0\.2\./$network./g" "$1/inventory.toml" >inventory.toml
-    cp "$1/bundle.lock.toml" .
-    ln -sfn "$1/bundle" bundle
-}
 
 hosts() {
     local walkthrough=$root/docs/src/platform/walkthrough.md
@@ -91,15 +44,7 @@ hosts() {
     sed "s|CHARTS|$dir/charts|; s|WORK|$work|; s|RECIPIENT|$(age-keygen -y backup.key)|; s|NEW_TRAEFIK|$image|" \
         "$root/tests/lab/production/inventory.toml" >with.toml
     [ ! -e "$dir/with.toml" ] || cat "$dir/with.toml" >>with.toml
-    # The download site of helm.
-    local archive=helm-v4.2.3-linux-amd64.tar.gz port
-    mkdir -p www/linux-amd64 && cp "$("$root/tests/charts/helm.sh")" www/linux-amd64/
-    (cd www && tar -c linux-amd64 | gzip -1 >$archive && sha256sum $archive >$archive.sha256sum)
-    python3 -u -m http.server --bind 127.0.0.1 --directory www 0 >www.log 2>&1 &
-    servers+=($!)
-    must "helm is served" grep -q ' port ' www.log
-    port=$(sed -n 's/.* port \([0-9]*\) .*/\1/p' www.log)
-    printf '[tools]\nhelm_version = "4.2.3"\n[sources]\nhelm = "http://127.0.0.1:%s"\n' "$port" >>with.toml
+    serve_helm
     "$provision" lab down --name production
     "$provision" lab up --name production --os site --control-planes 1 --workers 3 --no-apply --also "$to" --with with.toml --images "$dir/images"
     # systemd does this on a machine, and not in a container. Cilium mounts its file systems for the host.
@@ -209,8 +154,4 @@ restore() {
     settled
 }
 
-for step in "${steps[@]}"; do
-    say "-- $step"
-    "$step"
-done
-say passed
+run_steps
