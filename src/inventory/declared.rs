@@ -9,10 +9,6 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::model::Inventory;
-use super::packages::PackageKind;
-use super::resolve::Node;
-
 /// What a component needs on each host that runs workloads.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -38,28 +34,6 @@ pub struct NeededPackage {
     pub deb: String,
     /// The name for dnf.
     pub rpm: String,
-}
-
-impl Inventory {
-    /// A line for each package that a component needs and that `[packages]` does not bring to all workers. Preflight
-    /// finds a worker without it only after the bundle has crossed the air gap.
-    #[must_use]
-    pub fn notes_on_packages(&self) -> String {
-        let nodes = self.nodes();
-        let is_listed = |NeededPackage { deb, rpm, .. }: &NeededPackage| {
-            let has = |node: &Node, kind, name: &str| self.packages.of_pool(kind, node.pool.as_ref()).contains(&name);
-            let mut workers = nodes.iter().filter(|node| node.role.runs_workloads());
-            workers.all(|node| has(node, PackageKind::Deb, deb) || has(node, PackageKind::Rpm, rpm))
-        };
-        let needs = self.platform.entries().flat_map(|entry| entry.hosts.packages.iter().map(|own| (&entry.name, own)));
-        let note = |(name, NeededPackage { deb, rpm, .. }): (&String, &NeededPackage)| {
-            format!(
-                "Note: {name} needs the package {deb} ({rpm} with dnf) on each worker. Unless they have it, add it to \
-                 `names` of a [[packages.repository]] before `provision bundle lock`\n"
-            )
-        };
-        needs.filter(|(_, package)| !is_listed(package)).map(note).collect()
-    }
 }
 
 /// The directory of a storage on each worker.

@@ -33,6 +33,7 @@ mod layers;
 mod model;
 mod monitoring;
 mod name_servers;
+mod needed_packages;
 mod node_local_dns;
 mod notify;
 mod objects_chart;
