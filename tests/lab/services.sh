@@ -127,7 +127,11 @@ upgrade() {
 }
 
 reboot() {
-    "$provision" node reboot "$(k -n loki get pod loki-0 -o 'jsonpath={.spec.nodeName}')" --yes
+    local node
+    node=$(k -n loki get pod loki-0 -o 'jsonpath={.spec.nodeName}')
+    # A container that reboots only stops.
+    { podman --runtime runc wait "provision-$name-$node" && podman --runtime runc start "provision-$name-$node"; } >/dev/null &
+    "$provision" node reboot "$node" --yes
     still_serves
 }
 
