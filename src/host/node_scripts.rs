@@ -251,7 +251,7 @@ scripts! {
     Dns "dns": "cluster/state/dns.sh";
     Effects "effects": "cluster/state/effects.sh";
     Etcd "etcd": "cluster/state/etcd_access.sh", "cluster/state/etcd.sh";
-    EtcdHost "etcd-host": "cluster/state/etcd_host.sh";
+    EtcdHost "etcd-host": "cluster/state/unit_states.sh", "cluster/state/etcd_host.sh";
     EtcdQuorum "etcd-quorum": "cluster/state/etcd_access.sh", "cluster/state/etcd_quorum.sh";
     EtcdSpace "etcd-space": "cluster/state/etcd_access.sh", "cluster/state/etcd_space.sh";
     ExternalEtcd "external-etcd": "cluster/state/external_etcd.sh";
@@ -269,7 +269,7 @@ scripts! {
     Namespace "namespace": "cluster/state/namespace.sh";
     NetworkPrograms "network-programs": "cluster/state/network_programs.sh";
     NodeKeys "node-keys": "cluster/state/node_keys.sh";
-    NodeState "node-state": "cluster/state/node_state.sh";
+    NodeState "node-state": "cluster/state/unit_states.sh", "cluster/state/node_state.sh";
     Nodes "nodes": "cluster/state/nodes.sh";
     OldPods "old-pods": "cluster/state/daemon_pods.sh", "cluster/state/old_pods.sh";
     PackagesDeb "packages-deb": "cluster/state/packages_deb.sh";
@@ -302,7 +302,7 @@ scripts! {
     Swap "swap": "cluster/state/swap.sh";
     TokenPods "token-pods": "cluster/state/token_pods.sh";
     Unmanaged "unmanaged": "cluster/state/site_balancer.sh", "cluster/state/unmanaged.sh";
-    Upgrade "upgrade": "cluster/state/upgrade.sh";
+    Upgrade "upgrade": "cluster/state/unit_states.sh", "cluster/state/upgrade.sh";
     Workloads "workloads": "cluster/state/workloads.sh";
 }
 

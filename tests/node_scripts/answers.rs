@@ -136,3 +136,19 @@ fn api_that_does_not_list_the_nodes_is_not_waited_for_again() {
     );
     assert_eq!(said, "0 shell 1\n1 shell 1\n2 shell 1\n3 shell 0\nend\ncall\n");
 }
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
+fn systemd_that_does_not_answer_is_not_taken_for_stopped_units() {
+    for query in [Query::NodeState, Query::Upgrade, Query::EtcdHost] {
+        let said = on_scratch_host(
+            &[("QUERY", query.text())],
+            r#"ask() { if run "$QUERY" cp1 2>&1 >/dev/null; then echo known; fi; }
+            mkdir -p /run/systemd/system; ask
+            write /usr/local/bin/systemctl 'echo Connection timed out >&2; exit 1'; ask
+            rmdir /run/systemd/system; ask"#,
+        );
+        // Without systemd no unit runs, and preflight reports that host.
+        assert_eq!(said, "known\nsystemd does not answer: Connection timed out\nknown\n", "{query:?}");
+    }
+}

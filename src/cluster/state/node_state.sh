@@ -20,10 +20,7 @@ if [ -e /etc/provision/stopped ]; then echo stopped=yes; fi
 [ -s /etc/provision/cluster ] && echo "claim=$(cat /etc/provision/cluster)"
 [ -s /etc/provision/bundle ] && echo "bundle=$(cat /etc/provision/bundle)"
 yes_no joined -s /etc/provision/joined
-is_active() { # UNIT...: whether one of them runs or starts
-    for state in $(systemctl is-active "$@" 2>/dev/null); do case $state in active | activating) return 0 ;; esac; done
-    return 1
-}
+is_active() { is_in 'active activating' "$@"; }
 if is_active provision-kubeadm-init.service provision-kubeadm-join.service provision-kubeadm-upgrade.service; then
     for u in provision-kubeadm-init provision-kubeadm-join; do ! is_active $u.service || echo "running=$u"; done
     ! is_active provision-kubeadm-upgrade.service || echo upgrading=yes

@@ -2,7 +2,7 @@
 # unless $1 is "own".
 export PATH=$PATH:/usr/local/bin
 echo "mark=$(cat /var/lib/provision/upgrade/kubeadm 2>/dev/null)"
-case $(systemctl is-active provision-kubeadm-upgrade.service 2>/dev/null) in active | activating) echo running=yes ;; esac
+if is_in 'active activating' provision-kubeadm-upgrade.service; then echo running=yes; fi
 for c in etcd kube-apiserver kube-controller-manager kube-scheduler; do
     [ -e "/etc/kubernetes/manifests/$c.yaml" ] || continue
     i=$(sed -n 's/^ *image: *//p' "/etc/kubernetes/manifests/$c.yaml" 2>/dev/null | head -n 1)
