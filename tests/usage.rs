@@ -77,6 +77,8 @@ fn bundle_lock_of_a_lab_says_that_its_download_site_has_ended() {
         std::fs::write(dir.path().join("inventory.toml"), [header, inventory, &sources, registry].concat()).unwrap();
         let (code, said) = shell(dir.path(), "PROVISION_CACHE=cache $0 bundle lock");
         assert!(code == 1 && said.contains("only during `lab up`") == is_of_lab, "{said}");
+        let (code, said) = shell(dir.path(), "PROVISION_CACHE=cache $0 bundle lock --lock missing.toml --update runc");
+        assert!(code != 0 && !said.contains("only during `lab up`"), "{said}");
     }
 }
 

@@ -86,7 +86,8 @@ pub(super) async fn bundle(command: BundleCommand, global: &Global) -> Result<Ex
 /// Adds a hint for the inventory of a lab with its own download site, which has ended.
 fn with_hint_for_labs(error: Error, path: &Path, inv: &Inventory) -> Error {
     let is_of_lab = crate::core::text::read(path).is_ok_and(|text| crate::lab::is_of_lab(&text));
-    if !is_of_lab || !inv.sources.kubernetes.starts_with("http://127.0.0.1:") {
+    let is_of_site = inv.sources.kubernetes.starts_with("http://127.0.0.1:") && error.report().contains("127.0.0.1:");
+    if !is_of_lab || !is_of_site {
         return error;
     }
     error.hint(
