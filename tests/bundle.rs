@@ -1,5 +1,6 @@
 //! `provision bundle` as a user runs it, against an upstream on loopback that fails on demand.
 
+mod architectures;
 mod delta;
 mod formats;
 mod full;

@@ -14,7 +14,7 @@ use super::git::lock_git;
 use super::kept::{Previous, is_etcd_image};
 use super::lockfile::{Lock, LockedFile, LockedImage};
 use super::manifest::ArtifactKind;
-use super::program::{PROGRAM, lock_program};
+use super::program::{PROGRAM, lock_program, other_machine_hint};
 use super::progress::reported;
 use super::proven::{Proven, not_started, read_cached};
 use super::remote_digest::hash_remote;
@@ -246,7 +246,7 @@ pub(super) async fn kubeadm_images(
             "kubeadm lists the images, and there is no kubeadm for this machine ({})",
             std::env::consts::ARCH
         ))
-        .hint("run `provision bundle lock` on a machine of one of the cluster's architectures")
+        .hint(other_machine_hint())
     })?;
     reported(sink, "lock/-/kubeadm-images", "kubeadm config images list".into(), async {
         let path = fetch(&registries.web.file(&kubeadm.url), &kubeadm.sha256, &|_, _| {}).await?;

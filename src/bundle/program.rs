@@ -16,6 +16,15 @@ use crate::inventory::Arch;
 /// The prefix of the running program's `url` in a lock.
 pub(super) const PROGRAM: &str = "program:";
 
+/// What to do when the lock needs a program for this machine, and the cluster has other architectures.
+pub(super) fn other_machine_hint() -> String {
+    let elsewhere = "run `provision bundle lock` on a machine of one of the cluster's architectures";
+    Arch::from_uname(std::env::consts::ARCH).map_or_else(
+        || elsewhere.into(),
+        |own| format!("add \"{}\" to cluster.arch, which adds its files to the bundle, or {elsewhere}", own.as_str()),
+    )
+}
+
 /// The digest of the running program. Hosts of architecture `arch` have to run it.
 ///
 /// Errors (`Invalid`): the program is for another architecture.

@@ -15,6 +15,7 @@ use super::repo::{Listed, find};
 use crate::bundle::fetch::{cached, fetch};
 use crate::bundle::lockfile::{Lock, LockedChart, LockedFile, LockedManifest};
 use crate::bundle::manifest::NamedBy;
+use crate::bundle::program::other_machine_hint;
 use crate::bundle::progress::reported;
 use crate::bundle::proven::{Proven, read_cached};
 use crate::bundle::remote_digest::hash_remote;
@@ -165,7 +166,7 @@ async fn helm(web: &Web<'_>, files: &[LockedFile]) -> Result<std::sync::Arc<Helm
             "helm renders a chart to detect its images, and there is no helm for this machine ({})",
             std::env::consts::ARCH
         ))
-        .hint("run `provision bundle lock` on a machine of one of the cluster's architectures")
+        .hint(other_machine_hint())
     })?;
     let archive = fetch(&web.file(&locked.url), &locked.sha256, &|_, _| {}).await?;
     let sha256 = locked.sha256.clone();
