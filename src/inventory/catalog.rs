@@ -92,6 +92,9 @@ pub struct CatalogEntry {
     /// Whether the alert rules and dashboards of provision, and monitors for the other components, are installed with it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub rules: bool,
+    /// The same for the chart of VictoriaMetrics, which gets them in its values `extraRules` and `extraObjects`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub extra_rules: bool,
     /// The scrape class of its Prometheus that sends a token. Without one, it reads no port that wants a token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token_class: Option<String>,

@@ -38,32 +38,33 @@ static GROUPS: LazyLock<Vec<(&str, Value)>> = LazyLock::new(|| {
     RULES.into_iter().filter_map(read).collect()
 });
 
-/// The objects that give the rules to Prometheus's operator and the dashboards to Grafana. `entry` installs both.
-pub(super) fn rules_and_dashboards(entry: &CatalogEntry) -> Vec<Value> {
-    let meta = |name: &str, label: &str, value: &str| json!({ "name": format!("provision-{name}"), "namespace": entry.namespace, "labels": { label: value } });
-    let rules = GROUPS.iter().map(|(name, spec)| {
-        json!({
-            "apiVersion": "monitoring.coreos.com/v1",
-            "kind": "PrometheusRule",
-            // The Prometheus of the chart reads the rules with the name of its release.
-            "metadata": meta(name, "release", &entry.name),
-            "spec": spec,
-        })
-    });
-    let dashboards = DASHBOARDS.iter().map(|(name, text)| {
+/// The token of a pod's service account.
+const TOKEN: &str = "/var/run/secrets/kubernetes.io/serviceaccount/token";
+
+fn metadata(entry: &CatalogEntry, name: &str, label: &str, value: &str) -> Value {
+    json!({ "name": format!("provision-{name}"), "namespace": entry.namespace, "labels": { label: value } })
+}
+
+fn dashboards(entry: &CatalogEntry) -> impl Iterator<Item = Value> {
+    DASHBOARDS.iter().map(|(name, text)| {
         json!({
             "apiVersion": "v1",
             "kind": "ConfigMap",
-            "metadata": meta(&format!("dashboard-{name}"), "grafana_dashboard", "1"),
+            "metadata": metadata(entry, &format!("dashboard-{name}"), "grafana_dashboard", "1"),
             "data": { format!("provision-{name}.json"): text },
         })
-    });
-    rules.chain(dashboards).collect()
+    })
 }
 
-/// The objects with which the Prometheus of `entry` reads the metrics of all components. They are in its own namespace:
-/// the chart of an earlier component cannot have them, because their definition does not exist yet.
-pub(super) fn monitors(entry: &CatalogEntry, platform: &Platform) -> Vec<Value> {
+/// An object of this API and kind for each port with metrics of a component. They are in the namespace of `entry`: the
+/// chart of an earlier component cannot have them, because their definition does not exist yet. `with_token` changes the
+/// `spec` for a port that wants a token, or returns `None` to omit the object.
+fn monitors(
+    entry: &CatalogEntry,
+    platform: &Platform,
+    (api, kind): (&str, &str),
+    with_token: impl Fn(Value) -> Option<Value>,
+) -> Vec<Value> {
     let ports = platform.entries().flat_map(|other| other.metrics.iter().enumerate().map(move |port| (other, port)));
     let monitors = ports.filter_map(|(other, (index, metrics))| {
         let mut spec = json!({
@@ -72,15 +73,41 @@ pub(super) fn monitors(entry: &CatalogEntry, platform: &Platform) -> Vec<Value> 
             "podMetricsEndpoints": [{ "port": metrics.port }],
         });
         if metrics.token {
-            spec["scrapeClass"] = json!(entry.token_class.as_ref()?);
             spec["podMetricsEndpoints"] =
                 json!([{ "port": metrics.port, "scheme": "https", "tlsConfig": { "insecureSkipVerify": true } }]);
+            spec = with_token(spec)?;
         }
-        let name = format!("provision-{}-{index}", other.name);
-        let metadata = json!({ "name": name, "namespace": entry.namespace, "labels": { "release": entry.name } });
-        Some(json!({ "apiVersion": "monitoring.coreos.com/v1", "kind": "PodMonitor", "metadata": metadata, "spec": spec }))
+        let metadata = metadata(entry, &format!("{}-{index}", other.name), "release", &entry.name);
+        Some(json!({ "apiVersion": api, "kind": kind, "metadata": metadata, "spec": spec }))
     });
     monitors.collect()
+}
+
+/// The rules and monitors for Prometheus's operator, and the dashboards for Grafana. `entry` installs both.
+pub(super) fn prometheus_objects(entry: &CatalogEntry, platform: &Platform) -> Vec<Value> {
+    const API: &str = "monitoring.coreos.com/v1";
+    let rules = GROUPS.iter().map(|(name, spec)| {
+        // The Prometheus of the chart reads the rules with the name of its release.
+        let metadata = metadata(entry, name, "release", &entry.name);
+        json!({ "apiVersion": API, "kind": "PrometheusRule", "metadata": metadata, "spec": spec })
+    });
+    let monitors = monitors(entry, platform, (API, "PodMonitor"), |mut spec| {
+        spec["scrapeClass"] = json!(entry.token_class.as_ref()?);
+        Some(spec)
+    });
+    rules.chain(dashboards(entry)).chain(monitors).collect()
+}
+
+/// The same as values of the chart of VictoriaMetrics. A release of their own would be missing from existing bundles.
+pub(super) fn victoria_values(entry: &CatalogEntry, platform: &Platform) -> [(String, Value); 2] {
+    let rules = GROUPS.iter().map(|(name, spec)| (format!("provision-{name}"), spec.clone()));
+    let monitors = monitors(entry, platform, ("operator.victoriametrics.com/v1beta1", "VMPodScrape"), |mut spec| {
+        spec["podMetricsEndpoints"][0]["bearerTokenFile"] = json!(TOKEN);
+        Some(spec)
+    });
+    // The chart renders each text as a template, and the legends of a dashboard have the same braces.
+    let objects = dashboards(entry).chain(monitors).map(|object| object.to_string().replace("{{", "{{`{{`}}"));
+    [("extraRules".into(), rules.collect()), ("extraObjects".into(), objects.collect())]
 }
 
 #[cfg(test)]
@@ -128,5 +155,35 @@ mod tests {
         }
         assert_eq!((of("PrometheusRule").len(), of("ConfigMap").len()), (RULES.len(), DASHBOARDS.len()));
         assert_eq!(catalog().iter().filter(|entry| entry.rules).count(), 1);
+    }
+
+    #[test]
+    fn every_monitoring_component_gets_the_rules_and_reads_the_node_metrics() {
+        for entry in catalog().iter().filter(|entry| entry.layer == "monitoring") {
+            let inv = with(&format!("[platform]\nmonitoring = \"{}\"\nstorage = \"longhorn\"", entry.name));
+            let own = inv.charts.iter().filter(|chart| chart.namespace == entry.namespace);
+            let values = own.flat_map(crate::inventory::Chart::values_texts).collect::<String>();
+            let directory = "--collector.textfile.directory=/var/lib/provision/metrics";
+            for part in ["ProvisionEtcdOneFailureLeft", "provision-api-server.json", "provision-longhorn-0", directory]
+            {
+                assert!(values.contains(part), "{} lacks {part}", entry.name);
+            }
+        }
+    }
+
+    #[test]
+    fn victoria_metrics_needs_no_other_release_and_gets_no_template_in_its_objects() {
+        let balancer = "load_balancer = { name = \"metallb\", pools = [\"192.0.2.64/27\"] }";
+        let inv = with(&format!("[platform]\nmonitoring = \"victoria-metrics\"\nstorage = \"local-path\"\n{balancer}"));
+        let own: Vec<_> = inv.charts.iter().filter(|chart| chart.namespace == "monitoring").collect();
+        assert_eq!(own.len(), 1);
+        let texts = own[0].defaults["extraObjects"].as_array().into_iter().flatten().filter_map(Value::as_str);
+        let rendered = texts.map(|text| text.split("{{`{{`}}").inspect(|part| assert!(!part.contains("{{"), "{part}")));
+        let objects: Vec<Value> = rendered
+            .map(|parts| serde_json::from_str(&parts.collect::<Vec<_>>().join("{{")).unwrap_or_default())
+            .collect();
+        assert_eq!(objects[0]["data"]["provision-provision.json"], DASHBOARDS[0].1);
+        assert_eq!(objects[2]["kind"], "VMPodScrape");
+        assert_eq!(objects[2]["spec"]["podMetricsEndpoints"][0]["bearerTokenFile"], TOKEN);
     }
 }

@@ -13,7 +13,7 @@ use super::charts::{Chart, ChartSource};
 use super::isolation::isolation;
 use super::layers::{PlatformComponent, class, is_default};
 use super::model::{CniPlugin, Inventory};
-use super::monitoring::{monitors, rules_and_dashboards};
+use super::monitoring::{prometheus_objects, victoria_values};
 use super::node_local_dns::node_local_dns;
 use super::objects_chart::{KUBE_SYSTEM, objects_chart};
 use super::placeholders::{MOST_REPLICAS, fill, lacks, site};
@@ -112,11 +112,15 @@ fn charts_for(inv: &Inventory, placed: Placed<'_>, nodes: usize) -> Result<Vec<C
         ..chart(&part.name, source.beside(&part.chart))
     };
     let is_on = |name: &&String| known.get(name.as_str()) == Some(&Value::Bool(true));
+    let mut defaults = filled(&entry.values, &known);
+    if entry.extra_rules {
+        defaults.extend(victoria_values(entry, &inv.platform));
+    }
     let main = Chart {
         needs: entry.settings.iter().filter(|(name, _)| is_on(name)).filter_map(|(_, s)| s.needs_api.clone()).collect(),
         images: entry.images.iter().cloned().chain(common.images.clone()).collect(),
         ignore_images: entry.ignore_images.clone(),
-        defaults: filled(&entry.values, &known),
+        defaults,
         values: common.values.clone(),
         values_files: common.values_files.clone(),
         ..chart(&entry.name, source.clone())
@@ -124,7 +128,7 @@ fn charts_for(inv: &Inventory, placed: Placed<'_>, nodes: usize) -> Result<Vec<C
     let objects = entry.objects.iter().filter(|object| !lacks(object, &known));
     let mut objects: Vec<Value> = objects.filter_map(|object| fill(object, &known)).collect();
     if entry.rules {
-        objects.extend(rules_and_dashboards(entry).into_iter().chain(monitors(entry, &inv.platform)));
+        objects.extend(prometheus_objects(entry, &inv.platform));
     }
     let more = (!objects.is_empty() || !secrets.is_empty())
         .then(|| objects_chart(&entry.objects_release(), &entry.namespace, objects).with_secrets(secrets));
