@@ -47,16 +47,7 @@ hosts() {
     serve_helm
     "$provision" lab down --name production
     "$provision" lab up --name production --os site --control-planes 1 --workers 3 --no-apply --also "$to" --with with.toml --images "$dir/images"
-    # systemd does this on a machine, and not in a container. Cilium mounts its file systems for the host.
-    for node in cp1 w1 w2 w3; do
-        on $node 'cat >/etc/systemd/system/shared-mounts.service && systemctl enable -q --now shared-mounts' <<<"[Unit]
-Before=containerd.service
-[Service]
-Type=oneshot
-ExecStart=mount --make-rshared /
-[Install]
-WantedBy=multi-user.target"
-    done
+    share_mounts cp1 w1 w2 w3
     use "$lab"
 }
 
@@ -133,8 +124,7 @@ reboot() {
 
 remove() {
     "$provision" node remove w3 --confirm w3
-    awk -v RS= -v ORS='\n\n' '/^\[\[hosts\]\]/ { gone = /name = "w3"/ } /^\[/ && !/^\[+hosts/ { gone = 0 } !gone' inventory.toml >other.toml
-    mv other.toml inventory.toml
+    forget w3 inventory.toml
     local left
     left=$(on w3 'ls /sys/class/net /etc/cni/net.d /etc/sysctl.d /sys/fs/bpf/tc/globals /sys/fs/bpf /run; iptables-save; ip route' 2>/dev/null) || true
     ! grep -i cilium <<<"$left" || fail "w3 has parts of Cilium"

@@ -51,6 +51,10 @@ use() { # DIRECTORY of the lab with an inventory and a bundle
     cp "$1/bundle.lock.toml" .
     ln -sfn "$1/bundle" bundle
 }
+forget() { # HOST INVENTORY: removes the tables of that host
+    awk -v RS= -v ORS='\n\n' -v own="name = \"$1\"" '/^\[\[hosts\]\]/ { gone = index($0, own) } /^\[/ && !/^\[+hosts/ { gone = 0 } !gone' "$2" >other.toml
+    mv other.toml "$2"
+}
 serve_helm() { # Starts the download site of helm, and adds it to with.toml.
     local archive=helm-v4.2.3-linux-amd64.tar.gz port
     mkdir -p www/linux-amd64 && cp "$("$root/tests/charts/helm.sh")" www/linux-amd64/
@@ -60,6 +64,19 @@ serve_helm() { # Starts the download site of helm, and adds it to with.toml.
     must "helm is served" grep -q ' port ' www.log
     port=$(sed -n 's/.* port \([0-9]*\) .*/\1/p' www.log)
     printf '[tools]\nhelm_version = "4.2.3"\n[sources]\nhelm = "http://127.0.0.1:%s"\n' "$port" >>with.toml
+}
+# systemd does this on a machine, and not in a container. Cilium and node_exporter need it.
+share_mounts() { # NODE...
+    local node
+    for node; do
+        on "$node" 'cat >/etc/systemd/system/shared-mounts.service && systemctl enable -q --now shared-mounts' <<<"[Unit]
+Before=containerd.service
+[Service]
+Type=oneshot
+ExecStart=mount --make-rshared /
+[Install]
+WantedBy=multi-user.target"
+    done
 }
 run_steps() {
     for step in "${steps[@]}"; do
