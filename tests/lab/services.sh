@@ -8,8 +8,11 @@
 #   catalog  optional: files that replace those of the catalogue, for programs that differ from the published images
 # With steps, only these run, and the lab stays. Its files are in PROVISION_LAB_WORK, which must then be set.
 # PROVISION_LAB_DIST: two minor versions of Kubernetes. PROVISION_LAB_PROGRAM: the program; by default, the release binary.
+# PROVISION_LAB_PLANES=1: one control plane instead of three, and no alert for an etcd member.
 set -euo pipefail
-name=services steps=(hosts install metrics alert shrink logs initialise secrets scaling upgrade reboot power)
+name=services steps=(hosts install metrics) planes=${PROVISION_LAB_PLANES:-3}
+[ "$planes" = 1 ] || steps+=(alert shrink)
+steps+=(logs initialise secrets scaling upgrade reboot power)
 # shellcheck source=tests/lab/production/common.sh
 . "$(dirname "$0")/production/common.sh"
 # shellcheck source=tests/lab/services/logs.sh
@@ -36,8 +39,9 @@ hosts() {
     sed "s|CHARTS|$dir/charts|; s|WORK|$work|g" "$root/tests/lab/services/inventory.toml" >with.toml
     serve_helm
     "$provision" lab down --name $name
-    "$provision" lab up --name $name --control-planes 3 --workers 3 --no-apply --also "$to" --with with.toml --images "$dir/images"
-    share_mounts cp1 cp2 cp3 w1 w2 w3
+    "$provision" lab up --name $name --control-planes "$planes" --workers 3 --no-apply --also "$to" --with with.toml --images "$dir/images"
+    # shellcheck disable=SC2046 # Each name is a word.
+    share_mounts $(seq -f cp%g "$planes") w1 w2 w3
     use "$lab"
 }
 
