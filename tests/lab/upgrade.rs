@@ -28,10 +28,12 @@ fn break_proxy(lab: &Lab, to: &str) {
 /// Adds a gate of the site and short waits to an inventory.
 pub fn add_gates(inventory: &str) {
     let mut text = std::fs::read_to_string(inventory).unwrap();
+    // The gate of a broken canary waits for its whole limit. What a healthy node needs is mostly fixed delays, which a
+    // slow machine does not prolong.
+    let gate_s = patience(40).as_secs().max(90);
     text += &format!(
-        "\n[upgrade]\nsoak_s = 5\ngate_timeout_s = {}\n[upgrade.drain]\ntimeout_s = {}\n\
+        "\n[upgrade]\nsoak_s = 5\ngate_timeout_s = {gate_s}\n[upgrade.drain]\ntimeout_s = {}\n\
              [[upgrade.gates]]\nname = \"site\"\ncommand = \"test ! -e /run/gate-closed\"\n",
-        patience(90).as_secs(),
         patience(120).as_secs()
     );
     std::fs::write(inventory, text).unwrap();
