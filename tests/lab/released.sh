@@ -10,8 +10,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 git archive "$1" | tar -x -C "$work"
 # In the same target directory, the build would replace the program that other tests are running.
-tar -c --format=posix --exclude='*provision*' --exclude='suite-*' --exclude='fuzz_bounded-*' \
-    target/{,"$CARGO_BUILD_TARGET"/}debug/{.fingerprint,build,deps} | tar -x -C "$work"
+tests/runner/dependencies.sh | tar -x -C "$work"
 # Only the build of a test has the same features of the dependencies. An empty test is enough.
 : >"$work/tests/suite.rs"
 (cd "$work" && RUSTC_WORKSPACE_WRAPPER='' CARGO_INCREMENTAL=0 cargo test --locked --no-run --test suite)
