@@ -249,7 +249,7 @@ async fn restore_needs_no_worker_and_apply_restarts_the_clients_of_those_that_mi
     catches_up(&fake, &inv, &parts).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn apply_renews_the_kubelet_that_missed_the_end_of_its_certificate() {
     let inv = inventory();
     let fake = expired::whole(&inv).await;
@@ -258,7 +258,7 @@ async fn apply_renews_the_kubelet_that_missed_the_end_of_its_certificate() {
     catches_up(&fake, &inv, &bundle(&inv)).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn rotation_stops_before_its_last_step_until_a_skipped_worker_has_caught_up() {
     let inv = inventory();
     let fake = rotation::running_cluster(&inv).await;
