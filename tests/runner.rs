@@ -13,6 +13,37 @@ fn selection(line: &str) -> String {
 }
 
 #[test]
+fn tests_move_only_between_the_two_commands_of_ci() {
+    let moved = |beside: &str, mode: &str| {
+        selection(&format!("PROVISION_TEST_BESIDE={beside} mode={mode}; . tests/runner/beside.sh; echo ${{moved[*]}}"))
+    };
+    assert!(moved("1", "").contains("convergence::"));
+    assert_eq!(moved("1", ""), moved("1", "--cluster"));
+    for (beside, mode) in [("", ""), ("", "--cluster"), ("1", "--all")] {
+        assert_eq!(moved(beside, mode).trim(), "", "{beside} {mode}");
+    }
+}
+
+#[test]
+fn run_fails_when_a_moved_test_fails_or_none_has_run() {
+    let dir = tempfile::tempdir().unwrap();
+    for (suite, broken) in [
+        ("echo 'test result: ok. 3 passed'", "0"),
+        ("echo 'test result: ok. 3 passed'; exit 101", "1"),
+        ("echo 'test result: ok. 0 passed'", "1"),
+    ] {
+        std::fs::write(dir.path().join("suite"), format!("#!/bin/sh\n{suite}\n")).unwrap();
+        let said = selection(&format!(
+            "work='{}' mode=--cluster broken=0 PROVISION_TEST_BESIDE=1; suite=$work/suite; export CARGO_TARGET_DIR=$work
+             chmod +x \"$suite\"; mkdir -p \"$work/faults\"; : >\"$work/faults/none.tsv\"; part() {{ :; }}
+             . tests/runner/beside.sh; start_moved_tests; end_moved_tests >/dev/null; echo $broken",
+            dir.path().display()
+        ));
+        assert_eq!(said.trim(), broken, "{suite}");
+    }
+}
+
+#[test]
 fn changed_paths_come_first_and_the_rotation_begins_with_every_other_test() {
     let ranked =
         selection("printf '%s\\n' src/ops/adopt.rs src/plan/adoption.rs tests/lab/care.rs | ranked_lab_tests 7");

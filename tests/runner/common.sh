@@ -10,7 +10,7 @@ export PROVISION_TEST_CALLS=${PROVISION_TEST_CALLS:-32:$((0x${hash:0:7} % 32))}
 work=$(mktemp -d)
 table=$work/table
 : >"$table"
-part_name='' part_begun=0 broken=0 closing='' background='' checking=''
+part_name='' part_begun=0 broken=0 closing='' background='' checking='' beside=''
 
 part() { # NAME of the part that begins; without it, the last part has ended
     [ -z "$part_name" ] || printf '%6d s  %s\n' $((SECONDS - part_begun)) "$part_name" >>"$table"
@@ -21,7 +21,7 @@ part() { # NAME of the part that begins; without it, the last part has ended
 finish() {
     local code=$? job
     trap - EXIT
-    for job in $background $checking; do kill "$job" 2>/dev/null || true; done
+    for job in $background $checking $beside; do kill "$job" 2>/dev/null || true; done
     part
     if [ -s "$table" ]; then
         echo "== seconds of each part"
