@@ -66,10 +66,10 @@ with_packages() {
     checks >"$work/checks" 2>&1 </dev/null &
     checking=$!
     "$suite" --ignored --test-threads 8 ssh:: </dev/null || broken=1
+    "$suite" --ignored --test-threads $(($(nproc) * 2)) --skip=ssh:: --skip=lab:: --skip=::scale::benchmark "${need_input[@]/#/--skip=}" </dev/null || broken=1
     wait "$checking" || broken=1
     checking=''
     cat "$work/checks"
-    "$suite" --ignored --test-threads $(($(nproc) * 2)) --skip=ssh:: --skip=lab:: --skip=::scale::benchmark "${need_input[@]/#/--skip=}" </dev/null || broken=1
     closing+="Not run, because they need published charts or a mirror of Debian: ${need_input[*]}"$'\n'
     cargo test --locked --no-fail-fast --lib --test fuzz_bounded -- --ignored || broken=1
     wait "$background" || { cat "$work/parts"; echo "the lab's parts could not be made" >&2; exit 1; }
