@@ -5,20 +5,27 @@
 moved=()
 [ -z "${PROVISION_TEST_BESIDE:-}" ] || [[ -n $mode && $mode != --cluster ]] || moved=(convergence:: invariants::)
 
+# Each topic has its own process, so that the one long test of the invariants does not begin last.
 start_moved_tests() {
-    [ ${#moved[@]} != 0 ] || return 0
-    # The kernel divides the processors among sessions first, so the priority of a process alone has no effect on a lab.
-    setsid --wait bash -c '{ echo 19 >/proc/self/autogroup; } 2>/dev/null; exec chrt --idle 0 "$@"' bash \
-        "$suite" --test-threads "$(nproc)" "${moved[@]}" >"$work/moved" 2>&1 </dev/null &
-    beside=$!
+    local topic
+    beside=''
+    for topic in "${moved[@]}"; do
+        # The kernel divides the processors among sessions first, so the priority of a process alone does not spare a lab.
+        setsid --wait bash -c '{ echo 19 >/proc/self/autogroup; } 2>/dev/null; exec chrt --idle 0 "$@"' bash \
+            "$suite" --test-threads "$(nproc)" "$topic" >"$work/$topic" 2>&1 </dev/null &
+        beside+=" $!"
+    done
 }
 
 end_moved_tests() {
-    [ -n "$beside" ] || return 0
+    local job topic
+    [ ${#moved[@]} != 0 ] || return 0
     part "the rest of the tests in memory"
-    wait "$beside" || broken=1
+    for job in $beside; do wait "$job" || broken=1; done
     beside=''
-    cat "$work/moved"
-    grep -q '^test result: ok\. [1-9]' "$work/moved" || broken=1
+    for topic in "${moved[@]}"; do
+        cat "$work/$topic"
+        grep -q '^test result: ok\. [1-9]' "$work/$topic" || broken=1
+    done
     tests/faults/table.sh || broken=1
 }
