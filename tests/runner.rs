@@ -43,6 +43,22 @@ fn run_fails_when_a_moved_test_fails_or_none_has_run() {
     }
 }
 
+/// Cargo leaves no mark in a target directory that it has not created, such as one with restored dependencies.
+#[test]
+fn recorded_fault_is_in_the_table_of_any_target_directory() {
+    // The test starts itself again, so that the variables of other tests stay as they are.
+    if std::env::var_os("PROVISION_TEST_RECORD").is_some() {
+        return provision::fake::FaultRow::new("operation", "fault").begin();
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let table = selection(&format!(
+        "export CARGO_TARGET_DIR='{}'; PROVISION_TEST_RECORD=1 '{}' runner::recorded_fault; tests/faults/table.sh",
+        dir.path().display(),
+        std::env::current_exe().unwrap().display()
+    ));
+    assert!(table.contains("| operation: fault | 1 | 0 |"), "{table}");
+}
+
 #[test]
 fn changed_paths_come_first_and_the_rotation_begins_with_every_other_test() {
     let ranked =

@@ -31,10 +31,9 @@ impl FaultRow {
 
 impl Drop for FaultRow {
     fn drop(&mut self) {
-        let program = std::env::current_exe().unwrap_or_default();
-        // Cargo marks its target directory, and the directories for other targets in it.
-        let Some(target) = program.ancestors().filter(|dir| dir.join("CACHEDIR.TAG").exists()).last() else { return };
-        let dir = target.join("faults");
+        // `tests/faults/table.sh` finds the directory by the same rule.
+        let target = std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into());
+        let dir = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join(target).join("faults");
         let test = std::thread::current().name().unwrap_or("main").to_owned();
         let name = format!("{test} {} {}", self.operation, self.fault).replace(|c: char| !c.is_alphanumeric(), "-");
         let row = format!("{}\t{}\t{}\t{}\n", self.operation, self.fault, self.tried, self.survived);
