@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::execute::Context;
 use super::{Notes, Spec};
 use crate::cluster::state::node_state::{Membership, membership, node_state, node_state_probe};
-use crate::core::error::Result;
+use crate::core::error::{Error, Result};
 use crate::host::{Answer, Probe};
 
 /// `kubeadm init`.
@@ -39,6 +39,9 @@ impl Spec for KubeadmInit {
     }
     fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
         node_state(first).is_ok_and(|state| membership(&state, &self.cluster, true, self.stacked) == Membership::Member)
+    }
+    fn check_answered(&self, answers: &[Answer]) -> Result<()> {
+        answers.iter().try_for_each(check_api_answered)
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
         execute::init(ctx, host, self).await
@@ -80,7 +83,19 @@ impl Spec for KubeadmJoin {
             membership(&state, &self.cluster, self.control_plane, self.stacked) == Membership::Member
         })
     }
+    fn check_answered(&self, answers: &[Answer]) -> Result<()> {
+        answers.iter().try_for_each(check_api_answered)
+    }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
         execute::join(ctx, host, self).await
     }
+}
+
+/// The probe of a node's state succeeds without the API too, because repairs need its other fields.
+fn check_api_answered(answer: &Answer) -> Result<()> {
+    let state = node_state(answer)?;
+    if state.kubelet_conf && state.node.is_none() {
+        return Err(Error::failed("the API did not answer the node's request for its own node object"));
+    }
+    Ok(())
 }

@@ -40,6 +40,12 @@ pub trait Spec: Send + Sync {
         answers.first().is_some_and(|first| self.is_done(first, answers))
     }
 
+    /// Fails when the answers do not show the state at all, so that they neither confirm nor refute a change.
+    fn check_answered(&self, answers: &[Answer]) -> Result<()> {
+        let mut scripts = self.probes().into_iter().zip(answers).filter(|(probe, _)| matches!(probe, Probe::Shell(..)));
+        scripts.try_for_each(|(_, answer)| answer.output().map(drop))
+    }
+
     /// How the state in `answers` differs from what the action creates, for the reason of the step. `None` when there is
     /// nothing to describe, or when the diff of the step shows it.
     fn difference(&self, _answers: &[Answer]) -> Option<String> {

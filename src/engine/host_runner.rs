@@ -2,8 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use async_trait::async_trait;
+use tokio::time::Instant;
 
 use super::batch::{MOST_STEPS, is_batched};
 use super::{Cancel, Options, Runner, Summary, run};
@@ -12,12 +14,16 @@ use crate::action::execute::turn::{wait_for_earlier_change, wait_for_other_membe
 use crate::action::relay::execute::Relays;
 use crate::action::{Action, Impact, Notes};
 use crate::core::error::{Error, Result};
+use crate::core::event::Event;
 use crate::core::{StepNote, Turns};
 use crate::host::{Answer, Probe};
 use crate::plan::{Plan, Step, StepId};
 
 /// How many of the next uploads are probed in one round trip.
 const UPLOADS_AHEAD: usize = 64;
+/// How long, and with which pauses, a probe that fails after a change is repeated.
+const CONFIRMATION_LIMIT: Duration = Duration::from_secs(60);
+const CONFIRMATION_PAUSE: Duration = Duration::from_secs(2);
 
 /// Executes a plan on the hosts of `context`. See [`run()`].
 pub async fn execute(context: Context, plan: &Plan, options: &Options, cancel: Cancel) -> Result<Summary> {
@@ -144,6 +150,37 @@ impl HostRunner {
         if let Some(answers) = answers {
             return Ok(action.satisfied(&answers));
         }
+        if applied { self.confirm(step).await } else { Ok(action.satisfied(&self.answers(step, false).await?)) }
+    }
+
+    /// Whether the change of the step has its effect. A busy API often misses a request right after a change, and that
+    /// is no sign of a failed change.
+    async fn confirm(&self, step: &Step) -> Result<bool> {
+        let (action, limit_s) = (step.action.spec(), CONFIRMATION_LIMIT.as_secs());
+        let (until, mut is_noted) = (Instant::now() + CONFIRMATION_LIMIT, false);
+        loop {
+            let answers = self.answers(step, true).await?;
+            if action.satisfied(&answers) {
+                return Ok(true);
+            }
+            let Err(cause) = action.check_answered(&answers) else { return Ok(false) };
+            if Instant::now() >= until {
+                return Err(Error::failed(format!("failed to confirm the change within {limit_s} s"))
+                    .on(&step.host)
+                    .source(cause)
+                    .hint("the change itself ended without an error; check `provision status`, then run the same command again"));
+            }
+            if !std::mem::replace(&mut is_noted, true) {
+                let text = format!("waiting up to {limit_s} s to confirm the change: {cause}");
+                self.context.sink.event(&Event::Note { step: step.id.to_string(), text });
+            }
+            tokio::time::sleep(CONFIRMATION_PAUSE).await;
+        }
+    }
+
+    /// The answers to the probes of the step. Those for its companions are kept.
+    async fn answers(&self, step: &Step, applied: bool) -> Result<Vec<Answer>> {
+        let action = step.action.spec();
         // If the probe is for another host, it is sent alone: the next steps are for this host.
         let companions = if action.through().is_some() { &[] } else { self.companions(step, applied) };
         let asked: Vec<(&Step, Vec<Probe>)> =
@@ -164,7 +201,7 @@ impl HostRunner {
             let ahead = state.ahead.entry(step.host.clone()).or_default();
             ahead.insert(companion.id.clone(), of(probes));
         }
-        Ok(action.satisfied(&of(&asked[0].1)))
+        Ok(of(&asked[0].1))
     }
 }
 

@@ -1,5 +1,6 @@
 //! Plans and guards on a cluster in which one query does not answer completely.
 
+mod confirmation;
 mod listings;
 
 use std::sync::Arc;
@@ -14,11 +15,13 @@ use provision::core::{Blob, Digest, PhaseId};
 use provision::host::{Answer, Command, FileSpec, Host, Output, Probe, Query};
 use provision::ops::release_removal;
 use provision::plan::{Step, release_removal_plan};
+use tokio::time::Instant;
 
 use crate::support::world::{Hosts, apply_once, bundle, connect, execute, inventory, plan, undisturbed};
 
 /// A host whose answer to one query lacks the lines with this start. `None`: the script times out after all its output.
-struct Incomplete(Arc<dyn Host>, Query, Option<&'static str>);
+/// From the given time on, the answer is complete.
+struct Incomplete(Arc<dyn Host>, Query, Option<&'static str>, Option<Instant>);
 
 #[async_trait]
 impl Host for Incomplete {
@@ -30,6 +33,7 @@ impl Host for Incomplete {
             let stdout = answer.transcript().0;
             match self.2 {
                 _ if !matches!(probe, Probe::Shell(query, _) if *query == self.1) => answer,
+                _ if self.3.is_some_and(|end| Instant::now() >= end) => answer,
                 Some(start) => {
                     Answer::printed(stdout.split_inclusive('\n').filter(|l| !l.starts_with(start)).collect::<String>())
                 }
@@ -60,7 +64,7 @@ impl Host for Incomplete {
 
 fn spoiled(hosts: &Hosts, query: Query, start: Option<&'static str>) -> Hosts {
     let mut hosts = hosts.clone();
-    hosts.insert("cp1".into(), Arc::new(Incomplete(Arc::clone(&hosts["cp1"]), query, start)));
+    hosts.insert("cp1".into(), Arc::new(Incomplete(Arc::clone(&hosts["cp1"]), query, start, None)));
     hosts
 }
 
