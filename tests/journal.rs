@@ -1,6 +1,7 @@
 //! Signed journals, with keys of the real minisign.
 
 mod export;
+mod files;
 
 use std::process::{Command, Stdio};
 use std::sync::Arc;

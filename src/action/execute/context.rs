@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use super::backup_data::BackupData;
 use crate::backup::Backup;
 use crate::cluster::kubeadm::NodeObject;
-use crate::core::error::{Error, Result};
+use crate::core::error::{Error, Kind, Result};
 use crate::core::{Blob, Digest, Event, NullSink, Sink};
 use crate::host::{Answer, Command, FileSpec, Host, Output, Probe, Script};
 use crate::inventory::Inventory;
@@ -152,9 +152,19 @@ impl Context {
             |file: &WrittenFile<'_>| FileSpec { path: file.path.into(), content: file.content.into(), mode: file.mode };
         let specs: Vec<FileSpec> = files.iter().map(spec).collect();
         let result = self.host(host).map_err(|error| (0, error))?.write_files(&specs).await;
-        for file in files.iter().take(result.as_ref().map_or_else(|(done, _)| *done, |()| files.len())) {
+        for (index, file) in files.iter().enumerate() {
             let (mode, digest) = (format!("{:04o}", file.mode), (!file.is_secret).then(|| Digest::of(file.content)));
-            self.sink.event(&Event::FileWritten { host: host.to_owned(), path: file.path.into(), mode, digest });
+            let (host, path) = (host.to_owned(), file.path.to_owned());
+            self.sink.event(&match result.as_ref().err().filter(|(done, _)| index >= *done) {
+                None => Event::FileWritten { host, path, mode, digest },
+                // The file may have arrived, and then no later attempt writes and records it.
+                Some((_, error)) if error.kind() == Kind::Unreachable => {
+                    let content = digest.map_or_else(|| "a secret".to_owned(), |digest| digest.to_string());
+                    let line = format!("write {path}, mode {mode}: {content}");
+                    Event::Command { host, line, ended: error.to_string(), seconds: None }
+                }
+                Some(_) => break,
+            });
         }
         result
     }
