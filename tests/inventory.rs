@@ -261,7 +261,7 @@ fn inventory_parser_reads_the_same_values_as_serde() -> Tested {
 #[test]
 fn schema_file_in_the_repository_is_up_to_date() -> Tested {
     let path = root().join("inventories/inventory.schema.json");
-    let actual = serde_json::to_string_pretty(&inventory::schema())? + "\n";
+    let actual = serde_json::to_string_pretty(inventory::schema())? + "\n";
     if std::env::var_os("UPDATE_SCHEMA").is_some() {
         fs::write(&path, &actual)?;
     }

@@ -302,7 +302,7 @@ fn diagnose(
 ) -> Result<Loaded, Vec<Diagnostic>> {
     let texts = Texts::read(text, outside)?;
     let (tree, unresolved, of_names) = tree(&texts, outside)?;
-    let mut shape = structure::check(&schema(), &tree.root);
+    let mut shape = structure::check(schema(), &tree.root);
     let mut findings = shape.findings;
     let mut inventory = match Inventory::deserialize(&shape.json) {
         Ok(inventory) => Some(inventory),
