@@ -43,6 +43,23 @@ fn run_fails_when_a_moved_test_fails_or_none_has_run() {
     }
 }
 
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
+fn kept_checkout_has_only_the_commit_and_its_build_and_replaces_no_other_directory() {
+    let dir = tempfile::tempdir().unwrap();
+    let listed = selection(&format!(
+        r#"checkout=$PWD/tests/runner/checkout.sh; cd '{}'; git init -q source; cd source
+        commit() {{ git add -A; git -c user.name=test -c user.email=test@example.org commit -qm test; }}
+        echo old | tee same changed removed edited >/dev/null; commit; "$checkout" ../kept
+        (cd ../kept; mkdir target; echo old | tee target/built stray >>edited; touch -d @1 same changed; git status >&2)
+        echo new >changed; rm removed; commit; "$checkout" ../kept
+        mkdir ../other; touch ../other/own; "$checkout" ../other || ls -A ../other
+        cd ../kept; grep -r . --exclude-dir=.git | sort; find * -type f ! -newermt @2"#,
+        dir.path().display()
+    ));
+    assert_eq!(listed, "own\nchanged:new\nedited:old\nsame:old\ntarget/built:old\nsame\n");
+}
+
 /// Cargo leaves no mark in a target directory that it has not created, such as one with restored dependencies.
 #[test]
 fn recorded_fault_is_in_the_table_of_any_target_directory() {

@@ -10,7 +10,11 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 git archive "$1" | tar -x -C "$work"
 # In the same target directory, the build would replace the program that other tests are running.
-tests/runner/dependencies.sh | tar -x -C "$work"
+# Cargo compares the times of these files, and only this format keeps their fractions of a second.
+tar -c --format=posix --exclude='*provision*' --exclude='suite-*' --exclude='fuzz_bounded-*' \
+    target/{,"$CARGO_BUILD_TARGET"/}debug/{.fingerprint,build,deps} | tar -x -C "$work"
+# Its dependencies must follow CARGO_PROFILE_DEV_OPT_LEVEL, as those that are compiled do.
+sed -i '/^opt-level = 0$/d' "$work/Cargo.toml"
 # Only the build of a test has the same features of the dependencies. An empty test is enough.
 : >"$work/tests/suite.rs"
 (cd "$work" && RUSTC_WORKSPACE_WRAPPER='' CARGO_INCREMENTAL=0 cargo test --locked --no-run --test suite)
