@@ -5,14 +5,17 @@
 moved=()
 [ -z "${PROVISION_TEST_BESIDE:-}" ] || [[ -n $mode && $mode != --cluster ]] || moved=(convergence:: invariants::)
 
+# A command after these words gets only the processor time that others leave. The kernel divides the processors among
+# sessions first, so the priority of a process alone does not spare a lab.
+idly=()
+[ ${#moved[@]} = 0 ] || idly=(setsid --wait bash -c '{ echo 19 >/proc/self/autogroup; } 2>/dev/null; exec chrt --idle 0 "$@"' bash)
+
 # Each topic has its own process, so that the one long test of the invariants does not begin last.
 start_moved_tests() {
     local topic
     beside=''
     for topic in "${moved[@]}"; do
-        # The kernel divides the processors among sessions first, so the priority of a process alone does not spare a lab.
-        setsid --wait bash -c '{ echo 19 >/proc/self/autogroup; } 2>/dev/null; exec chrt --idle 0 "$@"' bash \
-            "$suite" --test-threads "$(nproc)" "$topic" >"$work/$topic" 2>&1 </dev/null &
+        "${idly[@]}" "$suite" --test-threads "$(nproc)" "$topic" >"$work/$topic" 2>&1 </dev/null &
         beside+=" $!"
     done
 }

@@ -63,25 +63,22 @@ with_packages() {
     lab_parts >"$work/parts" 2>&1 </dev/null &
     background=$!
     # The tests of SSH mostly wait for hosts that do not answer, so many of them run at once, and beside the checks.
-    checks >"$work/checks" 2>&1 </dev/null &
+    "${idly[@]}" tests/runner/checks.sh "$program" >"$work/checks" 2>&1 </dev/null &
     checking=$!
     "$suite" --ignored --test-threads 8 ssh:: </dev/null || broken=1
     "$suite" --ignored --test-threads $(($(nproc) * 2)) --skip=ssh:: --skip=lab:: --skip=::scale::benchmark "${need_input[@]/#/--skip=}" </dev/null || broken=1
-    wait "$checking" || broken=1
-    checking=''
-    cat "$work/checks"
+    [ ${#idly[@]} != 0 ] || end_checks
     closing+="Not run, because they need published charts or a mirror of Debian: ${need_input[*]}"$'\n'
     cargo test --locked --no-fail-fast --lib --test fuzz_bounded -- --ignored || broken=1
     wait "$background" || { cat "$work/parts"; echo "the lab's parts could not be made" >&2; exit 1; }
     background=''
 }
 
-checks() {
-    local check code=0
-    for check in tests/shellcheck.sh tests/ruff.sh tests/deny.sh tests/book.sh; do $check || code=1; done
-    tests/static.sh "$program" || code=1
-    PROVISION_BIN=$program tests/vagrant.sh || code=1
-    return $code
+end_checks() {
+    [ -n "$checking" ] || return 0
+    wait "$checking" || broken=1
+    checking=''
+    cat "$work/checks"
 }
 
 lab_parts() {
