@@ -101,7 +101,7 @@ lab_tests() { # NAMES, separated by white space
             continue
         fi
         part "$name"
-        if ! prepare_lab_test "$name" || ! "$work/suite" --ignored --exact "lab::$name" --nocapture </dev/null 2>&1 | tee "$work/lab"; then
+        if ! prepare_lab_test "$name" || ! with_fewer_wakeups "$work/suite" --ignored --exact "lab::$name" --nocapture </dev/null 2>&1 | tee "$work/lab"; then
             broken=1 part_name+=" FAILED; its evidence is in lab-evidence/"
         fi
         part
@@ -110,6 +110,13 @@ lab_tests() { # NAMES, separated by white space
         rm -f "$work/lab"
     done
 }
+
+# The daemons of all nodes share the processors of this machine, and spend a quarter of their time on switches between
+# threads. The nodes inherit these settings: a timer may be 2 ms late, and a thread that wakes does not interrupt another.
+with_fewer_wakeups() ( # COMMAND...
+    echo 2000000 >/proc/self/timerslack_ns
+    exec chrt --batch 0 "$@"
+)
 
 prepare_lab_test() { # NAME
     case $1 in
