@@ -50,6 +50,29 @@ pub fn assert_lacks(files: &BTreeMap<String, String>, texts: &[impl AsRef<str>])
     }
 }
 
+/// As [`assert_lacks`], for names so short that a digest or a public key contains them by chance. Secrets look like
+/// those, so this is not for them.
+pub fn assert_lacks_names(files: &BTreeMap<String, String>, names: &[impl AsRef<str>]) {
+    let is_border = |c: char| !c.is_ascii_alphanumeric();
+    let words = |text: &str| -> String {
+        text.split_inclusive(is_border).map(|word| if word.len() < 48 { word } else { " " }).collect()
+    };
+    assert_lacks(&files.iter().map(|(path, text)| (path.clone(), words(text))).collect(), names);
+}
+
+#[test]
+fn name_is_found_in_words_and_addresses_but_not_in_a_digest() {
+    let finds = |text: String| {
+        let files = BTreeMap::from([("log".into(), text)]);
+        std::panic::catch_unwind(|| assert_lacks_names(&files, &["fd12"])).is_err()
+    };
+    let digest = "sha256:f44d852b1b90e8eac88bcfd12cc1a00640094483536258b5fb31d017f3560d0e";
+    assert!(!finds(digest.into()));
+    for leak in ["[fd12::7]", "peer%3Dfd12", "fd120000000000000000000000000007"] {
+        assert!(finds(format!("{digest} {leak}")), "{leak}");
+    }
+}
+
 /// Creates a key of age in this file, and returns its public key.
 pub fn age_key(file: impl AsRef<Path>) -> String {
     let out = Command::new("age-keygen").arg("-o").arg(file.as_ref()).output().expect("install age");
@@ -277,8 +300,8 @@ fn aliases_are_the_same_in_two_encrypted_archives_and_their_map_stays_outside() 
     first.insert("the page".into(), std::fs::read_to_string(cluster.file("1.age.html")).unwrap());
     let real =
         ["berlin", "falcon", "192.0.2.", "192-0-2-", "acme", "fd12", "52:54:00", "oonshot", "partner", "hidden-site"];
-    assert_lacks(&first, &real);
-    assert_lacks(&second, &real);
+    assert_lacks_names(&first, &real);
+    assert_lacks_names(&second, &real);
     assert!(first["the page"].contains(&key) && second.values().any(|text| text.contains("shop data")));
     let map: Value = serde_json::from_slice(&std::fs::read(cluster.file("map.json")).unwrap()).unwrap();
     let alias = |real: &str| map["aliases"][real].as_str().unwrap_or_else(|| panic!("{real}: {map}"));

@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use super::harness::{Lab, stderr, stdout};
 use super::{audit, tokens};
-use crate::support_bundle::{age_key, assert_lacks, decrypted, state, unpacked};
+use crate::support_bundle::{age_key, assert_lacks, assert_lacks_names, decrypted, state, unpacked};
 
 /// The environment variables with secrets, and their values.
 const SECRETS: [(&str, &str); 4] = [
@@ -145,7 +145,8 @@ fn support_bundle_has_no_secret(lab: &Lab, mut secrets: Vec<String>) {
     ]);
     assert_eq!(out.status.code(), Some(2), "{}", stderr(&out));
     let files = decrypted(&archive, &identity);
-    assert_lacks(&files, &[secrets, addresses, vec!["cp2".into()]].concat());
+    assert_lacks(&files, &[secrets, addresses].concat());
+    assert_lacks_names(&files, &["cp2"]);
     assert!(state(&files, "cluster").starts_with("missing: no API server answers"));
     assert!(state(&files, "hosts/host-4").starts_with("missing: host-4"));
     has(&files, "hosts/host-2/files/var/log/pods/kube-system_etcd-host-2_", "https://240.0.");
