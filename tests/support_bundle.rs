@@ -298,10 +298,11 @@ fn aliases_are_the_same_in_two_encrypted_archives_and_their_map_stays_outside() 
     cluster.run(2, &format!("-o 2.age --recipient {key} --anonymize map.json -n shop"));
     let [mut first, second] = ["1.age", "2.age"].map(|name| decrypted(cluster.file(name), cluster.file("age.key")));
     first.insert("the page".into(), std::fs::read_to_string(cluster.file("1.age.html")).unwrap());
-    let real =
-        ["berlin", "falcon", "192.0.2.", "192-0-2-", "acme", "fd12", "52:54:00", "oonshot", "partner", "hidden-site"];
-    assert_lacks_names(&first, &real);
-    assert_lacks_names(&second, &real);
+    let real = ["berlin", "falcon", "192.0.2.", "192-0-2-", "52:54:00", "oonshot", "partner", "hidden-site"];
+    for files in [&first, &second] {
+        assert_lacks(files, &real);
+        assert_lacks_names(files, &["acme", "fd12"]);
+    }
     assert!(first["the page"].contains(&key) && second.values().any(|text| text.contains("shop data")));
     let map: Value = serde_json::from_slice(&std::fs::read(cluster.file("map.json")).unwrap()).unwrap();
     let alias = |real: &str| map["aliases"][real].as_str().unwrap_or_else(|| panic!("{real}: {map}"));
