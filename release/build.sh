@@ -2,8 +2,8 @@
 # release/build.sh [amd64] [arm64]
 #
 # Builds the release of the last commit into target/dist: for each architecture the program, a tar, a deb and an rpm, and
-# for all an SBOM and the checksums. It needs no root. It runs on amd64. The compiler, paths and times are fixed, so that
-# only the commit and Debian's packages decide the bytes.
+# for all an SBOM and the checksums. It needs no root. It runs on amd64. The compiler, its seed, paths and times are fixed,
+# so that only the commit and Debian's packages decide the bytes.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . release/packages.sh
@@ -35,6 +35,7 @@ if [ "$(cat "$tools/wanted" 2>/dev/null)" != "${wanted[*]}" ]; then
     micromamba create --quiet --yes --prefix "$tools" --override-channels --channel conda-forge "${wanted[@]}"
     echo "${wanted[*]}" >"$tools/wanted"
 fi
+release/seed.sh "$work/seed"
 
 rm -rf "$work/source" "$work/root" "$dist"
 mkdir -p "$work/source" "$dist"
@@ -43,7 +44,8 @@ cd "$work/source"
 # No setting of the machine's own builds reaches the release, and no path of the machine.
 crates=${CARGO_HOME:-$HOME/.cargo}
 cargo() {
-    env -u RUSTC_WRAPPER -u RUSTC_WORKSPACE_WRAPPER RUSTC="$tools/bin/rustc" CARGO_TARGET_DIR="$work/target" CARGO_INCREMENTAL=0 \
+    env -u RUSTC_WORKSPACE_WRAPPER RUSTC_WRAPPER="$work/seed/rustc" RUSTC="$tools/bin/rustc" \
+        CARGO_TARGET_DIR="$work/target" CARGO_INCREMENTAL=0 \
         CARGO_ENCODED_RUSTFLAGS=$'-Ctarget-feature=+crt-static\x1f'"--remap-path-prefix=$crates=/cargo"$'\x1f'"--remap-path-prefix=$work=/build" \
         CFLAGS="-ffile-prefix-map=$crates=/cargo" CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc \
         "$tools/bin/cargo" "$@" --locked
