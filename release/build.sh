@@ -37,6 +37,11 @@ if [ "$(cat "$tools/wanted" 2>/dev/null)" != "${wanted[*]}" ]; then
 fi
 release/seed.sh "$work/seed"
 
+# Dependencies embed SOURCE_DATE_EPOCH, and Cargo does not compile them again when it changes.
+if [ "$(cat "$work/commit" 2>/dev/null)" != "$PROVISION_COMMIT" ]; then
+    rm -rf "$work/target"
+    echo "$PROVISION_COMMIT" >"$work/commit"
+fi
 rm -rf "$work/source" "$work/root" "$dist"
 mkdir -p "$work/source" "$dist"
 git archive HEAD | tar -xm -C "$work/source"
