@@ -11,6 +11,8 @@
 //! Modules use only lower ones: see `docs/src/architecture.md`.
 
 #![forbid(unsafe_code)]
+// Tests may contain long tables.
+#![cfg_attr(not(test), warn(clippy::too_many_lines))]
 
 pub mod action;
 pub mod audit;

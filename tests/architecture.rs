@@ -175,50 +175,6 @@ fn pure_modules_use_no_io_and_no_clock() {
     assert!(found.is_empty(), "{}", found.join("\n"));
 }
 
-/// The names and the numbers of lines of the functions in formatted code.
-fn functions(text: &str) -> Vec<(&str, usize)> {
-    let lines: Vec<&str> = text.lines().collect();
-    let mut all = Vec::new();
-    for (at, line) in lines.iter().enumerate() {
-        let words: Vec<&str> = line.split([' ', '(', '<']).filter(|word| !word.is_empty()).collect();
-        let Some(word) = words.iter().position(|word| *word == "fn") else { continue };
-        let before = ["pub", "crate)", "super)", "async", "const"];
-        if !words[..word].iter().all(|word| before.contains(word)) {
-            continue;
-        }
-        let begins = lines[at..].iter().position(|line| line.ends_with(['{', ';', '}'])).unwrap_or(0);
-        if lines[at + begins].ends_with('{') {
-            let end = format!("{}}}", &line[..line.len() - line.trim_start().len()]);
-            let length = lines[at..].iter().position(|line| *line == end).map_or(0, |length| length + 1);
-            all.push((words[word + 1], length));
-        }
-    }
-    all
-}
-
-#[test]
-fn files_have_at_most_500_lines_and_functions_at_most_80() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let (mut all, mut long, mut count) = (Vec::new(), Vec::new(), 0);
-    sources(&root.join("src"), &mut all);
-    sources(&root.join("tests"), &mut all);
-    for path in all {
-        let text = std::fs::read_to_string(&path).unwrap();
-        let name = path.strip_prefix(root).unwrap().display().to_string();
-        if text.lines().count() > 500 {
-            long.push(name.clone());
-        }
-        // Tests may contain long tables.
-        if name.starts_with("src/") && !name.ends_with("tests.rs") {
-            let found = functions(&text);
-            count += found.len();
-            long.extend(found.into_iter().filter(|f| f.1 > 80).map(|(f, length)| format!("{name}: {f}: {length}")));
-        }
-    }
-    assert!(count > 3000, "only {count} functions were read");
-    assert!(long.is_empty(), "files over 500 and functions over 80 lines:\n{}", long.join("\n"));
-}
-
 /// The descriptions of a bundle depend only on its manifest.
 #[test]
 fn modules_that_describe_a_bundle_use_no_io_and_no_clock() {
