@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use super::{Step, Violation, violation};
 use crate::action::{Action, Disruption, Impact, MISSED_RESTORE};
-use crate::cluster::facts::{Facts, RUNTIME_FILES};
+use crate::cluster::facts::{Facts, HostFacts, RUNTIME_FILES};
 use crate::cluster::kubeadm::NodeObject;
 use crate::cluster::state::Membership;
 use crate::core::Reading;
@@ -43,12 +43,23 @@ fn objects(facts: &Facts) -> &[NodeObject] {
     }
 }
 
+/// Whether the host can have pods. Before its adoption, a node has them without our record of its join.
+fn runs_pods(host: &HostFacts) -> bool {
+    (host.state.joined || host.adoption.is_pending()) && host.runs_containers
+}
+
+/// Whether an adopted host still runs its etcd member with the unit of Kubespray or KubeKey.
+fn awaits_takeover(inv: &Inventory, facts: &Facts, name: &str) -> bool {
+    let member = facts.hosts.get(name).and_then(|host| host.etcd.as_ref()?.site.as_ref());
+    inv.adopt.contains_key(name) && member.is_some_and(|member| member.active)
+}
+
 /// The hosts by what a restart would cost.
 struct Hosts {
     planes: HashSet<String>,
     /// The nodes that are Ready in a cluster that answers, and that the plan does not clear.
     nodes: HashSet<String>,
-    /// The hosts with a healthy member of etcd as a unit, which the plan does not clear.
+    /// The hosts with a member of etcd as a unit that is healthy or awaits its takeover, which the plan does not clear.
     members: HashSet<String>,
     /// The hosts that run only etcd.
     only_etcd: HashSet<String>,
@@ -70,11 +81,11 @@ impl Hosts {
         let ready =
             objects(facts).iter().filter(|o| !inv.skips(&o.name) && o.ready && !o.labels.contains_key(MISSED_RESTORE));
         let ready: HashSet<&String> = ready.map(|object| &object.name).collect();
-        let runs = |name: &String| facts.hosts.get(name).is_some_and(|host| host.state.joined && host.runs_containers);
+        let runs = |name: &String| facts.hosts.get(name).is_some_and(runs_pods);
         Self {
             planes: inv.control_planes().into_iter().map(|node| node.name).collect(),
             nodes: names(&|n| answers && members.contains(&n.name) && ready.contains(&n.name) && runs(&n.name)),
-            members: names(&|node| facts.serves_etcd(&node.name)),
+            members: names(&|node| facts.serves_etcd(&node.name) || awaits_takeover(inv, facts, &node.name)),
             only_etcd: names(&|node| node.role == Role::Etcd),
             adopted: names(&|node| adopts(facts, node)),
         }
