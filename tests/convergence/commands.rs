@@ -3,6 +3,7 @@
 mod approvals;
 mod continued;
 mod fields;
+mod list;
 mod safeguards;
 mod shown;
 mod turns;
@@ -25,32 +26,6 @@ use super::{adoption, care, encryption, kubespray, nodes, rotation, settings, to
 use crate::support::operator::{Command, Operator};
 use crate::support::running_cluster::running_cluster;
 use crate::support::world::{self, bundle, copy, fresh, undisturbed};
-
-const NAMES: [&str; 20] = [
-    "installation",
-    "upgrade",
-    "settings",
-    "reset",
-    "reset of all",
-    "removal",
-    "removal of two",
-    "replacement",
-    "replacement of a dead node",
-    "reboot",
-    "defrag",
-    "stop",
-    "start",
-    "chart",
-    "csr",
-    "renewal",
-    "ca",
-    "encryption key",
-    "token key",
-    "restore",
-];
-
-/// Other plans of the same commands.
-const MORE_NAMES: [&str; 5] = ["site", "upgrade with settings", "adoption", "takeover", "restore of lost hosts"];
 
 const SITE: &str = r#"
 [upgrade]

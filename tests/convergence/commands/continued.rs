@@ -7,6 +7,7 @@ use provision::fake::FakeCluster;
 use provision::ops::Request;
 
 use super::Case;
+use super::list::all_cases;
 use crate::support::operator::Operator;
 use crate::support::sweep::{Faulted, KILLS, Sweep};
 use crate::support::world::{assert_sound, snapshot};
@@ -68,12 +69,24 @@ async fn continues(name: &str, one_in: usize) {
 }
 
 macro_rules! tests {
-    ($($test:ident: $name:literal, $one_in:literal;)*) => {$(
-        #[tokio::test(start_paused = true)]
-        async fn $test() {
-            continues($name, $one_in).await;
-        }
-    )*};
+    ($($test:ident: $name:literal, $one_in:literal;)*) => {
+        const KILLED: &[&str] = &[$($name),*];
+
+        $(
+            #[tokio::test(start_paused = true)]
+            async fn $test() {
+                continues($name, $one_in).await;
+            }
+        )*
+    };
+}
+
+#[test]
+fn every_case_that_runs_in_memory_is_killed() {
+    let omitted: Vec<&str> = all_cases().filter(|name| !KILLED.contains(name)).collect();
+
+    // The hosts in memory create no keys, so this command is only planned on them.
+    assert_eq!(omitted, ["csr"]);
 }
 
 tests! {
@@ -100,4 +113,5 @@ tests! {
     killed_adoption_continues_under_its_plan: "adoption", 1;
     killed_takeover_of_etcd_continues_under_its_plan: "takeover", 1;
     killed_reboot_continues_under_its_plan: "reboot", 1;
+    killed_removal_of_a_chart_continues_under_its_plan: "chart", 1;
 }

@@ -9,7 +9,8 @@ use provision::ops::{Request, SavedPlan};
 use provision::plan::{Coverage, Description, Loss, Occasion, Plan, Step, VARYING, html, other_content, render};
 use serde_json::{Value, json};
 
-use super::{Case, MORE_NAMES, NAMES};
+use super::Case;
+use super::list::all_cases;
 use crate::support::operator::Operator;
 
 /// The worker that stops after the approval.
@@ -159,7 +160,7 @@ impl Plans {
 /// Walks the cases whose position is `part` modulo 4, so that each test stays short.
 async fn every_edit_is_noticed(part: usize) {
     let (mut seen, mut unnoticed) = (BTreeSet::new(), Vec::new());
-    for name in MORE_NAMES.into_iter().chain(NAMES).skip(part).step_by(4) {
+    for name in all_cases().skip(part).step_by(4) {
         let plans = Plans::of(name).await;
         let steps = || plans.saved.steps.iter().chain(&plans.saved.later);
         let coverage = Coverage::of(&plans.saved);

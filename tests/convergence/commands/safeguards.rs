@@ -7,7 +7,8 @@ use provision::inventory::CertificatesMode;
 use provision::ops::Request;
 use provision::plan::Change;
 
-use super::{Case, NAMES};
+use super::Case;
+use super::list::{all_cases, command_of};
 use crate::support::operator::{Command, Operator};
 use crate::support::world::{connect, snapshot};
 
@@ -35,7 +36,7 @@ async fn needs_an_approval_and_the_lease(case: &mut Case) {
 
 #[tokio::test(start_paused = true)]
 async fn every_command_has_a_dry_run_and_refuses_a_missing_approval_a_stale_plan_and_a_held_lease() {
-    for name in NAMES {
+    for name in all_cases() {
         println!("-- {name}");
         let mut case = Case::new(name).await;
         needs_an_approval_and_the_lease(&mut case).await;
@@ -50,10 +51,9 @@ async fn every_command_has_a_dry_run_and_refuses_a_missing_approval_a_stale_plan
         let change = Change { ticket: Some("CHG-7".into()), ..Change::default() };
         let text = case.save_with(Request { change, ..Request::default() }).await;
         assert_eq!(snapshot(&case.fake), before);
+        let command = format!("Command: provision {}", command_of(name));
         assert!(
-            ["Cluster: lab (", "Command: provision ", "Ticket: CHG-7", " (192.168.10."]
-                .iter()
-                .all(|part| text.contains(part)),
+            ["Cluster: lab (", &command, "Ticket: CHG-7", " (192.168.10."].iter().all(|part| text.contains(part)),
             "{text}"
         );
         case.assert_refused("has 0 of 1 approvals", case.carry_out(&operator)).await;

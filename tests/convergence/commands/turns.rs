@@ -13,13 +13,14 @@ use provision::inventory::Inventory;
 use provision::ops::Request;
 use provision::plan::{Plan, Step, lint};
 
-use super::{Case, NAMES};
+use super::Case;
+use super::list::all_cases;
 use crate::convergence::{external, patch};
 use crate::support::operator::{Command, Events, Operator};
 use crate::support::world::{self, INVENTORY, bundle, connect, copy, read, undisturbed};
 
 /// The cases in which no node has a turn, each with the reason.
-const WITHOUT_TURNS: [(&str, &str); 12] = [
+const WITHOUT_TURNS: [(&str, &str); 13] = [
     ("installation", "nothing serves yet"),
     ("csr", "nothing serves yet"),
     ("chart", "no host changes"),
@@ -32,6 +33,7 @@ const WITHOUT_TURNS: [(&str, &str); 12] = [
     ("stop", "the whole cluster stops"),
     ("start", "nothing serves yet"),
     ("restore", "the whole control plane stops"),
+    ("restore of lost hosts", "the whole control plane stops"),
 ];
 
 /// What `apply` changes on running nodes, besides the cases of all commands.
@@ -96,7 +98,7 @@ async fn all_plans() -> Vec<Planned> {
         Planned { name, fake, inv, plan, _files: files }
     };
     let mut all = Vec::new();
-    for name in NAMES.into_iter().filter(|name| WITHOUT_TURNS.iter().all(|(other, _)| other != name)) {
+    for name in all_cases().filter(|name| WITHOUT_TURNS.iter().all(|(other, _)| other != name)) {
         let Case { fake, inv, command, dir } = Case::new(name).await;
         all.push(planned(name, (fake, inv, command), Some(dir)).await);
     }
@@ -158,7 +160,9 @@ async fn no_turn_begins_while_etcd_cannot_spare_its_host() {
             let mut world = fake.world();
             let machine = world.machines.get_mut(&other.name).unwrap();
             machine.remove_below("/etc/kubernetes/manifests/etcd.yaml");
-            machine.units.get_mut("provision-etcd.service").into_iter().for_each(|unit| unit.active = false);
+            for name in ["provision-etcd.service", "etcd.service"] {
+                machine.units.get_mut(name).into_iter().for_each(|unit| unit.active = false);
+            }
         };
         disturbed.extend(case.disturbances(host, member_stops).await);
     }
@@ -196,14 +200,13 @@ async fn lint_refuses_every_plan_whose_turn_is_damaged() {
                 assert!(breaks(&plan.only(|other| other.id != step.id).steps, "drain-first"), "{name}: {}", step.id);
             }
         }
-        let mut together = plan.steps.clone();
+        let without_waits = plan.only(|step| step.action.is_change());
+        let mut together = without_waits.steps.clone();
         for step in together.iter_mut().filter(|step| step.phase >= PhaseId::UpgradeControlPlane) {
             (step.phase, step.needs) = (PhaseId::Reboot, Vec::new());
         }
-        together.retain(|step| step.action.is_change());
         assert!(breaks(&together, "control-planes-in-turn"), "{name}");
         let unchecked = plan.steps.iter().any(|step| is_on_host(step) && !step.action.checks_its_host());
-        let without_waits = plan.only(|step| step.action.is_change());
         assert_eq!(breaks(&without_waits.steps, "turn-ends-healthy"), unchecked, "{name}");
     }
 }

@@ -14,7 +14,8 @@ use provision::ops::Request;
 use provision::plan::{Observations, Step};
 use provision::status::{Health, Status, StatusInput, questions};
 
-use super::{Case, NAMES};
+use super::Case;
+use super::list::all_cases;
 use crate::support::operator::{Command, Operator};
 use crate::support::world::{self, INVENTORY, bundle, connect, copy, sampled, undisturbed};
 
@@ -86,7 +87,7 @@ async fn walk(name: &str, case: &Case, is_refused: bool) -> Vec<String> {
 #[tokio::test(start_paused = true)]
 async fn every_command_refuses_or_plans_nothing_worse_when_a_read_fails() {
     let mut problems = Vec::new();
-    for name in NAMES {
+    for name in all_cases() {
         problems.extend(walk(name, &Case::new(name).await, false).await);
     }
     assert!(problems.is_empty(), "{}", problems.join("\n"));
