@@ -61,9 +61,9 @@ version=$(jq -r '.packages[] | select(.name == "provision") | .version' "$work/m
 for arch; do
     echo "== the program for $arch"
     target=$(machine_of "$arch")-unknown-linux-gnu
-    cargo build --release --target "$target"
+    cargo build --release --no-default-features --target "$target"
     cp "$work/target/$target/release/provision" "$dist/provision-linux-$arch"
-    cargo tree --target "$target" --edges normal --prefix none | cut -d' ' -f1,2 >>"$work/source/crates"
+    cargo tree --no-default-features --target "$target" --edges normal --prefix none | cut -d' ' -f1,2 >>"$work/source/crates"
 done
 
 echo "== documents"

@@ -9,7 +9,7 @@ if [ -z "$binary" ]; then
     target=$(rustc -vV | sed -n 's/^host: //p')
     # The flags of the test build must not change the release.
     env -u RUSTC_WORKSPACE_WRAPPER -u CLIPPY_ARGS RUSTFLAGS='-C target-feature=+crt-static' \
-        cargo build --quiet --release --target "$target"
+        cargo build --quiet --release --no-default-features --target "$target"
     binary=target/$target/release/provision
     # The key of the hosts in memory is part of the tests only.
     if grep -qF "$(sed -n 2p src/fake/key.pem)" "$binary"; then
