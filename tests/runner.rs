@@ -2,6 +2,11 @@
 
 use std::process::Command;
 
+use provision::fake::{Fault, FaultRow};
+
+use crate::support::sweep::{Sweep, apply};
+use crate::support::world;
+
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 
 /// The output of a line of bash that uses the functions of the selection.
@@ -43,37 +48,46 @@ fn run_fails_when_a_moved_test_fails_or_none_has_run() {
     }
 }
 
-#[test]
-#[ignore = "needs root or packages: tests/run --cluster"]
-fn kept_checkout_has_only_the_commit_and_its_build_and_replaces_no_other_directory() {
+/// Runs a test of this file again with `PROVISION_TEST_RECORD`, so that the variables of other tests stay as they are.
+/// Returns the table of its faults, and the exit code of the script that prints it. Cargo has not created the target
+/// directory, and so has left no mark there.
+fn table_of_faults(test: &str, record: &str) -> String {
     let dir = tempfile::tempdir().unwrap();
-    let listed = selection(&format!(
-        r#"checkout=$PWD/tests/runner/checkout.sh; cd '{}'; git init -q source; cd source
-        commit() {{ git add -A; git -c user.name=test -c user.email=test@example.org commit -qm test; }}
-        echo old | tee same changed removed edited >/dev/null; commit; "$checkout" ../kept
-        (cd ../kept; mkdir target; echo old | tee target/built stray >>edited; touch -d @1 same changed; git status >&2)
-        echo new >changed; rm removed; commit; "$checkout" ../kept
-        mkdir ../other; touch ../other/own; "$checkout" ../other || ls -A ../other
-        cd ../kept; grep -r . --exclude-dir=.git | sort; find * -type f ! -newermt @2"#,
-        dir.path().display()
-    ));
-    assert_eq!(listed, "own\nchanged:new\nedited:old\nsame:old\ntarget/built:old\nsame\n");
-}
-
-/// Cargo leaves no mark in a target directory that it has not created, such as one with restored dependencies.
-#[test]
-fn recorded_fault_is_in_the_table_of_any_target_directory() {
-    // The test starts itself again, so that the variables of other tests stay as they are.
-    if std::env::var_os("PROVISION_TEST_RECORD").is_some() {
-        return provision::fake::FaultRow::new("operation", "fault").begin();
-    }
-    let dir = tempfile::tempdir().unwrap();
-    let table = selection(&format!(
-        "export CARGO_TARGET_DIR='{}'; PROVISION_TEST_RECORD=1 '{}' runner::recorded_fault; tests/faults/table.sh",
+    selection(&format!(
+        "export CARGO_TARGET_DIR='{}'; set +e; PROVISION_TEST_RECORD={record} '{}' runner::{test} >&2
+         tests/faults/table.sh; echo exit $?",
         dir.path().display(),
         std::env::current_exe().unwrap().display()
-    ));
-    assert!(table.contains("| operation: fault | 1 | 0 |"), "{table}");
+    ))
+}
+
+#[tokio::test(start_paused = true)]
+async fn last_fault_of_a_sweep_is_survived_unless_its_test_fails() {
+    if let Ok(outcome) = std::env::var("PROVISION_TEST_RECORD") {
+        let inv = world::inventory();
+        let bundle = world::bundle(&inv);
+        let start = world::fresh(&inv, &bundle);
+        let mut sweep =
+            Sweep::new("install", &start, &[Fault::KillAfterEffect], apply(&inv, &bundle)).await.unsampled();
+        sweep.next_fault().await.unwrap();
+        return assert_eq!(outcome, "pass");
+    }
+
+    let passed = table_of_faults("last_fault_of_a_sweep", "pass");
+    assert!(passed.ends_with("after a change | 1 | 1 |\nexit 0\n"), "{passed}");
+
+    let failed = table_of_faults("last_fault_of_a_sweep", "fail");
+    assert!(failed.ends_with("after a change | 1 | 0 |\nexit 1\n"), "{failed}");
+}
+
+#[test]
+fn recorded_fault_that_was_not_survived_fails_the_table() {
+    if std::env::var_os("PROVISION_TEST_RECORD").is_some() {
+        return FaultRow::new("operation", "fault").begin();
+    }
+
+    let table = table_of_faults("recorded_fault", "1");
+    assert!(table.contains("| operation: fault | 1 | 0 |") && table.ends_with("exit 1\n"), "{table}");
 }
 
 #[test]

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Prints the faults that had an effect in the tests of the last run, and how often the operation survived: by operation,
-# and by fault. docs/src/faults.md has the method.
+# and by fault. It fails when a fault was not survived. docs/src/faults.md has the method.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 rows=${CARGO_TARGET_DIR:-target}/faults
@@ -19,3 +19,6 @@ table() { # HEADING KEY: the sums by KEY, which is an expression of awk
     echo
     table Fault '$2'
 }
+
+awk -F '\t' '$3 != $4 { print $1 ": " $2 ": " $4 " of " $3 " were survived (" FILENAME ")"; differs = 1 }
+    END { exit differs }' "${files[@]}" >&2

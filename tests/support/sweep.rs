@@ -88,9 +88,7 @@ impl<F: AsyncFn(&FakeCluster) -> Result<()>> Sweep<F> {
 
     /// Counts the previous fault as survived, and runs the command with the next one. Panics when that does not fire.
     pub async fn next_fault(&mut self) -> Option<Faulted> {
-        if let Some(row) = self.open.take() {
-            self.rows.get_mut(row).unwrap().survived();
-        }
+        self.count_as_survived();
         assert!(!self.points.is_empty(), "{}: no fault can have an effect", self.operation);
         let selected = sampled(0..self.points.len() as u64).step_by(self.one_in).map(|at| usize::try_from(at).unwrap());
         let at = self.remaining.get_or_insert_with(|| selected.collect::<Vec<_>>().into_iter()).next()?;
@@ -114,6 +112,24 @@ impl<F: AsyncFn(&FakeCluster) -> Result<()>> Sweep<F> {
             self.open = Some(words);
         }
         Some(Faulted { fake, fault, result, what })
+    }
+}
+
+impl<F> Sweep<F> {
+    /// The test has ended its checks of the last fault.
+    fn count_as_survived(&mut self) {
+        if let Some(row) = self.open.take() {
+            self.rows.get_mut(row).unwrap().survived();
+        }
+    }
+}
+
+/// A test may end without asking for another fault.
+impl<F> Drop for Sweep<F> {
+    fn drop(&mut self) {
+        if !std::thread::panicking() {
+            self.count_as_survived();
+        }
     }
 }
 
