@@ -3,7 +3,7 @@
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 
-use super::harness::{Lab, stderr, stdout};
+use super::harness::{Lab, concurrently, stderr, stdout};
 use super::release;
 use super::watch::Watch;
 
@@ -156,18 +156,7 @@ pub fn backed_up_by_itself(lab: &Lab, keys: &Keys) -> String {
         "k='kubectl --kubeconfig /etc/kubernetes/admin.conf -n kube-public'; $k get configmap cluster-info -o yaml | \
          sed 's|server: https://[^ \\\"]*|server: https://192.0.2.1:6443|' | $k replace -f -",
     );
-    for node in ["cp1", "cp2", "cp3"] {
-        lab.must(
-            node,
-            "systemctl is-active provision-etcd-snapshot.timer && systemctl is-enabled provision-etcd-snapshot.timer",
-        );
-        lab.must(node, "systemctl start provision-etcd-snapshot.service || { journalctl --no-pager -u provision-etcd-snapshot; exit 1; }");
-        lab.lacks(node, "/var/lib/provision/etcd-snapshot /run/provision-etcd-snapshot");
-        lab.must(
-            node,
-            "[ \"$(stat -c %a /var/lib/provision-backups) $(stat -c %a /var/lib/provision-backups/* | sort -u)\" = '700 600' ]",
-        );
-    }
+    concurrently(&[&|| timer_fires(lab, "cp1"), &|| timer_fires(lab, "cp2"), &|| timer_fires(lab, "cp3")]);
     for node in ["cp1", "cp2", "cp3"] {
         lab.must(
             node,
@@ -194,6 +183,20 @@ pub fn backed_up_by_itself(lab: &Lab, keys: &Keys) -> String {
     let (_, said) = lab.exec("cp3", "journalctl --no-pager -u provision-etcd-snapshot");
     assert!(said.contains("etcd's revision") && !said.contains("PRIVATE KEY"), "{said}");
     file
+}
+
+/// Runs the service of the timer, which leaves nothing but a private backup.
+fn timer_fires(lab: &Lab, node: &str) {
+    lab.must(
+        node,
+        "systemctl is-active provision-etcd-snapshot.timer && systemctl is-enabled provision-etcd-snapshot.timer",
+    );
+    lab.must(node, "systemctl start provision-etcd-snapshot.service || { journalctl --no-pager -u provision-etcd-snapshot; exit 1; }");
+    lab.lacks(node, "/var/lib/provision/etcd-snapshot /run/provision-etcd-snapshot");
+    lab.must(
+        node,
+        "[ \"$(stat -c %a /var/lib/provision-backups) $(stat -c %a /var/lib/provision-backups/* | sort -u)\" = '700 600' ]",
+    );
 }
 
 /// The newest scheduled backup is copied off its control plane, decrypted, and restored on a control plane that serves.

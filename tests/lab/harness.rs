@@ -61,6 +61,15 @@ pub fn patience(seconds: u64) -> Duration {
     Duration::from_secs(seconds).mul_f64(slowness.max(1.0))
 }
 
+/// Runs independent checks at the same time. Most commands that only read wait for one host, and so use one processor.
+pub fn concurrently(checks: &[&(dyn Fn() + Sync)]) {
+    std::thread::scope(|scope| {
+        for check in checks {
+            scope.spawn(check);
+        }
+    });
+}
+
 /// A process that ends when this is dropped.
 pub struct Ends(pub Child);
 

@@ -4,7 +4,7 @@
 use std::time::Instant;
 
 use super::etcd::{self, Keys};
-use super::harness::{Lab, stderr, stdout};
+use super::harness::{Lab, concurrently, stderr, stdout};
 use super::network::{change, changed, table};
 use super::{addons, dns, install, journal, nodes, pki, release, settings, site, upgrade};
 
@@ -46,10 +46,12 @@ fn installed(lab: &Lab, _: &Keys) {
 }
 
 fn inspected(lab: &Lab, _: &Keys) {
-    assert!(lab.done(&["status", "-i", &lab.inventory()]).contains("HEALTHY"));
-    lab.json("preflight", &["-i", &lab.inventory()], &[0]);
-    lab.json("audit", &["-i", &lab.inventory()], &[0, 2]);
-    etcd::certificates_are_checked(lab);
+    concurrently(&[
+        &|| assert!(lab.done(&["status", "-i", &lab.inventory()]).contains("HEALTHY")),
+        &|| drop(lab.json("preflight", &["-i", &lab.inventory()], &[0])),
+        &|| drop(lab.json("audit", &["-i", &lab.inventory()], &[0, 2])),
+        &|| etcd::certificates_are_checked(lab),
+    ]);
     etcd::secrets_are_encrypted(lab);
     addons::are_missed_and_repaired(lab);
 }
@@ -65,9 +67,7 @@ fn restored(lab: &Lab, keys: &Keys) {
 fn renewed(lab: &Lab, _: &Keys) {
     etcd::certificates_are_renewed(lab);
     assert!(lab.applied().ends_with("no changes\n"));
-    lab.settled();
-    dns::has_entry(lab);
-    etcd::no_secret_was_recorded(lab);
+    concurrently(&[&|| lab.settled(), &|| dns::has_entry(lab), &|| etcd::no_secret_was_recorded(lab)]);
 }
 
 fn reset(lab: &Lab, _: &Keys) {
