@@ -2,7 +2,7 @@
 # A part of tests/run: the tests that need root, packages or a lab.
 
 # The last release, whose cluster a lab test takes over.
-release=a95370ed019ce8ec670795da04f56afd200887bc
+release=b1935eadb4a7f82c5153a1d2b0b19663ea19b6c9
 kept=${XDG_CACHE_HOME:-$HOME/.cache}/provision/tests
 # .ci/run sets it, so that the limits of time include the tests before this command.
 run_begun=${PROVISION_TEST_BEGUN:-$(date +%s)}
