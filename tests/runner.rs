@@ -1,5 +1,6 @@
 //! How `tests/run` selects lab tests, and a rule for their checks.
 
+use std::collections::BTreeSet;
 use std::process::Command;
 
 use provision::fake::{Fault, FaultRow};
@@ -46,6 +47,32 @@ fn run_fails_when_a_moved_test_fails_or_none_has_run() {
         ));
         assert_eq!(said.trim(), broken, "{suite}");
     }
+}
+
+#[test]
+fn topic_compiles_only_the_test_programs_that_have_its_module() {
+    let programs = |topic: &str| selection(&format!(". tests/runner/topic.sh; programs_of_topic {topic} || echo none"));
+
+    assert_eq!(programs("plan"), "--lib\n");
+    assert_eq!(programs("convergence::upgrade"), "--test=suite\n");
+    assert_eq!(programs("bundle::"), "--lib --test=suite\n");
+    assert_eq!(programs("pla"), "none\n");
+}
+
+/// The crates with their features, as Cargo compiles them for these kinds of dependencies.
+fn compiled_crates(kinds: &str) -> BTreeSet<String> {
+    let tree = selection(&format!("'{}' tree --frozen --edges {kinds} --prefix none -f '{{p}} {{f}}'", env!("CARGO")));
+    tree.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
+}
+
+/// With one more feature, the tests would compile a crate again, and each crate that uses it.
+#[test]
+fn tests_add_no_feature_to_a_dependency_of_the_program() {
+    let of_program = compiled_crates("normal,build");
+    let of_tests = compiled_crates("normal,build,dev");
+
+    assert!(of_program.len() > 100, "{of_program:?}");
+    assert_eq!(&of_program - &of_tests, BTreeSet::new());
 }
 
 /// Runs a test of this file again with `PROVISION_TEST_RECORD`, so that the variables of other tests stay as they are.

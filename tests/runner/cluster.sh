@@ -13,9 +13,10 @@ packages=(gcc libc6-dev ca-certificates curl git iproute2 iptables nftables syst
     runc netavark aardvark-dns nginx-light libcap2-bin)
 need_input=(catalog::charts_of_the_catalogue_build catalog::production_platform_is_locked packages::packages_of_a_debian_mirror)
 
-# Says what the tests do to this machine, and installs what they need.
-install_packages() {
-    local missing=() package refuse=/usr/sbin/policy-rc.d
+# Says what the tests do to this machine. It sets $missing to the packages that they need in addition.
+announce_changes() {
+    local package
+    missing=()
     command -v npm >/dev/null || packages+=(nodejs npm)
     for package in "${packages[@]}"; do
         dpkg-query -W -f '${Status}' "$package" 2>/dev/null | grep -q 'install ok installed' || missing+=("$package")
@@ -24,7 +25,7 @@ install_packages() {
 These tests change this machine, so run them as root on a Debian 12 that you can discard. They:
   - install Debian packages, without starting their services: ${missing[*]:-none is missing};
   - download Kubernetes and test tools from conda-forge, Debian 13, PyPI and npm into ${kept%/*};
-  - create and remove users with sudo rules, mounts, loop devices and network namespaces;
+  - create and remove users with sudo rules, mounts, loop devices, cgroups and network namespaces;
   - run servers on loopback, and privileged containers with networks of their own, and raise the limits of inotify.
 END
     [ "$(id -u)" = 0 ] || { echo "tests/run $mode needs root; nothing was changed" >&2; exit 1; }
@@ -37,6 +38,10 @@ END
         echo "Press Ctrl-C within 10 seconds to stop."
         sleep 10
     fi
+}
+
+install_packages() {
+    local refuse=/usr/sbin/policy-rc.d
     part "packages"
     if [ ${#missing[@]} != 0 ]; then (
         [ -e $refuse ] || { printf '#!/bin/sh\nexit 101\n' >$refuse && chmod 755 $refuse && trap 'rm -f $refuse' EXIT; }
@@ -63,11 +68,11 @@ with_packages() {
     lab_parts >"$work/parts" 2>&1 </dev/null &
     background=$!
     # The tests of SSH mostly wait for hosts that do not answer, so many of them run at once, and beside the checks.
-    "${idly[@]}" tests/runner/checks.sh "$program" >"$work/checks" 2>&1 </dev/null &
+    tests/runner/checks.sh "$program" >"$work/checks" 2>&1 </dev/null &
     checking=$!
     "$suite" --ignored --test-threads 8 ssh:: </dev/null || broken=1
     "$suite" --ignored --test-threads $(($(nproc) * 2)) --skip=ssh:: --skip=lab:: --skip=::scale::benchmark "${need_input[@]/#/--skip=}" </dev/null || broken=1
-    [ ${#idly[@]} != 0 ] || end_checks
+    end_checks
     closing+="Not run, because they need published charts or a mirror of Debian: ${need_input[*]}"$'\n'
     cargo test --locked --no-fail-fast --lib --test fuzz_bounded -- --ignored || broken=1
     wait "$background" || { cat "$work/parts"; echo "the lab's parts could not be made" >&2; exit 1; }
@@ -75,7 +80,6 @@ with_packages() {
 }
 
 end_checks() {
-    [ -n "$checking" ] || return 0
     wait "$checking" || broken=1
     checking=''
     cat "$work/checks"

@@ -10,7 +10,7 @@ export PROVISION_TEST_CALLS=${PROVISION_TEST_CALLS:-32:$((0x${hash:0:7} % 32))}
 work=$(mktemp -d)
 table=$work/table
 : >"$table"
-part_name='' part_begun=0 broken=0 closing='' background='' checking='' beside=''
+part_name='' part_begun=0 broken=0 closing='' background='' checking='' beside='' idle_group=''
 
 part() { # NAME of the part that begins; without it, the last part has ended
     [ -z "$part_name" ] || printf '%6d s  %s\n' $((SECONDS - part_begun)) "$part_name" >>"$table"
@@ -22,6 +22,7 @@ finish() {
     local code=$? job
     trap - EXIT
     for job in $background $checking $beside; do kill "$job" 2>/dev/null || true; done
+    [ -z "$idle_group" ] || remove_idle_group
     part
     if [ -s "$table" ]; then
         echo "== seconds of each part"
@@ -46,22 +47,24 @@ slowness() {
     awk -v ms=$(((end - begun) / 1000000)) 'BEGIN { f = ms / 2500; printf "%.1f", (f < 1 ? 1 : (f > 6 ? 6 : f)) }'
 }
 
-# One build for lints, tests and the lab: clippy compiles the code, and the result is static like a release. It sets
-# $suite and $program.
-build() {
-    part "build, with clippy"
+# Sets the variables of the compiler and of the tests.
+prepare_build() {
     PROVISION_TEST_SLOWNESS=${PROVISION_TEST_SLOWNESS:-$(slowness)}
     export PROVISION_TEST_SLOWNESS
     echo "To repeat this run: PROVISION_TEST_CALLS=$PROVISION_TEST_CALLS PROVISION_TEST_SEED=$PROVISION_TEST_SEED"
     echo "Waits in tests are $PROVISION_TEST_SLOWNESS times as long as on the machine they were chosen on."
-    RUSTC_WORKSPACE_WRAPPER=$(rustc --print sysroot)/bin/clippy-driver
-    [ -x "$RUSTC_WORKSPACE_WRAPPER" ] || { echo "tests/run needs clippy: rustup component add clippy rustfmt" >&2; exit 1; }
-    CARGO_BUILD_TARGET=$(rustc -vV | sed -n 's/^host: //p')
-    export RUSTC_WORKSPACE_WRAPPER CARGO_BUILD_TARGET CLIPPY_ARGS=-Dwarnings__CLIPPY_HACKERY__
-    # Without this function, a static program starts a command in another directory with fork, which is slow in large tests.
-    export RUSTFLAGS='-C target-feature=+crt-static -C link-arg=-Wl,-u,posix_spawn_file_actions_addchdir_np'
-    # Releases are stripped too, and each bundle of a test contains the program.
-    export CARGO_PROFILE_DEV_STRIP=symbols
+
+    clippy-driver --version >/dev/null || { echo "tests/run needs clippy: rustup component add clippy rustfmt" >&2; exit 1; }
+    export RUSTC_WORKSPACE_WRAPPER=$PWD/tests/runner/compiler.sh CLIPPY_ARGS=-Dwarnings__CLIPPY_HACKERY__
+    # The allocator of the compiler then uses huge pages, which saves page faults.
+    export MALLOC_CONF=${MALLOC_CONF:-thp:always,metadata_thp:always}
+}
+
+# One build for lints, tests and the lab: clippy compiles the code, and the result is static like a release. It sets
+# $suite and $program.
+build() {
+    part "build, with clippy"
+    prepare_build
     cargo test --locked --no-run --all-targets 2>&1 | tee "$work/build"
     suite=$(sed -n 's/.*Executable tests\/suite\.rs (\(.*\))$/\1/p' "$work/build")
     [ -x "$suite" ] || { echo "the tests were not built" >&2; exit 1; }
