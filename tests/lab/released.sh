@@ -4,6 +4,7 @@
 # Usage: released.sh COMMIT FILE
 set -euo pipefail
 cd "$(dirname "$0")/../.."
+. tests/runner/dependencies.sh
 [ ! -x "$2" ] || exit 0
 git cat-file -e "$1^{commit}" || { echo "this clone lacks the commit $1: run git fetch --unshallow" >&2; exit 1; }
 work=$(mktemp -d)
@@ -11,9 +12,7 @@ trap 'rm -rf "$work"' EXIT
 git archive "$1" | tar -x -C "$work"
 mkdir "$work/target"
 # In the same target directory, the build would replace the program that other tests are running.
-# Cargo compares the times of these files, and only this format keeps their fractions of a second.
-tar -c --format=posix --exclude='*provision*' --exclude='suite-*' --exclude='fuzz_bounded-*' \
-    -C "${CARGO_TARGET_DIR:-target}" debug/{.fingerprint,build,deps} | tar -x -C "$work/target"
+pack_dependencies | tar -x -C "$work/target"
 # The dependencies must have the profile and the features of those that are compiled.
 awk '/^\[/ { is_profile = /^\[profile\.dev/ } is_profile' Cargo.toml >"$work/profile.toml"
 (cd "$work" && RUSTC_WORKSPACE_WRAPPER='' CARGO_INCREMENTAL=0 CARGO_TARGET_DIR=target PROVISION_COMMIT=${1:0:8} \
