@@ -25,12 +25,21 @@ impl Base {
 
 /// Writes `bundle` to `out` without the blobs that the bundles, manifests or locks in `have` name. Returns the delta
 /// too, or `None` when there was no such blob and `out` is a complete bundle.
+///
+/// Errors (`Refused`): `out` is or contains one of the inputs.
 pub async fn delta(
     have: &[PathBuf],
     bundle: &Path,
     out: &Output,
     sink: Arc<dyn Sink>,
 ) -> Result<(Option<Delta>, Written)> {
+    let mut inputs = have.iter().map(PathBuf::as_path).chain([bundle]);
+    if let Some(input) = inputs.find(|input| out.replaces(input)) {
+        let place = out.place.display();
+        let message = format!("the delta {place} would replace its input {}; nothing was written", input.display());
+        return Err(Error::refused(message).hint("name another place with --out"));
+    }
+
     let whole = Bundle::open(bundle)?;
     let mut delta = Delta { format_version: DELTA_FORMAT, bases: Vec::new(), left_out: BTreeMap::new() };
     for path in have {

@@ -284,3 +284,33 @@ fn diff_lists_the_changes_between_locks_and_bundles() {
     assert!(out.status.success() && text(&out) == "no difference\n", "{}", text(&out));
     assert!(site.fails(3, "c", &["diff", "v1", "nowhere"]).contains("failed to open"));
 }
+
+#[test]
+fn delta_that_would_replace_one_of_its_inputs_is_refused() {
+    let site = Site::new();
+    site.ok("c", &["lock"]);
+    site.ok("c", &["build"]);
+    site.ok("c", &["pack", "bundle", "--out", "one.tar"]);
+    site.ok("c", &["pack", "bundle", "--out", "set.tar", "--split", "3MB"]);
+    std::os::unix::fs::symlink("bundle", site.path("link")).unwrap();
+    let before = tree(site.dir.path());
+
+    for line in [
+        "delta --have one.tar bundle",
+        "delta --have bundle one.tar",
+        "delta --have bundle/bundle.json one.tar",
+        "delta --have one.tar link",
+        "delta --have bundle one.tar --out bundle/../one.tar",
+        "delta --have set.tar.002 bundle --out set.tar",
+        "delta --have bundle set.tar --out set.tar.001 --form tar",
+    ] {
+        let refusal = site.fails(5, "c", &line.split(' ').collect::<Vec<_>>());
+        assert!(refusal.contains("would replace its input"), "{line}: {refusal}");
+    }
+    assert_eq!(tree(site.dir.path()), before);
+
+    // An earlier delta is no input.
+    for _ in 0..2 {
+        site.ok("c", &["delta", "--have", "one.tar", "bundle", "--out", "bundle.delta"]);
+    }
+}

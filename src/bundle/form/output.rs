@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use super::contents::{Contents, MANIFEST};
 use super::pour::Hashing;
 use super::volume_list::VolumeList;
-use super::volumes::{list_path, volume_path};
+use super::volumes::{base_of, list_path, volume_path};
 use super::{write_dir, write_tar};
 use crate::bundle::full::Writing as _;
 use crate::bundle::progress::reported;
@@ -71,6 +71,18 @@ impl Output {
         }
         Ok(())
     }
+
+    /// Whether writing the bundle would remove the file or the bundle at `input`.
+    pub(crate) fn replaces(&self, input: &Path) -> bool {
+        real_place(input).zip(real_place(&self.place)).is_some_and(|(input, output)| input.starts_with(output))
+    }
+}
+
+/// One path for all names of a bundle: absolute, without links, and for volumes that of their list. `None` when nothing
+/// exists there.
+fn real_place(place: &Path) -> Option<PathBuf> {
+    let list = base_of(place).and_then(|base| list_path(&base).canonicalize().ok());
+    list.or_else(|| place.canonicalize().ok())
 }
 
 /// Whether a file starts like the tar of a bundle, with `bundle.json`.

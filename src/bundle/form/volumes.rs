@@ -139,7 +139,7 @@ impl VolumeSet {
 }
 
 /// The name of the complete tar that `place` belongs to.
-fn base_of(place: &Path) -> Option<PathBuf> {
+pub(super) fn base_of(place: &Path) -> Option<PathBuf> {
     if place.is_dir() {
         return None;
     }
