@@ -26,6 +26,15 @@ const UPSTREAM: &[&str] = &["skopeo", "docker-registry", "nginx-light", "gcc", "
 const BUILD: &[&str] =
     &["golang-go", "golang-github-modern-go-reflect2-dev", "rsync", "jq", "make", "binutils", "dpkg-dev"];
 
+/// Succeeds when the package `$1` need not be installed. Docker's own packages contain runc, and conflict with Debian's.
+const IS_PRESENT: &str = r#"{ [ "$1" = runc ] && runc --version; } ||
+    dpkg-query -W -f '${Status}' "$1" | grep -q 'install ok installed'"#;
+
+/// The shell line that installs packages. It fails when they conflict with an installed one.
+fn install_command(packages: &[&str]) -> String {
+    format!("apt-get update && apt-get install -y --no-install-recommends --no-remove {}", packages.join(" "))
+}
+
 /// Installs the missing packages if run as root. Otherwise the error contains the command that installs them.
 pub(super) async fn ensure(source: &Source, vm: bool, sink: &dyn Sink) -> Result<()> {
     let groups: &[&[&str]] = match source {
@@ -37,15 +46,14 @@ pub(super) async fn ensure(source: &Source, vm: bool, sink: &dyn Sink) -> Result
     wanted.extend(if vm { MACHINES } else { &[] });
     let mut missing = Vec::new();
     for package in &wanted {
-        let status = run(&["dpkg-query", "-W", "-f", "${Status}", package], "", "query dpkg for packages").await;
-        if !status.is_ok_and(|s| s.contains("install ok installed")) {
+        if run(&["sh", "-c", IS_PRESENT, "sh", package], "", "query dpkg for packages").await.is_err() {
             missing.push(*package);
         }
     }
     if missing.is_empty() {
         return Ok(());
     }
-    let install = format!("apt-get update && apt-get install -y --no-install-recommends {}", missing.join(" "));
+    let install = install_command(&missing);
     if !rustix::process::geteuid().is_root() {
         return Err(Error::refused(format!("the lab needs packages that are not installed: {}", missing.join(", ")))
             .hint(format!("run as root: {install}")));
@@ -58,5 +66,45 @@ pub(super) async fn ensure(source: &Source, vm: bool, sink: &dyn Sink) -> Result
          {install}",
         packages = missing.join(" "),
     );
-    run_local(sink, &["sh", "-c", &script], &install, "install the lab's packages").await.map(drop)
+    let installed = run_local(sink, &["sh", "-c", &script], &install, "install the lab's packages").await;
+    let hint = format!("no package was removed; see the cause with `apt-get --simulate install {}`", missing.join(" "));
+    installed.map(drop).map_err(|error| error.hint(hint))
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "a test")]
+mod tests {
+    use std::process::{Command, Output};
+
+    use super::*;
+
+    /// The real apt and dpkg with a database of their own, in which Docker's containerd is installed. apt only simulates.
+    const WITH_DOCKER: &str = r#"
+mkdir -p repository bin etc/apt var/lib/dpkg var/lib/apt/lists/partial var/cache/apt/archives/partial
+package() { printf '%s\n' "Package: $1" 'Version: 1' 'Architecture: all' 'Maintainer: none' 'Description: none'; shift; printf '%s\n' "$@" ''; }
+package containerd.io 'Status: install ok installed' 'Provides: runc' 'Conflicts: runc' 'Replaces: runc' >var/lib/dpkg/status
+for name in runc podman; do package $name "Filename: $name.deb" 'Size: 1'; done >repository/Packages
+echo "deb [trusted=yes] file:$PWD/repository ./" >etc/apt/sources.list
+echo "Dir \"$PWD\"; Dir::State::status \"$PWD/var/lib/dpkg/status\"; APT::Get::Simulate true; APT::Sandbox::User root;" >apt.conf
+ln -s /bin/true bin/runc
+export APT_CONFIG=$PWD/apt.conf DPKG_ADMINDIR=$PWD/var/lib/dpkg PATH=$PWD/bin:$PATH LC_ALL=C
+"#;
+
+    fn with_docker(line: &str) -> Output {
+        let dir = tempfile::tempdir().unwrap();
+        Command::new("sh").args(["-ec", &format!("{WITH_DOCKER}{line}")]).current_dir(&dir).output().unwrap()
+    }
+
+    #[test]
+    #[ignore = "needs root or packages: tests/run --cluster"]
+    fn runc_of_docker_is_used_and_no_package_is_removed() {
+        let is_present = |package: &str| with_docker(&format!("set -- {package}; {IS_PRESENT}")).status.success();
+        assert_eq!(["runc", "containerd.io", "podman"].map(is_present), [true, true, false]);
+
+        let without_conflict = with_docker(&install_command(&["podman"]));
+        assert!(String::from_utf8_lossy(&without_conflict.stdout).contains("Inst podman"), "{without_conflict:?}");
+
+        let with_conflict = with_docker(&install_command(&["podman", "runc"]));
+        assert!(String::from_utf8_lossy(&with_conflict.stderr).contains("remove is disabled"), "{with_conflict:?}");
+    }
 }

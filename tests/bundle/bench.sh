@@ -7,7 +7,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 for p in curl skopeo docker-registry nginx-light apache2-utils time zstd rsync; do
-    dpkg-query -W -f '${Status}' "$p" 2>/dev/null | grep -q 'install ok installed' || apt-get -qq install -y --no-install-recommends "$p" >/dev/null
+    dpkg-query -W -f '${Status}' "$p" 2>/dev/null | grep -q 'install ok installed' || apt-get -qq install -y --no-install-recommends --no-remove "$p" >/dev/null
 done
 provision=${PROVISION_LAB_PROGRAM:-}
 [ -n "$provision" ] || { cargo build --quiet --release; provision=$PWD/target/release/provision; }

@@ -3,7 +3,7 @@
 # PROVISION_LAB_PROGRAM: the program to measure; by default, the static release binary is built
 # PROVISION_LAB_DIST: a directory for each version of Kubernetes; by default, the lab selects its source
 : "${name:?}"
-for p in jq curl openssl iproute2; do dpkg-query -W "$p" >/dev/null 2>&1 || apt-get -qq install -y --no-install-recommends "$p" >/dev/null; done
+for p in jq curl openssl iproute2; do dpkg-query -W "$p" >/dev/null 2>&1 || apt-get -qq install -y --no-install-recommends --no-remove "$p" >/dev/null; done
 [ -n "${PROVISION_LAB_PROGRAM:-}" ] || { tests/static.sh >/dev/null && PROVISION_LAB_PROGRAM=$PWD/target/$(rustc -vV | sed -n 's/^host: //p')/release/provision; }
 provision=$PROVISION_LAB_PROGRAM work=$(mktemp -d) reader=''
 lab=$work/$name

@@ -46,7 +46,7 @@ install_packages() {
     if [ ${#missing[@]} != 0 ]; then (
         [ -e $refuse ] || { printf '#!/bin/sh\nexit 101\n' >$refuse && chmod 755 $refuse && trap 'rm -f $refuse' EXIT; }
         apt-get -qq update
-        DEBIAN_FRONTEND=noninteractive apt-get -qq -o Dpkg::Use-Pty=0 install -y --no-install-recommends "${missing[@]}" >/dev/null
+        DEBIAN_FRONTEND=noninteractive apt-get -qq -o Dpkg::Use-Pty=0 install -y --no-install-recommends --no-remove "${missing[@]}" >/dev/null
     ) fi
     if [ "$version" = --old ]; then
         unset PROVISION_LAB_DIST

@@ -130,7 +130,7 @@ prepare() {
     done
     [ -z "$to" ] || [ ${#dirs[@]} -gt 1 ] || fail "failed to find a bundle of $to in $lab. Hint: create the lab with --also $to"
     [ -x "$provision" ] || fail "failed to find $provision. Hint: set PROVISION_LAB_PROGRAM"
-    for p in jq dpkg-dev iproute2; do dpkg-query -W $p >/dev/null 2>&1 || apt-get -qq install -y --no-install-recommends $p >/dev/null; done
+    for p in jq dpkg-dev iproute2; do dpkg-query -W $p >/dev/null 2>&1 || apt-get -qq install -y --no-install-recommends --no-remove $p >/dev/null; done
     [ -x "$venv/bin/kubemarine" ] || { python3 -m venv "$venv"; "$venv/bin/pip" -q --disable-pip-version-check install kubemarine==$release; }
     clean
     rm -rf "$work"
