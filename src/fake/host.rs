@@ -52,9 +52,10 @@ pub struct FakeConnector(pub FakeCluster);
 #[async_trait]
 impl Connector for FakeConnector {
     async fn connect(&self, node: &Node) -> Result<Arc<dyn Host>> {
+        let name = self.0.world().machine_at(node);
         let (generation, dead) = {
             let mut world = self.0.world();
-            let machine = world.machines.get_mut(&node.name);
+            let machine = world.machines.get_mut(&name);
             let dead = machine.is_none_or(|m| {
                 m.count_for_firewall();
                 m.dead || m.refuses_connections()
@@ -66,6 +67,7 @@ impl Connector for FakeConnector {
         }
         let cluster = self.0.clone();
         Ok(Arc::new(FakeHost {
+            machine: name,
             name: node.name.clone(),
             cluster,
             generation,
@@ -76,8 +78,24 @@ impl Connector for FakeConnector {
     }
 }
 
+impl World {
+    /// The machine that SSH reaches for this host. Its name decides only when no machine, or several, have the address.
+    fn machine_at(&self, node: &Node) -> String {
+        let address = node.address.to_string();
+        if self.machines.get(&node.name).is_some_and(|machine| machine.address == address) {
+            return node.name.clone();
+        }
+
+        let other = self.machines.iter().find(|(_, machine)| machine.address == address);
+        other.map_or(&node.name, |(name, _)| name).clone()
+    }
+}
+
 /// A connection to one machine of a world.
 pub struct FakeHost {
+    /// The name of the machine in the world.
+    machine: String,
+    /// Its name in the inventory, which may be wrong.
     name: String,
     cluster: FakeCluster,
     generation: u64,
@@ -100,10 +118,10 @@ impl FakeHost {
         if world.generation != self.generation {
             return Err(self.lost("is dead"));
         }
-        if world.dead.contains(&self.name) {
+        if world.dead.contains(&self.machine) {
             return Err(self.lost("gets no answer"));
         }
-        if let Some(machine) = world.machines.get_mut(&self.name) {
+        if let Some(machine) = world.machines.get_mut(&self.machine) {
             machine.count_for_firewall();
             if self.is_new.load(Ordering::Relaxed) && machine.refuses_connections() {
                 return Err(self.lost("gets no answer"));
@@ -113,11 +131,11 @@ impl FakeHost {
         world.seconds += 1;
         let overall = world.calls;
         world.calls += 1;
-        let count = world.host_calls.entry(self.name.clone()).or_default();
+        let count = world.host_calls.entry(self.machine.clone()).or_default();
         let own = *count;
         *count += 1;
-        let fault = world.faults.remove(&overall).or_else(|| world.host_faults.remove(&(self.name.clone(), own)));
-        let call = Call { host: self.name.clone(), number: own, fault, ..Call::default() };
+        let fault = world.faults.remove(&overall).or_else(|| world.host_faults.remove(&(self.machine.clone(), own)));
+        let call = Call { host: self.machine.clone(), number: own, fault, ..Call::default() };
         if matches!(fault, Some(Fault::Refuse | Fault::DropBefore | Fault::Kill)) {
             world.fired.push(call.clone());
         }
@@ -129,12 +147,12 @@ impl FakeHost {
                 Err(self.lost("died"))
             }
             Some(Fault::CutOff) => {
-                world.cut_off.insert(self.name.clone());
+                world.cut_off.insert(self.machine.clone());
                 world.show(Cause::Accident);
                 Ok(call)
             }
             Some(Fault::ReadOnly) => {
-                if let Some(machine) = world.machines.get_mut(&self.name) {
+                if let Some(machine) = world.machines.get_mut(&self.machine) {
                     machine.read_only = true;
                 }
                 Ok(call)
@@ -166,14 +184,14 @@ impl FakeHost {
             }
             Some(Fault::Reboot) => {
                 let now = world.tick();
-                if let Some(machine) = world.machines.get_mut(&self.name) {
+                if let Some(machine) = world.machines.get_mut(&self.machine) {
                     machine.reboot(now);
                 }
                 world.show(Cause::Accident);
                 Err(self.lost("ended with a reboot"))
             }
             Some(Fault::Die) => {
-                world.die(&self.name);
+                world.die(&self.machine);
                 world.show(Cause::Accident);
                 Err(self.lost("was lost for good"))
             }
@@ -184,9 +202,9 @@ impl FakeHost {
     /// Stops the static pods while a command that replaces them runs.
     fn begin_restart(&self, command: &Command) -> bool {
         let mut world = self.cluster.world();
-        let restarts = world.generation == self.generation && world.restarts(&self.name, command);
+        let restarts = world.generation == self.generation && world.restarts(&self.machine, command);
         if restarts {
-            world.restarting.insert(self.name.clone());
+            world.restarting.insert(self.machine.clone());
             world.check_invariants();
         }
         restarts
@@ -195,18 +213,18 @@ impl FakeHost {
     /// Refuses a change when another operation has taken the lease.
     fn fenced(&self, world: &World) -> Result<()> {
         let token = self.token.load(Ordering::Relaxed);
-        let now = world.machines.get(&self.name).map_or(0, |m| m.lease.token);
-        if token == 0 || token == now { Ok(()) } else { Err(Fence::lost(&self.name)) }
+        let now = world.machines.get(&self.machine).map_or(0, |m| m.lease.token);
+        if token == 0 || token == now { Ok(()) } else { Err(Fence::lost(&self.machine)) }
     }
 
     /// Refuses a write to a disk that is read-only or full.
     fn stores(&self, world: &mut World, what: &str) -> Result<()> {
-        if world.refuses_write(&self.name) {
+        if world.refuses_write(&self.machine) {
             return Err(Error::failed(format!("the file system for {what} is read-only; the file was not changed"))
                 .on(&self.name)
                 .hint(DiskFault::ReadOnly.remedy()));
         }
-        if world.lacks_space(&self.name) {
+        if world.lacks_space(&self.machine) {
             return Err(Error::failed(format!("failed to write {what}: No space left on device"))
                 .on(&self.name)
                 .hint("free some space, then run apply again"));
@@ -225,7 +243,7 @@ impl Host for FakeHost {
         tokio::task::yield_now().await;
         let call = self.begin()?;
         self.carry_out(call, true, |world, _| {
-            let answers = probes.iter().map(|p| world.read(&self.name, p)).collect();
+            let answers = probes.iter().map(|p| world.read(&self.machine, p)).collect();
             world.time_passes(probes);
             answers
         })
@@ -239,7 +257,7 @@ impl Host for FakeHost {
             && String::from_utf8_lossy(&command.stdin).contains("controlPlane:");
         if joins {
             let mut world = self.cluster.world();
-            world.joining.insert(self.name.clone());
+            world.joining.insert(self.machine.clone());
             world.check_invariants();
         }
         let restarts = self.begin_restart(command);
@@ -247,17 +265,17 @@ impl Host for FakeHost {
             tokio::task::yield_now().await;
         }
         if joins {
-            self.cluster.world().joining.remove(&self.name);
+            self.cluster.world().joining.remove(&self.machine);
         }
         if restarts {
-            self.cluster.world().restarting.remove(&self.name);
+            self.cluster.world().restarting.remove(&self.machine);
         }
         let fault = call.fault;
         self.carry_out(Call { restarted: restarts, continues: joins, ..call }, false, |world, half| {
             self.fenced(world)?;
-            let output = world.run(&self.name, command, half);
-            if joins && fault == Some(Fault::KillAfterEffect) && world.etcd.contains_key(&self.name) {
-                world.etcd_starting.insert(self.name.clone(), world.seconds + MEMBER_STARTS);
+            let output = world.run(&self.machine, command, half);
+            if joins && fault == Some(Fault::KillAfterEffect) && world.etcd.contains_key(&self.machine) {
+                world.etcd_starting.insert(self.machine.clone(), world.seconds + MEMBER_STARTS);
             }
             Ok(output)
         })
@@ -270,8 +288,8 @@ impl Host for FakeHost {
             self.fenced(world)?;
             self.stores(world, &file.path)?;
             let now = world.tick();
-            world.log.push(format!("{}: write {}", self.name, file.path));
-            if let Some(machine) = world.machines.get_mut(&self.name) {
+            world.log.push(format!("{}: write {}", self.machine, file.path));
+            if let Some(machine) = world.machines.get_mut(&self.machine) {
                 machine.write(&file.path, &file.content, file.mode, now);
             }
             Ok(())
@@ -290,7 +308,7 @@ impl Host for FakeHost {
         self.carry_out(call, false, |world, _| {
             self.fenced(world)?;
             self.stores(world, digest.short())?;
-            if let Some(machine) = world.machines.get_mut(&self.name) {
+            if let Some(machine) = world.machines.get_mut(&self.machine) {
                 machine.blobs.insert(digest.clone(), size);
                 machine.relay.uploaded += size;
             }

@@ -10,6 +10,9 @@ impl World {
         if let Err(e) = self.through_admin(name) {
             return broken(1, e);
         }
+        if args.contains(&"get") && self.kubectl_fails(name) {
+            return broken(1, "Unable to connect to the server");
+        }
         match args {
             ["get", "node", node, ..] => {
                 done(if self.nodes.contains_key(*node) { format!("node/{node}\n") } else { String::new() })

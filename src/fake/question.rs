@@ -356,7 +356,10 @@ impl World {
         }
         let apart = self.etcd_is_apart();
         let unstarted = |n: &String| apart && !self.etcd_started.contains(n) || self.etcd_starts(n);
-        let address = |n: &str| self.machines.get(n).map(|m| m.address.clone()).unwrap_or_default();
+        let address = |n: &str| {
+            let current = self.machines.get(n).map(|m| &m.address);
+            self.former_addresses.get(n).or(current).cloned().unwrap_or_default()
+        };
         let members: Vec<_> = self
             .etcd
             .iter()

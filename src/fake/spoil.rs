@@ -12,6 +12,8 @@ pub enum Read {
     Query(Query),
     /// The images of containerd.
     Images,
+    /// A `kubectl get` that a step runs as a command.
+    Kubectl,
     /// A file, a directory or a unit. When one is unreadable, the whole round trip fails.
     Host,
 }
@@ -44,7 +46,21 @@ pub struct SpoiledRead {
     pub how: Spoil,
 }
 
+impl SpoiledRead {
+    fn applies(&self, read: Read, name: &str) -> bool {
+        self.read == read && self.host.as_deref().is_none_or(|host| host == name)
+    }
+}
+
 impl World {
+    /// Records a `kubectl get`, and returns whether it fails.
+    pub(super) fn kubectl_fails(&mut self, name: &str) -> bool {
+        if let Some(done) = &mut self.reads.done {
+            done.insert((Read::Kubectl, name.to_owned()));
+        }
+        self.reads.spoiled.as_ref().is_some_and(|spoiled| spoiled.applies(Read::Kubectl, name))
+    }
+
     /// Returns the answer of machine `name`, as far as it can give one.
     pub(super) fn read(&mut self, name: &str, probe: &Probe) -> Result<Answer> {
         let read = match probe {
@@ -56,8 +72,7 @@ impl World {
             done.insert((read, name.to_owned()));
         }
         let answer = self.answer(name, probe);
-        let is_spoiled =
-            |spoiled: &&SpoiledRead| spoiled.read == read && spoiled.host.as_deref().is_none_or(|h| h == name);
+        let is_spoiled = |spoiled: &&SpoiledRead| spoiled.applies(read, name);
         let Some(spoiled) = self.reads.spoiled.as_ref().filter(is_spoiled) else { return Ok(answer) };
         let printed = answer.transcript().0;
         Ok(match (read, spoiled.how) {

@@ -127,6 +127,8 @@ pub struct World {
     pub nodes: BTreeMap<String, NodeRecord>,
     /// The ids of the members of etcd, by name.
     pub etcd: BTreeMap<String, u64>,
+    /// The addresses in the peer URLs of the members whose machine has another one by now.
+    pub former_addresses: BTreeMap<String, String>,
     pub database: super::care::Database,
     /// Members of an external etcd that have started at least once.
     pub etcd_started: BTreeSet<String>,

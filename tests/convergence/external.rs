@@ -45,11 +45,11 @@ role = "etcd"
 address = "192.168.10.33"
 "#;
 
-fn inventory() -> Inventory {
+pub fn inventory() -> Inventory {
     read(INVENTORY)
 }
 
-fn parts(inv: &Inventory) -> BundleManifest {
+pub fn parts(inv: &Inventory) -> BundleManifest {
     let mut bundle = bundle(inv);
     bundle.artifacts.retain(|a| !a.name.contains("/etcd:") && a.kind != ArtifactKind::Package);
     bundle.addons.clear();
@@ -61,7 +61,7 @@ fn parts(inv: &Inventory) -> BundleManifest {
     bundle
 }
 
-async fn installed_cluster(inv: &Inventory, bundle: &BundleManifest) -> FakeCluster {
+pub async fn installed_cluster(inv: &Inventory, bundle: &BundleManifest) -> FakeCluster {
     let fake = fresh(inv, bundle);
     apply_once(&fake, inv, bundle).await.unwrap_or_else(|e| panic!("{}", e.report()));
     fake

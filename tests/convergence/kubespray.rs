@@ -70,7 +70,7 @@ pub async fn sprayed() -> (FakeCluster, BundleManifest, String) {
     (fake, parts, text + "[cni]\nplugin = \"none\"\n")
 }
 
-async fn adopted() -> (FakeCluster, BundleManifest, Inventory, String) {
+pub async fn adopted() -> (FakeCluster, BundleManifest, Inventory, String) {
     let (fake, parts, text) = sprayed().await;
     let inv = reviewed(&fake, &text).await;
     apply_once(&fake, &inv, &parts).await.unwrap_or_else(|e| panic!("{}", e.report()));

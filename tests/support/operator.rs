@@ -82,6 +82,7 @@ pub struct Shown {
     pub events: Arc<Events>,
     plan: Mutex<Option<Plan>>,
     interrupts: bool,
+    after_plan: Option<Box<dyn Fn() + Send + Sync>>,
 }
 
 #[derive(Default)]
@@ -97,6 +98,11 @@ impl Shown {
     /// A user who asks every operation to stop as soon as it begins.
     pub fn interrupting() -> Self {
         Self { interrupts: true, ..Self::default() }
+    }
+
+    /// A user during whose reading of the plan something happens.
+    pub fn after_plan(event: impl Fn() + Send + Sync + 'static) -> Self {
+        Self { after_plan: Some(Box::new(event)), ..Self::default() }
     }
 
     /// The steps of the last plan.
@@ -115,6 +121,7 @@ impl Console for Shown {
     fn plan(&self, plan: &Plan, _: bool) -> Result<()> {
         *self.text.lock().unwrap() += &render(plan, false);
         *self.plan.lock().unwrap() = Some(plan.clone());
+        self.after_plan.iter().for_each(|event| event());
         Ok(())
     }
 

@@ -78,7 +78,8 @@ pub async fn running_cluster() -> (FakeCluster, Context, Arc<Recorded>) {
                 m.write(path, b"", 0o755, 1);
             }
             for pod in ["etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler"] {
-                m.write(&format!("/etc/kubernetes/manifests/{pod}.yaml"), b"", 0o600, 1);
+                let manifest = format!("spec:\n  containers:\n  - command: [{pod}]\n    image: r.test/{pod}:v1.36.2\n");
+                m.write(&format!("/etc/kubernetes/manifests/{pod}.yaml"), manifest.as_bytes(), 0o600, 1);
             }
             m.start("containerd.service", 1);
             m.start("kubelet.service", 1);
@@ -89,4 +90,23 @@ pub async fn running_cluster() -> (FakeCluster, Context, Arc<Recorded>) {
     let sink = Arc::clone(&recorded) as Arc<dyn Sink>;
     let blob = Box::new(|_: &Digest| Err(Error::failed("no blobs here")));
     (cluster, Context::new(hosts, blob, Arc::new(inv), sink), recorded)
+}
+
+/// Gives the control planes the keys that kubeadm creates and the machines in memory omit.
+pub fn add_keys(fake: &FakeCluster) {
+    for machine in fake.world().machines.values_mut().filter(|machine| machine.has("/etc/kubernetes/admin.conf")) {
+        for path in PKI_FILES {
+            if !machine.has(path) {
+                machine.write(path, &content(path), 0o600, 1);
+            }
+        }
+    }
+}
+
+/// Makes these machines nodes of another cluster with the same name.
+pub fn give_another_ca(fake: &FakeCluster, names: &[&str]) {
+    let ca = rcgen::generate_simple_self_signed(["staging".to_owned()]).unwrap().cert.pem();
+    for (_, machine) in fake.world().machines.iter_mut().filter(|(name, _)| names.contains(&name.as_str())) {
+        machine.write(PKI_FILES[0], ca.as_bytes(), 0o644, 1);
+    }
 }
