@@ -183,16 +183,33 @@ fn needs(wanted: &Desired, desired: &[Desired], places: &HashMap<&str, usize>, c
     found.into_iter().cloned().collect()
 }
 
+const MASKED: &str = "(masked)";
+
+fn content(answer: &Answer) -> Option<String> {
+    let Answer::File(file) = answer else { return None };
+    file.content.as_ref().map(|bytes| String::from_utf8_lossy(bytes).into_owned())
+}
+
+/// The content of a file that `new` replaces, as a plan may show it. What only root can read may have any secret.
+fn previous(answer: &Answer, new: &str) -> Option<String> {
+    let text = content(answer)?;
+    let is_private = matches!(answer, Answer::File(file) if file.mode & 0o004 == 0);
+    if !is_private && !text.contains("PRIVATE KEY") {
+        return Some(without_logins(&text));
+    }
+
+    // The plan shows the lines of the new content anyway.
+    let shown: HashSet<&str> = new.lines().collect();
+    let mut lines: Vec<&str> = text.lines().map(|line| if shown.contains(line) { line } else { MASKED }).collect();
+    lines.dedup_by(|line, before| *line == MASKED && *before == MASKED);
+    Some(lines.iter().map(|line| format!("{line}\n")).collect())
+}
+
 fn diff_of(action: &Action, answers: &[Answer]) -> Option<String> {
-    let content = |a: &Answer| match a {
-        Answer::File(f) => f.content.as_ref().map(|c| String::from_utf8_lossy(c).into_owned()),
-        _ => None,
-    };
     match action {
         Action::WriteFile(action::WriteFile { path, content: new, mode }) => {
             let old = answers.first();
-            // The previous content may hold a login.
-            let text = old.and_then(content).map(|text| without_logins(&text));
+            let text = old.and_then(|old| previous(old, new));
             let mut diff = file_diff(path, text.as_deref(), new);
             if let Some(Answer::File(f)) = old
                 && (f.mode, f.uid, f.gid) != (*mode, 0, 0)
@@ -203,10 +220,7 @@ fn diff_of(action: &Action, answers: &[Answer]) -> Option<String> {
             Some(diff)
         }
         Action::PlaceFile(action::PlaceFile { path, content: action::FileContent::Text(new), .. }) => {
-            let old = answers.first().and_then(content).map(|text| without_logins(&text));
-            let is_private = matches!(answers.first(), Some(Answer::File(file)) if file.mode & 0o004 == 0);
-            let old =
-                old.map(|text| if is_private || text.contains("PRIVATE KEY") { "(masked)\n".into() } else { text });
+            let old = answers.first().and_then(|old| previous(old, new));
             Some(file_diff(path, old.as_deref(), new))
         }
         Action::ReplaceEndpointPod(pod) => {
@@ -218,11 +232,9 @@ fn diff_of(action: &Action, answers: &[Answer]) -> Option<String> {
         }
         Action::RuntimeSettings(action::RuntimeSettings { config, unit, .. }) => {
             let files = [(CONTAINERD_CONFIG, config), (CONTAINERD_UNIT, unit)];
-            let old = answers.iter().map(content).chain(std::iter::repeat(None));
-            let changed = files.into_iter().zip(old).filter(|((_, new), old)| old.as_ref() != Some(*new));
-            // The previous configuration may hold headers with a login.
-            let shown = |old: Option<String>| old.map(|text| without_logins(&text));
-            Some(changed.map(|((path, new), old)| file_diff(path, shown(old).as_deref(), new)).collect())
+            let old = answers.iter().chain(std::iter::repeat(&Answer::Absent));
+            let changed = files.into_iter().zip(old).filter(|((_, new), old)| content(old).as_ref() != Some(*new));
+            Some(changed.map(|((path, new), old)| file_diff(path, previous(old, new).as_deref(), new)).collect())
         }
         Action::WriteCorefile(action) => {
             let (old, new) = action.texts(answers);

@@ -46,3 +46,19 @@ async fn registry_login_is_written_to_the_nodes_and_not_shown_in_any_plan() {
     let error = plan(&inv, &bundle, &connect(&fake, &inv).await.unwrap()).await.unwrap_err().report();
     assert!(error.contains("PW is not set"), "{error}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn plan_masks_a_private_file_that_it_replaces() {
+    use crate::support::world;
+
+    let inv = world::inventory();
+    let parts = world::bundle(&inv);
+    let fake = world::undisturbed(&inv, &parts).await;
+    for path in ["/etc/modules-load.d/provision.conf", "/etc/containerd/config.toml", "/etc/provision/haproxy.cfg"] {
+        fake.world().machines.get_mut("w1").unwrap().write(path, b"x-tenant = 'planted'\n", 0o640, 1);
+    }
+
+    let steps = world::plan(&inv, &parts, &world::connect(&fake, &inv).await.unwrap()).await.unwrap();
+    let diffs: String = steps.into_iter().filter_map(|step| step.diff).collect();
+    assert!(!diffs.contains("planted") && diffs.matches("(masked)").count() == 3, "{diffs}");
+}
