@@ -46,6 +46,7 @@ mod placeholders;
 mod platform;
 mod platform_charts;
 mod pod_security;
+mod private_files;
 mod profile;
 mod redact;
 mod registry;

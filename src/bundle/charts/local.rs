@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use super::pack::pack;
+use super::private::{refuse_private_manifest, refuse_private_members};
 use crate::bundle::fetch::{cached, into_cache};
 use crate::bundle::lockfile::Lock;
 use crate::core::Digest;
@@ -22,7 +23,16 @@ pub async fn keep_local(inv: &Inventory, lock: &Lock) -> Result<()> {
     let manifests = lock.manifests.iter().map(|m| (&m.source, &m.sha256, false));
     for (source, digest, chart) in charts.chain(manifests) {
         let Some(path) = source.strip_prefix(PATH) else { continue };
+        if !chart {
+            refuse_private_manifest(inv, Path::new(path), digest)?;
+        }
         if cached(digest).exists() {
+            // The lock may be older than the line that names a file as private.
+            if chart {
+                let packed = limits::read(cached(digest), limits::CHART)
+                    .context(|| format!("failed to read {path} from the cache"))?;
+                refuse_private_members(inv, Path::new(path), &packed)?;
+            }
             continue;
         }
         let bytes = if chart {
@@ -46,10 +56,16 @@ pub(super) async fn read_chart(inv: &Inventory, path: &Path) -> Result<Vec<u8>> 
         return objects_chart();
     }
     let at = inv.locate(path);
-    if !at.is_dir() {
-        return read_file(inv, path, limits::CHART).await;
-    }
-    tokio::task::spawn_blocking(move || pack(&at)).await.context(|| format!("failed to pack {}", path.display()))?
+    let packed = if at.is_dir() {
+        let omitted: Vec<_> = inv.values_files().iter().filter_map(|file| file.canonicalize().ok()).collect();
+        let packing = tokio::task::spawn_blocking(move || pack(&at, &omitted));
+        packing.await.context(|| format!("failed to pack {}", path.display()))??
+    } else {
+        read_file(inv, path, limits::CHART).await?
+    };
+
+    refuse_private_members(inv, path, &packed)?;
+    Ok(packed)
 }
 
 /// Packages the chart of provision that installs the objects in its values.
@@ -63,7 +79,7 @@ fn objects_chart() -> Result<Vec<u8>> {
     ] {
         std::fs::write(dir.path().join(name), text).context(writing)?;
     }
-    pack(dir.path())
+    pack(dir.path(), &[])
 }
 
 /// Reads a local file. `path` is relative to the inventory.

@@ -13,6 +13,7 @@ mod lock;
 mod objects;
 mod pack;
 mod possible;
+mod private;
 mod pulls;
 mod rendered;
 mod repo;

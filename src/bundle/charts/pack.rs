@@ -76,11 +76,12 @@ fn is_values(path: &str) -> bool {
 }
 
 /// Packages the directory of a chart. The same files give the same bytes on every machine: members are sorted and have
-/// no times or owners. `.helmignore` has the same effect as for `helm package`. Blocks.
+/// no times or owners. `.helmignore` has the same effect as for `helm package`. The files with the canonical
+/// paths `omitted` are no members, unless they are default values. Blocks.
 ///
 /// Errors (`Invalid`), among others: a link to a file outside the chart. Otherwise a chart of unknown origin could
 /// include any file of the operator, such as a key next to the inventory.
-pub(super) fn pack(dir: &Path) -> Result<Vec<u8>> {
+pub(super) fn pack(dir: &Path, omitted: &[PathBuf]) -> Result<Vec<u8>> {
     let shown = dir.display().to_string();
     let reading = || format!("failed to read the chart {shown}");
     let yaml = crate::core::text::read(dir.join("Chart.yaml")).map_err(|e| {
@@ -99,6 +100,10 @@ pub(super) fn pack(dir: &Path) -> Result<Vec<u8>> {
             // Links are followed, as by helm: their targets are packaged as regular files.
             let data = std::fs::metadata(dir.join(&path)).context(reading)?;
             if ignored.matched(&path, data.is_dir()).is_ignore() {
+                continue;
+            }
+            let is_omitted = dir.join(&path).canonicalize().is_ok_and(|real| omitted.contains(&real));
+            if is_omitted && !is_values(&format!("{}/{}", meta.name, path.display())) {
                 continue;
             }
             if entry.file_type().context(reading)?.is_symlink() {
@@ -191,7 +196,7 @@ mod tests {
         let mut turned = files;
         turned.reverse();
         write(two.path(), &turned);
-        let packed = [one.path(), two.path()].map(|d| pack(d).unwrap_or_else(|e| panic!("{}", e.report())));
+        let packed = [one.path(), two.path()].map(|d| pack(d, &[]).unwrap_or_else(|e| panic!("{}", e.report())));
         assert_eq!(packed[0], packed[1]);
         let names: Vec<String> =
             archive_members(packed[0].as_slice(), "x").unwrap_or_default().into_iter().map(|m| m.path).collect();
@@ -211,22 +216,22 @@ mod tests {
             std::os::unix::fs::symlink(target, chart.join(name)).unwrap_or_else(|e| panic!("{e}"));
         };
         link("values.yaml", "inside.yaml");
-        assert!(pack(&chart).is_ok());
+        assert!(pack(&chart, &[]).is_ok());
         link("../secret", "outside.yaml");
-        let said = pack(&chart).map_err(|e| e.report()).err().unwrap_or_default();
+        let said = pack(&chart, &[]).map_err(|e| e.report()).err().unwrap_or_default();
         assert!(said.contains("has the link outside.yaml to ") && said.contains("Hint:"), "{said}");
         write(&chart, &[(".helmignore", "outside.yaml\n")]);
-        assert!(pack(&chart).is_ok());
+        assert!(pack(&chart, &[]).is_ok());
     }
 
     #[test]
     fn directory_without_valid_chart_yaml_is_refused() {
         let dir = tempfile::tempdir().unwrap_or_else(|e| panic!("{e}"));
-        assert!(pack(dir.path()).is_err());
+        assert!(pack(dir.path(), &[]).is_err());
         let long = format!("name: x\nversion: 1.0.0\na: &a {}\nb: [{}]\n", "x".repeat(500 << 10), "*a,".repeat(200));
         for yaml in ["", "name: [", "name: ../x\nversion: 1\n", "name: x\n", "name: x\nversion: '1 0'\n", &long] {
             write(dir.path(), &[("Chart.yaml", yaml)]);
-            assert!(pack(dir.path()).is_err(), "{yaml:.100}");
+            assert!(pack(dir.path(), &[]).is_err(), "{yaml:.100}");
         }
     }
 }
