@@ -33,6 +33,10 @@ pub struct Command {
 /// The time limit of a command that sets none.
 pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// The variables with which kubectl, helm and etcdctl would send the requests for the cluster to a proxy of the site.
+pub(super) const PROXY_VARIABLES: [&str; 6] =
+    ["http_proxy", "https_proxy", "all_proxy", "HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY"];
+
 impl Command {
     /// Creates a command with the default time limit and without input.
     pub fn new<S: Into<String>>(argv: impl IntoIterator<Item = S>) -> Self {
@@ -57,6 +61,14 @@ impl Command {
     pub fn as_script(&self) -> Option<(Script, Vec<&str>)> {
         Some((self.script?, self.argv.iter().skip(4).map(String::as_str).collect()))
     }
+    /// The variables of the host that the command does not get. A command of the site gets all of them.
+    pub(super) fn ignored_variables(&self) -> &'static [&'static str] {
+        match self.script {
+            Some(Script::Hook | Script::Gate | Script::PlaceFile | Script::RemovePlacedFile) => &[],
+            _ => &PROXY_VARIABLES,
+        }
+    }
+
     /// Sets the standard input.
     #[must_use]
     pub fn stdin(mut self, bytes: impl Into<Vec<u8>>) -> Self {

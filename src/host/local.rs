@@ -44,7 +44,11 @@ impl Host for LocalHost {
         self.calls.fetch_add(1, Ordering::Relaxed);
         let attempted = || format!("failed to run {}", command.line());
         let (program, args) = command.argv.split_first().ok_or_else(|| Error::failed("there is no command to run"))?;
-        let mut child = tokio::process::Command::new(program)
+        let mut process = tokio::process::Command::new(program);
+        for name in command.ignored_variables() {
+            process.env_remove(name);
+        }
+        let mut child = process
             .args(args)
             .env("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin")
             .env("LC_ALL", "C")

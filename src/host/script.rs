@@ -9,6 +9,7 @@ use std::fmt::Write as _;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
+use super::command::PROXY_VARIABLES;
 use super::probe::{Answer, FileKind, FileState, Probe, UnitState};
 use crate::core::Digest;
 use crate::core::error::{Error, Result};
@@ -24,7 +25,7 @@ const PRELUDE: &str = concat!(include_str!("sha256.sh"), include_str!("probe.sh"
 /// Returns the shell script that answers `probes`.
 #[must_use]
 pub fn render(probes: &[Probe]) -> String {
-    let mut script = String::from(PRELUDE);
+    let mut script = format!("unset {}\n{PRELUDE}", PROXY_VARIABLES.join(" "));
     let files = probes.iter().filter_map(|probe| match probe {
         Probe::File(path) | Probe::Content(path) => Some(format!(" {}", shell_quote(path))),
         _ => None,

@@ -51,12 +51,11 @@ pub(super) fn line(command: &Command, unit: &str, id: &str, mode: Mode) -> Strin
     shell_line(&["sh", "-c", SCRIPT, "sh", unit, id, mode, &run])
 }
 
-/// Returns `env K=V ...` when the command sets variables, else nothing.
+/// Returns `env -u NAME ... K=V ...`, which gives the command its variables.
 pub(super) fn env_words(command: &Command) -> Vec<String> {
-    if command.env.is_empty() {
-        return Vec::new();
-    }
-    std::iter::once("env".to_owned()).chain(command.env.iter().map(|(k, v)| format!("{k}={v}"))).collect()
+    let ignored = command.ignored_variables().iter().flat_map(|name| ["-u", name]);
+    let set = command.env.iter().map(|(key, value)| format!("{key}={value}"));
+    std::iter::once("env").chain(ignored).map(str::to_owned).chain(set).collect()
 }
 
 #[cfg(test)]
@@ -65,6 +64,17 @@ mod tests {
     use std::path::Path;
 
     use super::*;
+
+    #[test]
+    fn only_a_command_of_the_site_gets_the_proxy_of_its_host() -> std::io::Result<()> {
+        for (script, wanted) in [(crate::host::Script::Kubeadm, ""), (crate::host::Script::Hook, "proxy\n")] {
+            let words = env_words(&Command::script(script, &[]));
+            let mut env = std::process::Command::new("env");
+            let out = env.args(words).args(["printenv", "https_proxy"]).env("https_proxy", "proxy").output()?;
+            assert_eq!(String::from_utf8_lossy(&out.stdout), wanted);
+        }
+        Ok(())
+    }
 
     /// Imitates systemd: a unit is active for a moment after its command has ended, and loaded for another moment.
     /// `systemd-run` refuses the name of a loaded unit, and settings with line breaks.
