@@ -19,6 +19,7 @@ mod file_commands;
 mod firewall;
 mod fleet;
 mod held;
+mod identity;
 mod installed;
 mod kubeconfig;
 mod kubespray;

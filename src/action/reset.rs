@@ -81,6 +81,9 @@ pub struct ResetHost {
     /// The directories to empty. `/etc/kubernetes`, `/opt/cni/bin`, and a link to or a mount of a directory with another
     /// name lose only the entries that provision, kubeadm and their programs write.
     pub dirs: Vec<String>,
+    /// Whether the data of etcd stays unless another control plane has removed the member of the host.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub leaves_etcd_first: bool,
     /// What the components of the platform left.
     #[serde(default, skip_serializing_if = "Leftovers::is_empty")]
     pub leftovers: Leftovers,

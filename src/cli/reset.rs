@@ -20,6 +20,12 @@ pub struct Reset {
     /// Reset every host, which ends the cluster
     #[arg(long, conflicts_with = "hosts")]
     all: bool,
+    /// Reset a member of etcd although no other control plane can confirm the quorum without it
+    #[arg(long)]
+    force_data_loss: bool,
+    /// Reset a host that has the name of this cluster and another CA
+    #[arg(long)]
+    allow_other_ca: bool,
     /// The confirmation
     #[command(flatten)]
     confirm: ConfirmArg,
@@ -30,7 +36,10 @@ pub struct Reset {
 
 pub(super) async fn reset(args: &Reset, global: &Global) -> Result<ExitCode> {
     let (request, inv) = (args.change.request(args.confirm.given())?, load(&args.inventory.inventory)?);
-    let reset = ops::Reset::new(&inv, (!args.all).then_some(&args.hosts[..]))?;
+    let mut reset = ops::Reset::new(&inv, (!args.all).then_some(&args.hosts[..]))?;
+    reset.force_data_loss = args.force_data_loss;
+    reset.allow_other_ca = args.allow_other_ca;
+
     if let Outcome::Done(names) = ops::run(&global.env(&inv), &inv, &request, reset).await? {
         println!("{}: reset", names.join(", "));
     }

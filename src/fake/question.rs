@@ -134,7 +134,7 @@ impl World {
                 .through_admin(name)
                 .map(|()| if self.test_namespace { format!("namespace/{arg}\n") } else { String::new() }),
             Query::NodeKeys => Ok(self.node_keys(name, arg)),
-            Query::Reach => Ok(args.iter().map(|target| format!("open {target}\n")).collect()),
+            Query::Reach => Ok(args.iter().map(|target| self.reach(target)).collect()),
             // The machines have no firewall of the site, no rpm, no client for an unmanaged etcd, and no logs of pods.
             Query::SiteFirewall if arg.is_empty() => Ok("end\n".into()),
             Query::Firewall | Query::PackagesRpm | Query::ExternalEtcd | Query::Starts => Ok(String::new()),
@@ -165,6 +165,18 @@ impl World {
             _ => *effect != "containerd" || m.runs("containerd.service"),
         };
         effects.iter().filter(holds).map(|effect| format!("{effect}\n")).collect()
+    }
+
+    /// Every port is open, except that of the kubelet on a machine without power.
+    fn reach(&self, target: &str) -> String {
+        let machines: Vec<_> = self
+            .machines
+            .iter()
+            .filter(|(_, machine)| target.strip_suffix(" 10250") == Some(&machine.address))
+            .collect();
+        let is_silent =
+            !machines.is_empty() && machines.iter().all(|(name, machine)| machine.dead || self.dead.contains(*name));
+        format!("{} {target}\n", if is_silent { "silent" } else { "open" })
     }
 
     fn module(&self, name: &str, module: &str) -> String {

@@ -20,6 +20,7 @@ pub mod etcd;
 mod exercise;
 mod fleet;
 mod health;
+mod identity;
 pub mod journal;
 mod key_checks;
 pub mod kubeconfig;

@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::reset::{refuse_foreign, refuse_host_links, refuse_skipped};
 use super::survey::assembled;
 use super::{Consent, Content, Env, Hosts, Need, Operation, Progress, Run, Site, drains, refuse};
-use crate::cluster::facts::{ClusterState, Finding, cluster_state, preflight};
+use crate::cluster::facts::{ClusterState, Contradiction, Finding, Mismatch, cluster_state, preflight};
 use crate::cluster::kubeadm::Member;
 use crate::core::PhaseId;
 use crate::core::Reading;
@@ -192,6 +192,15 @@ impl Operation for Leave {
 
     fn need(&self, worker: &str) -> Need {
         if self.names.iter().any(|name| name == worker) { Need::Untouched } else { Need::Needed }
+    }
+
+    fn accepts(&self, contradiction: &Contradiction) -> bool {
+        matches!(contradiction.kind, Mismatch::Role | Mismatch::Address)
+            && self.names.contains(&contradiction.finding.host)
+    }
+
+    fn leaving(&self) -> &[String] {
+        &self.names
     }
 
     async fn plan(&self, site: &Site<'_>) -> Result<(Plan, Option<Stages>)> {

@@ -11,7 +11,7 @@ use super::fleet::Need;
 use super::site::Site;
 use super::stages::Run;
 use super::survey::Hosts;
-use crate::cluster::facts::Facts;
+use crate::cluster::facts::{Contradiction, Facts};
 use crate::core::Digest;
 use crate::core::error::Result;
 use crate::inventory::Inventory;
@@ -62,6 +62,16 @@ pub trait Operation {
     /// The connected workers that the command skips because of their facts, each with the reason.
     fn unfit(&self, _inv: &Inventory, _facts: &Facts) -> Vec<(String, String)> {
         Vec::new()
+    }
+
+    /// Whether the command is the way out of this contradiction. The driver refuses all others before the plan.
+    fn accepts(&self, _contradiction: &Contradiction) -> bool {
+        false
+    }
+
+    /// The members that the command removes. The plan takes nothing from any other one that the inventory does not list.
+    fn leaving(&self) -> &[String] {
+        &[]
     }
 
     /// Gathers the facts of these hosts.

@@ -1,9 +1,12 @@
 //! Uninstalls Kubernetes from hosts.
 
+mod quorum;
+
 use async_trait::async_trait;
 
 use super::{Consent, Env, Hosts, Need, Operation, Run, Site};
-use crate::cluster::facts::{Facts, gather_some};
+use crate::action::Action;
+use crate::cluster::facts::{Contradiction, Facts, Mismatch, gather_some};
 use crate::cluster::state::Membership;
 use crate::core::error::{Error, Kind, Result};
 use crate::inventory::{Inventory, Node};
@@ -13,6 +16,10 @@ use crate::plan::{Plan, reset_plan};
 pub struct Reset {
     names: Vec<String>,
     all: bool,
+    /// Whether a host may be a node of another cluster with the same name.
+    pub allow_other_ca: bool,
+    /// Whether a member of etcd is reset although the others may need it.
+    pub force_data_loss: bool,
 }
 
 impl Reset {
@@ -28,7 +35,7 @@ impl Reset {
             chosen.extend(Some(name).filter(|name| !chosen.contains(name)));
         }
         refuse_skipped(inv, names.into_iter().flatten())?;
-        Ok(Self { names: chosen, all: names.is_none() })
+        Ok(Self { names: chosen, all: names.is_none(), allow_other_ca: false, force_data_loss: false })
     }
 
     fn present(&self, inv: &Inventory) -> Vec<String> {
@@ -50,7 +57,11 @@ impl Operation for Reset {
     }
 
     fn arguments(&self) -> Vec<String> {
-        if self.all { vec!["--all".into()] } else { self.names.iter().map(|name| format!("--host {name}")).collect() }
+        let hosts = self.names.iter().map(|name| format!("--host {name}"));
+        let mut arguments = if self.all { vec!["--all".into()] } else { Vec::from_iter(hosts) };
+        arguments.extend(self.allow_other_ca.then(|| "--allow-other-ca".into()));
+        arguments.extend(self.force_data_loss.then(|| "--force-data-loss".into()));
+        arguments
     }
 
     fn consent(&self, inv: &Inventory) -> Consent {
@@ -85,10 +96,35 @@ impl Operation for Reset {
             .map_or(Ok(facts), Err)
     }
 
+    fn accepts(&self, contradiction: &Contradiction) -> bool {
+        match contradiction.kind {
+            Mismatch::Address | Mismatch::Leftover => true,
+            Mismatch::Name | Mismatch::Role => self.all,
+            Mismatch::Ca => self.allow_other_ca && self.names.contains(&contradiction.finding.host),
+            Mismatch::Elsewhere => false,
+        }
+    }
+
     async fn plan(&self, site: &Site<'_>) -> Result<(Plan, Option<()>)> {
         refuse_foreign(site.inv, site.facts, &self.nodes(site.inv))?;
         refuse_host_links(site.inv, site.facts, &self.nodes(site.inv))?;
-        let mut plan = reset_plan(site.inv, &self.present(site.inv));
+
+        let names = self.present(site.inv);
+        let ends_cluster = self.names.len() == site.inv.hosts.len();
+        let mut plan = reset_plan(site.inv, &names);
+        if ends_cluster {
+            plan.warnings.extend(quorum::unlisted_members(site, self.force_data_loss)?);
+        } else {
+            quorum::check(site, &names, self.force_data_loss).await?;
+        }
+        for step in &mut plan.steps {
+            if let Action::ResetHost(reset) = &mut step.action {
+                let has_member =
+                    site.inv.hosts.iter().any(|host| host.name == reset.node && site.inv.has_member_on(host));
+                reset.leaves_etcd_first = has_member && !ends_cluster && !self.force_data_loss;
+            }
+        }
+
         for (name, host) in site.facts.hosts.iter().filter(|(name, _)| self.names.contains(name)) {
             let others = host.other_runtimes.keys().cloned().collect::<Vec<_>>().join(", ");
             if !others.is_empty() {

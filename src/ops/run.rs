@@ -1,5 +1,5 @@
-//! The one sequence of every command that changes a cluster: saved plan and approvals, connect, lease, gather, plan, lint,
-//! show, save or compare, confirm, journal, execute.
+//! The one sequence of every command that changes a cluster: saved plan and approvals, connect, lease, gather, match,
+//! plan, lint, show, save or compare, confirm, journal, execute.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -7,6 +7,7 @@ use std::path::Path;
 use super::approval::{Permit, save};
 use super::env::{Env, FACTS};
 use super::fleet::{Need, skip_absent};
+use super::identity::{protect_unlisted, unmatched};
 use super::operation::Operation;
 use super::package_simulation::simulate_packages;
 use super::recorder::Recorder;
@@ -103,7 +104,7 @@ async fn on_hosts<O: Operation>(
     if !operation.runs_while_stopped() {
         facts.refuse_stopped(&inv)?;
     }
-    for (name, why) in operation.unfit(&inv, &facts) {
+    for (name, why) in [operation.unfit(&inv, &facts), unmatched(&operation, &inv, &facts)?].concat() {
         inv.skip([&name], &why);
         hosts.remove(&name);
         facts.hosts.remove(&name);
@@ -114,6 +115,7 @@ async fn on_hosts<O: Operation>(
     let site = &Site { env, inv, hosts, facts, saved: permit.saved(), progress: permit.progress() };
     let (mut plan, planned) =
         env.announced("the answers of the hosts that the plan depends on", operation.plan(site)).await?;
+    protect_unlisted(site, &plan, operation.leaving()).await?;
     hold_absent(inv, facts, &mut plan.steps);
     refuse_broken(inv, facts, &plan.steps)?;
     if let Some(bundle) = operation.bundle() {

@@ -38,10 +38,7 @@ pub fn drift(inv: &Inventory, facts: &Facts) -> Vec<Drift> {
             what: "node object".into(),
             expected: "a host of the inventory".into(),
             found: format!("a node that the inventory does not list{}", at(object)),
-            hint:
-                "add the host to the inventory, or remove it from the cluster: `kubectl drain`, then `kubectl delete \
-                 node`"
-                    .into(),
+            hint: "add the host to the inventory, or remove it from the cluster: `provision node remove NAME`".into(),
         });
     }
     // When the inventory sets a label on one host, it manages that label on all hosts.

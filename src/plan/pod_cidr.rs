@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ipnet::IpNet;
 
-use crate::cluster::facts::Facts;
+use crate::cluster::facts::{Facts, NodeList};
+use crate::cluster::kubeadm::LEAVING;
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::CNI_CONF;
 use crate::inventory::{CniPlugin, Inventory, Node};
@@ -49,6 +50,9 @@ pub fn allot(inv: &Inventory, facts: &Facts) -> Result<BTreeMap<String, Vec<IpNe
                 Some(_) => {}
             }
         }
+        for (cidr, name) in of_unlisted_nodes(inv, facts, objects) {
+            taken.entry(cidr).or_insert(name);
+        }
         let mut free = pods.subnets(prefix).map_err(|_| {
             Error::invalid(format!("the pod network {pods} cannot be divided into /{prefix} subnets"))
                 .hint("set network.node_prefix to a longer prefix than the pod network's")
@@ -66,6 +70,19 @@ pub fn allot(inv: &Inventory, facts: &Facts) -> Result<BTreeMap<String, Vec<IpNe
         }
     }
     Ok(allotted)
+}
+
+/// The subnets in the routes to nodes that the inventory does not list. Such a node may be down only for a while.
+fn of_unlisted_nodes<'a>(inv: &Inventory, facts: &Facts, objects: &'a NodeList) -> Vec<(IpNet, &'a str)> {
+    let listed: BTreeSet<&String> = inv.hosts.iter().map(|host| &host.name).collect();
+    let mut all = Vec::new();
+    for object in objects.iter().filter(|object| !listed.contains(&object.name) && !object.marks.contains_key(LEAVING))
+    {
+        let address = object.address.as_ref().and_then(|address| address.parse().ok());
+        let routes = facts.hosts.values().flat_map(|host| &host.pod_routes);
+        all.extend(routes.filter(|(_, via)| Some(*via) == address).map(|(cidr, _)| (*cidr, object.name.as_str())));
+    }
+    all
 }
 
 /// The subnets that a host has. Those of a skipped one are in the routes of the others, of which control planes come first.

@@ -64,6 +64,7 @@ pub(super) fn uninstall(inv: &Inventory, name: &str) -> Action {
             .collect(),
         leftovers: inv.platform.leftovers(),
         keeps,
+        leaves_etcd_first: false,
     })
 }
 

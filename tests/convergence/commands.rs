@@ -2,8 +2,11 @@
 
 mod approvals;
 mod continued;
+mod failed_reads;
 mod fields;
+mod harm;
 mod list;
+mod mistakes;
 mod safeguards;
 mod shown;
 mod turns;
@@ -11,7 +14,7 @@ mod unknown;
 
 use std::path::{Path, PathBuf};
 
-use provision::backup::Writer;
+use provision::backup::{PKI_FILES, Writer, pki_files};
 use provision::bundle::SigningKey;
 use provision::cluster::rotation::{ClusterCa, RotationPhase, Workloads};
 use provision::core::error::{Kind, Result};
@@ -22,7 +25,7 @@ use provision::ops::certs::RotateKey;
 use provision::ops::rotation::Wish;
 use provision::ops::{Request, SavedPlan, etcd};
 
-use super::{adoption, care, encryption, kubespray, nodes, rotation, settings, token_key, upgrade};
+use super::{adoption, care, encryption, external, kubespray, nodes, rotation, settings, token_key, upgrade};
 use crate::support::operator::{Command, Operator};
 use crate::support::running_cluster::running_cluster;
 use crate::support::world::{self, bundle, copy, fresh, undisturbed};
@@ -77,8 +80,13 @@ fn names(names: &[&str]) -> Vec<String> {
     names.iter().map(|name| (*name).to_owned()).collect()
 }
 
-pub async fn write_backup(file: &Path) {
-    let (_, ctx, _) = running_cluster().await;
+/// Writes a backup with the files that a cluster of this inventory has.
+pub async fn write_backup(file: &Path, inv: &Inventory) {
+    let (fake, mut ctx, _) = running_cluster().await;
+    ctx.inventory = inv.clone().into();
+    let lacking: Vec<&str> = PKI_FILES.into_iter().filter(|path| !pki_files(inv).contains(path)).collect();
+    fake.world().machines.get_mut("cp1").unwrap().files.retain(|path, _| !lacking.contains(&path.as_str()));
+
     let mut writer = Writer::new(std::fs::File::create(file).unwrap(), &[]).unwrap();
     let (at, options) = (chrono::DateTime::from_timestamp(1_800_000_000, 0).unwrap(), Options::new("t".into(), "t", 1));
     etcd::snapshot(&ctx, "cp1", at, &mut writer, &options, &Cancel::new()).await.unwrap();
@@ -180,12 +188,49 @@ impl Case {
                     fake.world().needed_images.remove("cp3");
                 }
                 fake.world().may_go.extend(names(&["cp1", "cp2", "cp3"]));
-                write_backup(&dir.path().join("backup.tar")).await;
+                write_backup(&dir.path().join("backup.tar"), &inv).await;
                 (fake, Command::Restore(dir.path().join("backup.tar"), true, parts))
+            }
+            other => return Self::of_members(other).await,
+        };
+        Self { fake, inv, command, dir }
+    }
+
+    /// The cases in which a member of etcd leaves, in each layout of etcd.
+    async fn of_members(name: &str) -> Self {
+        let (fake, inv, command) = match name {
+            "reset of a control plane" => {
+                let inv = world::inventory();
+                (undisturbed(&inv, &bundle(&inv)).await, inv, Command::Reset(Some(names(&["cp3"]))))
+            }
+            "reset of a host of etcd" => {
+                let inv = external::inventory();
+                let fake = external::installed_cluster(&inv, &external::parts(&inv)).await;
+                (fake, inv, Command::Reset(Some(names(&["e3"]))))
+            }
+            "removal from an adopted cluster" => {
+                let (fake, parts, inv, _) = kubespray::adopted().await;
+                fake.world().needed_images.remove("cp3");
+                (fake, inv, Command::Leave(names(&["cp3"]), None, parts))
             }
             other => panic!("there is no case {other}"),
         };
-        Self { fake, inv, command, dir }
+        Self { fake, inv, command, dir: encryption::directory() }
+    }
+
+    /// Runs a command, and undoes what it did to the file of the encryption key.
+    async fn run_on(&self, operator: &Operator, fake: &FakeCluster, inv: &Inventory, command: &Command) -> Result<()> {
+        let key_file = self.dir.path().join("encryption.yaml");
+        let key = std::fs::read(&key_file).unwrap();
+        let result = operator.run(fake, inv, command).await;
+
+        for file in std::fs::read_dir(self.dir.path()).unwrap().flatten() {
+            if file.file_name().to_string_lossy().starts_with("encryption.yaml.") {
+                std::fs::remove_file(file.path()).unwrap();
+            }
+        }
+        std::fs::write(key_file, key).unwrap();
+        result
     }
 
     fn file(&self) -> PathBuf {

@@ -236,7 +236,7 @@ async fn worker_that_fails_to_install_does_not_stop_the_others() {
 async fn restore_needs_no_worker_and_apply_restarts_the_clients_of_those_that_missed_it() {
     let (inv, parts, operator) = (inventory(), bundle(&inventory()), Operator::default());
     let (fake, file) = (undisturbed(&inv, &parts).await, operator.dir.path().join("backup.tar"));
-    commands::write_backup(&file).await;
+    commands::write_backup(&file, &inv).await;
     fake.world().may_go.extend(["cp1", "cp2", "cp3"].map(str::to_owned));
     fake.world().die("w1");
     fake.world().machines.get_mut("w2").unwrap().read_only = true;

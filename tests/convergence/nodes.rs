@@ -273,7 +273,7 @@ async fn reinstalled_control_plane_joins_after_its_old_etcd_member_is_removed() 
 async fn control_plane_missing_in_the_inventory_stays_a_member_and_can_be_removed() {
     let (fake, bundle) = whole().await;
     let rest = without(&inventory("-"), &names(&["cp2"])).unwrap();
-    converge(&fake, &rest, &bundle, 1).await.unwrap();
+    assert!(converge(&fake, &rest, &bundle, 1).await.unwrap_err().contains("provision node remove cp2"));
     assert_eq!(count(&fake), (3, 5));
     // The cluster still has its name, so it can be removed.
     leave(&fake, &rest, &bundle, &["cp2"], None).await.unwrap_or_else(|e| panic!("{}", e.report()));

@@ -9,7 +9,7 @@ use crate::action::execute::context::Context;
 use crate::action::leave::execute::remove_member;
 use crate::action::{Notes, ResetHost, ResetPartial, other_runtime};
 use crate::core::error::{Error, Kind, Result};
-use crate::core::node_paths::STATE_DIR;
+use crate::core::node_paths::{ETCD_FORMED, STATE_DIR};
 use crate::core::{JOINED_FILE, StepNote};
 use crate::host::{Answer, Command, Probe, Script};
 use crate::inventory::{EtcdMode, Leftovers};
@@ -77,12 +77,18 @@ pub(crate) async fn clear(
 
 /// Removes a node from its cluster, then removes Kubernetes and everything of `provision` from the host.
 pub(crate) async fn host(ctx: &Context, host: &str, action: &ResetHost, notes: Notes<'_>) -> Result<()> {
-    let (ResetHost { node, files, units, dirs, leftovers, keeps }, shared) =
+    let (ResetHost { node, files, units, dirs, leftovers, keeps, leaves_etcd_first }, shared) =
         &other_runtime::spare(ctx, host, action).await?;
     let control_plane = ctx.inventory.control_planes().iter().any(|n| n.name == *node);
     let etcd = &ctx.inventory.etcd;
     let member = control_plane && etcd.mode == EtcdMode::Stacked || etcd.runs_on(node);
-    leave(ctx, node, member, false).await?;
+    if !leave(ctx, node, member, false).await? && *leaves_etcd_first && has_been_member(ctx, host).await? {
+        return Err(Error::failed(
+            "failed to remove the member from etcd: no other control plane answers; the host keeps its data",
+        )
+        .on(host)
+        .hint("run the same command again when `provision status` shows that the API answers"));
+    }
     clear(ctx, host, "", keeps, "clear the node", &|_| {}).await?;
     crate::action::site::execute::remove_all(ctx, host, notes).await?;
     if !leftovers.is_empty() {
@@ -99,6 +105,11 @@ pub(crate) async fn host(ctx: &Context, host: &str, action: &ResetHost, notes: N
         notes(StepNote::Text(format!("kept, because the site may own them: {named}{more}")));
     }
     if *shared { other_runtime::restore(ctx, host).await } else { Ok(()) }
+}
+
+async fn has_been_member(ctx: &Context, host: &str) -> Result<bool> {
+    let records = ctx.host(host)?.probe(&[JOINED_FILE, ETCD_FORMED].map(|path| Probe::File(path.into()))).await?;
+    Ok(records.iter().any(|record| *record != Answer::Absent))
 }
 
 async fn remove_leftovers(ctx: &Context, host: &str, leftovers: &Leftovers) -> Result<()> {

@@ -102,9 +102,9 @@ impl Found {
 fn read_cluster(inv: &Inventory, facts: &mut Facts, answers: &BTreeMap<String, Answers>) {
     // The state of the cluster is that of the first control plane in the inventory that answers and belongs to this
     // cluster.
+    let cas = facts.cluster_cas(inv).to_vec();
     for node in inv.control_planes() {
-        let is_ours =
-            |h: &HostFacts| h.state.claim.as_ref() == Some(&inv.cluster.name) || h.adoption == Adoption::Reviewed;
+        let is_ours = |host: &HostFacts| host.has_name_of(inv) && !host.has_other_ca(&cas);
         let host = facts.hosts.get_mut(&node.name).filter(|h| is_ours(h));
         let Some((host, all)) = host.zip(answers.get(&node.name)) else { continue };
         let objects = node_objects(all.to(&nodes_probe()));

@@ -9,8 +9,8 @@ use crate::core::Reading;
 use crate::core::node_paths::CNI_CONF;
 use crate::inventory::{CniPlugin, EtcdMode, Inventory, Node};
 
-/// Reports hosts whose role in the cluster is not that of the inventory, members of etcd that prevent the join of a
-/// control plane, and a cluster of which the inventory lists no control plane.
+/// Reports members of etcd that prevent the join of a control plane, and a cluster of which the inventory lists no
+/// control plane.
 pub(super) fn members(inv: &Inventory, facts: &Facts) -> Vec<Finding> {
     let mut all = Vec::new();
     let mut find = |host: &str, message: String, remedy: String| {
@@ -18,21 +18,6 @@ pub(super) fn members(inv: &Inventory, facts: &Facts) -> Vec<Finding> {
         all.push(Finding { check, host, severity: Severity::Error, message, remedy });
     };
     let is = |node: &Node, what: Membership| facts.membership(inv, node) == what;
-    for node in inv.nodes().iter().filter(|n| is(n, Membership::Member)) {
-        let other = match (node.role.is_control_plane(), runs_control_plane(facts, node)) {
-            (true, false) => ("worker", "control plane"),
-            (false, true) => ("control plane", "worker"),
-            _ => continue,
-        };
-        find(
-            &node.name,
-            format!("it is a {} of the cluster, and a {} in the inventory", other.0, other.1),
-            format!(
-                "run `provision node remove {0}`, then `provision apply`: the host joins as a {1}",
-                node.name, other.1
-            ),
-        );
-    }
     let planes = inv.control_planes();
     if facts.api_host.is_none() && planes.iter().all(|n| is(n, Membership::Absent)) {
         for worker in inv.workers().iter().filter(|n| is(n, Membership::Member)) {
@@ -105,17 +90,4 @@ pub(super) fn shares(inv: &Inventory, facts: &Facts) -> Vec<Finding> {
         }
     }
     all
-}
-
-/// Whether the host is a control plane in the cluster. The label is from the API, the static pods are from the host.
-fn runs_control_plane(facts: &Facts, node: &Node) -> bool {
-    let state = facts.hosts.get(&node.name).map(|h| &h.state);
-    let pods = state.is_some_and(|s| !s.manifests.is_empty());
-    let is_listed_so = match &facts.nodes {
-        Reading::Known(nodes) => nodes.named(&node.name).is_some_and(|o| o.is_control_plane()),
-        // The host has read its own label.
-        Reading::Unknown(_) => false,
-    };
-    let marked = state.is_some_and(|s| s.control_plane_label) || is_listed_so;
-    if node.role.is_control_plane() { pods || marked } else { pods }
 }

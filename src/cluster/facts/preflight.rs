@@ -9,6 +9,7 @@ use super::disk_checks::{free_space, mount_options};
 use super::endpoint_checks::interface;
 use super::finding::{Finding, SLOW_HOST, Severity};
 use super::firewall_checks::{closed_ports, dropped_pods};
+use super::identity::contradictions;
 use super::kubeadm_checks::{etcd_data, external_etcd, kubeadm_checks, refused_by_kubeadm};
 use super::members::{members, shares};
 use super::model::{CgroupVersion, Facts, HostFacts, INOTIFY};
@@ -63,6 +64,7 @@ pub fn preflight(inv: &Inventory, facts: &Facts) -> Vec<Finding> {
             one_host(inv, facts, &node, host, &mut all);
         }
     }
+    all.extend(contradictions(inv, facts).into_iter().map(|contradiction| contradiction.finding));
     between_hosts(inv, facts, &mut all);
     all.extend(members(inv, facts));
     all.extend(shares(inv, facts));
@@ -418,11 +420,12 @@ fn authorities(inv: &Inventory, facts: &Facts, all: &mut Vec<Finding>) {
     let cluster_cas = facts.api_host.as_ref().and_then(state).map(|s| s.ca.as_slice()).unwrap_or_default();
     for node in inv.nodes() {
         let Some(state) = state(&node.name) else { continue };
+        let is_reported = all.iter().any(|finding| finding.host == node.name && finding.check == "ca");
         let mut find = |check: &str, message: String, remedy: &str| {
             let (check, host, remedy) = (check.into(), node.name.clone(), remedy.into());
             all.push(Finding { check, host, severity: Severity::Error, message, remedy });
         };
-        if !cluster_cas.is_empty() && !state.ca.is_empty() && !state.ca.iter().any(|ca| cluster_cas.contains(ca)) {
+        if !is_reported && facts.hosts[&node.name].has_other_ca(cluster_cas) {
             let message = "its cluster CA is not that of this cluster".into();
             find(
                 "ca",

@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 
-use crate::cluster::facts::Facts;
+use crate::cluster::facts::{Contradiction, Facts, Mismatch};
 use crate::cluster::rotation::{continue_with, unfinished};
 use crate::core::error::{Error, Result};
 use crate::inventory::Inventory;
@@ -49,6 +49,11 @@ impl Operation for Renew {
         unreached.iter().for_each(|e| env.warn(format!("{}; its kubelet's certificate is not checked", e.in_short())));
         hosts.extend(workers);
         Ok(hosts)
+    }
+
+    /// The command itself refuses the certificate of a worker with another name, and renews the others.
+    fn accepts(&self, contradiction: &Contradiction) -> bool {
+        contradiction.is_worker && matches!(contradiction.kind, Mismatch::Name | Mismatch::Leftover)
     }
 
     fn need(&self, _: &str) -> Need {

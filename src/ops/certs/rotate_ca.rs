@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 
 use crate::action::rotation::execute::refuse_left_behind;
-use crate::cluster::facts::{Facts, gather_settled};
+use crate::cluster::facts::{Contradiction, Facts, Mismatch, gather_settled};
 use crate::cluster::rotation::{ClusterCa, continue_with, unfinished};
 use crate::core::Reading;
 use crate::core::error::{Error, Result};
@@ -48,6 +48,11 @@ impl Operation for RotateCa {
 
     async fn connect(&self, env: &Env, inv: &Inventory) -> Result<Hosts> {
         env.connect_fleet(inv, &inv.nodes(), Need::Needed).await
+    }
+
+    /// The command itself refuses the certificate of a worker with another name.
+    fn accepts(&self, contradiction: &Contradiction) -> bool {
+        contradiction.is_worker && matches!(contradiction.kind, Mismatch::Name | Mismatch::Leftover)
     }
 
     fn need(&self, _: &str) -> Need {

@@ -155,7 +155,9 @@ pub fn may_replace(inv: &Inventory, cluster_state: &ClusterState, old: &str, new
     Ok(())
 }
 
-pub(super) fn loses_quorum(name: &str, members: &Members, leaving: &Member) -> Error {
+/// The error when etcd would have no quorum without the member of this node.
+#[must_use]
+pub fn loses_quorum(name: &str, members: &Members, leaving: &Member) -> Error {
     let left = members.without(leaving.id);
     if left.voters == 0 {
         return Error::refused(format!("{name} is the last member of etcd, so the cluster would end"))

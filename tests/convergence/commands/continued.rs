@@ -95,6 +95,9 @@ tests! {
     killed_change_of_settings_continues_under_its_plan: "settings", 1;
     killed_reset_continues_under_its_plan: "reset", 1;
     killed_reset_of_all_hosts_continues_under_its_plan: "reset of all", 1;
+    killed_reset_of_a_control_plane_continues_under_its_plan: "reset of a control plane", 1;
+    killed_reset_of_a_host_of_etcd_continues_under_its_plan: "reset of a host of etcd", 1;
+    killed_removal_from_an_adopted_cluster_continues_under_its_plan: "removal from an adopted cluster", 2;
     killed_removal_continues_under_its_plan: "removal", 1;
     killed_removal_of_two_nodes_continues_under_its_plan: "removal of two", 2;
     killed_replacement_continues_under_its_plan: "replacement", 2;

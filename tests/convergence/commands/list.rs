@@ -16,8 +16,11 @@ const CHANGING: &[Changing] = &[
         command: "apply",
         cases: &["installation", "upgrade", "settings", "upgrade with settings", "site", "adoption", "takeover"],
     },
-    Changing { command: "reset", cases: &["reset", "reset of all"] },
-    Changing { command: "node remove", cases: &["removal", "removal of two"] },
+    Changing {
+        command: "reset",
+        cases: &["reset", "reset of all", "reset of a control plane", "reset of a host of etcd"],
+    },
+    Changing { command: "node remove", cases: &["removal", "removal of two", "removal from an adopted cluster"] },
     Changing { command: "node replace", cases: &["replacement", "replacement of a dead node"] },
     Changing { command: "node reboot", cases: &["reboot"] },
     Changing { command: "etcd defrag", cases: &["defrag"] },

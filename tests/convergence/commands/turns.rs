@@ -20,11 +20,14 @@ use crate::support::operator::{Command, Events, Operator};
 use crate::support::world::{self, INVENTORY, bundle, connect, copy, read, undisturbed};
 
 /// The cases in which no node has a turn, each with the reason.
-const WITHOUT_TURNS: [(&str, &str); 13] = [
+const WITHOUT_TURNS: [(&str, &str); 16] = [
     ("installation", "nothing serves yet"),
     ("csr", "nothing serves yet"),
     ("chart", "no host changes"),
     ("reset", "the host leaves the cluster"),
+    ("reset of a control plane", "the host leaves the cluster"),
+    ("reset of a host of etcd", "the host leaves the cluster"),
+    ("removal from an adopted cluster", "the host leaves the cluster"),
     ("removal", "the host leaves the cluster"),
     ("removal of two", "the hosts leave the cluster"),
     ("replacement", "one host leaves the cluster, and one joins it"),
