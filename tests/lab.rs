@@ -277,7 +277,7 @@ fn reset_and_rejoin(lab: &Lab, before: &str) {
     let out = lab.apply();
     assert_eq!(out.status.code(), Some(5), "{}", stderr(&out));
     let said = stderr(&out);
-    assert!(said.contains("cp1: reach: rejected") && said.contains("TCP port 6443 from w2"), "{said}");
+    assert!(said.contains("cp[1-3]: reach: rejected") && said.contains("TCP port 6443 from w2"), "{said}");
     let unasked = lab.edited("unasked.toml", |t| t.replace("[preflight]\n", "[preflight]\nignore = [\"reach\"]\n"));
     let out = lab.provision(&["apply", "-y", "-i", &unasked, "-b", &lab.bundle()]);
     assert_eq!(out.status.code(), Some(1), "{}", stderr(&out));

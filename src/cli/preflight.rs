@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use super::shared::{Global, Inputs, bundle_of, load, open_bundle, reached};
 use crate::bundle::{Bundle, requests};
 use crate::cluster::facts::{
-    Between, Facts, Finding, Severity, capacity, glibc_findings, observe, preflight as check, reach,
+    Between, Facts, Finding, Severity, by_cause, capacity, glibc_findings, observe, preflight as check, reach,
 };
 use crate::core::error::{Error, Result};
 use crate::inventory::{CHECKS, Inventory};
@@ -53,7 +53,7 @@ pub(super) async fn preflight(inputs: &Inputs, global: &Global) -> Result<ExitCo
                 "skipped": inv.skipped });
         println!("{report:#}");
     } else {
-        for f in &findings {
+        for f in by_cause(&findings) {
             println!(
                 "{:<8} {:<12} {:<13} {}\n         remedy: {}",
                 format!("{:?}", f.severity).to_lowercase(),

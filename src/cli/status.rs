@@ -13,7 +13,7 @@ use crate::core::escape::visible;
 use crate::core::refusal::lines_up_to;
 use crate::engine::{list_journals, verify_journal};
 use crate::inventory::Inventory;
-use crate::ops::{FACTS, Hosts};
+use crate::ops::{FACTS, Hosts, causes};
 use crate::plan::Observations;
 use crate::report::Format;
 use crate::status::{LastOperation, Status, StatusInput, estate, html, metrics, questions, text};
@@ -39,7 +39,7 @@ pub(super) async fn status(paths: &[PathBuf], files: &[Option<PathBuf>; 2], glob
         }
         Format::Text => {
             print!("{}", text(&status, global.verbose));
-            errors.iter().for_each(|error| eprintln!("Warning: {}", error.in_short()));
+            causes(&errors).iter().for_each(|cause| eprintln!("Warning: {cause}"));
         }
     }
     Ok(if status.healthy { ExitCode::SUCCESS } else { ExitCode::FAILURE })

@@ -14,6 +14,7 @@ use super::survey::{Hosts, Probing};
 use crate::bundle::SigningKey;
 use crate::cluster::facts::{Facts, Patience, gather};
 use crate::core::error::{Error, Kind, Result};
+use crate::core::ranges::compress;
 use crate::core::{Digest, Sink, hash_file};
 use crate::engine::{Cancel, Lease, RetryPolicy};
 use crate::host::Connector;
@@ -244,7 +245,7 @@ pub(super) fn together(mut errors: Vec<Error>, total: usize) -> Error {
         return errors.remove(0);
     }
     errors.sort_by(|a, b| a.host().cmp(&b.host()));
-    let all = errors.iter().map(|e| format!("\n  {}", e.in_short())).collect::<String>();
+    let all = causes(&errors).iter().map(|line| format!("\n  {line}")).collect::<String>();
     let kind = errors.first().map_or(Kind::Unreachable, Error::kind);
     let mut error = Error::new(kind, format!("{n} of {total} hosts cannot be used:{all}"));
     let mut seen = BTreeSet::new();
@@ -253,4 +254,20 @@ pub(super) fn together(mut errors: Vec<Error>, total: usize) -> Error {
         error = error.hint(if hosts.len() == n { hint.clone() } else { format!("{}: {hint}", hosts.join(", ")) });
     }
     error
+}
+
+/// A line for each cause of these errors, with the names of all its hosts.
+#[must_use]
+pub fn causes(errors: &[Error]) -> Vec<String> {
+    let mut causes: Vec<(String, Vec<&str>)> = Vec::new();
+    for error in errors {
+        let line = error.in_short();
+        let host = error.host().filter(|host| line.starts_with(&format!("{host}: ")));
+        let cause = &line[host.map_or(0, str::len)..];
+        match causes.iter_mut().find(|(other, _)| other == cause) {
+            Some((_, hosts)) => hosts.extend(host),
+            None => causes.push((cause.to_owned(), Vec::from_iter(host))),
+        }
+    }
+    causes.into_iter().map(|(cause, hosts)| compress(hosts) + &cause).collect()
 }

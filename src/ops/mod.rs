@@ -56,7 +56,7 @@ pub use chart::RemoveChart;
 pub use consent::{Consent, Given};
 pub use content::Content;
 pub use encryption::{encryption_configuration, refuse_other_keys};
-pub use env::{Console, Env, FACTS};
+pub use env::{Console, Env, FACTS, causes};
 pub use fleet::{Need, skip_absent};
 pub use node::{Fate, Leave};
 pub use notify::Webhook;

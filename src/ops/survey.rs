@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use crate::action::Prune;
 use crate::bundle::BundleManifest;
 use crate::cluster::facts::{
-    Between, Facts, Finding, Patience, Severity, gather_settled, glibc_findings, observe, observe_answered,
+    Between, Facts, Finding, Patience, Severity, by_cause, gather_settled, glibc_findings, observe, observe_answered,
     package_findings, preflight, reach,
 };
 use crate::cluster::release::ReleaseName;
@@ -235,8 +235,11 @@ pub fn refuse(findings: &[Finding]) -> Result<()> {
     let Some(first) = bad.first() else {
         return Ok(());
     };
-    let lines: String =
-        bad.iter().map(|f| format!("\n  {}: {}: {} ({})", f.host, f.check, f.message, f.remedy)).collect();
+    // The remedy of the first one is the hint.
+    let line = |cause: &Finding| {
+        if cause.remedy == first.remedy { format!("\n  {cause}") } else { format!("\n  {cause} ({})", cause.remedy) }
+    };
+    let lines: String = by_cause(bad.iter().copied()).iter().map(line).collect();
     Err(Error::refused(format!("{} preflight checks failed; nothing was changed:{lines}", bad.len()))
         .hint(first.remedy.clone()))
 }

@@ -107,7 +107,7 @@ async fn plan_reports_expired_certificates_and_the_renewal_restores_the_cluster(
     assert!(!fake.world().cluster_up() && !fake.world().ready("w1"));
     let said = refused(&fake, &inv).await;
     for part in [
-        "cp1: certificates: expired: ",
+        "cp[1-3]: certificates: expired: ",
         "/etc/kubernetes/pki/apiserver.crt since 2020-01-01T00:00:00Z",
         "/etc/kubernetes/admin.conf since 2020-01-01T00:00:00Z",
         "w2: certificates: expired: /var/lib/kubelet/pki/kubelet-client-current.pem since 2020-01-01T00:00:00Z",
@@ -325,7 +325,9 @@ async fn renewal_is_refused_for_an_expired_ca_or_a_failed_control_plane() {
     params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
     params.not_after = rcgen::date_time_ymd(2021, 1, 1);
     let ended = params.self_signed(&rcgen::KeyPair::from_pem(KEY).unwrap()).unwrap().pem();
-    fake.world().machines.get_mut("cp1").unwrap().write("/etc/kubernetes/pki/ca.crt", ended.as_bytes(), 0o644, 1);
+    for machine in fake.world().machines.values_mut() {
+        machine.write("/etc/kubernetes/pki/ca.crt", ended.as_bytes(), 0o644, 1);
+    }
     let error = run(&fake, &inv).await.unwrap_err();
     assert!(error.kind() == Kind::Refused && error.report().contains("a CA expired"), "{}", error.report());
 }

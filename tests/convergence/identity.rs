@@ -87,3 +87,19 @@ async fn worker_with_a_new_address_is_followed_and_a_control_plane_joins_again()
     assert_sound(&fake, "moved");
     assert!(fake.world().etcd_up("cp3"));
 }
+
+#[tokio::test(start_paused = true)]
+async fn cause_that_all_hosts_have_is_printed_once() {
+    let (fake, mut inv) = (cluster().await, inventory());
+    inv.cluster.name = "other".into();
+    let report = apply_once(&fake, &inv, &bundle(&inv)).await.unwrap_err().report();
+    assert_eq!(
+        ["it belongs to cluster", "if nothing on it is needed"].map(|words| report.matches(words).count()),
+        [1, 1],
+        "{report}"
+    );
+
+    fake.world().machines.values_mut().for_each(|machine| machine.dead = true);
+    let report = apply_once(&fake, &inv, &bundle(&inv)).await.unwrap_err().report();
+    assert_eq!(report.matches("no route to host").count(), 1, "{report}");
+}

@@ -107,9 +107,14 @@ pub fn printed_firewall_commands_are_run(lab: &Lab) {
     let out = lab.provision(&["plan", "-i", &lab.inventory(), "-b", &lab.bundle()]);
     let said = stderr(&out);
     assert_eq!(out.status.code(), Some(5), "{said}");
+    let report = lab.json("preflight", &["-i", &lab.inventory()], &[5]);
     for node in lab.nodes() {
-        let finding = said.lines().find(|line| line.contains(&format!("{node}: firewall: "))).expect(&said);
-        lab.must(&node, finding.split_once("run on the host: ").unwrap().1.trim_end_matches(')'));
+        let mut findings = report["findings"].as_array().unwrap().iter();
+        let finding =
+            findings.find(|f| f["host"] == *node && f["check"] == "firewall" && f["severity"] == "error").expect(&said);
+        let command = finding["remedy"].as_str().unwrap().split_once("run on the host: ").unwrap().1;
+        assert!(said.contains(command), "{said}");
+        lab.must(&node, command);
     }
     lab.done(&["preflight", "-i", &lab.inventory()]);
 }

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::core::ranges::compress;
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
@@ -33,4 +35,17 @@ impl std::fmt::Display for Finding {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}: {}: {}", self.host, self.check, self.message)
     }
+}
+
+/// One finding for each cause, with the names of all its hosts.
+pub fn by_cause<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> Vec<Finding> {
+    let mut causes: Vec<(Finding, Vec<&str>)> = Vec::new();
+    for finding in findings {
+        let cause = Finding { host: String::new(), ..finding.clone() };
+        match causes.iter_mut().find(|(other, _)| *other == cause) {
+            Some((_, hosts)) => hosts.push(&finding.host),
+            None => causes.push((cause, vec![&finding.host])),
+        }
+    }
+    causes.into_iter().map(|(cause, hosts)| Finding { host: compress(hosts), ..cause }).collect()
 }

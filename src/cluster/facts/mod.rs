@@ -38,7 +38,7 @@ pub use certificates::gather_certificates;
 pub use cluster_state::{ClusterState, cluster_state};
 pub use component_checks::lacking_packages;
 pub use disk_checks::lacks_space;
-pub use finding::{Finding, Severity};
+pub use finding::{Finding, Severity, by_cause};
 pub use gather::{Patience, gather, gather_settled, gather_some, observe, observe_answered, reach};
 pub use glibc::glibc_findings;
 pub use identity::{Contradiction, Mismatch, contradictions};
