@@ -287,3 +287,18 @@ fn mode_of_selinux_that_the_site_changed_later_stays() {
         is "$(after permissive enforcing permissive)" disabled"#,
     );
 }
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
+fn rules_of_the_dns_cache_and_the_tables_of_kube_proxy_are_removed() {
+    on_node(
+        r#"iptables-legacy -A INPUT -d 10.96.0.10 -m comment --comment 'NodeLocal DNS Cache: allow DNS traffic' -j ACCEPT
+        iptables-legacy -t raw -A OUTPUT -d 10.96.0.10 -m comment --comment 'NodeLocal DNS Cache: skip conntrack' -j NOTRACK
+        iptables-legacy -t raw -A OUTPUT -d 192.0.2.53 -j NOTRACK
+        nft add table ip kube-proxy; nft add table ip site
+        is "$(run remains '' '' '' | grep -c '^network')" 3
+        uninstall
+        is "$(iptables-legacy-save | grep '^-A')" '-A OUTPUT -d 192.0.2.53/32 -j NOTRACK'
+        is "$(nft list tables | grep -e site -e kube)" 'table ip site'"#,
+    );
+}

@@ -35,3 +35,19 @@ remove_chains() (
     echo 'remove the rules that jump to these chains, or reboot the host, and run the same command again' >&2
     exit 1
 )
+# NodeLocal DNS adds its rules to the built-in chains, and removes them only when it ends in order.
+# dns_cache_rules: prints each of them as "PROGRAM TABLE CHAIN ARGUMENT...".
+dns_cache_rules() (
+    for v in iptables iptables-legacy ip6tables ip6tables-legacy; do
+        "$v-save" 2>/dev/null | LC_ALL=C awk -v program=$v '/^\*/ { table = substr($0, 2) }
+            $1 == "-A" && /--comment "NodeLocal DNS Cache: / { print program, table, substr($0, 4) }'
+    done
+)
+remove_dns_cache_rules() (
+    dns_cache_rules | while read -r v table rule; do
+        printf '*%s\n-D %s\nCOMMIT\n' "$table" "$rule" | "$v-restore" -w -n 2>/dev/null
+    done
+    [ -z "$(dns_cache_rules)" ] || { echo 'failed to remove the rules of NodeLocal DNS: reboot the host' >&2; exit 1; }
+)
+# proxy_tables: prints the tables of a kube-proxy in the mode nftables, as "table FAMILY NAME".
+proxy_tables() { nft list tables 2>/dev/null | sed -n '/^table ip6\{0,1\} kube-proxy$/p'; }

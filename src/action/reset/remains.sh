@@ -5,7 +5,7 @@ spare "$3"
 for f in $1; do ! is_own_file "$f" || echo "file $f"; done
 has_entries() { echo "directory $planned"; }
 for planned in $2; do with_content has_entries "$planned" || exit 1; done
-network=$(chains_named "$own_chains" && routes_named '' $own_protocol && links_named "$own_links") || exit 1
+network=$(chains_named "$own_chains" && routes_named '' $own_protocol && links_named "$own_links" && dns_cache_rules && proxy_tables) || exit 1
 [ -z "$network" ] || printf '%s\n' "$network" | sed 's/^/network /'
 leftovers=$(
     links_named "$4" && routes_named "$6" "$7" || exit 1
