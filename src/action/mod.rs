@@ -48,6 +48,7 @@ pub mod token_key;
 mod trust;
 mod units;
 mod upgrade;
+mod virtual_address;
 
 use serde::{Deserialize, Serialize};
 
@@ -111,6 +112,7 @@ pub use trust::TrustPrograms;
 pub use units::Unit;
 pub(crate) use upgrade::kept_path;
 pub use upgrade::{KeepVersion, KubeadmUpgrade, UpgradeAddons, WaitNodeVersion};
+pub use virtual_address::ReleaseAddress;
 
 macro_rules! actions {
     ($($name:ident: $disruption:ident, $retry:ident;)*) => {
@@ -224,6 +226,7 @@ actions! {
     Gate: Quiet, Repeat;
     WaitGates: None, Repeat;
     Evacuate: MovesPods, Repeat;
+    ReleaseAddress: Membership, Repeat;
     LeaveEtcd: Membership, Repeat;
     ForgetNode: Membership, Repeat;
     UploadSettings: Quiet, Repeat;

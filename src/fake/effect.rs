@@ -122,6 +122,7 @@ impl World {
             | S::RotationKubeletPem
             | S::RotationPlaceKey
             | S::RotationPublish => self.rotation_script(name, script, args, stdin, now),
+            S::ReleaseAddress => self.release_address(name, args),
             S::Lease => self.lease(name, args),
             S::ReplaceEndpointPod => self.replace_endpoint_pod(name, args, stdin, now, half),
             S::Kubeadm => self.kubeadm(name, args, stdin, now, half),

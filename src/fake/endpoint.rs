@@ -9,6 +9,16 @@ use crate::core::node_paths::MANIFEST_DIR;
 use crate::host::Output;
 
 impl World {
+    /// Imitates the script that releases the virtual address, which the machines themselves do not have.
+    pub(super) fn release_address(&mut self, name: &str, args: &[&str]) -> Output {
+        if let ([_, _node], Some(machine)) = (args, self.machines.get_mut(name)) {
+            for pod in ["keepalived", "kube-vip"] {
+                machine.files.remove(&format!("{MANIFEST_DIR}/{pod}.yaml"));
+            }
+        }
+        done("")
+    }
+
     /// Imitates the script that replaces a pod. With `half`, it ends while the second pod runs.
     pub(super) fn replace_endpoint_pod(
         &mut self,

@@ -159,6 +159,7 @@ scripts! {
         "action/files/check_blob.sh",
         "action/addons/values.sh",
         "action/addons/release.sh";
+    ReleaseAddress "release-address": "action/power/select.sh", "action/virtual_address/release.sh";
     RemoveLeftovers "remove-leftovers":
         "host/remove.sh",
         "action/reset/iptables.sh",

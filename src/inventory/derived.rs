@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use super::EndpointMode;
 use super::component::{Component, ComponentFile};
 use super::etcd::EtcdMode;
 use super::firewall::{Firewall, FirewallMode};
@@ -35,6 +36,13 @@ impl Inventory {
     #[must_use]
     pub fn has_member_on(&self, host: &Host) -> bool {
         self.etcd.mode == EtcdMode::Stacked && host.role.is_control_plane() || self.etcd.runs_on(&host.name)
+    }
+
+    /// The address of the API that keepalived or kube-vip moves between the control planes.
+    #[must_use]
+    pub fn virtual_address(&self) -> Option<std::net::IpAddr> {
+        let is_virtual = matches!(self.endpoint.mode, EndpointMode::KeepalivedHaproxy | EndpointMode::KubeVip);
+        self.endpoint.host.as_ref().filter(|_| is_virtual)?.parse().ok()
     }
 
     /// The interface for the virtual address that the inventory names for this host.

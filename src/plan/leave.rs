@@ -122,6 +122,10 @@ pub fn removal(inv: &Inventory, cluster_state: &ClusterState, names: &[String]) 
                 "its pods are evicted before the node leaves the cluster",
             );
         }
+        // A keepalived that its peers no longer list hears none of them, and would take the address too.
+        if one.answers {
+            steps.release_address(inv, PhaseId::Leave, one.name);
+        }
         // The load balancers stop using the node while it still serves. No Service sends requests to its pods, because they
         // were evicted.
         let mut settle = |steps: &mut Steps| {

@@ -2,9 +2,10 @@
 
 use super::backup_steps::SNAPSHOT_TIMER;
 use super::metrics_steps::METRICS_TIMER;
-use super::model::{Plan, Step};
+use super::model::Plan;
 use super::network_steps::ROUTES_UNIT;
 use super::registry_steps::REGISTRY_UNIT;
+use super::steps::Steps;
 use crate::action::{self, Action};
 use crate::backup::ENCRYPTION_CONFIG;
 use crate::cluster::state::ETCD_UNIT;
@@ -77,16 +78,30 @@ fn restored_encryption_config(inv: &Inventory, name: &str) -> Option<String> {
     (is_ours && is_one_word && path.starts_with("/etc/kubernetes/")).then(|| path.clone())
 }
 
+impl Steps {
+    /// Adds the step in which a control plane that leaves gives up the virtual address, if the API has one.
+    pub(super) fn release_address(&mut self, inv: &Inventory, phase: PhaseId, name: &str) {
+        let is_plane = inv.hosts.iter().any(|host| host.name == name && host.role.is_control_plane());
+        if let Some(address) = inv.virtual_address().filter(|_| is_plane) {
+            let release = Action::ReleaseAddress(action::ReleaseAddress { address });
+            self.add(phase, name, "virtual-address", release, "a control plane that stays must have the address");
+        }
+    }
+}
+
 /// A plan that uninstalls Kubernetes from these hosts, one after the other.
 #[must_use]
 pub fn reset_plan(inv: &Inventory, names: &[String]) -> Plan {
-    let mut steps: Vec<Step> = Vec::new();
+    let has_successor = inv.control_planes().iter().any(|node| !names.contains(&node.name));
+    let mut steps = Steps::default();
     for name in names {
-        let step = Step::new(PhaseId::Reset, name, "uninstall", uninstall(inv, name), "requested with this command");
-        let previous = steps.last().map(|s| s.id.clone());
-        steps.push(step.after(previous));
+        if has_successor {
+            steps.release_address(inv, PhaseId::Reset, name);
+        }
+        steps.add(PhaseId::Reset, name, "uninstall", uninstall(inv, name), "requested with this command");
     }
-    let mut plan = Plan::of(&inv.cluster.name, steps);
+
+    let mut plan = Plan::of(&inv.cluster.name, steps.all);
     if !inv.packages.repository.is_empty() {
         plan.warnings = vec!["installed packages stay on the hosts; their local repository is removed".into()];
     }

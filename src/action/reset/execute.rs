@@ -7,6 +7,7 @@ use tokio::time::Instant;
 use crate::action::execute::cluster::kubectl;
 use crate::action::execute::context::Context;
 use crate::action::leave::execute::remove_member;
+use crate::action::virtual_address::delete_after_kill;
 use crate::action::{Notes, ResetHost, ResetPartial, other_runtime};
 use crate::core::error::{Error, Kind, Result};
 use crate::core::node_paths::{ETCD_FORMED, STATE_DIR};
@@ -72,7 +73,7 @@ pub(crate) async fn clear(
     if output.text().lines().any(|line| line == "kept") {
         notes(StepNote::Text(format!("the data of etcd that was on {host} is kept in {aside}/etcd")));
     }
-    Ok(())
+    delete_after_kill(ctx, host).await
 }
 
 /// Removes a node from its cluster, then removes Kubernetes and everything of `provision` from the host.

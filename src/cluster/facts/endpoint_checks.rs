@@ -1,4 +1,4 @@
-//! The check of the interface that carries the virtual address of the API. Pure.
+//! The checks of the virtual address of the API, and of its interface. Pure.
 
 use super::finding::Severity;
 use super::model::HostFacts;
@@ -40,5 +40,21 @@ pub(super) fn interface(
             );
         }
         _ => {}
+    }
+}
+
+/// Reports the virtual address on a host that runs no pod for it. Clients of the API would reach that host.
+pub(super) fn address_in_use(
+    inv: &Inventory,
+    node: &Node,
+    host: &HostFacts,
+    severity: Severity,
+    find: &mut impl FnMut(&str, Severity, String, &str),
+) {
+    let Some(address) = inv.virtual_address().map(|address| address.to_string()) else { return };
+    let may_hold = node.role.is_control_plane() && !host.state.manifests.is_empty();
+    if let Some(interface) = host.interface_of.get(&address).filter(|_| !may_hold) {
+        let message = format!("it has the virtual address {address} of the API on {interface}, and serves no API");
+        find("address", severity, message, "delete the address with `ip address del`, or set another endpoint.host");
     }
 }

@@ -6,7 +6,7 @@ use super::adoption::Adoption;
 use super::certificate_checks::{expired_certificates, remedy_of_silence};
 use super::clock_checks::clocks;
 use super::disk_checks::{free_space, mount_options};
-use super::endpoint_checks::interface;
+use super::endpoint_checks::{address_in_use, interface};
 use super::finding::{Finding, SLOW_HOST, Severity};
 use super::firewall_checks::{closed_ports, dropped_pods};
 use super::identity::contradictions;
@@ -131,6 +131,7 @@ fn one_host(inv: &Inventory, facts: &Facts, node: &Node, host: &HostFacts, all: 
     resources(inv, node, host, membership == Membership::Absent, new, &mut find);
     of_site(inv, node, host, new, &mut find);
     disk_and_names(host, &mut find);
+    address_in_use(inv, node, host, new, &mut find);
     // The hostname of a host with a domain is often only the first label.
     let own = [Some(node.name.as_str()), node.name.split('.').next()];
     if !own.contains(&Some(host.hostname.as_str())) {

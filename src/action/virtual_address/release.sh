@@ -1,0 +1,42 @@
+# Deletes the virtual address $1 from this host. With the name of the node as $2, the pod that manages it is removed
+# first, and the script ends when the API answers at the address again.
+address=$1 node=$2
+# keepalived and kube-vip add the address without a subnet. Any other one is the site's.
+held() { ip -o address show | awk -v a="$address" '$4 == a "/32" || $4 == a "/128" { print $4, $2 }'; }
+answers() { kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=3s get --raw /readyz >/dev/null 2>&1; }
+# tasks NAME: prints the running containers of a static pod. The kube-vip for Services is no such pod.
+tasks() {
+    for id in $(listed "$of_pods,labels.\"io.kubernetes.pod.name\"==\"$1-$node\""); do
+        ctr -n k8s.io tasks ls | awk -v id="$id" '$1 == id && $3 == "RUNNING" { print id }'
+    done 2>/dev/null
+}
+
+answered=
+if [ -n "$node" ]; then
+    [ -z "$(held)" ] || ! answers || answered=yes
+    for name in keepalived kube-vip; do
+        manifest=/etc/kubernetes/manifests/$name.yaml
+        if [ -e $manifest ]; then
+            head -n 1 $manifest | grep -q '^# Written by provision' || continue
+            rm -f $manifest || exit 1
+        fi
+
+        # The kubelet may be down. After TERM, the pod hands the address over at once.
+        signal=TERM n=0
+        while ids=$(tasks $name) && [ -n "$ids" ]; do
+            [ $((n += 1)) -le 40 ] || { echo "the pod $name does not end" >&2; exit 1; }
+            [ $n -le 20 ] || signal=KILL
+            for id in $ids; do ctr -n k8s.io tasks kill -s $signal "$id" 2>/dev/null; done
+            sleep 1
+        done
+    done
+fi
+
+held | while read -r with_prefix interface; do ip address del "$with_prefix" dev "$interface"; done
+[ -z "$(held)" ] || { echo "failed to delete the address $address" >&2; exit 1; }
+
+until=$(($(date +%s) + 60))
+while [ -n "$answered" ] && ! answers; do
+    [ "$(date +%s)" -lt $until ] || { echo "no other control plane took $address: run provision apply to restore it here" >&2; exit 1; }
+    sleep 1
+done
