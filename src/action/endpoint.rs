@@ -15,6 +15,9 @@ use crate::core::error::Result;
 use crate::core::node_paths::MANIFEST_DIR;
 use crate::host::{Answer, Command, Probe, Script};
 
+/// Exists while the replacement of the balancer of another tool may have to be rolled back.
+const REPLACING_BALANCER: &str = "/etc/provision/replacing-balancer";
+
 /// Change the manifest and the configuration of haproxy, keepalived or kube-vip, and wait until the new pod serves.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -80,7 +83,8 @@ impl Spec for ReplaceEndpointPod {
     fn probes(&self) -> Vec<Probe> {
         let standby = self.standby.iter().map(|_| Probe::File(format!("{MANIFEST_DIR}/{}-next.yaml", self.name)));
         let replaced = self.replaces.clone().filter(|path| *path != self.manifest.path).map(Probe::File);
-        self.files().flat_map(Spec::probes).chain(standby).chain(replaced).collect()
+        let unfinished = self.standby.iter().map(|_| Probe::File(REPLACING_BALANCER.into()));
+        self.files().flat_map(Spec::probes).chain(standby).chain(replaced).chain(unfinished).collect()
     }
     fn is_done(&self, _: &Answer, answers: &[Answer]) -> bool {
         let Some((files, others)) = answers.split_at_checked(self.files().count()) else { return false };

@@ -223,6 +223,11 @@ impl World {
                     _ if path.ends_with("/manifests/nginx-proxy.yml") => {
                         Some(format!("balancer={path} {}\npod {path} \n", self.machines.get(name)?.text(path)))
                     }
+                    _ if path.ends_with("/haproxy.yaml")
+                        && !self.machines.get(name)?.text(path).starts_with("# Written by provision") =>
+                    {
+                        Some(format!("pod {path} \nsite-haproxy\n"))
+                    }
                     _ if path.starts_with("/etc/kubernetes/manifests/") => Some(format!("pod {path} \n")),
                     _ => None,
                 }

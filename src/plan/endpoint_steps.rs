@@ -33,11 +33,18 @@ fn replaced_anyway(input: &Input<'_>, node: &Node) -> Option<&'static str> {
     asked.or(input.upgrading.contains(&node.name).then_some(upgrade))
 }
 
+/// Whether the site runs a haproxy beside this balancer, with the manifest that provision would write.
+fn has_other_haproxy(input: &Input<'_>, node: &Node, theirs: &SiteBalancer) -> bool {
+    let exists = input.facts.hosts.get(&node.name).is_some_and(|host| host.unmanaged.has_site_haproxy);
+    exists && !theirs.manifest.ends_with("/haproxy.yaml")
+}
+
 /// Whether the balancer of another tool stays. An interrupted replacement has left a second manifest beside it.
 fn keeps(input: &Input<'_>, node: &Node, theirs: &SiteBalancer) -> bool {
     let ours = format!("{MANIFEST_DIR}/haproxy.yaml");
     let mut pods = input.facts.hosts.get(&node.name).into_iter().flat_map(|host| &host.unmanaged.pods);
-    let has_begun = theirs.manifest != ours && pods.any(|(path, _)| *path == ours);
+    let has_begun =
+        theirs.manifest != ours && pods.any(|(path, _)| *path == ours) && !has_other_haproxy(input, node, theirs);
     is_member(input, node) && !has_begun && replaced_anyway(input, node).is_none() && theirs.serves(&input.planes)
 }
 
@@ -87,6 +94,13 @@ fn pods(input: &Input<'_>, node: &Node, init: bool) -> Result<Vec<Pod>> {
         EndpointMode::Haproxy => vec![haproxy("load balancer for the API on this host")?],
         EndpointMode::Local if !control_plane => match site_balancer(input, node) {
             Some(theirs) if keeps(input, node, theirs) => Vec::new(),
+            Some(theirs) if has_other_haproxy(input, node, theirs) => {
+                let message =
+                    format!("the balancer of the API needs {MANIFEST_DIR}/haproxy.yaml, which is a pod of the site");
+                return Err(Error::refused(format!("{message}; nothing was changed"))
+                    .on(&node.name)
+                    .hint("rename that file and its pod"));
+            }
             Some(theirs) => {
                 let stale = "the balancer of this host does not list the control planes of the inventory";
                 let (pod, of_config, why) = haproxy(replaced_anyway(input, node).unwrap_or(stale))?;

@@ -198,3 +198,14 @@ async fn takeover_with_a_new_member_and_a_change_to_another_etcd_are_refused() {
     }
     assert_eq!(snapshot(&fake), before);
 }
+
+#[tokio::test(start_paused = true)]
+async fn haproxy_of_the_site_beside_its_balancer_is_never_overwritten() {
+    let (fake, parts, mut inv, _) = adopted().await;
+    fake.world().machines.get_mut("w1").unwrap().write(HAPROXY, b"kind: Pod\n", 0o600, 1);
+    assert_eq!(plan_ids(&fake, &inv, &parts).await.unwrap(), [""; 0]);
+
+    inv.endpoint.replace_balancers = true;
+    let report = plan_ids(&fake, &inv, &parts).await.unwrap_err().report();
+    assert!(report.contains(HAPROXY) && report.contains("rename"), "{report}");
+}

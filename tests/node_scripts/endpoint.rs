@@ -88,3 +88,20 @@ fn balancer_of_the_site_is_restored_when_haproxy_does_not_serve_in_its_place() {
         flock -u 7; until [ $(wc -l <requests) -gt 5 ]; do sleep 0.1; done",
     );
 }
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
+fn balancer_of_the_site_is_restored_by_the_run_after_a_kill() {
+    on_node(
+        "m=/etc/kubernetes/manifests; exec 7>>requests; flock 7
+        kubelet site 7>&- &
+        cp old/config /etc/site.cfg; sed 's#path: /etc/provision/haproxy.cfg#path: /etc/site.cfg#' old/manifest >site.yaml
+        rm $m/haproxy.yaml; cp site.yaml $m; while [ -e /proc/$(cat pods/haproxy.pid) ] || ! kubectl; do sleep 0.1; done
+        replace bad 60 $m/site.yaml &
+        while [ -e $m/site.yaml ]; do sleep 0.1; done; pkill -KILL -f '^sh replace'
+        if replace bad 5 2>said; then exit 1; fi
+        grep 'site.yaml was restored' said; cmp site.yaml $m/site.yaml; test ! -e $m/haproxy.yaml
+        until kubectl; do sleep 0.1; done
+        flock -u 7; until [ $(wc -l <requests) -gt 5 ]; do sleep 0.1; done",
+    );
+}

@@ -110,6 +110,9 @@ covers place-file /etc/containerd/certs.d/site.test/ca.crt $state/site/record ''
 covers remove-placed-file /etc/containerd/certs.d/site.test/ca.crt $state/site/record
 printf 'eA==\n\n\n' >/input
 covers replace-endpoint-pod keepalived cp1 0 '' '' ''
+write /etc/kubernetes/manifests/nginx-proxy.yml
+printf 'eQ==\n\n\n' >/input
+covers replace-endpoint-pod haproxy cp1 0 '' '' '' /etc/kubernetes/manifests/nginx-proxy.yml
 echo '# Written by provision' >/etc/kubernetes/manifests/keepalived.yaml
 ip address add 192.0.2.200/32 dev site0
 covers release-address 192.0.2.200 cp1

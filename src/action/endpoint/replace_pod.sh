@@ -60,18 +60,26 @@ write() { { [ -z "$config" ] || put "$t/config" "$config" "$mode"; } && put "$t/
 
 old=$(serving "$name")
 if answers; then answered=yes; else answered=; fi
-if [ -n "$replaces" ] && [ -e "$replaces" ] && ! cmp -s "$t/manifest" "$replaces"; then
-    # That balancer does not share its port, so the node lacks the API for some seconds. One manifest exists at any time.
-    saved=/etc/provision/replaced-balancer.yaml
-    [ "$replaces" = "$manifest" ] || old=
+# The second file exists while a replacement may have to be rolled back. It has the path of the previous balancer, and
+# whether the API answered through it.
+saved=/etc/provision/replaced-balancer.yaml unfinished=/etc/provision/replacing-balancer
+if [ -n "$replaces" ] && [ -e "$replaces" ] && ! cmp -s "$t/manifest" "$replaces" && [ ! -e $unfinished ]; then
+    put "$replaces" $saved && echo "$replaces $answered" >"$t/unfinished" && put "$t/unfinished" $unfinished 0600 || exit 1
+fi
+if [ "$name" = haproxy ] && [ -e $unfinished ]; then
+    read -r replaces answered <$unfinished || exit 1
+    # That balancer does not share its port, so the node lacks the API for some seconds.
+    [ "$replaces" = "$manifest" ] && ! cmp -s "$t/manifest" "$manifest" || old=
     [ "$limit" -lt 60 ] || limit=60
-    put "$replaces" "$saved" && write && { [ "$replaces" = "$manifest" ] || rm -f "$replaces"; } || exit 1
+    write && { [ "$replaces" = "$manifest" ] || rm -f "$replaces"; } || exit 1
     if ! await started "$name" "$old" || { [ -n "$answered" ] && ! await answers; }; then
-        put "$saved" "$replaces" && { [ "$replaces" = "$manifest" ] || rm -f "$manifest"; }
+        put "$saved" "$replaces" && { [ "$replaces" = "$manifest" ] || rm -f "$manifest"; } || exit 1
         # Without the API, a kubelet that runs does not start a static pod again that it has ended before.
         systemctl restart kubelet
+        rm -f $unfinished
         fail "$name" "$name does not serve the API; $replaces was restored"
     fi
+    rm -f $unfinished || exit 1
     old=
 elif cmp -s "$t/manifest" "$manifest"; then
     old=

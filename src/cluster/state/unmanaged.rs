@@ -19,6 +19,9 @@ pub struct Unmanaged {
     pub drop_ins: Vec<String>,
     #[serde(skip)]
     pub balancer: Option<SiteBalancer>,
+    /// Whether the manifest `haproxy.yaml` exists, and provision did not write it.
+    #[serde(skip)]
+    pub has_site_haproxy: bool,
 }
 
 /// The static pod with which Kubespray or KubeKey balance the API on a worker.
@@ -65,6 +68,8 @@ pub fn unmanaged(answer: &Answer) -> Result<Unmanaged> {
             found.drop_ins.push(path.to_owned());
         } else if let Some(balancer) = line.strip_prefix("balancer=").and_then(SiteBalancer::read) {
             found.balancer = Some(balancer);
+        } else if line == "site-haproxy" {
+            found.has_site_haproxy = true;
         } else if !line.is_empty() {
             return Err(Error::failed("the answer has a line that is neither a static pod nor a drop-in"));
         }

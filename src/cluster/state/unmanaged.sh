@@ -5,6 +5,8 @@ for f in /etc/kubernetes/manifests/*; do
     i=$(sed -n 's/^[- ]*"\{0,1\}image"\{0,1\}: *"\{0,1\}\([^", ]*\).*/\1/p' "$f" | head -n 1)
     printf 'pod %s %s\n' "$f" "$i"
 done
+f=/etc/kubernetes/manifests/haproxy.yaml
+[ ! -f $f ] || head -n 1 $f | grep -q '^# Written by provision' || echo site-haproxy
 for d in /etc/systemd/system /etc/systemd/system.control /run/systemd/system /run/systemd/system.control; do
     for f in "$d/containerd.service.d"/*.conf "$d/kubelet.service.d"/*.conf; do
         [ -f "$f" ] && printf 'dropin %s\n' "$f"
