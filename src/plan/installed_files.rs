@@ -2,15 +2,17 @@
 //! bundle, so it checks only that they exist. Pure.
 
 use super::network_steps::ROUTES_UNIT;
+use crate::cluster::state::{ETCD_CLIENT, ETCD_UNIT};
 use crate::core::node_paths::{
     ADMIN_CONF, APPROVALS_FILE, BEFORE_KUBELET, CLUSTER_CA, CNI_CONF, CONTAINERD_CONFIG, CONTAINERD_PROGRAM,
-    CONTAINERD_UNIT, FIREWALL_RULES, FIREWALL_UNIT_FILE, JOINED_FILE, KUBELET_CONF, MANIFEST_DIR, NETWORK_CONF,
-    NETWORK_PROGRAM, SNAPSHOT_SERVICE_FILE, SNAPSHOT_TIMER_FILE, SYSCTL_FILE, UNIT_DIR,
+    CONTAINERD_UNIT, ETCD_CLIENT_DIR, ETCD_DIR, ETCD_FORMED, ETCD_INITIAL, ETCD_PROGRAM, FIREWALL_RULES,
+    FIREWALL_UNIT_FILE, JOINED_FILE, KUBELET_CONF, MANIFEST_DIR, NETWORK_CONF, NETWORK_PROGRAM, SNAPSHOT_SERVICE_FILE,
+    SNAPSHOT_TIMER_FILE, SYSCTL_FILE, UNIT_DIR,
 };
-use crate::inventory::{CniPlugin, EndpointMode, EtcdMode, Inventory, Node};
+use crate::inventory::{CniPlugin, EndpointMode, EtcdMode, Inventory, Node, Role};
 
-/// The units that run on every member, and start at every boot.
-pub const INSTALLED_UNITS: [&str; 3] = ["containerd.service", "kubelet.service", ROUTES_UNIT];
+/// The units that run on every node, and start at every boot.
+const NODE_UNITS: [&str; 3] = ["containerd.service", "kubelet.service", ROUTES_UNIT];
 
 const OF_ALL_NODES: [&str; 20] = [
     "/usr/local/bin/ctr",
@@ -44,9 +46,32 @@ const OF_CONTROL_PLANES: [&str; 6] = [
     "/usr/local/bin/etcdctl",
 ];
 
-/// The paths of the files of a node.
+/// The units of a host.
+#[must_use]
+pub fn installed_units(inv: &Inventory, node: &Node) -> Vec<&'static str> {
+    let of_node = NODE_UNITS.into_iter().filter(|_| node.role != Role::Etcd);
+    of_node.chain(inv.etcd.runs_on(&node.name).then_some(ETCD_UNIT)).collect()
+}
+
+/// The paths of the files of a host.
 #[must_use]
 pub fn installed_files(inv: &Inventory, node: &Node) -> Vec<String> {
+    let mut all = if node.role == Role::Etcd { vec!["/usr/local/bin/etcdctl".into()] } else { of_node(inv, node) };
+
+    if inv.etcd.runs_on(&node.name) {
+        all.extend([ETCD_PROGRAM.into(), ETCD_INITIAL.into(), ETCD_FORMED.into(), format!("{UNIT_DIR}/{ETCD_UNIT}")]);
+        for name in ["ca", "server", "peer"] {
+            all.extend([format!("{ETCD_DIR}/{name}.crt"), format!("{ETCD_DIR}/{name}.key")]);
+        }
+    }
+    if node.role.is_control_plane() && !inv.etcd.hosts.is_empty() {
+        let names = ["endpoints", "ca.crt", &format!("{ETCD_CLIENT}.crt"), &format!("{ETCD_CLIENT}.key")];
+        all.extend(names.map(|name| format!("{ETCD_CLIENT_DIR}/{name}")));
+    }
+    all
+}
+
+fn of_node(inv: &Inventory, node: &Node) -> Vec<String> {
     let plane = node.role.is_control_plane();
     let bridge = inv.cni.plugin == CniPlugin::Bridge;
     let has_haproxy = match inv.endpoint.mode {

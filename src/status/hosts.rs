@@ -194,7 +194,7 @@ pub(super) fn row(seen: &StatusInput<'_>, node: &Node, drift: &[Drift], leader: 
         None if inv.skips(&node.name) => Health::Attention,
         Some(Membership::Absent) if of_etcd && !row.unhealthy.is_empty() => Health::Bad,
         Some(Membership::Absent) if of_etcd => {
-            if row.drift > 0 || row.etcd == Some("learner") {
+            if row.drift > 0 || !row.lacking.is_empty() || row.etcd == Some("learner") {
                 Health::Attention
             } else {
                 Health::Healthy

@@ -4,15 +4,18 @@ use std::collections::BTreeSet;
 
 use super::input::StatusInput;
 use crate::cluster::facts::Facts;
-use crate::cluster::state::Membership;
+use crate::cluster::state::{ETCD_UNIT, Membership};
 use crate::host::{Answer, Probe};
-use crate::inventory::{Inventory, Node};
-use crate::plan::{INSTALLED_UNITS, installed_files};
+use crate::inventory::{Inventory, Node, Role};
+use crate::plan::{installed_files, installed_units};
 
 /// A node gets the files of provision in its turn of an adoption.
 fn is_installed(inv: &Inventory, facts: &Facts, node: &Node) -> bool {
-    facts.membership(inv, node) == Membership::Member
-        && facts.hosts.get(&node.name).is_some_and(|host| !host.adoption.is_pending())
+    let Some(host) = facts.hosts.get(&node.name) else { return false };
+    match node.role {
+        Role::Etcd => host.etcd.as_ref().is_some_and(|etcd| etcd.data),
+        _ => facts.membership(inv, node) == Membership::Member && !host.adoption.is_pending(),
+    }
 }
 
 /// The probe for the directory of a file, and its name there. A probe for the file would hash all programs.
@@ -26,7 +29,7 @@ pub(super) fn installed_probes(inv: &Inventory, facts: &Facts, node: &Node) -> B
     if !is_installed(inv, facts, node) {
         return BTreeSet::new();
     }
-    let units = INSTALLED_UNITS.map(|unit| Probe::Unit(unit.into()));
+    let units = installed_units(inv, node).into_iter().map(|unit| Probe::Unit(unit.into()));
     installed_files(inv, node).iter().map(|path| listing(path).0).chain(units).collect()
 }
 
@@ -42,10 +45,14 @@ pub(super) fn lacking(seen: &StatusInput<'_>, node: &Node) -> Vec<String> {
             .is_some_and(|answer| !matches!(answer, Answer::Dir(names) if names.iter().any(|n| n == name)))
     };
     let files = installed_files(seen.inv, node).into_iter().filter(is_missing).map(|path| format!("{path} is missing"));
-    let units = INSTALLED_UNITS.into_iter().filter_map(|name| match answers.get(&Probe::Unit(name.into()))? {
-        Answer::Unit(unit) if unit.enabled != "enabled" => Some(format!("{name} is not enabled")),
-        Answer::Unit(unit) if unit.active != "active" => Some(format!("{name} does not run")),
-        _ => None,
+    let units = installed_units(seen.inv, node).into_iter().filter_map(|name| {
+        match answers.get(&Probe::Unit(name.into()))? {
+            Answer::Unit(unit) if unit.enabled != "enabled" => Some(format!("{name} is not enabled")),
+            // The row of the host has this as a fault.
+            Answer::Unit(_) if name == ETCD_UNIT => None,
+            Answer::Unit(unit) if unit.active != "active" => Some(format!("{name} does not run")),
+            _ => None,
+        }
     });
     files.chain(units).collect()
 }

@@ -16,7 +16,7 @@ use crate::inventory::Inventory;
 #[must_use]
 pub fn questions(inv: &Inventory, facts: &Facts) -> BTreeMap<String, Vec<Probe>> {
     let mut asked = member_probes(inv, facts);
-    for node in inv.nodes() {
+    for node in inv.machines() {
         let probes = installed_probes(inv, facts, &node);
         if !probes.is_empty() {
             asked.entry(node.name).or_default().extend(probes);

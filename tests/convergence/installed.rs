@@ -150,6 +150,30 @@ async fn what_the_site_scales_or_edits_is_reported_and_stays() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn each_removed_file_and_the_disabled_unit_of_an_external_etcd_are_named() {
+    let inv = super::external::inventory();
+    let bundle = super::external::parts(&inv);
+    let cluster = Cluster { fake: undisturbed(&inv, &bundle).await, inv, bundle };
+
+    for host in ["cp1", "e2"] {
+        let files = cluster.fake.world().machines[host].files.clone();
+        let is_of_etcd =
+            |path: &&String| path.contains("etcd") && !path.starts_with("/var/") && !lists(&NOT_NAMED, path);
+        for path in files.keys().filter(is_of_etcd) {
+            let broken = cluster.after(|world| drop(world.machines.get_mut(host).unwrap().files.remove(path)));
+            // The only API server ends with its client certificate.
+            let is_down = !broken.fake.world().cluster_up();
+            broken.names(if is_down { "NOT HEALTHY" } else { path }, Health::Attention).await.unwrap();
+        }
+    }
+
+    let unit = "provision-etcd.service";
+    let broken =
+        cluster.after(|world| world.machines.get_mut("e2").unwrap().units.get_mut(unit).unwrap().enabled = false);
+    broken.names(&format!("{unit} is not enabled"), Health::Attention).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
 async fn each_removed_file_and_disabled_unit_is_named_and_restored() {
     let (cluster, mut problems) = (Cluster::installed(inventory()).await, Vec::new());
     for host in ["cp2", "w1"] {
