@@ -157,7 +157,7 @@ fn systemd_units_and_small_files_match_their_snapshots() {
     insta::assert_snapshot!("sysctl", template::sysctl_conf(&SYSCTLS).unwrap());
     insta::assert_snapshot!("modules", template::modules_conf(&["br_netfilter", "overlay"]).unwrap());
     insta::assert_snapshot!("pod-routes", routes_unit().unwrap());
-    insta::assert_snapshot!("before-kubelet", before_kubelet(true).unwrap());
+    insta::assert_snapshot!("before-kubelet", before_kubelet("w-1", true).unwrap());
     let inv = sample("dual-stack.toml", "1.36.2");
     let shares = ["10.244.3.0/24".parse().unwrap(), "fd00:244:0:3::/64".parse().unwrap()];
     insta::assert_snapshot!("conflist-dual-stack", template::cni_conflist(&inv, &shares, None).unwrap());

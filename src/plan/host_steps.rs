@@ -329,7 +329,10 @@ pub(super) fn containerd_service() -> Action {
 }
 
 /// The kubelet's unit and its drop-ins, each with the name and the reason of its step.
-pub(super) fn kubelet_files(inv: &Inventory) -> Result<[(&'static str, action::WriteFile, &'static str); 3]> {
+pub(super) fn kubelet_files(
+    inv: &Inventory,
+    node: &Node,
+) -> Result<[(&'static str, action::WriteFile, &'static str); 3]> {
     // Only programs of root read them.
     let private = inv.security.profile == Profile::Hardened;
     let file = |path: String, content| action::WriteFile { path, content, mode: if private { 0o600 } else { 0o644 } };
@@ -342,7 +345,7 @@ pub(super) fn kubelet_files(inv: &Inventory) -> Result<[(&'static str, action::W
         ),
         (
             "kubelet-before",
-            file(BEFORE_KUBELET.into(), before_kubelet(refuses_swap(inv))?),
+            file(BEFORE_KUBELET.into(), before_kubelet(&node.name, refuses_swap(inv))?),
             "the kernel settings, swap and /etc/hosts must be right at each start of the kubelet",
         ),
     ])
@@ -377,7 +380,7 @@ fn runtime(input: &Input<'_>, node: &Node, steps: &mut HostSteps<'_>) -> Result<
     if adopts(input.facts, node) {
         return Ok(());
     }
-    for (what, file, why) in kubelet_files(inv)? {
+    for (what, file, why) in kubelet_files(inv, node)? {
         add(what, Action::WriteFile(file), why);
     }
     super::endpoint_steps::before_start(input, node, &mut add)?;
@@ -386,10 +389,13 @@ fn runtime(input: &Input<'_>, node: &Node, steps: &mut HostSteps<'_>) -> Result<
     if input.upgrading.contains(&node.name) || in_turn {
         return Ok(());
     }
+    // systemd must read the drop-in. A kubelet that serves needs it only at its next start, and any other one restarts.
+    let with_drop_in = When::DriftOrWith(vec![StepId::new(PhaseId::Runtime, &node.name, "kubelet-before")]);
     if has_kubelet_turn(input, node) {
         let name = "kubelet.service".into();
         let start = action::Unit { name, enabled: true, active: Some(true), started_after: Vec::new() };
         add("kubelet-service", Action::Unit(start), "the kubelet must run");
+        steps.when(with_drop_in);
         return Ok(());
     }
     add(
@@ -397,6 +403,7 @@ fn runtime(input: &Input<'_>, node: &Node, steps: &mut HostSteps<'_>) -> Result<
         kubelet_unit(member),
         if member { "the kubelet must run with the installed files" } else { "the kubelet must start at every boot" },
     );
+    steps.when(with_drop_in);
     Ok(())
 }
 

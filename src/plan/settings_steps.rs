@@ -248,7 +248,7 @@ impl<'a> Settings<'a> {
         changes
             .extend(site_steps::in_turn(self.input, node, Some(self.api_host)).into_iter().map(FileChange::into_part));
         changes.extend(self.runtime(node)?);
-        let units = kubelet_files(inv)?.map(|(_, file, _)| file).into();
+        let units = kubelet_files(inv, node)?.map(|(_, file, _)| file).into();
         let kubelet = Action::KubeletSettings(action::KubeletSettings { units, ..self.kubelet_settings(node)? });
         changes.push(Part::new("kubelet", kubelet, "the kubelet must run with the unit of provision"));
         let mut completions = Vec::new();
