@@ -22,6 +22,7 @@ mod held;
 mod identity;
 mod installed;
 mod kubeconfig;
+mod kubelet_repair;
 mod kubespray;
 mod lease;
 mod monitoring;

@@ -6,6 +6,7 @@
 mod absent;
 mod addons;
 pub(crate) mod backup;
+mod bootstrap;
 mod certificates;
 mod checks;
 mod control_plane;
@@ -57,6 +58,7 @@ use self::execute::context::WrittenFile;
 pub use absent::{HoldNodes, RollOut};
 pub use addons::{ApplyDefinitions, ApplyManifest, HelmRelease, UninstallRelease, WaitComponent};
 pub use backup::{DrillSnapshot, FetchSnapshot, ReadBackupFiles, SaveSnapshot, SendSnapshot};
+pub use bootstrap::BootstrapKubelet;
 pub use certificates::{CreateKeys, PlaceCertificates, ShareServiceAccounts};
 pub use checks::{CheckComponent, UNCHECKED};
 pub use control_plane::{RestartPods, WaitControlPlane, WaitStaticPods};
@@ -241,6 +243,7 @@ actions! {
     WaitEtcdLeader: None, Repeat;
     SignKubeletCertificates: Quiet, Repeat;
     RenewKubelet: RestartsService, Repeat;
+    BootstrapKubelet: RestartsService, Repeat;
     ApproveServing: Quiet, Repeat;
     ShareServiceAccounts: Quiet, Repeat;
     StoreCas: Quiet, Repeat;

@@ -70,7 +70,22 @@ impl World {
     /// Whether the client certificate of the kubelet has not expired. A kubelet with an expired one ends at its next
     /// start, or within minutes.
     pub(super) fn kubelet_works(&self, name: &str) -> bool {
-        !self.ended(name, &[KUBELET_CLIENT, KUBELET_CONF, PLACED_KUBELET])
+        !self.ended(name, &[KUBELET_CLIENT, KUBELET_CONF, PLACED_KUBELET]) && !self.has_lost_certificate(name)
+    }
+
+    pub(super) fn has_lost_certificate(&self, name: &str) -> bool {
+        self.machines.get(name).is_some_and(|m| m.text(KUBELET_CONF).contains(KUBELET_CLIENT) && !m.has(KUBELET_CLIENT))
+    }
+
+    /// Imitates the script in which a kubelet requests a certificate with a bootstrap token.
+    pub(super) fn bootstrap_kubelet(&mut self, name: &str, token: &[u8], now: u64) -> Output {
+        let is_accepted = self.api_answers(name) && self.tokens.contains(String::from_utf8_lossy(token).trim());
+        let Some(machine) = self.machines.get_mut(name).filter(|_| is_accepted) else {
+            return broken(1, "Unauthorized");
+        };
+        machine.write(KUBELET_CLIENT, CA.as_bytes(), 0o600, now);
+        machine.start("kubelet.service", now);
+        done("")
     }
 
     /// Imitates `provision` on a control plane, which signs certificates there.

@@ -123,6 +123,7 @@ impl World {
             | S::RotationPlaceKey
             | S::RotationPublish => self.rotation_script(name, script, args, stdin, now),
             S::ReleaseAddress => self.release_address(name, args),
+            S::BootstrapKubelet => self.bootstrap_kubelet(name, stdin, now),
             S::Lease => self.lease(name, args),
             S::ReplaceEndpointPod => self.replace_endpoint_pod(name, args, stdin, now, half),
             S::Kubeadm => self.kubeadm(name, args, stdin, now, half),

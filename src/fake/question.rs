@@ -241,7 +241,7 @@ impl World {
         let manifests = manifests.into_iter().filter(|c| m.has(&format!("/etc/kubernetes/manifests/{c}.yaml")));
         let line = |path: &str| Some(m.text(path).trim().to_owned()).filter(|text| !text.is_empty());
         let units = ["provision-kubeadm-join", "provision-kubeadm-init"];
-        let can_ask = m.has("/etc/kubernetes/kubelet.conf") && m.has("/usr/local/bin/kubectl");
+        let can_ask = !node.is_empty() && m.has("/etc/kubernetes/kubelet.conf") && m.has("/usr/local/bin/kubectl");
         let object = (can_ask && self.api_answers(name) && self.kubelet_works(name)).then(|| self.nodes.get(node));
         let state = NodeState {
             kubelet_conf: m.has("/etc/kubernetes/kubelet.conf"),
@@ -258,6 +258,7 @@ impl World {
             restoring: m.has("/etc/provision/restoring"),
             renewing: m.has(RENEWING),
             stopped: m.has(STOPPED),
+            lost_certificate: self.has_lost_certificate(name),
             claim: line("/etc/provision/cluster"),
             bundle: line(BUNDLE_FILE).and_then(|serial| serial.parse().ok()).unwrap_or(0),
             joined: m.has("/etc/provision/joined"),

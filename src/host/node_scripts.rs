@@ -38,6 +38,7 @@ scripts! {
     ApiAnswers "api-answers": "action/join/api_answers.sh";
     Append "append": "action/execute/append.sh";
     ApproveCertificates "approve-certificates": "action/serving/approve_certificates.sh";
+    BootstrapKubelet "bootstrap-kubelet": "action/settings/kubelet_up.sh", "action/bootstrap/kubelet.sh";
     CheckComponent "check-component": "action/checks/check.sh";
     Clear "clear":
         "host/remove.sh",

@@ -1,4 +1,5 @@
-//! The steps for workers that missed a renewal of certificates, or phases of the rotation of a CA.
+//! The steps for workers that missed a renewal of certificates, or phases of the rotation of a CA, and for kubelets
+//! without a certificate.
 
 use super::Site;
 use super::chain::{joined, stages};
@@ -10,7 +11,7 @@ use crate::cluster::kubeadm::Expired;
 use crate::cluster::rotation::{ClusterCa, RotationPhase, Workloads, continue_with, unfinished};
 use crate::core::Reading;
 use crate::core::error::Result;
-use crate::plan::{Plan, Rotation, rotation_steps};
+use crate::plan::{Plan, Rotation, bootstrap_steps, rotation_steps};
 
 /// The plan of `apply` when workers need new certificates before anything else. Its later steps are the usual ones.
 pub(super) async fn catch_up(site: &Site<'_>, bundle: &BundleManifest) -> Result<Option<Plan>> {
@@ -21,22 +22,28 @@ pub(super) async fn catch_up(site: &Site<'_>, bundle: &BundleManifest) -> Result
     }
     let is_due = |name: &String, host: &HostFacts| {
         let is_ours = inv.may_skip(name) && !inv.is_outside(name) && host.state.claim == first.state.claim;
-        is_ours && (host.state.renewing || host.expired().iter().any(Expired::is_of_kubelet))
+        is_ours
+            && !inv.certificates.is_external()
+            && (host.state.renewing || host.expired().iter().any(Expired::is_of_kubelet))
     };
     let due: Vec<&String> =
         facts.hosts.iter().filter(|(name, host)| is_due(name, host)).map(|(name, _)| name).collect();
-    if due.is_empty() || inv.certificates.is_external() {
+    let mut steps = bootstrap_steps(inv, facts);
+    let repaired: Vec<&String> = due.iter().copied().chain(steps.iter().map(|step| &step.host)).collect();
+    if repaired.is_empty() {
         return Ok(None);
     }
     let mut renewed = facts.clone();
-    for (_, host) in renewed.hosts.iter_mut().filter(|(name, _)| due.contains(name)) {
+    for (_, host) in renewed.hosts.iter_mut().filter(|(name, _)| repaired.contains(name)) {
         (host.certificates, host.state.node) = (HostCertificates::default(), Some(true));
     }
     let mut nodes = facts.nodes.require()?.clone();
-    nodes.iter_mut().filter(|object| due.contains(&&object.name)).for_each(|object| object.ready = true);
+    nodes.iter_mut().filter(|object| repaired.contains(&&object.name)).for_each(|object| object.ready = true);
     renewed.nodes = Reading::Known(nodes);
     let then = joined(stages(inv, bundle, site.hosts, &renewed, site.env.probing).await?);
-    let steps = of_workers(&site.probes(), facts, &due).await?;
+    if !due.is_empty() {
+        steps.extend(of_workers(&site.probes(), facts, &due).await?);
+    }
     Ok((!steps.is_empty()).then(|| Plan { later: [then.steps.clone(), then.later.clone()].concat(), steps, ..then }))
 }
 

@@ -243,6 +243,7 @@ pub(super) fn with_faults(seen: &StatusInput<'_>, hosts: &mut [HostRow]) {
         }
         if let Some(host) = seen.facts.hosts.get(&row.name) {
             row.faults.extend(host.unreadable.clone());
+            row.faults.extend(host.state.lost_certificate.then(|| "the certificate of its kubelet is gone".into()));
             // Every member has the certificate of the CA.
             let has_none = row.state == "member" && host.certificates.all.is_empty();
             if has_none || host.certificates.unreadable.is_some() {

@@ -119,6 +119,8 @@ covers release-address 192.0.2.200 cp1
 
 write /run/provision/settings/kubeadm.yaml /run/provision/settings/pki/old /run/provision/settings/flags
 covers control-plane-settings /run/provision/settings/kubeadm.yaml yes '' $state/settings
+echo '    server: https://192.0.2.1:6443' >/etc/kubernetes/kubelet.conf && echo token >/input
+covers bootstrap-kubelet cp1
 covers kubelet-settings cp1 /run/provision/settings/flags $state/settings ''
 write $state/settings/containerd-before/config.toml
 covers runtime-settings 'done' $state/settings/containerd-before

@@ -62,10 +62,7 @@ pub(crate) async fn join(ctx: &Context, host: &str, action: &KubeadmJoin) -> Res
         let config = with_discovery(&action.config, &credentials.discovery())?;
         let result =
             run_kubeadm(ctx, host, "join", &config, &action.skip_phases, &action.ignore_preflight_errors).await;
-        // The token is only for this join. If it cannot be deleted, it expires after 15 minutes.
-        let id = credentials.token.expose_secret().split('.').next().unwrap_or_default().to_owned();
-        let delete = kubeadm(["token", "delete", &id]).timeout(Duration::from_secs(20));
-        let _ = ctx.run(join_host, &delete).await;
+        delete_token(ctx, join_host, &credentials.token).await;
         return result;
     }
     Err(Error::failed("no control plane gave credentials for the join")
@@ -98,17 +95,23 @@ fn kubeadm<'a>(args: impl IntoIterator<Item = &'a str>) -> Command {
         .env("KUBECONFIG", "/etc/kubernetes/admin.conf")
 }
 
+/// Creates a bootstrap token on a control plane.
+pub(crate) async fn create_token(ctx: &Context, through: &str) -> Result<SecretString> {
+    let command = kubeadm(["token", "create", "--ttl", "15m", "--description", "provision"]).secret();
+    let output = ctx.must(through, command, "create a join token").await?;
+    token(&output.text()).map_err(|e| e.on(through))
+}
+
+/// A token is only for one node. If it cannot be deleted, it expires after 15 minutes.
+pub(crate) async fn delete_token(ctx: &Context, through: &str, token: &SecretString) {
+    let id = token.expose_secret().split('.').next().unwrap_or_default();
+    let _ = ctx.run(through, &kubeadm(["token", "delete", id]).timeout(Duration::from_secs(20))).await;
+}
+
 /// Creates credentials for one join. The token expires after 15 minutes and the certificate key after 2 hours, so
 /// neither is kept for the next join.
 async fn credentials(ctx: &Context, join_host: &str, uploads: bool) -> Result<Credentials> {
-    let made = ctx
-        .must(
-            join_host,
-            kubeadm(["token", "create", "--ttl", "15m", "--description", "provision"]).secret(),
-            "create a join token",
-        )
-        .await?;
-    let token = token(&made.text()).map_err(|e| e.on(join_host))?;
+    let token = create_token(ctx, join_host).await?;
     let certificate_key = if uploads { Some(upload_certs(ctx, join_host).await?) } else { None };
     let Answer::File(file) = ctx.probe(join_host, Probe::Content(CLUSTER_CA.into())).await? else {
         return Err(Error::failed(format!("there is no {CLUSTER_CA}")).on(join_host));

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures::StreamExt as _;
 
 use crate::cluster::kubeadm::{Certificate, certificates};
-use crate::cluster::state::certs_probe;
+use crate::cluster::state::{certs_probe, local_state_probe, node_state};
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::ETCD_DIR;
 use crate::host::{Answer, Host};
@@ -37,7 +37,8 @@ pub async fn gather_certificates(
 }
 
 async fn read_certificates(host: &dyn Host, more: &[&str]) -> Result<Vec<Certificate>> {
-    let answer = host.probe(&[certs_probe(more)]).await?.pop().unwrap_or(Answer::Absent);
+    let mut answers = host.probe(&[certs_probe(more), local_state_probe()]).await?.into_iter();
+    let answer = answers.next().unwrap_or(Answer::Absent);
     let found = certificates(answer.output().map_err(|_| {
         Error::failed(format!("failed to read the certificates: {}", answer.transcript().1.trim().replace('\n', "; ")))
     })?)?;
@@ -45,6 +46,9 @@ async fn read_certificates(host: &dyn Host, more: &[&str]) -> Result<Vec<Certifi
         return Err(Error::failed("the host has no certificate of Kubernetes").hint(
             "`provision status` shows which hosts are members; remove a host that must not be one from the inventory",
         ));
+    }
+    if node_state(&answers.next().unwrap_or(Answer::Absent))?.lost_certificate {
+        return Err(Error::failed("the client certificate of the kubelet is gone").hint("run `provision apply`"));
     }
     Ok(found)
 }

@@ -36,6 +36,9 @@ pub struct NodeState {
     /// `cluster stop` has stopped the cluster, or begun to.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stopped: bool,
+    /// The file with the client certificate of the kubelet and its key is gone.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lost_certificate: bool,
     /// The name of the cluster to which `provision` assigned this host.
     pub claim: Option<String>,
     /// The serial number of the newest bundle that the cluster has used; 0 when the host records none.
@@ -60,6 +63,12 @@ pub fn node_state_probe(node: &str) -> Probe {
     Query::NodeState.probe(&[node])
 }
 
+/// As [`node_state_probe`], without the node object, so that it does not wait for the API.
+#[must_use]
+pub fn local_state_probe() -> Probe {
+    node_state_probe("")
+}
+
 /// Reads the answer to [`node_state_probe`].
 pub fn node_state(answer: &Answer) -> Result<NodeState> {
     let fields = answer.fields()?;
@@ -74,6 +83,7 @@ pub fn node_state(answer: &Answer) -> Result<NodeState> {
         restoring: fields.has("restoring", "yes"),
         renewing: fields.has("renewing", "yes"),
         stopped: fields.has("stopped", "yes"),
+        lost_certificate: fields.has("lost_certificate", "yes"),
         claim: fields.optional("claim"),
         bundle: fields.parsed("bundle").unwrap_or(0),
         joined: fields.flag("joined")?,

@@ -1,4 +1,5 @@
 # Prints the cluster of this host and whether its membership is complete, as key=value lines.
+# $1 the name of its node. Without one, the API is not asked.
 export PATH=$PATH:/usr/local/bin
 yes_no() { if test "$2" "$3"; then echo "$1=yes"; else echo "$1=no"; fi; } # KEY TEST PATH
 yes_no kubelet_conf -s /etc/kubernetes/kubelet.conf
@@ -25,7 +26,9 @@ if is_active provision-kubeadm-init.service provision-kubeadm-join.service provi
     for u in provision-kubeadm-init provision-kubeadm-join; do ! is_active $u.service || echo "running=$u"; done
     ! is_active provision-kubeadm-upgrade.service || echo upgrading=yes
 fi
-if [ -s /etc/kubernetes/kubelet.conf ] && command -v kubectl >/dev/null; then
+certificate=/var/lib/kubelet/pki/kubelet-client-current.pem
+if [ ! -s $certificate ] && grep -qs "client-certificate: *$certificate" /etc/kubernetes/kubelet.conf; then echo lost_certificate=yes; fi
+if [ -n "$1" ] && [ -s /etc/kubernetes/kubelet.conf ] && command -v kubectl >/dev/null; then
     # kubectl repeats its discovery when the API hangs, so the limit is that of three requests.
     if out=$(timeout 25 kubectl --kubeconfig /etc/kubernetes/kubelet.conf --request-timeout=8s get node "$1" -o 'jsonpath={.metadata.labels}' 2>&1); then
         echo node=yes
