@@ -118,6 +118,7 @@ fn node_of_kubespray(name: &str, node: &mut FoundNode) {
     for path in ["pki/secrets.yaml", "admission/admission.yaml", "admission/limits.yaml"] {
         node.files.insert(format!("/etc/kubernetes/{path}"), file("hunter2"));
     }
+    node.entries.insert("/etc/kubernetes/admission".into(), 2);
     let ca = "/etc/ssl/etcd/ssl/ca.pem";
     let settings = [
         ("name", "etcd1"),
@@ -334,5 +335,28 @@ fn empty_or_failed_answer_is_no_cluster_and_no_node() {
         [Answer::printed(""), Answer::printed("defaults=!\nhostname=a\n"), Answer::exited(1, "refused"), Answer::Absent]
     {
         assert!(FoundCluster::read(&answer).is_err() && FoundNode::read(&[answer]).is_err());
+    }
+}
+
+#[test]
+fn mount_with_more_than_its_copies_stays_and_each_copy_has_a_digest() {
+    let copied = inventory(&described(&kubespray(), node_of_kubespray)).adopt_files;
+    assert!(copied["n1"].contains_key("/etc/kubernetes/admission/limits.yaml"), "{copied:?}");
+
+    let cases = [
+        (3, "--v=2"),
+        (2, "--audit-log-path=/etc/kubernetes/logs/audit.log"),
+        (2, "--audit-log-path=/etc/kubernetes/limits.yaml"),
+    ];
+    for (entries, argument) in cases {
+        let (draft, pods) = described_with_pods(&kubespray(), |name, node| {
+            node_of_kubespray(name, node);
+            node.entries.values_mut().for_each(|count| *count = entries);
+            for pod in node.pods.values_mut() {
+                pod["spec"]["containers"][0]["command"].as_array_mut().unwrap().push(argument.into());
+            }
+        });
+        assert_eq!(pods["kube-apiserver"]["spec"]["volumes"][0]["hostPath"]["path"], "/etc/kubernetes/admission");
+        assert!(with(&draft, Verdict::Kept).concat().contains("the mount of /etc/kubernetes/admission"), "{argument}");
     }
 }

@@ -187,6 +187,10 @@ pub struct Inventory {
     /// read on it. Keep the table afterwards: the CNI plugins of these nodes are not changed.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub adopt: BTreeMap<String, String>,
+    /// For each node of `adopt`, the digests of the files that `provision adopt` copied from it, by path. The adoption of a
+    /// node is refused when one of them has changed since.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub adopt_files: BTreeMap<String, BTreeMap<String, String>>,
     /// The hosts.
     #[serde(default)]
     pub hosts: Vec<Host>,

@@ -84,3 +84,16 @@ async fn adoption_without_a_review_of_the_present_state_or_with_an_upgrade_is_re
     fake.world().machines.get_mut("w2").unwrap().write("/etc/default/kubelet", b"edited", 0o644, 1);
     refused(&inv, &own, "w2: membership: its CA, static pods, kubelet or containerd differ").await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn adoption_is_refused_after_an_edit_of_a_file_that_was_copied() {
+    const POLICY: &str = "/etc/kubernetes/audit/policy.yaml";
+    let (fake, bundle, text) = foreign().await;
+    let digest = provision::core::Digest::of(b"copied");
+    let inv = reviewed(&fake, &format!("{text}[adopt_files.cp2]\n'{POLICY}' = '{digest}'\n")).await;
+    fake.world().machines.get_mut("cp2").unwrap().write(POLICY, b"copied", 0o600, 1);
+    plan_ids(&fake, &inv, &bundle).await.unwrap();
+
+    fake.world().machines.get_mut("cp2").unwrap().write(POLICY, b"edited", 0o600, 1);
+    assert!(plan_ids(&fake, &inv, &bundle).await.unwrap_err().report().contains("run `provision adopt` again"));
+}

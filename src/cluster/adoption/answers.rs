@@ -178,6 +178,8 @@ pub struct FoundNode {
     pub units: [String; 2],
     /// The text files that the static pods, the units and containerd read, by path.
     pub files: BTreeMap<String, FoundFile>,
+    /// The number of entries in each directory that a static pod mounts, by path.
+    pub entries: BTreeMap<String, usize>,
     pub etcd: Option<FoundMember>,
 }
 
@@ -264,6 +266,11 @@ impl FoundNode {
             lost_ca: fields.optional("lost_ca"),
             units: [decoded(fields, "kubelet_unit")?, decoded(fields, "containerd_unit")?],
             files: files(fields),
+            entries: fields
+                .prefixed("entries.")
+                .into_iter()
+                .filter_map(|(dir, count)| Some((dir, count.trim().parse().ok()?)))
+                .collect(),
             etcd: fields.optional("etcd_version").map(|version| member(fields, version)).transpose()?,
         })
     }

@@ -47,6 +47,10 @@ pub fn describe_cluster(draft: &mut Draft, found: &FoundCluster, name: Option<&s
         let what = format!("kubeadm's clusterName {} becomes {name}", text(&config["clusterName"]));
         draft.changed("", what, "none; it is the name of the context in new kubeconfigs");
     }
+    if ["kubernetes", "cluster-local"].contains(&name.as_str()) {
+        let detail = "clusters with one name share their journals and their lock on this machine: pass --name";
+        draft.kept("", format!("the name {name}, which is the default of its installer"), detail);
+    }
     draft.set(&["cluster"], json!({ "name": name, "version": release(version), "arch": arch }));
     (draft.report.cluster, draft.report.version) = (name, release(version).into());
     draft.report.installer = "kubeadm".into();

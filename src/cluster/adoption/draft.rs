@@ -86,7 +86,7 @@ impl Draft {
     /// The text of the inventory.
     pub fn text(&self) -> Result<String> {
         let mut tables: Vec<(&String, &Value)> = self.tables.as_object().into_iter().flatten().collect();
-        let last = |name: &str| ["hosts", "adopt"].iter().position(|own| *own == name);
+        let last = |name: &str| ["hosts", "adopt", "adopt_files"].iter().position(|own| *own == name);
         tables.sort_by_key(|(name, _)| (last(name), ORDER.iter().position(|own| own == name).unwrap_or(ORDER.len())));
         let mut out =
             "# Written by `provision adopt`: the cluster as it runs. Change it after the first apply.\n".to_owned();

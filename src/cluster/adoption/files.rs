@@ -8,9 +8,12 @@ use super::draft::Draft;
 use super::static_pods::TABLES;
 use super::tree::{command_of, text};
 use super::units::unit_settings;
+use crate::core::Digest;
 use crate::core::node_paths::{KUBERNETES_DIR, PKI_DIR, UNIT_DIR};
 use crate::inventory::{Inventory, RegistryMode};
 
+/// The arguments that name a file which the component writes.
+const OUTPUTS: [&str; 2] = ["--audit-log-path", "--log-file"];
 const MIRRORS: &str = "/etc/containerd/certs.d/";
 
 /// Whether a path is safe below a directory of the operator.
@@ -63,6 +66,7 @@ pub(super) fn describe_files(draft: &mut Draft, inv: &Inventory, nodes: &Nodes) 
         }
     }
     draft.set(&["files"], files);
+    record_copies(draft, nodes);
 }
 
 /// A mount of a static pod.
@@ -97,13 +101,39 @@ fn files_of(mount: &Mount, first: &FoundNode, values: &[&str]) -> Vec<(String, S
     if is_read { all } else { Vec::new() }
 }
 
+/// Whether these files of [`files_of`] are all that the component uses of the mount on this node.
+fn is_whole(mount: &Mount, files: &[(String, String)], node: &FoundNode, arguments: &[(&str, &str)]) -> bool {
+    if node.files.contains_key(&mount.on_host) {
+        return !arguments.iter().any(|(name, path)| OUTPUTS.contains(name) && *path == mount.in_pod);
+    }
+
+    // The certificates have a mount of their own, which may be inside this one.
+    let prefix = format!("{}/", mount.in_pod);
+    let mut inside = arguments.iter().filter(|(_, path)| path.starts_with(&prefix) && !path.starts_with(PKI_DIR));
+    node.entries.get(&mount.on_host) == Some(&files.len())
+        && inside.all(|(name, path)| !OUTPUTS.contains(name) && files.iter().any(|(in_pod, _)| in_pod == path))
+}
+
 /// Replaces the mounts of the static pods by `files` of their components, where all control planes have the same files.
 pub fn take_component_files(draft: &mut Draft, nodes: &mut Nodes) {
     for (component, table) in TABLES.into_iter().filter(|(component, _)| *component != "etcd") {
         let planes = || nodes.values().filter(|node| node.pods.contains_key(component));
         let Some((first, pod)) = planes().find_map(|node| Some((node, node.pods.get(component)?))) else { continue };
         let command = pod["spec"]["containers"][0]["command"].as_array().into_iter().flatten();
-        let values: Vec<&str> = command.filter_map(|word| Some(text(word).split_once('=')?.1)).collect();
+        let arguments: Vec<(&str, &str)> = command.filter_map(|word| text(word).split_once('=')).collect();
+        let values: Vec<&str> = arguments.iter().map(|(_, value)| *value).collect();
+
+        let mut whole = Vec::new();
+        for mount in mounts(pod) {
+            let files = files_of(&mount, first, &values);
+            if planes().all(|node| is_whole(&mount, &files, node, &arguments)) {
+                whole.push(mount);
+            } else if !files.is_empty() {
+                let what = format!("the mount of {} in {component}, which has more than its settings", mount.on_host);
+                draft.kept("", what, "copy it to a new control plane before that one joins");
+            }
+        }
+
         let (mut files, mut volumes, mut moved) = (Vec::new(), Vec::new(), Vec::new());
         let mut take = |paths: &[(String, String)]| {
             let copies: Option<Vec<&FoundFile>> =
@@ -116,9 +146,8 @@ pub fn take_component_files(draft: &mut Draft, nodes: &mut Nodes) {
             }
             copies.is_some_and(|all| !all.is_empty())
         };
-        volumes.extend(
-            mounts(pod).into_iter().filter(|mount| take(&files_of(mount, first, &values))).map(|mount| mount.volume),
-        );
+        volumes
+            .extend(whole.into_iter().filter(|mount| take(&files_of(mount, first, &values))).map(|mount| mount.volume));
         // Nothing can be mounted inside the directory of the certificates.
         for on_host in values.iter().filter(|path| first.files.contains_key(**path)) {
             let in_pod = on_host.strip_prefix(PKI_DIR).map(|name| format!("{KUBERNETES_DIR}{name}"));
@@ -139,6 +168,17 @@ pub fn take_component_files(draft: &mut Draft, nodes: &mut Nodes) {
                     .iter()
                     .find_map(|(to, from)| Some(format!("{}={to}", text(word).strip_suffix(&format!("={from}"))?)));
                 *word = renamed.map_or_else(|| word.take(), Value::from);
+            }
+        }
+    }
+}
+
+/// Sets `[adopt_files]`, so that `apply` notices an edit of a file that it would replace by its copy.
+fn record_copies(draft: &mut Draft, nodes: &Nodes) {
+    for (name, node) in nodes {
+        for (path, file) in &node.files {
+            if draft.copies.contains_key(&format!("{}{path}", draft.directory)) {
+                draft.set(&["adopt_files", name, path], Digest::of(file.content.expose().as_bytes()).to_string());
             }
         }
     }

@@ -11,7 +11,10 @@ pods() { cat /etc/kubernetes/manifests/kube-apiserver.yaml /etc/kubernetes/manif
 pods | sed -n '/hostPath:/,/path:/s/^ *path: *//p' | sort -u | while read -r path; do
     case $(readlink -f "$path") in
     "$pki" | /etc/ssl/* | /etc/pki* | */ca-certificates | /var/log* | /usr/* | /run/* | /etc | /etc/kubernetes) ;;
-    *) show "$path" "$path"/* ;;
+    *)
+        show "$path" "$path"/*
+        # Directories, sockets, and hidden or large files are not printed.
+        [ ! -d "$path" ] || echo "entries.$path=$(find "$path/" -mindepth 1 -maxdepth 1 | wc -l)" ;;
     esac
 done
 pods | sed -n -e "s|^ *- --[^=]*=$pki/||p" -e 's|^ *- --[^=]*=/etc/kubernetes/pki/||p' | sort -u | while read -r name; do

@@ -46,8 +46,13 @@ pub enum Adoption {
 }
 
 impl Adoption {
-    /// `allowed` is the host's entry in `[adopt]`, and `answer` returns the answers to [`adoption_probes`].
-    pub(super) fn read<'a>(allowed: Option<&String>, state: &NodeState, answer: impl Fn(&Probe) -> &'a Answer) -> Self {
+    /// `answer` returns the answers to [`adoption_probes`].
+    pub(super) fn read<'a>(
+        inv: &Inventory,
+        node: &Node,
+        state: &NodeState,
+        answer: impl Fn(&Probe) -> &'a Answer,
+    ) -> Self {
         if state.claim.is_some() {
             return if *answer(&Probe::File(ADOPTING_FILE.into())) == Answer::Absent {
                 Self::None
@@ -56,7 +61,13 @@ impl Adoption {
             };
         }
         let of_first = |count: usize| fingerprint(fingerprint_probes().iter().take(count).map(&answer));
-        match allowed.filter(|_| state.kubelet_conf) {
+        let is_edited = |(path, copied): (&String, &String)| match answer(&Probe::File(path.clone())) {
+            // A link has no digest.
+            Answer::File(file) => file.digest.as_ref().is_some_and(|digest| digest.to_string() != *copied),
+            _ => true,
+        };
+        match inv.adopt.get(&node.name).filter(|_| state.kubelet_conf) {
+            Some(_) if copied_files(inv, node).any(is_edited) => Self::Changed,
             Some(digest) if [REVIEWED.len(), REVIEWED_BEFORE].map(of_first).contains(digest) => Self::Reviewed,
             Some(_) => Self::Changed,
             None => Self::None,
@@ -82,7 +93,13 @@ impl Adoption {
 /// The probes for [`Adoption::read`].
 pub(super) fn adoption_probes(inv: &Inventory, node: &Node) -> Vec<Probe> {
     let reviewed = if inv.adopt.contains_key(&node.name) { fingerprint_probes() } else { Vec::new() };
-    [vec![Probe::File(ADOPTING_FILE.into())], reviewed].concat()
+    let copied = copied_files(inv, node).map(|(path, _)| Probe::File(path.clone())).collect();
+    [vec![Probe::File(ADOPTING_FILE.into())], reviewed, copied].concat()
+}
+
+/// The path and the digest of each file that `provision adopt` copied from the node.
+fn copied_files<'a>(inv: &'a Inventory, node: &Node) -> impl Iterator<Item = (&'a String, &'a String)> {
+    inv.adopt_files.get(&node.name).into_iter().flatten()
 }
 
 /// The probes for [`fingerprint`].

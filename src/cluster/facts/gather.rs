@@ -46,7 +46,7 @@ pub async fn gather_some(
         let (probes, sent) = (fact_probes(inv, node, of_cluster), now_ms());
         let all = Answers { answers: hosts[&node.name].probe(&probes).await?, probes };
         let mut facts = host_facts(&all, sent, now_ms()).map_err(|e| e.on(&node.name).hint(SLOW_HOST))?;
-        facts.adoption = Adoption::read(inv.adopt.get(&node.name), &facts.state, |probe| all.to(probe));
+        facts.adoption = Adoption::read(inv, node, &facts.state, |probe| all.to(probe));
         Ok::<_, Error>((node.name.clone(), facts, all))
     };
     let first = planes.first().map(|node| &node.name);
