@@ -176,7 +176,13 @@ fn backup_manifest_with_an_unsafe_path_or_a_missing_file_is_refused() {
     let (good, _) = sample(b"");
     let parse = |m: &BackupManifest| BackupManifest::parse(&serde_json::to_vec(m).unwrap());
     assert_eq!(parse(&good).unwrap(), good);
-    for path in ["/etc/passwd", "/etc/kubernetes/../passwd", "etc/kubernetes/x", "/etc/kubernetes/./x"] {
+    // The key for Secrets may be anywhere, so the inventory decides which file a restore writes.
+    let mut outside = good.clone();
+    outside.files.push(Kept { path: "/etc/passwd".into(), digest: Digest::of(b"") });
+    for key in [None, Some("/etc/site/enc.yaml")] {
+        assert!(parse(&outside).unwrap().holds_only_known_files(key).is_err());
+    }
+    for path in ["/etc/kubernetes/../passwd", "etc/kubernetes/x", "/etc/kubernetes/./x"] {
         let mut bad = good.clone();
         bad.files.push(Kept { path: path.into(), digest: Digest::of(b"") });
         assert!(parse(&bad).is_err(), "{path}");

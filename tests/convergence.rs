@@ -34,6 +34,7 @@ mod platform;
 mod prune;
 mod reboot;
 mod recorded;
+mod restorable;
 mod rotation;
 mod runtime;
 mod scale;

@@ -2,6 +2,7 @@
 //! secrets.
 
 pub(crate) mod execute;
+pub(crate) mod running;
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};

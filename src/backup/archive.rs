@@ -7,6 +7,7 @@ use std::str::FromStr as _;
 use age::x25519;
 use secrecy::zeroize::{Zeroize, ZeroizeOnDrop, Zeroizing};
 
+use super::configured::Configured;
 use super::manifest::{BackupManifest, KUBEADM_CONFIG, SNAPSHOT, entry_name};
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
@@ -147,6 +148,7 @@ pub struct Backup {
     pub manifest: BackupManifest,
     /// The path on the node and the content of each file. The content is secret.
     pub files: Vec<(String, Vec<u8>)>,
+    pub configured: Configured,
 }
 
 impl Zeroize for Backup {
@@ -214,11 +216,15 @@ fn entries(input: impl Read, snapshot: &mut impl Write) -> Result<Backup> {
     for entry in archive.entries().map_err(broken)?.raw(true) {
         let mut entry = entry.map_err(broken)?;
         let name = entry.path().map_err(broken)?.to_string_lossy().into_owned();
-        let Some(Backup { manifest: of, files }) = &mut backup else {
+        let Some(Backup { manifest: of, files, configured }) = &mut backup else {
             if name != MANIFEST {
                 return Err(Error::invalid("this is not a backup of provision: it has no manifest"));
             }
-            backup = Some(Backup { manifest: BackupManifest::parse(&small(&mut entry, &name)?)?, files: Vec::new() });
+            backup = Some(Backup {
+                manifest: BackupManifest::parse(&small(&mut entry, &name)?)?,
+                files: Vec::new(),
+                configured: Configured::default(),
+            });
             continue;
         };
         if (name == SNAPSHOT && has_snapshot) || files.iter().any(|(path, _)| entry_name(path) == name) {
@@ -239,7 +245,9 @@ fn entries(input: impl Read, snapshot: &mut impl Write) -> Result<Backup> {
                 return Err(damaged(&format!("{} is not what the manifest says", file.path)));
             }
             files.push((file.path.clone(), std::mem::take(&mut *content)));
-        } else if name != KUBEADM_CONFIG {
+        } else if name == KUBEADM_CONFIG {
+            *configured = Configured::read(&small(&mut entry, &name)?);
+        } else {
             return Err(damaged(&format!("an entry {name:?} that the manifest does not name")));
         }
     }
@@ -291,7 +299,11 @@ mod tests {
             files: Vec::new(),
         };
         let path = "/etc/kubernetes/pki/ca.key".to_owned();
-        let mut backup = Backup { manifest, files: vec![(path.clone(), b"a private key".to_vec())] };
+        let mut backup = Backup {
+            manifest,
+            files: vec![(path.clone(), b"a private key".to_vec())],
+            configured: Configured::default(),
+        };
         is_wiped_when_dropped(&backup);
         backup.zeroize();
         assert_eq!(backup.files, [(path, Vec::<u8>::new())]);

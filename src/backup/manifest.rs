@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::core::Digest;
 use crate::core::error::{Error, Result};
+use crate::core::node_paths::ETCD_MANIFEST;
 use crate::inventory::{EtcdMode, Inventory};
 
 /// The version of the format of a backup with all [`PKI_FILES`].
@@ -42,6 +43,15 @@ pub fn pki_files(inv: &Inventory) -> Vec<&'static str> {
     PKI_FILES.into_iter().filter(has).collect()
 }
 
+/// The [`PKI_FILES`] of a backup from a control plane that `has` some of them. They are more than [`pki_files`] when the
+/// inventory is wrong about its CAs or its etcd.
+pub fn pki_files_of_host(inv: &Inventory, has: impl Fn(&str) -> bool) -> Vec<&'static str> {
+    let wanted = pki_files(inv);
+    let is_stacked = inv.etcd.mode == EtcdMode::Stacked || has(ETCD_MANIFEST);
+    let all: Vec<&str> = PKI_FILES.into_iter().filter(|path| is_stacked || !is_of_etcd(path)).collect();
+    if all.iter().all(|path| has(path)) { all } else { wanted }
+}
+
 fn is_ca_key(path: &str) -> bool {
     path.ends_with("ca.key")
 }
@@ -50,10 +60,11 @@ fn is_of_etcd(path: &str) -> bool {
     path.contains("/etcd/")
 }
 
-/// The version of the format of this cluster's backups. It is the oldest possible one, which earlier releases read.
+/// The version of the format of a backup with these files. It is the oldest possible one, which earlier releases read.
 #[must_use]
-pub fn backup_format(inv: &Inventory) -> u32 {
-    if pki_files(inv).len() == PKI_FILES.len() { BACKUP_FORMAT } else { PARTIAL_PKI_FORMAT }
+pub fn backup_format(files: &[Kept]) -> u32 {
+    let has_all = PKI_FILES.iter().all(|path| files.iter().any(|file| file.path == *path));
+    if has_all { BACKUP_FORMAT } else { PARTIAL_PKI_FORMAT }
 }
 
 /// The description of a backup.
@@ -102,7 +113,8 @@ pub struct Kept {
 impl BackupManifest {
     /// Parses a manifest.
     ///
-    /// Errors: the format is another one, a file of [`PKI_FILES`] is missing, or a file is not below `/etc/kubernetes`.
+    /// Errors: the format is another one, a file of [`PKI_FILES`] is missing, or a path is not plain and absolute.
+    /// [`Self::holds_only_known_files`] decides which files a restore writes.
     pub fn parse(text: &[u8]) -> Result<Self> {
         crate::core::limits::check_json(text).map_err(|e| Error::beyond("the backup's manifest", e))?;
         let manifest: Self =
@@ -116,8 +128,7 @@ impl BackupManifest {
         if let Some(missing) = PKI_FILES.iter().find(|path| is_required(path) && !manifest.has(path)) {
             return Err(Error::invalid(format!("the backup has no {missing}")));
         }
-        let strange =
-            |p: &str| !p.starts_with("/etc/kubernetes/") || p.split('/').any(|part| part == ".." || part == ".");
+        let strange = |p: &str| !p.starts_with('/') || p.split('/').any(|part| part == ".." || part == ".");
         if let Some(file) = manifest.files.iter().find(|f| strange(&f.path)) {
             return Err(Error::invalid(format!("the backup would write {:?}", file.path)));
         }

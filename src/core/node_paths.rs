@@ -33,6 +33,8 @@ pub const NETWORK_MANAGER_DROP_IN: &str = "/etc/NetworkManager/conf.d/90-provisi
 pub const NETWORKD_DROP_IN: &str = "/etc/systemd/networkd.conf.d/90-provision.conf";
 /// The drop-in that restores the settings of the host before each start of the kubelet.
 pub const BEFORE_KUBELET: &str = "/etc/systemd/system/kubelet.service.d/20-provision.conf";
+/// The directory on control planes with a file for each CA that the cluster had before a rotation, named by its digest.
+pub const FORMER_CAS: &str = "/etc/provision/former-cas";
 /// The kernel settings of provision.
 pub const SYSCTL_FILE: &str = "/etc/sysctl.d/90-provision.conf";
 /// The path of containerd's configuration.

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use super::key_checks::{refuse_others, refuse_unhealthy};
 use crate::action::encryption::execute::read_keys;
 use crate::action::execute::Context;
-use crate::backup::Backup;
 use crate::cluster::encryption::{EncryptionConfig, Readers};
 use crate::cluster::facts::Facts;
 use crate::cluster::rotation::ENCRYPTION_KEY;
@@ -65,9 +64,9 @@ pub(super) async fn encryption_rotation(ctx: &Context, facts: &Facts) -> Result<
 
 /// Refuses a restore after which the API servers could not read the Secrets of the backup, because the key was rotated
 /// since.
-pub fn refuse_other_keys(inv: &Inventory, backup: &Backup) -> Result<()> {
+pub fn refuse_other_keys(inv: &Inventory, files: &[(String, Vec<u8>)]) -> Result<()> {
     let Some(file) = inv.encryption_file() else { return Ok(()) };
-    let Some((_, before)) = backup.files.iter().find(|(path, _)| *path == file.path) else { return Ok(()) };
+    let Some((_, before)) = files.iter().find(|(path, _)| *path == file.path) else { return Ok(()) };
     let before = SecretText::from(String::from_utf8_lossy(before).into_owned());
     let now = file.content.as_ref().map_or("", SecretText::expose);
     // A copy that was already damaged on the host names no keys, and must not prevent the restore.
@@ -94,8 +93,6 @@ pub fn refuse_other_keys(inv: &Inventory, backup: &Backup) -> Result<()> {
 #[expect(clippy::unwrap_used, reason = "a test")]
 mod tests {
     use super::*;
-    use crate::backup::{BackupManifest, Snapshot};
-    use crate::core::Digest;
 
     #[test]
     fn restore_of_a_backup_from_before_key_rotation_requires_the_old_key() {
@@ -105,19 +102,8 @@ mod tests {
         let inv = crate::inventory::parse(text).unwrap().inventory;
         let old = EncryptionConfig::for_secrets().unwrap();
         let new = old.with_new_keys("2027-01-31").unwrap();
-        let snapshot = Snapshot { digest: Digest::of(b""), size: 0, revision: 1, keys: 1 };
-        let backup = |config: &EncryptionConfig| Backup {
-            manifest: BackupManifest {
-                format_version: crate::backup::BACKUP_FORMAT,
-                cluster: "t".into(),
-                kubernetes: "1.36.2".into(),
-                taken_at: "2027-01-30T00:00:00Z".into(),
-                node: "cp1".into(),
-                snapshot: snapshot.clone(),
-                files: Vec::new(),
-            },
-            files: vec![(PATH.into(), config.text().unwrap().expose().as_bytes().to_vec())],
-        };
+        let backup =
+            |config: &EncryptionConfig| [(PATH.to_owned(), config.text().unwrap().expose().as_bytes().to_vec())];
         let now = inv.with_encryption(&new.text().unwrap());
         assert!(refuse_other_keys(&now, &backup(&new)).is_ok());
         let error = refuse_other_keys(&now, &backup(&old)).unwrap_err().report();

@@ -5,14 +5,14 @@ use std::time::Duration;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
+use super::running::{ApiServer, Mounted};
 use super::{DrillSnapshot, SendSnapshot};
 use crate::action::Notes;
-use crate::action::encryption::execute::mounted;
 use crate::action::execute::backup_data::Part;
 use crate::action::execute::{Context, fetch, kubectl, send, snapshot_script};
-use crate::backup::{Drilled, ENCRYPTION_CONFIG, Snapshot, pki_files};
+use crate::backup::{Configured, Drilled, PKI_FILES, Snapshot, pki_files_of_host};
 use crate::core::error::{Error, Result};
-use crate::core::node_paths::{ETCD_DRILL_DIR, ETCD_SNAPSHOT_DIR};
+use crate::core::node_paths::{ETCD_DRILL_DIR, ETCD_MANIFEST, ETCD_SNAPSHOT_DIR};
 use crate::core::{Digest, StepNote};
 use crate::host::{Answer, Probe, Script};
 
@@ -30,13 +30,31 @@ pub(super) async fn save(ctx: &Context, host: &str) -> Result<()> {
 
 pub(super) async fn read_files(ctx: &Context, host: &str) -> Result<()> {
     let snapshot = ctx.backup.saved.get().ok_or_else(misplaced)?.clone();
-    let mut paths: Vec<(String, String)> =
-        pki_files(&ctx.inventory).into_iter().map(|p| (p.to_owned(), p.to_owned())).collect();
-    if let Some(path) = ctx.inventory.apiserver.extra_args.get(ENCRYPTION_CONFIG) {
-        paths.push((path.clone(), mounted(ctx, host, path).await?));
-    }
-    let files = files(ctx, host, &paths).await?;
-    archive(ctx, Part::Head { snapshot, files, kubeadm_config: kubeadm_config(ctx, host).await? }).await
+    let server = ApiServer::on(ctx, host).await?.ok_or_else(|| {
+        Error::failed("the host has no API server, so the version and the keys of the data are unknown")
+            .on(host)
+            .hint("run `provision apply`, then create the backup again")
+    })?;
+    let files = files(ctx, host, &Vec::from_iter(keys(ctx, host).await?.chain(server.encryption))).await?;
+    let kubeadm_config = kubeadm_config(ctx, host).await?;
+
+    // In an upgrade, another API server may be newer than this one, and may have written to etcd.
+    let version = server.version.max(Configured::read(&kubeadm_config).version);
+    let version = version.ok_or_else(|| Error::failed("failed to read the version of Kubernetes").on(host))?;
+    archive(ctx, Part::Head { snapshot, version, files, kubeadm_config }).await
+}
+
+/// The CAs and the keys that the backup of this control plane needs.
+async fn keys(ctx: &Context, host: &str) -> Result<impl Iterator<Item = Mounted>> {
+    let paths: Vec<&str> = PKI_FILES.into_iter().chain([ETCD_MANIFEST]).collect();
+    let probes: Vec<Probe> = paths.iter().map(|path| Probe::File((*path).into())).collect();
+    let answers = ctx.host(host)?.probe(&probes).await?;
+
+    let has =
+        |path: &str| paths.iter().zip(&answers).any(|(other, answer)| *other == path && *answer != Answer::Absent);
+    Ok(pki_files_of_host(&ctx.inventory, has)
+        .into_iter()
+        .map(|path| Mounted { path: path.into(), on_host: path.into() }))
 }
 
 pub(super) async fn copy(ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
@@ -90,13 +108,13 @@ async fn kubeadm_config(ctx: &Context, node: &str) -> Result<Vec<u8>> {
     Ok(ctx.must(node, command, "read kubeadm's configuration").await?.stdout)
 }
 
-/// Reads files of the node in one round trip, each given by its path in the backup and its path on the node.
+/// Reads files of the node in one round trip.
 /// The digest of a file that is too large for a probe differs from that of its content.
-async fn files(ctx: &Context, node: &str, paths: &[(String, String)]) -> Result<Vec<(String, Vec<u8>)>> {
-    let probes: Vec<Probe> = paths.iter().map(|(_, on_node)| Probe::Content(on_node.clone())).collect();
+pub(crate) async fn files(ctx: &Context, node: &str, paths: &[Mounted]) -> Result<Vec<(String, Vec<u8>)>> {
+    let probes: Vec<Probe> = paths.iter().map(|file| Probe::Content(file.on_host.clone())).collect();
     let answers = ctx.host(node)?.probe(&probes).await?;
     let mut all = Vec::new();
-    for ((path, _), answer) in paths.iter().zip(answers) {
+    for (Mounted { path, .. }, answer) in paths.iter().zip(answers) {
         let Answer::File(file) = answer else {
             return Err(Error::failed(format!("there is no {path}"))
                 .on(node)

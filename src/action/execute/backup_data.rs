@@ -6,11 +6,14 @@ use std::sync::OnceLock;
 use tokio::sync::mpsc::Sender;
 
 use crate::backup::{Drilled, Snapshot};
+use crate::core::version::KubeVersion;
 
 /// A part of a backup. The head comes first.
 pub(crate) enum Part {
     Head {
         snapshot: Snapshot,
+        /// The version that the cluster runs.
+        version: KubeVersion,
         /// The path and the content of each file.
         files: Vec<(String, Vec<u8>)>,
         kubeadm_config: Vec<u8>,

@@ -31,6 +31,9 @@ pub struct Restore {
     /// Discard the current data of etcd, even when it has a quorum
     #[arg(long, alias = "even-though-etcd-has-quorum")]
     force_data_loss: bool,
+    /// Restore a backup with another CA than the hosts, such as one from before a rotation
+    #[arg(long)]
+    allow_other_ca: bool,
     /// The confirmation
     #[command(flatten)]
     confirm: ConfirmArg,
@@ -43,7 +46,8 @@ pub(super) async fn restore(args: &Restore, global: &Global) -> Result<()> {
     let (request, inv) = (args.change.request(args.confirm.given())?, load(&args.inputs.inventory.inventory)?);
     let (env, opening) = (global.env(&inv), Opening::new(args.identity.as_deref(), args.allow_unsigned, &inv));
     let (backup, bundle) = ((&*args.snapshot, &opening), || content(&args.inputs, &inv));
-    let restore = etcd::Restore::new((&env, &inv), backup, args.on.as_deref(), args.force_data_loss, bundle)?;
+    let mut restore = etcd::Restore::new((&env, &inv), backup, args.on.as_deref(), args.force_data_loss, bundle)?;
+    restore.allow_other_ca = args.allow_other_ca;
     let outcome = ops::run(&env, &inv, &request, restore).await?;
     let Outcome::Done(Restored { taken_at, aside, older, replaced }) = outcome else { return Ok(()) };
     println!(

@@ -259,6 +259,28 @@ impl StaticPods {
         Self { pods: pods.collect(), sans: sans(certificate).unwrap_or_default() }
     }
 
+    /// The value of an argument of a component.
+    #[must_use]
+    pub fn argument(&self, component: &str, name: &str) -> Option<&str> {
+        self.pods.get(component)?.command.iter().find_map(|word| word.strip_prefix(&format!("--{name}=")))
+    }
+
+    /// The tag of the image of a component.
+    #[must_use]
+    pub fn tag(&self, component: &str) -> Option<&str> {
+        Some(self.pods.get(component)?.image.split('@').next()?.rsplit_once(':')?.1)
+    }
+
+    /// As [`Self::on_host`], also for a file in a mounted directory.
+    #[must_use]
+    pub fn source_of(&self, component: &str, path: &str) -> Option<String> {
+        let with_rest = self.pods.get(component)?.mounts.iter().filter_map(|(on_host, mounted)| {
+            let rest = path.strip_prefix(mounted.trim_end_matches('/'))?;
+            (rest.is_empty() || rest.starts_with('/')).then_some((on_host.trim_end_matches('/'), rest))
+        });
+        with_rest.min_by_key(|(_, rest)| rest.len()).map(|(on_host, rest)| format!("{on_host}{rest}"))
+    }
+
     /// Returns the path on the host of the file that a component finds at `path`. `None` when its pod mounts no such file.
     #[must_use]
     pub fn on_host(&self, component: &str, path: &str) -> Option<&str> {

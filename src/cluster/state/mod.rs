@@ -56,7 +56,7 @@ pub use firewall::{firewall_rules, firewall_unit};
 pub use identity::{RENEW_DAYS, is_valid_ca};
 pub(crate) use leave::kubeadm_status;
 pub use leave::kubeadm_status_probe;
-pub use node_state::{Membership, NodeState, local_state_probe, membership, node_state, node_state_probe};
+pub use node_state::{Membership, NodeState, ca_digests, local_state_probe, membership, node_state, node_state_probe};
 pub(crate) use pki::place_words;
 pub use pki::{NodeKeys, SERVICE_ACCOUNTS, node_keys, node_keys_probe};
 pub use readable::readable;

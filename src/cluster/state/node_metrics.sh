@@ -38,7 +38,7 @@ ends() {
 # The time of the newest backup of this cluster, which is in its name.
 newest() {
     d='[0-9][0-9]' new=''
-    for f in /var/lib/provision-backups/"$cluster"-$d$d$d${d}T$d$d${d}Z.tar*; do [ ! -e "$f" ] || new=${f##*-}; done
+    for f in /var/lib/provision-backups/"$cluster"-$d$d$d${d}T$d$d${d}Z.*tar*; do [ ! -e "$f" ] || new=${f##*-}; done
     [ -n "$new" ] && epoch "$(echo "${new%%.*}" | tr -d TZ)"
 }
 e() { timeout 12 etcdctl $a --command-timeout=5s "$@" 2>/dev/null; }

@@ -94,12 +94,17 @@ pub fn node_state(answer: &Answer) -> Result<NodeState> {
     })
 }
 
-/// The digest of each certificate in a file, which comes in base64. A file without a readable certificate counts with
-/// its own digest, so that it is not taken for missing and matches no other host.
+/// The digest of each certificate in a file. A file without a readable certificate counts with its own
+/// digest, so that it is not taken for missing and matches no other host.
+#[must_use]
+pub fn ca_digests(file: &[u8]) -> Vec<Digest> {
+    let all: Vec<Digest> = Pem::iter_from_buffer(file).flatten().map(|block| Digest::of(&block.contents)).collect();
+    if all.is_empty() { vec![Digest::of(file)] } else { all }
+}
+
+/// The digests of the CAs in a file that comes in base64.
 fn authorities(text: &str) -> Vec<Digest> {
-    let file = STANDARD.decode(text).unwrap_or_else(|_| text.into());
-    let all: Vec<Digest> = Pem::iter_from_buffer(&file).flatten().map(|block| Digest::of(&block.contents)).collect();
-    if all.is_empty() { vec![Digest::of(&file)] } else { all }
+    ca_digests(&STANDARD.decode(text).unwrap_or_else(|_| text.into()))
 }
 
 /// The relation of a host to the cluster of the inventory.

@@ -10,14 +10,18 @@ use std::time::Duration;
 use sha2::{Digest as _, Sha256};
 
 use super::backup_file::signature_of;
+use super::fit::fits;
 use super::proof::prove;
 use super::quorum::refuse_foreign;
 use crate::action::execute::Context;
-use crate::backup::{BackupManifest, Drilled, Writer, file_name, surplus};
+use crate::backup::{BackupManifest, Configured, Drilled, Writer, ca_id, ca_of, file_name, surplus};
 use crate::bundle::{SIGNATURE_SUFFIX, SigningKey, write_new};
+use crate::cluster::facts::Facts;
+use crate::cluster::state::{local_state_probe, node_state};
 use crate::core::error::{Context as _, Error, Result};
+use crate::core::node_paths::{CLUSTER_CA, FORMER_CAS};
 use crate::core::{Digest, hash_file};
-use crate::host::{Host, LocalHost};
+use crate::host::{Answer, Host, LocalHost, Probe};
 use crate::inventory::{Inventory, recipient};
 use crate::ops::recorder::Recorder;
 use crate::ops::{Env, Hosts};
@@ -64,12 +68,14 @@ pub async fn back_up(
     // A backup must not come from another cluster's control plane.
     let facts = env.gather(inv, &hosts).await?;
     facts.refuse_stopped(inv)?;
-    hosts.retain(|name, _| facts.is_claimed(inv, name));
+    let cas = facts.cluster_cas(inv);
+    hosts.retain(|name, _| facts.hosts.get(name).is_some_and(|host| host.has_name_of(inv) && !host.has_other_ca(cas)));
     if dry_run {
         let ctx = Context::for_probes(&hosts, inv);
         let plan = super::snapshot_plan(&ctx, &source(env, &ctx).await?).await?;
         return env.console.plan(&plan, true).map(|()| None);
     }
+    let own_cas = ca_ids(&Context::for_probes(&hosts, inv), &facts).await?;
     let operation = Recorder::begin(env, inv, COMMAND, None)?;
     let ctx = operation.context(inv, &hosts, None);
     let drills = here.is_some() && inv.backup.drills();
@@ -89,11 +95,31 @@ pub async fn back_up(
         Err(error) => return Err(errors.into_iter().next().filter(|_| error.hints().is_empty()).unwrap_or(error)),
     };
     let drill = drill.transpose()?;
+    if let Err(error) = fits(&manifest, &Configured::default(), inv) {
+        env.warn(format!("a restore needs the inventory that the cluster runs, and refuses this one: {error}"));
+    }
     // Old backups are removed only after the new one was verified, and never the newest one that was proved.
-    let removed =
-        remove_surplus(out, &inv.cluster.name, inv.backup.keep, drill.as_ref().and_then(|d| d.last_proved.as_deref()))?;
+    let removed = remove_surplus(
+        out,
+        &inv.cluster.name,
+        &own_cas,
+        inv.backup.keep,
+        drill.as_ref().and_then(|d| d.last_proved.as_deref()),
+    )?;
 
     Ok(Some(Written { file, size, manifest, key, removed, drilled: drill.map(|drill| drill.drilled) }))
+}
+
+/// The ids of the CAs that these control planes have, or had before a rotation.
+async fn ca_ids(ctx: &Context, facts: &Facts) -> Result<Vec<String>> {
+    let mut all: Vec<Digest> = Vec::new();
+    for (name, host) in facts.hosts.iter().filter(|(name, _)| ctx.hosts.contains_key(*name)) {
+        all.extend(host.state.ca.clone());
+        if let Answer::Dir(former) = ctx.probe(name, Probe::Dir(FORMER_CAS.into())).await? {
+            all.extend(former.iter().filter_map(|hex| hex.parse().ok()));
+        }
+    }
+    Ok(all.iter().map(|ca| ca_id(ca).to_owned()).collect())
 }
 
 /// The recipients that can decrypt the backup.
@@ -141,8 +167,10 @@ async fn write(
     let attempted = || format!("failed to write a backup into {}", out.display());
     DirBuilder::new().recursive(true).mode(0o700).create(out).context(attempted)?;
     remove_partial(out).context(attempted)?;
+    let cas = node_state(&ctx.probe(&node, local_state_probe()).await?)?.ca;
+    let ca = cas.first().ok_or_else(|| Error::failed(format!("there is no {CLUSTER_CA}")).on(&node))?;
     let now = env.now();
-    let target = out.join(file_name(&ctx.inventory.cluster.name, now, !recipients.is_empty()));
+    let target = out.join(file_name(&ctx.inventory.cluster.name, ca_id(ca), now, !recipients.is_empty()));
     // The file has mode 0600 from the start, and is removed when anything fails.
     let partial = tempfile::Builder::new().prefix(PARTIAL).tempfile_in(out).context(attempted)?;
     let hashing = Hashing {
@@ -199,13 +227,14 @@ fn remove_partial(dir: &Path) -> std::io::Result<()> {
 }
 
 /// Removes all backups of `cluster` except the newest `keep` and `proved`, and signatures without a backup. Returns the
-/// names of the removed files.
-fn remove_surplus(dir: &Path, cluster: &str, keep: u32, proved: Option<&str>) -> Result<Vec<String>> {
+/// names of the removed files. A backup whose name has none of `cas` may be that of another cluster, and stays.
+fn remove_surplus(dir: &Path, cluster: &str, cas: &[String], keep: u32, proved: Option<&str>) -> Result<Vec<String>> {
     let attempted = || format!("failed to remove old backups from {}", dir.display());
     let mut names = Vec::new();
     for entry in std::fs::read_dir(dir).context(attempted)? {
         names.push(entry.context(attempted)?.file_name().to_string_lossy().into_owned());
     }
+    names.retain(|name| ca_of(name.trim_end_matches(SIGNATURE_SUFFIX)).is_some_and(|id| cas.iter().any(|ca| ca == id)));
     let mut removed = surplus(&names, cluster, keep);
     removed.retain(|name| Some(name.as_str()) != proved);
     for name in &removed {
@@ -258,7 +287,9 @@ mod tests {
     fn partial_backup_of_a_killed_run_is_removed_after_one_day() -> std::io::Result<()> {
         let dir = tempfile::tempdir()?;
         let old = std::time::SystemTime::now() - 2 * ABANDONED;
-        for (name, is_old) in [(".partial-a", true), (".partial-b", false), ("lab-20260101T000000Z.tar.age", true)] {
+        for (name, is_old) in
+            [(".partial-a", true), (".partial-b", false), ("lab-20260101T000000Z.5f3a9c01.tar.age", true)]
+        {
             let file = File::create(dir.path().join(name))?;
             if is_old {
                 file.set_modified(old)?;
@@ -266,7 +297,7 @@ mod tests {
         }
         remove_partial(dir.path())?;
         let there = |name: &str| dir.path().join(name).exists();
-        assert!(!there(".partial-a") && there(".partial-b") && there("lab-20260101T000000Z.tar.age"));
+        assert!(!there(".partial-a") && there(".partial-b") && there("lab-20260101T000000Z.5f3a9c01.tar.age"));
         Ok(())
     }
 
@@ -274,21 +305,23 @@ mod tests {
     fn signature_without_its_backup_is_removed_only_for_the_given_cluster() -> Result<()> {
         let dir = tempfile::tempdir().context(|| "no directory".into())?;
         let kept = [
-            "lab-20260102T000000Z.tar.age",
-            "lab-20260102T000000Z.tar.age.minisig",
-            "lab-20260103T000000Z.tar.age",
-            "lab-2-20260101T000000Z.tar.age.minisig",
+            "lab-20260102T000000Z.5f3a9c01.tar.age",
+            "lab-20260102T000000Z.5f3a9c01.tar.age.minisig",
+            "lab-20260103T000000Z.5f3a9c01.tar.age",
+            "lab-2-20260101T000000Z.5f3a9c01.tar.age.minisig",
             "notes.minisig",
+            "lab-20250101T000000Z.tar.age",
+            "lab-20250101T000000Z.00000000.tar.age",
         ];
-        let alone = "lab-20260101T000000Z.tar.age.minisig";
+        let alone = "lab-20260101T000000Z.5f3a9c01.tar.age.minisig";
         for name in kept.into_iter().chain([alone]) {
             std::fs::write(dir.path().join(name), "").context(|| "no file".into())?;
         }
-        assert_eq!(remove_surplus(dir.path(), "lab", 7, None)?, [alone]);
+        assert_eq!(remove_surplus(dir.path(), "lab", &["5f3a9c01".into()], 7, None)?, [alone]);
         assert!(kept.iter().all(|name| dir.path().join(name).exists()) && !dir.path().join(alone).exists());
         // The newest backup that was proved stays in addition to those to keep.
-        assert_eq!(remove_surplus(dir.path(), "lab", 1, Some(kept[0]))?, Vec::<String>::new());
-        assert_eq!(remove_surplus(dir.path(), "lab", 1, Some(kept[2]))?, kept[..1]);
+        assert_eq!(remove_surplus(dir.path(), "lab", &["5f3a9c01".into()], 1, Some(kept[0]))?, Vec::<String>::new());
+        assert_eq!(remove_surplus(dir.path(), "lab", &["5f3a9c01".into()], 1, Some(kept[2]))?, kept[..1]);
         Ok(())
     }
 }

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::BufReader;
 use std::path::{Path, PathBuf};
 
-use crate::backup::{Backup, BackupManifest, Signed, identities, read, verify_signature};
+use crate::backup::{Backup, Signed, identities, read, verify_signature};
 use crate::bundle::{Hashed, SIGNATURE_SUFFIX};
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::limits;
@@ -91,16 +91,4 @@ fn not_signed(found: &Option<Signed>, signers: &[Signer]) -> String {
         Some(Signed::UnknownKey(id)) => format!("signed by key {id}, which is not in [[backup.signers]]"),
         _ => "not signed".into(),
     }
-}
-
-/// Refuses the backup of another cluster.
-pub(super) fn of_cluster(manifest: &BackupManifest, inv: &Inventory) -> Result<()> {
-    if manifest.cluster != inv.cluster.name {
-        return Err(Error::refused(format!(
-            "the backup is of cluster `{}`, the inventory's is `{}`",
-            manifest.cluster, inv.cluster.name
-        ))
-        .hint("use the inventory of that cluster, with the hosts that it has to run on now"));
-    }
-    Ok(())
 }

@@ -4,6 +4,7 @@ mod backup;
 mod backup_file;
 mod defrag;
 mod drill;
+mod fit;
 mod newest;
 mod proof;
 mod quorum;

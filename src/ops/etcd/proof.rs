@@ -5,7 +5,8 @@ use std::path::Path;
 
 use chrono::Utc;
 
-use super::backup_file::{Opening, of_cluster, open};
+use super::backup_file::{Opening, open};
+use super::fit::{cas_of, has_ca_of, has_files_of, has_version_of};
 use crate::action::execute::Context;
 use crate::backup::{BackupManifest, DrillRecord, Drilled, Snapshot};
 use crate::cluster::facts::Facts;
@@ -17,7 +18,7 @@ use crate::engine::Cancel;
 use crate::inventory::{EtcdMode, Inventory, Node};
 use crate::ops::exercise::{exercise, refuse_restoring};
 use crate::ops::recorder::Recorder;
-use crate::ops::{Env, Hosts};
+use crate::ops::{Env, Hosts, refuse_other_keys};
 
 const COMMAND: &str = "etcd drill";
 
@@ -40,13 +41,21 @@ pub async fn drill_backup(
         None => newest(env, inv, &hosts, opening).await?,
     };
     let manifest = backup.manifest.clone();
+    has_files_of(&manifest, &backup.configured, inv)?;
+    // An upgrade or a rotation of the key since the backup does not make it useless.
+    if let Err(error) = has_version_of(&manifest, &backup.configured, inv).and(refuse_other_keys(inv, &backup.files)) {
+        env.warn(format!("a restore needs the inventory of the backup's time, and refuses this one: {error}"));
+    }
+    let cas = cas_of(&backup);
     // The keys of the CAs are not needed.
     drop(backup);
-    of_cluster(&manifest, inv)?;
     env.console
         .message(&format!("{signed}; cluster {}, taken {} on {}", manifest.cluster, manifest.taken_at, manifest.node));
     let lease = env.lock(inv, COMMAND)?;
     let facts = env.gather(inv, &hosts).await?;
+    has_ca_of(&cas, inv, &facts).map_err(|error| {
+        Error::refused(error.to_string()).hint("test a backup that has the present CA of this cluster")
+    })?;
     hosts.retain(|name, _| facts.hosts.get(name).and_then(|h| h.state.claim.as_ref()) == Some(&inv.cluster.name));
     if dry_run {
         may_start(inv, &facts)?;

@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 
-use super::backup_file::{Opening, of_cluster, open};
+use super::backup_file::{Opening, open};
+use super::fit::{cas_of, fits, has_ca_of};
 use super::quorum::{probe_quorum, refuse_foreign};
 use super::restoration::{Restoration, restoration};
 use crate::action::Action;
 use crate::action::execute::{Context, RestoreSource, older_workloads};
-use crate::backup::{BackupManifest, ENCRYPTION_CONFIG};
-use crate::cluster::facts::{Facts, Finding, Severity, gather_some, preflight};
+use crate::cluster::facts::{Contradiction, Facts, Finding, Mismatch, Severity, gather_some, preflight};
 use crate::cluster::kubeadm::Quorum;
 use crate::cluster::state::Membership;
 use crate::cluster::state::etcd_space::member_hosts;
@@ -35,6 +35,8 @@ pub struct Restore {
     /// The digest of the backup's manifest, which has those of its snapshot and its files.
     backup: Digest,
     force_data_loss: bool,
+    /// Whether the hosts may have another CA than the backup.
+    pub allow_other_ca: bool,
     bundle: Arc<dyn Content>,
 }
 
@@ -65,13 +67,20 @@ impl Restore {
         refuse_foreign(inv)?;
         let chosen = chosen(inv, on)?;
         let (backup, snapshot, signed) = open(file, opening)?;
-        fits(&backup.manifest, inv)?;
-        refuse_other_keys(inv, &backup)?;
+        fits(&backup.manifest, &backup.configured, inv)?;
+        refuse_other_keys(inv, &backup.files)?;
         let (bundle, of, file) = (bundle()?, &backup.manifest, file.display());
         let (cluster, taken, node, keys) = (&of.cluster, &of.taken_at, &of.node, of.snapshot.keys);
         env.console.message(&format!("{file}: {signed}; cluster {cluster}, taken {taken} on {node}, {keys} keys"));
         let digest = Digest::of(&serde_json::to_vec(of).context(|| "failed to fingerprint the backup".into())?);
-        Ok(Self { chosen, source: RestoreSource { backup, snapshot }, backup: digest, force_data_loss, bundle })
+        Ok(Self {
+            chosen,
+            source: RestoreSource { backup, snapshot },
+            backup: digest,
+            force_data_loss,
+            allow_other_ca: false,
+            bundle,
+        })
     }
 }
 
@@ -88,7 +97,8 @@ impl Operation for Restore {
     fn arguments(&self) -> Vec<String> {
         let backup = format!("(backup of {}, {})", self.source.backup.manifest.taken_at, self.backup);
         let force = self.force_data_loss.then(|| "--force-data-loss".into());
-        [backup, format!("--on {}", self.chosen.name)].into_iter().chain(force).collect()
+        let other_ca = self.allow_other_ca.then(|| "--allow-other-ca".into());
+        [backup, format!("--on {}", self.chosen.name)].into_iter().chain(force).chain(other_ca).collect()
     }
 
     fn bundle(&self) -> Option<Arc<dyn Content>> {
@@ -108,12 +118,25 @@ impl Operation for Restore {
     }
 
     async fn gather(&self, env: &Env, inv: &Inventory, hosts: &Hosts) -> Result<Facts> {
-        let (facts, errors) = gather_some(inv, hosts, env.probing.concurrency).await;
-        errors.into_iter().find(|e| e.host().is_none_or(|host| !inv.may_skip(host))).map_or(Ok(facts), Err)
+        let facts = gather(env, inv, hosts).await?;
+        // This needs the workers too, which may be skipped afterwards.
+        if !self.allow_other_ca {
+            has_ca_of(&cas_of(&self.source.backup), inv, &facts)?;
+        }
+        Ok(facts)
     }
 
     fn unfit(&self, inv: &Inventory, facts: &Facts) -> Vec<(String, String)> {
-        unfit(inv, facts, &OF_A_CLUSTER_THAT_IS_DOWN)
+        let cas = cas_of(&self.source.backup);
+        let others = facts.hosts.iter().filter(|(name, host)| inv.may_skip(name) && host.has_other_ca(&cas));
+        let mut all = unfit(inv, facts, &OF_A_CLUSTER_THAT_IS_DOWN);
+        all.extend(others.map(|(name, _)| (name.clone(), "it has another CA than the backup".to_owned())));
+        all
+    }
+
+    /// The CA that counts is that of the backup, and the control planes get new certificates.
+    fn accepts(&self, contradiction: &Contradiction) -> bool {
+        matches!(contradiction.kind, Mismatch::Ca | Mismatch::Address)
     }
 
     async fn plan(&self, site: &Site<'_>) -> Result<(Plan, Option<String>)> {
@@ -128,13 +151,14 @@ impl Operation for Restore {
             may_discard(&probe_quorum(&site.probes(), &member_hosts(inv)).await?, &backup.taken_at)?;
         }
         let (aside, concurrency) = (aside(site), site.env.probing.concurrency);
-        let plan = match site.saved.filter(|_| is_restored) {
+        let mut plan = match site.saved.filter(|_| is_restored) {
             Some(saved) => Plan { later: Vec::new(), ..saved.only(removes_the_mark) },
             None => {
                 let wish = Restoration { chosen: &self.chosen, backup, aside: &aside, concurrency };
                 restoration(inv, self.bundle.manifest(), site.hosts, facts, wish).await?
             }
         };
+        plan.warnings.extend(newer_data(inv, facts).filter(|_| !continues && !is_restored));
         Ok((plan, Some(aside)))
     }
 
@@ -171,6 +195,12 @@ impl Operation for Restore {
             if had_workers { older_workloads(&site.probes(), &self.chosen.name, &taken_at).await? } else { Vec::new() };
         Ok(Restored { taken_at, aside, older, replaced: replaced.get().cloned().unwrap_or_default() })
     }
+}
+
+/// The facts of the hosts, without those of the workers that cannot be probed.
+async fn gather(env: &Env, inv: &Inventory, hosts: &Hosts) -> Result<Facts> {
+    let (facts, errors) = gather_some(inv, hosts, env.probing.concurrency).await;
+    errors.into_iter().find(|e| e.host().is_none_or(|host| !inv.may_skip(host))).map_or(Ok(facts), Err)
 }
 
 /// Executes the plan. A worker whose kubelet does not restart is skipped from then on.
@@ -232,6 +262,20 @@ fn aside(site: &Site<'_>) -> String {
     given.filter(own).unwrap_or_else(|| format!("{BEFORE_RESTORE}{}", site.env.now().format("%Y%m%dT%H%M%SZ")))
 }
 
+/// The warning when hosts still have data of etcd. It is older than the backup only on a member that stopped before.
+fn newer_data(inv: &Inventory, facts: &Facts) -> Option<String> {
+    let has_data = |node: &Node| {
+        facts
+            .hosts
+            .get(&node.name)
+            .is_some_and(|host| host.state.etcd_data || host.etcd.as_ref().is_some_and(|etcd| etcd.data))
+    };
+    let names: Vec<String> = member_hosts(inv).into_iter().filter(has_data).map(|node| node.name).collect();
+    let remedy = "without a quorum, `provision etcd recover` rebuilds the cluster from that data";
+    (!names.is_empty())
+        .then(|| format!("the data of etcd on {} is probably newer than the backup; {remedy}", names.join(", ")))
+}
+
 /// Refuses the restore unless it is proved that etcd has lost its quorum.
 fn may_discard(quorum: &Quorum, taken_at: &str) -> Result<()> {
     let discards = format!("a restore would discard every change since {taken_at}");
@@ -267,21 +311,6 @@ fn chosen(inv: &Inventory, on: Option<&str>) -> Result<Node> {
     found.ok_or_else(|| {
         Error::new(Kind::Usage, format!("{} is not a control plane of the inventory", on.unwrap_or("the first host")))
     })
-}
-
-fn fits(manifest: &BackupManifest, inv: &Inventory) -> Result<()> {
-    of_cluster(manifest, inv)?;
-    manifest.holds_only_known_files(inv.apiserver.extra_args.get(ENCRYPTION_CONFIG).map(String::as_str))?;
-    manifest.has_pki_of(inv)?;
-    let plain = |v: &str| v.trim_start_matches('v').to_owned();
-    if plain(&manifest.kubernetes) != plain(&inv.cluster.version) {
-        return Err(Error::refused(format!(
-            "the backup is of Kubernetes {}, the inventory specifies {}",
-            manifest.kubernetes, inv.cluster.version
-        ))
-        .hint("restore with the version of the backup, then upgrade"));
-    }
-    Ok(())
 }
 
 /// Refuses hosts of other clusters, and failed checks whose cause is not that the cluster is down.

@@ -15,7 +15,7 @@ use crate::cluster::state::etcd_probe;
 use crate::cluster::state::etcd_space::{Alarm, EtcdSpace, client_url};
 use crate::cluster::state::health_of_etcd;
 use crate::core::Digest;
-use crate::core::error::{Error, Result};
+use crate::core::error::{Context as _, Error, Result};
 use crate::core::node_paths::{ETCD_SNAPSHOT_DIR, ROTATIONS};
 use crate::engine::{Cancel, Options, execute};
 use crate::host::{Answer, Command, Probe, Script};
@@ -116,16 +116,22 @@ async fn write<W: Write>(
     mut parts: mpsc::Receiver<Part>,
     writer: &mut Writer<W>,
 ) -> Result<Option<BackupManifest>> {
-    let Some(Part::Head { snapshot, files, kubeadm_config }) = parts.recv().await else { return Ok(None) };
+    let Some(Part::Head { snapshot, version, files, kubeadm_config }) = parts.recv().await else { return Ok(None) };
+    let kept: Vec<Kept> =
+        files.iter().map(|(path, content)| Kept { path: path.clone(), digest: Digest::of(content) }).collect();
     let manifest = BackupManifest {
-        format_version: backup_format(&ctx.inventory),
+        format_version: backup_format(&kept),
         cluster: ctx.inventory.cluster.name.clone(),
-        kubernetes: ctx.inventory.cluster.version.clone(),
+        kubernetes: version.to_string(),
         taken_at: at.to_rfc3339_opts(SecondsFormat::Secs, true),
         node: node.to_owned(),
         snapshot,
-        files: files.iter().map(|(path, content)| Kept { path: path.clone(), digest: Digest::of(content) }).collect(),
+        files: kept,
     };
+    // No restore could open a backup whose manifest fails these checks.
+    let text = serde_json::to_vec(&manifest).context(|| "failed to write the manifest of the backup".into())?;
+    BackupManifest::parse(&text)?;
+
     let mtime = u64::try_from(at.timestamp()).unwrap_or(0);
     writer.manifest(&manifest, mtime)?;
     for (path, content) in &files {

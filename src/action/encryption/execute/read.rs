@@ -64,7 +64,7 @@ pub async fn read_keys(ctx: &Context) -> Result<ClusterKeys> {
 }
 
 /// The path on the node of the file that its API server finds at `path`.
-pub(crate) async fn mounted(ctx: &Context, node: &str, path: &str) -> Result<String> {
+pub(super) async fn mounted(ctx: &Context, node: &str, path: &str) -> Result<String> {
     let manifest = manifest(ctx, node).await?;
     let pods = StaticPods::read([("kube-apiserver", manifest.as_str())], b"");
     Ok(pods.on_host("kube-apiserver", path).unwrap_or(path).to_owned())

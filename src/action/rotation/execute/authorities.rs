@@ -8,7 +8,9 @@ use time::OffsetDateTime;
 use super::read::around;
 use crate::action::execute::{Ca, Context, write};
 use crate::cluster::rotation::{ClusterCa, NodeState};
+use crate::cluster::state::{local_state_probe, node_state};
 use crate::core::error::Result;
+use crate::core::node_paths::FORMER_CAS;
 use crate::host::{Command, Script};
 
 const SHORT: Duration = Duration::from_secs(60);
@@ -39,6 +41,12 @@ pub(crate) async fn store(ctx: &Context, host: &str, cluster_ca: ClusterCa) -> R
     };
     let args = [dir.as_str(), cluster_ca.cert(), cluster_ca.key()];
     ctx.script(host, Script::RotationKeep, &args, SHORT, "keep a copy of the old CA").await?;
+    if cluster_ca == ClusterCa::Kubernetes {
+        // The backups with the old CA stay those of this cluster.
+        for old in node_state(&ctx.probe(host, local_state_probe()).await?)?.ca {
+            write(ctx, host, &format!("{FORMER_CAS}/{}", old.hex()), "", 0o644).await?;
+        }
+    }
     ca.put_key(ctx, host, &format!("{dir}/new.key")).await?;
     write(ctx, host, &format!("{dir}/new.crt"), &ca.cert, 0o644).await
 }
