@@ -35,6 +35,10 @@ pub const NETWORKD_DROP_IN: &str = "/etc/systemd/networkd.conf.d/90-provision.co
 pub const BEFORE_KUBELET: &str = "/etc/systemd/system/kubelet.service.d/20-provision.conf";
 /// The directory on control planes with a file for each CA that the cluster had before a rotation, named by its digest.
 pub const FORMER_CAS: &str = "/etc/provision/former-cas";
+/// The script that runs the site's command for a scheduled backup.
+pub const EXPORT_SCRIPT: &str = "/etc/provision/export-backup.sh";
+/// The name of the last backup for which that command ran, and its exit status.
+pub const EXPORT_RESULT: &str = "/var/lib/provision/backup-export";
 /// The kernel settings of provision.
 pub const SYSCTL_FILE: &str = "/etc/sysctl.d/90-provision.conf";
 /// The path of containerd's configuration.

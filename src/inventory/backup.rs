@@ -28,6 +28,10 @@ pub struct Backup {
     /// reads that one. Default: where a schedule is set. `true` without a schedule only installs the program that
     /// `etcd drill` needs.
     pub drill: Option<bool>,
+    /// A command for `sh -c` that copies each scheduled backup off its control plane. It runs there as root, with the paths
+    /// of the two files in `PROVISION_BACKUP` and `PROVISION_SIGNATURE`. Plans show it, so it must contain no secret.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub export: Option<String>,
     /// The signers whose signatures of backups `etcd restore` accepts. Root on a control plane can sign with the key of
     /// that control plane. These signers are not trusted for bundles.
     pub signers: Vec<Signer>,
@@ -41,6 +45,7 @@ impl Default for Backup {
             keep: 7,
             schedule: None,
             drill: None,
+            export: None,
             signers: Vec::new(),
         }
     }

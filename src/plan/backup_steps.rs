@@ -13,7 +13,10 @@ use crate::backup::ENCRYPTION_CONFIG;
 use crate::cluster::state::template::{snapshot_service, snapshot_timer};
 use crate::core::PhaseId;
 use crate::core::error::{Context as _, Result};
-use crate::core::node_paths::{SNAPSHOT_SERVICE_FILE, SNAPSHOT_SETTINGS, SNAPSHOT_TIMER_FILE};
+use crate::core::escape::shell_quote;
+use crate::core::node_paths::{
+    BACKUP_DIR, EXPORT_RESULT, EXPORT_SCRIPT, SNAPSHOT_SERVICE_FILE, SNAPSHOT_SETTINGS, SNAPSHOT_TIMER_FILE,
+};
 use crate::inventory::{EtcdMode, Inventory, Node};
 
 /// The timer of the scheduled backups.
@@ -51,10 +54,15 @@ pub(super) fn snapshots(
     let why = "settings of the scheduled backups";
     steps.add(phase, "backup-settings", file(SNAPSHOT_SETTINGS, settings(input.inv, node)?), why);
     steps.after(after);
+    let export = input.inv.backup.export.as_ref();
+    if let Some(command) = export {
+        let script = file(EXPORT_SCRIPT, export_script(input.inv, command));
+        steps.add(phase, "backup-export", script, format!("runs after each backup: {command:?}"));
+    }
     steps.add(
         phase,
         "backup-service",
-        file(SNAPSHOT_SERVICE_FILE, snapshot_service(&node.name)?),
+        file(SNAPSHOT_SERVICE_FILE, snapshot_service(&node.name, export.map(|_| EXPORT_SCRIPT))?),
         "unit that creates a backup",
     );
     steps.add(phase, "backup-timer", file(SNAPSHOT_TIMER_FILE, snapshot_timer(schedule)?), "schedule of the backups");
@@ -70,6 +78,13 @@ pub(super) fn snapshots(
         "backups must run on the schedule of the inventory",
     );
     Ok(())
+}
+
+fn export_script(inv: &Inventory, command: &str) -> String {
+    let variables =
+        [("cluster", inv.cluster.name.as_str()), ("dir", BACKUP_DIR), ("result", EXPORT_RESULT), ("command", command)];
+    let lines = variables.map(|(name, value)| format!("{name}={}\n", shell_quote(value)));
+    format!("# Written by provision\n{}{}", lines.concat(), include_str!("export_backup.sh"))
 }
 
 /// Removes the schedule. The file of the timer is removed last, because these steps are planned as long as it exists.

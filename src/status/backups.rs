@@ -4,7 +4,8 @@ use serde::Serialize;
 
 use super::input::StatusInput;
 use crate::backup::{DrillRecord, Drilled, time_of};
-use crate::core::node_paths::{BACKUP_DIR, DRILL_RESULT};
+use crate::cluster::state::file::text;
+use crate::core::node_paths::{BACKUP_DIR, DRILL_RESULT, EXPORT_RESULT};
 use crate::host::{Answer, Probe};
 use crate::inventory::Node;
 
@@ -22,6 +23,8 @@ pub struct Backups {
     pub drill: Option<LastDrill>,
     /// Whether the newest backup was not restored in a drill, although it should have been.
     pub unproved: bool,
+    /// Why the command of `backup.export` has not copied the newest backup off the host.
+    pub export_failure: Option<String>,
 }
 
 /// The last drill of a control plane.
@@ -38,8 +41,8 @@ pub struct LastDrill {
 
 /// The probes of a control plane that creates scheduled backups.
 #[must_use]
-pub fn backup_probes() -> [Probe; 2] {
-    [Probe::Dir(BACKUP_DIR.into()), Probe::Content(DRILL_RESULT.into())]
+pub fn backup_probes() -> [Probe; 3] {
+    [Probe::Dir(BACKUP_DIR.into()), Probe::Content(DRILL_RESULT.into()), Probe::Content(EXPORT_RESULT.into())]
 }
 
 /// Returns the backups of a host. `None` when it creates none or did not answer.
@@ -49,7 +52,7 @@ pub(super) fn backups(seen: &StatusInput<'_>, node: &Node) -> Option<Backups> {
         return None;
     }
     let now = seen.facts.hosts.get(&node.name).map(|host| host.now_s).filter(|now| *now != 0)?;
-    let [files, record] = backup_probes().map(|probe| seen.answers.get(&node.name)?.get(&probe));
+    let [files, record, export] = backup_probes().map(|probe| seen.answers.get(&node.name)?.get(&probe));
     let names = match files? {
         Answer::Dir(names) => names.as_slice(),
         _ => &[],
@@ -70,12 +73,31 @@ pub(super) fn backups(seen: &StatusInput<'_>, node: &Node) -> Option<Backups> {
     let failed = drill.as_ref().is_some_and(|drill| !drill.drilled.is_proved());
     let tested = drill.as_ref().is_some_and(|drill| Some(&drill.backup) == newest.as_ref());
     let unproved = failed || (settings.drills() && !tested && age_s.is_some_and(|age| age > DRILL_ENDS_S));
-    Some(Backups { newest, age_s, drill, unproved })
+    let due = newest.as_deref().filter(|_| age_s.is_some_and(|age| age > DRILL_ENDS_S));
+    let export_failure = settings.export.as_ref().and_then(|_| export_failure(export.and_then(text).as_deref(), due));
+    Some(Backups { newest, age_s, drill, unproved, export_failure })
+}
+
+/// `result` is the content of [`EXPORT_RESULT`], and `due` the newest backup when its export must have ended.
+fn export_failure(result: Option<&str>, due: Option<&str>) -> Option<String> {
+    let (name, status) = result.and_then(|line| line.trim().split_once(' ')).unzip();
+    match status.map(str::parse::<u8>) {
+        Some(Ok(0)) | None => due.filter(|due| name != Some(due)).map(|_| "its export did not run".into()),
+        Some(Ok(status)) => Some(format!("its export failed with exit {status}")),
+        Some(Err(_)) => Some("the result of its export is unreadable".into()),
+    }
 }
 
 impl Backups {
-    /// Returns the age of the newest backup and the result of the last drill.
+    /// Returns the age of the newest backup, the result of the last drill, and a failure of its export.
     pub(super) fn words(&self) -> String {
+        match &self.export_failure {
+            Some(failure) => format!("{}; {failure}: see `journalctl -u provision-etcd-snapshot`", self.drill_words()),
+            None => self.drill_words(),
+        }
+    }
+
+    fn drill_words(&self) -> String {
         let Some(backup) = self.age_s else { return "no backup yet".to_owned() };
         let backup = format!("{} old", age(backup));
         let Some(drill) = &self.drill else {
@@ -98,5 +120,24 @@ pub fn age(seconds: i64) -> String {
         s if s < 2 * 3600 => format!("{} min", s / 60),
         s if s < 2 * 86_400 => format!("{} h", s / 3600),
         s => format!("{} days", s / 86_400),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::export_failure;
+
+    #[test]
+    fn export_that_failed_or_did_not_run_is_named() {
+        assert_eq!(export_failure(Some("new 0\n"), Some("new")), None);
+        assert_eq!(export_failure(Some("old 0\n"), None), None);
+        for (result, words) in [
+            (Some("new 7\n"), "exit 7"),
+            (Some("old 0"), "did not run"),
+            (None, "did not run"),
+            (Some("new x"), "unreadable"),
+        ] {
+            assert!(export_failure(result, Some("new")).is_some_and(|failure| failure.contains(words)), "{result:?}");
+        }
     }
 }

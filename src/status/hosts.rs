@@ -124,7 +124,14 @@ impl HostRow {
         if self.has_unproved_backup() {
             notes.push("backup not proved".to_owned());
         }
+        if self.has_failed_export() {
+            notes.push("backup not exported".to_owned());
+        }
         notes
+    }
+
+    fn has_failed_export(&self) -> bool {
+        self.backups.as_ref().is_some_and(|backups| backups.export_failure.is_some())
     }
 
     fn has_unproved_backup(&self) -> bool {
@@ -203,7 +210,8 @@ pub(super) fn row(seen: &StatusInput<'_>, node: &Node, drift: &[Drift], leader: 
         Some(Membership::Absent) if row.state != "stopped" => Health::Bare,
         Some(Membership::Member) if row.ready == Some(true) && row.unhealthy.is_empty() => {
             let changing = row.cordoned == Some(true) || row.upgrading_to.is_some();
-            if row.skew || changing || row.drift > 0 || !row.lacking.is_empty() || row.has_unproved_backup() {
+            let lacks_backup = row.has_unproved_backup() || row.has_failed_export();
+            if row.skew || changing || row.drift > 0 || !row.lacking.is_empty() || lacks_backup {
                 Health::Attention
             } else {
                 Health::Healthy

@@ -296,7 +296,7 @@ fn html_page_of_a_large_cluster_shows_each_pool_and_the_health_of_hosts() {
 fn with_backups(record: impl Fn(&str) -> Option<DrillRecord>) -> Cluster {
     let mut cluster = healthy(inventory(&SMALL));
     cluster.inv.backup.schedule = Some("daily".into());
-    let [files, result] = backup_probes();
+    let [files, result, export] = backup_probes();
     for plane in ["cp1", "cp2", "cp3"] {
         let answers = cluster.answers.entry(plane.into()).or_default();
         let names = ["prod-20251230T190000Z.tar.age", NEWEST, "prod-20251231T190000Z.tar.age.minisig", "zzz"];
@@ -314,6 +314,7 @@ fn with_backups(record: impl Fn(&str) -> Option<DrillRecord>) -> Cluster {
             target: None,
         });
         answers.insert(result.clone(), file.map_or(Answer::Absent, Answer::File));
+        answers.insert(export.clone(), Answer::Absent);
     }
     cluster
 }
@@ -340,7 +341,7 @@ fn backup_that_was_restored_in_a_drill_is_healthy() {
     assert_eq!(lines, expected);
     let json = serde_json::to_value(&seen).unwrap_or_default();
     let backups = serde_json::json!({
-        "newest": NEWEST, "age_s": 18000, "unproved": false,
+        "newest": NEWEST, "age_s": 18000, "unproved": false, "export_failure": null,
         "drill": { "backup": NEWEST, "age_s": 14400, "result": "proved", "revision": 7, "keys": 3 },
     });
     assert_eq!((&json["hosts"][0]["backups"], &json["hosts"][3]["backups"]), (&backups, &serde_json::Value::Null));

@@ -269,8 +269,8 @@ pub fn etcd_initial(cluster: &str, members: &[(String, String)], state: &str) ->
 }
 
 /// The unit that creates a backup on the control plane of this name.
-pub fn snapshot_service(node: &str) -> Result<String> {
-    render("provision-etcd-snapshot.service", json!({ "node": node }))
+pub fn snapshot_service(node: &str, export: Option<&str>) -> Result<String> {
+    render("provision-etcd-snapshot.service", json!({ "node": node, "export": export }))
 }
 
 /// The timer of the scheduled backups. `schedule` is a value for `OnCalendar=`.

@@ -61,6 +61,13 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
             "remove this line; test the restore where this etcd runs",
         ));
     }
+    if backup.export.as_ref().is_some_and(|command| command.trim().is_empty() || backup.schedule.is_none()) {
+        found.push(Finding::error(
+            at(["backup", "export"]),
+            "an export needs a command, and a schedule after which it runs",
+            "set both, or remove this line",
+        ));
+    }
     let Some(schedule) = &backup.schedule else { return };
     let mut wrong = |message: &str, help: &str| {
         found.push(Finding::error(at(["backup", "schedule"]), message, help));
