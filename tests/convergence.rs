@@ -46,6 +46,7 @@ mod site;
 mod site_files;
 mod sites;
 mod token_key;
+mod unfinished_adoption;
 mod units;
 mod unreadable;
 mod upgrade;

@@ -89,9 +89,15 @@ impl World {
 
     /// Imitates the script that replaces the data of a member.
     pub(super) fn place_member(&mut self, name: &str, args: &[&str], now: u64) -> Output {
-        let (&[dir, aside], Some(m)) = (args, self.machines.get_mut(name)) else { return broken(2, "bad arguments") };
+        let (&[dir, aside, ref adopted @ ..], Some(m)) = (args, self.machines.get_mut(name)) else {
+            return broken(2, "bad arguments");
+        };
         let Some(data) = m.files.get(&format!("{dir}/data/member")).cloned() else { return broken(1, "no data") };
         m.units.entry(ETCD_UNIT.into()).or_default().active = false;
+        if !adopted.is_empty() {
+            m.units.remove(SITE_UNIT);
+            m.files.remove(&format!("/etc/systemd/system/{SITE_UNIT}"));
+        }
         if let Some(old) = m.files.remove(DATA) {
             m.files.entry(format!("{aside}/etcd/member")).or_insert(old);
         }

@@ -16,7 +16,7 @@ use crate::cluster::state::Membership;
 use crate::core::Reading;
 use crate::core::error::{Error, Result};
 use crate::inventory::{Inventory, Node, OUTSIDE_LIMIT};
-use crate::plan::{Plan, refuse_missing_files};
+use crate::plan::{Plan, interrupted_takeover_steps, refuse_missing_files};
 
 /// `provision apply` with this bundle, and `provision plan` as its dry run. Its result is the number of steps.
 pub struct Apply(pub Arc<dyn Content>);
@@ -37,6 +37,10 @@ impl Operation for Apply {
 
     fn consent(&self, _: &Inventory) -> Consent {
         Consent::yes("changes anything")
+    }
+
+    fn runs_during_takeover(&self) -> bool {
+        true
     }
 
     async fn connect(&self, env: &Env, inv: &Inventory) -> Result<Hosts> {
@@ -74,6 +78,10 @@ impl Operation for Apply {
             return Ok((plan, Some(continues)));
         }
         if !site.facts.nodes.is_known() {
+            let takeovers = interrupted_takeover_steps(site.inv, site.facts);
+            if !takeovers.is_empty() {
+                return Ok((Plan::of(&site.inv.cluster.name, takeovers), Some(false)));
+            }
             let plan = endpoint_repair(site.inv, self.0.manifest(), site.hosts, site.facts, site.env.probing).await?;
             return Ok((plan, Some(false)));
         }

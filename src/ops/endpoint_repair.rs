@@ -1,4 +1,4 @@
-//! The only change that `apply` makes while the nodes of the cluster are unknown: the repair of the API's endpoint.
+//! The repair of the API's endpoint, which `apply` makes while the nodes of the cluster are unknown.
 //!
 //! Without the nodes, no plan can tell which of them need a drain. But a broken endpoint may be the reason why they are
 //! unknown, because kubectl uses it, and the kubelet of a control plane may not.
@@ -45,6 +45,6 @@ pub(super) fn nothing_is_left(next: &Plan) -> Result<()> {
     if next.steps.iter().all(|step| !step.action.is_change()) {
         return Ok(());
     }
-    Err(Error::failed("the endpoint of the API is repaired, and other parts still differ from the inventory")
+    Err(Error::failed("the API answers again, and other parts still differ from the inventory")
         .hint("run `provision apply` again"))
 }

@@ -51,6 +51,11 @@ pub trait Operation {
         false
     }
 
+    /// Whether the command runs while a member of etcd still has the unit of Kubespray or KubeKey.
+    fn runs_during_takeover(&self) -> bool {
+        false
+    }
+
     /// Connects to the hosts that the command needs.
     async fn connect(&self, env: &Env, inv: &Inventory) -> Result<Hosts>;
 

@@ -69,6 +69,10 @@ impl Operation for Reset {
         Consent { always: true, ..Consent::typed(name) }
     }
 
+    fn runs_during_takeover(&self) -> bool {
+        self.all
+    }
+
     fn runs_while_stopped(&self) -> bool {
         true
     }

@@ -104,6 +104,9 @@ async fn on_hosts<O: Operation>(
     if !operation.runs_while_stopped() {
         facts.refuse_stopped(&inv)?;
     }
+    if !operation.runs_during_takeover() {
+        facts.refuse_takeover(&inv)?;
+    }
     for (name, why) in [operation.unfit(&inv, &facts), unmatched(&operation, &inv, &facts)?].concat() {
         inv.skip([&name], &why);
         hosts.remove(&name);

@@ -4,16 +4,17 @@
 use super::desired::{Desired, When};
 use super::etcd_steps::{health, service};
 use super::input::Input;
-use super::model::StepId;
+use super::model::{Step, StepId};
 use super::steps::Steps;
 use crate::action::{self, Action};
 use crate::bundle::ArtifactKind;
+use crate::cluster::facts::Facts;
 use crate::cluster::state::EtcdHost;
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::{SITE_ETCD_CA, SNAPSHOT_DIR};
 use crate::core::version::Release;
 use crate::core::{Digest, PhaseId};
-use crate::inventory::Node;
+use crate::inventory::{Inventory, Node};
 
 /// A host of `[etcd] hosts` with its state.
 type Member = (Node, EtcdHost);
@@ -66,6 +67,17 @@ pub(super) fn takeover_steps(input: &Input<'_>, barrier: &[StepId]) -> Result<Op
     }
     steps.etcd_formed(inv);
     Ok(Some(steps.into_desired()))
+}
+
+/// The steps that end the takeovers in which neither unit runs. They need no API, which may depend on these members.
+#[must_use]
+pub fn interrupted_takeover_steps(inv: &Inventory, facts: &Facts) -> Vec<Step> {
+    let mut steps = Steps::default();
+    for (host, site) in facts.interrupted_takeovers(inv) {
+        let action = action::TakeOverEtcd { member: site.name.clone(), timeout_s: inv.upgrade.gate_timeout_s };
+        steps.add(PhaseId::Etcd, host, "take-over", Action::TakeOverEtcd(action), "its takeover was interrupted");
+    }
+    steps.all
 }
 
 /// The digest of the CA of the members, when nothing prevents the takeover.

@@ -101,6 +101,7 @@ pub use description::Description;
 pub use desired::{Desired, When};
 pub use drift::drift;
 pub use encryption::encryption_steps;
+pub use etcd_takeover::interrupted_takeover_steps;
 pub use installed_files::{installed_files, installed_units};
 pub use kept_arguments::kept_prefix_warning;
 pub use kubeadm_addon_steps::refuse_replaced_addons;

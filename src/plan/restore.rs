@@ -10,7 +10,7 @@ use super::steps::Steps;
 use crate::action;
 use crate::action::Action;
 use crate::backup::BackupManifest;
-use crate::cluster::facts::Facts;
+use crate::cluster::facts::{ADOPTING_FILE, Facts};
 use crate::cluster::state::NodeState;
 use crate::core::node_paths::RESTORING;
 use crate::core::{JOINED_FILE, PhaseId};
@@ -107,6 +107,10 @@ pub fn restore_steps(restore: &Restore<'_>, before: Vec<Step>, init: Vec<Step>) 
         let clear = action::ClearControlPlane { aside: restore.aside.to_owned() };
         let why = format!("its data is not that of the backup; it is kept in {}", restore.aside);
         steps.add(phase, &node.name, "old-data", Action::ClearControlPlane(clear), &why);
+        if inv.adopt.contains_key(&node.name) {
+            let mark = Action::RemoveFile(action::RemoveFile { path: ADOPTING_FILE.into() });
+            steps.add(phase, &node.name, "adopted", mark, "nothing is left to adopt");
+        }
     }
     let place = Action::PlaceBackup(action::PlaceBackup { taken_at: backup.taken_at.clone() });
     steps.add(phase, name, "data", place, &format!("the backup was taken at {}", backup.taken_at));

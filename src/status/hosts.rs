@@ -295,8 +295,13 @@ fn upgrading(object: &NodeObject) -> Option<String> {
 
 fn unhealthy(seen: &StatusInput<'_>, node: &Node) -> Vec<String> {
     let unit = seen.facts.hosts.get(&node.name).and_then(|h| h.etcd.as_ref());
-    let mut all: Vec<String> =
-        unit.filter(|e| !e.active).map(|_| format!("{ETCD_UNIT} does not run")).into_iter().collect();
+    let mut all: Vec<String> = unit
+        .filter(|e| {
+            !e.active && !e.site.as_ref().is_some_and(|site| site.active && seen.inv.adopt.contains_key(&node.name))
+        })
+        .map(|_| format!("{ETCD_UNIT} does not run"))
+        .into_iter()
+        .collect();
     if !node.role.is_control_plane() {
         return all;
     }

@@ -28,5 +28,8 @@ pub(super) fn unfinished(seen: &StatusInput<'_>) -> Vec<String> {
         true => format!("{}: run `{}`", rotation::unfinished(name), continue_with(name)),
         false => "a rotation with an unknown name has not ended: see /etc/kubernetes/pki on the control planes".into(),
     });
-    restore.into_iter().chain(renewal).chain(rotations).collect()
+    let is_adopting = seen.facts.hosts.values().any(|host| host.adoption.is_pending())
+        || seen.facts.awaiting_takeover(seen.inv).next().is_some();
+    let adoption = is_adopting.then(|| "the adoption has not ended: run `provision apply`".into());
+    restore.into_iter().chain(renewal).chain(adoption).chain(rotations).collect()
 }

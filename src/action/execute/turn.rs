@@ -13,7 +13,8 @@ use crate::core::error::{Error, Result};
 use crate::host::{Answer, Probe};
 
 /// The units in which a change of a host continues when `provision` is killed.
-const CHANGES: [&str; 6] = [
+const CHANGES: [&str; 7] = [
+    "provision-take-over-etcd.service",
     "provision-packages.service",
     "provision-kubeadm-upgrade.service",
     "provision-kubeadm-renew.service",

@@ -69,7 +69,8 @@ pub(crate) async fn place(ctx: &Context, host: &str, action: &PlaceBackup) -> Re
 }
 
 pub(crate) async fn place_member(ctx: &Context, host: &str, action: &PlaceMember) -> Result<()> {
-    let args = [ETCD_RESTORE_DIR, &action.aside];
+    let mut args = vec![ETCD_RESTORE_DIR, &action.aside];
+    args.extend(ctx.inventory.adopt.contains_key(host).then_some("adopted"));
     ctx.script(host, Script::EtcdMemberPlace, &args, TIMEOUT, &action.title()).await.map(drop)
 }
 

@@ -1,7 +1,12 @@
 # Stops the member of etcd that runs as a unit, keeps its data in the directory $2, and moves the restored data from $1
-# into its place.
+# into its place. With $3, the member may still have the unit of Kubespray or KubeKey, whose data stays where it is.
 umask 077
 [ -d "$1/data/member" ] || { echo "$1 has no restored data" >&2; exit 1; }
+if [ -n "${3:-}" ] && [ -e /etc/systemd/system/etcd.service ] && [ -s /etc/etcd.env ]; then
+    systemctl stop provision-take-over-etcd.service 2>/dev/null
+    systemctl -q disable --now etcd.service && mkdir -p "$2" && mv -f /etc/systemd/system/etcd.service "$2/" &&
+        systemctl daemon-reload || exit 1
+fi
 [ ! -e /etc/systemd/system/provision-etcd.service ] || systemctl stop provision-etcd.service || exit 1
 # systemd creates the first path as a link to the second one when the unit starts.
 dir=/var/lib/provision-etcd

@@ -31,6 +31,7 @@ mod runtime_checks;
 mod site;
 mod site_checks;
 mod stopped;
+mod takeover;
 
 pub use adoption::{ADOPTING_FILE, Adoption, fingerprint, fingerprint_probes};
 pub use capacity::{Capacity, capacity};

@@ -39,6 +39,10 @@ impl Operation for Renew {
         Consent { always: true, ..Consent::yes("restarts control planes") }
     }
 
+    fn runs_during_takeover(&self) -> bool {
+        true
+    }
+
     async fn connect(&self, env: &Env, inv: &Inventory) -> Result<Hosts> {
         let mut hosts = env.connect(&inv.control_planes()).await.map_err(|e| {
             e.hint(

@@ -48,6 +48,10 @@ impl Operation for Start {
         Consent::yes("starts the cluster")
     }
 
+    fn runs_during_takeover(&self) -> bool {
+        true
+    }
+
     fn runs_while_stopped(&self) -> bool {
         true
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::action::Action;
 use crate::backup::BackupManifest;
 use crate::bundle::BundleManifest;
-use crate::cluster::facts::{Facts, observe};
+use crate::cluster::facts::{Adoption, Facts, observe};
 use crate::cluster::state::Membership;
 use crate::core::PhaseId;
 use crate::core::error::Result;
@@ -54,6 +54,13 @@ pub(super) async fn restoration(
         .for_each(|(_, host)| host.state.node = Some(true));
     // The members of an etcd on its own hosts start together, like new ones.
     later.hosts.values_mut().filter_map(|host| host.etcd.as_mut()).for_each(|etcd| etcd.formed = false);
+    // A restore installs the control planes and etcd, whatever they were. The adoption of the workers continues afterwards.
+    for host in later.hosts.values_mut() {
+        if std::mem::take(&mut host.adoption) == Adoption::Reviewed && host.state.kubelet_conf {
+            (host.state.claim, host.state.joined) = (Some(inv.cluster.name.clone()), true);
+        }
+        host.etcd.iter_mut().for_each(|etcd| etcd.site = None);
+    }
     // An interrupted restore may have replaced the key for tokens on only some control planes.
     let token_key = later.hosts.get(name).and_then(|host| host.keys.service_accounts.clone());
     for host in later.hosts.values_mut().filter(|host| host.keys.service_accounts.is_some()) {

@@ -109,6 +109,10 @@ impl Operation for Restore {
         Consent::typed(&inv.cluster.name)
     }
 
+    fn runs_during_takeover(&self) -> bool {
+        true
+    }
+
     async fn connect(&self, env: &Env, inv: &Inventory) -> Result<Hosts> {
         env.connect_fleet(inv, &inv.machines(), Need::Optional).await
     }
