@@ -6,14 +6,14 @@ use std::process::ExitCode;
 use chrono::{SecondsFormat, Utc};
 
 use super::shared::{Global, load, write_whole};
-use crate::cluster::facts::{Facts, gather_some, observe};
+use crate::cluster::facts::Facts;
 use crate::core::Event;
 use crate::core::error::{Context as _, Error, Kind, Result};
 use crate::core::escape::visible;
 use crate::core::refusal::lines_up_to;
 use crate::engine::{list_journals, verify_journal};
 use crate::inventory::Inventory;
-use crate::ops::{FACTS, Hosts, causes};
+use crate::ops::{FACTS, Triage, causes};
 use crate::plan::Observations;
 use crate::report::Format;
 use crate::status::{LastOperation, Status, StatusInput, estate, html, metrics, questions, text};
@@ -72,21 +72,22 @@ async fn of_estate(paths: &[PathBuf], files: &[Option<PathBuf>; 2], global: &Glo
 /// The status, and the errors of the hosts.
 async fn of_cluster(inv: &Inventory, global: &Global) -> Result<(Status, Vec<Error>)> {
     let env = global.env(inv);
-    let (hosts, mut errors) = env.connect_some(&inv.machines()).await;
-    let (facts, unread) = env.announced(FACTS, gather_some(inv, &hosts, global.hosts_at_once(inv))).await;
-    errors.extend(unread);
-    env.announced("the health of the cluster", of_facts(inv, &hosts, &facts, errors, global)).await
+    let mut triage = env.announced("the SSH connections", Triage::connect(&env, inv)).await;
+    let (facts, unread) = env.announced(FACTS, triage.gather(inv, global.hosts_at_once(inv))).await;
+    triage.errors.extend(unread);
+    env.announced("the health of the cluster", of_facts(inv, triage, &facts, global)).await
 }
 
 /// As [`of_cluster`], for hosts whose facts are gathered.
 pub(super) async fn of_facts(
     inv: &Inventory,
-    hosts: &Hosts,
+    triage: Triage,
     facts: &Facts,
-    mut errors: Vec<Error>,
     global: &Global,
 ) -> Result<(Status, Vec<Error>)> {
-    let answers = observe(hosts, &questions(inv, facts), global.hosts_at_once(inv)).await.unwrap_or_else(|e| {
+    let observed = triage.observe(questions(inv, facts), global.hosts_at_once(inv)).await;
+    let mut errors = triage.errors;
+    let answers = observed.unwrap_or_else(|e| {
         errors.push(e);
         Observations::new()
     });

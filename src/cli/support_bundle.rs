@@ -15,6 +15,7 @@ use crate::core::error::{Context as _, Error, Kind, Result};
 use crate::core::{hash_file, limits, write_private};
 use crate::engine::{list_journals, verify_journal};
 use crate::inventory::{Inventory, OUTSIDE_LIMIT, is_dns_label, recipient};
+use crate::ops::Triage;
 use crate::ops::support::{Aliases, Evidence, Index, Scope, State, clean, collect, connector};
 use crate::report::{Format, render_journal};
 
@@ -153,7 +154,11 @@ async fn add_status(evidence: &mut Evidence, inv: &Inventory, time: Duration, gl
     let of = |name: &str| unread.iter().find(|error| error.host() == Some(name)).map(Error::in_short);
     let all: Vec<_> = hosts.keys().map(|name| (name, facts.hosts.get(name).ok_or_else(|| of(name)))).collect();
     errors.extend(unread);
-    let status = tokio::time::timeout(time, super::status::of_facts(inv, &hosts, &facts, errors, global)).await;
+    let status = tokio::time::timeout(
+        time,
+        super::status::of_facts(inv, Triage { errors, hosts: hosts.clone(), ..Triage::default() }, &facts, global),
+    )
+    .await;
     let text = status.unwrap_or_else(|_| Err(late())).map(|(status, _)| crate::status::text(&status, true));
     evidence.add("status.txt", "provision status", text);
     for (name, facts) in all {

@@ -22,6 +22,7 @@ mod machine;
 mod packages;
 mod print;
 mod question;
+mod recovery;
 mod relay;
 mod rotation;
 mod serving;

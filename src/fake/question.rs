@@ -112,6 +112,7 @@ impl World {
             Query::EtcdSpace | Query::Containers | Query::Stored | Query::Remains => Ok(self.care(name, query, args)),
             Query::EtcdQuorum => Ok(self.etcd_quorum(name)),
             Query::Identity => Ok(self.identity(name, arg, &words.collect::<Vec<_>>())),
+            Query::Vitals => Ok(self.vitals(name)),
             Query::EtcdHost => Ok(self.etcd_host(name)),
             Query::ClusterStatus => Ok(self.cluster_status(name)),
             Query::AdoptCluster | Query::AdoptManifests | Query::AdoptNode => Err("the fake has no kubeadm".into()),
@@ -358,7 +359,7 @@ impl World {
         format!("endpoint={endpoint}\netcd={}\n", serde_json::json!(members))
     }
 
-    fn etcd_quorum(&self, name: &str) -> String {
+    pub(super) fn etcd_quorum(&self, name: &str) -> String {
         if !self.etcd_up(name) {
             return "running=no\n".into();
         }

@@ -305,6 +305,7 @@ scripts! {
     TokenPods "token-pods": "cluster/state/token_pods.sh";
     Unmanaged "unmanaged": "cluster/state/site_balancer.sh", "cluster/state/unmanaged.sh";
     Upgrade "upgrade": "cluster/state/unit_states.sh", "cluster/state/upgrade.sh";
+    Vitals "vitals": "cluster/state/etcd_access.sh", "cluster/state/own_member.sh", "cluster/state/vitals.sh";
     Workloads "workloads": "cluster/state/workloads.sh";
 }
 

@@ -4,9 +4,9 @@ mod quorum;
 
 use async_trait::async_trait;
 
-use super::{Consent, Env, Hosts, Need, Operation, Run, Site};
+use super::{Consent, Env, Hosts, Need, Operation, Run, Site, Triage};
 use crate::action::Action;
-use crate::cluster::facts::{Contradiction, Facts, Mismatch, gather_some};
+use crate::cluster::facts::{Contradiction, Facts, Mismatch};
 use crate::cluster::state::Membership;
 use crate::core::error::{Error, Kind, Result};
 use crate::inventory::{Inventory, Node};
@@ -93,7 +93,7 @@ impl Operation for Reset {
 
     /// A control plane that stays and cannot be probed does not prevent the reset.
     async fn gather(&self, env: &Env, inv: &Inventory, hosts: &Hosts) -> Result<Facts> {
-        let (facts, errors) = gather_some(inv, hosts, env.probing.concurrency).await;
+        let (facts, errors) = Triage::of(inv, hosts).await.gather(inv, env.probing.concurrency).await;
         errors
             .into_iter()
             .find(|e| e.host().is_none_or(|host| self.names.iter().any(|n| n == host)))

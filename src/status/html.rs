@@ -36,7 +36,12 @@ pub fn html(status: &Status) -> Result<String> {
         Health::Attention => (Health::Attention, "The cluster is healthy and needs attention"),
         Health::Bare | Health::Bad => (Health::Bad, "The cluster is not healthy"),
     };
-    let mut facts: Vec<_> = status.unfinished.iter().map(|words| ("Unfinished", words.clone())).collect();
+    let mut facts: Vec<_> = status
+        .outage
+        .iter()
+        .flat_map(|outage| [("Cause", outage.cause.clone()), ("Next", outage.next.clone())])
+        .collect();
+    facts.extend(status.unfinished.iter().map(|words| ("Unfinished", words.clone())));
     facts.extend([("API", status.api_words()), ("Kubernetes", status.version_words()), ("etcd", status.etcd_words())]);
     facts.extend(status.space_words().into_iter().map(|words| ("etcd space", words)));
     facts.push(("Certificates", status.certificate_words()));

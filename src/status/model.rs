@@ -6,6 +6,7 @@ use super::addons::{addon_rows, manifest_rows};
 use super::components::{ComponentRow, components};
 use super::hosts::{Health, HostRow, row, with_faults, with_serving};
 use super::input::{LastOperation, StatusInput};
+use super::outage::{Outage, outage};
 use super::space::{Space, space};
 use super::unfinished::{is_restoring, unfinished};
 use crate::cluster::kubeadm::days_left;
@@ -26,6 +27,8 @@ pub struct Status {
     /// The same under its first name.
     #[serde(rename = "well")]
     pub healthy_again: bool,
+    /// Why the API answers no control plane, and what to do.
+    pub outage: Option<Outage>,
     /// When the hosts were probed, RFC 3339 in UTC.
     pub checked_at: String,
     /// The version that the inventory specifies, like `v1.36.2`.
@@ -149,6 +152,7 @@ impl Status {
             cluster: inv.cluster.name.clone(),
             healthy,
             healthy_again: healthy,
+            outage: outage(&seen),
             checked_at: seen.checked_at,
             version: inv.version_name(),
             inventory: seen.inventory,

@@ -25,6 +25,10 @@ pub fn text(status: &Status, all: bool) -> String {
         Health::Bare | Health::Bad => "NOT HEALTHY",
     };
     line(&mut out, "cluster", &format!("{}: {word}", status.cluster));
+    if let Some(outage) = &status.outage {
+        line(&mut out, "CAUSE", &outage.cause);
+        line(&mut out, "NEXT", &outage.next);
+    }
     for words in &status.unfinished {
         line(&mut out, "UNFINISHED", words);
     }
@@ -45,7 +49,7 @@ pub fn text(status: &Status, all: bool) -> String {
         .hosts
         .iter()
         .partition(|h| all || status.hosts.len() <= ROWS || !h.role.is_worker() || h.health != Health::Healthy);
-    table(&mut out, &shown);
+    table(&mut out, &shown, status.outage.is_some());
     let mut pools: BTreeMap<&str, usize> = BTreeMap::new();
     for host in &counted {
         *pools.entry(host.pool.as_deref().unwrap_or("without a pool")).or_default() += 1;
@@ -58,10 +62,12 @@ pub fn text(status: &Status, all: bool) -> String {
     for name in &status.not_in_inventory {
         let _ = writeln!(out, "? {name}: in the cluster, not in the inventory");
     }
-    if !status.components.is_empty() {
+    // In an outage, all of them are unknown for the same cause.
+    let components = if status.outage.is_some() { &[] } else { status.components.as_slice() };
+    if !components.is_empty() {
         out.push('\n');
     }
-    for row in &status.components {
+    for row in components {
         let lines = row.problems.iter().map(String::as_str).chain(row.problems.is_empty().then_some("healthy"));
         for words in lines.take(if all { usize::MAX } else { 1 }) {
             let note = row.note.as_ref().map(|note| format!("; {note}")).unwrap_or_default();
@@ -81,9 +87,9 @@ pub fn text(status: &Status, all: bool) -> String {
     out
 }
 
-fn table(out: &mut String, rows: &[&HostRow]) {
+fn table(out: &mut String, rows: &[&HostRow], is_outage: bool) {
     let header = ["host", "address", "role", "ready", "kubelet", "etcd", "days", "state"].map(str::to_owned);
-    *out += &aligned(header, rows.iter().map(|row| (mark(row.health), cells(row))));
+    *out += &aligned(header, rows.iter().map(|row| (mark(row.health), cells(row, is_outage))));
 }
 
 /// Returns a table, with a mark before each row.
@@ -107,10 +113,12 @@ pub(super) fn mark(health: Health) -> char {
     }
 }
 
-fn cells(row: &HostRow) -> [String; 8] {
+fn cells(row: &HostRow, is_outage: bool) -> [String; 8] {
     let yes = |b: bool| if b { "yes" } else { "no" }.to_owned();
     let none = || "-".to_owned();
-    let state = std::iter::once(row.state_words().to_owned()).chain(row.notes()).collect::<Vec<_>>().join(", ");
+    // The cause of an outage is at the top, and is the same for all hosts.
+    let state = if is_outage && row.state.starts_with("down: ") { "down" } else { row.state_words() };
+    let state = std::iter::once(state.to_owned()).chain(row.notes()).collect::<Vec<_>>().join(", ");
     [
         row.name.clone(),
         row.address.clone(),

@@ -42,7 +42,8 @@ pub(super) fn expired_certificates(
 }
 
 /// Returns the remedy for an API that does not answer, when certificates of this cluster's control planes have expired.
-pub(super) fn remedy_of_silence(inv: &Inventory, facts: &Facts) -> Option<&'static str> {
+#[must_use]
+pub fn remedy_of_silence(inv: &Inventory, facts: &Facts) -> Option<&'static str> {
     inv.control_planes()
         .iter()
         .find_map(|node| expired_certificates(inv, facts, node, facts.hosts.get(&node.name)?))

@@ -15,7 +15,10 @@ use super::reach::{Between, reach_findings, reach_questions};
 use super::read::{Answers, host_facts};
 use crate::cluster::kubeadm::NodeObject;
 use crate::cluster::state::dns::{CoreDns, corefile_probe};
-use crate::cluster::state::{Membership, etcd_probe, is_unanswered, members_of_etcd, node_objects, nodes_probe};
+use crate::cluster::state::{
+    Membership, etcd_probe, is_unanswered, local_state_probe, members_of_etcd, node_objects, node_state_probe,
+    nodes_probe,
+};
 use crate::cluster::{Budget, budgets, kubeadm};
 use crate::core::Reading;
 use crate::core::error::{Error, Result};
@@ -43,11 +46,7 @@ pub async fn gather_some(
     let nodes: Vec<Node> = inv.machines().into_iter().filter(|n| hosts.contains_key(&n.name)).collect();
     let planes: Vec<Node> = inv.control_planes().into_iter().filter(|n| hosts.contains_key(&n.name)).collect();
     let ask = async |node: &Node, of_cluster: bool| {
-        let (probes, sent) = (fact_probes(inv, node, of_cluster), now_ms());
-        let all = Answers { answers: hosts[&node.name].probe(&probes).await?, probes };
-        let mut facts = host_facts(&all, sent, now_ms()).map_err(|e| e.on(&node.name).hint(SLOW_HOST))?;
-        facts.adoption = Adoption::read(inv, node, &facts.state, |probe| all.to(probe));
-        Ok::<_, Error>((node.name.clone(), facts, all))
+        of_host(inv, node, &*hosts[&node.name], fact_probes(inv, node, of_cluster)).await
     };
     let first = planes.first().map(|node| &node.name);
     let asked: Vec<_> = nodes.iter().map(|node| ask(node, Some(&node.name) == first)).collect();
@@ -63,6 +62,39 @@ pub async fn gather_some(
         found.facts = Facts::without_cluster(found.facts.hosts);
     }
     (found.facts, found.errors)
+}
+
+/// As [`gather_some`], when the API is known to be down: each request to it would wait for its time limit.
+pub async fn gather_without_api(
+    inv: &Inventory,
+    hosts: &BTreeMap<String, Arc<dyn Host>>,
+    concurrency: usize,
+) -> (Facts, Vec<Error>) {
+    let nodes = inv.machines();
+    let asked = nodes.iter().filter_map(|node| {
+        let with_api = node_state_probe(&node.name);
+        let probes = fact_probes(inv, node, false)
+            .into_iter()
+            .map(|probe| if probe == with_api { local_state_probe() } else { probe });
+        Some(of_host(inv, node, &**hosts.get(&node.name)?, probes.collect()))
+    });
+
+    let mut found = Found { facts: Facts::without_api(BTreeMap::new()), errors: Vec::new() };
+    found.add(inv, futures::stream::iter(asked).buffer_unordered(concurrency.max(1)).collect().await);
+    (Facts::without_api(found.facts.hosts), found.errors)
+}
+
+async fn of_host(
+    inv: &Inventory,
+    node: &Node,
+    host: &dyn Host,
+    probes: Vec<Probe>,
+) -> Result<(String, HostFacts, Answers)> {
+    let sent = now_ms();
+    let all = Answers { answers: host.probe(&probes).await?, probes };
+    let mut facts = host_facts(&all, sent, now_ms()).map_err(|e| e.on(&node.name).hint(SLOW_HOST))?;
+    facts.adoption = Adoption::read(inv, node, &facts.state, |probe| all.to(probe));
+    Ok((node.name.clone(), facts, all))
 }
 
 /// Whether all control planes show that they have never been complete members, and no other host reaches an API.

@@ -35,12 +35,13 @@ mod takeover;
 
 pub use adoption::{ADOPTING_FILE, Adoption, fingerprint, fingerprint_probes};
 pub use capacity::{Capacity, capacity};
+pub use certificate_checks::remedy_of_silence;
 pub use certificates::gather_certificates;
 pub use cluster_state::{ClusterState, cluster_state};
 pub use component_checks::lacking_packages;
 pub use disk_checks::lacks_space;
 pub use finding::{Finding, Severity, by_cause};
-pub use gather::{Patience, gather, gather_settled, gather_some, observe, observe_answered, reach};
+pub use gather::{Patience, gather, gather_settled, gather_some, gather_without_api, observe, observe_answered, reach};
 pub use glibc::glibc_findings;
 pub use identity::{Contradiction, Mismatch, contradictions};
 pub use kubeconfig::kubeconfig;

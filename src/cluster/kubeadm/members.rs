@@ -80,7 +80,7 @@ impl Members {
 }
 
 /// Returns the host of `https://HOST:PORT`.
-fn host_of(url: &str) -> &str {
+pub(crate) fn host_of(url: &str) -> &str {
     let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
     let host = rest.rsplit_once(':').map_or(rest, |(host, _)| host);
     host.trim_start_matches('[').trim_end_matches(']')

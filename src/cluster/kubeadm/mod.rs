@@ -37,6 +37,7 @@ pub use expired::{Expired, expired};
 pub use image_names::{ImageNames, images_in, with_image_names};
 pub use immutable::ImmutableSettings;
 pub use kept_arguments::{ETCD_DIRECTORIES, KeptArguments};
+pub(crate) use members::host_of;
 pub use members::{Left, Member, Members};
 pub use parse::{
     CORDONED_BY, EtcdHealth, EtcdMember, EtcdStatus, LEAVING, MARK_PREFIX, NodeObject, UPGRADING_TO, certificate_key,

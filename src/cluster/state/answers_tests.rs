@@ -58,6 +58,7 @@ fn case(query: Query) -> (Reader, &'static str) {
         Query::SimulateDeb | Query::SimulateRpm => (|a| transaction::Transaction::default().obstacle(a).is_ok(), "end"),
         Query::Starts => (|a| starts::starts(a).is_some(), ""),
         Query::Workloads => (|a| super::Workloads::read(a).is_ok(), "end"),
+        Query::Vitals => (|a| vitals::Vitals::read(a).is_ok(), "api=no\ndata=no\nrunning=no"),
         Query::Swap => (system::swap_is_off, ""),
         Query::Unmanaged => (|a| unmanaged(a).is_ok(), ""),
         Query::Upgrade => (|a| upgrade_state(a).is_ok(), "mark="),

@@ -36,6 +36,7 @@ pub mod transaction;
 pub(crate) mod unit;
 mod unmanaged;
 pub(crate) mod upgrade;
+pub mod vitals;
 mod workloads;
 
 pub(crate) use addons::RELEASE_LABEL;

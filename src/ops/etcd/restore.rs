@@ -20,7 +20,9 @@ use crate::core::node_paths::{BEFORE_RESTORE, RESTORING};
 use crate::core::{Digest, PhaseId};
 use crate::inventory::{Inventory, Node};
 use crate::ops::converge::{FAILED, SETTLE};
-use crate::ops::{Consent, Content, Env, Hosts, Need, Operation, Progress, Run, Site, refuse, refuse_other_keys};
+use crate::ops::{
+    Consent, Content, Env, Hosts, Need, Operation, Progress, Run, Site, Triage, refuse, refuse_other_keys,
+};
 use crate::plan::{Plan, Step};
 
 /// The checks that fail because the cluster is down. Expired certificates count too: control planes get new ones, and
@@ -203,7 +205,7 @@ impl Operation for Restore {
 
 /// The facts of the hosts, without those of the workers that cannot be probed.
 async fn gather(env: &Env, inv: &Inventory, hosts: &Hosts) -> Result<Facts> {
-    let (facts, errors) = gather_some(inv, hosts, env.probing.concurrency).await;
+    let (facts, errors) = Triage::of(inv, hosts).await.gather(inv, env.probing.concurrency).await;
     errors.into_iter().find(|e| e.host().is_none_or(|host| !inv.may_skip(host))).map_or(Ok(facts), Err)
 }
 

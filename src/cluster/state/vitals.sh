@@ -1,0 +1,19 @@
+# Prints within 6 s whether the API answers this host, and the state of its member of etcd, as key=value lines.
+api() {
+    if [ ! -s /etc/kubernetes/admin.conf ]; then echo api=none; return; fi
+    if timeout 6 kubectl --kubeconfig /etc/kubernetes/admin.conf get --raw /api/v1/namespaces/default >/dev/null 2>&1; then
+        echo api=yes
+    else
+        echo api=no
+    fi
+}
+api &
+if database >/dev/null; then echo data=yes; else echo data=no; fi
+if member_runs; then
+    echo running=yes
+    { list=$(own_list) && echo "members=$list"; } &
+    status=$(own_member --command-timeout=4s endpoint status -w json 2>/dev/null) && echo "status=$status"
+else
+    echo running=no
+fi
+wait

@@ -1,0 +1,92 @@
+//! The cause of an outage of the API, and the next command.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+
+use super::input::StatusInput;
+use super::unfinished::is_restoring;
+use crate::cluster::facts::remedy_of_silence;
+use crate::cluster::kubeadm::MemberState;
+use crate::cluster::state::etcd_space::member_hosts;
+use crate::cluster::state::vitals::{Vitals, Voters};
+
+/// Why the API answers no control plane.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Outage {
+    pub cause: String,
+    /// What the operator does next.
+    pub next: String,
+}
+
+impl Outage {
+    fn new(cause: impl Into<String>, next: impl Into<String>) -> Self {
+        Self { cause: cause.into(), next: next.into() }
+    }
+}
+
+/// `None` when the API answers, and for a cluster that is stopped or not installed.
+pub(super) fn outage(seen: &StatusInput<'_>) -> Option<Outage> {
+    let StatusInput { inv, facts, .. } = *seen;
+    if facts.api_host.is_some() || facts.stopped(inv).is_some() {
+        return None;
+    }
+
+    if inv.control_planes().iter().all(|node| !facts.hosts.contains_key(&node.name)) {
+        let next = "check their power and your network; if all are lost, list new hosts, and run `provision etcd restore BACKUP`";
+        return Some(Outage::new("no control plane answers over SSH", next));
+    }
+    if is_restoring(seen) {
+        return Some(Outage::new("a restore or a recovery of etcd was interrupted", "run its command again"));
+    }
+    if !facts.hosts.values().any(|host| host.has_joined(inv)) {
+        return None;
+    }
+    if let Some(remedy) = remedy_of_silence(inv, facts) {
+        return Some(Outage::new("certificates of the control planes have expired", remedy));
+    }
+    if let Some((name, _)) = facts.interrupted_takeovers(inv).next() {
+        return Some(Outage::new(format!("the takeover of etcd on {name} was interrupted"), "run `provision apply`"));
+    }
+
+    of_etcd(seen).or_else(|| {
+        let next =
+            "run `provision plan`: it shows a broken endpoint; or read `journalctl -u kubelet` on a control plane";
+        Some(Outage::new(format!("the API does not answer at {}", inv.api_endpoint().authority()), next))
+    })
+}
+
+/// `None` when a member has a leader, or the state of the members is unknown.
+fn of_etcd(seen: &StatusInput<'_>) -> Option<Outage> {
+    let hosts = member_hosts(seen.inv);
+    let mut vitals = BTreeMap::new();
+    for node in hosts.iter().filter(|node| seen.facts.hosts.contains_key(&node.name)) {
+        vitals.insert(node.address, Vitals::read(seen.answers.get(&node.name)?.get(&Vitals::probe())?).ok()?);
+    }
+    if hosts.is_empty() || vitals.values().any(|host| host.member == MemberState::Led) {
+        return None;
+    }
+
+    let listed = vitals.values().map(|host| &host.voters).find(|voters| !voters.is_empty()).cloned();
+    let voters: Voters = listed.unwrap_or_else(|| hosts.into_iter().map(|node| (node.address, node.name)).collect());
+    let (mut down, mut absent) = (Vec::new(), Vec::new());
+    for (address, name) in &voters {
+        let state = vitals.get(address).map(|host| &host.member);
+        absent.extend(state.is_none().then_some(name.as_str()));
+        down.extend(state.is_none_or(|state| *state == MemberState::Stopped).then_some(name.as_str()));
+    }
+
+    let (running, total) = (voters.len() - down.len(), voters.len());
+    if running * 2 > total {
+        let cause = format!("etcd runs on {running} of {total} members, and none reports a leader");
+        return Some(Outage::new(cause, "check their disks, and the network between them at TCP port 2380"));
+    }
+
+    let command = match vitals.values().any(|host| host.has_data) {
+        true if absent.is_empty() => "provision etcd recover".into(),
+        true => format!("provision etcd recover --gone {}", absent.join(",")),
+        false => "provision etcd restore BACKUP".into(),
+    };
+    let next = format!("start etcd on {}; if that is impossible, run `{command}`", down.join(", "));
+    Some(Outage::new(format!("etcd has {running} of {total} members: no quorum"), next))
+}
