@@ -18,8 +18,9 @@ pub const MISSED_RESTORE: &str = "provision.dev/missed-restore";
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct StageSnapshot {
-    /// The digest of the snapshot.
-    pub snapshot: Digest,
+    /// The digest of the snapshot. `None` for the copy that an earlier step of a recovery has made.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub snapshot: Option<Digest>,
     /// The URL at which the new member of etcd accepts other members.
     pub peer: String,
     /// The etcd of which the member is a part. `None` when it is the only one.

@@ -9,11 +9,10 @@ use super::model::Step;
 use super::steps::Steps;
 use crate::action;
 use crate::action::Action;
-use crate::backup::BackupManifest;
 use crate::cluster::facts::{ADOPTING_FILE, Facts};
 use crate::cluster::state::NodeState;
 use crate::core::node_paths::RESTORING;
-use crate::core::{JOINED_FILE, PhaseId};
+use crate::core::{Digest, JOINED_FILE, PhaseId};
 use crate::host::{Answer, Probe};
 use crate::inventory::{Inventory, Node};
 
@@ -78,8 +77,10 @@ pub struct Restore<'a> {
     pub inv: &'a Inventory,
     /// The control plane that is restored first. The others join it later.
     pub chosen: &'a Node,
-    /// The backup.
-    pub backup: &'a BackupManifest,
+    /// The time of the data, RFC 3339 in UTC.
+    pub taken_at: &'a str,
+    /// The digest of the snapshot. `None` in a recovery, which copies it after the plan.
+    pub snapshot: Option<&'a Digest>,
     /// The directory in which every control plane keeps its previous data.
     pub aside: &'a str,
     /// The hosts without Kubernetes.
@@ -93,7 +94,7 @@ pub struct Restore<'a> {
 /// up etcd run when its data is in place.
 #[must_use]
 pub fn restore_steps(restore: &Restore<'_>, before: Vec<Step>, init: Vec<Step>) -> Vec<Step> {
-    let Restore { inv, chosen, backup, .. } = restore;
+    let Restore { inv, chosen, .. } = restore;
     let (name, planes) = (chosen.name.as_str(), inv.control_planes());
     let mut steps = Steps::default();
     let (etcd, before): (Vec<Step>, Vec<Step>) = before.into_iter().partition(|step| step.phase == PhaseId::Etcd);
@@ -112,8 +113,8 @@ pub fn restore_steps(restore: &Restore<'_>, before: Vec<Step>, init: Vec<Step>) 
             steps.add(phase, &node.name, "adopted", mark, "nothing is left to adopt");
         }
     }
-    let place = Action::PlaceBackup(action::PlaceBackup { taken_at: backup.taken_at.clone() });
-    steps.add(phase, name, "data", place, &format!("the backup was taken at {}", backup.taken_at));
+    let place = Action::PlaceBackup(action::PlaceBackup { taken_at: restore.taken_at.into() });
+    steps.add(phase, name, "data", place, &format!("the backup was taken at {}", restore.taken_at));
     for node in planes.iter().filter(|_| inv.certificates.is_external()) {
         let why = "the tokens in the snapshot are signed with it";
         steps.add(phase, &node.name, "token-key", Action::RestoreTokenKey(action::RestoreTokenKey {}), why);
@@ -154,7 +155,7 @@ impl Steps {
             token: restore.aside.rsplit('/').next().unwrap_or_default().to_owned(),
         });
         for node in apart.iter().chain(apart.is_empty().then_some(restore.chosen)) {
-            let snapshot = restore.backup.snapshot.digest.clone();
+            let snapshot = restore.snapshot.cloned();
             let stage = action::StageSnapshot { snapshot, peer: peer_url(node), cluster: cluster.clone() };
             let why = "a snapshot that cannot be restored is detected before the old data is moved";
             self.add(PhaseId::Restore, &node.name, "snapshot", Action::StageSnapshot(stage), why);
@@ -179,7 +180,7 @@ impl Steps {
             let restart = Action::RenewKubelet(action::RenewKubelet { paths: Vec::new() });
             steps.add(phase, host, "kubelet", restart, "it has seen later revisions than etcd has now");
         });
-        let restart = action::RestartOlderPods { since: restore.backup.taken_at.clone() };
+        let restart = action::RestartOlderPods { since: restore.taken_at.into() };
         let why = "they have seen later revisions than etcd has now";
         self.add(phase, name, "older-pods", Action::RestartOlderPods(restart), why);
     }

@@ -66,7 +66,15 @@ fn restore_moves_old_data_of_the_chosen_control_plane_last() -> Result<()> {
     let of = |wanted: fn(PhaseId) -> bool| of_host(all.clone(), "cp1", wanted);
     let chosen = &inv.control_planes()[1];
     let remaining = ["w0".to_owned()];
-    let restore = Restore { inv: &inv, chosen, backup: &backup, aside: "/old", bare: &[], remaining: &remaining };
+    let restore = Restore {
+        inv: &inv,
+        chosen,
+        taken_at: &backup.taken_at,
+        snapshot: Some(&backup.snapshot.digest),
+        aside: "/old",
+        bare: &[],
+        remaining: &remaining,
+    };
     let steps = restore_steps(&restore, of(|p| p < PhaseId::Init), of(|p| p == PhaseId::Init));
     assert_eq!(lint(&inv, &facts, &steps), []);
     let ids: Vec<&str> = steps.iter().map(|s| s.id.as_str()).skip_while(|id| !id.starts_with("restore/")).collect();

@@ -34,7 +34,15 @@ async fn backup(ctx: &Context) -> RestoreSource {
 fn steps(ctx: &Context, chosen: usize, backup: &BackupManifest, remaining: &[&str]) -> Vec<Step> {
     let remaining: Vec<String> = remaining.iter().map(|name| (*name).to_owned()).collect();
     let chosen = &ctx.inventory.control_planes()[chosen];
-    let restore = Restore { inv: &ctx.inventory, chosen, backup, aside: ASIDE, bare: &[], remaining: &remaining };
+    let restore = Restore {
+        inv: &ctx.inventory,
+        chosen,
+        taken_at: &backup.taken_at,
+        snapshot: Some(&backup.snapshot.digest),
+        aside: ASIDE,
+        bare: &[],
+        remaining: &remaining,
+    };
     restore_steps(&restore, Vec::new(), Vec::new())
 }
 

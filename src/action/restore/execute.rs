@@ -43,7 +43,8 @@ pub(crate) async fn stage(ctx: &Context, host: &str, action: &StageSnapshot, not
     let path = format!("{ETCD_RESTORE_DIR}/snapshot.db");
     send(ctx, host, &path, snapshot, notes).await?;
     let cluster = action.cluster.as_ref().map(|cluster| [cluster.members.join(","), cluster.token.clone()]);
-    let mut args = vec![ETCD_RESTORE_DIR, host, &action.peer, action.snapshot.hex()];
+    let digest = action.snapshot.as_ref().unwrap_or(&backup.manifest.snapshot.digest);
+    let mut args = vec![ETCD_RESTORE_DIR, host, &action.peer, digest.hex()];
     args.extend(cluster.iter().flatten().map(String::as_str));
     snapshot_script(ctx, host, Script::EtcdStage, &args, TIMEOUT, "restore the snapshot").await.map(drop)
 }

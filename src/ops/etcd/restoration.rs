@@ -3,12 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::action::Action;
-use crate::backup::BackupManifest;
 use crate::bundle::BundleManifest;
 use crate::cluster::facts::{Adoption, Facts, observe};
 use crate::cluster::state::Membership;
-use crate::core::PhaseId;
 use crate::core::error::Result;
+use crate::core::{Digest, PhaseId};
 use crate::host::Probe;
 use crate::inventory::{Inventory, Node};
 use crate::ops::Hosts;
@@ -22,8 +21,10 @@ use crate::plan::{
 pub(super) struct Restoration<'a> {
     /// The control plane that is restored first.
     pub chosen: &'a Node,
-    /// The backup.
-    pub backup: &'a BackupManifest,
+    /// The time of the data, RFC 3339 in UTC.
+    pub taken_at: &'a str,
+    /// The digest of the snapshot. `None` in a recovery, which copies it after the plan.
+    pub snapshot: Option<&'a Digest>,
     /// The directory in which every control plane keeps its previous data.
     pub aside: &'a str,
     /// How many hosts are probed at the same time.
@@ -74,8 +75,8 @@ pub(super) async fn restoration(
     let etcd = assemble(&own, &Observations::new()).into_iter().filter(|step| step.phase == PhaseId::Etcd);
     let before = before.steps.into_iter().chain(etcd).collect();
     let init = of_host(assemble(&leading, &after_clearing(&answers)), name, |p| p == PhaseId::Init);
-    let Restoration { chosen, backup, aside, .. } = wish;
-    let restore = Restore { inv, chosen, backup, aside, bare: &names(bare), remaining: &remaining };
+    let Restoration { chosen, taken_at, snapshot, aside, .. } = wish;
+    let restore = Restore { inv, chosen, taken_at, snapshot, aside, bare: &names(bare), remaining: &remaining };
     let all = Plan::of(&inv.cluster.name, assemble(&leading, &answers));
     let later = all
         .only(|step| step.phase > PhaseId::Init || step.host != name && !prepares(step) && step.phase != PhaseId::Etcd)

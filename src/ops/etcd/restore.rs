@@ -8,27 +8,19 @@ use async_trait::async_trait;
 use super::backup_file::{Opening, open};
 use super::fit::{cas_of, fits, has_ca_of};
 use super::quorum::{probe_quorum, refuse_foreign};
-use super::restoration::{Restoration, restoration};
-use crate::action::Action;
-use crate::action::execute::{Context, RestoreSource, older_workloads};
-use crate::cluster::facts::{Contradiction, Facts, Finding, Mismatch, Severity, gather_some, preflight};
-use crate::cluster::kubeadm::Quorum;
-use crate::cluster::state::Membership;
-use crate::cluster::state::etcd_space::member_hosts;
-use crate::core::error::{Context as _, Error, Kind, Result};
-use crate::core::node_paths::{BEFORE_RESTORE, RESTORING};
-use crate::core::{Digest, PhaseId};
-use crate::inventory::{Inventory, Node};
-use crate::ops::converge::{FAILED, SETTLE};
-use crate::ops::{
-    Consent, Content, Env, Hosts, Need, Operation, Progress, Run, Site, Triage, refuse, refuse_other_keys,
+use super::rebuild::{
+    OF_A_CLUSTER_THAT_IS_DOWN, Restored, aside, closing_plan, gather, has_begun, may_start_over, rebuild, unfit,
 };
-use crate::plan::{Plan, Step};
-
-/// The checks that fail because the cluster is down. Expired certificates count too: control planes get new ones, and
-/// `certs renew` needs a quorum.
-const OF_A_CLUSTER_THAT_IS_DOWN: [&str; 7] =
-    ["membership", "ports", "ca", "rotation", "restore", "certificates", "probe"];
+use super::restoration::{Restoration, restoration};
+use crate::action::execute::RestoreSource;
+use crate::cluster::facts::{Contradiction, Facts, Mismatch};
+use crate::cluster::kubeadm::Quorum;
+use crate::cluster::state::etcd_space::member_hosts;
+use crate::core::Digest;
+use crate::core::error::{Context as _, Error, Kind, Result};
+use crate::inventory::{Inventory, Node};
+use crate::ops::{Consent, Content, Env, Hosts, Need, Operation, Run, Site, refuse_other_keys};
+use crate::plan::Plan;
 
 /// `provision etcd restore`
 pub struct Restore {
@@ -40,19 +32,6 @@ pub struct Restore {
     /// Whether the hosts may have another CA than the backup.
     pub allow_other_ca: bool,
     bundle: Arc<dyn Content>,
-}
-
-/// The result of a restore.
-#[derive(Debug)]
-pub struct Restored {
-    /// When the backup was taken.
-    pub taken_at: String,
-    /// The directory on control planes with their previous data.
-    pub aside: String,
-    /// The workloads that may have read a later state of the API.
-    pub older: Vec<String>,
-    /// The control planes of the backup whose previous machines may still have its keys and data.
-    pub replaced: Vec<String>,
 }
 
 impl Restore {
@@ -88,8 +67,7 @@ impl Restore {
 
 #[async_trait(?Send)]
 impl Operation for Restore {
-    /// The directory for the previous data.
-    type Planned = String;
+    type Planned = ();
     type Done = Restored;
 
     fn command(&self) -> &'static str {
@@ -145,30 +123,29 @@ impl Operation for Restore {
         matches!(contradiction.kind, Mismatch::Ca | Mismatch::Address)
     }
 
-    async fn plan(&self, site: &Site<'_>) -> Result<(Plan, Option<String>)> {
+    async fn plan(&self, site: &Site<'_>) -> Result<(Plan, Option<()>)> {
         let (Site { inv, facts, .. }, backup) = (site, &self.source.backup.manifest);
         may_start_over(inv, facts)?;
-        // The restored cluster may have newer data already, so the saved plan must not restore it again.
-        let is_restored = site.progress == Progress::Closing;
-        // After an interrupted restore, etcd may have a quorum because of that restore.
-        let continues =
-            inv.control_planes().iter().any(|n| facts.hosts.get(&n.name).is_some_and(|h| h.state.restoring));
-        if !self.force_data_loss && !continues && !is_restored {
+        if let Some(plan) = closing_plan(site) {
+            return Ok((plan, Some(())));
+        }
+        if !self.force_data_loss && !has_begun(site) {
             may_discard(&probe_quorum(&site.probes(), &member_hosts(inv)).await?, &backup.taken_at)?;
         }
-        let (aside, concurrency) = (aside(site), site.env.probing.concurrency);
-        let mut plan = match site.saved.filter(|_| is_restored) {
-            Some(saved) => Plan { later: Vec::new(), ..saved.only(removes_the_mark) },
-            None => {
-                let wish = Restoration { chosen: &self.chosen, backup, aside: &aside, concurrency };
-                restoration(inv, self.bundle.manifest(), site.hosts, facts, wish).await?
-            }
+
+        let wish = Restoration {
+            chosen: &self.chosen,
+            taken_at: &backup.taken_at,
+            snapshot: Some(&backup.snapshot.digest),
+            aside: &aside(site),
+            concurrency: site.env.probing.concurrency,
         };
-        plan.warnings.extend(newer_data(inv, facts).filter(|_| !continues && !is_restored));
-        Ok((plan, Some(aside)))
+        let mut plan = restoration(inv, self.bundle.manifest(), site.hosts, facts, wish).await?;
+        plan.warnings.extend(newer_data(inv, facts).filter(|_| !has_begun(site)));
+        Ok((plan, Some(())))
     }
 
-    fn question(&self, _: &Site<'_>, plan: &Plan, _: &String) -> Option<String> {
+    fn question(&self, _: &Site<'_>, plan: &Plan, (): &()) -> Option<String> {
         Some(format!(
             "This stops what is left of the control planes of cluster {} and restores their state of {}, first on \
              {}.\nEvery change since then is lost.",
@@ -176,96 +153,10 @@ impl Operation for Restore {
         ))
     }
 
-    async fn execute(self, run: &Run<'_>, plan: &Plan, aside: String) -> Result<Restored> {
-        let (site, taken_at) = (run.site, self.source.backup.manifest.taken_at.clone());
-        let inv = &mut site.inv.clone();
-        let mut ctx = run.context(inv);
-        ctx.restore = Some(self.source);
-        let replaced = Arc::clone(&ctx.replaced);
-        restore(run, inv, ctx, plan).await?;
-        // The other control planes join, and the cluster is tested.
-        let rest = settled(run, inv).await?;
-        let joined = run.execute_later(inv, &rest).await;
-        run.converge(inv, Need::Optional, &rest, joined).await?;
-        // The first control plane runs the commands for the cluster from now on, and needs the files of the manifests.
-        if !site.inv.manifests.is_empty()
-            && site.inv.control_planes().first().is_some_and(|n| n.name != self.chosen.name)
-        {
-            let rest = settled(run, inv).await?.only(|step| step.phase == PhaseId::Addons);
-            run.execute_later(inv, &rest).await?;
-        }
-        // Without a worker that kept running, nothing has seen a later state.
-        let had_workers =
-            site.saved.unwrap_or(plan).steps.iter().any(|s| matches!(s.action, Action::RestartOlderPods(_)));
-        let older =
-            if had_workers { older_workloads(&site.probes(), &self.chosen.name, &taken_at).await? } else { Vec::new() };
-        Ok(Restored { taken_at, aside, older, replaced: replaced.get().cloned().unwrap_or_default() })
+    async fn execute(self, run: &Run<'_>, plan: &Plan, (): ()) -> Result<Restored> {
+        let taken_at = self.source.backup.manifest.taken_at.clone();
+        rebuild(run, run.site.inv.clone(), plan, &self.chosen, Some(self.source), taken_at).await
     }
-}
-
-/// The facts of the hosts, without those of the workers that cannot be probed.
-async fn gather(env: &Env, inv: &Inventory, hosts: &Hosts) -> Result<Facts> {
-    let (facts, errors) = Triage::of(inv, hosts).await.gather(inv, env.probing.concurrency).await;
-    errors.into_iter().find(|e| e.host().is_none_or(|host| !inv.may_skip(host))).map_or(Ok(facts), Err)
-}
-
-/// Executes the plan. A worker whose kubelet does not restart is skipped from then on.
-async fn restore(run: &Run<'_>, inv: &mut Inventory, ctx: Context, plan: &Plan) -> Result<()> {
-    let closing = plan.steps.iter().filter(|step| removes_the_mark(step)).count();
-    let is_of_worker = |step: &Step| run.site.inv.may_skip(&step.host);
-    let Some(first) = plan.steps.iter().position(is_of_worker) else {
-        return run.execute_marked(ctx, plan, closing).await;
-    };
-    let before: Vec<_> = plan.steps[..first].iter().map(|step| &step.id).collect();
-    run.execute_in(ctx, &plan.only(|step| before.contains(&&step.id))).await?;
-    let mut failed = Vec::new();
-    if let Err(error) = run.execute(&plan.only(is_of_worker)).await {
-        if !matches!(error.kind(), Kind::Failed | Kind::Unreachable) {
-            return Err(error);
-        }
-        let ids = run.recorder.outcomes().failed;
-        failed.extend(plan.steps.iter().filter(|step| ids.contains(step.id.as_str())).map(|step| step.host.clone()));
-        run.skip(inv, &failed, FAILED);
-    }
-    let labels = |step: &Step| matches!(step.action, Action::ForgetLostNodes(_)) && !failed.is_empty();
-    let mut rest = plan.only(|step| labels(step) || !is_of_worker(step) && !before.contains(&&step.id));
-    for step in &mut rest.steps {
-        if let Action::ForgetLostNodes(forget) = &mut step.action {
-            forget.missed.clone_from(&failed);
-        }
-    }
-    run.execute_marked(run.context(inv), &rest, closing).await
-}
-
-/// The workers that cannot be probed or fail another check than these, each with the reason.
-fn unfit(inv: &Inventory, facts: &Facts, aside: &[&str]) -> Vec<(String, String)> {
-    let findings = preflight(inv, facts);
-    let why = |node: &Node| match facts.membership(inv, node) {
-        _ if !facts.hosts.contains_key(&node.name) => Some("its facts cannot be read".to_owned()),
-        Membership::Foreign(_) => Some("it belongs to another cluster".to_owned()),
-        _ => {
-            let counts =
-                |f: &&Finding| f.host == node.name && f.severity == Severity::Error && !aside.contains(&&*f.check);
-            findings.iter().find(counts).map(|f| format!("it fails the check `{}`", f.check))
-        }
-    };
-    inv.workers().into_iter().filter_map(|node| Some((node.name.clone(), why(&node)?))).collect()
-}
-
-fn removes_the_mark(step: &Step) -> bool {
-    matches!(&step.action, Action::RemoveFile(file) if file.path == RESTORING)
-}
-
-/// The directory on control planes for their previous data: that of the given plan, or a new one.
-fn aside(site: &Site<'_>) -> String {
-    let own = |path: &String| {
-        path.strip_prefix(BEFORE_RESTORE).is_some_and(|time| time.bytes().all(|b| b.is_ascii_alphanumeric()))
-    };
-    let given = site.saved.iter().flat_map(|plan| &plan.steps).find_map(|step| match &step.action {
-        Action::ClearControlPlane(clear) => Some(clear.aside.clone()),
-        _ => None,
-    });
-    given.filter(own).unwrap_or_else(|| format!("{BEFORE_RESTORE}{}", site.env.now().format("%Y%m%dT%H%M%SZ")))
 }
 
 /// The warning when hosts still have data of etcd. It is older than the backup only on a member that stopped before.
@@ -319,43 +210,10 @@ fn chosen(inv: &Inventory, on: Option<&str>) -> Result<Node> {
     })
 }
 
-/// Refuses hosts of other clusters, and failed checks whose cause is not that the cluster is down.
-fn may_start_over(inv: &Inventory, facts: &Facts) -> Result<()> {
-    for node in inv.machines() {
-        if let Membership::Foreign(why) = facts.membership(inv, &node) {
-            return Err(Error::refused(format!("the host cannot be restored: {why}"))
-                .on(node.name)
-                .hint("remove the host from the inventory, or run `provision reset --host NAME` to delete its data"));
-        }
-    }
-    let mut findings = preflight(inv, facts);
-    findings.retain(|f| !OF_A_CLUSTER_THAT_IS_DOWN.contains(&f.check.as_str()));
-    refuse(&findings)
-}
-
-/// The plan for the rest of the cluster. Workers count as down until they reach the API again, so the probes are
-/// repeated. Those that do not return are skipped.
-async fn settled(run: &Run<'_>, inv: &mut Inventory) -> Result<Plan> {
-    let mut plan = run.settled(inv, SETTLE).await;
-    if plan.as_ref().is_err_and(|error| error.kind() != Kind::Interrupted) {
-        let (facts, _) = gather_some(inv, run.site.hosts, run.site.env.probing.concurrency).await;
-        let unfit = if facts.api_host.is_some() { unfit(inv, &facts, &[]) } else { Vec::new() };
-        for (name, why) in &unfit {
-            run.skip(inv, std::slice::from_ref(name), why);
-        }
-        if !unfit.is_empty() {
-            plan = run.survey(inv).await;
-        }
-    }
-    plan.map_err(|e| {
-        e.hint("the restored control plane runs: repair this, then join the others with `provision apply`")
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::facts::{HostCertificates, HostFacts};
+    use crate::cluster::facts::{HostCertificates, HostFacts, preflight};
     use crate::cluster::kubeadm::Certificate;
     use crate::cluster::state::NodeState;
     use crate::inventory::parse;
