@@ -34,6 +34,7 @@ mod platform;
 mod prune;
 mod reboot;
 mod recorded;
+mod recovery;
 mod restorable;
 mod rotation;
 mod runtime;

@@ -10,6 +10,7 @@ mod other_runtime;
 mod portable;
 mod power_loss;
 mod prune;
+mod recovery;
 mod removals;
 mod reset;
 mod rollback;

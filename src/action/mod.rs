@@ -33,6 +33,7 @@ mod packages;
 mod power;
 pub mod prune;
 mod reboot;
+pub(crate) mod recovery;
 mod registry;
 pub(crate) mod relay;
 mod renewal;
@@ -91,6 +92,7 @@ pub use packages::{InstallPackages, LocalFile, UpdatePackages};
 pub use power::{POWER_OFF_DELAY_S, Pods, PowerOff, StopContainers, WaitKubelet};
 pub use prune::Prune;
 pub use reboot::Reboot;
+pub use recovery::{CopyEtcdData, CopyKeys};
 pub use registry::{RegistryIdentity, RegistryTrust};
 pub use renewal::{
     KubeletCertificate, RenewCertificates, RenewKubelet, RestartStaticPods, ServeCertificates, SignKubeletCertificates,
@@ -270,6 +272,8 @@ actions! {
     FetchSnapshot: Quiet, Once;
     SendSnapshot: Quiet, Repeat;
     DrillSnapshot: Quiet, Once;
+    CopyEtcdData: Quiet, Repeat;
+    CopyKeys: Quiet, Repeat;
     StageSnapshot: Quiet, Repeat;
     // Another attempt would find only a part of the data that the first one moved.
     ClearControlPlane: Destructive, Once;

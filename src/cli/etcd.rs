@@ -2,6 +2,7 @@
 
 mod defrag;
 mod drill;
+mod recover;
 mod restore;
 mod signers;
 mod snapshot;
@@ -23,6 +24,11 @@ pub enum EtcdCommand {
     /// The etcd that serves and its data are not used. Without FILE, the newest scheduled backup of the control planes
     /// is tested.
     Drill(drill::Drill),
+    /// Rebuild the control planes from a surviving member after etcd has lost its quorum
+    ///
+    /// The command copies the newest data first. Control planes that do not answer leave the cluster, and hosts without
+    /// Kubernetes join it.
+    Recover(recover::Recover),
     /// Restore the control planes from a backup after etcd has lost its majority
     Restore(restore::Restore),
     /// Defragment etcd one member at a time, and repair a full quota
@@ -45,6 +51,7 @@ pub(super) async fn etcd(command: EtcdCommand, global: &Global) -> Result<ExitCo
     let done = match command {
         EtcdCommand::Snapshot(args) => return snapshot::snapshot(&args, global).await,
         EtcdCommand::Drill(args) => drill::drill(&args, global).await,
+        EtcdCommand::Recover(args) => recover::recover(args, global).await,
         EtcdCommand::Restore(args) => restore::restore(&args, global).await,
         EtcdCommand::Defrag(args) => defrag::defrag(&args, global).await,
         EtcdCommand::Signers { inventory } => signers::signers(&inventory.inventory, global).await,

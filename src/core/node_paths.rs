@@ -35,6 +35,10 @@ pub const NETWORKD_DROP_IN: &str = "/etc/systemd/networkd.conf.d/90-provision.co
 pub const BEFORE_KUBELET: &str = "/etc/systemd/system/kubelet.service.d/20-provision.conf";
 /// The directory on control planes with a file for each CA that the cluster had before a rotation, named by its digest.
 pub const FORMER_CAS: &str = "/etc/provision/former-cas";
+/// The copies of a surviving member's data and of the CAs, from which a recovery rebuilds the cluster.
+pub const RECOVERY_DIR: &str = "/var/lib/provision/recovery";
+/// Exists until the cluster runs with these copies. Afterwards they are older than its data.
+pub const RECOVERY_PENDING: &str = "/var/lib/provision/recovery/pending";
 /// The script that runs the site's command for a scheduled backup.
 pub const EXPORT_SCRIPT: &str = "/etc/provision/export-backup.sh";
 /// The name of the last backup for which that command ran, and its exit status.

@@ -153,6 +153,8 @@ impl World {
             S::Hook | S::PlaceFile | S::RemovePlacedFile => self.site_script(name, script, args, now),
             S::RelayStart | S::RelayFetch | S::RelayEnd => self.relay_script(name, script, args, stdin),
             S::EtcdMaintain | S::StopContainers | S::Prune => self.care_script(name, script, args, stdin),
+            S::CopyEtcdData => self.copy_etcd_data(name, args, now),
+            S::CopyKeys => self.copy_keys(name, args, now),
             S::EtcdTakeOver => self.take_over_etcd(name, now, half),
             S::EtcdMemberPlace => self.place_member(name, args, now),
             S::Release => self.release(name, args),

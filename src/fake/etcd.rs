@@ -99,6 +99,7 @@ impl World {
         }
         m.write("/var/lib/etcd/member", &data.content, 0o600, now);
         m.remove_below(dir);
+        self.etcd.clear();
         done("")
     }
 }

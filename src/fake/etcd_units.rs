@@ -103,6 +103,7 @@ impl World {
         }
         m.write(DATA, &data.content, 0o700, now);
         m.remove_below(dir);
+        self.etcd.retain(|member, _| !self.dead.contains(member));
         let id = self.next_serial();
         self.etcd.insert(name.to_owned(), id);
         done("")

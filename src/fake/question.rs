@@ -113,6 +113,7 @@ impl World {
             Query::EtcdQuorum => Ok(self.etcd_quorum(name)),
             Query::Identity => Ok(self.identity(name, arg, &words.collect::<Vec<_>>())),
             Query::Vitals => Ok(self.vitals(name)),
+            Query::Survivor => Ok(self.survivor(name)),
             Query::EtcdHost => Ok(self.etcd_host(name)),
             Query::ClusterStatus => Ok(self.cluster_status(name)),
             Query::AdoptCluster | Query::AdoptManifests | Query::AdoptNode => Err("the fake has no kubeadm".into()),

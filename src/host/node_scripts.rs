@@ -51,6 +51,12 @@ scripts! {
         "action/settings/static_pod_tasks.sh",
         "action/execute/kubeadm_flushed.sh",
         "action/settings/settings_control_plane.sh";
+    CopyEtcdData "copy-etcd-data":
+        "cluster/state/etcd_access.sh",
+        "cluster/state/own_member.sh",
+        "action/execute/etcd_util.sh",
+        "action/recovery/copy_data.sh";
+    CopyKeys "copy-keys": "action/recovery/copy_keys.sh";
     Cordon "cordon": "action/drain/cordon.sh";
     Definitions "definitions":
         "host/remove.sh",
@@ -301,6 +307,11 @@ scripts! {
     Starts "starts": "cluster/state/starts.sh";
     StaticPods "static-pods": "cluster/state/static_pods.sh";
     Stored "stored": "cluster/state/stored.sh";
+    Survivor "survivor":
+        "cluster/state/etcd_access.sh",
+        "cluster/state/own_member.sh",
+        "action/execute/etcd_util.sh",
+        "cluster/state/survivor.sh";
     Swap "swap": "cluster/state/swap.sh";
     TokenPods "token-pods": "cluster/state/token_pods.sh";
     Unmanaged "unmanaged": "cluster/state/site_balancer.sh", "cluster/state/unmanaged.sh";

@@ -162,6 +162,8 @@ fn is_for_the_cluster(action: &Action) -> bool {
             | Action::ApplyManifest(_)
             | Action::ApproveServing(_)
             | Action::CheckEncryption(_)
+            | Action::CopyEtcdData(_)
+            | Action::CopyKeys(_)
             | Action::EncryptObjects(_)
             | Action::EtcdSnapshot(_)
             | Action::Evacuate(_)

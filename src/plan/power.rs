@@ -231,13 +231,4 @@ impl Steps {
         let start = if facts.api_host.is_none() { service() } else { unit(ETCD_UNIT, true, Some(true)) };
         self.on_each((PhaseId::Start, "etcd", "the API servers need etcd"), units, |_| start.clone());
     }
-
-    /// Adds steps that have their own order, after the previous ones.
-    fn append(&mut self, steps: Vec<Step>) {
-        let before = self.previous.clone();
-        for step in steps {
-            self.previous = vec![step.id.clone()];
-            self.all.push(step.after(before.iter().cloned()));
-        }
-    }
 }

@@ -68,6 +68,15 @@ impl Steps {
         id
     }
 
+    /// Adds steps that have their own order, after the previous ones.
+    pub(super) fn append(&mut self, steps: Vec<Step>) {
+        let before = self.previous.clone();
+        for step in steps {
+            self.previous = vec![step.id.clone()];
+            self.all.push(step.after(before.iter().cloned()));
+        }
+    }
+
     /// Sets the condition of the last step.
     pub(super) fn when(&mut self, when: When) {
         self.conditions.extend(self.all.len().checked_sub(1).map(|last| (last, when)));

@@ -18,8 +18,8 @@ pub(super) fn is_restoring(seen: &StatusInput<'_>) -> bool {
 
 /// A sentence for each operation, with the command that continues it.
 pub(super) fn unfinished(seen: &StatusInput<'_>) -> Vec<String> {
-    let restore =
-        is_restoring(seen).then(|| "a restore of etcd has not ended: run `provision etcd restore` again".into());
+    let restore = is_restoring(seen)
+        .then(|| "a restore of etcd has not ended: run `provision etcd restore` again, or `etcd recover`".into());
     let renewal = states(seen).any(|state| state.renewing);
     let renewal = renewal.then(|| "a renewal of certificates has not ended: run `provision certs renew`".into());
     let names: BTreeSet<&str> = states(seen).filter_map(|state| state.rotation.as_deref()).collect();

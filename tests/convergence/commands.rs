@@ -25,7 +25,7 @@ use provision::ops::certs::RotateKey;
 use provision::ops::rotation::Wish;
 use provision::ops::{Request, SavedPlan, etcd};
 
-use super::{adoption, care, encryption, external, kubespray, nodes, rotation, settings, token_key, upgrade};
+use super::{adoption, care, encryption, external, kubespray, nodes, recovery, rotation, settings, token_key, upgrade};
 use crate::support::operator::{Command, Operator};
 use crate::support::running_cluster::running_cluster;
 use crate::support::world::{self, bundle, copy, fresh, undisturbed};
@@ -207,6 +207,10 @@ impl Case {
                 let inv = external::inventory();
                 let fake = external::installed_cluster(&inv, &external::parts(&inv)).await;
                 (fake, inv, Command::Reset(Some(names(&["e3"]))))
+            }
+            "recovery" => {
+                let inv = world::inventory();
+                (recovery::with_one_survivor().await, inv.clone(), Command::Recover(&["cp1", "cp3"], bundle(&inv)))
             }
             "removal from an adopted cluster" => {
                 let (fake, parts, inv, _) = kubespray::adopted().await;

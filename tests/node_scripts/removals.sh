@@ -114,8 +114,9 @@ write /etc/kubernetes/manifests/nginx-proxy.yml
 printf 'eQ==\n\n\n' >/input
 covers replace-endpoint-pod haproxy cp1 0 '' '' '' /etc/kubernetes/manifests/nginx-proxy.yml
 echo '# Written by provision' >/etc/kubernetes/manifests/keepalived.yaml
-ip address add 192.0.2.200/32 dev site0
+ip address add 192.0.2.200/32 dev lo
 covers release-address 192.0.2.200 cp1
+is "$(ip -o address | grep -c 192.0.2.200)" 0
 
 write /run/provision/settings/kubeadm.yaml /run/provision/settings/pki/old /run/provision/settings/flags
 covers control-plane-settings /run/provision/settings/kubeadm.yaml yes '' $state/settings
@@ -135,6 +136,7 @@ covers rollback $store $state/upgrade/before-v1.36.2
 
 covers snapshot $state/snapshots/before-v1.36.2.db
 covers etcd-snapshot $state/etcd-snapshot
+covers copy-etcd-data $state/recovery "$(blob)"
 covers etcd-drill $state/etcd-drill "$(blob)" "$hex"
 write $state/etcd-restore/snapshot.db
 covers etcd-stage $state/etcd-restore cp1 https://192.0.2.1:2380 "$hex"

@@ -13,7 +13,7 @@ use provision::engine::{Cancel, RetryPolicy};
 use provision::fake::{FakeCluster, FakeConnector};
 use provision::inventory::Inventory;
 use provision::ops::certs::{Csr, Install, Renew, RotateCa, RotateKey};
-use provision::ops::etcd::{Opening, Restore};
+use provision::ops::etcd::{Opening, Recover, Restore};
 use provision::ops::rotation::Wish;
 use provision::ops::{
     self, Apply, Console, Content, Env, Given, Leave, Operation, Outcome, RemoveChart, Request, Reset,
@@ -41,6 +41,8 @@ pub enum Command {
     RotateKey(RotateKey),
     /// The file of the backup, and `--force-data-loss`.
     Restore(PathBuf, bool, BundleManifest),
+    /// The members of `--gone`.
+    Recover(&'static [&'static str], BundleManifest),
 }
 
 /// A bundle whose blobs are empty.
@@ -241,6 +243,10 @@ impl Operator {
             Command::Renew => run!(Renew::new(inv)?),
             Command::RotateCa(wish) => run!(RotateCa::new(inv, wish)?),
             Command::RotateKey(key) => run!(key),
+            Command::Recover(gone, bundle) => {
+                let gone = gone.iter().map(|name| (*name).to_owned()).collect();
+                run!(Recover { gone, from: None, snapshot: None, bundle: content(bundle) })
+            }
             Command::Restore(file, force, bundle) => {
                 let (env, opening) = (self.env(fake), Opening::new(None, true, inv));
                 run!(Restore::new((&env, inv), (&file, &opening), None, force, || Ok(content(bundle)))?)

@@ -130,7 +130,7 @@ pub(crate) async fn files(ctx: &Context, node: &str, paths: &[Mounted]) -> Resul
 }
 
 /// Parses the output of the script on the node.
-fn status(text: &str) -> Result<Snapshot> {
+pub(crate) fn status(text: &str) -> Result<Snapshot> {
     let bad = || {
         let first: String = text.lines().next().unwrap_or_default().chars().take(200).collect();
         Error::failed(format!("failed to read the answer of `snapshot status`: {first:?}"))

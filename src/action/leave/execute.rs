@@ -75,7 +75,7 @@ pub(crate) async fn remove_member(ctx: &Context, through: &str, node: &str, addr
     let Ok(members) = members_of_etcd(&ctx.probe(through, etcd_probe()).await?) else {
         return Err(Error::new(Kind::Failed, format!("etcd does not answer, so {node} cannot be removed from it"))
             .on(through)
-            .hint("`provision status` shows which members are healthy; if a majority is lost for good, run `provision etcd restore`"));
+            .hint("`provision status` shows which members are healthy; if a majority is lost for good, run `provision etcd recover` or `provision etcd restore`"));
     };
     let Some(member) = members.of(node, address) else { return Ok(()) };
     let left = members.without(member.id);

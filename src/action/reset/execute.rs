@@ -123,7 +123,7 @@ fn unanswered(node: &str, through: &str) -> Error {
     Error::failed(format!("the API does not answer, so the failed join of {node} was not cleaned up"))
         .on(through)
         .hint("run apply again when `provision status` shows that a control plane answers")
-        .hint("if a majority of etcd is lost for good, run `provision etcd restore`")
+        .hint("if a majority of etcd is lost for good, run `provision etcd recover` or `provision etcd restore`")
 }
 
 /// Removes the node from the cluster through another control plane: its etcd member, then its node object. Returns

@@ -49,12 +49,19 @@ pub(super) async fn restore(args: &Restore, global: &Global) -> Result<()> {
     let mut restore = etcd::Restore::new((&env, &inv), backup, args.on.as_deref(), args.force_data_loss, bundle)?;
     restore.allow_other_ca = args.allow_other_ca;
     let outcome = ops::run(&env, &inv, &request, restore).await?;
-    let Outcome::Done(Restored { taken_at, aside, older, replaced }) = outcome else { return Ok(()) };
+    let Outcome::Done(restored) = outcome else { return Ok(()) };
+    let Restored { taken_at, aside, .. } = &restored;
     println!(
         "cluster {} is restored to its state of {taken_at}; the previous data of each control plane{} is there in {aside}",
         inv.cluster.name,
         if inv.etcd.hosts.is_empty() { "" } else { " and host of etcd" }
     );
+    print_follow_up(&restored);
+    Ok(())
+}
+
+/// Prints what is left to the operator after the control planes were rebuilt.
+pub(super) fn print_follow_up(Restored { older, replaced, .. }: &Restored) {
     let names = if replaced.is_empty() { String::new() } else { format!(" ({})", visible(&replaced.join(", "))) };
     println!(
         "wipe the previous machine of each replaced control plane{names} before it starts again: it has valid keys, and \
@@ -66,5 +73,4 @@ pub(super) async fn restore(args: &Restore, global: &Global) -> Result<()> {
             older.join("\n  ")
         );
     }
-    Ok(())
 }

@@ -437,7 +437,11 @@ fn authorities(inv: &Inventory, facts: &Facts, all: &mut Vec<Finding>) {
         }
         if state.restoring && node.role.is_control_plane() {
             let message = "a restore of etcd on this host has not ended".into();
-            find("restore", message, "run `provision etcd restore` again with the same backup and the same --on");
+            find(
+                "restore",
+                message,
+                "run `provision etcd restore` again with the same backup and the same --on, or `provision etcd recover` if that began it",
+            );
         }
         if let Some(name) = &state.rotation {
             let remedy = format!("run `{}`: it continues; then run this command again", continue_with(name));

@@ -59,6 +59,7 @@ fn case(query: Query) -> (Reader, &'static str) {
         Query::Starts => (|a| starts::starts(a).is_some(), ""),
         Query::Workloads => (|a| super::Workloads::read(a).is_ok(), "end"),
         Query::Vitals => (|a| vitals::Vitals::read(a).is_ok(), "api=no\ndata=no\nrunning=no"),
+        Query::Survivor => (|a| survivor::Survivor::read(a).is_ok(), "copied_keys=no\ndata=no"),
         Query::Swap => (system::swap_is_off, ""),
         Query::Unmanaged => (|a| unmanaged(a).is_ok(), ""),
         Query::Upgrade => (|a| upgrade_state(a).is_ok(), "mark="),

@@ -30,6 +30,7 @@ pub mod site_firewall;
 pub(crate) mod starts;
 pub(crate) mod static_pods;
 pub mod stored;
+pub mod survivor;
 pub(crate) mod system;
 pub mod template;
 pub mod transaction;

@@ -148,7 +148,7 @@ fn may_write(env: &Env, inv: &Inventory) -> Result<Vec<age::x25519::Recipient>> 
 async fn source(env: &Env, ctx: &Context) -> Result<String> {
     let Some((node, ill)) = super::healthy_member(ctx, &ctx.inventory.control_planes()).await? else {
         return Err(Error::failed("failed to create a snapshot: no control plane reaches a healthy etcd member")
-            .hint("run `provision status`, or restore an earlier backup with `provision etcd restore`"));
+            .hint("run `provision status`; after a lost quorum, `provision etcd recover` keeps the data of a member"));
     };
     for endpoint in ill {
         env.warn(format!("etcd's member at {endpoint} is not healthy; the snapshot is taken on {}", node.name));

@@ -87,10 +87,7 @@ pub fn api_unreachable(leaving: bool) -> Error {
             "start the control planes that can be started, and run this command again when more than half of etcd's \
              members are healthy",
         )
-        .hint(
-            "when the majority is lost for good, run `provision etcd restore SNAPSHOT`: it creates the control planes \
-             from a backup",
-        )
+        .hint("when the majority is lost for good, run `provision etcd recover`, or `provision etcd restore SNAPSHOT`")
 }
 
 /// Checks whether the host `new` can replace the node `old`.
@@ -174,10 +171,7 @@ pub fn loses_quorum(name: &str, members: &Members, leaving: &Member) -> Error {
     let repair =
         format!("repair {0} first, or remove what is lost for good: `provision node remove {0}`", ill.join(" "));
     let error = if leaving.healthy { error.hint(repair) } else { error };
-    error.hint(
-        "when a majority is lost for good, run `provision etcd restore SNAPSHOT`: it creates the control planes from a \
-         backup",
-    )
+    error.hint("when a majority is lost for good, run `provision etcd recover`, or `provision etcd restore SNAPSHOT`")
 }
 
 /// The error for a node that still serves but to whose host provision cannot log in. Removed without a reset, it would

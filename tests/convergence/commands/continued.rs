@@ -109,6 +109,7 @@ tests! {
     killed_rotation_of_the_ca_continues_under_its_plan: "ca", 3;
     killed_rotation_of_the_encryption_key_continues_under_its_plan: "encryption key", 2;
     killed_rotation_of_the_token_key_continues_under_its_plan: "token key", 3;
+    killed_recovery_continues_under_its_plan: "recovery", 1;
     killed_restore_continues_under_its_plan: "restore", 2;
     killed_restore_of_lost_hosts_continues_under_its_plan: "restore of lost hosts", 2;
     killed_upgrade_with_settings_continues_under_its_plan: "upgrade with settings", 2;

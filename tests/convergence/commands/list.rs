@@ -25,6 +25,7 @@ const CHANGING: &[Changing] = &[
     Changing { command: "node reboot", cases: &["reboot"] },
     Changing { command: "etcd defrag", cases: &["defrag"] },
     Changing { command: "etcd restore", cases: &["restore", "restore of lost hosts"] },
+    Changing { command: "etcd recover", cases: &["recovery"] },
     Changing { command: "cluster stop", cases: &["stop"] },
     Changing { command: "cluster start", cases: &["start"] },
     Changing { command: "chart remove", cases: &["chart"] },

@@ -102,8 +102,13 @@ impl Mistake {
     /// The command with the bundle of the wrong inventory.
     fn command(self, right: &Command, inv: &Inventory) -> Command {
         let mut command = right.clone();
-        if let (Self::Version(_), Command::Apply(parts) | Command::Leave(.., parts) | Command::Restore(.., parts)) =
-            (self, &mut command)
+        if let (
+            Self::Version(_),
+            Command::Apply(parts)
+            | Command::Leave(.., parts)
+            | Command::Restore(.., parts)
+            | Command::Recover(_, parts),
+        ) = (self, &mut command)
         {
             *parts = bundle(inv);
         }

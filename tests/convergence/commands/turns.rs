@@ -20,7 +20,7 @@ use crate::support::operator::{Command, Events, Operator};
 use crate::support::world::{self, INVENTORY, bundle, connect, copy, read, undisturbed};
 
 /// The cases in which no node has a turn, each with the reason.
-const WITHOUT_TURNS: [(&str, &str); 16] = [
+const WITHOUT_TURNS: [(&str, &str); 17] = [
     ("installation", "nothing serves yet"),
     ("csr", "nothing serves yet"),
     ("chart", "no host changes"),
@@ -35,6 +35,7 @@ const WITHOUT_TURNS: [(&str, &str); 16] = [
     ("reset of all", "the whole cluster stops"),
     ("stop", "the whole cluster stops"),
     ("start", "nothing serves yet"),
+    ("recovery", "the whole control plane stops"),
     ("restore", "the whole control plane stops"),
     ("restore of lost hosts", "the whole control plane stops"),
 ];

@@ -1,0 +1,23 @@
+# Prints which data of etcd this host has, as key=value lines. $1 the directory with the copies of a recovery.
+if [ -e "$1/pending" ] && [ -s "$1/pki/ca.crt" ]; then echo copied_keys=yes; else echo copied_keys=no; fi
+if ! db=$(database); then
+    db=$1/snapshot.db
+    [ -e "$1/pending" ] && [ -s "$db" ] || { echo data=no; exit 0; }
+fi
+echo data=yes
+
+revision_in() { sed -n 's/.*"revision":\([0-9][0-9]*\).*/\1/p' | head -n 1; }
+if member_runs; then
+    revision=$(own_member --command-timeout=4s endpoint status -w json 2>/dev/null | revision_in)
+    # A member that started without a quorum serves only its metrics, and locks its database.
+    [ -n "$revision" ] || revision=$(timeout 5 kubectl --kubeconfig /dev/null --server http://127.0.0.1:2381 get --raw /metrics \
+        2>/dev/null | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f", $2 }')
+else
+    revision=$(util snapshot status "$db" -w json 2>/dev/null | revision_in)
+fi
+[ -z "$revision" ] || echo "revision=$revision"
+
+# The database has the members as text, and may also have some that were removed.
+list=$(own_list) ||
+    list="[$(tr -c '[:print:]' '\n' <"$db" | grep -o '{"id":[0-9]*,"peerURLs":\["[^}\]*}' | sort -u | head -n 100 | tr '\n' , | sed 's/,$//')]"
+echo "members=$list"

@@ -1,0 +1,113 @@
+//! etcd has lost its quorum: what `status` says, and the recovery from a member that is left.
+
+use provision::fake::FakeCluster;
+use provision::inventory::Inventory;
+use provision::ops::Triage;
+use provision::plan::without;
+use provision::status::{Status, StatusInput, questions, text};
+
+use super::identity::assert_refused;
+use super::{external, unfinished_adoption};
+use crate::support::operator::{Command, Operator, run};
+use crate::support::running_cluster::add_keys;
+use crate::support::world::{bundle, converge, inventory, plan_ids, undisturbed};
+
+const STACKED: &str = "/var/lib/etcd/member";
+const OF_UNIT: &str = "/var/lib/provision-etcd/member";
+
+/// Destroys machines, and gives the newest data to the member of another one. Longer data is newer.
+fn lose(fake: &FakeCluster, lost: &[&str], survivor: &str, path: &str) {
+    add_keys(fake);
+    let mut world = fake.world();
+    for name in lost {
+        world.die(name);
+        world.machines.get_mut(*name).unwrap().dead = true;
+        world.needed_images.remove(*name);
+    }
+    world.machines.get_mut(survivor).unwrap().write(path, b"the newest objects", 0o600, 1);
+    world.may_go.extend(["cp1", "cp2", "cp3"].map(str::to_owned));
+}
+
+/// A cluster of whose control planes only cp2 is left.
+pub async fn with_one_survivor() -> FakeCluster {
+    let fake = undisturbed(&inventory(), &bundle(&inventory())).await;
+    lose(&fake, &["cp1", "cp3"], "cp2", STACKED);
+    fake
+}
+
+/// Recovers the cluster, and checks that the member on this host has the newest data.
+async fn recover(fake: &FakeCluster, inv: &Inventory, command: &Command, host: &str, path: &str) {
+    run(fake, inv, command).await.unwrap_or_else(|error| panic!("{}", error.report()));
+    let world = fake.world();
+    assert!(world.cluster_up() && world.etcd_up(host));
+    assert_eq!(world.machines[host].text(path), format!("{host}\nthe newest objects"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn status_begins_with_the_lost_quorum_and_the_next_command() {
+    let (fake, inv) = (with_one_survivor().await, &inventory());
+    let triage = Triage::connect(&Operator::default().env(&fake), inv).await;
+    let facts = &triage.gather(inv, 5).await.0;
+    let answers = &triage.observe(questions(inv, facts), 5).await.unwrap();
+    let status = Status::new(StatusInput {
+        inv,
+        facts,
+        answers,
+        errors: Vec::new(),
+        inventory: String::new(),
+        last: None,
+        checked_at: String::new(),
+    });
+
+    let printed = text(&status, false);
+    let lines: Vec<&str> = printed.lines().collect();
+    assert!(lines[1].ends_with("etcd has 1 of 3 members: no quorum") && !status.healthy, "{printed}");
+    assert!(
+        lines[2].ends_with("`provision etcd recover --gone cp1,cp3`") && !printed.contains("it was a member"),
+        "{printed}"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn recovery_needs_the_confirmation_that_a_possible_quorum_is_gone() {
+    let (fake, inv, parts) = (with_one_survivor().await, inventory(), bundle(&inventory()));
+    let rest = without(&inv, &["cp1".into(), "cp3".into()]).unwrap();
+    // The list of members is that of etcd, whatever the inventory has.
+    for inv in [&inv, &rest] {
+        assert_refused(&fake, inv, &Command::Recover(&[], parts.clone()), &["--gone cp1,cp3"]).await;
+    }
+
+    let command = Command::Recover(&["cp1", "cp3"], parts.clone());
+    recover(&fake, &inv, &command, "cp2", STACKED).await;
+    assert_eq!(plan_ids(&fake, &rest, &parts).await.unwrap(), [""; 0]);
+    assert_refused(&fake, &inv, &command, &["etcd has a quorum"]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn member_with_the_newest_data_is_the_source_although_it_is_stopped() {
+    let (inv, parts) = (inventory(), bundle(&inventory()));
+    let fake = undisturbed(&inv, &parts).await;
+    lose(&fake, &["cp1"], "cp3", STACKED);
+    fake.world().machines.get_mut("cp2").unwrap().write(STACKED, b"older", 0o600, 1);
+    fake.world().machines.get_mut("cp3").unwrap().files.remove("/etc/kubernetes/manifests/etcd.yaml");
+
+    recover(&fake, &inv, &Command::Recover(&[], parts), "cp3", STACKED).await;
+    assert_eq!(fake.world().etcd.keys().collect::<Vec<_>>(), ["cp2", "cp3"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn etcd_on_its_own_hosts_is_recovered() {
+    let inv = external::inventory();
+    let parts = external::parts(&inv);
+    let fake = external::installed_cluster(&inv, &parts).await;
+    lose(&fake, &["e1", "e2"], "e3", OF_UNIT);
+    recover(&fake, &inv, &Command::Recover(&["e1", "e2"], parts), "e3", OF_UNIT).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn member_that_awaits_its_takeover_is_recovered() {
+    let (fake, inv, parts) = unfinished_adoption::interrupted().await;
+    lose(&fake, &["cp1", "cp2"], "cp3", STACKED);
+    recover(&fake, &inv, &Command::Recover(&["cp1", "cp2"], parts.clone()), "cp3", OF_UNIT).await;
+    converge(&fake, &without(&inv, &["cp1".into(), "cp2".into()]).unwrap(), &parts, 1).await.unwrap();
+}
