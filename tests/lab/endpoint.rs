@@ -3,7 +3,7 @@
 use super::harness::{Ends, Lab, stderr, stdout, wait_for};
 
 /// The nodes that have this address.
-fn holders(lab: &Lab, address: &str) -> Vec<String> {
+pub fn holders(lab: &Lab, address: &str) -> Vec<String> {
     let held = format!("ip -o address | grep -F ' {address}/'");
     lab.nodes().into_iter().filter(|node| lab.exec(node, &held).0).collect()
 }
