@@ -54,7 +54,7 @@ fn of_node(ctx: &Context, node: &Node, state: &NodeState, ca: &str) -> Result<Ve
     let one = |(path, old): (&String, &Vec<u8>)| {
         let refused = |why: &str| {
             Error::refused(format!("{path} gets no new certificate: {why}")).on(&node.name).hint(format!(
-                "find out who put it there; `provision node replace {}` installs the node again",
+                "find out who put it there; `provision node remove {}` and `provision apply` install the node again",
                 node.name
             ))
         };

@@ -138,7 +138,7 @@ impl Work<'_> {
 }
 
 fn foreign(host: &str, path: &str, why: &str) -> Error {
-    Error::refused(format!("{path} gets no certificate of the new CA: {why}"))
-        .on(host)
-        .hint(format!("find out who put it there; `provision node replace {host}` installs the node again"))
+    Error::refused(format!("{path} gets no certificate of the new CA: {why}")).on(host).hint(format!(
+        "find out who put it there; `provision node remove {host}` and `provision apply` install the node again"
+    ))
 }
