@@ -312,12 +312,6 @@ pub fn catalog() -> &'static [CatalogEntry] {
     &CATALOG
 }
 
-/// The file of a component. It begins with the name.
-pub(super) fn catalog_text(name: &str) -> &'static str {
-    let begin = format!("name = \"{name}\"\n");
-    FILES.iter().find(|text| text.starts_with(&begin)).copied().unwrap_or_default()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -331,7 +325,7 @@ mod tests {
         for text in FILES {
             let name = text.split('"').nth(1).unwrap_or_default();
             let entry = read_component(name, text).unwrap_or_else(|all| panic!("{name}: {all:?}"));
-            assert_eq!(catalog_text(name), text);
+            assert!(text.starts_with(&format!("name = \"{name}\"\n")));
             assert!(entry.tested.state > Tested::Untested && !entry.released.is_empty(), "{name}");
             assert_eq!(entry.tested.on, "", "{name}");
         }

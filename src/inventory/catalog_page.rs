@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::catalog::{CatalogEntry, CatalogSetting, catalog_text};
+use super::catalog::{CatalogEntry, CatalogSetting};
 use super::charts::ChartFrom;
 use super::component_check::ComponentCheck;
 
@@ -56,12 +56,6 @@ pub fn component_page(entry: &CatalogEntry, others: &[&CatalogEntry]) -> String 
         page += "No rendered object shows these:\n\n";
         page += &entry.images.iter().map(|image| format!("- `{image}`\n")).collect::<String>();
     }
-    if let Some((_, values)) = catalog_text(name).split_once("\n[values") {
-        page +=
-            "\n## What the catalogue sets\n\n`values` in the inventory override `[values]`. `@NAME@` is a setting, or ";
-        page += "a fact about the cluster, such as the number of replicas.\n\n";
-        page += &format!("```toml\n[values{values}```\n");
-    }
     page
 }
 
@@ -111,7 +105,7 @@ fn declared(entry: &CatalogEntry) -> [(&'static str, String); 7] {
         ("Units and modules", list(&[&entry.hosts.units[..], &entry.hosts.modules].concat())),
         ("`apply` waits for", list(&entry.ready.iter().map(|ready| ready.resource.clone()).collect::<Vec<_>>())),
         ("`verify` checks that", entry.checks.iter().map(ComponentCheck::what).collect::<Vec<_>>().join("; ")),
-        ("Budgets that it lifts", list(&entry.budgets)),
+        ("PodDisruptionBudgets it manages", list(&entry.budgets)),
         ("Rollback", if entry.never_roll_back { "none: a failed change stays in place" } else { "" }.into()),
         ("`reset` removes", list(&[&leaves.links[..], &leaves.chains, &leaves.mounts, &leaves.paths].concat())),
     ]
