@@ -133,6 +133,10 @@ pub fn restore_steps(restore: &Restore<'_>, before: Vec<Step>, init: Vec<Step>) 
         if let (Action::KubeadmInit(init), false) = (&mut step.action, inv.etcd.hosts.is_empty()) {
             init.ignore_preflight_errors = ignored_checks(&init.ignore_preflight_errors, &["ExternalEtcdVersion"]);
         }
+        // The Corefile is that of the snapshot, and may be the site's.
+        if let (Action::WriteCorefile(write), false) = (&mut step.action, inv.dns.overwrite) {
+            write.replaces = if inv.dns.sets_corefile() { action::Replaces::Edited } else { action::Replaces::Default };
+        }
         step.needs.extend(steps.previous.iter().cloned());
         steps.all.push(step);
     }

@@ -1,8 +1,9 @@
 //! etcd has lost its quorum: what `status` says, and the recovery from a member that is left.
 
+use provision::action::{Action, Replaces};
 use provision::fake::FakeCluster;
 use provision::inventory::Inventory;
-use provision::ops::Triage;
+use provision::ops::{Request, Triage};
 use provision::plan::without;
 use provision::status::{Status, StatusInput, questions, text};
 
@@ -10,7 +11,7 @@ use super::identity::assert_refused;
 use super::{external, unfinished_adoption};
 use crate::support::operator::{Command, Operator, run};
 use crate::support::running_cluster::add_keys;
-use crate::support::world::{bundle, converge, inventory, plan_ids, undisturbed};
+use crate::support::world::{INVENTORY, bundle, converge, inventory, plan_ids, read, undisturbed};
 
 const STACKED: &str = "/var/lib/etcd/member";
 const OF_UNIT: &str = "/var/lib/provision-etcd/member";
@@ -110,4 +111,16 @@ async fn member_that_awaits_its_takeover_is_recovered() {
     lose(&fake, &["cp1", "cp2"], "cp3", STACKED);
     recover(&fake, &inv, &Command::Recover(&["cp1", "cp2"], parts.clone()), "cp3", OF_UNIT).await;
     converge(&fake, &without(&inv, &["cp1".into(), "cp2".into()]).unwrap(), &parts, 1).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn recovery_replaces_no_corefile_of_the_site() {
+    let inv = read(&format!("{INVENTORY}[dns]\nforwarders = ['192.0.2.53']\n"));
+    let (command, request) =
+        (Command::Recover(&["cp1", "cp3"], bundle(&inv)), Request { dry_run: true, ..Request::default() });
+    let plan =
+        Operator::default().request(&with_one_survivor().await, &inv, &command, &request).await.unwrap().unwrap();
+
+    let step = plan.steps.iter().find(|step| step.id.as_str() == "init/cp2/corefile").unwrap();
+    assert!(matches!(&step.action, Action::WriteCorefile(write) if write.replaces == Replaces::Edited));
 }
