@@ -3,6 +3,7 @@
 use std::process::Command;
 
 use super::adopt::{table, write_site};
+use super::approver::assert_refused;
 use super::harness::{Lab, stderr, stdout};
 use super::load::{Reader, answers, kubectl};
 use super::release;
@@ -73,8 +74,8 @@ fn adopt(lab: &Lab) -> Adopted<'_> {
     adopted
 }
 
-/// Builds the layout on three control planes and w1, adopts it, and adds w2. Returns the cluster and its load.
-fn adopt_and_grow(lab: &Lab) -> (Adopted<'_>, Reader) {
+/// Builds the layout on three control planes and w1, and writes its inventory. Returns the cluster and its load.
+fn serving_layout(lab: &Lab) -> (Adopted<'_>, Reader) {
     println!("-- the layout");
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/lab/spray_layout.sh");
     assert!(Command::new(script).args([&lab.file(""), "cp1", "cp2", "cp3", "w1"]).status().unwrap().success());
@@ -85,6 +86,12 @@ fn adopt_and_grow(lab: &Lab) -> (Adopted<'_>, Reader) {
     let cluster = adopt(lab);
     let reader = Reader::start(doors.into());
 
+    (cluster, reader)
+}
+
+/// Adopts the layout, and adds w2. Returns the cluster and its load.
+fn adopt_and_grow(lab: &Lab) -> (Adopted<'_>, Reader) {
+    let (cluster, reader) = serving_layout(lab);
     println!("-- the first apply is killed in the takeover of etcd, and continues under the same plan");
     let saved = lab.file("adoption.json");
     cluster.run(&["plan", "--out", &saved]);
@@ -135,4 +142,38 @@ pub fn adopted_and_operated(lab: &Lab) {
     });
     cluster.is_settled();
     reader.had_no_failure();
+}
+
+/// A takeover stops between the two units of a member. Later, only a member that still has the unit of Kubespray is left.
+#[test]
+#[ignore = "needs a lab: tests/run --cluster"]
+fn interrupted_takeover_is_continued_and_recovered() {
+    let lab = &Lab::prepare_from("spray", 3, 1, &[]);
+    let (cluster, reader) = serving_layout(lab);
+    let both = ["-i", &cluster.inventory, "-b", &cluster.bundle];
+    lab.disturbed(&both, "etcd/cp2/take-over\"", 0, |child| child.kill().unwrap());
+    lab.until("cp2", "the end of its takeover", 120, "test -e /etc/provision/etcd/etcd.service.before");
+
+    assert!(stdout(&lab.provision(&["status", "-i", &cluster.inventory])).contains("the adoption has not ended"));
+    let reboot = lab.provision(&["node", "reboot", "cp3", "--dry-run", "-i", &cluster.inventory]);
+    assert_refused(&reboot, "the takeover of etcd has not ended");
+    kubectl(lab, "create configmap newest");
+    reader.had_no_failure();
+
+    println!("-- cp2 is as after a power loss between its units, and the member on cp3 is down");
+    lab.must("cp2", "systemctl disable --now provision-etcd && mv /etc/provision/etcd/etcd.service.before /etc/systemd/system/etcd.service");
+    lab.must("cp3", "systemctl stop etcd");
+    let out = lab.provision(&[&["apply", "-y"][..], &both].concat());
+    assert!(stderr(&out).contains("the API answers again"), "{}", stderr(&out));
+
+    println!("-- only cp3 is left");
+    lab.destroy("cp1");
+    lab.destroy("cp2");
+    cluster.run(&["etcd", "recover", "--gone", "cp1,cp2", "--confirm", "cluster-local"]);
+    lab.must(
+        "cp3",
+        "systemctl is-active provision-etcd && kubectl --kubeconfig /etc/kubernetes/admin.conf get configmap newest",
+    );
+    lab.must("w1", "kubectl --kubeconfig /etc/kubernetes/kubelet.conf get node w1 | grep ' Ready '");
+    lab.lacks("w1", "/etc/provision/adopting");
 }
