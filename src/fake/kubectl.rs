@@ -51,6 +51,10 @@ impl World {
                 status.unwrap_or_default().clone_into(&mut self.cluster_status);
                 done("")
             }
+            ["delete", "node", ..] if self.unanswered_deletions > 0 => {
+                self.unanswered_deletions -= 1;
+                broken(1, "Unable to connect to the server: unexpected EOF")
+            }
             ["delete", "node", node, ..] => {
                 self.nodes.remove(*node);
                 self.dns.leave(node);

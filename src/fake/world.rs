@@ -105,6 +105,8 @@ pub struct World {
     pub broken_upgrades: BTreeMap<String, String>,
     /// How many further jobs of `kubeadm upgrade` miss their time limit.
     pub late_jobs: u32,
+    /// How many further deletions of a node object reach an API server without a member of etcd.
+    pub unanswered_deletions: u32,
     /// The output of the scripts that search for the cause of a failure, by the name of the script.
     pub evidence: BTreeMap<String, String>,
     /// The list of PodDisruptionBudgets, as JSON.

@@ -282,6 +282,20 @@ async fn control_plane_missing_in_the_inventory_stays_a_member_and_can_be_remove
 }
 
 #[tokio::test(start_paused = true)]
+async fn control_plane_leaves_while_the_balancer_still_uses_its_api_server() {
+    let (fake, bundle) = whole().await;
+    fake.world().unanswered_deletions = 2;
+    remove(&fake, &bundle, &["cp3"]).await.unwrap();
+    assert_eq!(count(&fake), (2, 4));
+
+    let (fake, _) = whole().await;
+    fake.world().unanswered_deletions = 2;
+    let reset = crate::support::operator::Command::Reset(Some(names(&["cp3"])));
+    crate::support::operator::run(&fake, &inventory("-"), &reset).await.unwrap();
+    assert_eq!(count(&fake), (2, 4));
+}
+
+#[tokio::test(start_paused = true)]
 async fn node_whose_drain_times_out_is_not_removed_and_is_uncordoned() {
     let (fake, bundle) = whole().await;
     fake.world().stuck.insert("web-1".into());

@@ -6,6 +6,7 @@ use tokio::time::Instant;
 
 use super::context::Context;
 use crate::action::Spec;
+use crate::cluster::state::reports_no_answer;
 use crate::core::StepNote;
 use crate::core::error::{Error, Result};
 use crate::host::{Answer, Command, Script};
@@ -19,6 +20,22 @@ pub(crate) const UPGRADE_PAUSE: Duration = Duration::from_secs(1);
 /// A command of `kubectl` with the administrator's kubeconfig on a control plane.
 pub(crate) fn kubectl<'a>(args: impl IntoIterator<Item = &'a str>) -> Command {
     Command::new(KUBECTL.into_iter().chain(args))
+}
+
+/// Longer than a balancer needs to notice an API server whose member of etcd has left.
+const FAILOVER: Duration = Duration::from_secs(60);
+
+/// Runs a command of kubectl that can be repeated, and repeats it while the API server does not answer.
+pub(crate) async fn across_failover(ctx: &Context, host: &str, command: Command, attempted: &str) -> Result<()> {
+    let until = Instant::now() + FAILOVER;
+    loop {
+        let output = ctx.run(host, &command).await?;
+        let is_unanswered = !output.ok() && reports_no_answer(&String::from_utf8_lossy(&output.stderr));
+        if !is_unanswered || Instant::now() >= until {
+            return output.check(host, &command, attempted).map(drop);
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
 }
 
 /// Longer than the delay of the kubelet before it starts a container that ended twice.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::action::execute::cluster::kubectl;
+use crate::action::execute::cluster::{across_failover, kubectl};
 use crate::action::execute::context::Context;
 use crate::action::{LeaveEtcd, Spec as _};
 use crate::cluster::kubeadm::without_endpoint;
@@ -127,11 +127,11 @@ pub(crate) async fn forget(ctx: &Context, through: &str, node: &str) -> Result<(
     if without != status {
         let patch = serde_json::json!({ "data": { "ClusterStatus": without } }).to_string();
         let args = ["-n", "kube-system", "patch", "configmap", "kubeadm-config", "--type", "merge", "-p", &patch];
-        ctx.must(through, kubectl(args), &format!("remove {node} from kubeadm's ClusterStatus")).await?;
+        across_failover(ctx, through, kubectl(args), &format!("remove {node} from kubeadm's ClusterStatus")).await?;
     }
     let object = kubectl(["delete", "node", node, "--ignore-not-found", "--timeout=30s"]);
-    ctx.must(through, object, &format!("delete the node object {node}")).await?;
+    across_failover(ctx, through, object, &format!("delete the node object {node}")).await?;
     let field = format!("spec.nodeName={node}");
     let args = ["delete", "pods", "--all-namespaces", "--field-selector", &field, "--force", "--grace-period=0"];
-    ctx.must(through, kubectl(args).timeout(PODS), &format!("delete the pods of {node}")).await.map(drop)
+    across_failover(ctx, through, kubectl(args).timeout(PODS), &format!("delete the pods of {node}")).await
 }

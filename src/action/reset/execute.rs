@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::action::execute::cluster::kubectl;
+use crate::action::execute::cluster::{across_failover, kubectl};
 use crate::action::execute::context::Context;
 use crate::action::leave::execute::remove_member;
 use crate::action::virtual_address::delete_after_kill;
@@ -170,7 +170,7 @@ async fn leave(ctx: &Context, node: &str, member: bool, answer_required: bool) -
         }
         if !object.text().trim().is_empty() {
             let delete = kubectl(["delete", "node", node, "--ignore-not-found", "--timeout=30s"]);
-            ctx.must(&other.name, delete, &format!("delete the node object {node}")).await?;
+            across_failover(ctx, &other.name, delete, &format!("delete the node object {node}")).await?;
         }
         return Ok(true);
     }

@@ -104,7 +104,13 @@ const NO_ANSWER: [&str; 8] = [
 /// Whether the probe failed because the API server did not answer.
 #[must_use]
 pub fn is_unanswered(answer: &Answer) -> bool {
-    NO_ANSWER.iter().any(|words| answer.transcript().1.contains(words))
+    reports_no_answer(answer.transcript().1)
+}
+
+/// Whether this error of kubectl or helm means that the API server did not answer.
+#[must_use]
+pub fn reports_no_answer(stderr: &str) -> bool {
+    NO_ANSWER.iter().any(|words| stderr.contains(words))
 }
 
 /// The probe for the health of the control plane at this address, on that host.

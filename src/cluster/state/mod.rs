@@ -46,6 +46,7 @@ pub(crate) use cluster::node_object;
 pub use cluster::{
     ControlPlaneHealth, certs_probe, cluster_status, cluster_status_probe, control_plane_health, control_plane_probe,
     etcd_probe, etcd_quorum_probe, health_of_etcd, is_unanswered, members_of_etcd, node_objects, nodes_probe,
+    reports_no_answer,
 };
 pub use dns::{CoreDns, Resolver};
 pub(crate) use dns::{Crowded, DNS, DNS_MARK, crowded};
