@@ -438,7 +438,7 @@ pub fn has_all(wanted: &Value, have: &Value) -> bool {
     }
 }
 
-/// Parses a duration as Go writes it, like `1m30s`. Returns nanoseconds.
+/// Parses a duration as Go writes it, like `1m30s` or `1.5s`. Returns nanoseconds.
 fn duration(text: &str) -> Option<u128> {
     const UNITS: [(&str, u128); 7] = [
         ("ns", 1),
@@ -454,12 +454,15 @@ fn duration(text: &str) -> Option<u128> {
     }
     let (mut rest, mut sum) = (text, 0u128);
     while !rest.is_empty() {
-        let digits = rest.find(|c: char| !c.is_ascii_digit()).filter(|n| *n > 0)?;
+        let digits = rest.find(|c: char| !c.is_ascii_digit() && c != '.').filter(|n| *n > 0)?;
         let (number, more) = rest.split_at(digits);
         let letters = more.find(|c: char| c.is_ascii_digit()).unwrap_or(more.len());
         let (unit, more) = more.split_at(letters);
         let (_, size) = UNITS.iter().find(|(name, _)| *name == unit)?;
-        sum = sum.checked_add(number.parse::<u128>().ok()?.checked_mul(*size)?)?;
+        let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+        let scale = 10u128.checked_pow(u32::try_from(fraction.len()).ok()?)?;
+        let scaled: u128 = format!("{whole}{fraction}").parse().ok()?;
+        sum = sum.checked_add(scaled.checked_mul(*size)? / scale)?;
         rest = more;
     }
     (!text.is_empty()).then_some(sum)

@@ -22,6 +22,14 @@ fn found() -> StaticPods {
 }
 
 #[test]
+fn duration_with_a_fraction_equals_the_same_time_in_a_smaller_unit() {
+    for (wanted, have, is_same) in [("1500ms", "1.5s", true), ("0.5h", "30m0s", true), ("1500ms", "1.05s", false)] {
+        assert_eq!(has_all(&wanted.into(), &have.into()), is_same, "{wanted} and {have}");
+    }
+    assert_eq!([duration(".s"), duration("1.2.3s")], [None, None]);
+}
+
+#[test]
 fn component_is_outdated_when_its_mounted_file_has_other_content() -> Result<()> {
     let mounting = |host_path: &str| {
         let mount = HostPathMount {
