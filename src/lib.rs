@@ -8,7 +8,7 @@
 //!
 //! This library serves the program and its tests. No release offers it, and any release may change it.
 //!
-//! Modules use only lower ones: see `docs/src/architecture.md`.
+//! Modules use only lower ones: see `docs/architecture.md`.
 
 #![forbid(unsafe_code)]
 // Tests may contain long tables.

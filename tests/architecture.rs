@@ -322,7 +322,7 @@ fn messages_and_documentation_contain_none_of_the_discouraged_words() {
 
 #[test]
 fn manual_and_comments_of_scripts_contain_none_of_the_discouraged_words() {
-    for (dir, kind, prefix) in [("src", "sh", "# "), ("docs/src", "md", "")] {
+    for (dir, kind, prefix) in [("src", "sh", "# "), ("docs", "md", "")] {
         let mut all = Vec::new();
         of_kind(&Path::new(env!("CARGO_MANIFEST_DIR")).join(dir), kind, &mut all);
         assert!(all.len() > 50, "only {} files were read", all.len());

@@ -18,7 +18,7 @@ use crate::support::world::{fresh, plan_ids};
 const BEGIN: &str = "<!-- components: UPDATE_PAGES=1 writes this table -->\n";
 const END: &str = "<!-- end -->\n";
 /// The page with the images of all components.
-const IMAGES: &str = "platform/images.md";
+const IMAGES: &str = "reference/images.md";
 
 /// The registries of the catalogue's images, besides docker.io and registry.k8s.io.
 const REGISTRIES: [&str; 7] =

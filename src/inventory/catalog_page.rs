@@ -51,7 +51,7 @@ pub fn component_page(entry: &CatalogEntry, others: &[&CatalogEntry]) -> String 
         page += "\n## Settings\n\n| Key | Meaning | Default | Example |\n|---|---|---|---|\n";
         page += &entry.settings.iter().map(|(name, setting)| setting_row(name, setting)).collect::<String>();
     }
-    page += "\n## Images\n\nSee [the table of its images](images.md).\n";
+    page += "\n## Images\n\nSee [the table of its images](../reference/images.md).\n";
     if !entry.images.is_empty() {
         page += "No rendered object shows these:\n\n";
         page += &entry.images.iter().map(|image| format!("- `{image}`\n")).collect::<String>();

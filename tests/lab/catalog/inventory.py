@@ -63,6 +63,6 @@ def inventory(lab, chosen, charts, upstream, helm_version):
         chart = source.get("chart") or source["oci"].rpartition("/")[2]
         own = {"name": name, "source": {"path": str(charts / chart)}, "timeout_s": TIMEOUT_S}
         platform.setdefault(layer(name), []).append(settings | own | SITE.get(name, {}).get("settings", {}))
-    registries = re.findall(r"^\| `([^/`]+)/", (ROOT / "docs/src/platform/images.md").read_text(), re.MULTILINE)
+    registries = re.findall(r"^\| `([^/`]+)/", (ROOT / "docs/src/reference/images.md").read_text(), re.MULTILINE)
     table["sources"] |= {"helm": upstream, "registries": {registry: upstream for registry in registries if "." in registry}}
     return table | {"platform": platform, "tools": {"helm_version": helm_version}}
