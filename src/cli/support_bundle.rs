@@ -50,10 +50,10 @@ pub struct SupportBundle {
     /// The age of the oldest entry of the hosts' journals
     #[arg(long, value_name = "N", default_value_t = 24, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     hours: u32,
-    /// The most text in the archive, before compression: from 1M to 2G
+    /// Maximum size of the archive, before compression: from 1M to 2G
     #[arg(long, value_name = "SIZE", default_value = "256M", value_parser = |text: &str| size(text, "1M", "2G"))]
     max_size: usize,
-    /// The most text of one item: from 4K to 16M
+    /// Maximum size of one item: from 4K to 16M
     #[arg(long, value_name = "SIZE", default_value = "2M", value_parser = |text: &str| size(text, "4K", "16M"))]
     max_item_size: usize,
     /// The time for one item: from 1 to 50
