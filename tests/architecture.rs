@@ -4,6 +4,7 @@
 mod cycles;
 mod limits;
 mod links;
+mod printed_commands;
 
 use std::path::{Path, PathBuf};
 
