@@ -10,13 +10,13 @@ use tokio::time::{Instant, timeout_at};
 use super::env::Env;
 use super::survey::Hosts;
 use crate::cluster::facts::{Facts, gather_some, gather_without_api, observe};
-use crate::cluster::state::vitals::{Vitals, is_outage};
+use crate::cluster::state::vitals::{Proof, Vitals};
 use crate::core::error::{Error, Result};
 use crate::host::{Answer, Host, Probe};
 use crate::inventory::{Inventory, Node};
 use crate::plan::Observations;
 
-/// How long `status` waits for a host in an outage.
+/// How long `status` waits for a host when etcd has no quorum.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// The hosts of a cluster that may be down.
@@ -37,7 +37,7 @@ impl Triage {
         Self { hosts: hosts.clone(), errors: Vec::new(), vitals }
     }
 
-    /// Connects to all hosts, and probes them. In an outage, a host that has not answered after some seconds is unreachable.
+    /// Connects to all hosts, and probes them. Without a quorum, a host that is silent for some seconds is unreachable.
     pub async fn connect(env: &Env, inv: &Inventory) -> Self {
         let mut nodes = inv.machines();
         nodes.sort_by_cached_key(|node| inv.may_skip(&node.name));
@@ -47,7 +47,7 @@ impl Triage {
         let deadline = Instant::now() + PATIENCE;
         let (mut triage, mut late) = (Self::default(), Vec::from_iter(&nodes));
         loop {
-            let next = if triage.is_outage() {
+            let next = if Proof::of(triage.vitals.values()) == Proof::NoQuorum {
                 timeout_at(deadline, pending.next()).await.unwrap_or(None)
             } else {
                 pending.next().await
@@ -72,7 +72,7 @@ impl Triage {
     /// Whether the API answers no control plane.
     #[must_use]
     pub fn is_outage(&self) -> bool {
-        is_outage(self.vitals.values())
+        Proof::of(self.vitals.values()) != Proof::Nothing
     }
 
     /// The answers to these probes, and the vitals. In an outage no script runs, because most would wait for the API.

@@ -1,7 +1,9 @@
 //! etcd has lost its quorum: what `status` says, and the recovery from a member that is left.
 
 use provision::action::{Action, Replaces};
+use provision::cluster::state::vitals::Proof;
 use provision::fake::FakeCluster;
+use provision::host::Answer;
 use provision::inventory::Inventory;
 use provision::ops::{Request, Triage};
 use provision::plan::without;
@@ -67,6 +69,25 @@ async fn status_begins_with_the_lost_quorum_and_the_next_command() {
         lines[2].ends_with("`provision etcd recover --gone cp1,cp3`") && !printed.contains("it was a member"),
         "{printed}"
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn slow_api_is_an_outage_only_when_etcd_confirms_it() {
+    let inv = inventory();
+    let whole = undisturbed(&inv, &bundle(&inv)).await;
+    for (fake, proof) in [(whole, Proof::Nothing), (with_one_survivor().await, Proof::NoQuorum)] {
+        let triage = Triage::connect(&Operator::default().env(&fake), &inv).await;
+        let printed = triage.vitals["cp2"].output().unwrap().replace("api=yes", "api=no");
+        assert_eq!(Proof::of([&Answer::printed(format!("late=yes\n{printed}"))]), proof, "{printed}");
+    }
+
+    for (printed, proof) in [
+        ("late=yes\napi=no\ndata=yes\nrunning=yes\n", Proof::Nothing),
+        ("late=yes\napi=no\ndata=no\nrunning=no\n", Proof::Nothing),
+        ("api=no\ndata=yes\nrunning=yes\n", Proof::NoApi),
+    ] {
+        assert_eq!(Proof::of([&Answer::printed(printed.to_owned())]), proof, "{printed}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -17,6 +17,8 @@ pub type Voters = BTreeMap<IpAddr, String>;
 pub struct Vitals {
     /// Whether the API answers the host. `None` when the host has no credentials for it.
     pub api: Option<bool>,
+    /// Whether the request to the API missed its short time limit, as it may on a busy host.
+    is_late: bool,
     pub member: MemberState,
     /// Whether the host has a database of etcd.
     pub has_data: bool,
@@ -35,6 +37,7 @@ impl Vitals {
         fields.flag("running")?;
         Ok(Self {
             api: if fields.has("api", "none") { None } else { Some(fields.flag("api")?) },
+            is_late: fields.has("late", "yes"),
             member: member_state(answer.output()?),
             has_data: fields.flag("data")?,
             voters: read_voters(&fields.optional("members").unwrap_or_default()),
@@ -42,10 +45,32 @@ impl Vitals {
     }
 }
 
-/// Whether these answers to [`Vitals::probe`] show that the API answers no control plane. An unreadable one shows nothing.
-pub fn is_outage<'a>(answers: impl IntoIterator<Item = &'a Answer>) -> bool {
-    let all: Result<Vec<Option<bool>>> = answers.into_iter().map(|answer| Ok(Vitals::read(answer)?.api)).collect();
-    all.is_ok_and(|all| all.contains(&Some(false)) && !all.contains(&Some(true)))
+/// What the answers to [`Vitals::probe`] prove.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Proof {
+    /// The API answers, or may only be slow, or an answer is unreadable.
+    Nothing,
+    /// The request of each control plane to the API has failed before its time limit.
+    NoApi,
+    /// The API answers no control plane, and the members of etcd are stopped or have no leader.
+    NoQuorum,
+}
+
+impl Proof {
+    pub fn of<'a>(answers: impl IntoIterator<Item = &'a Answer>) -> Self {
+        let Ok(all) = answers.into_iter().map(Vitals::read).collect::<Result<Vec<_>>>() else { return Self::Nothing };
+        if all.iter().any(|host| host.api == Some(true)) || all.iter().all(|host| host.api.is_none()) {
+            return Self::Nothing;
+        }
+
+        let has = |state: MemberState| all.iter().any(|host| host.member == state);
+        let is_stopped =
+            all.iter().all(|host| host.member == MemberState::Stopped) && all.iter().any(|host| host.has_data);
+        if is_stopped || has(MemberState::Leaderless) && !has(MemberState::Led) {
+            return Self::NoQuorum;
+        }
+        if all.iter().any(|host| host.is_late) { Self::Nothing } else { Self::NoApi }
+    }
 }
 
 /// Reads members in the JSON in which etcd stores them. A hint may have a name in a command, so only a plain one counts.

@@ -4,6 +4,7 @@ api() {
     if timeout 6 kubectl --kubeconfig /etc/kubernetes/admin.conf get --raw /api/v1/namespaces/default >/dev/null 2>&1; then
         echo api=yes
     else
+        [ $? != 124 ] || echo late=yes
         echo api=no
     fi
 }
