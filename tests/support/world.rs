@@ -233,7 +233,7 @@ pub async fn plan_ids(fake: &FakeCluster, inv: &Inventory, bundle: &BundleManife
 
 #[derive(Debug, PartialEq)]
 pub struct Snapshot {
-    files: BTreeMap<(String, String), (Digest, u32)>,
+    pub files: BTreeMap<(String, String), (Digest, u32)>,
     units: BTreeMap<(String, String), (bool, bool)>,
     images: BTreeMap<String, BTreeMap<String, String>>,
     packages: BTreeMap<String, BTreeMap<String, String>>,

@@ -10,9 +10,20 @@ use super::Case;
 use super::list::all_cases;
 use crate::support::operator::Operator;
 use crate::support::sweep::{Faulted, KILLS, Sweep};
-use crate::support::world::{assert_sound, snapshot};
+use crate::support::world::{Snapshot, assert_sound, snapshot};
 
 const USED: &str = "is used up";
+
+/// The state that must not depend on a kill.
+fn final_state(fake: &FakeCluster, case: &str) -> Snapshot {
+    let mut state = snapshot(fake);
+    state.forget_kept();
+    // An interrupted change of a control plane is repeated whole, which replaces the certificate of the other installer.
+    if case == "removal from an adopted cluster" {
+        state.files.retain(|(_, path), _| !path.ends_with("/pki/apiserver.crt"));
+    }
+    state
+}
 
 /// Kills the command after every change. An operator on another machine completes it with the same plan.
 async fn continues(name: &str, one_in: usize) {
@@ -39,8 +50,7 @@ async fn continues(name: &str, one_in: usize) {
     let operator = last.take();
     assert!(!operator.text().contains("does not show"), "{}", operator.text());
     case.fake = sweep.reference.clone();
-    let mut wanted = snapshot(&case.fake);
-    wanted.forget_kept();
+    let wanted = final_state(&case.fake, name);
     case.assert_refused(USED, case.carry_out(&operator)).await;
     // A host that is reset keeps no record, but it is no longer the host of the plan.
     let said = if name == "reset of all" { "the cluster's CA changed" } else { USED };
@@ -60,9 +70,7 @@ async fn continues(name: &str, one_in: usize) {
         assert_sound(&case.fake, &what);
         // New keys differ in every run.
         if !["ca", "encryption key", "token key", "renewal", "takeover"].contains(&name) {
-            let mut found = snapshot(&case.fake);
-            found.forget_kept();
-            assert_eq!(found, wanted, "{what}");
+            assert_eq!(final_state(&case.fake, name), wanted, "{what}");
         }
         case.assert_refused(said, case.carry_out(&Operator::default())).await;
     }
