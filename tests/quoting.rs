@@ -273,13 +273,13 @@ fn hostile_shell_words_are_passed_as_single_arguments_and_not_executed() {
     let quoted: Vec<String> = words.iter().map(|w| escape::shell_quote(w)).collect();
     assert_eq!(printed(&format!("printf '%s\\0' {}", quoted.join(" "))), words);
 
-    let script = Query::Namespace.text_with(&words);
-    let start = script.strip_suffix(Query::Namespace.text()).unwrap();
+    let script = Query::Api.text_with(&words);
+    let start = script.strip_suffix(Query::Api.text()).unwrap();
     assert_eq!(printed(&format!("{start}printf '%s\\0' \"$@\"")), words);
     let checked = Command::new("sh").args(["-n", "-c", &script]).output().unwrap();
     assert!(checked.status.success());
-    let script = Query::Namespace.text_with(&["x\ntouch /tmp/owned\n"]);
-    assert_eq!(script, format!("set -- 'x\ntouch /tmp/owned\n'\n{}", Query::Namespace.text()));
+    let script = Query::Api.text_with(&["x\ntouch /tmp/owned\n"]);
+    assert_eq!(script, format!("set -- 'x\ntouch /tmp/owned\n'\n{}", Query::Api.text()));
 }
 
 /// Checks the unit with systemd's own parser.

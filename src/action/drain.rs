@@ -2,6 +2,7 @@
 
 pub(super) mod availability;
 pub(super) mod execute;
+pub(super) mod marks;
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};

@@ -106,8 +106,8 @@ pub use restore::{
 pub use rotation::{CheckControlPlanes, PublishCas, RecordPhase, RemoveOldCa, RestartKubelet, StoreCas, WriteTrust};
 pub use selinux::{RestoreSelinux, SetSelinux};
 pub use serving::ApproveServing;
+pub(crate) use settings::control_plane_behind;
 pub use settings::{ControlPlaneSettings, KubeletSettings, ProxySettings, RuntimeSettings, UploadSettings};
-pub(crate) use settings::{control_plane_behind, ready_pods, ready_pods_probe};
 pub use site::{FileContent, PlaceFile, RemovePlacedFile, RunHook};
 pub use spec::{Disruption, Notes, Spec};
 pub use system::{LoadModule, SetSysctl, SwapOff};

@@ -1,6 +1,7 @@
 //! The test of the pod network.
 
 pub(super) mod execute;
+pub(super) mod namespace;
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
@@ -8,8 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::execute::Context;
 use super::{Notes, Spec};
 use crate::core::error::Result;
-use crate::core::kubernetes::VERIFY_NAMESPACE;
-use crate::host::{Answer, Probe, Query};
+use crate::host::{Answer, Probe};
 
 /// Run a test pod on every node, and send requests between all of them over the pod network.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,10 +42,10 @@ impl Spec for TestPodNetwork {
         format!("test {what} on {} nodes", self.nodes.len())
     }
     fn probes(&self) -> Vec<Probe> {
-        vec![Query::Namespace.probe(&[VERIFY_NAMESPACE])]
+        vec![namespace::probe()]
     }
     fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
-        first.output().is_ok_and(|namespace| namespace.trim().is_empty())
+        namespace::is_deleted(first)
     }
     // Nothing on the hosts shows that a test succeeded.
     fn is_confirmed(&self) -> bool {

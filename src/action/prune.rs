@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::execute::Context;
 use super::{Notes, Spec};
+use crate::cluster::api::named_images;
 use crate::cluster::kubeadm::{NodeObject, UPGRADING_TO};
 use crate::cluster::state::stored::{IMPORTED, Stored, Surplus, blob_named};
 use crate::cluster::state::{node_objects, nodes_probe, plain_version};
@@ -79,8 +80,8 @@ impl Spec for Prune {
         let is_node = ctx.inventory.nodes().iter().any(|node| node.name == host);
         let stored = Stored::read(&ctx.probe(host, Stored::probe(is_node)).await?).map_err(|e| e.on(host))?;
         let named = async || {
-            let named = Stored::named(&ctx.probe(&self.api_host, Stored::named_probe()).await?);
-            named.context(|| "failed to list the images of pods and controllers; nothing was removed".into())
+            let named = named_images(ctx.api(&self.api_host)?).await;
+            named.map_err(|error| error.hint("nothing was removed; run apply again when the API answers"))
         };
         let surplus = stored.with_named(ctx.named_images.get_or_try_init(named).await?).surplus(&self.keep);
         let command = Command::script(Script::Prune, &[]).stdin(order(&surplus)).timeout(TIMEOUT);

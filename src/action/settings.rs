@@ -14,7 +14,7 @@ use crate::cluster::kubeadm;
 use crate::cluster::kubeadm::{ClusterSettings, StaticPods, has_all};
 use crate::cluster::state::file::{is_file_except_comments, text};
 use crate::cluster::state::unit::is_as_wanted;
-use crate::core::error::{Error, Result};
+use crate::core::error::Result;
 use crate::core::limits::yaml;
 use crate::core::node_paths::{
     CONTAINERD_CONFIG, CONTAINERD_PROGRAM, CONTAINERD_UNIT, CONTROL_PLANE_KEPT, KUBELET_KEPT, PROXY_KEPT,
@@ -275,38 +275,4 @@ pub(crate) fn control_plane_behind(wanted: &str, answers: &[Answer]) -> Option<(
     let found = StaticPods::read(manifests.iter().map(|(c, t)| (*c, t.as_str())), certificate.as_bytes());
     let before = of(0);
     Some((wanted.wants_certificate(before.as_deref(), &found), wanted.behind(before.as_deref(), &found)))
-}
-
-/// The probe for the readiness of a node and its pods, on a control plane.
-pub(crate) fn ready_pods_probe(node: &str) -> Probe {
-    Query::ReadyPods.probe(&[node])
-}
-
-/// Reads the answer to [`ready_pods_probe`]. Static pods are not included: the API reports their readiness up to a
-/// minute late, and no Service depends on it.
-pub(crate) fn ready_pods(answer: &Answer) -> Result<BTreeMap<String, bool>> {
-    let stdout = answer.output()?;
-    if !stdout.starts_with("node ") {
-        return Err(Error::failed("the answer lacks the state of the node"));
-    }
-    let line = |line: &str| match *line.split_whitespace().collect::<Vec<_>>() {
-        [name, ready] => Some((name.to_owned(), ready == "True")),
-        _ => None,
-    };
-    Ok(stdout.lines().filter_map(line).collect())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn static_pods_are_not_waited_for() {
-        let stdout =
-            "node True\nkube-system/etcd-cp1 False aac2676f\nkube-system/kube-proxy-kd8qn True \ndefault/web False \n";
-        let found =
-            ready_pods(&Answer::Shell { code: 0, stdout: stdout.into(), stderr: String::new() }).unwrap_or_default();
-        let found: Vec<_> = found.iter().map(|(name, ready)| (name.as_str(), *ready)).collect();
-        assert_eq!(found, [("default/web", false), ("kube-system/kube-proxy-kd8qn", true), ("node", true)]);
-    }
 }

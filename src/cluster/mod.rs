@@ -1,6 +1,7 @@
 //! What is known about hosts and the cluster: facts, the configuration of kubeadm, and the state of every part.
 
 pub mod adoption;
+pub mod api;
 mod budgets;
 pub mod encryption;
 pub mod facts;

@@ -36,8 +36,6 @@ pub struct Containers {
     pub stopped: BTreeSet<String>,
     /// The images that containers use.
     pub used: BTreeSet<String>,
-    /// The images that the API names for the pods of this machine.
-    pub named: BTreeSet<String>,
     /// The images that provision did not import.
     pub pulled: BTreeSet<String>,
     /// The label of provision, by image.
@@ -122,10 +120,6 @@ impl World {
             Query::EtcdSpace => self.etcd_space(name, args),
             Query::Containers => self.containers(name, args.first().map_or("", String::as_str)),
             Query::Remains => self.machines.get(name).map(|m| m.remains(args)).unwrap_or_default(),
-            _ if args == ["cluster"] => {
-                let named = self.machines.values().flat_map(|m| &m.containers.named);
-                named.map(|image| format!("used {image}\n")).collect::<String>() + "end\n"
-            }
             _ => self.stored(name),
         }
     }

@@ -20,7 +20,7 @@ pub(super) fn wrong_arguments(script: Script, args: &[&str]) -> Output {
 }
 
 /// Scripts that write nothing to the disk of their machine.
-const WITHOUT_DISK: [Script; 20] = [
+const WITHOUT_DISK: [Script; 15] = [
     Script::RollOut,
     Script::ApiAnswers,
     Script::CheckComponent,
@@ -28,17 +28,12 @@ const WITHOUT_DISK: [Script; 20] = [
     Script::DryRun,
     Script::RecordChecks,
     Script::ClusterInfo,
-    Script::Cordon,
     Script::Gate,
-    Script::LeaveCordon,
-    Script::LeaveUncordon,
     Script::LeftOver,
     Script::Manifest,
     Script::ServedCertificates,
-    Script::SystemPods,
     Script::TestPodNetwork,
     Script::TestPolicies,
-    Script::Uncordon,
     Script::UpgradeAddons,
     Script::Why,
 ];
@@ -51,7 +46,9 @@ impl World {
         }
         let now = self.tick();
         if let Some((script, args)) = command.as_script() {
-            if !matches!(script, Script::Append | Script::ReadPiece | Script::Lease | Script::DryRun) {
+            if let (Script::ApiPut, [_, change]) = (script, &args[..]) {
+                self.log.push(format!("{name}: {change}"));
+            } else if !matches!(script, Script::Append | Script::ReadPiece | Script::Lease | Script::DryRun) {
                 self.log.push(format!("{name}: {} {}", script.name(), args.join(" ")));
             }
             return self.script(name, script, &args, &command.stdin, now, half);
@@ -114,6 +111,7 @@ impl World {
     fn script(&mut self, name: &str, script: Script, args: &[&str], stdin: &[u8], now: u64, half: bool) -> Output {
         use Script as S;
         let output = match script {
+            S::ApiPut => self.api_put(name, args.first().unwrap_or(&""), stdin),
             S::ReadPiece => self.read_piece(name, args),
             S::Append => self.append(name, args, stdin, now),
             S::KubeletRestart
@@ -141,15 +139,9 @@ impl World {
             S::FirewallTry | S::FirewallConfirm | S::FirewallUndo | S::FirewallRemove => {
                 self.firewall_script(name, script, args, now)
             }
-            S::Cordon
-            | S::Uncordon
-            | S::KubeadmUpgrade
-            | S::UpgradeAddons
-            | S::SystemPods
-            | S::Gate
-            | S::Snapshot
-            | S::Keep
-            | S::Rollback => self.upgrade_script(name, script, args, now, half),
+            S::KubeadmUpgrade | S::UpgradeAddons | S::Gate | S::Snapshot | S::Keep | S::Rollback => {
+                self.upgrade_script(name, script, args, now, half)
+            }
             S::Hook | S::PlaceFile | S::RemovePlacedFile => self.site_script(name, script, args, now),
             S::RelayStart | S::RelayFetch | S::RelayEnd => self.relay_script(name, script, args, stdin),
             S::EtcdMaintain | S::StopContainers | S::Prune => self.care_script(name, script, args, stdin),
@@ -165,16 +157,16 @@ impl World {
             S::EtcdMember => self.change_members(args),
             S::EtcdDrillSpace | S::TrustPrograms | S::StopRelease | S::RemoveLeftovers | S::UseOwnApiServer => done(""),
             S::Systemctl => self.systemctl(name, args, now),
-            S::Clear | S::ApiAnswers | S::RollOut | S::TestAccount | S::TestPolicies | S::TestPodNetwork => {
+            S::Clear | S::ApiAnswers | S::RollOut | S::TestPolicies | S::TestPodNetwork => {
                 self.cluster_script(name, script, args, now)
             }
             S::StaticPodRestart | S::StaticPodRecreate | S::ServedCertificates | S::PlaceCertificates => {
                 self.cluster_script(name, script, args, now)
             }
-            S::ReplaceTokens | S::ClusterInfo | S::StoredResources | S::EncryptedObjects | S::LeaveCordon => {
+            S::ReplaceTokens | S::ClusterInfo | S::StoredResources | S::EncryptedObjects => {
                 self.cluster_script(name, script, args, now)
             }
-            S::LeaveUncordon | S::EtcdStage | S::EtcdPlace | S::EtcdSnapshot | S::EtcdDrill => {
+            S::EtcdStage | S::EtcdPlace | S::EtcdSnapshot | S::EtcdDrill => {
                 self.cluster_script(name, script, args, now)
             }
             S::Install | S::Unpack | S::Import | S::RemoveTree | S::Uninstall | S::PackagesDeb | S::Sysctl => {
@@ -210,8 +202,12 @@ impl World {
     fn cluster_script(&mut self, name: &str, script: Script, args: &[&str], now: u64) -> Output {
         match (script, args) {
             (Script::Clear, [dir, keeps]) => self.sparing(name, keeps, |world| world.clear(name, dir, now)),
-            (Script::ApiAnswers | Script::RollOut | Script::TestAccount | Script::TestPolicies, _) => {
-                if self.api_answers(name) { done("") } else { broken(1, "connection refused") }
+            (Script::ApiAnswers | Script::RollOut | Script::TestPolicies, _) => {
+                if self.api_answers(name) {
+                    done("")
+                } else {
+                    broken(1, "connection refused")
+                }
             }
             (Script::StaticPodRestart | Script::StaticPodRecreate, [_, ..]) => {
                 self.restart_static_pod(name, script, args, now)
@@ -235,9 +231,6 @@ impl World {
                 m.reloaded = now;
                 m.units.entry(ETCD_UNIT.into()).or_default().enabled = true;
                 self.start_etcd(name, now)
-            }
-            (Script::LeaveCordon | Script::LeaveUncordon, [node]) => {
-                self.leaving(name, node, script == Script::LeaveCordon)
             }
             (Script::TestPodNetwork, [_, _, _, server, ..]) if server.contains(".svc:") && !self.resolves() => {
                 broken(1, format!("no connection to {server}"))

@@ -89,25 +89,12 @@ impl World {
                 self.test_namespace = false;
                 done("")
             }
-            ["-n", namespace, "rollout", verb, owner, ..] => self.rollout(namespace, verb, owner),
+            ["-n", namespace, "rollout", "restart", owner] => {
+                self.restart_pods(namespace, owner);
+                done("")
+            }
+            ["-n", _, "rollout", "status", ..] => done(""),
             _ => broken(127, format!("the fake knows no kubectl {}", args.join(" "))),
         }
-    }
-
-    /// `kubectl rollout restart` creates the pods of the owner again, later than all others.
-    fn rollout(&mut self, namespace: &str, verb: &str, owner: &str) -> Output {
-        let name = owner.rsplit('/').next().unwrap_or_default();
-        let begins = format!("{namespace}|{name}");
-        let restarted = |l: &str| {
-            let owned = l.starts_with(&begins) || l.contains(&format!("|{name}|"));
-            let made = if owned && verb == "restart" { "2026-01-01T00:00:10Z" } else { "" };
-            let mut fields: Vec<&str> = l.split('|').collect();
-            if !made.is_empty() && fields.len() > 3 {
-                fields[3] = made;
-            }
-            fields.join("|") + "\n"
-        };
-        self.token_pods = self.token_pods.lines().map(restarted).collect();
-        done("")
     }
 }

@@ -2,6 +2,8 @@
 
 mod addons;
 mod apart;
+mod api;
+mod applications;
 mod call;
 mod care;
 mod certificates;

@@ -90,10 +90,7 @@ impl World {
             Query::Budgets => self.through_admin(name).map(|()| format!("{}\n{}\n", self.budgets, self.pods_json)),
             Query::Upgrade => Ok(self.upgrade_text(name)),
             Query::ClusterSettings => self.through_admin(name).map(|()| self.settings_text()),
-            Query::ReadyPods => {
-                self.through_admin(name).map(|()| format!("node {}\n", if self.ready(arg) { "True" } else { "False" }))
-            }
-            Query::Pods => self.through_admin(name).map(|()| self.pods_text(arg)),
+            Query::Api => self.api_get(name, arg),
             Query::Snapshot if self.machines.get(name).is_some_and(|m| m.has(arg)) => Ok(String::new()),
             Query::Snapshot => Err("no snapshot".into()),
             Query::Kubelet => match self.ready(arg) {
@@ -128,13 +125,9 @@ impl World {
             Query::Effects => Ok(self.effects(name, args)),
             Query::FirewallTable => Ok(self.firewall_table(name, arg)),
             Query::OldPods => self.through_admin(name).map(|()| "end\n".into()),
-            Query::TokenPods => self.through_admin(name).map(|()| self.token_pods.clone()),
             Query::Release | Query::Releases | Query::ReleaseObjects | Query::Checked => self.addon(name, query, args),
             Query::Manifest | Query::ManifestObjects | Query::Workloads => self.addon(name, query, args),
             Query::KubeadmAddons => self.through_admin(name).map(|()| self.addon_objects()),
-            Query::Namespace => self
-                .through_admin(name)
-                .map(|()| if self.test_namespace { format!("namespace/{arg}\n") } else { String::new() }),
             Query::NodeKeys => Ok(self.node_keys(name, arg)),
             Query::Reach => Ok(args.iter().map(|target| self.reach(target)).collect()),
             // The machines have no firewall of the site, no rpm, no client for an unmanaged etcd, and no logs of pods.
@@ -297,7 +290,11 @@ impl World {
     }
 
     pub(super) fn nodes_json(&self, only: &str) -> String {
-        let items: Vec<serde_json::Value> = self
+        serde_json::json!({ "items": self.node_items(only) }).to_string()
+    }
+
+    pub(super) fn node_items(&self, only: &str) -> Vec<serde_json::Value> {
+        self
             .nodes
             .iter()
             .filter(|(name, _)| only.is_empty() || *name == only)
@@ -318,13 +315,13 @@ impl World {
                     "spec": {"taints": taints, "unschedulable": n.unschedulable},
                     "status": {
                         "addresses": self.machines.get(name).map(|m| [serde_json::json!({"type": "InternalIP", "address": m.address})]),
+                        "allocatable": {"pods": "110", "cpu": "4", "memory": "8Gi"},
                         "conditions": [{"type": "Ready", "status": if self.ready(name) { "True" } else { "False" }}],
                         "nodeInfo": {"kubeletVersion": self.kubelet_version(name), "containerRuntimeVersion": "containerd://2.2.1"},
                     },
                 })
             })
-            .collect();
-        serde_json::json!({ "items": items }).to_string()
+            .collect()
     }
 
     fn control_plane(&self, node: &str) -> String {

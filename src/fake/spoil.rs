@@ -2,14 +2,20 @@
 
 use std::collections::BTreeSet;
 
+use super::api::Request;
 use super::world::World;
 use crate::core::error::{Error, Result};
 use crate::host::{Answer, Probe, Query};
+
+/// The resources whose reads fail one at a time. The others fail together, as [`Query::Api`].
+const RESOURCES: [&str; 4] = ["nodes", "pods", "poddisruptionbudgets", "replicasets"];
 
 /// What a host reads for a probe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Read {
     Query(Query),
+    /// A request for one of [`RESOURCES`].
+    Resource(&'static str),
     /// The images of containerd.
     Images,
     /// A `kubectl get` that a step runs as a command.
@@ -64,6 +70,10 @@ impl World {
     /// Returns the answer of machine `name`, as far as it can give one.
     pub(super) fn read(&mut self, name: &str, probe: &Probe) -> Result<Answer> {
         let read = match probe {
+            Probe::Shell(Query::Api, args) => {
+                let is_requested = |plural: &&str| args.iter().any(|url| Request::of(url).plural == *plural);
+                RESOURCES.into_iter().find(is_requested).map_or(Read::Query(Query::Api), Read::Resource)
+            }
             Probe::Shell(query, _) => Read::Query(*query),
             Probe::Images => Read::Images,
             _ => Read::Host,

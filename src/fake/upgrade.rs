@@ -87,19 +87,6 @@ impl World {
         print::upgrade_state(state, self.settings.get("ClusterConfiguration").map(String::as_str).filter(|_| answers))
     }
 
-    /// Returns the output of the probe `pods`.
-    pub(super) fn pods_text(&self, node: &str) -> String {
-        self.pods
-            .iter()
-            .filter(|(_, n)| *n == node)
-            .map(|(p, _)| {
-                let controller = if self.bare.contains(p) { "" } else { "ReplicaSet" };
-                let volumes = if self.local_data.contains(p) { "{}" } else { "" };
-                format!("default/{p}|Running|{controller}||{controller}|{volumes}\n")
-            })
-            .collect()
-    }
-
     pub(super) fn upgrade_script(&mut self, name: &str, script: Script, args: &[&str], now: u64, half: bool) -> Output {
         match (script, args) {
             (Script::UpgradeAddons, [_, proxy, dns, _, _]) => {
@@ -111,12 +98,9 @@ impl World {
                 self.upgrade_addons(|addon| wanted(addon) && there.iter().any(|a| a == addon));
                 done("")
             }
-            (Script::Cordon, [node, version]) => self.cordon(name, node, version),
-            (Script::Uncordon, [node, ends]) => self.uncordon(name, node, *ends == "ends"),
             (Script::KubeadmUpgrade, [mode, version, .., skipped, phases]) => {
                 self.kubeadm_upgrade(name, [mode, version, phases, skipped], now, half)
             }
-            (Script::SystemPods, _) => self.through_admin(name).map_or_else(|e| broken(1, e), |()| done("")),
             (Script::Gate, _) if self.gate_closed => broken(1, "the gate is closed"),
             (Script::Gate, _) => done(""),
             (Script::Snapshot, [path]) => {
@@ -147,53 +131,6 @@ impl World {
         if let Some(m) = self.machines.get_mut(name) {
             m.write(path, content, 0o600, now);
         }
-    }
-
-    fn cordon(&mut self, name: &str, node: &str, version: &str) -> Output {
-        if let Err(e) = self.through_admin(name) {
-            return broken(1, e);
-        }
-        let Some(record) = self.nodes.get_mut(node) else { return broken(1, "not found") };
-        record.marks.insert("upgrading-to".into(), version.to_owned());
-        if !record.unschedulable {
-            record.unschedulable = true;
-            record.marks.insert("cordoned-by".into(), "upgrade".into());
-        }
-        done("")
-    }
-
-    fn uncordon(&mut self, name: &str, node: &str, ends: bool) -> Output {
-        if let Err(e) = self.through_admin(name) {
-            return broken(1, e);
-        }
-        let ready = self.ready(node);
-        let Some(record) = self.nodes.get_mut(node) else { return broken(1, "not found") };
-        if record.marks.remove("cordoned-by").is_some() {
-            record.unschedulable = false;
-            if !ready {
-                self.violations.push(format!("{node} was uncordoned while it was not Ready"));
-            }
-        }
-        if ends && let Some(record) = self.nodes.get_mut(node) {
-            record.marks.remove("upgrading-to");
-        }
-        done("")
-    }
-
-    /// Imitates the scripts that cordon a node that is being removed, and uncordon it again.
-    pub(super) fn leaving(&mut self, name: &str, node: &str, begins: bool) -> Output {
-        if let Err(e) = self.through_admin(name) {
-            return broken(1, e);
-        }
-        let Some(record) = self.nodes.get_mut(node) else { return broken(1, "not found") };
-        if begins {
-            let by = if record.unschedulable { "others" } else { "us" };
-            record.marks.entry("leaving".into()).or_insert_with(|| by.into());
-            record.unschedulable = true;
-        } else if record.marks.remove("leaving").is_some_and(|by| by == "us") {
-            record.unschedulable = false;
-        }
-        done("")
     }
 
     pub(super) fn check_upgrade_of_plane(&mut self, name: &str) {
@@ -304,14 +241,6 @@ impl World {
         if self.etcd.len() == 1 && self.etcd.keys().any(restarted) {
             self.violations.push(format!("{node} was drained before the clients of the only API server watched again"));
         }
-        let free: Vec<String> = self
-            .nodes
-            .iter()
-            .filter(|(name, n)| {
-                !n.unschedulable && self.ready(name) && !n.labels.contains_key("node-role.kubernetes.io/control-plane")
-            })
-            .map(|(name, _)| name.clone())
-            .collect();
         self.dns.leave(node);
         let here = |pods: &BTreeSet<String>| pods.iter().any(|p| self.pods.get(p).is_some_and(|on| on == node));
         // kubectl reports this before it evicts the first pod.
@@ -325,12 +254,11 @@ impl World {
         self.pods.retain(|pod, on| on != node || !bare.contains(pod));
         let stuck = if flags.contains(&"--disable-eviction") { BTreeSet::new() } else { self.stuck.clone() };
         let mut left = false;
-        for (n, (pod, on)) in self.pods.iter_mut().filter(|(_, on)| *on == node).enumerate() {
-            match free.get(n % free.len().max(1)) {
-                _ if stuck.contains(pod) => left = true,
-                Some(to) => on.clone_from(to),
-                // The pod is pending.
-                None => on.clear(),
+        for (pod, on) in self.pods.iter_mut().filter(|(_, on)| *on == node) {
+            if stuck.contains(pod) {
+                left = true;
+            } else {
+                on.clear();
             }
         }
         if left { broken(1, "Cannot evict pod as it would violate the pod's disruption budget.") } else { done("") }

@@ -91,8 +91,9 @@ pub struct World {
     /// Pods that a drain can evict, and their nodes.
     pub pods: BTreeMap<String, String>,
     pub dns: super::dns::Dns,
-    /// Pods with their volumes, as the probe `token-pods` prints them.
-    pub token_pods: String,
+    pub applications: super::applications::Applications,
+    /// The objects of the API that no other field has, by the plural of their resource.
+    pub objects: BTreeMap<&'static str, Vec<serde_json::Value>>,
     /// The CAs that service accounts trust, in PEM.
     pub accounts: String,
     /// Pods that a drain cannot evict.
@@ -294,6 +295,7 @@ impl World {
     /// Records violations of the invariants.
     pub(super) fn check_invariants(&mut self) {
         self.schedule_dns();
+        self.schedule_pods();
         if self.is_unchecked {
             return;
         }

@@ -261,7 +261,7 @@ mod tests {
 
     #[test]
     fn script_is_shown_by_its_name_and_arguments() {
-        assert_eq!(Command::script(Script::Cordon, &["w1", "a b"]).line(), "cordon w1 'a b'");
+        assert_eq!(Command::script(Script::Hook, &["w1", "a b"]).line(), "hook w1 'a b'");
     }
 
     #[test]

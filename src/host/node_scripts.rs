@@ -36,6 +36,7 @@ scripts! {
     /// A script that runs as a command, and may change its host.
     Script;
     ApiAnswers "api-answers": "action/join/api_answers.sh";
+    ApiPut "api-put": "cluster/api/put.sh";
     Append "append": "action/execute/append.sh";
     ApproveCertificates "approve-certificates": "action/serving/approve_certificates.sh";
     BootstrapKubelet "bootstrap-kubelet": "action/settings/kubelet_up.sh", "action/bootstrap/kubelet.sh";
@@ -57,7 +58,6 @@ scripts! {
         "action/execute/etcd_util.sh",
         "action/recovery/copy_data.sh";
     CopyKeys "copy-keys": "action/recovery/copy_keys.sh";
-    Cordon "cordon": "action/drain/cordon.sh";
     Definitions "definitions":
         "host/remove.sh",
         "host/sha256.sh",
@@ -125,8 +125,6 @@ scripts! {
         "action/execute/kubeadm_flushed.sh",
         "action/settings/settings_kubelet.sh";
     Lease "lease": "host/remove.sh", "host/lease.sh";
-    LeaveCordon "leave-cordon": "action/drain/leave_cordon.sh";
-    LeaveUncordon "leave-uncordon": "action/drain/leave_uncordon.sh";
     LeftOver "left-over": "action/execute/left_over.sh";
     MakeKeys "make-keys": "action/execute/program.sh";
     Manifest "manifest": "host/sha256.sh", "action/files/check_blob.sh", "action/addons/manifest.sh";
@@ -202,13 +200,10 @@ scripts! {
     StoredResources "stored-resources": "action/encryption/execute/resources.sh";
     Swapoff "swapoff": "action/system/swapoff.sh";
     Sysctl "sysctl": "action/system/sysctl.sh";
-    SystemPods "system-pods": "action/gate/system_pods.sh";
     Systemctl "systemctl": "action/units/systemctl.sh";
-    TestAccount "test-account": "action/network/test_account.sh";
     TestPodNetwork "test-pod-network": "action/network/test_pod_network.sh";
     TestPolicies "test-policies": "action/network/test_policies.sh";
     TrustPrograms "trust-programs": "host/sha256.sh", "action/files/trust.sh", "action/files/trust_programs.sh";
-    Uncordon "uncordon": "action/drain/uncordon.sh";
     Uninstall "uninstall":
         "host/remove.sh",
         "action/reset/data_dirs.sh",
@@ -245,6 +240,7 @@ scripts! {
         "cluster/adoption/node.sh",
         "cluster/adoption/files.sh",
         "cluster/adoption/etcd.sh";
+    Api "api": "cluster/api/get.sh";
     Audit "audit": "cluster/state/api_flags.sh", "cluster/state/audit.sh";
     Bounded "bounded": "cluster/state/etcd_access.sh", "ops/support/bounded.sh";
     Budgets "budgets": "cluster/state/budgets.sh";
@@ -274,7 +270,6 @@ scripts! {
     Manifest "manifest": "cluster/state/manifest.sh";
     ManifestObjects "manifest-objects": "cluster/state/manifest_objects.sh";
     Module "module": "cluster/state/module_state.sh", "cluster/state/module.sh";
-    Namespace "namespace": "cluster/state/namespace.sh";
     NetworkPrograms "network-programs": "cluster/state/network_programs.sh";
     NodeKeys "node-keys": "cluster/state/node_keys.sh";
     NodeState "node-state": "cluster/state/unit_states.sh", "cluster/state/node_state.sh";
@@ -283,9 +278,7 @@ scripts! {
     PackagesDeb "packages-deb": "cluster/state/packages_deb.sh";
     PackagesRpm "packages-rpm": "cluster/state/packages_rpm.sh";
     PlaceCertificates "place-certificates": "cluster/state/place_certificates.sh";
-    Pods "pods": "cluster/state/pods.sh";
     Reach "reach": "cluster/state/reach.sh";
-    ReadyPods "ready-pods": "cluster/state/ready_pods.sh";
     Release "release": "cluster/state/release.sh";
     ReleaseObjects "release-objects": "cluster/state/release_objects.sh";
     Releases "releases": "cluster/state/releases.sh";
@@ -313,7 +306,6 @@ scripts! {
         "action/execute/etcd_util.sh",
         "cluster/state/survivor.sh";
     Swap "swap": "cluster/state/swap.sh";
-    TokenPods "token-pods": "cluster/state/token_pods.sh";
     Unmanaged "unmanaged": "cluster/state/site_balancer.sh", "cluster/state/unmanaged.sh";
     Upgrade "upgrade": "cluster/state/unit_states.sh", "cluster/state/upgrade.sh";
     Vitals "vitals": "cluster/state/etcd_access.sh", "cluster/state/own_member.sh", "cluster/state/vitals.sh";

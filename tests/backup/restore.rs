@@ -14,6 +14,7 @@ use provision::fake::{FakeCluster, Fault, NodeRecord};
 use provision::ops::etcd;
 use provision::plan::{Restore, Step, restore_steps};
 
+use crate::support::objects::token_pod;
 use crate::support::operator::restore;
 use crate::support::running_cluster::{INVENTORY, KEY, running_cluster};
 use crate::support::sweep::{Faulted, Sweep, USUAL};
@@ -170,17 +171,17 @@ async fn restore_deletes_node_objects_of_lost_hosts_and_keeps_running_workers() 
 #[tokio::test(start_paused = true)]
 async fn kubelets_and_system_pods_that_ran_during_a_restore_are_restarted() {
     let (cluster, ctx, _) = running_cluster().await;
-    let mount = "/var/run/secrets/kubernetes.io/serviceaccount";
     let (old, new) = ("2025-12-31T00:00:00Z", "2026-01-01T00:00:05Z");
-    let pods = [
-        format!("kube-system|kube-proxy-a|Running|{old}|DaemonSet|kube-proxy|{mount}|"),
-        format!("kube-system|coredns-1-a|Running|{new}|ReplicaSet|coredns-1|{mount}|"),
-        format!("shop|operator-1-a|Running|{old}|ReplicaSet|operator-1|{mount}|"),
-        format!("shop|web-1-a|Running|{old}|ReplicaSet|web-1|/data|"),
+    let mut pods = vec![
+        token_pod("kube-system/DaemonSet/kube-proxy", old),
+        token_pod("kube-system/Deployment/coredns", new),
+        token_pod("shop/Deployment/operator", old),
+        token_pod("shop/Deployment/web", old),
     ];
+    pods[3]["spec"]["containers"][0]["volumeMounts"][0]["mountPath"] = "/data".into();
     {
         let mut world = cluster.world();
-        world.token_pods = pods.join("\n") + "\n";
+        world.objects.insert("pods", pods);
         for host in ["cp2", "cp3"] {
             world.machines.get_mut(host).unwrap().write("/etc/systemd/system/kubelet.service", b"", 0o644, 1);
         }
@@ -197,9 +198,8 @@ async fn kubelets_and_system_pods_that_ran_during_a_restore_are_restarted() {
     for host in ["cp2", "cp3"] {
         assert!(world.log.contains(&format!("{host}: systemctl kubelet.service yes run")), "{:?}", world.log);
     }
-    let made =
-        |name: &str| world.token_pods.lines().find(|l| l.contains(name)).unwrap().split('|').nth(3).unwrap().to_owned();
-    assert_eq!([made("kube-proxy"), made("coredns")], ["2026-01-01T00:00:10Z", new]);
+    let made = |at: usize| world.objects["pods"][at]["metadata"]["creationTimestamp"].as_str().unwrap();
+    assert_eq!([made(0), made(1)], ["2026-01-01T00:00:10Z", new]);
 }
 
 /// The file of a backup.

@@ -38,7 +38,7 @@ async fn chain(versions: &[&str], more: &str) -> (FakeCluster, Inventory, Bundle
 
 /// The versions for which the node was cordoned.
 fn cordons(fake: &FakeCluster, node: &str) -> Vec<String> {
-    let of = |line: &String| Some(line.split_once(&format!(": cordon {node} v"))?.1.to_owned());
+    let of = |line: &String| Some(line.split_once(&format!(": cordon {node} for v"))?.1.to_owned());
     let mut all: Vec<String> = fake.world().log.iter().filter_map(of).collect();
     all.dedup();
     all

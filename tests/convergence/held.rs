@@ -6,10 +6,11 @@ use provision::inventory::Inventory;
 use provision::ops::rotation::Wish;
 
 use super::rotation::running_cluster;
+use crate::support::objects::token_pod;
 use crate::support::operator::{Command, Operator, run};
 use crate::support::world::{assert_sound, bundle, inventory, plan_ids};
 
-const MOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+const CREATED: &str = "2026-01-01T00:00:00Z";
 
 fn rotate(until: RotationPhase) -> Command {
     Command::RotateCa(Wish { cluster_ca: ClusterCa::Kubernetes, until, workloads: Workloads::Restart, concurrency: 3 })
@@ -19,7 +20,6 @@ async fn running() -> (FakeCluster, Inventory) {
     let mut inv = inventory();
     inv.upgrade.soak_s = 0;
     let fake = running_cluster(&inv).await;
-    fake.world().token_pods = format!("shop|web-1-x|Running|2026-01-01T00:00:00Z|ReplicaSet|web-1|{MOUNT}\n");
     fake.world().pods.insert("web-1".into(), "w1".into());
     (fake, inv)
 }
@@ -28,6 +28,9 @@ async fn running() -> (FakeCluster, Inventory) {
 async fn worker_that_has_just_stopped_is_cordoned_before_pods_start_again() {
     for name in ["rotation", "settings", "reboot"] {
         let (fake, mut inv) = running().await;
+        if name == "rotation" {
+            fake.world().objects.insert("pods", vec![token_pod("shop/Deployment/web", CREATED)]);
+        }
         if name == "settings" {
             inv.kubelet.config.insert("maxPods".into(), 97.into());
         }
@@ -59,7 +62,7 @@ async fn worker_that_has_just_stopped_is_cordoned_before_pods_start_again() {
 #[tokio::test(start_paused = true)]
 async fn hint_for_pods_that_did_not_restart_does_not_repeat_the_option() {
     let (fake, inv) = running().await;
-    fake.world().token_pods = format!("shop|bare|Running|2026-01-01T00:00:00Z|||{MOUNT}\n");
+    fake.world().objects.insert("pods", vec![token_pod("shop/Pod/bare", CREATED)]);
     let said = run(&fake, &inv, &rotate(RotationPhase::Trust)).await.unwrap_err().report();
     assert!(said.contains("kubectl get pods -A -o wide") && !said.contains("--workloads restart"), "{said}");
 }

@@ -14,9 +14,10 @@ async fn upgrades_leave_the_bundle_one_older_image_used_named_and_foreign_images
     let blobs = fake.world().machines["cp1"].blobs.len();
     {
         let mut world = fake.world();
+        let template = serde_json::json!({ "spec": { "containers": [{ "image": image(3) }] } });
+        world.objects.insert("deployments", vec![serde_json::json!({ "spec": { "template": template } })]);
         let m = world.machines.get_mut("cp1").unwrap();
         m.containers.used.insert(image(2));
-        m.containers.named.insert(image(3));
         m.containers.pulled.insert(image(0));
         m.images.insert(image(0), Digest::of(b"pulled").to_string());
     }

@@ -16,6 +16,7 @@ use provision::ops::certs::RotateCa;
 use provision::ops::rotation::{Done, Wish};
 use rcgen::{CertificateParams, DnType, ExtendedKeyUsagePurpose, Issuer, KeyPair};
 
+use crate::support::objects::token_pod;
 use crate::support::operator::{last_shown, operate};
 use crate::support::sweep::{Faulted, Sweep, USUAL};
 use crate::support::world::{INVENTORY, assert_sound, bundle, connect, plan_ids, read, undisturbed};
@@ -210,14 +211,10 @@ async fn ca_rotation_is_completed_after_any_fault() {
 #[tokio::test(start_paused = true)]
 async fn ca_rotation_stops_while_pods_trust_only_the_old_ca() {
     let inv = inventory();
-    let mount = "/var/run/secrets/kubernetes.io/serviceaccount";
-    let pods = |of: &str| {
-        format!(
-            "kube-system|proxy|Running|{OLD_POD}|DaemonSet|kube-proxy|{mount}\nshop|web-1-x|Running|{OLD_POD}|{of}|{mount}\n"
-        )
-    };
+    let pods =
+        |application| vec![token_pod("kube-system/DaemonSet/kube-proxy", OLD_POD), token_pod(application, OLD_POD)];
     let fake = running_cluster(&inv).await;
-    fake.world().token_pods = pods("ReplicaSet|web-1");
+    fake.world().objects.insert("pods", pods("shop/Deployment/web"));
     let error = run(&fake, &inv, RotationPhase::Drop, Workloads::Wait).await.unwrap_err();
     assert_eq!(error.kind(), Kind::Refused);
     assert!(error.to_string().contains("shop/deployment/web") && !error.to_string().contains("kube-proxy"), "{error}");
@@ -227,7 +224,7 @@ async fn ca_rotation_stops_while_pods_trust_only_the_old_ca() {
     assert!(run(&fake, &inv, RotationPhase::Drop, Workloads::Restart).await.unwrap().whole);
     // A pod that no controller creates again.
     let fake = running_cluster(&inv).await;
-    fake.world().token_pods = pods("|");
+    fake.world().objects.insert("pods", pods("shop/Pod/web-1-x"));
     let error = run(&fake, &inv, RotationPhase::Drop, Workloads::Restart).await.unwrap_err();
     assert!(error.kind() == Kind::Refused && error.to_string().contains("shop/pod/web-1-x"), "{error}");
     assert!(run(&fake, &inv, RotationPhase::Drop, Workloads::Leave).await.unwrap().whole);

@@ -84,7 +84,7 @@ async fn new_containerd_and_runc_are_installed_on_one_drained_node_at_a_time() {
     };
     let restart = |host: &str| at(&format!("{host}: systemctl containerd.service"));
     let cordon = |host: &str| at(&format!("cp1: cordon {host} "));
-    let uncordon = |host: &str| at(&format!("cp1: uncordon {host} "));
+    let uncordon = |host: &str| at(&format!("cp1: uncordon {host}"));
     for host in ["cp1", "cp2", "cp3", "w1", "w2", "w3"] {
         assert!(cordon(host) < restart(host) && restart(host) < uncordon(host), "{host}");
     }

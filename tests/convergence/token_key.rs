@@ -11,6 +11,7 @@ use provision::inventory::Inventory;
 use provision::ops::certs::RotateKey;
 use rsa::pkcs8::{DecodePrivateKey as _, EncodePublicKey as _, LineEnding};
 
+use crate::support::objects::token_pod;
 use crate::support::operator::{last_shown, operate};
 use crate::support::sweep::{Faulted, Sweep, USUAL};
 use crate::support::world::{assert_sound, bundle, copy, inventory, plan_ids, undisturbed};
@@ -119,12 +120,8 @@ async fn old_token_key_is_accepted_while_workloads_may_use_its_tokens() {
         // The switch ended at 2026-01-01T00:00:05Z.
         let reached = world.machines.get_mut("cp3").unwrap().files.get_mut(&path(REACHED)).unwrap();
         reached.mtime = 1_767_225_605_000_000;
-        let pod = |name: &str, second: u8| {
-            format!(
-                "shop|{name}-0|Running|2026-01-01T00:00:0{second}Z|StatefulSet|{name}|/var/run/secrets/kubernetes.io/serviceaccount\n"
-            )
-        };
-        world.token_pods = pod("before", 5) + &pod("after", 6);
+        let before = token_pod("shop/StatefulSet/before", "2026-01-01T00:00:05Z");
+        world.objects.insert("pods", vec![before, token_pod("shop/StatefulSet/after", "2026-01-01T00:00:06Z")]);
         world.account_tokens.old_secrets.insert("ci".into());
     }
     let error = rotate(&start, &inv, Drop, Wait).await.unwrap_err();
@@ -137,7 +134,10 @@ async fn old_token_key_is_accepted_while_workloads_may_use_its_tokens() {
         rotate(&fake, &inv, Drop, workloads).await.unwrap();
         assert!(has_ended(&fake));
         let world = fake.world();
-        let kept = (world.token_pods.contains("00:00:05Z"), world.account_tokens.old_secrets.contains("ci"));
+        let kept = (
+            world.objects["pods"][0].to_string().contains("00:00:05Z"),
+            world.account_tokens.old_secrets.contains("ci"),
+        );
         assert_eq!(kept, (is_kept, is_kept), "{workloads:?}");
     }
 }

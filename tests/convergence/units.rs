@@ -41,7 +41,7 @@ async fn kubelets_restart_for_their_changed_unit_one_after_the_other() {
     let log = fake.world().log.clone();
     let about = |line: &String| match line.split([' ', ':']).filter(|word| !word.is_empty()).collect::<Vec<_>>()[..] {
         [host, "systemctl", "kubelet.service", _, "run"] => Some(format!("restart {host}")),
-        [_, verb @ ("cordon" | "uncordon"), node, _] => Some(format!("{verb} {node}")),
+        [_, verb @ ("cordon" | "uncordon"), node, ..] => Some(format!("{verb} {node}")),
         _ => None,
     };
     let turn = |node: &str| ["cordon", "restart", "uncordon"].map(|verb| format!("{verb} {node}"));

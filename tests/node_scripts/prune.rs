@@ -68,17 +68,7 @@ fn image_that_any_pod_names_stays_in_each_form_of_its_reference() {
     let line = |name: &str, time| format!("image {name} {} provision.dev/imported={time}\n", digest(name));
     let with_newer = |name: &str| line(name, 1) + &line(&format!("{}:1.2", name.rsplit_once(':').unwrap().0), 2);
     let stored = Stored::read(&Answer::printed(names.map(with_newer).concat() + "end\n")).unwrap();
-    let listed = format!("a  x/b:1.1 r.test:5/c:1.1   r.test/d:other@{} a ", digest("r.test/d:1.1"));
-    let answer = |kubectl: &str| {
-        let text = format!("kubectl() {{ {kubectl}; }}\n{}", Query::Stored.text_with(&["cluster"]));
-        let out = Command::new("sh").args(["-c", &text]).output().unwrap();
-        if out.status.success() {
-            Answer::printed(String::from_utf8(out.stdout).unwrap())
-        } else {
-            Answer::exited(1, "")
-        }
-    };
-    let named = Stored::named(&answer(&format!("printf '{listed}'"))).unwrap();
+    let pinned = format!("r.test/d:other@{}", digest("r.test/d:1.1"));
+    let named = ["a", "x/b:1.1", "r.test:5/c:1.1", &pinned].map(provision::cluster::api::full_name).into();
     assert_eq!(stored.with_named(&named).surplus(&Default::default()).images, ["r.test/e:1.1"]);
-    assert!(Stored::named(&answer("false")).is_err());
 }

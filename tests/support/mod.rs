@@ -4,6 +4,7 @@ pub mod encodings;
 pub mod manual;
 pub mod memory;
 pub mod npm;
+pub mod objects;
 pub mod operator;
 pub mod recorded;
 pub mod running_cluster;

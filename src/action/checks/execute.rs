@@ -10,7 +10,7 @@ use super::{CheckComponent, UNCHECKED, objects};
 use crate::action::Notes;
 use crate::action::execute::context::Context;
 use crate::action::network::execute::keep_to_nodes;
-use crate::action::network::execute::{new_namespace, remove};
+use crate::action::network::namespace::{new_namespace, remove};
 use crate::core::StepNote;
 use crate::core::error::{Error, Result};
 use crate::core::kubernetes::VERIFY_NAMESPACE;

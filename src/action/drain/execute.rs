@@ -4,14 +4,15 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::marks::{self, Marks};
 use crate::action::execute::cluster::kubectl;
 use crate::action::execute::context::Context;
 use crate::action::{Drain, Evacuate, Notes, Spec as _, WaitStaticPods, network};
+use crate::cluster::kubeadm::UPGRADING_TO;
 use crate::cluster::state::{movable_pods, pods_probe};
 use crate::core::StepNote;
 use crate::core::error::{Error, FailedCommand, Kind, Result};
 use crate::core::kubernetes::VERIFY_NAMESPACE;
-use crate::host::Script;
 use crate::inventory::{LostPods, Unfinished};
 
 /// How long the only API server must have run before a drain, in seconds.
@@ -21,21 +22,24 @@ const NO_ANSWER: [&str; 6] =
     [": EOF", "connection refused", "connection reset", "handshake timeout", "connection lost", "request timed out"];
 /// The pause before the drain after such a request.
 const AGAIN: Duration = Duration::from_secs(3);
-const SHORT: Duration = Duration::from_secs(60);
 /// The time that kubectl may take in addition to the timeout of its drain.
 const SLACK: Duration = Duration::from_secs(60);
 
 /// Cordons a node and marks it as being upgraded. If someone else cordoned the node, it
 /// stays cordoned after the upgrade.
 pub(crate) async fn cordon(ctx: &Context, through: &str, node: &str, version: &str) -> Result<()> {
-    // One patch sets the cordon and records that `provision` set it. After an interruption the next run can read this.
-    ctx.script(through, Script::Cordon, &[node, version], SHORT, &format!("cordon {node}")).await.map(drop)
+    marks::edit(ctx, through, node, &format!("cordon {node} for {version}"), &|marks| marks.cordon(version)).await
 }
 
 /// Uncordons the node if `provision` cordoned it. With `ends` the mark of the upgrade is removed too.
 pub(crate) async fn uncordon(ctx: &Context, through: &str, node: &str, ends: bool) -> Result<()> {
-    let ends = if ends { "ends" } else { "goes-on" };
-    ctx.script(through, Script::Uncordon, &[node, ends], SHORT, &format!("uncordon {node}")).await.map(drop)
+    let change = |marks: &mut Marks| {
+        marks.uncordon();
+        if ends {
+            marks.remove(UPGRADING_TO);
+        }
+    };
+    marks::edit(ctx, through, node, &format!("uncordon {node}"), &change).await
 }
 
 /// Evicts the pods of the node as their disruption budgets allow, for at most `timeout_s` seconds of the action.
@@ -64,8 +68,7 @@ pub(crate) async fn drain(ctx: &Context, action: &Drain, notes: Notes<'_>) -> Re
 /// cordon of `provision` is removed.
 pub(crate) async fn evacuate(ctx: &Context, through: &str, action: &Evacuate, notes: Notes<'_>) -> Result<()> {
     let Evacuate { node, timeout_s, grace_s, unfinished } = action;
-    // One patch sets the cordon and records who set it, as for an upgrade. The record of an earlier run is kept.
-    ctx.script(through, Script::LeaveCordon, &[node], SHORT, &format!("cordon {node}")).await?;
+    marks::edit(ctx, through, node, &format!("cordon the leaving {node}"), &Marks::leave).await?;
     watches_resume(ctx, through, node, notes).await?;
     let force = *unfinished == Unfinished::Force;
     let Some(error) = empty(ctx, through, node, *timeout_s, *grace_s, force).await? else { return Ok(()) };
@@ -89,7 +92,7 @@ async fn watches_resume(ctx: &Context, through: &str, node: &str, notes: Notes<'
 
 /// Undoes the cordon of [`evacuate`].
 async fn stay(ctx: &Context, through: &str, node: &str) -> Result<()> {
-    ctx.script(through, Script::LeaveUncordon, &[node], SHORT, &format!("uncordon {node}")).await.map(drop)
+    marks::edit(ctx, through, node, &format!("cancel the removal of {node}"), &Marks::stay).await
 }
 
 /// Drains the node. `Some` is the error when pods are left: it lists these pods, and the
@@ -105,7 +108,7 @@ async fn empty(
     // Test pods that an earlier run kept for inspection have no controller, so they would block the drain.
     let own = format!("{VERIFY_NAMESPACE}/");
     if left(ctx, through, node).await.unwrap_or_default().iter().any(|pod| pod.starts_with(&own)) {
-        network::execute::remove(ctx, through).await?;
+        network::namespace::remove(ctx, through).await?;
     }
     let grace = grace_s.map(|s| format!("--grace-period={s}"));
     let policy = &ctx.inventory.upgrade.drain;

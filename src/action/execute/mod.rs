@@ -1,5 +1,6 @@
 //! What several actions and the operations use to change hosts.
 
+pub(crate) mod api;
 pub(crate) mod backup_data;
 pub(super) mod ca;
 pub(super) mod cluster;

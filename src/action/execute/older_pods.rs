@@ -8,11 +8,11 @@ use tokio::time::Instant;
 use super::cluster::kubectl;
 use super::context::Context;
 use crate::action::{Notes, absent};
+use crate::cluster::api::{Page, Pod, Resource};
 use crate::cluster::rotation::{Behind, Workloads, behind};
 use crate::cluster::state::{node_objects, nodes_probe};
 use crate::core::StepNote;
-use crate::core::error::{Error, Result};
-use crate::host::Query;
+use crate::core::error::Result;
 
 /// The time limit of one rollout.
 const ROLLOUT: Duration = Duration::from_secs(1800);
@@ -31,16 +31,21 @@ pub(crate) const NOT_RESTARTED: &str = "they have no controller, or their new po
 /// # Errors
 /// The pods cannot be listed.
 pub(crate) async fn older_pods(ctx: &Context, host: &str, since: &str) -> Result<Vec<Behind>> {
-    let answer = ctx.probe(host, Query::TokenPods.probe(&[])).await?;
-    let pods = answer.output().map_err(|e| Error::failed("failed to list the pods").on(host).source(e))?;
     // The pods of a node that is down never end.
     let mut down = Vec::new();
     if !ctx.inventory.skipped.is_empty() {
         down = node_objects(&ctx.probe(host, nodes_probe()).await?).map_err(|e| e.on(host))?;
         down.retain(|node| !node.ready && ctx.inventory.skips(&node.name));
     }
-    let counts = |line: &&str| line.split('|').nth(8).is_none_or(|name| down.iter().all(|node| node.name != name));
-    Ok(behind(&pods.lines().filter(counts).collect::<Vec<_>>().join("\n"), since))
+
+    let mut older = Vec::new();
+    let keep = |page: Page<Pod>| {
+        let reachable = page.items.into_iter().filter(|pod| down.iter().all(|node| node.name != pod.node));
+        older.extend(reachable.filter_map(|pod| behind(pod, since)));
+    };
+    // A pod without a node has read nothing yet.
+    ctx.api(host)?.pages(&Resource::PODS.all().fields("spec.nodeName!="), keep).await?;
+    Ok(older)
 }
 
 /// Restarts the owners of pods that were created before `since`: in kube-system always, elsewhere with

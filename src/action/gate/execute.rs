@@ -9,10 +9,12 @@ use tokio::time::Instant;
 use crate::action::execute::cluster::UPGRADE_PAUSE;
 use crate::action::execute::context::Context;
 use crate::action::{Gate, Notes, WaitGates, drain, kept_path, upgrade};
+use crate::cluster::api::{Pod, Resource};
 use crate::cluster::kubeadm::{NodeObject, UPGRADING_TO};
 use crate::cluster::state::{node_objects, nodes_probe, plain_version};
 use crate::core::StepNote;
 use crate::core::error::{Context as _, Error, FailedCommand, Result};
+use crate::core::refusal::listed_up_to;
 use crate::host::{Command, Script};
 use crate::inventory::GateCheck;
 
@@ -120,9 +122,16 @@ async fn check(ctx: &Context, host: &str, wave: &WaitGates, version: Option<&str
 
 /// Checks that the pods of kube-system on the node are ready.
 async fn system_pods(ctx: &Context, host: &str, node: &str) -> Result<()> {
-    ctx.script(host, Script::SystemPods, &[node], ANSWER, &format!("find all system pods of {node} ready"))
-        .await
-        .map(drop)
+    let path = Resource::PODS.within("kube-system").fields(&format!("spec.nodeName={node}"));
+    let mut pods: Vec<Pod> = ctx.api(host)?.list(&path).await?;
+    pods.retain(|pod| !pod.is_ready && !pod.has_ended);
+    if pods.is_empty() {
+        return Ok(());
+    }
+    Err(Error::failed(format!(
+        "system pods of {node} are not ready: {}",
+        listed_up_to(5, pods.iter().map(Pod::full_name))
+    )))
 }
 
 async fn command(ctx: &Context, host: &str, line: &str) -> Result<()> {

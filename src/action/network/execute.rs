@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use super::namespace::new_namespace;
 use crate::action::execute::cluster::kubectl;
 use crate::action::execute::context::Context;
 use crate::action::{TestPodNetwork, kubeadm_addons};
@@ -73,23 +74,6 @@ async fn has_site_dns(ctx: &Context, host: &str) -> Result<bool> {
     let inv = &ctx.inventory;
     let is_tested = inv.kubeadm.skips_coredns() && !inv.verify.skip.contains(&NodeCheck::Dns);
     Ok(is_tested && kubeadm_addons::read(ctx, host).await?.has_dns())
-}
-
-/// Replaces the namespace of the test pods by an empty one.
-pub(crate) async fn new_namespace(ctx: &Context, host: &str, timeout_s: u64) -> Result<()> {
-    remove(ctx, host).await?;
-    ctx.must(host, kubectl(["create", "namespace", VERIFY_NAMESPACE]), "create a namespace for the test pods").await?;
-    let (args, time_limit) = ([VERIFY_NAMESPACE, &timeout_s.to_string()], Duration::from_secs(timeout_s + 60));
-    ctx.script(host, Script::TestAccount, &args, time_limit, "get the test pods' service account").await.map(drop).map_err(|e| {
-        e.hint("the controller manager creates it: `kubectl -n kube-system logs -l component=kube-controller-manager` shows the cause")
-    })
-}
-
-/// Removes the test pods and their namespace.
-pub(crate) async fn remove(ctx: &Context, host: &str) -> Result<()> {
-    let command = kubectl(["delete", "namespace", VERIFY_NAMESPACE, "--ignore-not-found", "--timeout=90s"])
-        .timeout(Duration::from_secs(120));
-    ctx.must(host, command, "remove the test pods").await.map(drop)
 }
 
 fn manifest(image: &str, nodes: &[String]) -> String {

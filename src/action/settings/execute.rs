@@ -11,10 +11,13 @@ use crate::action::execute::left_over::left_over;
 use crate::action::execute::{becomes_healthy, why};
 use crate::action::{
     ControlPlaneSettings, KubeletSettings, ProxySettings, Spec as _, UploadSettings, WaitControlPlane,
-    control_plane_behind, files, ready_pods, ready_pods_probe,
+    control_plane_behind, files,
 };
+use crate::cluster::api::{Pod, items};
 use crate::cluster::kubeadm;
+use crate::cluster::state::cluster::{node_objects, node_probe};
 use crate::cluster::state::starts::{failing, starts, starts_probe};
+use crate::cluster::state::upgrade::pods_probe;
 use crate::cluster::state::{etcd_probe, members_of_etcd};
 use crate::core::error::{Error, FailedCommand, Kind, Result};
 use crate::core::node_paths::{CONTROL_PLANE_KEPT, KUBELET_KEPT, PROXY_KEPT, SETTINGS_DIR, SETTINGS_STAGE};
@@ -289,10 +292,17 @@ pub(crate) async fn ready_again(
     }
 }
 
-/// The pods of a node, and whether each of them is ready. The entry `node` is the node itself.
+/// The pods of a node, and whether each of them is ready. The entry `node` is the node itself. Static pods are not
+/// included: the API reports their readiness up to a minute late, and no Service depends on it.
 pub(crate) async fn ready(ctx: &Context, through: &str, node: &str) -> Result<BTreeMap<String, bool>> {
-    ready_pods(&ctx.probe(through, ready_pods_probe(node)).await?)
-        .map_err(|e| Error::failed(format!("failed to list the pods of {node}")).on(through).source(e))
+    let failed = |cause: Error| Error::failed(format!("failed to list the pods of {node}")).on(through).source(cause);
+    let objects = node_objects(&ctx.probe(through, node_probe(node)).await?).map_err(failed)?;
+    let pods: Vec<Pod> = items(&ctx.probe(through, pods_probe(node)).await?).map_err(failed)?;
+
+    let running = pods.iter().filter(|pod| !pod.is_static && !pod.has_ended);
+    let mut all: BTreeMap<_, _> = running.map(|pod| (pod.full_name(), pod.is_ready)).collect();
+    all.insert("node".to_owned(), objects.iter().any(|object| object.ready));
+    Ok(all)
 }
 
 /// The pods that were ready before and are not ready now. A pod that no longer exists does not

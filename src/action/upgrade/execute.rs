@@ -14,6 +14,7 @@ use crate::action::{
     KubeadmUpgrade, Notes, Spec as _, UpgradeAddons, WaitNodeVersion, absent, drain, encryption, kept_path, settings,
 };
 use crate::cluster::kubeadm::{Directory, ImageNames, with_image_names};
+use crate::cluster::state::cluster::node_probe;
 use crate::cluster::state::kubeadm_addons::KubeadmAddon;
 use crate::cluster::state::{upgrade_probe, upgrade_state};
 use crate::core::StepNote;
@@ -240,7 +241,7 @@ async fn try_back(ctx: &Context, through: &str, node: &str, version: &str) -> Re
     let before = ctx.script(node, Script::Rollback, &args, COPY_TIMEOUT, "restore the previous version").await?.text();
     let until = Instant::now() + BACK_TIMEOUT;
     loop {
-        let answers = ctx.host(through)?.probe(&[crate::cluster::state::nodes_probe()]).await?;
+        let answers = ctx.host(through)?.probe(&[node_probe(node)]).await?;
         if let Some(found) = node_object(&answers, node).filter(|n| n.ready && n.kubelet_version == before.trim()) {
             drain::execute::uncordon(ctx, through, node, true).await?;
             return Ok(found.kubelet_version);

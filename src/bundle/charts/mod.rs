@@ -29,5 +29,5 @@ pub use gaps::{addon_gaps, addon_inputs, known_addons};
 pub use local::keep_local;
 pub(super) use lock::{Selection, lock_addons};
 pub use rendered::failing_pulls;
-pub use requests::{Copies, Pods, Resources, Toleration, quantity, requests};
+pub use requests::{Copies, Pods, Resources, Toleration, quantity, requests, thousandths};
 pub use why::{Naming, Why, chart_warnings, naming, why};

@@ -176,7 +176,8 @@ fn of_container(container: &Node) -> (Resources, Resources) {
 }
 
 /// Reads a quantity of Kubernetes, like `250m`, `1.5` or `64Mi`, in thousandths of its unit. `None` when it is invalid.
-fn thousandths(text: &str) -> Option<u64> {
+#[must_use]
+pub fn thousandths(text: &str) -> Option<u64> {
     const SUFFIXES: [(&str, u64); 13] = [
         ("Ki", 1 << 10),
         ("Mi", 1 << 20),

@@ -6,6 +6,7 @@ use secrecy::SecretString;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::cluster::api::Page;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::escape::visible;
 
@@ -57,12 +58,21 @@ impl NodeObject {
     }
 }
 
-/// Reads `kubectl get nodes -o json`.
+/// Reads a list of nodes.
 pub fn nodes(json: &str) -> Result<Vec<NodeObject>> {
-    let list: Value = serde_json::from_str(json).context(|| "failed to read the list of nodes".into())?;
-    let items =
-        list.get("items").and_then(Value::as_array).ok_or_else(|| Error::failed("no items in the list of nodes"))?;
-    Ok(items.iter().filter_map(node).collect())
+    let list: Page<ListedNode> = serde_json::from_str(json).context(|| "failed to read the list of nodes".into())?;
+    Ok(list.items.into_iter().filter_map(|item| item.0).collect())
+}
+
+/// Each node is converted while the list is read, because the tree of a whole list needs ten times the memory of its text.
+#[derive(Deserialize)]
+#[serde(from = "Value")]
+struct ListedNode(Option<NodeObject>);
+
+impl From<Value> for ListedNode {
+    fn from(item: Value) -> Self {
+        Self(node(&item))
+    }
 }
 
 /// Returns text that a kubelet reports about its node as one line without control characters, so that it cannot imitate

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
+use crate::cluster::api::{Application, Pod};
 use crate::core::refusal::lines_up_to;
 
 /// What happens to pods outside kube-system that were created before a rotation changed their CA or their token.
@@ -52,29 +53,18 @@ pub fn some_names(names: impl IntoIterator<Item = String>) -> String {
     lines_up_to(MOST, names).iter().map(|line| format!("\n  {line}")).collect()
 }
 
-/// The pods in the output of the probe `token-pods` that mount the CA of a service account, were created before `since`
-/// and have not ended. `since` has the format of the pods' own times, RFC 3339 in UTC.
+/// The pod, if it mounts the CA of a service account, was created before `since` and has not ended. `since` has the format
+/// of the pods' own times, RFC 3339 in UTC.
 #[must_use]
-pub fn behind(text: &str, since: &str) -> Vec<Behind> {
-    let read = |line: &str| {
-        let mut fields = line.split('|');
-        let mut next = || fields.next().unwrap_or_default();
-        let (namespace, name, phase, made) = (next(), next(), next(), next());
-        let (kind, owner, mounts, end) = (next(), next(), next(), next());
-        let ended = matches!(phase, "Succeeded" | "Failed");
-        if ended || made >= since || !mounts.contains("/var/run/secrets/kubernetes.io/serviceaccount") {
-            return None;
-        }
-        let owner = match kind {
-            // The name of a ReplicaSet is that of its Deployment with a hash.
-            "ReplicaSet" => owner.rsplit_once('-').map(|(deployment, _)| format!("deployment/{deployment}")),
-            "DaemonSet" => Some(format!("daemonset/{owner}")),
-            "StatefulSet" => Some(format!("statefulset/{owner}")),
-            _ => None,
-        };
-        Some(Behind { namespace: namespace.into(), name: name.into(), owner, ends: !end.is_empty() })
-    };
-    text.lines().filter_map(read).collect()
+pub fn behind(pod: Pod, since: &str) -> Option<Behind> {
+    if pod.has_ended || pod.created.as_str() >= since || !pod.has_token {
+        return None;
+    }
+
+    let Application { kind, name, .. } = pod.application();
+    let can_restart = matches!(kind.as_str(), "Deployment" | "DaemonSet" | "StatefulSet");
+    let owner = can_restart.then(|| format!("{}/{name}", kind.to_lowercase()));
+    Some(Behind { namespace: pod.namespace, name: pod.name, owner, ends: pod.is_deleted })
 }
 
 #[cfg(test)]
@@ -86,23 +76,5 @@ mod tests {
         let text = some_names((0..5000).map(|n| format!("{n:04}{}", "x".repeat(5000))));
         assert!(text.len() < 16_000 && text.ends_with("\n  and 4960 more"), "{}", text.len());
         assert_eq!(some_names(["b", "a", "b"].map(String::from)), "\n  a\n  b");
-    }
-
-    #[test]
-    fn pods_with_service_account_ca_from_before_rotation_are_listed() {
-        let mount = "/data /var/run/secrets/kubernetes.io/serviceaccount";
-        let (old, new) = ("2026-01-01T00:00:00Z", "2026-01-01T00:00:09Z");
-        let text = [
-            format!("shop|web-5d9-x|Running|{old}|ReplicaSet|web-5d9|{mount}|{new}"),
-            format!("shop|web-5d9-y|Running|{new}|ReplicaSet|web-5d9|{mount}"),
-            format!("shop|db-0|Pending|{old}|StatefulSet|db|{mount}"),
-            format!("shop|alone|Running|{old}|||{mount}"),
-            format!("shop|job-1|Succeeded|{old}|Job|job|{mount}"),
-            format!("kube-system|static|Running|{old}|Node|cp1|/etc"),
-        ];
-        let ending: Vec<bool> = behind(&text.join("\n"), new).iter().map(|b| b.ends).collect();
-        assert_eq!(ending, [true, false, false]);
-        let found: Vec<String> = behind(&text.join("\n"), new).iter().map(Behind::words).collect();
-        assert_eq!(found, ["shop/deployment/web", "shop/statefulset/db", "shop/pod/alone"]);
     }
 }

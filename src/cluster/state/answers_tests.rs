@@ -48,7 +48,7 @@ fn case(query: Query) -> (Reader, &'static str) {
         ),
         Query::Nodes => (|a| node_objects(a).is_ok(), r#"{"items":[]}"#),
         Query::PlaceCertificates => (pki::is_placed, ""),
-        Query::Pods => (|a| movable_pods(a).is_ok(), ""),
+        Query::Api => (|a| movable_pods(a).is_ok(), r#"{"items":[]}"#),
         Query::Release => (|a| addons::is_released(a, "a"), r#"[{"status":"deployed","description":"a"}]"#),
         Query::Resolver => (|a| Resolver::read(a).is_ok(), "file=/etc/resolv.conf"),
         Query::Rotation => (|a| is_rotation(&Answer::printed(""), a), NO_ROTATION),
@@ -74,20 +74,17 @@ fn case(query: Query) -> (Reader, &'static str) {
         | Query::Kubelet
         | Query::LeaseObject
         | Query::Manifest
-        | Query::Namespace
         | Query::OldPods
         | Query::Bounded
         | Query::PackagesDeb
         | Query::PackagesRpm
         | Query::Reach
-        | Query::ReadyPods
         | Query::ReleaseObjects
         | Query::Releases
         | Query::Remains
         | Query::Selinux
         | Query::SiteFirewall
-        | Query::Snapshot
-        | Query::TokenPods => (|a| a.output().is_ok(), ""),
+        | Query::Snapshot => (|a| a.output().is_ok(), ""),
     }
 }
 
@@ -124,5 +121,5 @@ fn failed_script_empty_output_and_missing_field_are_never_a_known_state() {
 
 #[test]
 fn pod_with_a_missing_field_is_an_error_and_not_omitted_from_a_drain() {
-    assert!(movable_pods(&Answer::printed("a/web|Running|ReplicaSet||ReplicaSet\n")).is_err());
+    assert!(movable_pods(&Answer::printed(r#"{"items":[{"metadata":{"name":"web"}}]}"#)).is_err());
 }

@@ -2,8 +2,10 @@
 
 use std::collections::HashMap;
 
+use serde::Deserialize;
 use serde_json::Value;
 
+use crate::cluster::api::items;
 use crate::cluster::kubeadm::{self, EtcdHealth, EtcdStatus, Members, NodeObject, etcd_status};
 use crate::core::error::{Error, Result};
 use crate::host::{Answer, Probe, Query};
@@ -11,7 +13,7 @@ use crate::host::{Answer, Probe, Query};
 /// The static pods of a control plane that have the version of Kubernetes.
 pub(super) const COMPONENTS: [&str; 3] = ["kube-apiserver", "kube-controller-manager", "kube-scheduler"];
 
-/// The probe for all node objects (`kubectl get nodes -o json`), on a control plane.
+/// The probe for all node objects, on a control plane.
 #[must_use]
 pub fn nodes_probe() -> Probe {
     Query::Nodes.probe(&[])
@@ -24,12 +26,22 @@ pub(crate) fn node_probe(name: &str) -> Probe {
 
 /// The answers to [`node_probe`] of each node, made of one answer to [`nodes_probe`].
 pub(crate) fn answers_by_node(answer: &Answer) -> HashMap<String, Answer> {
-    let list = answer.output().ok().and_then(|json| serde_json::from_str::<Value>(json).ok()).unwrap_or_default();
-    let alone = |item: &Value| {
-        let stdout = serde_json::json!({ "items": [item] }).to_string();
-        Some((item["metadata"]["name"].as_str()?.to_owned(), Answer::printed(stdout)))
-    };
-    list["items"].as_array().into_iter().flatten().filter_map(alone).collect()
+    let nodes: Vec<SingleNode> = items(answer).unwrap_or_default();
+    nodes.into_iter().map(|node| (node.name, node.answer)).collect()
+}
+
+#[derive(Deserialize)]
+#[serde(from = "Value")]
+struct SingleNode {
+    name: String,
+    answer: Answer,
+}
+
+impl From<Value> for SingleNode {
+    fn from(item: Value) -> Self {
+        let name = item["metadata"]["name"].as_str().unwrap_or_default().to_owned();
+        Self { name, answer: Answer::printed(format!(r#"{{"items":[{item}]}}"#)) }
+    }
 }
 
 /// Reads the answer to [`nodes_probe`].

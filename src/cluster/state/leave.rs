@@ -4,6 +4,7 @@ use std::net::IpAddr;
 
 use super::upgrade::movable_pods;
 use super::{members_of_etcd, node_objects};
+use crate::cluster::api::{Pod, items};
 use crate::cluster::kubeadm::{LEAVING, names_endpoint};
 use crate::host::{Answer, Probe, Query};
 
@@ -46,6 +47,6 @@ pub(crate) fn is_forgotten(answers: &[Answer], name: &str) -> bool {
         return false;
     };
     node_objects(nodes).is_ok_and(|nodes| !nodes.iter().any(|n| n.name == name))
-        && pods.output().is_ok_and(|pods| pods.trim().is_empty())
+        && items::<Pod>(pods).is_ok_and(|pods| pods.is_empty())
         && kubeadm_status(status).is_some_and(|status| !names_endpoint(status, name))
 }

@@ -1,9 +1,11 @@
 //! Whether the answer to a query shows the state of its host. Without it, a step only seems to be needed.
 
+use serde::de::IgnoredAny;
+
 use super::dns::{CoreDns, has_objects};
 use super::kubeadm_addons::AddonObjects;
-use super::upgrade::movable_pods;
 use super::{node_objects, node_state, upgrade_state};
+use crate::cluster::api::items;
 use crate::core::error::{Error, Result};
 use crate::host::{Answer, Probe, Query};
 
@@ -14,6 +16,7 @@ pub fn readable(probe: &Probe, answer: &Answer) -> Result<()> {
     let Probe::Shell(query, _) = probe else { return Ok(()) };
     let text = answer.output()?;
     let is_complete = match query {
+        Query::Api => items::<IgnoredAny>(answer).is_ok(),
         Query::ClusterSettings => {
             let fields = answer.fields()?;
             ["cluster", "kubelet", "proxy"].iter().all(|key| fields.text(key).is_ok())
@@ -24,7 +27,7 @@ pub fn readable(probe: &Probe, answer: &Answer) -> Result<()> {
         Query::NodeState => node_state(answer).is_ok(),
         Query::Nodes => node_objects(answer).is_ok(),
         Query::OldPods => text.ends_with("end\n"),
-        Query::Pods => movable_pods(answer).is_ok(),
+
         Query::Upgrade => upgrade_state(answer).is_ok(),
         _ => true,
     };

@@ -63,17 +63,6 @@ impl Stored {
         Query::Stored.probe(&[if is_node { "node" } else { "files" }])
     }
 
-    /// The probe of a control plane for the images that the pods and controllers of the cluster name.
-    #[must_use]
-    pub fn named_probe() -> Probe {
-        Query::Stored.probe(&["cluster"])
-    }
-
-    /// Reads the answer to [`Self::named_probe`].
-    pub fn named(answer: &Answer) -> Result<BTreeSet<String>> {
-        Ok(Self::read(answer)?.used.iter().map(|reference| full_name(reference)).collect())
-    }
-
     /// Counts these images as used, because their pods may move to this host.
     #[must_use]
     pub fn with_named(mut self, named: &BTreeSet<String>) -> Self {
@@ -143,19 +132,6 @@ impl Stored {
     fn imported(&self, image: &Image) -> Option<u64> {
         image.imported.or_else(|| self.blobs.get(&image.digest).copied().filter(|_| image.is_pinned))
     }
-}
-
-/// The name that containerd has for the reference in a pod, or the digest when the reference has one.
-fn full_name(reference: &str) -> String {
-    if let Some((_, digest)) = reference.split_once('@') {
-        return digest.to_owned();
-    }
-    let is_registry = |first: &str| first.contains(['.', ':']) || first == "localhost";
-    let (registry, path) =
-        reference.split_once('/').filter(|(first, _)| is_registry(first)).unwrap_or(("docker.io", reference));
-    let registry = if registry == "index.docker.io" { "docker.io" } else { registry };
-    let library = if registry == "docker.io" && !path.contains('/') { "library/" } else { "" };
-    format!("{registry}/{library}{path}{}", if path.contains(':') { "" } else { ":latest" })
 }
 
 /// The repository and the tag of a name. `None` for the names that are made of a digest.

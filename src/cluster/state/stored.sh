@@ -1,19 +1,6 @@
 # Prints what provision has stored on this host, one thing on each line, then "end". With $1 = node also the images of
-# containerd, and those that its containers use. With $1 = cluster only the images that pods and controllers name.
+# containerd, and those that its containers use.
 export PATH=$PATH:/usr/local/bin
-if [ "$1" = cluster ]; then
-    fields=''
-    for pod in spec spec.template.spec spec.jobTemplate.spec.template.spec; do
-        fields="$fields{.$pod.containers[*].image} {.$pod.initContainers[*].image} "
-    done
-    # A ReplicaSet without pods is an earlier revision of a Deployment.
-    named=$(kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=50s get --all-namespaces \
-        pods,deployments.apps,daemonsets.apps,statefulsets.apps,jobs.batch,cronjobs.batch,replicationcontrollers \
-        -o "jsonpath={range .items[*]}$fields{end}") || exit 1
-    printf '%s\n' "$named" | tr -s ' ' '\n' | sort -u | sed -n 's/^./used &/p'
-    echo end
-    exit
-fi
 files() { [ ! -d "$2" ] || find "$2/" -maxdepth 1 -type f -name "$3" -exec stat -c "$1 %Y %n" {} +; } # KIND DIR NAME
 files blob /var/lib/provision/blobs/sha256 '*' && files snapshot /var/lib/provision/snapshots 'before-*.db' &&
     files rollback /var/lib/provision/upgrade 'before-*' || exit 1

@@ -6,7 +6,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 
-use super::cluster::{COMPONENTS, node_object};
+use super::cluster::{COMPONENTS, node_object, node_objects};
+use crate::cluster::api::{Pod, items, pods_of_node};
 use crate::cluster::kubeadm::{CORDONED_BY, ImmutableSettings, KeptArguments, NodeObject, UPGRADING_TO};
 use crate::core::error::{Error, Result};
 use crate::core::kubernetes::VERIFY_NAMESPACE;
@@ -120,7 +121,7 @@ pub fn is_marked(node: &NodeObject) -> bool {
 
 /// The probe for the pods of a node, on a control plane.
 pub(crate) fn pods_probe(node: &str) -> Probe {
-    Query::Pods.probe(&[node])
+    pods_of_node(node).probe()
 }
 
 /// The pods that a drain evicts, as `namespace/name`.
@@ -153,18 +154,10 @@ struct Movable {
 }
 
 fn movable(answer: &Answer) -> Result<Vec<Movable>> {
-    let mut all = Vec::new();
-    for line in answer.output()?.lines().filter(|line| !line.is_empty()) {
-        let [name, phase, owner, mirror, controller, volumes] = line.splitn(6, '|').collect::<Vec<_>>()[..] else {
-            return Err(Error::failed("the answer has an incomplete pod"));
-        };
-        // The controller of a daemon set would start its pod again at once, and a static pod belongs to the kubelet.
-        if !matches!(phase, "Succeeded" | "Failed") && owner != "DaemonSet" && mirror.is_empty() {
-            let name = name.escape_debug().to_string();
-            all.push(Movable { name, bare: controller.is_empty(), local_data: !volumes.trim().is_empty() });
-        }
-    }
-    Ok(all)
+    let evicted = items::<Pod>(answer)?.into_iter().filter(Pod::is_evicted);
+    Ok(evicted
+        .map(|pod| Movable { name: pod.full_name(), bare: pod.controller.is_none(), local_data: pod.has_local_data })
+        .collect())
 }
 
 /// The probe whether a complete snapshot exists that was created within the last hour.
@@ -189,7 +182,8 @@ pub(crate) fn is_released(answer: &Answer, name: &str, ends: bool) -> bool {
 
 /// Whether the upgrade of each of these nodes has ended.
 pub(crate) fn are_through(answer: &Answer, names: &[String]) -> bool {
-    names.iter().all(|name| node_object(answer, name).is_some_and(|n| !n.marks.contains_key(UPGRADING_TO)))
+    let Ok(nodes) = node_objects(answer) else { return false };
+    names.iter().all(|name| nodes.iter().any(|node| node.name == *name && !node.marks.contains_key(UPGRADING_TO)))
 }
 
 #[cfg(test)]
@@ -254,22 +248,6 @@ mod tests {
         for nothing in ["", "cluster=\n", "cluster=###\n"] {
             assert_eq!(state(nothing).immutable, None, "{nothing}");
         }
-    }
-
-    #[test]
-    fn only_pods_that_a_drain_evicts_are_listed() {
-        let text = "a/web-1|Running|ReplicaSet|||\nkube-system/kube-proxy-x|Running|DaemonSet|||\n\
-                    kube-system/etcd-cp1|Running|Node|abc||\nb/job-1|Succeeded|Job|||\nc/bare|Pending||||\n";
-        assert_eq!(movable_pods(&shell_answer(text)).ok(), Some(vec!["a/web-1".into(), "c/bare".into()]));
-        let failed = Answer::Shell { code: 1, stdout: String::new(), stderr: "refused".into() };
-        assert_eq!(losses(&failed), None);
-        let text = "a/web|Running|ReplicaSet||ReplicaSet|\na/cache|Running|ReplicaSet||ReplicaSet|{}\n\
-                    a/bare|Running||||\na/owned|Running|Thing||| {}\na/ended|Succeeded||||{}\nprovision-verify/v|Running||||\n\
-                    k/etcd-cp1|Running|Node|abc|Node|\nk/agent|Running|DaemonSet||DaemonSet|{}\n";
-        let names = |names: &[&str]| names.iter().map(|n| (*n).to_owned()).collect::<Vec<_>>();
-        // An owner that is not a controller does not start the pod again.
-        let wanted = Losses { bare: names(&["a/bare", "a/owned"]), local_data: names(&["a/cache", "a/owned"]) };
-        assert_eq!(losses(&shell_answer(text)), Some(wanted));
     }
 
     #[test]

@@ -9,6 +9,12 @@ use super::is_hidden;
 /// that character. Line feeds, tabs, and carriage returns before a line feed stay.
 #[must_use]
 pub(crate) fn visible(text: &str) -> Cow<'_, str> {
+    // A page of the API has megabytes. Without an early exit, the compiler checks many bytes at once.
+    let is_plain = text.as_bytes().iter().fold(true, |all, byte| all & matches!(byte, b' '..=b'~' | b'\n'));
+    if is_plain {
+        return Cow::Borrowed(text);
+    }
+
     let ends_line = |at: usize| text.as_bytes().get(at + 1) == Some(&b'\n');
     let steers = |(at, c): (usize, char)| steers(c) && !(c == '\r' && ends_line(at));
     if !text.char_indices().any(steers) {

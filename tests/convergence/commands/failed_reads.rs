@@ -19,7 +19,7 @@ const READS: [Read; 6] = [
     Read::Query(Query::NodeState),
     Read::Query(Query::Etcd),
     Read::Query(Query::EtcdHost),
-    Read::Query(Query::Pods),
+    Read::Resource("pods"),
 ];
 
 /// Runs the command on a copy of its cluster. Returns the copy, and whether the command succeeded.

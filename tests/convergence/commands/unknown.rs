@@ -26,7 +26,7 @@ fn faults(reads: BTreeSet<(Read, String)>) -> Vec<SpoiledRead> {
     let mut all = Vec::new();
     for (read, hosts) in hosts {
         let ways = [Spoil::Fail, Spoil::TimeOut, Spoil::Garbage];
-        for how in ways.into_iter().take(if matches!(read, Read::Query(_)) { 3 } else { 1 }) {
+        for how in ways.into_iter().take(if matches!(read, Read::Query(_) | Read::Resource(_)) { 3 } else { 1 }) {
             all.push(SpoiledRead { read, host: None, how });
             all.extend((hosts.len() > 1).then(|| SpoiledRead { read, host: hosts.first().cloned(), how }));
         }

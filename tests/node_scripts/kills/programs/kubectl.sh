@@ -11,8 +11,10 @@ case $* in
     ! grep -q broken /run/node/pods/*
     ;;
 *' get lease '*) echo 2999-01-01T00:00:00Z ;;
-*' get node '*Ready*) echo "node $(ready)" ;;
-*' get nodes -o json')
+*' get --raw /api/v1/pods?'*) echo '{"items":[]}' ;;
+*' get --raw /api/v1/nodes/cp1') echo '{"metadata":{"name":"cp1"},"spec":{}}' ;;
+*' replace '*) while read -r _; do :; done ;;
+*' get --raw /api/v1/nodes'*)
     version=$(/usr/local/bin/kubelet)
     printf '{"items":[{"metadata":{"name":"cp1"},"spec":{},"status":{"conditions":[{"type":"Ready","status":"%s"}],' "$(ready)"
     printf '"nodeInfo":{"kubeletVersion":"%s"}}}]}\n' "${version#* }"

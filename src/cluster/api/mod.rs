@@ -1,0 +1,20 @@
+//! Typed requests to the API of Kubernetes.
+//!
+//! A request is a `kubectl --raw` on a control plane, so the credentials stay there. Reads are probes. Writes are commands,
+//! which pass the lease and the journal: see `action::execute::api`.
+
+mod client;
+mod images;
+mod meta;
+mod path;
+mod placement;
+mod pod;
+mod response;
+
+pub use client::Api;
+pub use images::{full_name, named_images};
+pub use meta::{Condition, Labels, Metadata, Owner, Selector};
+pub use path::{ApiPath, Resource};
+pub use placement::{NodeSelector, Placement, Taint};
+pub use pod::{Application, ImageSource, Pod, PodImage, Requests, pods_of_node};
+pub use response::{Failure, Page, excerpt, items};

@@ -1,0 +1,106 @@
+//! The answers of the API. Pure.
+
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+
+use crate::core::error::{Error, Result};
+use crate::core::escape::comment;
+use crate::host::Answer;
+
+/// The status codes of the reasons in `k8s.io/apimachinery/pkg/apis/meta/v1`. kubectl prints only the reason.
+const CODES: [(&str, u16); 10] = [
+    ("BadRequest", 400),
+    ("Forbidden", 403),
+    ("NotFound", 404),
+    ("Conflict", 409),
+    ("Expired", 410),
+    ("Invalid", 422),
+    ("TooManyRequests", 429),
+    ("InternalError", 500),
+    ("ServiceUnavailable", 503),
+    ("Timeout", 504),
+];
+/// How many characters of a message from the cluster are shown.
+const LONGEST_MESSAGE: usize = 300;
+
+/// Why a request failed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Failure {
+    /// The status code. `None` when the API did not answer.
+    pub code: Option<u16>,
+    pub message: String,
+}
+
+impl Failure {
+    /// Reads the standard error of kubectl: see `checkErr` in `k8s.io/kubectl/pkg/cmd/util`.
+    #[must_use]
+    pub fn read(stderr: &str) -> Self {
+        let lines = stderr.lines().filter(|line| !line.starts_with("Warning: "));
+        let text = lines.collect::<Vec<_>>().join(" ");
+
+        if let Some((reason, message)) = text.strip_prefix("Error from server").and_then(|rest| rest.split_once(": ")) {
+            let known = CODES.iter().find(|(name, _)| *name == reason.trim_matches([' ', '(', ')']));
+            // The denial of a webhook has any reason or none, and so has an error of etcd.
+            let other = if message.starts_with("admission webhook") { 400 } else { 500 };
+            return Self { code: Some(known.map_or(other, |(_, code)| *code)), message: message.to_owned() };
+        }
+
+        match text.split_once(" is invalid").filter(|_| text.starts_with("The ")) {
+            Some((_, message)) => Self { code: Some(422), message: message.trim_start_matches([':', ' ']).to_owned() },
+            None => Self { code: None, message: text },
+        }
+    }
+
+    /// The failure of a request that was a probe, if it failed.
+    #[must_use]
+    pub fn of(answer: &Answer) -> Option<Self> {
+        answer.output().is_err().then(|| Self::read(answer.transcript().1))
+    }
+}
+
+/// The beginning of a message from the cluster, on one line.
+#[must_use]
+pub fn excerpt(message: &str) -> String {
+    let line = message.split_whitespace().collect::<Vec<_>>().join(" ");
+    comment(&line.chars().take(LONGEST_MESSAGE).collect::<String>())
+}
+
+/// One page of a list.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Page<T> {
+    #[serde(default)]
+    pub api_version: String,
+    #[serde(default)]
+    metadata: ListMetadata,
+    pub items: Vec<T>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+struct ListMetadata {
+    #[serde(default, rename = "continue")]
+    next: String,
+}
+
+impl<T> Page<T> {
+    /// The token for the next page.
+    pub(super) fn next(&self) -> Option<String> {
+        Some(self.metadata.next.clone()).filter(|token| !token.is_empty())
+    }
+}
+
+/// Reads an answer. The error has no part of it, because pods may contain secrets.
+pub(super) fn parse<T: DeserializeOwned>(answer: &Answer) -> Result<T> {
+    serde_json::from_str(answer.output()?).map_err(|error| {
+        Error::failed(format!(
+            "the answer of the API is unreadable at line {}, column {}",
+            error.line(),
+            error.column()
+        ))
+    })
+}
+
+/// Reads a list that was requested without pages.
+pub fn items<T: DeserializeOwned>(answer: &Answer) -> Result<Vec<T>> {
+    parse(answer).map(|page: Page<T>| page.items)
+}
