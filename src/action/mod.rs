@@ -85,6 +85,7 @@ pub use join::{KubeadmInit, KubeadmJoin};
 pub use kubeadm_addons::{RepairAddon, WaitAddons};
 pub use leave::{ForgetNode, LeaveEtcd};
 pub use network::TestPodNetwork;
+pub(crate) use network::test_pods::test_pod_warning;
 pub(crate) use nodes::same_taint;
 pub use nodes::{NodeMeta, WaitNodeReady};
 pub use other_runtime::SaveOtherRuntime;

@@ -2,6 +2,7 @@
 
 pub(super) mod execute;
 pub(super) mod namespace;
+pub(super) mod test_pods;
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};

@@ -5,12 +5,11 @@ use std::process::ExitCode;
 use super::shared::{Global, Inputs, bundle_of, load, open_bundle, reached};
 use crate::bundle::{Bundle, requests};
 use crate::cluster::facts::{
-    Between, Facts, Finding, Severity, by_cause, capacity, glibc_findings, observe, preflight as check, reach,
+    Between, Facts, Finding, Severity, by_cause, capacity, glibc_findings, preflight as check, reach,
 };
 use crate::core::error::{Error, Result};
 use crate::inventory::{CHECKS, Inventory};
-use crate::ops::{Hosts, planned, refuse};
-use crate::plan::upgrade::{drain_questions, forbidden_losses};
+use crate::ops::{Forecaster, Hosts, planned, refuse};
 use crate::plan::{Step, space_findings, sysctl_findings};
 use crate::report::Format;
 
@@ -80,22 +79,27 @@ async fn of_plan(
     facts: &Facts,
     global: &Global,
 ) -> Result<Vec<Finding>> {
-    let (mut steps, _) = planned(inv, bundle.manifest(), hosts, facts, global.env(inv).probing).await?;
+    let probing = global.env(inv).probing;
+    let (steps, _) = planned(inv, bundle.manifest(), hosts, facts, probing).await?;
     let mut findings = space_findings(inv, bundle.manifest(), facts, &steps);
-    findings.extend(lost_pods(inv, hosts, &mut steps, global.hosts_at_once(inv)).await?);
+    findings.extend(lost_pods(Forecaster { inv, hosts, facts, probing }, &steps).await?);
     Ok(findings)
 }
 
-async fn lost_pods(inv: &Inventory, hosts: &Hosts, steps: &mut [Step], concurrency: usize) -> Result<Vec<Finding>> {
-    let answers = observe(hosts, &drain_questions(steps), concurrency).await?;
-    let lost = forbidden_losses(inv, steps, &answers)?.into_iter().map(|loss| Finding {
-        check: "drain".into(),
-        host: loss.node,
-        severity: Severity::Error,
-        message: format!("the next apply drains this node, which would lose {}", loss.pods),
-        remedy: format!("move or delete these pods yourself, or set upgrade.drain.{} = \"delete\"", loss.key),
-    });
-    Ok(lost.collect())
+async fn lost_pods(forecaster: Forecaster<'_>, steps: &[Step]) -> Result<Vec<Finding>> {
+    let forecast = forecaster.forecast(&Vec::from_iter(steps)).await?.unwrap_or_default();
+
+    let mut findings = Vec::new();
+    for risk in forecast.risks.iter().filter(|risk| risk.refused) {
+        findings.extend(risk.nodes.iter().map(|node| Finding {
+            check: "drain".into(),
+            host: node.clone(),
+            severity: Severity::Error,
+            message: format!("the next apply drains this node, and {risk}"),
+            remedy: risk.remedy.clone(),
+        }));
+    }
+    Ok(findings)
 }
 
 /// The facts of each host, with the first names of two fields beside the current ones.
@@ -161,7 +165,7 @@ mod tests {
             grace_s: None,
             unfinished: Unfinished::Pause,
         });
-        let mut steps = [Step {
+        let steps = [Step {
             id: crate::plan::StepId::new(PhaseId::UpgradeWorker, "w1", "drain"),
             phase: PhaseId::UpgradeWorker,
             host: "w1".into(),
@@ -171,9 +175,11 @@ mod tests {
             disruption: Disruption::MovesPods,
             needs: Vec::new(),
         }];
-        let found = lost_pods(&inv, &hosts, &mut steps, 1).await.unwrap();
+        let facts = Facts { api_host: Some("cp1".into()), ..Facts::without_cluster(Default::default()) };
+        let probing = Cli::parse_from(["provision", "preflight"]).global.env(&inv).probing;
+        let found = lost_pods(Forecaster { inv: &inv, hosts: &hosts, facts: &facts, probing }, &steps).await.unwrap();
         assert!(found.len() == 1 && found[0].host == "w1", "{found:?}");
-        assert!(found[0].message.ends_with("pods without a controller: default/web"), "{found:?}");
+        assert!(found[0].message.ends_with("default/pod/web on w1 would stay down: it has no controller"), "{found:?}");
         assert!(refuse(&found).is_err_and(|e| e.report().contains("upgrade.drain.bare_pods = \"delete\"")));
     }
 }

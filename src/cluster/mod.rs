@@ -2,14 +2,12 @@
 
 pub mod adoption;
 pub mod api;
-mod budgets;
 pub mod encryption;
 pub mod facts;
+pub mod forecast;
 pub mod kubeadm;
 pub mod ports;
 pub mod release;
 pub mod rotation;
 pub mod state;
 pub mod token_key;
-
-pub use budgets::{Amount, Budget, budgets, never};

@@ -20,6 +20,8 @@ pub struct Applications {
     pub refusal: Option<String>,
     /// Dry runs pass in spite of the refusal.
     pub passes_dry_runs: bool,
+    /// The metrics of the deprecated APIs that they use.
+    pub deprecated_apis: String,
 }
 
 fn deployment_of(pod: &str) -> &str {
@@ -78,6 +80,22 @@ impl World {
             })
         };
         replicas.into_iter().map(item).collect()
+    }
+
+    /// Imitates the query `dry-run`.
+    pub(super) fn dry_run(&self, name: &str, args: &[String]) -> Result<String, String> {
+        self.through_admin(name)?;
+        let [pods, _, path] = args else { return Err("bad arguments".into()) };
+
+        match self.applications.refusal.as_ref().filter(|_| !self.applications.passes_dry_runs) {
+            Some(refusal) if !path.is_empty() => Err(refusal.clone()),
+            None if path.is_empty() => {
+                let pods = pods.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+                let names = pods.filter_map(|pod| Some(format!("pod/{}\n", pod["metadata"]["name"].as_str()?)));
+                Ok(names.collect::<String>() + "end\n")
+            }
+            _ => Ok("end\n".into()),
+        }
     }
 
     /// Binds the pods without a node to the workers that accept pods.

@@ -79,9 +79,9 @@ impl World {
                 if taken { done("") } else { broken(1, "taint not found") }
             }
             ["drain", node, flags @ ..] => self.drain(node, flags),
-            ["get", "poddisruptionbudgets", ..] => done(""),
-            ["apply" | "create", .., "-f", "-"] | ["-n", VERIFY_NAMESPACE, "delete", "pods", "--all", ..] => done(""),
-            ["create", "namespace", _] => {
+
+            ["apply", .., "-f", "-"] | ["-n", VERIFY_NAMESPACE, "delete", "pods", "--all", ..] => done(""),
+            ["create", .., "-f", "-"] => {
                 self.test_namespace = true;
                 done("")
             }

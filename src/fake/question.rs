@@ -87,7 +87,10 @@ impl World {
             Query::SimulateDeb | Query::SimulateRpm => {
                 Ok(self.machines.get(name).map(|m| super::packages::simulate(m, &args[2..])).unwrap_or_default())
             }
-            Query::Budgets => self.through_admin(name).map(|()| format!("{}\n{}\n", self.budgets, self.pods_json)),
+            Query::DryRun => self.dry_run(name, args),
+            Query::RemovedApis => {
+                self.through_admin(name).map(|()| self.applications.deprecated_apis.clone() + "end\n")
+            }
             Query::Upgrade => Ok(self.upgrade_text(name)),
             Query::ClusterSettings => self.through_admin(name).map(|()| self.settings_text()),
             Query::Api => self.api_get(name, arg),

@@ -110,10 +110,6 @@ pub struct World {
     pub unanswered_deletions: u32,
     /// The output of the scripts that search for the cause of a failure, by the name of the script.
     pub evidence: BTreeMap<String, String>,
-    /// The list of PodDisruptionBudgets, as JSON.
-    pub budgets: String,
-    /// The list of pods to which the PodDisruptionBudgets apply, as JSON.
-    pub pods_json: String,
     /// The command of a gate fails.
     pub gate_closed: bool,
     /// The machines that do not start again when they are rebooted.

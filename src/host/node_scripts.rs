@@ -243,7 +243,6 @@ scripts! {
     Api "api": "cluster/api/get.sh";
     Audit "audit": "cluster/state/api_flags.sh", "cluster/state/audit.sh";
     Bounded "bounded": "cluster/state/etcd_access.sh", "ops/support/bounded.sh";
-    Budgets "budgets": "cluster/state/budgets.sh";
     Certs "certs": "cluster/state/kubeconfigs.sh", "cluster/state/certs.sh";
     Checked "checked": "cluster/state/checked.sh";
     ClusterSettings "cluster-settings": "cluster/state/cluster_settings.sh";
@@ -253,6 +252,7 @@ scripts! {
     ControlPlane "control-plane": "cluster/state/control_plane.sh";
     Corefile "corefile": "cluster/state/dns/corefile.sh";
     Dns "dns": "cluster/state/dns.sh";
+    DryRun "dry-run": "cluster/forecast/dry_run.sh";
     Effects "effects": "cluster/state/effects.sh";
     Etcd "etcd": "cluster/state/etcd_access.sh", "cluster/state/etcd.sh";
     EtcdHost "etcd-host": "cluster/state/unit_states.sh", "cluster/state/etcd_host.sh";
@@ -288,6 +288,7 @@ scripts! {
         "action/reset/iptables.sh",
         "action/reset/network.sh",
         "action/reset/remains.sh";
+    RemovedApis "removed-apis": "cluster/forecast/removed_apis.sh";
     Resolver "resolver": "cluster/state/dns/resolver.sh";
     Rotation "rotation": "cluster/state/kubeconfigs.sh", "cluster/state/rotation.sh";
     Runtimes "runtimes": "cluster/state/other_runtimes.sh", "cluster/state/runtimes.sh";

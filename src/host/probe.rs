@@ -38,10 +38,11 @@ impl Query {
         Probe::Shell(self, arguments.iter().map(|&word| word.to_owned()).collect())
     }
 
-    /// Whether the script finds its first argument in the file `$INPUT`, because it may be too long for a command line.
+    /// Whether the script finds its first argument in the file `$INPUT`, because it may be too long for a command line
+    /// or contain secrets.
     #[must_use]
     pub fn has_input(self) -> bool {
-        matches!(self, Self::SimulateDeb | Self::SimulateRpm)
+        matches!(self, Self::DryRun | Self::SimulateDeb | Self::SimulateRpm)
     }
 
     /// The text for `sh -c`, after a line that sets the arguments.

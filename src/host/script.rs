@@ -89,12 +89,20 @@ pub fn parse(probes: &[Probe], stdout: &str) -> Result<Vec<Answer>> {
             return Err(unreadable(&probes[slot]));
         }
         let answer = answer(&fields).filter(|answer| fits(&probes[slot], answer));
-        answers[slot] = Some(answer.ok_or_else(|| bad(&format!("the answer to {:?}", probes[slot])))?);
+        answers[slot] = Some(answer.ok_or_else(|| bad(&format!("the answer to {}", name_of(&probes[slot]))))?);
     }
     if !ended {
         return Err(bad("it ends too early"));
     }
     answers.into_iter().collect::<Option<Vec<_>>>().ok_or_else(|| bad("an answer is missing"))
+}
+
+/// The probe in an error, without its input.
+fn name_of(probe: &Probe) -> String {
+    match probe {
+        Probe::Shell(query, _) if query.has_input() => query.name().to_owned(),
+        _ => format!("{probe:?}"),
+    }
 }
 
 /// The error for something that exists and that the host cannot read. No reader may take it for absent.

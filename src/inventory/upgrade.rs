@@ -28,6 +28,21 @@ pub struct Upgrade {
     /// ["1.34.3", "1.35.6"]. The bundle contains them, and `apply` upgrades through those that the cluster has not passed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub through: Vec<String>,
+    /// Applications whose outage is accepted, like "shop/deployment/web", or with a star at the end like "test/*". No plan
+    /// is refused because of them, and no turn waits for them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub exempt: Vec<String>,
+}
+
+impl Upgrade {
+    /// Whether `exempt` has the application of this name.
+    #[must_use]
+    pub fn exempts(&self, application: &str) -> bool {
+        self.exempt.iter().any(|entry| match entry.strip_suffix('*') {
+            Some(prefix) => application.starts_with(prefix),
+            None => entry == application,
+        })
+    }
 }
 
 impl Default for Upgrade {
@@ -40,6 +55,7 @@ impl Default for Upgrade {
             drain: Drain::default(),
             gates: Vec::new(),
             through: Vec::new(),
+            exempt: Vec::new(),
         }
     }
 }

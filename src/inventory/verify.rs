@@ -1,5 +1,7 @@
 //! `[verify]`: the checks that show that nodes and pods work.
 
+use std::collections::BTreeMap;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -20,6 +22,9 @@ pub struct Verify {
     /// The components of `[platform]` whose checks `apply` and `verify` omit, because they cannot pass at the site.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub skip_components: Vec<String>,
+    /// Labels that a policy of the site requires. The test pods and their namespace get them.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub labels: BTreeMap<String, String>,
 }
 
 impl Default for Verify {
@@ -30,6 +35,7 @@ impl Default for Verify {
             outside: Vec::new(),
             skip: Vec::new(),
             skip_components: Vec::new(),
+            labels: BTreeMap::new(),
         }
     }
 }

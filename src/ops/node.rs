@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::reset::{refuse_foreign, refuse_host_links, refuse_skipped};
 use super::survey::assembled;
-use super::{Consent, Content, Env, Hosts, Need, Operation, Progress, Run, Site, drains, refuse};
+use super::{Consent, Content, Env, Hosts, Need, Operation, Progress, Run, Site, refuse};
 use crate::cluster::facts::{ClusterState, Contradiction, Finding, Mismatch, cluster_state, preflight};
 use crate::cluster::kubeadm::Member;
 use crate::core::PhaseId;
@@ -88,25 +88,19 @@ impl Leave {
 
     /// The stages in which the nodes leave. A node that an earlier run has removed has none.
     ///
-    /// Errors (`Refused`): etcd would lose its quorum, or a drain would lose pods that the inventory protects.
-    async fn removal(&self, site: &Site<'_>, state: &ClusterState) -> Result<Vec<Stage>> {
+    /// Errors (`Refused`): etcd would lose its quorum.
+    fn removal(&self, site: &Site<'_>, state: &ClusterState) -> Result<Vec<Stage>> {
         let may_be_gone = self.joins.is_some() || site.progress != Progress::New;
         let mut names = self.names.clone();
         names.retain(|name| !may_be_gone || state.knows(site.inv, name));
-        let mut stages = removal(site.inv, state, &names)?;
-        for stage in &mut stages {
-            if let Stage::Steps(steps) = stage {
-                drains(site.inv, site.hosts, steps, site.env.probing.concurrency).await?;
-            }
-        }
-        Ok(stages)
+        removal(site.inv, state, &names)
     }
 
     /// The steps that make the other hosts match the inventory `stay`, as far as they are known before any change.
     ///
     /// Errors (`Refused`): a check of these hosts fails, or the inventory has an upgrade or another new host.
     async fn foresee(&self, site: &Site<'_>, stay: &Inventory) -> Result<Plan> {
-        let (hosts, concurrency) = (site.hosts, site.env.probing.concurrency);
+        let hosts = site.hosts;
         let mut facts = site.env.gather(stay, hosts).await?;
         // These members are removed before the steps run.
         if let (Reading::Known(members), false) = (&mut facts.etcd, stay.etcd_nodes().is_empty()) {
@@ -116,21 +110,20 @@ impl Leave {
         let about = |f: &Finding| !self.names.contains(&f.host);
         refuse(&preflight(stay, &facts).into_iter().filter(about).collect::<Vec<_>>())?;
         let wanted = desired(stay, self.bundle.manifest(), &facts)?;
-        let (mut steps, _) = assembled(&wanted, &questions(&wanted), hosts, &facts, site.env.probing).await?;
-        drains(stay, hosts, &mut steps, concurrency).await?;
+        let (steps, _) = assembled(&wanted, &questions(&wanted), hosts, &facts, site.env.probing).await?;
         beyond(&steps, self.joins.as_deref())?;
         Ok(Plan::of(&stay.cluster.name, steps))
     }
 
     /// The stages until the new node has joined, and those that probably follow.
-    async fn join_first(&self, site: &Site<'_>, mut state: ClusterState, first: [Stage; 2]) -> Result<[Vec<Stage>; 2]> {
+    fn join_first(&self, site: &Site<'_>, mut state: ClusterState, first: [Stage; 2]) -> Result<[Vec<Stage>; 2]> {
         let new =
             site.inv.hosts.iter().find(|host| Some(&host.name) == self.joins.as_ref() && site.inv.has_member_on(host));
         if let Some((new, members)) = new.cloned().zip(state.members.as_mut()) {
             members.0.retain(|member| member.name != new.name && member.host != new.address.to_string());
             members.0.push(Member { id: 0, name: new.name, host: new.address.to_string(), voter: true, healthy: true });
         }
-        Ok([first.into(), self.removal(site, &state).await?])
+        Ok([first.into(), self.removal(site, &state)?])
     }
 
     async fn carry_out(&self, run: &Run<'_>, stages: Vec<Stage>) -> Result<()> {
@@ -218,12 +211,12 @@ impl Operation for Leave {
         let (stay, [first, then]) = match order.transpose()? {
             Some(Order::JoinFirst { without: gone, first }) => {
                 let stay = without(inv, &gone)?;
-                (stay, self.join_first(site, state, [Stage::Steps(first), Stage::Settle { without: gone }]).await?)
+                (stay, self.join_first(site, state, [Stage::Steps(first), Stage::Settle { without: gone }])?)
             }
             _ => {
                 let by_the_rest = self.rest.hosts.iter().any(|host| host.name == state.api_host);
                 let state = by_the_rest.then_some(state).ok_or_else(|| api_unreachable(true))?;
-                (self.rest(inv), [self.removal(site, &state).await?, Vec::new()])
+                (self.rest(inv), [self.removal(site, &state)?, Vec::new()])
             }
         };
         let foreseen = self.foresee(site, &stay).await?;
@@ -257,7 +250,7 @@ impl Operation for Leave {
         if let Some((old, new)) = self.names.first().zip(self.joins.as_ref()).filter(|_| stages.joins_first) {
             let state = self.state(site, false).await?;
             has_joined(site.inv, &state, old, new)?;
-            self.carry_out(run, self.removal(site, &state).await?).await?;
+            self.carry_out(run, self.removal(site, &state)?).await?;
         }
         let fate = |name: &String| match (site.inv.hosts.iter().any(|h| h.name == *name), site.hosts.contains_key(name))
         {

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 
 use super::earlier_change::refuse_earlier_change;
 use super::exercise::refuse_restoring;
-use super::{Consent, Env, Hosts, Need, Operation, Progress, Run, Site, drains};
+use super::{Consent, Env, Hosts, Need, Operation, Progress, Run, Site};
 use crate::action::Action;
 use crate::cluster::facts::{Facts, observe};
 use crate::cluster::state::etcd_space::member_hosts;
@@ -129,8 +129,7 @@ impl Operation for Reboot {
     }
 
     async fn plan(&self, site: &Site<'_>) -> Result<(Plan, Option<Rebooted>)> {
-        let Site { env, inv, facts, hosts, .. } = *site;
-        let concurrency = env.probing.concurrency;
+        let Site { inv, facts, .. } = *site;
         refuse_restoring(facts)?;
         let status = "`provision status` shows the state of each host";
         let api_host = facts.api_host.as_deref();
@@ -152,9 +151,8 @@ impl Operation for Reboot {
         own.limited = Some(self.names.clone());
         let inv = &own;
         let (mark, timeout_s) = (&self.mark(), self.timeout_s);
-        let mut steps = reboot_steps(&Reboots { inv, facts, nodes, api_host, mark, begun, rebooted, timeout_s });
+        let steps = reboot_steps(&Reboots { inv, facts, nodes, api_host, mark, begun, rebooted, timeout_s });
         refuse_loss_of_quorum(inv, facts, &steps)?;
-        drains(inv, hosts, &mut steps, concurrency).await?;
         let mut plan = Plan::of(&inv.cluster.name, steps);
         if !rebooted.is_empty() {
             plan.warnings.push(format!(

@@ -1,5 +1,5 @@
 //! The one sequence of every command that changes a cluster: saved plan and approvals, connect, lease, gather, match,
-//! plan, lint, show, save or compare, confirm, journal, execute.
+//! plan, lint, forecast, show, save or compare, confirm, journal, execute.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -7,6 +7,7 @@ use std::path::Path;
 use super::approval::{Permit, save};
 use super::env::{Env, FACTS};
 use super::fleet::{Need, skip_absent};
+use super::forecast::Forecaster;
 use super::identity::{protect_unlisted, unmatched};
 use super::operation::Operation;
 use super::package_simulation::simulate_packages;
@@ -138,6 +139,7 @@ async fn on_hosts<O: Operation>(
     };
     let loss = Loss { hosts: tolerated.collect(), warnings };
     let plan = permit.compare(plan, loss)?;
+    let plan = with_forecast(site, request, plan, operation.has_stages() || !operation.leaving().is_empty()).await?;
     if !request.changes() {
         return show(env, hosts, plan, request.save.as_deref());
     }
@@ -168,6 +170,25 @@ async fn on_hosts<O: Operation>(
     let result = work.await;
     let skipped = recorder.skipped();
     recorder.end(result).await.inspect(|_| remind(env, &skipped))
+}
+
+/// Adds the forecast. `with_later`: the later steps run on the cluster as it is, and not on a restored one.
+///
+/// Errors (`Refused`): an application would not return. A command that only plans shows its plan first.
+async fn with_forecast(site: &Site<'_>, request: &Request, mut plan: Plan, with_later: bool) -> Result<Plan> {
+    let Site { env, inv, hosts, facts, .. } = *site;
+    let later = plan.later.iter().filter(|_| with_later && facts.api_host.is_some());
+    let steps: Vec<_> = plan.steps.iter().chain(later).collect();
+
+    let forecaster = Forecaster { inv, hosts, facts, probing: env.probing };
+    plan.forecast = env.announced("the forecast for the applications", forecaster.forecast(&steps)).await?;
+
+    let heading = "the plan would harm applications; nothing was changed";
+    let Some(refusal) = plan.forecast.as_ref().and_then(|forecast| forecast.refusal(heading)) else { return Ok(plan) };
+    if !request.changes() {
+        env.console.plan(&plan, true)?;
+    }
+    Err(refusal)
 }
 
 fn remind(env: &Env, skipped: &BTreeMap<String, String>) {

@@ -19,7 +19,6 @@ use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
 use crate::host::{Answer, Host, Probe};
 use crate::inventory::Inventory;
-use crate::plan::upgrade::{check_drains, drain_questions};
 use crate::plan::{
     Desired, Observations, Plan, Step, Unanswered, Versions, absence_warnings, assemble, desired, drift, hold_absent,
     image_findings, kept_prefix_warning, limited, lint, missing_sysctls, network_probes, own_removal, prune_steps,
@@ -81,12 +80,11 @@ pub(super) async fn plan_for(
     refuse(&findings)?;
     findings.extend(reach(inv, facts, Between::Joining, hosts, probing.concurrency).await?);
     refuse(&findings)?;
-    let (mut steps, answers) = planned(inv, bundle, hosts, facts, probing).await?;
+    let (steps, answers) = planned(inv, bundle, hosts, facts, probing).await?;
     findings.extend(space_findings(inv, bundle, facts, &steps).into_iter().chain(sysctl_findings(inv, facts)));
     findings
         .extend(missing_sysctls(inv, facts, &steps, &answers).into_iter().chain(image_findings(inv, bundle, facts)));
     refuse(&findings)?;
-    drains(inv, hosts, &mut steps, probing.concurrency).await?;
     let mut warnings: Vec<String> = findings.iter().map(Finding::to_string).collect();
     for left in left_over(inv, facts, &answers).into_iter().filter(|release| own_removal("", release).is_none()) {
         // The name comes from a host, and the operator may copy the command into a shell.
@@ -126,8 +124,7 @@ fn host_digests(facts: &Facts, steps: &[Step], answers: &Observations) -> Result
     answers.iter().map(digest).collect()
 }
 
-/// The steps that make the hosts match the inventory, and the answers that they are based on. The drains are not
-/// checked yet.
+/// The steps that make the hosts match the inventory, and the answers that they are based on.
 ///
 /// Errors: as [`survey`].
 pub async fn planned(
@@ -215,18 +212,6 @@ pub(super) fn refuse_broken(inv: &Inventory, facts: &Facts, steps: &[Step]) -> R
     let lines: String = broken.iter().map(|v| format!("\n  {}: {}", v.rule, v.text)).collect();
     Err(Error::failed(format!("internal error: the plan breaks its own rules; nothing was changed:{lines}"))
         .hint("report this with the inventory and the output of `provision preflight --format json`"))
-}
-
-/// Lists the pods that the steps would evict, and adds those that are lost to the reasons of the steps.
-///
-/// Errors (`Refused`): the inventory does not allow the loss.
-pub async fn drains(inv: &Inventory, hosts: &Hosts, steps: &mut [Step], concurrency: usize) -> Result<()> {
-    let asked = drain_questions(steps);
-    if asked.is_empty() {
-        return Ok(());
-    }
-    let answers = observe(hosts, &asked, concurrency).await?;
-    check_drains(inv, steps, &answers)
 }
 
 /// Returns an error with all findings of the severity `Error`, if there are any.

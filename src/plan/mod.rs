@@ -19,6 +19,7 @@ mod desired;
 #[cfg(test)]
 mod details_tests;
 mod dns_steps;
+mod drains;
 mod drift;
 #[cfg(test)]
 mod drift_tests;
@@ -100,6 +101,7 @@ pub use coverage::Coverage;
 pub use defrag::defrag_plan;
 pub use description::Description;
 pub use desired::{Desired, When};
+pub use drains::drain_scope;
 pub use drift::drift;
 pub use encryption::encryption_steps;
 pub use etcd_takeover::interrupted_takeover_steps;

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 pub use super::step_id::StepId;
 use crate::action::{Action, Disruption, Gate, WaitGates};
+use crate::cluster::forecast::Forecast;
 use crate::core::{Digest, Drift, PhaseId};
 
 /// The version of the plan format that this program writes and reads.
@@ -41,6 +42,9 @@ pub struct Plan {
     /// Differences to the inventory that no step changes. They are reported, and never count as pending changes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub drift: Vec<Drift>,
+    /// What the plan means for the applications, as they were when it was created.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub forecast: Option<Forecast>,
     /// The change request that the plan belongs to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub change: Option<Change>,
@@ -131,6 +135,7 @@ impl Plan {
             kubernetes: None,
             warnings: Vec::new(),
             drift: Vec::new(),
+            forecast: None,
             change: None,
         }
     }

@@ -11,6 +11,7 @@ use super::model::{Plan, Step};
 use super::summary::{disruptions, facts};
 use super::textdiff::plain_diff;
 use crate::action::Disruption;
+use crate::cluster::forecast::Forecast;
 use crate::core::Digest;
 use crate::core::error::Result;
 use crate::core::page;
@@ -46,9 +47,15 @@ pub fn html(plan: &Plan, digest: &Digest, approvals: &[String]) -> Result<String
         "cluster": plan.cluster, "digest": digest.to_string(), "facts": facts, "approvals": approvals,
         "inventory": plan.inputs.inventory.to_string(), "bundle": plan.inputs.bundle.to_string(),
         "warnings": warnings(plan), "drift": drift(plan), "disruptions": disruptions(plan), "hosts": hosts,
-        "skips": !plan.skipped.is_empty(),
+        "skips": !plan.skipped.is_empty(), "forecast": plan.forecast.as_ref().map(forecast),
     });
     page(include_str!("../../templates/plan.html.tera"), context)
+}
+
+fn forecast(forecast: &Forecast) -> serde_json::Value {
+    let risks: Vec<_> =
+        forecast.risks.iter().map(|risk| json!({ "text": risk.to_string(), "remedy": risk.remedy })).collect();
+    json!({ "summary": forecast.summary(), "risks": risks, "warnings": forecast.warnings, "unevaluated": forecast.unevaluated })
 }
 
 /// The fields that some hosts of a line have.

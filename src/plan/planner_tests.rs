@@ -172,7 +172,6 @@ fn running(inv: &Inventory, version: &str) -> Result<Facts> {
         Reading::Known(NodeList(crate::cluster::kubeadm::nodes(&serde_json::json!({ "items": items }).to_string())?));
     facts.api_host = inv.hosts.first().map(|h| h.name.clone());
     facts.etcd = Reading::Known(Vec::new());
-    facts.budgets = Reading::Known(Vec::new());
     Ok(facts)
 }
 

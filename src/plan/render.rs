@@ -8,7 +8,11 @@ use super::groups::{Line, drift, groups, warnings};
 use super::model::{Plan, Step};
 use super::summary::{disruptions, facts};
 use crate::action::Disruption;
+use crate::cluster::forecast::Forecast;
 use crate::core::Drift;
+
+/// How many risks the short text lists.
+const RISKS: usize = 15;
 
 /// The plan as text: a summary, the changes of each group of hosts, their number, and the worst disruption. With `all`, it
 /// has every step of every host, with its reason and all fields of its action.
@@ -26,6 +30,7 @@ pub fn render(plan: &Plan, all: bool) -> String {
     for warning in if all { plan.warnings.clone() } else { warnings(plan) } {
         let _ = writeln!(out, "Warning: {warning}");
     }
+    out.extend(plan.forecast.iter().map(|forecast| render_forecast(forecast, all)));
     out += &render_drift(&if all { plan.drift.clone() } else { drift(plan) });
     if is_empty {
         let _ = match plan.drift.len() {
@@ -81,6 +86,26 @@ fn all_fields(line: &Line<'_>) -> String {
     };
     let fields = line.steps.iter().flatten().flat_map(|step| Description::of(&step.action).fields());
     fields.filter(|field| !is_created(field)).map(|field| field.lines()).collect()
+}
+
+/// The forecast as text. Risks with the same remedy share a hint.
+fn render_forecast(forecast: &Forecast, all: bool) -> String {
+    let mut out = format!("Forecast: {}\n", forecast.summary());
+
+    let (shown, others) = forecast.risks.split_at(forecast.risks.len().min(if all { usize::MAX } else { RISKS }));
+    for (at, risk) in shown.iter().enumerate() {
+        let _ = writeln!(out, "  {} {risk}", if risk.refused { 'x' } else { '!' });
+        if shown.get(at + 1).is_none_or(|next| next.remedy != risk.remedy) {
+            let _ = writeln!(out, "      Hint: {}", risk.remedy);
+        }
+    }
+    if !others.is_empty() {
+        let _ = writeln!(out, "  {} more (-v shows each)", others.len());
+    }
+
+    out.extend(forecast.warnings.iter().map(|warning| format!("  ! {warning}\n")));
+    out.extend(forecast.unevaluated.iter().map(|what| format!("  Not evaluated: {what}\n")));
+    out
 }
 
 /// The drift as text, with the expected and the current state and a hint for each. Empty when there is none.

@@ -209,12 +209,12 @@ async fn budget_that_an_operator_manages_does_not_refuse_an_upgrade() {
     ] {
         let metadata =
             format!(r#""metadata":{{"namespace":"{namespace}","name":"{name}","ownerReferences":[{owners}]}}"#);
-        fake.world().pods_json = format!(r#"{{"items":[{{{metadata},"spec":{{"nodeName":"w1"}}}}]}}"#);
-        fake.world().budgets = format!(
-            r#"{{"items":[{{{metadata},"spec":{{"minAvailable":1,"selector":{{}}}},"status":{{"expectedPods":1}}}}]}}"#
-        );
-        match plan_ids(&fake, &inv, &bundle).await {
-            Ok(ids) => assert!(!refused && ids.iter().any(|id| id.ends_with("w1/drain")), "{name}: {ids:?}"),
+        let object = |rest: &str| vec![serde_json::from_str(&format!("{{{metadata},{rest}}}")).unwrap()];
+        let pod = crate::support::objects::token_pod(&format!("{namespace}/StatefulSet/db"), "");
+        let budget = object(r#""spec":{"minAvailable":1,"selector":{}},"status":{"expectedPods":1}"#);
+        fake.world().objects = [("pods", vec![pod]), ("poddisruptionbudgets", budget)].into();
+        match crate::support::world::planned(&fake, &inv, &bundle).await {
+            Ok(plan) => assert!(!refused && plan.steps.iter().any(|step| step.id.ends_with("w1/drain")), "{name}"),
             Err(e) => assert!(refused && e.kind() == Kind::Refused && e.report().contains(name), "{}", e.report()),
         }
     }

@@ -99,7 +99,7 @@ async fn node_remove_is_refused_for_a_node_with_pods_without_a_controller() {
     let before = snapshot(&fake);
     let error = remove(&fake, &bundle, &["w1"]).await.unwrap_err();
     assert_eq!(error.kind(), Kind::Refused);
-    assert!(error.report().contains("w1: pods without a controller: default/web-1"), "{}", error.report());
+    assert!(error.report().contains("web-1 on w1 would stay down: it has no controller"), "{}", error.report());
     assert_eq!(snapshot(&fake), before);
     assert!(!fake.world().nodes["w1"].unschedulable);
     // Pods on a node that stays do not matter.

@@ -2,9 +2,10 @@
 
 use provision::core::error::Kind;
 use provision::inventory::{LostPods, Unfinished};
+use provision::plan::render;
 
 use super::upgrade::{assert_at, assert_upgraded, at, before};
-use crate::support::world::{apply_once, assert_sound, bundle, connect, converge, copy, plan, snapshot};
+use crate::support::world::{apply_once, assert_sound, bundle, converge, copy, planned, snapshot};
 
 #[tokio::test(start_paused = true)]
 async fn upgrade_pauses_and_uncordons_the_node_when_a_pod_is_not_evicted() {
@@ -71,17 +72,16 @@ async fn node_that_cannot_be_drained_is_skipped_with_the_policy_skip() {
 #[tokio::test(start_paused = true)]
 async fn upgrade_is_refused_for_a_disruption_budget_that_never_allows_an_eviction() {
     let (fake, mut inv, bundle) = before().await;
-    let pods =
-        r#"{"items":[{"metadata":{"namespace":"shop","name":"db-0","labels":{"app":"db"}},"spec":{"nodeName":"w2"}}]}"#;
-    let budget = r#"{"items":[{"apiVersion":"policy/v1","metadata":{"namespace":"shop","name":"db"},
-        "spec":{"minAvailable":1,"selector":{"matchLabels":{"app":"db"}}},
-        "status":{"expectedPods":1,"currentHealthy":1,"disruptionsAllowed":0}}]}"#;
-    fake.world().budgets = budget.replace('\n', "");
-    fake.world().pods_json = pods.to_owned();
+    let budget = serde_json::json!({
+        "metadata": { "namespace": "default", "name": "all" },
+        "spec": { "minAvailable": 5, "selector": { "matchLabels": { "app": "web" } } },
+        "status": { "expectedPods": 5, "currentHealthy": 5, "disruptionsAllowed": 0 },
+    });
+    fake.world().objects.insert("poddisruptionbudgets", vec![budget]);
     let before = snapshot(&fake);
     let error = apply_once(&fake, &inv, &bundle).await.unwrap_err();
     assert_eq!(error.kind(), Kind::Refused);
-    assert!(error.to_string().contains("shop/db"), "{error}");
+    assert!(error.to_string().contains("default/all"), "{error}");
     assert_eq!(snapshot(&fake), before);
     inv.upgrade.drain.unfinished = Unfinished::Force;
     converge(&fake, &inv, &bundle, 1).await.unwrap();
@@ -109,24 +109,22 @@ async fn upgrade_is_refused_when_a_drain_would_delete_pods_without_a_controller(
     let error = apply_once(&fake, &inv, &bundle).await.unwrap_err();
     assert_eq!(error.kind(), Kind::Refused);
     let said = error.report();
-    for line in ["w2: pods without a controller: default/web-2", "w4: pods without a controller: default/web-4"] {
+    for line in ["default/pod/web-2 on w2 would stay down", "default/pod/web-4 on w4 would stay down"] {
         assert!(said.contains(line), "{said}");
     }
-    assert!(said.contains("upgrade.drain.bare_pods = \"delete\"") && !said.contains("web-5"), "{said}");
+    assert!(said.contains("upgrade.drain.bare_pods = \"delete\"") && !said.contains("emptyDir"), "{said}");
     assert_eq!(snapshot(&fake), before);
     assert!(!fake.world().log.iter().any(|l| l.contains("cordon") || l.contains("drain")));
 
     // When data on a node is refused too, both reasons are named. When both are allowed, neither is.
     inv.upgrade.drain.local_data = LostPods::Refuse;
     let said = apply_once(&fake, &inv, &bundle).await.unwrap_err().report();
-    assert!(said.contains("w4: pods with an emptyDir volume: default/web-5") && said.contains("web-2"), "{said}");
+    assert!(said.contains("deployment/web on w4 loses data") && said.contains("web-2"), "{said}");
     inv.upgrade.drain.bare_pods = LostPods::Delete;
     inv.upgrade.drain.local_data = LostPods::Delete;
-    let hosts = connect(&fake, &inv).await.unwrap();
-    let steps = plan(&inv, &bundle, &hosts).await.unwrap();
-    let reason = |id: &str| steps.iter().find(|s| s.id == id).unwrap().reason.clone();
-    assert!(reason("upgrade-worker/w2/drain").ends_with("; deletes pods without a controller: default/web-2"));
-    assert!(reason("upgrade-worker/w4/drain").contains("deletes pods with an emptyDir volume: default/web-5"));
+    let shown = render(&planned(&fake, &inv, &bundle).await.unwrap(), false);
+    assert!(shown.contains("! default/pod/web-2 on w2 would stay down: it has no controller"), "{shown}");
+    assert!(shown.contains("! default/deployment/web on w4 loses data: it has an emptyDir volume"), "{shown}");
     converge(&fake, &inv, &bundle, 1).await.unwrap();
     assert_at(&fake, "v1.36.3", "deleted");
     assert_eq!(fake.world().pods.keys().collect::<Vec<_>>(), ["web-1", "web-3", "web-5"]);
@@ -137,10 +135,8 @@ async fn node_with_pods_without_a_controller_is_skipped_with_the_policy_skip() {
     let (fake, mut inv, bundle) = before().await;
     inv.upgrade.drain.unfinished = Unfinished::Skip;
     fake.world().bare.insert("web-2".into());
-    let hosts = connect(&fake, &inv).await.unwrap();
-    let steps = plan(&inv, &bundle, &hosts).await.unwrap();
-    let drain = steps.iter().find(|s| s.id == "upgrade-worker/w2/drain").unwrap();
-    assert!(drain.reason.ends_with("; skips the node because of pods without a controller: default/web-2"));
+    let shown = render(&planned(&fake, &inv, &bundle).await.unwrap(), false);
+    assert!(shown.contains("web-2 on w2 blocks the drain: it has no controller, so the node is skipped"), "{shown}");
     let _ = apply_once(&fake, &inv, &bundle).await.unwrap_err();
     {
         let world = fake.world();

@@ -122,19 +122,14 @@ fn audit_script_fails_when_it_cannot_read_and_prints_no_key() {
 #[test]
 #[ignore = "needs root or packages: tests/run --cluster"]
 fn api_that_does_not_list_the_nodes_is_not_waited_for_again() {
-    let probes = [
-        Query::Nodes.probe(&[]),
-        Query::Budgets.probe(&["v1.36.2"]),
-        Query::Corefile.probe(&[]),
-        Query::Upgrade.probe(&[]),
-    ];
+    let probes = [Query::Nodes.probe(&[]), Query::Corefile.probe(&[]), Query::Upgrade.probe(&[])];
     let said = on_scratch_host(
         &[("PROBES", &script::render(&probes))],
         r#"write /etc/kubernetes/admin.conf; write /usr/local/bin/kubectl '#!/bin/sh
         echo call >>/run/calls; exit 1'; chmod +x /usr/local/bin/kubectl
         run "$PROBES" | cut -d' ' -f1-3; cat /run/calls"#,
     );
-    assert_eq!(said, "0 shell 1\n1 shell 1\n2 shell 1\n3 shell 0\nend\ncall\n");
+    assert_eq!(said, "0 shell 1\n1 shell 1\n2 shell 0\nend\ncall\n");
 }
 
 #[test]

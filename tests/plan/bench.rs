@@ -148,7 +148,6 @@ fn members(inv: &Inventory, version: &str) -> Facts {
     }
     facts.nodes = Reading::Known(NodeList(inv.hosts.iter().map(|h| object(&h.name)).collect()));
     facts.etcd = Reading::Known(Vec::new());
-    facts.budgets = Reading::Known(Vec::new());
     facts.api_host = planes.into_iter().next();
     facts
 }

@@ -325,3 +325,9 @@ pub async fn leave(
     let names = names.iter().map(|name| (*name).to_owned()).collect();
     run(fake, inv, &Command::Leave(names, joins.map(str::to_owned), bundle.clone())).await
 }
+
+/// The plan of a command.
+pub async fn dry_run(fake: &FakeCluster, inv: &Inventory, command: &Command) -> Result<Plan> {
+    let request = Request { dry_run: true, ..Request::default() };
+    Ok(own().request(fake, inv, command, &request).await?.unwrap())
+}

@@ -338,3 +338,8 @@ pub fn sampled(calls: Range<u64>) -> StepBy<Range<u64>> {
     let every = number(every);
     (calls.start + number(first) % every..calls.end).step_by(usize::try_from(every).unwrap())
 }
+
+/// The plan of `provision plan`.
+pub async fn planned(fake: &FakeCluster, inv: &Inventory, bundle: &BundleManifest) -> Result<Plan> {
+    operator::dry_run(fake, inv, &operator::Command::Apply(bundle.clone())).await
+}

@@ -11,6 +11,7 @@ use crate::action::Notes;
 use crate::action::execute::context::Context;
 use crate::action::network::execute::keep_to_nodes;
 use crate::action::network::namespace::{new_namespace, remove};
+use crate::action::network::test_pods::add_labels;
 use crate::core::StepNote;
 use crate::core::error::{Error, Result};
 use crate::core::kubernetes::VERIFY_NAMESPACE;
@@ -78,6 +79,7 @@ async fn one(
     let (words, mut objects) = input(action, check)?;
     let pods = objects.iter_mut().filter_map(|list| list.get_mut("items")?.as_array_mut()).flatten();
     pods.filter(|pod| pod["spec"]["tolerations"][0]["operator"] == "Exists").for_each(|pod| keep_to_nodes(ctx, pod));
+    objects.iter_mut().for_each(|object| add_labels(&ctx.inventory, object));
     if !objects.is_empty() {
         new_namespace(ctx, host, action.timeout_s).await?;
     }

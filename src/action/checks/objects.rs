@@ -4,7 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
-use crate::action::network::execute::pod;
+use crate::action::network::test_pods::pod;
 use crate::core::error::{Context as _, Result};
 
 /// The host name of the certificate, and the path of the Ingress.

@@ -8,6 +8,7 @@ use super::marks::{self, Marks};
 use crate::action::execute::cluster::kubectl;
 use crate::action::execute::context::Context;
 use crate::action::{Drain, Evacuate, Notes, Spec as _, WaitStaticPods, network};
+use crate::cluster::forecast::exhausted_budgets;
 use crate::cluster::kubeadm::UPGRADING_TO;
 use crate::cluster::state::{movable_pods, pods_probe};
 use crate::core::StepNote;
@@ -149,7 +150,7 @@ async fn empty(
         let attempted = format!("delete the pods that are left on {node}: {}", left.join(", "));
         return ctx.must(through, command, &attempted).await.map(|_| None);
     }
-    let budgets = blocking(ctx, through).await.unwrap_or_default();
+    let budgets = exhausted_budgets(ctx.api(through)?).await.unwrap_or_default().join("\n");
     let said = String::from_utf8_lossy(&output.stderr).into_owned();
     // kubectl refuses some pods at once, and others only after its timeout.
     let after = begun.elapsed().as_secs();
@@ -162,11 +163,4 @@ async fn empty(
 async fn left(ctx: &Context, through: &str, node: &str) -> Result<Vec<String>> {
     let answer = ctx.probe(through, pods_probe(node)).await?;
     movable_pods(&answer).map_err(|e| Error::failed(format!("failed to list the pods of {node}")).on(through).source(e))
-}
-
-/// The disruption budgets that currently allow no disruption, one per line.
-async fn blocking(ctx: &Context, through: &str) -> Result<String> {
-    let format = "jsonpath={range .items[?(@.status.disruptionsAllowed==0)]}budget {.metadata.namespace}/{.metadata.name} allows no disruption: {.status.currentHealthy} healthy, {.status.desiredHealthy} wanted{\"\\n\"}{end}";
-    let command = kubectl(["get", "poddisruptionbudgets", "--all-namespaces", "-o", format, "--request-timeout=10s"]);
-    Ok(ctx.run(through, &command).await?.text())
 }

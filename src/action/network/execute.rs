@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::namespace::new_namespace;
+use super::test_pods::{create, pod};
 use crate::action::execute::cluster::kubectl;
 use crate::action::execute::context::Context;
 use crate::action::{TestPodNetwork, kubeadm_addons};
@@ -28,9 +29,7 @@ pub(crate) async fn test(
     new_namespace(ctx, host, *timeout_s).await?;
     let limit = timeout_s.to_string();
     let time_limit = Duration::from_secs(timeout_s + 60);
-    let manifest = manifest(image, nodes);
-    // To validate or to apply objects, kubectl would first load the schemas of the whole API.
-    ctx.must(host, kubectl(["create", "--validate=false", "-f", "-"]).stdin(manifest), "create the test pods").await?;
+    create(ctx, host, manifest(image, nodes), "create the test pods").await?;
     notes(StepNote::Text(format!("{} test pods connect to each other", nodes.len())));
     let count = nodes.len().to_string();
     let name = dns.then(|| format!("provision-verify.{VERIFY_NAMESPACE}.svc:8080"));
@@ -49,8 +48,7 @@ pub(crate) async fn test(
         notes(StepNote::Text("a network policy must block the test pods".into()));
         let mut client = pod("policy-client", "provision-client", image, &json!({}));
         keep_to_nodes(ctx, &mut client);
-        ctx.must(host, kubectl(["apply", "-f", "-"]).stdin(client.to_string()), "create the client of the test pods")
-            .await?;
+        create(ctx, host, client, "create the client of the test pods").await?;
         let hint =
             "network policies may have no effect: read the logs of the pod network's agents, then run apply again";
         let policy = isolation.as_ref().map(Value::to_string).unwrap_or_default();
@@ -76,7 +74,7 @@ async fn has_site_dns(ctx: &Context, host: &str) -> Result<bool> {
     Ok(is_tested && kubeadm_addons::read(ctx, host).await?.has_dns())
 }
 
-fn manifest(image: &str, nodes: &[String]) -> String {
+fn manifest(image: &str, nodes: &[String]) -> Value {
     let mut items = vec![json!({
         "apiVersion": "v1", "kind": "Service",
         "metadata": { "name": "provision-verify", "namespace": VERIFY_NAMESPACE },
@@ -87,7 +85,7 @@ fn manifest(image: &str, nodes: &[String]) -> String {
         pod(&format!("verify-{node}"), "provision-verify", image, &json!({ "kubernetes.io/hostname": node }))
     };
     items.extend(nodes.iter().map(on));
-    json!({ "apiVersion": "v1", "kind": "List", "items": items }).to_string()
+    json!({ "apiVersion": "v1", "kind": "List", "items": items })
 }
 
 /// A test pod tolerates every taint, so without this it could get a node that is skipped or about to leave.
@@ -97,28 +95,4 @@ pub(crate) fn keep_to_nodes(ctx: &Context, pod: &mut Value) {
         json!([{ "matchExpressions": [{ "key": "kubernetes.io/hostname", "operator": "In", "values": nodes }] }]);
     pod["spec"]["affinity"] =
         json!({ "nodeAffinity": { "requiredDuringSchedulingIgnoredDuringExecution": { "nodeSelectorTerms": terms } } });
-}
-
-/// A pod that serves its /etc on port 8080.
-pub(crate) fn pod(name: &str, app: &str, image: &str, node_selector: &Value) -> Value {
-    json!({
-        "apiVersion": "v1", "kind": "Pod",
-        "metadata": { "name": name, "namespace": VERIFY_NAMESPACE, "labels": { "app": app } },
-        "spec": {
-            "nodeSelector": node_selector,
-            "tolerations": [{ "operator": "Exists" }],
-            "terminationGracePeriodSeconds": 0,
-            "automountServiceAccountToken": false,
-            // The Pod Security Standard "restricted" allows these pods.
-            "securityContext": {
-                "runAsNonRoot": true, "runAsUser": 65534, "runAsGroup": 65534,
-                "seccompProfile": { "type": "RuntimeDefault" },
-            },
-            "containers": [{
-                "name": "http", "image": image, "imagePullPolicy": "Never",
-                "securityContext": { "allowPrivilegeEscalation": false, "capabilities": { "drop": ["ALL"] } },
-                "command": ["/bin/sh", "-c", "exec busybox httpd -f -p 8080 -h /etc"],
-            }],
-        },
-    })
 }

@@ -4,6 +4,7 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
+use super::test_pods::create;
 use crate::action::execute::api::Wait;
 use crate::action::execute::cluster::kubectl;
 use crate::action::execute::context::Context;
@@ -32,7 +33,8 @@ pub(super) fn is_deleted(answer: &Answer) -> bool {
 /// Replaces the namespace by an empty one.
 pub(crate) async fn new_namespace(ctx: &Context, host: &str, timeout_s: u64) -> Result<()> {
     remove(ctx, host).await?;
-    ctx.must(host, kubectl(["create", "namespace", VERIFY_NAMESPACE]), "create a namespace for the test pods").await?;
+    let namespace = json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": VERIFY_NAMESPACE } });
+    create(ctx, host, namespace, "create a namespace for the test pods").await?;
     Wait::seconds(timeout_s).until(|| check_account(ctx, host)).await
 }
 

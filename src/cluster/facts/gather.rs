@@ -9,17 +9,17 @@ use tokio::time::Instant;
 
 use super::adoption::Adoption;
 use super::finding::{Finding, SLOW_HOST};
-use super::model::{BUDGETS, Facts, HostFacts, MEMBERS, NODES, budgets_probe, fact_probes};
+use super::model::{Facts, HostFacts, MEMBERS, NODES, fact_probes};
 use super::nodes::NodeList;
 use super::reach::{Between, reach_findings, reach_questions};
 use super::read::{Answers, host_facts};
+use crate::cluster::kubeadm;
 use crate::cluster::kubeadm::NodeObject;
 use crate::cluster::state::dns::{CoreDns, corefile_probe};
 use crate::cluster::state::{
     Membership, etcd_probe, is_unanswered, local_state_probe, members_of_etcd, node_objects, node_state_probe,
     nodes_probe,
 };
-use crate::cluster::{Budget, budgets, kubeadm};
 use crate::core::Reading;
 use crate::core::error::{Error, Result};
 use crate::host::{Answer, Host, Probe};
@@ -148,7 +148,6 @@ fn read_cluster(inv: &Inventory, facts: &mut Facts, answers: &BTreeMap<String, A
         let listed = etcd.output().and_then(|out| kubeadm::etcd_members(out.lines().next().unwrap_or_default()));
         facts.etcd = Reading::of(MEMBERS, listed);
         facts.members = Reading::of(MEMBERS, members_of_etcd(etcd));
-        facts.budgets = Reading::of(BUDGETS, read_budgets(inv, all.to(&budgets_probe(inv))));
         facts.coredns = CoreDns::read(all.to(&corefile_probe()));
         // Plans compare these with the inventory, to refuse changes that would break the cluster.
         let lacks_corefile = facts.coredns == CoreDns::Unknown && inv.dns.sets_corefile();
@@ -214,15 +213,6 @@ pub async fn gather_settled(
         }
         tokio::time::sleep(limit / 100).await;
     }
-}
-
-fn read_budgets(inv: &Inventory, answer: &Answer) -> Result<Vec<Budget>> {
-    let mut lines = answer.output()?.lines();
-    let mut all = budgets(lines.next().unwrap_or_default(), lines.next().unwrap_or_default())?;
-    for budget in &mut all {
-        budget.managed |= inv.platform.entries().any(|entry| entry.lifts_budget(&budget.namespace, &budget.name));
-    }
-    Ok(all)
 }
 
 /// Tests whether the hosts reach each other at the ports that the cluster needs, and changes nothing. All hosts test at

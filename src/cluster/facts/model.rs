@@ -9,7 +9,6 @@ use super::finding::Severity;
 use super::nodes::NodeList;
 use super::path_checks::{asks_external_etcd, named_paths};
 use super::site::{Site, directories};
-use crate::cluster::Budget;
 use crate::cluster::kubeadm::{Certificate, EtcdMember, Members, Stranger};
 use crate::cluster::state::dns::{CoreDns, Resolver, corefile_probe, resolver_probe};
 use crate::cluster::state::etcd_space::member_hosts;
@@ -288,8 +287,6 @@ pub struct Facts {
     pub etcd: Reading<Vec<EtcdMember>>,
     /// The members of etcd with their health.
     pub members: Reading<Members>,
-    /// The disruption budgets. They are read only when a node has another version than the inventory.
-    pub budgets: Reading<Vec<Budget>>,
     /// The configuration of CoreDNS.
     pub coredns: CoreDns,
     /// The control plane from which the facts of the cluster are.
@@ -298,7 +295,6 @@ pub struct Facts {
 
 pub(super) const NODES: &str = "the nodes of the cluster";
 pub(super) const MEMBERS: &str = "the members of etcd";
-pub(super) const BUDGETS: &str = "the disruption budgets of the cluster";
 
 impl Facts {
     /// The facts of these hosts when no control plane answers for the cluster.
@@ -310,7 +306,7 @@ impl Facts {
             nodes: Reading::unknown(NODES, why),
             etcd: Reading::unknown(MEMBERS, why),
             members: Reading::unknown(MEMBERS, why),
-            budgets: Reading::unknown(BUDGETS, why),
+
             coredns: CoreDns::Unknown,
             api_host: None,
         }
@@ -398,7 +394,6 @@ pub fn fact_probes(inv: &Inventory, node: &Node, of_cluster: bool) -> Vec<Probe>
     if node.role.is_control_plane() && of_cluster {
         probes.push(crate::cluster::state::nodes_probe());
         probes.push(crate::cluster::state::etcd_probe());
-        probes.push(budgets_probe(inv));
         probes.extend((!inv.kubeadm.skips_coredns()).then(corefile_probe));
     }
     probes.extend((node.role != crate::inventory::Role::Etcd).then(|| resolver_probe(inv)));
@@ -430,11 +425,6 @@ pub fn fact_probes(inv: &Inventory, node: &Node, of_cluster: bool) -> Vec<Probe>
     probes.extend(RUNTIME_FILES.map(|path| Probe::File(path.into())));
     probes.push(Probe::Unit(RUNTIME_UNIT.into()));
     probes
-}
-
-/// The probe for the disruption budgets. It returns them only when a node has another version than the inventory.
-pub(super) fn budgets_probe(inv: &Inventory) -> Probe {
-    Query::Budgets.probe(&[&inv.version_name()])
 }
 
 /// Kernel options that `SystemVerification` requires, built in or as modules.

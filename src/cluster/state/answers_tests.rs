@@ -50,6 +50,7 @@ fn case(query: Query) -> (Reader, &'static str) {
         Query::PlaceCertificates => (pki::is_placed, ""),
         Query::Api => (|a| movable_pods(a).is_ok(), r#"{"items":[]}"#),
         Query::Release => (|a| addons::is_released(a, "a"), r#"[{"status":"deployed","description":"a"}]"#),
+        Query::RemovedApis => (|a| crate::cluster::forecast::removed_apis(a, 36).is_some(), "end"),
         Query::Resolver => (|a| Resolver::read(a).is_ok(), "file=/etc/resolv.conf"),
         Query::Rotation => (|a| is_rotation(&Answer::printed(""), a), NO_ROTATION),
         Query::Certs => (|a| is_rotation(a, &Answer::printed(NO_ROTATION)), ""),
@@ -66,7 +67,7 @@ fn case(query: Query) -> (Reader, &'static str) {
         // The tests of the audit, of static pods and of the real scripts check these readers.
         Query::Audit | Query::Configz | Query::StaticPods | Query::Facts => (|a| a.output().is_ok(), ""),
         // One action or check reads each of these from `output`.
-        Query::Budgets
+        Query::DryRun
         | Query::Checked
         | Query::ClusterSettings
         | Query::Containers

@@ -68,5 +68,5 @@ pub use serving::{Approval, Kubelet, Serving, serving_probe};
 pub use system::{ModuleState, module_probe, module_state};
 pub use unmanaged::{SiteBalancer, Unmanaged, unmanaged, unmanaged_probe};
 pub use upgrade::{UpgradeState, is_marked, plain_version, upgrade_probe, upgrade_state};
-pub(crate) use upgrade::{losses, movable_pods, pods_probe};
+pub(crate) use upgrade::{movable_pods, pods_probe};
 pub use workloads::{Workload, Workloads};

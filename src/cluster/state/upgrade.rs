@@ -9,8 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::cluster::{COMPONENTS, node_object, node_objects};
 use crate::cluster::api::{Pod, items, pods_of_node};
 use crate::cluster::kubeadm::{CORDONED_BY, ImmutableSettings, KeptArguments, NodeObject, UPGRADING_TO};
-use crate::core::error::{Error, Result};
-use crate::core::kubernetes::VERIFY_NAMESPACE;
+use crate::core::error::Result;
 use crate::core::version::KubeVersion;
 use crate::host::{Answer, Probe, Query};
 
@@ -126,38 +125,7 @@ pub(crate) fn pods_probe(node: &str) -> Probe {
 
 /// The pods that a drain evicts, as `namespace/name`.
 pub(crate) fn movable_pods(answer: &Answer) -> Result<Vec<String>> {
-    Ok(movable(answer)?.into_iter().map(|pod| pod.name).collect())
-}
-
-/// The pods for which a drain loses something, as `namespace/name`.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) struct Losses {
-    /// Pods without a controller. Nothing starts them again.
-    pub(crate) bare: Vec<String>,
-    /// Pods with data in an emptyDir volume.
-    pub(crate) local_data: Vec<String>,
-}
-
-/// What a drain of the node would lose, without the test pods of provision. `None` when the probe failed.
-#[must_use]
-pub(crate) fn losses(answer: &Answer) -> Option<Losses> {
-    let own = format!("{VERIFY_NAMESPACE}/");
-    let pods: Vec<Movable> = movable(answer).ok()?.into_iter().filter(|p| !p.name.starts_with(&own)).collect();
-    let names = |which: fn(&Movable) -> bool| pods.iter().filter(|p| which(p)).map(|p| p.name.clone()).collect();
-    Some(Losses { bare: names(|p| p.bare), local_data: names(|p| p.local_data) })
-}
-
-struct Movable {
-    name: String,
-    bare: bool,
-    local_data: bool,
-}
-
-fn movable(answer: &Answer) -> Result<Vec<Movable>> {
-    let evicted = items::<Pod>(answer)?.into_iter().filter(Pod::is_evicted);
-    Ok(evicted
-        .map(|pod| Movable { name: pod.full_name(), bare: pod.controller.is_none(), local_data: pod.has_local_data })
-        .collect())
+    Ok(items::<Pod>(answer)?.iter().filter(|pod| pod.is_evicted()).map(Pod::full_name).collect())
 }
 
 /// The probe whether a complete snapshot exists that was created within the last hour.

@@ -7,6 +7,7 @@ use serde_json::Value;
 use super::charts::check_chart;
 use super::images;
 use super::syntax::is_dns_label;
+use super::syntax::{is_label_key, is_label_value};
 use crate::inventory::layers::{class, marked, single};
 use crate::inventory::model::{CniPlugin, Inventory};
 use crate::inventory::platform::Placed;
@@ -94,6 +95,15 @@ pub(super) fn check(inventory: &Inventory, json: &Value, found: &mut Vec<Finding
             "the cluster has two pod networks",
             "remove it: `platform.cni` installs the pod network",
         ));
+    }
+    for (key, value) in &inventory.verify.labels {
+        if !is_label_key(key) || !is_label_value(value) || key == "app" {
+            found.push(Finding::error(
+                at(["verify", "labels", key]),
+                "the test pods cannot have this label",
+                "write a label like owner = \"platform\"; the checks set the label `app` themselves",
+            ));
+        }
     }
     for (index, name) in inventory.verify.skip_components.iter().enumerate() {
         if platform.components().all(|placed| placed.component.name() != name) {

@@ -3,7 +3,6 @@
 mod between;
 pub mod chain;
 mod dns;
-mod drains;
 mod node;
 mod patch;
 pub mod refusals;
@@ -13,7 +12,6 @@ pub mod steps;
 mod waves;
 
 pub use dns::dns_refusal;
-pub use drains::{Loss, check_drains, drain_questions, forbidden_losses};
 pub use removals::{FlagInUse, GateInUse, InUse, dropped};
 pub use skew::{Running, etcd_refusals, refusals};
 pub use waves::{Presence, Wave, Worker, over_budget, waves};

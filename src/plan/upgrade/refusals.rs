@@ -7,14 +7,13 @@ use super::{InUse, Running, dns_refusal, dropped, etcd_refusals, over_budget};
 use crate::bundle::{ArtifactKind, BundleManifest};
 use crate::cluster::facts::Facts;
 use crate::cluster::kubeadm::CLUSTER_ADMINS_SINCE;
-use crate::cluster::never;
 use crate::cluster::state::dns::{Author, CoreDns};
 use crate::cluster::state::{is_marked, plain_version};
+use crate::core::Refusal;
 use crate::core::error::{Error, Result};
 use crate::core::escape::visible;
 use crate::core::version::{KubeVersion, Release};
-use crate::core::{Reading, Refusal};
-use crate::inventory::{EtcdMode, Inventory, Unfinished};
+use crate::inventory::{EtcdMode, Inventory};
 use crate::plan::absent::without_proxy;
 use crate::plan::parts::Parts;
 use crate::plan::upgrade::refusals;
@@ -69,16 +68,6 @@ pub(crate) fn refuse_upgrade(inv: &Inventory, bundle: &BundleManifest, facts: &F
     violations.extend(without_proxy(inv, facts, nodes));
     let behind = upgrading(inv, facts, nodes).into_iter().filter(|name| !inv.is_outside(name)).collect();
     violations.extend(over_budget(&in_pools(inv, nodes), &inv.upgrade, &behind));
-    match &facts.budgets {
-        // With `force`, the drain deletes the remaining pods in spite of their budgets.
-        Reading::Known(budgets) if inv.upgrade.drain.unfinished != Unfinished::Force => {
-            violations.extend(never(budgets, &behind));
-        }
-        Reading::Known(_) => {}
-        Reading::Unknown(why) => {
-            add(why.clone(), "run `kubectl get poddisruptionbudgets,pods -A` on a control plane: it shows the cause")
-        }
-    }
     found.extend(violations.into_iter().map(|r| (r.reason, r.way_out)));
     refuse(&format!("the upgrade to {wanted}"), &found)
 }

@@ -175,7 +175,7 @@ async fn status_is_never_healthy_without_an_answer_that_it_shows() {
         let seen = status(&with(&fake, Some(fault.clone())), &inv).await;
         let is_right = match fault.read {
             // Only plans read these.
-            Read::Query(Query::Budgets | Query::Corefile) => true,
+            Read::Query(Query::Corefile) => true,
             // A chart is an application, and each member of etcd reports the alarms of all.
             Read::Query(Query::Workloads) => seen.health() != Health::Healthy,
             Read::Query(Query::EtcdSpace) if fault.host.is_some() => seen.health() != Health::Healthy,

@@ -1,4 +1,4 @@
-//! PodDisruptionBudgets that never allow a drain. Pure.
+//! PodDisruptionBudgets that do not allow a drain.
 //!
 //! The calculation is that of the disruption controller, pkg/controller/disruption in kubernetes/kubernetes:
 //! percentages are rounded up, for `maxUnavailable` as well as for `minAvailable`.
@@ -7,8 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
 
-use crate::core::error::{Context as _, Result};
-use crate::core::refusal::{Refusal, listed};
+use super::model::{Cause, Outcome, Risk};
+use crate::cluster::api::{Api, Metadata, Page, Pod, Resource, Selector};
+use crate::core::error::Result;
+use crate::core::refusal::listed;
 
 /// A PodDisruptionBudget with those of its pods that a drain would evict.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -53,11 +55,24 @@ impl Amount {
 
 impl Budget {
     /// How many pods must stay healthy.
-    fn needed(&self) -> u64 {
+    pub(super) fn needed(&self) -> u64 {
         match (self.max_unavailable, self.min_available) {
             (Some(away), _) => self.expected.saturating_sub(away.of(self.expected)),
             (None, Some(stay)) => stay.of(self.expected),
             (None, None) => 0,
+        }
+    }
+
+    /// The risk that it blocks the drain of these nodes.
+    pub(super) fn risk(&self, nodes: BTreeSet<String>, reason: String, remedy: &str) -> Risk {
+        Risk {
+            application: format!("{}/poddisruptionbudget/{}", self.namespace, self.name),
+            nodes,
+            outcome: Outcome::BlocksDrain,
+            cause: Cause::Budget,
+            reason,
+            remedy: remedy.to_owned(),
+            refused: false,
         }
     }
 
@@ -69,39 +84,12 @@ impl Budget {
 }
 
 #[derive(Deserialize)]
-struct List<T> {
-    items: Vec<T>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Object<S, T> {
-    #[serde(default)]
-    api_version: String,
+pub(super) struct Object {
     metadata: Metadata,
     #[serde(default)]
-    spec: S,
+    spec: BudgetSpec,
     #[serde(default)]
-    status: T,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Metadata {
-    #[serde(default)]
-    namespace: String,
-    name: String,
-    #[serde(default)]
-    labels: BTreeMap<String, String>,
-    #[serde(default)]
-    annotations: BTreeMap<String, String>,
-    #[serde(default)]
-    owner_references: Vec<Owner>,
-}
-
-#[derive(Deserialize)]
-struct Owner {
-    kind: String,
+    status: BudgetStatus,
 }
 
 #[derive(Deserialize, Default)]
@@ -136,73 +124,16 @@ struct BudgetStatus {
     disruptions_allowed: u64,
 }
 
-#[derive(Deserialize, Default)]
-#[serde(rename_all = "camelCase", default)]
-struct Selector {
-    match_labels: BTreeMap<String, String>,
-    match_expressions: Vec<Expression>,
-}
-
-#[derive(Deserialize)]
-struct Expression {
-    key: String,
-    operator: String,
-    #[serde(default)]
-    values: Vec<String>,
-}
-
-impl Selector {
-    fn is_empty(&self) -> bool {
-        self.match_labels.is_empty() && self.match_expressions.is_empty()
+/// Reads a page of budgets of `policy/v1` or `policy/v1beta1`. Pods that no drain evicts are not included.
+pub(super) fn budgets(page: &Page<Object>, pods: &[Pod]) -> Vec<Budget> {
+    let mut evicted: BTreeMap<&str, Vec<&Pod>> = BTreeMap::new();
+    for pod in pods.iter().filter(|pod| pod.is_evicted()) {
+        evicted.entry(&pod.namespace).or_default().push(pod);
     }
-
-    fn matches(&self, labels: &BTreeMap<String, String>) -> bool {
-        let holds = |e: &Expression| {
-            let value = labels.get(&e.key);
-            match e.operator.as_str() {
-                "In" => value.is_some_and(|v| e.values.contains(v)),
-                "NotIn" => value.is_none_or(|v| !e.values.contains(v)),
-                "Exists" => value.is_some(),
-                "DoesNotExist" => value.is_none(),
-                _ => false,
-            }
-        };
-        self.match_labels.iter().all(|(key, value)| labels.get(key) == Some(value))
-            && self.match_expressions.iter().all(holds)
-    }
-}
-
-#[derive(Deserialize, Default)]
-#[serde(rename_all = "camelCase", default)]
-struct PodSpec {
-    node_name: String,
-}
-
-#[derive(Deserialize, Default)]
-#[serde(default)]
-struct PodStatus {
-    phase: String,
-}
-
-/// Reads the output of `kubectl get poddisruptionbudgets -A -o json` and `kubectl get pods -A -o json`. The budgets may
-/// be of `policy/v1` or `policy/v1beta1`. Pods that no drain evicts are not included: those of DaemonSets, static pods,
-/// and pods that have ended.
-///
-/// # Errors
-/// One of the texts is not such a list.
-pub fn budgets(budgets_json: &str, pods_json: &str) -> Result<Vec<Budget>> {
-    let budgets: List<Object<BudgetSpec, BudgetStatus>> =
-        serde_json::from_str(budgets_json).context(|| "failed to read the list of PodDisruptionBudgets".into())?;
-    let pods: List<Object<PodSpec, PodStatus>> =
-        serde_json::from_str(pods_json).context(|| "failed to read the list of pods".into())?;
-    let mut evicted: BTreeMap<&str, Vec<&Object<PodSpec, PodStatus>>> = BTreeMap::new();
-    for pod in pods.items.iter().filter(|p| is_evicted(p)) {
-        evicted.entry(&pod.metadata.namespace).or_default().push(pod);
-    }
-    let read = |object: &Object<BudgetSpec, BudgetStatus>| {
+    let read = |object: &Object| {
         let (spec, status) = (&object.spec, &object.status);
         // An empty selector selects every pod in policy/v1, and none in v1beta1.
-        let every = object.api_version != "policy/v1beta1";
+        let every = page.api_version != "policy/v1beta1";
         let selects = |labels| spec.selector.as_ref().is_some_and(|s| (every || !s.is_empty()) && s.matches(labels));
         let near = evicted.get(object.metadata.namespace.as_str()).into_iter().flatten();
         Budget {
@@ -214,45 +145,27 @@ pub fn budgets(budgets_json: &str, pods_json: &str) -> Result<Vec<Budget>> {
             healthy: status.current_healthy,
             allowed: status.disruptions_allowed,
             managed: !object.metadata.owner_references.is_empty(),
-            pods: near
-                .filter(|p| selects(&p.metadata.labels))
-                .map(|p| (p.metadata.name.clone(), p.spec.node_name.clone()))
-                .collect(),
+            pods: near.filter(|p| selects(&p.labels)).map(|p| (p.name.clone(), p.node.clone())).collect(),
         }
     };
-    Ok(budgets.items.iter().map(read).collect())
-}
-
-fn is_evicted(pod: &Object<PodSpec, PodStatus>) -> bool {
-    !pod.spec.node_name.is_empty()
-        && !matches!(pod.status.phase.as_str(), "Succeeded" | "Failed")
-        && !pod.metadata.annotations.contains_key("kubernetes.io/config.mirror")
-        && !pod.metadata.owner_references.iter().any(|o| o.kind == "DaemonSet")
+    page.items.iter().map(read).collect()
 }
 
 /// The reasons why the nodes in `drained` can never be drained: budgets that never allow an eviction, and pods with
 /// several budgets, which the API server never evicts.
 #[must_use]
-pub fn never(budgets: &[Budget], drained: &BTreeSet<String>) -> Vec<Refusal> {
+pub fn never(budgets: &[Budget], drained: &BTreeSet<String>) -> Vec<Risk> {
     let mut found = Vec::new();
     for budget in budgets.iter().filter(|b| b.never_allows() && !b.managed) {
-        let nodes: BTreeSet<&str> = budget.pods.values().map(String::as_str).filter(|n| drained.contains(*n)).collect();
+        let nodes: BTreeSet<String> = budget.pods.values().filter(|n| drained.contains(*n)).cloned().collect();
         if nodes.is_empty() {
             continue;
         }
         let pods =
             if budget.expected == 1 { "its one pod".into() } else { format!("one of its {} pods", budget.expected) };
-        found.push(Refusal::new(
-            format!(
-                "the PodDisruptionBudget {}/{} never allows the eviction of {pods}, because {} must stay; it blocks \
-                 the drain of {}",
-                budget.namespace,
-                budget.name,
-                budget.needed(),
-                listed(nodes)
-            ),
-            "run one more pod or set maxUnavailable: 1, at least during the upgrade",
-        ));
+        let (Budget { namespace, name, .. }, needed) = (budget, budget.needed());
+        let reason = format!("{namespace}/{name} never allows the eviction of {pods}, because {needed} must stay");
+        found.push(budget.risk(nodes, reason, "run one more pod or set maxUnavailable: 1, at least during the change"));
     }
     let mut owners: BTreeMap<(&str, &str), Vec<&Budget>> = BTreeMap::new();
     for budget in budgets {
@@ -265,17 +178,26 @@ pub fn never(budgets: &[Budget], drained: &BTreeSet<String>) -> Vec<Refusal> {
         shared.entry((namespace, several.iter().map(|b| b.name.as_str()).collect())).or_default().push(pod);
     }
     for ((namespace, names), pods) in shared {
-        found.push(Refusal::new(
-            format!(
-                "several PodDisruptionBudgets of {namespace} select the same pods, which are then never evicted: {} \
-                 select {}",
-                listed(names),
-                listed(pods)
-            ),
-            "change the selectors so that only one budget selects each pod",
-        ));
+        let is_first = |budget: &&Budget| budget.namespace == namespace && names.first() == Some(&budget.name.as_str());
+        let Some(first) = budgets.iter().find(is_first) else { continue };
+        let nodes = pods.iter().filter_map(|pod| first.pods.get(*pod)).cloned().collect();
+        let reason =
+            format!("a pod with several budgets is never evicted, and {} select {}", listed(names), listed(pods));
+        found.push(first.risk(nodes, reason, "change the selectors so that only one budget selects each pod"));
     }
     found
+}
+
+/// A line for each budget that allows no eviction now.
+pub async fn exhausted_budgets(api: Api<'_>) -> Result<Vec<String>> {
+    let mut all = Vec::new();
+    api.pages(&Resource::POD_DISRUPTION_BUDGETS.all(), |page| all.extend(budgets(&page, &[]))).await?;
+
+    let line = |budget: &Budget| {
+        let Budget { namespace, name, healthy, .. } = budget;
+        format!("budget {namespace}/{name} allows no disruption: {healthy} healthy, {} wanted", budget.needed())
+    };
+    Ok(all.iter().filter(|budget| budget.allowed == 0 && budget.expected > 0).map(line).collect())
 }
 
 #[cfg(test)]
@@ -312,19 +234,17 @@ mod tests {
         }
     }
 
-    const BUDGETS: &str = r#"{"kind":"List","items":[
-        {"apiVersion":"policy/v1","metadata":{"namespace":"db","name":"one"},
+    const BUDGETS: &str = r#"{"apiVersion":"policy/v1","items":[
+        {"metadata":{"namespace":"db","name":"one"},
          "spec":{"minAvailable":1,"selector":{"matchLabels":{"app":"db"}}},
          "status":{"expectedPods":1,"currentHealthy":1,"desiredHealthy":1,"disruptionsAllowed":0}},
-        {"apiVersion":"policy/v1","metadata":{"namespace":"web","name":"most"},
+        {"metadata":{"namespace":"web","name":"most"},
          "spec":{"maxUnavailable":"25%","selector":{"matchExpressions":[
             {"key":"app","operator":"In","values":["web","api"]},{"key":"canary","operator":"DoesNotExist"}]}},
          "status":{"expectedPods":4,"currentHealthy":4,"desiredHealthy":3,"disruptionsAllowed":1}},
-        {"apiVersion":"policy/v1","metadata":{"namespace":"web","name":"all"},
+        {"metadata":{"namespace":"web","name":"all"},
          "spec":{"maxUnavailable":0,"selector":{}},"status":{"expectedPods":2}},
-        {"apiVersion":"policy/v1beta1","metadata":{"namespace":"old","name":"none"},
-         "spec":{"maxUnavailable":0,"selector":{}},"status":{"expectedPods":2}},
-        {"apiVersion":"policy/v1","metadata":{"namespace":"new","name":"young"},"spec":{"minAvailable":"50%"}}
+        {"metadata":{"namespace":"new","name":"young"},"spec":{"minAvailable":"50%"}}
     ]}"#;
 
     fn pod(namespace: &str, name: &str, node: &str, more: &str) -> String {
@@ -334,9 +254,12 @@ mod tests {
         )
     }
 
-    fn read(pods: &[String]) -> Vec<Budget> {
-        let pods = format!(r#"{{"items":[{}]}}"#, pods.join(","));
-        budgets(BUDGETS, &pods).unwrap_or_else(|e| panic!("{e}"))
+    fn parse(list: &str, pods: &str) -> serde_json::Result<Vec<Budget>> {
+        Ok(budgets(&serde_json::from_str(list)?, &serde_json::from_str::<Page<Pod>>(pods)?.items))
+    }
+
+    fn read(list: &str, pods: &[String]) -> Vec<Budget> {
+        parse(list, &format!(r#"{{"items":[{}]}}"#, pods.join(","))).unwrap_or_else(|e| panic!("{e}"))
     }
 
     fn drained(nodes: &[&str]) -> BTreeSet<String> {
@@ -345,19 +268,34 @@ mod tests {
 
     #[test]
     fn disruption_budgets_of_policy_v1_and_v1beta1_are_parsed() {
-        let read = read(&[
-            pod("db", "db-0", "n1", r#","labels":{"app":"db"}"#),
-            pod("web", "web-0", "n1", r#","labels":{"app":"web"}"#),
-            pod("web", "web-1", "n2", r#","labels":{"app":"web","canary":"yes"}"#),
-            pod("web", "agent", "n2", r#","labels":{"app":"web"},"ownerReferences":[{"kind":"DaemonSet"}]"#),
-            pod("web", "static", "n2", r#","labels":{"app":"web"},"annotations":{"kubernetes.io/config.mirror":"x"}"#),
-            pod("web", "pending", "", r#","labels":{"app":"web"}"#),
-            pod("old", "x", "n1", ""),
-        ]);
+        let beta = read(&BUDGETS.replace("policy/v1", "policy/v1beta1"), &[pod("web", "x", "n1", "")]);
+        assert!(beta.len() == 4 && beta.iter().all(|budget| budget.pods.is_empty()));
+
+        let read = read(
+            BUDGETS,
+            &[
+                pod("db", "db-0", "n1", r#","labels":{"app":"db"}"#),
+                pod("web", "web-0", "n1", r#","labels":{"app":"web"}"#),
+                pod("web", "web-1", "n2", r#","labels":{"app":"web","canary":"yes"}"#),
+                pod(
+                    "web",
+                    "agent",
+                    "n2",
+                    r#","labels":{"app":"web"},"ownerReferences":[{"kind":"DaemonSet","controller":true}]"#,
+                ),
+                pod(
+                    "web",
+                    "static",
+                    "n2",
+                    r#","labels":{"app":"web"},"annotations":{"kubernetes.io/config.mirror":"x"}"#,
+                ),
+                pod("web", "pending", "", r#","labels":{"app":"web"}"#),
+            ],
+        );
         let placed = |b: &Budget| (b.name.clone(), b.pods.keys().cloned().collect::<Vec<_>>().join(" "));
         assert_eq!(
             read.iter().map(placed).collect::<Vec<_>>(),
-            [("one", "db-0"), ("most", "web-0"), ("all", "web-0 web-1"), ("none", ""), ("young", "")]
+            [("one", "db-0"), ("most", "web-0"), ("all", "web-0 web-1"), ("young", "")]
                 .map(|(name, pods)| (name.to_owned(), pods.to_owned()))
         );
         let most = read.get(1).cloned().unwrap_or_default();
@@ -370,24 +308,21 @@ mod tests {
 
     #[test]
     fn only_disruption_budgets_with_pods_on_drained_nodes_block_the_drain() {
-        let read = read(&[
-            pod("db", "db-0", "n1", r#","labels":{"app":"db"}"#),
-            pod("web", "web-0", "n2", r#","labels":{"app":"web"}"#),
-        ]);
+        let read = read(
+            BUDGETS,
+            &[
+                pod("db", "db-0", "n1", r#","labels":{"app":"db"}"#),
+                pod("web", "web-0", "n2", r#","labels":{"app":"web"}"#),
+            ],
+        );
         let reasons =
             |nodes: &[&str]| -> Vec<String> { never(&read, &drained(nodes)).into_iter().map(|r| r.reason).collect() };
-        assert_eq!(
-            reasons(&["n1"]),
-            ["the PodDisruptionBudget db/one never allows the eviction of its one pod, because 1 must stay; it \
-              blocks the drain of n1"]
-        );
+        assert_eq!(reasons(&["n1"]), ["db/one never allows the eviction of its one pod, because 1 must stay"]);
         assert_eq!(
             reasons(&["n2", "n3"]),
             [
-                "the PodDisruptionBudget web/all never allows the eviction of one of its 2 pods, because 2 must stay; \
-                 it blocks the drain of n2",
-                "several PodDisruptionBudgets of web select the same pods, which are then never evicted: most, all \
-                 select web-0"
+                "web/all never allows the eviction of one of its 2 pods, because 2 must stay",
+                "a pod with several budgets is never evicted, and most, all select web-0"
             ]
         );
         assert_eq!(reasons(&["n3"]), [""; 0]);
@@ -396,7 +331,7 @@ mod tests {
     #[test]
     fn invalid_list_of_budgets_or_pods_is_an_error() {
         for bad in ["", "{}", "[]", r#"{"items":[{"metadata":{}}]}"#] {
-            assert!(budgets(bad, r#"{"items":[]}"#).is_err() && budgets(r#"{"items":[]}"#, bad).is_err(), "{bad}");
+            assert!(parse(bad, r#"{"items":[]}"#).is_err() && parse(r#"{"items":[]}"#, bad).is_err(), "{bad}");
         }
     }
 
@@ -419,7 +354,7 @@ mod tests {
 
         #[test]
         fn disruption_budget_parser_does_not_panic_on_arbitrary_text(text in ".{0,80}") {
-            let _ = budgets(&text, &text).is_ok();
+            let _ = parse(&text, &text).is_ok();
         }
     }
 }
