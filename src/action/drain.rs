@@ -1,12 +1,15 @@
 //! Cordons, drains and uncordons nodes.
 
+pub(super) mod applications;
 pub(super) mod availability;
 pub(super) mod execute;
 pub(super) mod marks;
+mod readiness;
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
+use self::applications::NodeTurn;
 use super::execute::Context;
 use super::{Notes, Spec};
 use crate::cluster::state::cluster::{node_probe, nodes_probe};
@@ -45,8 +48,8 @@ impl Spec for Cordon {
     fn through(&self) -> Option<&str> {
         Some(&self.through)
     }
-    async fn execute(&self, ctx: &Context, _: &str, _: Notes<'_>) -> Result<()> {
-        availability::cordon(ctx, &self.through, &self.node, &self.version).await
+    async fn execute(&self, ctx: &Context, _: &str, notes: Notes<'_>) -> Result<()> {
+        availability::cordon(NodeTurn { ctx, through: &self.through, node: &self.node, notes }, &self.version).await
     }
 }
 
@@ -81,6 +84,10 @@ impl Spec for Drain {
     fn through(&self) -> Option<&str> {
         Some(&self.through)
     }
+    // The successor of a pod that tolerates the cordon may return to the node. The drain checks the pods that it evicted.
+    fn is_confirmed(&self) -> bool {
+        false
+    }
     fn is_optional(&self) -> bool {
         self.unfinished == Unfinished::Skip
     }
@@ -97,8 +104,8 @@ pub struct Uncordon {
     pub node: String,
     /// The control plane that sends the request.
     pub through: String,
-    /// Whether the upgrade of the node ends with this step. The upgrade of a worker ends when the gates of its wave
-    /// pass.
+    /// Whether the turn of the node ends with this step, which then waits for its applications. The upgrade of a worker
+    /// ends when the gates of its wave pass.
     pub ends: bool,
 }
 
@@ -119,8 +126,8 @@ impl Spec for Uncordon {
     fn through(&self) -> Option<&str> {
         Some(&self.through)
     }
-    async fn execute(&self, ctx: &Context, _: &str, _: Notes<'_>) -> Result<()> {
-        execute::uncordon(ctx, &self.through, &self.node, self.ends).await
+    async fn execute(&self, ctx: &Context, _: &str, notes: Notes<'_>) -> Result<()> {
+        execute::uncordon(NodeTurn { ctx, through: &self.through, node: &self.node, notes }, self.ends).await
     }
 }
 

@@ -10,8 +10,11 @@ use super::world::World;
 /// How the applications differ from ones that run anywhere.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Applications {
-    /// Fields of the specification of pods, by Deployment. The scheduler reads only the host name in `nodeSelector`.
+    /// Fields of the specification of pods, by Deployment. The scheduler reads only the host name in `nodeSelector`, and
+    /// whether such a pod tolerates everything.
     pub specs: BTreeMap<String, Value>,
+    /// How often each pod was evicted.
+    pub evictions: BTreeMap<String, u32>,
     /// The pods that are not ready.
     pub unready: BTreeSet<String>,
     /// No pod is ready under a kubelet of this version.
@@ -52,13 +55,14 @@ impl World {
         let Applications { unready, failing_kubelet, .. } = &self.applications;
         let fails = failing_kubelet.as_ref().is_some_and(|version| *version == self.kubelet_version(node));
         let ready = if node.is_empty() || unready.contains(name) || fails { "False" } else { "True" };
+        let generation = self.applications.evictions.get(name).unwrap_or(&0);
         let owner = json!({
             "apiVersion": "apps/v1", "kind": "ReplicaSet", "name": format!("{}-h", deployment_of(name)),
             "controller": !self.bare.contains(name),
         });
         json!({
             "metadata": {
-                "namespace": "default", "name": name, "uid": name, "ownerReferences": [owner],
+                "namespace": "default", "name": name, "uid": format!("{name}-{generation}"), "ownerReferences": [owner],
                 "labels": { "app": deployment_of(name), "pod-template-hash": "h" },
             },
             "spec": spec,
@@ -111,6 +115,12 @@ impl World {
         for (number, (pod, node)) in self.pods.iter_mut().filter(|(_, node)| node.is_empty()).enumerate() {
             let spec = self.applications.specs.get(deployment_of(pod));
             let only = spec.and_then(|spec| spec["nodeSelector"]["kubernetes.io/hostname"].as_str());
+            if let Some(only) =
+                only.filter(|_| spec.is_some_and(|spec| spec["tolerations"] == json!([{ "operator": "Exists" }])))
+            {
+                only.clone_into(node);
+                continue;
+            }
             let allowed = open.iter().filter(|name| only.is_none_or(|only| only == **name));
             if let Some(name) = allowed.cycle().nth(number) {
                 node.clone_from(name);

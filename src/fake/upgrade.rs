@@ -259,6 +259,7 @@ impl World {
                 left = true;
             } else {
                 on.clear();
+                *self.applications.evictions.entry(pod.clone()).or_default() += 1;
             }
         }
         if left { broken(1, "Cannot evict pod as it would violate the pod's disruption budget.") } else { done("") }

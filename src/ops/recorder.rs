@@ -14,7 +14,7 @@ use super::env::Env;
 use super::notify::Webhook;
 use super::survey::Hosts;
 use crate::action::UNCHECKED;
-use crate::action::execute::Context;
+use crate::action::execute::{Context, Turns};
 use crate::core::error::{Error, Kind, Result};
 use crate::core::state::user_and_host;
 use crate::core::{Approval, Event, Outcome, Sink, new_operation_id};
@@ -37,6 +37,7 @@ pub(super) struct Recorder<'a> {
     /// The hosts whose login the journal has.
     logins: Mutex<BTreeSet<String>>,
     skipped: Mutex<BTreeMap<String, String>>,
+    turns: Arc<Mutex<Turns>>,
 }
 
 impl<'a> Recorder<'a> {
@@ -62,8 +63,8 @@ impl<'a> Recorder<'a> {
         }
         let notice =
             Notice::begin(webhook, json!({ "cluster": inv.cluster.name, "operation": id, "command": command }));
-        let (logins, skipped) = Default::default();
-        Ok(Self { env, id, command, sinks, cancel, begun: Instant::now(), notice, logins, skipped })
+        let (logins, skipped, turns) = Default::default();
+        Ok(Self { env, id, command, sinks, cancel, begun: Instant::now(), notice, logins, skipped, turns })
     }
 
     /// The request of a signal to stop.
@@ -117,6 +118,7 @@ impl<'a> Recorder<'a> {
         let sink = Arc::clone(&self.sinks) as Arc<dyn Sink>;
         let mut ctx = Context::new(hosts.clone(), Box::new(blob), Arc::new(inv.clone()), sink);
         ctx.repositories = repositories.unwrap_or_default();
+        ctx.turns = Arc::clone(&self.turns);
         ctx.program.clone_from(&self.env.program);
         ctx
     }
@@ -166,6 +168,11 @@ impl<'a> Recorder<'a> {
         };
         kept?;
         self.env.console.message(&format!("journal: {}", self.sinks.journal.path().display()));
+        match self.turns.lock().unwrap_or_else(PoisonError::into_inner).moved.len() {
+            0 => {}
+            1 => self.env.console.message("1 application moved, and it is back"),
+            count => self.env.console.message(&format!("{count} applications moved, and all are back")),
+        }
         Ok(done)
     }
 }

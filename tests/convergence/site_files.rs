@@ -161,7 +161,6 @@ async fn hooks_surround_join_upgrade_and_reboot_and_a_failed_one_runs_again() {
         before,
         after,
         "uncordon",
-        "uncordon",
         "cordon",
         before,
         "reboot",

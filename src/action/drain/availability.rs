@@ -5,18 +5,17 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::execute;
-use crate::action::execute::cluster::UPGRADE_PAUSE;
+use super::applications::NodeTurn;
+use super::marks::{self, Marks};
 use crate::action::execute::context::Context;
 use crate::action::{Spec as _, WaitControlPlane};
-use crate::cluster::kubeadm::NodeObject;
+use crate::cluster::kubeadm::{DISTURBED, NodeObject};
+use crate::cluster::state::disturbed::Record;
 use crate::cluster::state::etcd_space::member_hosts;
 use crate::cluster::state::{etcd_probe, health_of_etcd, node_objects, nodes_probe};
-use crate::core::error::{Error, Result};
+use crate::core::error::{Error, Kind, Result};
 use crate::inventory::{CniPlugin, Inventory, Node};
 
-/// How long a cordon waits for the list of nodes, in seconds.
-const ANSWER_S: u64 = 60;
 /// How long a control plane may need to restart a component by itself.
 const RECOVERY: Duration = Duration::from_secs(60);
 /// How long a list of nodes is used for further cordons.
@@ -24,37 +23,53 @@ const SHARED_FOR: Duration = Duration::from_secs(5);
 
 /// Cordons a node for its upgrade, unless its pool would have too few workers then. This is checked again here, because
 /// workers may have failed since the plan was created.
-pub(crate) async fn cordon(ctx: &Context, through: &str, node: &str, version: &str) -> Result<()> {
+pub(crate) async fn cordon(turn: NodeTurn<'_>, version: &str) -> Result<()> {
+    let NodeTurn { ctx, through, node, .. } = turn;
     let arrived = Instant::now();
-    let mut turn = ctx.cordoning.lock().await;
+    let mut record = turn.measure().await?;
+
+    let mut last_list = ctx.cordoning.lock().await;
     // The nodes of a wave arrive together, and share a list that was requested after their arrival.
-    let shared = turn.take().filter(|(requested, _)| *requested > arrived && requested.elapsed() < SHARED_FOR);
+    let shared = last_list.take().filter(|(requested, _)| *requested > arrived && requested.elapsed() < SHARED_FOR);
     let (requested, mut objects) = match shared {
         Some(shared) => shared,
         None => (Instant::now(), list(ctx, through, node).await?),
     };
     may_go(ctx, &objects, node)?;
-    execute::cordon(ctx, through, node, version).await?;
-    objects.iter_mut().filter(|object| object.name == node).for_each(|object| object.unschedulable = true);
-    *turn = Some((requested, objects));
+
+    // A node that is not Ready serves nothing, and its turn may be the repair.
+    if objects.iter().any(|object| object.name == node && object.ready) {
+        turn.wait_for_earlier_turns(&objects).await?;
+    }
+    // The pods of a skipped node may not return in this run.
+    for object in objects.iter().filter(|object| !ctx.inventory.skips(&object.name)) {
+        record.include(Record::of(object)?, object.name == node);
+    }
+
+    let change = |marks: &mut Marks| {
+        marks.cordon(version);
+        marks.record_applications(&record);
+    };
+    marks::edit(ctx, through, node, &format!("cordon {node} for {version}"), &change).await?;
+
+    for object in objects.iter_mut().filter(|object| object.name == node) {
+        object.unschedulable = true;
+        object.marks.insert(DISTURBED.to_owned(), record.text());
+    }
+    ctx.turns().records.insert(node.to_owned(), record);
+    *last_list = Some((requested, objects));
     Ok(())
 }
 
-async fn list(ctx: &Context, through: &str, node: &str) -> Result<Vec<NodeObject>> {
-    // The API may be away for a moment after the restart of a control plane.
-    let until = Instant::now() + Duration::from_secs(ctx.inventory.verify.timeout_s.min(ANSWER_S));
-    loop {
-        match node_objects(&ctx.probe(through, nodes_probe()).await?) {
-            Ok(objects) => return Ok(objects),
-            Err(_) if Instant::now() < until => tokio::time::sleep(UPGRADE_PAUSE).await,
-            Err(cause) => {
-                return Err(Error::failed(format!("{node} is not cordoned: failed to list the other nodes"))
-                    .on(through)
-                    .source(cause)
-                    .hint("run the same command again when `provision status` shows that the API answers: it continues here"));
-            }
-        }
-    }
+pub(super) async fn list(ctx: &Context, through: &str, node: &str) -> Result<Vec<NodeObject>> {
+    let read = || async move { node_objects(&ctx.probe(through, nodes_probe()).await?) };
+    ctx.patiently().until(read).await.map_err(|cause| match cause.kind() {
+        Kind::Failed => Error::failed(format!("{node} is not cordoned: failed to list the other nodes"))
+            .on(through)
+            .source(cause)
+            .hint("run the same command again when `provision status` shows that the API answers: it continues here"),
+        _ => cause,
+    })
 }
 
 fn may_go(ctx: &Context, objects: &[NodeObject], node: &str) -> Result<()> {

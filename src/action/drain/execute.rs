@@ -4,13 +4,15 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::applications::NodeTurn;
+use super::availability;
 use super::marks::{self, Marks};
 use crate::action::execute::cluster::kubectl;
 use crate::action::execute::context::Context;
 use crate::action::{Drain, Evacuate, Notes, Spec as _, WaitStaticPods, network};
+use crate::cluster::api::{Pod, pods_of_node};
 use crate::cluster::forecast::exhausted_budgets;
-use crate::cluster::kubeadm::UPGRADING_TO;
-use crate::cluster::state::{movable_pods, pods_probe};
+use crate::cluster::state::disturbed::Record;
 use crate::core::StepNote;
 use crate::core::error::{Error, FailedCommand, Kind, Result};
 use crate::core::kubernetes::VERIFY_NAMESPACE;
@@ -32,14 +34,46 @@ pub(crate) async fn cordon(ctx: &Context, through: &str, node: &str, version: &s
     marks::edit(ctx, through, node, &format!("cordon {node} for {version}"), &|marks| marks.cordon(version)).await
 }
 
-/// Uncordons the node if `provision` cordoned it. With `ends` the mark of the upgrade is removed too.
-pub(crate) async fn uncordon(ctx: &Context, through: &str, node: &str, ends: bool) -> Result<()> {
+/// Uncordons the node if `provision` cordoned it. With `ends`, its turn ends when its applications are back. Some of them
+/// may need this node.
+pub(crate) async fn uncordon(turn: NodeTurn<'_>, ends: bool) -> Result<()> {
+    let NodeTurn { ctx, through, node, .. } = turn;
+    let record = if ends { turn.record().await? } else { Record::default() };
+
+    marks::edit(ctx, through, node, &format!("uncordon {node}"), &Marks::uncordon).await?;
+    if !ends {
+        return Ok(());
+    }
+
+    turn.require_return(&record).await?;
+    end_turn(ctx, through, node).await
+}
+
+/// Removes all marks of a turn whose applications are back.
+pub(crate) async fn end_turn(ctx: &Context, through: &str, node: &str) -> Result<()> {
     let change = |marks: &mut Marks| {
-        marks.uncordon();
-        if ends {
-            marks.remove(UPGRADING_TO);
+        marks.end_turn();
+        marks.forget_applications();
+    };
+    marks::edit(ctx, through, node, &format!("end the turn of {node}"), &change).await
+}
+
+/// Returns the node of a failed turn or removal to service. While one of its applications is missing, their record stays,
+/// and the next turn waits for them.
+pub(crate) async fn cancel(ctx: &Context, through: &str, node: &str, undo: fn(&mut Marks)) -> Result<()> {
+    let turn = NodeTurn { ctx, through, node, notes: &|_| {} };
+    let are_back = match turn.record().await {
+        Ok(record) => matches!(turn.missing_after(0, &record).await, Ok(None)),
+        Err(_) => false,
+    };
+
+    let change = |marks: &mut Marks| {
+        undo(marks);
+        if are_back {
+            marks.forget_applications();
         }
     };
+    ctx.turns().records.remove(node);
     marks::edit(ctx, through, node, &format!("uncordon {node}"), &change).await
 }
 
@@ -48,11 +82,27 @@ pub(crate) async fn uncordon(ctx: &Context, through: &str, node: &str, ends: boo
 /// Errors: pods are left, and `unfinished` does not force their deletion. Then the cordon of `provision` is removed.
 pub(crate) async fn drain(ctx: &Context, action: &Drain, notes: Notes<'_>) -> Result<()> {
     let Drain { node, through, timeout_s, grace_s, unfinished } = action;
+    let turn = NodeTurn { ctx, through, node, notes };
     watches_resume(ctx, through, node, notes).await?;
+
+    if !ctx.turns().records.contains_key(node) {
+        resume(turn).await?;
+    }
+
+    let pods = to_evict(turn).await?;
+    if let Err(error) = turn.rehearse(&pods, false).await {
+        // After a lost connection the engine repeats this step, which needs the cordon.
+        if error.kind() != Kind::Failed {
+            return Err(error);
+        }
+        cancel(ctx, through, node, Marks::end_turn).await?;
+        return Err(error.hint(format!("{node} is schedulable again; run the same command again after the repair")));
+    }
+
     let force = *unfinished == Unfinished::Force;
-    let Some(error) = empty(ctx, through, node, *timeout_s, *grace_s, force).await? else { return Ok(()) };
+    let Some(error) = empty(turn, &pods, *timeout_s, *grace_s, force).await? else { return Ok(()) };
     // Nothing that runs on the node was changed yet, so the node can serve until the cause is removed.
-    uncordon(ctx, through, node, true).await.map_err(|e| {
+    cancel(ctx, through, node, Marks::end_turn).await.map_err(|e| {
         Error::unreachable("the API does not answer").source(e).hint(format!(
             "{node} stays cordoned: run the same command again when the API answers, or `kubectl uncordon {node}`"
         ))
@@ -65,15 +115,55 @@ pub(crate) async fn drain(ctx: &Context, action: &Drain, notes: Notes<'_>) -> Re
         .hint("run more replicas, allow one disruption in the budget, or reschedule pods without a controller yourself; or set upgrade.drain.unfinished = \"skip\" or \"force\""))
 }
 
-/// Evicts the pods of a node that leaves the cluster. If pods are left, the node stays in the cluster, and the
-/// cordon of `provision` is removed.
+/// Records the applications of a node that an earlier run has cordoned. The step may also be repeated after it has
+/// cancelled the turn and lost the reply, so this sets the cordon again.
+async fn resume(turn: NodeTurn<'_>) -> Result<()> {
+    let NodeTurn { ctx, through, node, .. } = turn;
+    let mut record = turn.measure().await?;
+    record.include(turn.record().await?, true);
+
+    let change = |marks: &mut Marks| {
+        marks.cordon(&ctx.inventory.version_name());
+        marks.record_applications(&record);
+    };
+    marks::edit(ctx, through, node, &format!("resume the turn of {node}"), &change).await?;
+    ctx.turns().records.insert(node.to_owned(), record);
+    Ok(())
+}
+
+/// Evicts the pods of a node that leaves the cluster. If pods are left or do not start elsewhere, the node stays in the
+/// cluster, and the cordon of `provision` is removed.
 pub(crate) async fn evacuate(ctx: &Context, through: &str, action: &Evacuate, notes: Notes<'_>) -> Result<()> {
     let Evacuate { node, timeout_s, grace_s, unfinished } = action;
-    marks::edit(ctx, through, node, &format!("cordon the leaving {node}"), &Marks::leave).await?;
+    let turn = NodeTurn { ctx, through, node, notes };
+    let record = begin_removal(turn).await?;
     watches_resume(ctx, through, node, notes).await?;
+
     let force = *unfinished == Unfinished::Force;
-    let Some(error) = empty(ctx, through, node, *timeout_s, *grace_s, force).await? else { return Ok(()) };
-    stay(ctx, through, node).await.map_err(|e| Error::unreachable("the API does not answer").source(e))?;
+    let moved = async {
+        let pods = to_evict(turn).await?;
+        turn.rehearse(&pods, true).await?;
+        match empty(turn, &pods, *timeout_s, *grace_s, force).await? {
+            None => turn.require_return(&record).await.map(|()| None),
+            blocked => Ok(blocked),
+        }
+    };
+
+    let error = match moved.await {
+        Ok(Some(blocked)) => blocked,
+        Ok(None) => {
+            let attempted = format!("record that the applications of {node} are back");
+            return marks::edit(ctx, through, node, &attempted, &Marks::forget_applications).await;
+        }
+        Err(error) if error.kind() == Kind::Failed => {
+            cancel(ctx, through, node, Marks::stay).await?;
+            return Err(error.hint(format!("{node} stays in the cluster and is schedulable again")));
+        }
+        Err(error) => return Err(error),
+    };
+    cancel(ctx, through, node, Marks::stay)
+        .await
+        .map_err(|e| Error::unreachable("the API does not answer").source(e))?;
     Err(error
         .hint(format!("{node} stays in the cluster and is schedulable again; the evicted pods run on other nodes"))
         .hint("run more replicas, allow one disruption in the budget, or reschedule pods without a controller yourself, then run the command again; or set upgrade.drain.unfinished = \"force\""))
@@ -91,24 +181,35 @@ async fn watches_resume(ctx: &Context, through: &str, node: &str, notes: Notes<'
     wait.execute(ctx, through, &|_| {}).await.or_else(|e| if e.kind() == Kind::Failed { Ok(()) } else { Err(e) })
 }
 
-/// Undoes the cordon of [`evacuate`].
-async fn stay(ctx: &Context, through: &str, node: &str) -> Result<()> {
-    marks::edit(ctx, through, node, &format!("cancel the removal of {node}"), &Marks::stay).await
+/// Cordons a node that leaves, and records the applications that must move.
+async fn begin_removal(turn: NodeTurn<'_>) -> Result<Record> {
+    let NodeTurn { ctx, through, node, .. } = turn;
+    turn.wait_for_earlier_turns(&availability::list(ctx, through, node).await?).await?;
+
+    let mut record = turn.measure().await?;
+    record.include(turn.record().await?, true);
+    record.0.retain(|entry| !entry.is_daemon());
+
+    let change = |marks: &mut Marks| {
+        marks.leave();
+        marks.record_applications(&record);
+    };
+    marks::edit(ctx, through, node, &format!("cordon the leaving {node}"), &change).await?;
+    Ok(record)
 }
 
 /// Drains the node. `Some` is the error when pods are left: it lists these pods, and the
 /// budgets that allow no disruption.
 async fn empty(
-    ctx: &Context,
-    through: &str,
-    node: &str,
+    turn: NodeTurn<'_>,
+    pods: &[Pod],
     timeout_s: u64,
     grace_s: Option<u32>,
     force: bool,
 ) -> Result<Option<Error>> {
+    let NodeTurn { ctx, through, node, .. } = turn;
     // Test pods that an earlier run kept for inspection have no controller, so they would block the drain.
-    let own = format!("{VERIFY_NAMESPACE}/");
-    if left(ctx, through, node).await.unwrap_or_default().iter().any(|pod| pod.starts_with(&own)) {
+    if pods.iter().any(|pod| pod.namespace == VERIFY_NAMESPACE) {
         network::namespace::remove(ctx, through).await?;
     }
     let grace = grace_s.map(|s| format!("--grace-period={s}"));
@@ -129,10 +230,8 @@ async fn empty(
     let mut command = with(timeout_s, bare.as_slice());
     let (output, left, is_cut) = loop {
         let output = ctx.run(through, &command).await?;
-        if output.ok() {
-            return Ok(None);
-        }
-        let left = left(ctx, through, node).await?;
+
+        let left = left(turn, pods, output.ok()).await?;
         if left.is_empty() {
             return Ok(None);
         }
@@ -159,8 +258,19 @@ async fn empty(
     Ok(Some(error))
 }
 
-/// The pods on the node that a drain still has to evict.
-async fn left(ctx: &Context, through: &str, node: &str) -> Result<Vec<String>> {
-    let answer = ctx.probe(through, pods_probe(node)).await?;
-    movable_pods(&answer).map_err(|e| Error::failed(format!("failed to list the pods of {node}")).on(through).source(e))
+/// The pods that a drain of the node ends.
+async fn to_evict(turn: NodeTurn<'_>) -> Result<Vec<Pod>> {
+    let (api, path) = (turn.ctx.api(turn.through)?, pods_of_node(turn.node));
+    let pods: Vec<Pod> = turn.ctx.patiently().until(|| api.list(&path)).await?;
+    Ok(pods.into_iter().filter(Pod::is_evicted).collect())
+}
+
+/// The names of the pods that the drain of `evicted` has left. A new pod is not one of them when it ignores the cordon, or
+/// when it came after a complete drain.
+async fn left(turn: NodeTurn<'_>, evicted: &[Pod], is_complete: bool) -> Result<Vec<String>> {
+    let mut pods = to_evict(turn).await?;
+    pods.retain(|pod| {
+        evicted.iter().any(|old| old.uid == pod.uid) || !(is_complete || pod.placement.tolerates_cordon())
+    });
+    Ok(pods.iter().map(Pod::full_name).collect())
 }

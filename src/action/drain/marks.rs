@@ -5,7 +5,8 @@ use serde_json::{Map, Value};
 
 use crate::action::execute::context::Context;
 use crate::cluster::api::Resource;
-use crate::cluster::kubeadm::{CORDONED_BY, LEAVING, MARK_PREFIX, UPGRADING_TO};
+use crate::cluster::kubeadm::{CORDONED_BY, DISTURBED, LEAVING, MARK_PREFIX, UPGRADING_TO};
+use crate::cluster::state::disturbed::Record;
 use crate::core::error::{Error, Result};
 
 /// The parts of a node object that a turn changes.
@@ -15,11 +16,11 @@ pub(crate) struct Marks {
 }
 
 impl Marks {
-    pub(crate) fn set(&mut self, name: &str, value: &str) {
+    fn set(&mut self, name: &str, value: &str) {
         self.annotations.insert(format!("{MARK_PREFIX}{name}"), value.into());
     }
 
-    pub(crate) fn remove(&mut self, name: &str) -> Option<Value> {
+    fn remove(&mut self, name: &str) -> Option<Value> {
         self.annotations.remove(&format!("{MARK_PREFIX}{name}"))
     }
 
@@ -36,6 +37,19 @@ impl Marks {
         if self.remove(CORDONED_BY).is_some() {
             self.is_cordoned = false;
         }
+    }
+
+    pub(crate) fn record_applications(&mut self, record: &Record) {
+        self.set(DISTURBED, &record.text());
+    }
+
+    pub(crate) fn forget_applications(&mut self) {
+        self.remove(DISTURBED);
+    }
+
+    pub(crate) fn end_turn(&mut self) {
+        self.uncordon();
+        self.remove(UPGRADING_TO);
     }
 
     /// Begins a removal. The record of an earlier run stays.

@@ -10,7 +10,9 @@ use tokio::time::Instant;
 
 use super::backup_data::BackupData;
 use crate::backup::Backup;
+use crate::cluster::api::Application;
 use crate::cluster::kubeadm::NodeObject;
+use crate::cluster::state::disturbed::Record;
 use crate::core::error::{Error, Kind, Result};
 use crate::core::{Blob, Digest, Event, NullSink, Sink};
 use crate::host::{Answer, Command, FileSpec, Host, Output, Probe, Script};
@@ -46,7 +48,18 @@ pub struct Context {
     pub(crate) named_images: tokio::sync::OnceCell<BTreeSet<String>>,
     /// The repository in which `bundle push` puts each blob.
     pub(crate) repositories: BTreeMap<Digest, String>,
+    /// Shared by all plans of an operation.
+    pub(crate) turns: Arc<Mutex<Turns>>,
     signed: Mutex<Signed>,
+}
+
+/// The turns of one operation.
+#[derive(Default)]
+pub(crate) struct Turns {
+    /// By node, its applications before its turn.
+    pub records: BTreeMap<String, Record>,
+    /// The applications that were evicted, and are back.
+    pub moved: BTreeSet<Application>,
 }
 
 /// Certificates in PEM, by host and file.
@@ -74,6 +87,7 @@ impl Context {
             behind: Default::default(),
             named_images: Default::default(),
             repositories: BTreeMap::new(),
+            turns: Arc::default(),
             signed: Mutex::default(),
         }
     }
@@ -93,6 +107,10 @@ impl Context {
     /// The certificates that steps of this run signed for later steps.
     pub(crate) fn signed(&self) -> MutexGuard<'_, Signed> {
         self.signed.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn turns(&self) -> MutexGuard<'_, Turns> {
+        self.turns.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The host with this name.

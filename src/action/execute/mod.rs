@@ -25,6 +25,7 @@ pub use super::restore::execute::older_workloads;
 pub(crate) use super::settings::execute::restart_kubelet;
 pub(crate) use ca::{Ca, content};
 pub(crate) use cluster::kubectl;
+pub(crate) use context::Turns;
 pub use context::{Context, RestoreSource};
 pub(crate) use etcd_util::snapshot_script;
 pub use program::Program;

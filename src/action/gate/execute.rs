@@ -6,11 +6,14 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::time::Instant;
 
+use crate::action::drain::applications::NodeTurn;
 use crate::action::execute::cluster::UPGRADE_PAUSE;
 use crate::action::execute::context::Context;
 use crate::action::{Gate, Notes, WaitGates, drain, kept_path, upgrade};
 use crate::cluster::api::{Pod, Resource};
-use crate::cluster::kubeadm::{NodeObject, UPGRADING_TO};
+use crate::cluster::forecast::is_exempt;
+use crate::cluster::kubeadm::{DISTURBED, NodeObject, UPGRADING_TO};
+use crate::cluster::state::disturbed::Record;
 use crate::cluster::state::{node_objects, nodes_probe, plain_version};
 use crate::core::StepNote;
 use crate::core::error::{Context as _, Error, FailedCommand, Result};
@@ -21,7 +24,8 @@ use crate::inventory::GateCheck;
 /// The time limit of one check.
 const ANSWER: Duration = Duration::from_secs(30);
 
-/// Waits until all workers of the wave and all gates are healthy for `soak_s` seconds, then uncordons the workers.
+/// Waits until all workers of the wave and all gates are healthy for `soak_s` seconds, and until their applications are
+/// back. Then ends their turns.
 ///
 /// Errors: they are not healthy within `timeout_s` seconds. The workers were rolled back, or the error says why not.
 pub(crate) async fn pass(
@@ -37,13 +41,27 @@ pub(crate) async fn pass(
     let (soak_s, timeout_s, gates) = (wave.soak_s, wave.timeout_s, wave.gates.clone());
     let wait = WaitGates { nodes: nodes.iter().map(|name| (*name).to_owned()).collect(), soak_s, timeout_s, gates };
     if let Err(error) = soak(ctx, host, &wait, Some(&wave.version), notes).await {
-        return Err(all_back(ctx, host, &nodes, wave, error).await);
+        let message = format!("{} was not healthy {timeout_s} s after its upgrade: {error}", nodes.join(", "));
+        return Err(all_back(ctx, host, &nodes, wave, Error::failed(message).on(host).source(error)).await);
     }
+
+    for node in &nodes {
+        let turn = NodeTurn { ctx, through: host, node, notes };
+        let Some(shortfall) = turn.missing_after(timeout_s, &turn.record().await?).await? else { continue };
+
+        let error = turn.not_back(&shortfall).await;
+        return Err(if shortfall.is_caused_by(&nodes) {
+            all_back(ctx, host, &nodes, wave, error).await
+        } else {
+            error
+        });
+    }
+
     let ends = nodes.into_iter().map(|node| async move {
         // The upgrade cannot be rolled back any more, and a later change must not roll back to these files.
         let kept = Command::new(["rm", "-f", "--", &kept_path(&wave.version)]);
         ctx.must(node, kept, "remove the binaries kept for rollback").await?;
-        drain::execute::uncordon(ctx, host, node, true).await
+        drain::execute::end_turn(ctx, host, node).await
     });
     // The connection to a host limits how many commands run there.
     join_all(ends).await.into_iter().collect()
@@ -88,11 +106,7 @@ pub(super) async fn soak(
     }
 }
 
-async fn all_back(ctx: &Context, host: &str, nodes: &[&str], wave: &Gate, error: Error) -> Error {
-    let mut error =
-        Error::failed(format!("{} was not healthy {} s after its upgrade: {error}", nodes.join(", "), wave.timeout_s))
-            .on(host)
-            .source(error);
+async fn all_back(ctx: &Context, host: &str, nodes: &[&str], wave: &Gate, mut error: Error) -> Error {
     for node in nodes {
         error = upgrade::execute::back(ctx, host, node, &wave.version, error).await;
     }
@@ -108,7 +122,10 @@ async fn check(ctx: &Context, host: &str, wave: &WaitGates, version: Option<&str
             return Err(Error::failed(format!("{name} is not Ready{at}")));
         }
     }
-    join_all(wave.nodes.iter().map(|name| system_pods(ctx, host, name))).await.into_iter().collect::<Result<()>>()?;
+    join_all(wave.nodes.iter().filter_map(|name| objects.get(name)).map(|object| system_pods(ctx, host, object)))
+        .await
+        .into_iter()
+        .collect::<Result<()>>()?;
     for gate in &wave.gates {
         let named = |e: Error| Error::failed(format!("gate {} did not pass", gate.name)).source(e);
         match gate.check() {
@@ -120,11 +137,23 @@ async fn check(ctx: &Context, host: &str, wave: &WaitGates, version: Option<&str
     Ok(())
 }
 
-/// Checks that the pods of kube-system on the node are ready.
-async fn system_pods(ctx: &Context, host: &str, node: &str) -> Result<()> {
+/// Checks that the pods of kube-system on the node are ready, except those that did not serve before its turn. A new
+/// kube-proxy arrives before the turn, so it is never excused.
+async fn system_pods(ctx: &Context, host: &str, object: &NodeObject) -> Result<()> {
+    let node = &object.name;
+    let stored = object.marks.contains_key(DISTURBED).then(|| Record::of(object)).transpose()?;
+    let record = stored.or_else(|| ctx.turns().records.get(node).cloned());
+    let is_excused = |pod: &Pod| {
+        let application = pod.application();
+        let was_broken =
+            |record: &Record| record.entry(&application).map_or(pod.is_evicted(), |entry| entry.ready == 0);
+        application.name != "kube-proxy"
+            && (record.as_ref().is_some_and(was_broken) || is_exempt(&ctx.inventory, &application))
+    };
+
     let path = Resource::PODS.within("kube-system").fields(&format!("spec.nodeName={node}"));
     let mut pods: Vec<Pod> = ctx.api(host)?.list(&path).await?;
-    pods.retain(|pod| !pod.is_ready && !pod.has_ended);
+    pods.retain(|pod| !pod.is_ready && !pod.has_ended && !is_excused(pod));
     if pods.is_empty() {
         return Ok(());
     }

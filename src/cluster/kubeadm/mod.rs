@@ -40,8 +40,8 @@ pub use kept_arguments::{ETCD_DIRECTORIES, KeptArguments};
 pub(crate) use members::host_of;
 pub use members::{Left, Member, Members};
 pub use parse::{
-    CORDONED_BY, EtcdHealth, EtcdMember, EtcdStatus, LEAVING, MARK_PREFIX, NodeObject, UPGRADING_TO, certificate_key,
-    etcd_health, etcd_members, etcd_status, nodes, token,
+    CORDONED_BY, DISTURBED, EtcdHealth, EtcdMember, EtcdStatus, LEAVING, MARK_PREFIX, NodeObject, UPGRADING_TO,
+    certificate_key, etcd_health, etcd_members, etcd_status, nodes, token,
 };
 pub use pki::{ApiServer, admin_kubeconfig, ca_hash, certificate_credentials, login_credentials, with_user};
 pub use quorum::{MemberState, Quorum, member_state, quorum, voters};

@@ -18,6 +18,8 @@ pub const CORDONED_BY: &str = "cordoned-by";
 pub const UPGRADING_TO: &str = "upgrading-to";
 /// Set on a node that is being removed. The value shows whether provision cordoned the node.
 pub const LEAVING: &str = "leaving";
+/// Set on a node until the applications that its turn disturbs are as ready as before.
+pub const DISTURBED: &str = "disturbed";
 
 /// A node object.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

@@ -48,7 +48,7 @@ fn case(query: Query) -> (Reader, &'static str) {
         ),
         Query::Nodes => (|a| node_objects(a).is_ok(), r#"{"items":[]}"#),
         Query::PlaceCertificates => (pki::is_placed, ""),
-        Query::Api => (|a| movable_pods(a).is_ok(), r#"{"items":[]}"#),
+        Query::Api => (|a| upgrade::movable_pods(a).is_ok(), r#"{"items":[]}"#),
         Query::Release => (|a| addons::is_released(a, "a"), r#"[{"status":"deployed","description":"a"}]"#),
         Query::RemovedApis => (|a| crate::cluster::forecast::removed_apis(a, 36).is_some(), "end"),
         Query::Resolver => (|a| Resolver::read(a).is_ok(), "file=/etc/resolv.conf"),
@@ -122,5 +122,5 @@ fn failed_script_empty_output_and_missing_field_are_never_a_known_state() {
 
 #[test]
 fn pod_with_a_missing_field_is_an_error_and_not_omitted_from_a_drain() {
-    assert!(movable_pods(&Answer::printed(r#"{"items":[{"metadata":{"name":"web"}}]}"#)).is_err());
+    assert!(upgrade::movable_pods(&Answer::printed(r#"{"items":[{"metadata":{"name":"web"}}]}"#)).is_err());
 }

@@ -2,10 +2,9 @@
 
 use std::net::IpAddr;
 
-use super::upgrade::movable_pods;
 use super::{members_of_etcd, node_objects};
 use crate::cluster::api::{Pod, items};
-use crate::cluster::kubeadm::{LEAVING, names_endpoint};
+use crate::cluster::kubeadm::{DISTURBED, LEAVING, names_endpoint};
 use crate::host::{Answer, Probe, Query};
 
 /// The probe for kubeadm's ClusterStatus, on a control plane. kubeadm before 1.22 keeps the endpoints of all control
@@ -21,7 +20,8 @@ pub(crate) fn kubeadm_status(answer: &Answer) -> Option<&str> {
     answer.output().ok()
 }
 
-/// Whether the node is cordoned and has no pods left to evict, or has no node object.
+/// Whether the node is cordoned and its applications are back, or it has no node object. A pod that tolerates the cordon
+/// may have returned to it.
 pub(crate) fn is_evacuated(answers: &[Answer], name: &str) -> bool {
     let [nodes, pods] = answers else { return false };
     node_objects(nodes).is_ok_and(|nodes| match nodes.iter().find(|n| n.name == name) {
@@ -29,7 +29,9 @@ pub(crate) fn is_evacuated(answers: &[Answer], name: &str) -> bool {
         Some(node) => {
             node.unschedulable
                 && node.marks.contains_key(LEAVING)
-                && movable_pods(pods).is_ok_and(|pods| pods.is_empty())
+                && !node.marks.contains_key(DISTURBED)
+                && items::<Pod>(pods)
+                    .is_ok_and(|pods| pods.iter().all(|pod| !pod.is_evicted() || pod.placement.tolerates_cordon()))
         }
     })
 }

@@ -5,6 +5,7 @@ pub(crate) mod addons;
 #[cfg(test)]
 mod answers_tests;
 pub(crate) mod cluster;
+pub(crate) mod disturbed;
 pub(crate) mod dns;
 pub mod effects;
 pub(crate) mod etcd;
@@ -68,5 +69,4 @@ pub use serving::{Approval, Kubelet, Serving, serving_probe};
 pub use system::{ModuleState, module_probe, module_state};
 pub use unmanaged::{SiteBalancer, Unmanaged, unmanaged, unmanaged_probe};
 pub use upgrade::{UpgradeState, is_marked, plain_version, upgrade_probe, upgrade_state};
-pub(crate) use upgrade::{movable_pods, pods_probe};
 pub use workloads::{Workload, Workloads};

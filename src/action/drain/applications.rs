@@ -1,0 +1,155 @@
+//! What served before a turn serves after it: the waits that end a turn, and the checks before the next one.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::marks;
+use super::readiness::{Shortfall, last_event, measure, shortfall};
+use crate::action::Notes;
+use crate::action::execute::api::Wait;
+use crate::action::execute::context::Context;
+use crate::cluster::api::{Api, Pod};
+use crate::cluster::forecast::{Rehearsal, Scope, is_exempt};
+use crate::cluster::kubeadm::{CORDONED_BY, DISTURBED, LEAVING, NodeObject};
+use crate::cluster::state::cluster::{node_objects, node_probe};
+use crate::cluster::state::disturbed::{Entry, Record, how_to_forget};
+use crate::core::error::{Error, Kind, Result};
+use crate::core::escape::shell_quote;
+
+/// Any change of a workload ends the back-off of its controller.
+const RETRY: &str = "annotate --overwrite deployments,statefulsets --all retried=$(date +%s)";
+
+/// The turn of one node.
+#[derive(Clone, Copy)]
+pub(crate) struct NodeTurn<'a> {
+    pub ctx: &'a Context,
+    /// The control plane that sends the requests.
+    pub through: &'a str,
+    pub node: &'a str,
+    pub notes: Notes<'a>,
+}
+
+impl<'a> NodeTurn<'a> {
+    fn api(self) -> Result<Api<'a>> {
+        self.ctx.api(self.through)
+    }
+
+    /// How ready the applications of the node are now.
+    pub(super) async fn measure(self) -> Result<Record> {
+        let api = self.api()?;
+        self.ctx.patiently().until(|| measure(api, self.node)).await
+    }
+
+    /// The record of this run, or else the one that an earlier run left on the node.
+    pub(crate) async fn record(self) -> Result<Record> {
+        if let Some(record) = self.ctx.turns().records.get(self.node) {
+            return Ok(record.clone());
+        }
+
+        let read = || async move { node_objects(&self.ctx.probe(self.through, node_probe(self.node)).await?) };
+        let objects = self.ctx.patiently().until(read).await.map_err(|error| error.on(self.through))?;
+        objects.first().map_or(Ok(Record::default()), Record::of)
+    }
+
+    /// Rehearses the drain of these pods again, because the cluster may have changed since the plan. A webhook whose own
+    /// pod has just moved gets some time.
+    pub(super) async fn rehearse(self, pods: &[Pod], leaves: bool) -> Result<()> {
+        let Self { ctx, node, .. } = self;
+        let leaving = BTreeSet::from_iter(leaves.then(|| node.to_owned()));
+        let scope = Scope { waves: [(node.to_owned(), 0)].into(), leaving, ..Scope::default() };
+        let rehearsal = &Rehearsal { inv: &ctx.inventory, api: self.api()?, hosts: &ctx.hosts, scope: &scope };
+
+        let attempt = || async move {
+            let refusal =
+                rehearsal.of_node(pods).await?.refusal(&format!("{node} is not drained, because of applications"));
+            refusal.map_or(Ok(()), |error| Err(error.with_kind(Kind::Failed)))
+        };
+        ctx.patiently().noting(self.notes).until(attempt).await
+    }
+
+    /// Waits for the applications of the turns that an earlier run did not end.
+    pub(super) async fn wait_for_earlier_turns(self, objects: &[NodeObject]) -> Result<()> {
+        for other in objects {
+            let has = |mark| other.marks.contains_key(mark);
+            let is_back = other.ready && !has(CORDONED_BY) && !has(LEAVING);
+            if !has(DISTURBED)
+                || !is_back
+                || other.name == self.node
+                || self.ctx.turns().records.contains_key(&other.name)
+            {
+                continue;
+            }
+
+            let (earlier, record) = (NodeTurn { node: &other.name, ..self }, Record::of(other)?);
+            earlier.require_return(&record).await?;
+            let attempted = format!("record that the applications of {} are back", other.name);
+            marks::edit(self.ctx, self.through, &other.name, &attempted, &|marks| marks.forget_applications()).await?;
+            self.ctx.turns().records.insert(other.name.clone(), record);
+        }
+        Ok(())
+    }
+
+    /// Waits until the applications are back.
+    ///
+    /// Errors: one is not back after `upgrade.gate_timeout_s`.
+    pub(super) async fn require_return(self, record: &Record) -> Result<()> {
+        match self.missing_after(self.ctx.inventory.upgrade.gate_timeout_s, record).await? {
+            Some(shortfall) => Err(self.not_back(&shortfall).await),
+            None => Ok(()),
+        }
+    }
+
+    /// The first application that is not back within this time.
+    pub(crate) async fn missing_after(self, limit_s: u64, record: &Record) -> Result<Option<Shortfall>> {
+        let (api, wait) = (self.api()?, Wait::seconds(limit_s).noting(self.notes));
+        let mut by_namespace: BTreeMap<&str, Vec<&Entry>> = BTreeMap::new();
+        for entry in
+            record.0.iter().filter(|entry| entry.ready > 0 && !is_exempt(&self.ctx.inventory, &entry.application))
+        {
+            by_namespace.entry(&entry.application.namespace).or_default().push(entry);
+        }
+
+        for (namespace, entries) in &by_namespace {
+            let attempt = || async move {
+                let missing = shortfall(self.ctx, api, self.node, namespace, entries).await?;
+                missing.map_or(Ok(()), |shortfall| Err(Error::failed(shortfall.summary())))
+            };
+            // The last error may be that of the API, and not that of an application.
+            if let Err(error) = wait.until(attempt).await {
+                if error.kind() != Kind::Failed {
+                    return Err(error);
+                }
+                if let Some(missing) = shortfall(self.ctx, api, self.node, namespace, entries).await? {
+                    return Ok(Some(missing));
+                }
+            }
+        }
+
+        let moved = by_namespace.values().flatten().filter(|entry| !entry.is_daemon());
+        self.ctx.turns().moved.extend(moved.map(|entry| entry.application.clone()));
+        Ok(None)
+    }
+
+    /// The error for an application that did not return.
+    pub(crate) async fn not_back(self, shortfall: &Shortfall) -> Error {
+        let (node, application) = (self.node, &shortfall.application);
+        let event = match self.api() {
+            Ok(api) => last_event(api, shortfall).await,
+            Err(error) => Err(error),
+        };
+        let event = event.map_or("unknown".to_owned(), |event| event.unwrap_or_else(|| "none".to_owned()));
+
+        let mut message = format!("{} after the turn of {node}; no further node was changed", shortfall.summary());
+        if let Some(pod) = shortfall.waiting.first() {
+            message += &format!("\n  pod {}: {}", pod.full_name(), pod.problem.as_deref().unwrap_or("not ready"));
+        }
+
+        let mut error = Error::failed(format!("{message}\n  last event: {event}")).hint(
+            "repair the application, then run the same command again: it waits for the application, and continues",
+        );
+        if shortfall.waiting.is_empty() {
+            let namespace = shell_quote(&application.namespace);
+            error = error.hint(format!("controllers retry a refused pod after up to 17 minutes, or at once after `kubectl -n {namespace} {RETRY}`"));
+        }
+        error.hint(format!("{}, or add \"{application}\" to upgrade.exempt", how_to_forget(node)))
+    }
+}

@@ -1,0 +1,76 @@
+//! The applications that the turn of a node disturbs. Their record is an annotation of the node, so that it survives a
+//! kill and reaches the next operator. Pure.
+
+use serde::{Deserialize, Serialize};
+
+use crate::cluster::api::{Application, Pod};
+use crate::cluster::kubeadm::{DISTURBED, MARK_PREFIX, NodeObject};
+use crate::core::error::{Error, Result};
+
+/// The applications of one node.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Record(pub Vec<Entry>);
+
+/// How ready an application was before the turn.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Entry {
+    pub application: Application,
+    /// Its ready pods on all nodes. Of a DaemonSet, only the pod of this node counts.
+    pub ready: usize,
+    /// Those of them on this node.
+    pub here: usize,
+}
+
+impl Entry {
+    /// Whether its pod stays on the node.
+    #[must_use]
+    pub fn is_daemon(&self) -> bool {
+        self.application.kind == "DaemonSet"
+    }
+
+    /// Whether the pod counts for this entry of the record of `node`.
+    #[must_use]
+    pub fn has(&self, pod: &Pod, node: &str) -> bool {
+        (!self.is_daemon() || pod.node == node) && pod.application() == self.application
+    }
+}
+
+impl Record {
+    /// The record of a node, which is empty outside its turn.
+    pub fn of(node: &NodeObject) -> Result<Self> {
+        let Some(text) = node.marks.get(DISTURBED) else { return Ok(Self::default()) };
+        serde_json::from_str(text).map_err(|_| {
+            let message = format!("the record of the applications of {} is unreadable", node.name);
+            Error::failed(message).hint(how_to_forget(&node.name))
+        })
+    }
+
+    /// The value of the annotation.
+    #[must_use]
+    pub fn text(&self) -> String {
+        serde_json::json!(self).to_string()
+    }
+
+    #[must_use]
+    pub fn entry(&self, application: &Application) -> Option<&Entry> {
+        self.0.iter().find(|entry| entry.application == *application)
+    }
+
+    /// Takes the higher numbers of an earlier record, because the pods that its turn evicted may still be missing. A record
+    /// of the same node also adds the applications that have left it.
+    pub fn include(&mut self, earlier: Self, is_of_same_node: bool) {
+        for old in earlier.0.into_iter().filter(|old| is_of_same_node || !old.is_daemon()) {
+            match self.0.iter_mut().find(|entry| entry.application == old.application) {
+                Some(entry) => entry.ready = entry.ready.max(old.ready),
+                None if is_of_same_node => self.0.push(old),
+                None => {}
+            }
+        }
+    }
+}
+
+/// The way out that leaves an approved plan valid.
+#[must_use]
+pub fn how_to_forget(node: &str) -> String {
+    format!("to continue without waiting, run `kubectl annotate node {node} {MARK_PREFIX}{DISTURBED}-`")
+}
