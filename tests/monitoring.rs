@@ -194,6 +194,7 @@ fn status() -> Status {
     };
     let file = BTreeMap::from([("/etc/kubernetes/pki/apiserver.crt".to_owned(), 1_927_843_200)]);
     Status {
+        dead_extensions: Vec::new(),
         outage: None,
         components: Vec::new(),
         unfinished: Vec::new(),

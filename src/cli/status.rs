@@ -4,8 +4,10 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use chrono::{SecondsFormat, Utc};
+use futures::future::OptionFuture;
 
 use super::shared::{Global, load, write_whole};
+use crate::cluster::api::Api;
 use crate::cluster::facts::Facts;
 use crate::core::Event;
 use crate::core::error::{Context as _, Error, Kind, Result};
@@ -16,7 +18,7 @@ use crate::inventory::Inventory;
 use crate::ops::{FACTS, Triage, causes};
 use crate::plan::Observations;
 use crate::report::Format;
-use crate::status::{LastOperation, Status, StatusInput, estate, html, metrics, questions, text};
+use crate::status::{LastOperation, Status, StatusInput, dead_extensions, estate, html, metrics, questions, text};
 
 /// Prints the status of the cluster. Returns exit code 1 when a host cannot be reached, is not a member, is not Ready,
 /// or has a fault, and when a component is broken.
@@ -85,7 +87,10 @@ pub(super) async fn of_facts(
     facts: &Facts,
     global: &Global,
 ) -> Result<(Status, Vec<Error>)> {
-    let observed = triage.observe(questions(inv, facts), global.hosts_at_once(inv)).await;
+    let api_host = facts.api_host.as_ref().and_then(|name| triage.hosts.get(name));
+    let extensions = OptionFuture::from(api_host.map(|host| dead_extensions(Api(&**host))));
+    let (observed, extensions) =
+        tokio::join!(triage.observe(questions(inv, facts), global.hosts_at_once(inv)), extensions);
     let mut errors = triage.errors;
     let answers = observed.unwrap_or_else(|e| {
         errors.push(e);
@@ -105,7 +110,7 @@ pub(super) async fn of_facts(
         last,
         checked_at: Utc::now().to_rfc3339_opts(SecondsFormat::Secs, true),
     });
-    Ok((status, errors))
+    Ok((Status { dead_extensions: extensions.unwrap_or_default(), ..status }, errors))
 }
 
 /// The outcome of the last operation, from the newest journal of the cluster on this machine.

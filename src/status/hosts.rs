@@ -7,6 +7,7 @@ use serde::Serialize;
 use super::backups::{Backups, backups};
 use super::input::StatusInput;
 use super::installed::lacking;
+use super::pod_starts::obstacles;
 use crate::cluster::facts::{Facts, HostFacts};
 use crate::cluster::kubeadm::{NodeObject, UPGRADING_TO, days_left};
 use crate::cluster::state::effects::{effects_probe, faults};
@@ -251,6 +252,7 @@ pub(super) fn with_faults(seen: &StatusInput<'_>, hosts: &mut [HostRow]) {
         }
         if let Some(host) = seen.facts.hosts.get(&row.name) {
             row.faults.extend(host.unreadable.clone());
+            row.faults.extend(obstacles(seen, &row.name));
             row.faults.extend(host.state.lost_certificate.then(|| "the certificate of its kubelet is gone".into()));
             // Every member has the certificate of the CA.
             let has_none = row.state == "member" && host.certificates.all.is_empty();

@@ -41,6 +41,7 @@ pub fn html(status: &Status) -> Result<String> {
         .iter()
         .flat_map(|outage| [("Cause", outage.cause.clone()), ("Next", outage.next.clone())])
         .collect();
+    facts.extend(status.dead_extensions.iter().map(|words| ("Extension of the API", words.clone())));
     facts.extend(status.unfinished.iter().map(|words| ("Unfinished", words.clone())));
     facts.extend([("API", status.api_words()), ("Kubernetes", status.version_words()), ("etcd", status.etcd_words())]);
     facts.extend(status.space_words().into_iter().map(|words| ("etcd space", words)));

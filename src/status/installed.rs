@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::input::StatusInput;
+use super::pod_starts::sandbox_probes;
 use crate::cluster::facts::Facts;
 use crate::cluster::state::{ETCD_UNIT, Membership};
 use crate::host::{Answer, Probe};
@@ -30,7 +31,8 @@ pub(super) fn installed_probes(inv: &Inventory, facts: &Facts, node: &Node) -> B
         return BTreeSet::new();
     }
     let units = installed_units(inv, node).into_iter().map(|unit| Probe::Unit(unit.into()));
-    installed_files(inv, node).iter().map(|path| listing(path).0).chain(units).collect()
+    let sandbox = sandbox_probes().into_iter().filter(|_| node.role != Role::Etcd);
+    installed_files(inv, node).iter().map(|path| listing(path).0).chain(units).chain(sandbox).collect()
 }
 
 /// A sentence for each file and unit. A host that gave no answers is among the errors of the status.

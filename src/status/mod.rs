@@ -12,6 +12,7 @@ mod metrics;
 mod model;
 mod outage;
 mod picture;
+mod pod_starts;
 mod questions;
 mod space;
 #[cfg(test)]
@@ -28,6 +29,7 @@ pub use input::{LastOperation, StatusInput};
 pub use metrics::metrics;
 pub use model::{Etcd, LeastCertificate, Status};
 pub use outage::Outage;
+pub use pod_starts::dead_extensions;
 pub use questions::questions;
 pub use space::Space;
 pub use text::text;

@@ -63,6 +63,9 @@ pub struct Status {
     pub hosts: Vec<HostRow>,
     /// The addons of kubeadm, the manifests, the components of the platform and the charts, in the order of installation.
     pub components: Vec<ComponentRow>,
+    /// The result of [`super::dead_extensions`]. They may belong to a tenant, so they only need attention.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub dead_extensions: Vec<String>,
     /// Nodes of the cluster that are not in the inventory.
     pub not_in_inventory: Vec<String>,
     /// Differences from the inventory that `apply` does not change.
@@ -170,6 +173,7 @@ impl Status {
             last_operation: seen.last,
             hosts,
             components,
+            dead_extensions: Vec::new(),
             not_in_inventory,
             drift,
             errors: seen.errors,
@@ -189,6 +193,7 @@ impl Status {
         } else if !api
             || !etcd
             || !self.drift.is_empty()
+            || !self.dead_extensions.is_empty()
             || !self.unfinished.is_empty()
             || parts.any(|health| health != Health::Healthy)
         {

@@ -74,6 +74,7 @@ pub fn text(status: &Status, all: bool) -> String {
             let _ = writeln!(out, "{} {}: {words}{note}", mark(row.health), row.label());
         }
     }
+    out.extend(status.dead_extensions.iter().map(|words| format!("! {words}\n")));
     let most = if all { usize::MAX } else { FOUND };
     if !status.drift.is_empty() {
         let _ = writeln!(out, "\ndiffers from the inventory, and `provision apply` does not change it:");

@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::namespace::new_namespace;
+use super::namespace::{new_namespace, remove};
 use super::test_pods::{create, pod};
 use crate::action::execute::cluster::kubectl;
 use crate::action::execute::context::Context;
 use crate::action::{TestPodNetwork, kubeadm_addons};
+use crate::cluster::api::dead_api_services;
 use crate::core::StepNote;
 use crate::core::error::{Error, Result};
 use crate::core::kubernetes::VERIFY_NAMESPACE;
@@ -56,6 +57,9 @@ pub(crate) async fn test(
         let tested =
             ctx.script(host, Script::TestPolicies, &args, time_limit, "block the test pods with a network policy");
         tested.await.map_err(|e| e.hint(hint))?;
+    }
+    if dead_api_services(ctx.api(host)?).await.is_ok_and(|dead| !dead.is_empty()) {
+        return remove(ctx, host).await;
     }
     // The pods end at once. Kubernetes waits five seconds before it removes the rest, which needs nothing of provision.
     let pods = kubectl(["-n", VERIFY_NAMESPACE, "delete", "pods", "--all", "--wait=false"]);

@@ -4,6 +4,7 @@
 //! which pass the lease and the journal: see `action::execute::api`.
 
 mod client;
+mod extensions;
 mod images;
 mod meta;
 mod path;
@@ -12,6 +13,7 @@ mod pod;
 mod response;
 
 pub use client::Api;
+pub use extensions::{dead_api_services, dead_webhooks};
 pub use images::{full_name, named_images};
 pub use meta::{Condition, Labels, Metadata, Owner, Selector};
 pub use path::{ApiPath, Resource};
