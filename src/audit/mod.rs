@@ -6,6 +6,7 @@ mod catalogue;
 mod html;
 mod junit;
 mod oscal;
+mod pods;
 mod report;
 #[cfg(test)]
 mod tests;
@@ -16,4 +17,5 @@ pub use catalogue::{Benchmark, Catalogue, Topic, catalogue};
 pub use html::html;
 pub use junit::junit;
 pub use oscal::oscal;
+pub use pods::answer_pod_checks;
 pub use report::{Counts, Evidence, Finding, Report, Status, text};

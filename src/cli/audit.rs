@@ -6,7 +6,8 @@ use std::process::ExitCode;
 use chrono::{SecondsFormat, Utc};
 
 use super::shared::{Global, load, reached, write_whole};
-use crate::audit::{Benchmark, assess, catalogue, html, junit, oscal, questions, text};
+use crate::audit::{Benchmark, answer_pod_checks, assess, catalogue, html, junit, oscal, questions, text};
+use crate::cluster::api::Api;
 use crate::cluster::facts::observe;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::escape::visible;
@@ -37,13 +38,16 @@ pub(super) async fn audit(path: &Path, benchmark: Benchmark, files: &Files, glob
     let hosts = reached(&mut inv, &nodes, global).await?;
     let env = global.env(&inv);
     let facts = env.gather(&inv, &hosts).await?;
-    let Some(api_host) = &facts.api_host else {
+    let Some((api_host, connection)) = facts.api_host.as_ref().and_then(|name| hosts.get_key_value(name)) else {
         return Err(Error::failed("no control plane answers, so the audit has no evidence")
             .hint("`provision status` shows the state of each host"));
     };
-    let asked = questions(&catalogue, &inv, api_host);
-    let answers =
+    let mut asked = questions(&catalogue, &inv, api_host);
+    let of_pods = answer_pod_checks(Api(&**connection), asked.entry(api_host.clone()).or_default());
+    let of_pods = env.announced("the list of pods", of_pods).await;
+    let mut answers =
         env.announced("the evidence of the nodes", observe(&hosts, &asked, global.hosts_at_once(&inv))).await?;
+    answers.entry(api_host.clone()).or_default().extend(of_pods);
     let now = Utc::now();
     let report = assess(&catalogue, &inv, api_host, &answers, &now.format("%Y-%m-%d").to_string());
     let at = now.to_rfc3339_opts(SecondsFormat::Secs, true);

@@ -9,10 +9,6 @@ kube() { kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=60s "
 listed() { printf '%s\n' "$1" | awk 'NF && ++n <= 20 { all = all (n > 1 ? ", " : "") $0 } END { print n ? all (n > 20 ? " and " (n - 20) " more" : "") : "none" }'; }
 # Prints the directory in /proc of the program $1.
 process() { grep -lxs -- "$1" /proc/[0-9]*/comm | sed -n '1s|/comm$||p'; }
-# Prints the namespace, the name and the field $1 of the containers of each pod.
-containers() {
-    kube get pods --all-namespaces -o "jsonpath={range .items[*]}{.metadata.namespace} {.metadata.name} {.spec.containers[*].$1} {.spec.initContainers[*].$1}{\"\\n\"}{end}"
-}
 case $1 in
 anonymous)
     # No authenticator reads a password, so the request counts as anonymous.
@@ -50,18 +46,6 @@ default-namespaces)
     listed "$(printf '%s\n' "$all" | grep -vx service/kubernetes)"
     ;;
 dashboard) all=$(kube get pods --all-namespaces -l k8s-app=kubernetes-dashboard -o name) && listed "$all" ;;
-privileged-host-ports)
-    all=$(containers 'ports[*].hostPort') || exit 1
-    listed "$(printf '%s\n' "$all" | awk '$1 !~ /^kube-(system|public|node-lease)$/ { for (i = 3; i <= NF; i++) if ($i < 1024) print $1 "/" $2 ":" $i }')"
-    ;;
-secrets-in-environment)
-    keys=$(containers 'env[*].valueFrom.secretKeyRef.name') && whole=$(containers 'envFrom[*].secretRef.name') || exit 1
-    listed "$(printf '%s\n' "$keys" "$whole" | awk 'NF > 2 { print $1 "/" $2 }' | sort -u)"
-    ;;
-images-in-several-versions)
-    all=$(containers image) || exit 1
-    listed "$(printf '%s\n' "$all" | awk '{ for (i = 3; i <= NF; i++) print $i }' | sort -u | sed 's/@.*//; s|:[^:/]*$||' | sort | uniq -d)"
-    ;;
 kubectl-minor) kubectl version --client -o json | sed -n 's/.*"gitVersion": "v1\.\([0-9]*\).*/\1/p' ;;
 kubelet-argument)
     kubelet=$(process kubelet)

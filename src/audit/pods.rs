@@ -1,0 +1,106 @@
+//! The evidence about the containers of all pods. They are read once, in pages.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+
+use crate::cluster::api::{Api, Metadata, Page, Resource};
+use crate::core::refusal::listed_up_to;
+use crate::host::{Answer, Probe, Query};
+
+/// The names of these checks in the catalogues.
+const CHECKS: [&str; 3] = ["privileged-host-ports", "secrets-in-environment", "images-in-several-versions"];
+const SYSTEM_NAMESPACES: [&str; 3] = ["kube-system", "kube-public", "kube-node-lease"];
+/// How many names the evidence lists.
+const LISTED: usize = 20;
+
+#[derive(Deserialize)]
+struct Pod {
+    metadata: Metadata,
+    spec: Spec,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct Spec {
+    containers: Vec<Container>,
+    init_containers: Vec<Container>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct Container {
+    image: String,
+    ports: Vec<Port>,
+    env: Vec<Variable>,
+    env_from: Vec<Source>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct Port {
+    host_port: Option<u16>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct Variable {
+    value_from: Source,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct Source {
+    #[serde(alias = "secretKeyRef")]
+    secret_ref: Option<IgnoredAny>,
+}
+
+#[derive(Default)]
+struct Evidence {
+    low_ports: BTreeSet<String>,
+    with_secrets: BTreeSet<String>,
+    /// The references, by repository.
+    images: BTreeMap<String, BTreeSet<String>>,
+}
+
+impl Evidence {
+    fn add(&mut self, Pod { metadata, spec }: Pod) {
+        let name = format!("{}/{}", metadata.namespace, metadata.name);
+        for container in spec.containers.into_iter().chain(spec.init_containers) {
+            if !SYSTEM_NAMESPACES.contains(&metadata.namespace.as_str()) {
+                let low = container.ports.iter().filter_map(|port| port.host_port).filter(|port| *port < 1024);
+                self.low_ports.extend(low.map(|port| format!("{name}:{port}")));
+            }
+
+            let mut sources = container.env.iter().map(|variable| &variable.value_from).chain(&container.env_from);
+            if sources.any(|source| source.secret_ref.is_some()) {
+                self.with_secrets.insert(name.clone());
+            }
+
+            let tagged = container.image.split('@').next().unwrap_or_default();
+            let repository =
+                tagged.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).map_or(tagged, |(name, _)| name);
+            self.images.entry(repository.to_owned()).or_default().insert(container.image);
+        }
+    }
+}
+
+/// Takes the checks of all pods out of the probes of a control plane, and answers them. When the API fails they have no
+/// answer, and so count as unknown.
+pub async fn answer_pod_checks(api: Api<'_>, probes: &mut Vec<Probe>) -> BTreeMap<Probe, Answer> {
+    let checks = CHECKS.map(|name| Query::Audit.probe(&[name]));
+    let is_requested = probes.extract_if(.., |probe| checks.contains(probe)).count() > 0;
+
+    let mut evidence = Evidence::default();
+    let keep = |page: Page<Pod>| page.items.into_iter().for_each(|pod| evidence.add(pod));
+    if !is_requested || api.pages(&Resource::PODS.all(), keep).await.is_err() {
+        return BTreeMap::new();
+    }
+
+    evidence.images.retain(|_, references| references.len() > 1);
+    let lists = [evidence.low_ports, evidence.with_secrets, evidence.images.into_keys().collect()];
+    let answers =
+        lists.map(|names| Answer::printed(if names.is_empty() { "none".into() } else { listed_up_to(LISTED, names) }));
+    checks.into_iter().zip(answers).collect()
+}
