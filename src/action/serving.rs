@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::execute::Context;
 use super::{Notes, Spec};
-use crate::cluster::state::{Kubelet, Serving, serving_probe};
+use crate::cluster::state::{Kubelet, Serving, serving_probes};
 use crate::core::error::Result;
 use crate::host::{Answer, Probe};
 
@@ -30,15 +30,15 @@ impl Spec for ApproveServing {
         "approve serving certificates of kubelets".to_owned()
     }
     fn probes(&self) -> Vec<Probe> {
-        vec![serving_probe(&self.kubelets)]
+        serving_probes(&self.kubelets)
     }
-    fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
-        Serving::read(first, &self.kubelets).is_some_and(|found| found.is_complete())
+    fn is_done(&self, _: &Answer, answers: &[Answer]) -> bool {
+        Serving::read(answers, &self.kubelets).is_some_and(|found| found.is_complete())
     }
     fn difference(&self, answers: &[Answer]) -> Option<String> {
         /// How many nodes the reason of the step lists.
         const NAMED: usize = 5;
-        let problems = Serving::read(answers.first()?, &self.kubelets)?.problems();
+        let problems = Serving::read(answers, &self.kubelets)?.problems();
         let names: Vec<&str> = problems.keys().take(NAMED).map(String::as_str).collect();
         let more = if problems.len() > NAMED { ", ..." } else { "" };
         (!names.is_empty()).then(|| names.join(", ") + more)

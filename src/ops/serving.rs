@@ -1,7 +1,7 @@
 //! The serving certificates of kubelets, as a control plane reports them.
 
 use super::survey::Hosts;
-use crate::cluster::state::{Kubelet, Serving, serving_probe};
+use crate::cluster::state::{Kubelet, Serving, serving_probes};
 use crate::core::error::{Error, Result};
 use crate::inventory::Inventory;
 
@@ -16,9 +16,9 @@ pub async fn serving(inv: &Inventory, hosts: &Hosts) -> Result<Serving> {
     }
     let mut last = Error::failed("no control plane is connected");
     for host in inv.control_planes().iter().filter_map(|node| hosts.get(&node.name)) {
-        match host.probe(&[serving_probe(&kubelets)]).await {
+        match host.probe(&serving_probes(&kubelets)).await {
             Ok(answers) => {
-                if let Some(found) = answers.first().and_then(|answer| Serving::read(answer, &kubelets)) {
+                if let Some(found) = Serving::read(&answers, &kubelets) {
                     return Ok(found);
                 }
                 last = Error::failed("failed to read the certificate signing requests of kubelets").on(host.name());

@@ -13,7 +13,7 @@ use crate::cluster::kubeadm::{NodeObject, UPGRADING_TO, days_left};
 use crate::cluster::state::effects::{effects_probe, faults};
 use crate::cluster::state::etcd_space::EtcdSpace;
 use crate::cluster::state::{
-    ETCD_UNIT, Kubelet, Membership, Serving, control_plane_health, control_plane_probe, plain_version, serving_probe,
+    ETCD_UNIT, Kubelet, Membership, Serving, control_plane_health, control_plane_probe, plain_version, serving_probes,
 };
 use crate::core::Drift;
 use crate::host::Probe;
@@ -270,9 +270,9 @@ pub(super) fn with_faults(seen: &StatusInput<'_>, hosts: &mut [HostRow]) {
 pub(super) fn with_serving(seen: &StatusInput<'_>, hosts: &mut [HostRow]) {
     let kubelets = Kubelet::all(seen.inv);
     let answers = seen.facts.api_host.as_ref().and_then(|host| seen.answers.get(host));
-    let answer = answers.and_then(|all| all.get(&serving_probe(&kubelets)));
-    let Some(answer) = answer else { return };
-    let mut problems = Serving::read(answer, &kubelets).map(|serving| serving.problems());
+    let answers: Option<Vec<_>> = serving_probes(&kubelets).iter().map(|probe| answers?.get(probe).cloned()).collect();
+    let Some(answers) = answers else { return };
+    let mut problems = Serving::read(&answers, &kubelets).map(|serving| serving.problems());
     for row in hosts.iter_mut().filter(|row| row.state == "member") {
         let Some(problems) = &mut problems else {
             row.unhealthy.push("the certificate of its kubelet is unknown".into());

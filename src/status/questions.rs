@@ -8,7 +8,7 @@ use super::components::component_probes;
 use super::hosts::member_probes;
 use super::installed::installed_probes;
 use crate::cluster::facts::Facts;
-use crate::cluster::state::{Kubelet, cluster_status_probe, control_plane_probe, serving_probe};
+use crate::cluster::state::{Kubelet, cluster_status_probe, control_plane_probe, serving_probes};
 use crate::host::Probe;
 use crate::inventory::Inventory;
 
@@ -30,8 +30,7 @@ pub fn questions(inv: &Inventory, facts: &Facts) -> BTreeMap<String, Vec<Probe>>
         }
     }
     if let Some(api_host) = &facts.api_host {
-        let kubelets = Kubelet::all(inv);
-        let serving = (!kubelets.is_empty()).then(|| serving_probe(&kubelets));
+        let serving = serving_probes(&Kubelet::all(inv));
         let probes = std::iter::once(cluster_status_probe()).chain(serving).chain(component_probes(inv));
         let probes = probes.chain(addon_probes(inv));
         asked.entry(api_host.clone()).or_default().extend(probes);

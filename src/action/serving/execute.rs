@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use crate::action::execute::cluster::UPGRADE_PAUSE;
 use crate::action::execute::context::Context;
 use crate::action::{ApproveServing, Notes};
-use crate::cluster::state::{Approval, Serving, serving_probe};
+use crate::cluster::state::{Approval, KUBELETS_IN_A_PROBE, Serving, serving_probes};
 use crate::core::StepNote;
 use crate::core::error::{Error, Result};
 use crate::host::{Command, Script};
@@ -24,12 +24,22 @@ const NAMED: usize = 12;
 ///
 /// Errors: a kubelet still does not after the timeout. The others have their certificates by then.
 pub(crate) async fn approve(ctx: &Context, action: &ApproveServing, notes: Notes<'_>) -> Result<()> {
+    let mut result = Ok(());
+    for kubelets in action.kubelets.chunks(KUBELETS_IN_A_PROBE) {
+        let part = ApproveServing { kubelets: kubelets.to_vec(), through: action.through.clone(), ..*action };
+        result = result.and(approve_part(ctx, &part, notes).await);
+    }
+    result
+}
+
+async fn approve_part(ctx: &Context, action: &ApproveServing, notes: Notes<'_>) -> Result<()> {
     let through = action.through.as_str();
     let until = Instant::now() + Duration::from_secs(action.timeout_s);
     let mut named = BTreeSet::new();
     loop {
         let mut failed = None;
-        let found = Serving::read(&ctx.probe(through, serving_probe(&action.kubelets)).await?, &action.kubelets);
+        let found =
+            Serving::read(&ctx.host(through)?.probe(&serving_probes(&action.kubelets)).await?, &action.kubelets);
         if let Some(found) = &found {
             for (node, why) in found.refused.iter().filter(|(node, _)| named.insert((*node).clone())) {
                 notes(StepNote::Text(format!("Warning: {node}: refused the {why}")));

@@ -55,7 +55,7 @@ fn case(query: Query) -> (Reader, &'static str) {
         Query::Rotation => (|a| is_rotation(&Answer::printed(""), a), NO_ROTATION),
         Query::Certs => (|a| is_rotation(a, &Answer::printed(NO_ROTATION)), ""),
         Query::Runtimes => (|a| runtimes::other_runtimes(a).is_some(), "end"),
-        Query::Serving => (|a| Serving::read(a, &[]).is_some(), ""),
+        Query::Serving => (|a| Serving::read(std::slice::from_ref(a), &[]).is_some(), ""),
         Query::SimulateDeb | Query::SimulateRpm => (|a| transaction::Transaction::default().obstacle(a).is_ok(), "end"),
         Query::Starts => (|a| starts::starts(a).is_some(), ""),
         Query::Workloads => (|a| super::Workloads::read(a).is_ok(), "end"),

@@ -41,11 +41,14 @@ impl Kubelet {
     }
 }
 
-/// The probe for what these kubelets serve with, and for their requests, on a control plane.
+/// How many kubelets one probe reads. Each costs up to two starts of kubectl, and a probe has a time limit.
+pub(crate) const KUBELETS_IN_A_PROBE: usize = 48;
+
+/// The probes for what these kubelets serve with, and for their requests, on a control plane.
 #[must_use]
-pub fn serving_probe(kubelets: &[Kubelet]) -> Probe {
+pub fn serving_probes(kubelets: &[Kubelet]) -> Vec<Probe> {
     let words: Vec<String> = kubelets.iter().map(|k| format!("{}={}", k.node, k.address)).collect();
-    Query::Serving.probe(&words.iter().map(String::as_str).collect::<Vec<_>>())
+    words.chunks(KUBELETS_IN_A_PROBE).map(|part| Probe::Shell(Query::Serving, part.to_vec())).collect()
 }
 
 /// What is left to do until kubelets serve with certificates of the cluster's CA.
@@ -73,13 +76,13 @@ pub struct Approval {
 }
 
 impl Serving {
-    /// Reads the answer to [`serving_probe`] for the same kubelets. `None` when the control plane did not answer.
+    /// Reads the answers to [`serving_probes`] for the same kubelets. `None` when the control plane did not answer.
     #[must_use]
-    pub fn read(answer: &Answer, kubelets: &[Kubelet]) -> Option<Self> {
-        let stdout = answer.output().ok()?;
+    pub fn read(answers: &[Answer], kubelets: &[Kubelet]) -> Option<Self> {
+        let outputs: Vec<&str> = answers.iter().map(|answer| answer.output().ok()).collect::<Option<_>>()?;
         let mut found = Self::default();
         let mut served = BTreeSet::new();
-        for line in stdout.lines() {
+        for line in outputs.into_iter().flat_map(str::lines) {
             let words: Vec<&str> = line.splitn(3, ' ').collect();
             match words[..] {
                 ["served", node] => _ = served.insert(node),
@@ -92,6 +95,8 @@ impl Serving {
                     }
                 }
                 ["waiting", count, user] if kubelets.iter().all(|k| k.request.common_name != user) => {
+                    // Each probe reports them.
+                    found.others.retain(|(other, _)| *other != comment(user));
                     found.others.push((comment(user), count.parse().unwrap_or(0)));
                 }
                 _ => {}
@@ -156,7 +161,7 @@ mod tests {
     }
 
     fn read(stdout: &str) -> Option<Serving> {
-        Serving::read(&Answer::Shell { code: 0, stdout: stdout.into(), stderr: String::new() }, &kubelets())
+        Serving::read(&[Answer::printed(stdout)], &kubelets())
     }
 
     #[test]
@@ -167,9 +172,19 @@ mod tests {
         assert!(!found.is_complete());
         assert_eq!(found.unserved.keys().collect::<Vec<_>>(), ["w1"], "a missing line is no success");
         assert_eq!(found.others, [("a b\\u{1b}".to_owned(), 9)]);
-        assert_eq!(Serving::read(&Answer::Absent, &kubelets()), None);
+        assert_eq!(Serving::read(&[Answer::Absent], &kubelets()), None);
         let failed = Answer::Shell { code: 1, stdout: "served cp1\nserved w1\n".into(), stderr: String::new() };
-        assert_eq!(Serving::read(&failed, &kubelets()), None);
+        assert_eq!(Serving::read(&[failed], &kubelets()), None);
+    }
+
+    #[test]
+    fn many_kubelets_are_read_in_several_probes_of_which_none_may_fail() {
+        assert_eq!(serving_probes(&vec![kubelets().remove(0); 500]).len(), 11);
+
+        let first = Answer::printed("served cp1\nwaiting 2 x\n");
+        let both = Serving::read(&[first.clone(), Answer::printed("served w1\nwaiting 2 x\n")], &kubelets());
+        assert!(both.is_some_and(|serving| serving.is_complete() && serving.others.len() == 1));
+        assert_eq!(Serving::read(&[first, Answer::timed_out(String::new())], &kubelets()), None);
     }
 
     #[test]

@@ -9,7 +9,7 @@ use super::node_state::{NodeState, read_node};
 use super::planes::sorted;
 use crate::action::execute::Context;
 use crate::cluster::facts::Facts;
-use crate::cluster::state::{Kubelet, Serving, serving_probe};
+use crate::cluster::state::{Kubelet, Serving, serving_probes};
 use crate::core::error::{Error, Result};
 use crate::inventory::Node;
 use crate::ops::health::all_are_healthy;
@@ -149,7 +149,7 @@ async fn unserved(ctx: &Context, api_host: &str) -> Result<Vec<Kubelet>> {
     if kubelets.is_empty() {
         return Ok(kubelets);
     }
-    if let Some(found) = Serving::read(&ctx.probe(api_host, serving_probe(&kubelets)).await?, &kubelets) {
+    if let Some(found) = Serving::read(&ctx.host(api_host)?.probe(&serving_probes(&kubelets)).await?, &kubelets) {
         let waits =
             |k: &Kubelet| found.unserved.contains_key(&k.node) || found.approvals.iter().any(|a| a.node == k.node);
         kubelets.retain(waits);
