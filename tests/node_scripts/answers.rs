@@ -147,3 +147,16 @@ fn systemd_that_does_not_answer_is_not_taken_for_stopped_units() {
         assert_eq!(said, "known\nsystemd does not answer: Connection timed out\nknown\n", "{query:?}");
     }
 }
+
+#[test]
+fn failed_listing_of_addresses_or_tables_is_not_taken_for_an_empty_one() {
+    let succeeds =
+        |text: String| std::process::Command::new("sh").args(["-c", &text]).output().unwrap().status.success();
+    let release = include_str!("../../src/action/virtual_address/release.sh");
+    let tables = include_str!("../../src/action/reset/iptables.sh");
+
+    for works in [true, false] {
+        assert_eq!(succeeds(format!("ip() {{ {works}; }}; set -- 192.0.2.1\n{release}")), works);
+        assert_eq!(succeeds(format!("nft() {{ {works}; }}\n{tables}\nproxy_tables")), works);
+    }
+}

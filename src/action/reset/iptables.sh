@@ -50,4 +50,12 @@ remove_dns_cache_rules() (
     [ -z "$(dns_cache_rules)" ] || { echo 'failed to remove the rules of NodeLocal DNS: reboot the host' >&2; exit 1; }
 )
 # proxy_tables: prints the tables of a kube-proxy in the mode nftables, as "table FAMILY NAME".
-proxy_tables() { nft list tables 2>/dev/null | sed -n '/^table ip6\{0,1\} kube-proxy$/p'; }
+# A host without nft, or a kernel without nf_tables, has none.
+proxy_tables() (
+    command -v nft >/dev/null 2>&1 || exit 0
+    tables=$(LC_ALL=C nft list tables 2>&1) || case $tables in
+    *'not supported'* | *'Invalid argument'*) ;;
+    *) echo 'failed to list the tables of nftables: see nft list tables' >&2; exit 1 ;;
+    esac
+    printf '%s\n' "$tables" | sed -n '/^table ip6\{0,1\} kube-proxy$/p'
+)

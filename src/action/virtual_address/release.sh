@@ -2,7 +2,7 @@
 # first, and the script ends when the API answers at the address again.
 address=$1 node=$2
 # keepalived and kube-vip add the address without a subnet. Any other one is the site's.
-held() { ip -o address show | awk -v a="$address" '$4 == a "/32" || $4 == a "/128" { print $4, $2 }'; }
+held() { all=$(ip -o address show) && printf '%s\n' "$all" | awk -v a="$address" '$4 == a "/32" || $4 == a "/128" { print $4, $2 }'; }
 answers() { kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=3s get --raw /readyz >/dev/null 2>&1; }
 # tasks NAME: prints the running containers of a static pod. The kube-vip for Services is no such pod.
 tasks() {
@@ -33,7 +33,7 @@ if [ -n "$node" ]; then
 fi
 
 held | while read -r with_prefix interface; do ip address del "$with_prefix" dev "$interface"; done
-[ -z "$(held)" ] || { echo "failed to delete the address $address" >&2; exit 1; }
+left=$(held) && [ -z "$left" ] || { echo "failed to delete the address $address" >&2; exit 1; }
 
 until=$(($(date +%s) + 60))
 while [ -n "$answered" ] && ! answers; do
