@@ -27,7 +27,7 @@ pub struct BootstrapKubelet {
 #[async_trait]
 impl Spec for BootstrapKubelet {
     fn title(&self) -> String {
-        "request a new certificate for the kubelet".to_owned()
+        "restart the kubelet with a new certificate".to_owned()
     }
     fn probes(&self) -> Vec<Probe> {
         vec![local_state_probe()]
