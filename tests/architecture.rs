@@ -2,6 +2,7 @@
 //! no clock in the pure modules. Also checks the words of messages.
 
 mod cycles;
+mod kubectl_templates;
 mod limits;
 mod links;
 mod printed_commands;

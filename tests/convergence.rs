@@ -1,6 +1,8 @@
 //! The real planner and engine with machines in memory: after any failure, the next runs of apply converge.
 mod absent;
 mod adoption;
+mod api;
+mod applications;
 mod backups;
 mod care;
 mod chain;
@@ -18,6 +20,7 @@ mod faults;
 mod file_commands;
 mod firewall;
 mod fleet;
+mod forecast;
 mod held;
 mod identity;
 mod installed;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 use provision::bundle::{BundleManifest, ByRelease};
 use provision::cluster::facts::Patience;
+use provision::cluster::forecast::Forecast;
 use provision::core::error::{Error, Result};
 use provision::core::{Blob, Digest, Event, Sink};
 use provision::engine::{Cancel, RetryPolicy};
@@ -105,6 +106,11 @@ impl Shown {
     /// A user during whose reading of the plan something happens.
     pub fn after_plan(event: impl Fn() + Send + Sync + 'static) -> Self {
         Self { after_plan: Some(Box::new(event)), ..Self::default() }
+    }
+
+    /// The forecast of the last plan.
+    pub fn forecast(&self) -> Option<Forecast> {
+        self.plan.lock().unwrap().as_ref()?.forecast.clone()
     }
 
     /// The steps of the last plan.
