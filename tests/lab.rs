@@ -48,6 +48,7 @@ mod serving;
 mod settings;
 mod site;
 mod takeover;
+mod tenants;
 mod tokens;
 mod tutorial;
 mod upgrade;

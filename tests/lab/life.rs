@@ -6,7 +6,7 @@ use std::time::Instant;
 use super::etcd::{self, Keys};
 use super::harness::{Lab, concurrently, stderr, stdout};
 use super::network::{change, changed, table};
-use super::{addons, dns, install, journal, nodes, pki, release, settings, site, upgrade};
+use super::{addons, dns, install, journal, nodes, pki, release, settings, site, tenants, upgrade};
 
 type Part = fn(&Lab, &Keys);
 
@@ -41,8 +41,10 @@ fn installed(lab: &Lab, _: &Keys) {
     lab.is_cut_off();
     let [_, next] = release::upgrade();
     dns::add_entry(lab, &[&lab.inventory(), &lab.file(&format!("{next}/inventory.toml"))]);
+    tenants::add_label(lab);
     install::survives_faults(lab);
     journal(lab);
+    tenants::arrive(lab, ["cp1", "cp3", "w1"]);
 }
 
 fn inspected(lab: &Lab, _: &Keys) {
@@ -66,6 +68,7 @@ fn restored(lab: &Lab, keys: &Keys) {
 
 fn renewed(lab: &Lab, _: &Keys) {
     etcd::certificates_are_renewed(lab);
+    tenants::serve(lab);
     assert!(lab.applied().ends_with("no changes\n"));
     concurrently(&[&|| lab.settled(), &|| dns::has_entry(lab), &|| etcd::no_secret_was_recorded(lab)]);
 }

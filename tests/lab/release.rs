@@ -65,5 +65,10 @@ pub fn keeps_cluster_status(minor: u32) -> bool {
 /// The objects of a file for a cluster of this minor version. Disruption budgets are `policy/v1` from 1.21 on, and 1.25
 /// supports no other version.
 pub fn objects(text: &str, minor: u32) -> String {
-    if minor < 21 { text.replace("apiVersion: policy/v1\n", "apiVersion: policy/v1beta1\n") } else { text.to_owned() }
+    if minor < 21 {
+        text.replace("apiVersion: policy/v1\n", "apiVersion: policy/v1beta1\n")
+            .replace("batch/v1\nkind: CronJob", "batch/v1beta1\nkind: CronJob")
+    } else {
+        text.to_owned()
+    }
 }

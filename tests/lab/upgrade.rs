@@ -94,6 +94,7 @@ pub fn lives(lab: &Lab) {
     kubectl(lab, "-n kube-system delete pod -l k8s-app=kube-proxy --field-selector spec.nodeName=w1 --wait=false");
     let out = apply_on("second");
     assert!(out.status.success(), "{}{}", stdout(&out), stderr(&out));
+    assert!(stderr(&out).contains("applications moved, and all are back"), "{}", stderr(&out));
     for (name, version, takes_pods) in versions(lab) {
         assert!(version == format!("v{to}") && takes_pods, "{name} is at {version}, takes pods: {takes_pods}");
     }
