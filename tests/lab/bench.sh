@@ -29,8 +29,6 @@ record() { # TOOL SECONDS OPERATION...
     local operation
     for operation in "${@:3}"; do echo "$1 $operation $2"; done >>"$work/figures"
 }
-# The processor time of all commands that have ended over SSH, in hundredths of a second. The kernel adds it to that of sshd.
-ticks() { podman --runtime runc exec "provision-$name-$1" sh -c 'cat "/proc/$(systemctl show -p MainPID --value ssh)/stat"' | awk '{ print $16 + $17 }'; }
 plans() { # TOOL PROGRAM: records a plan without changes, and its processor time on three hosts
     local host took
     local -A before

@@ -21,6 +21,8 @@ address() { awk -F'"' -v n="$1" '/^name/ {h=$2} /^address/ && h == n {print $2}'
 on() { ssh -q -i "$lab/id_ed25519" -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null -o LogLevel=ERROR "admin@$(address "$1")" sudo sh; }
 kubectl_() { echo "kubectl --kubeconfig /etc/kubernetes/admin.conf $*" | on cp1; }
 applied() { seconds "$provision" apply -y --format json -i "$1/inventory.toml" -b "$1/bundle" "${@:2}"; } # DIRECTORY ARGUMENT...
+# The processor time of all commands that have ended over SSH, in hundredths of a second. The kernel adds it to that of sshd.
+ticks() { podman --runtime runc exec "provision-$name-$1" sh -c 'cat "/proc/$(systemctl show -p MainPID --value ssh)/stat"' | awk '{ print $16 + $17 }'; }
 # The profile of the last `applied`: its phases, and the steps of the same name that took longest in all.
 profile() {
     grep '^{' "$work/err" | jq -sr '([.[] | select(.event == "phase-ended") | "\(.phase) \(.seconds | round)"] | "  seconds of phases: " + join(", ")),

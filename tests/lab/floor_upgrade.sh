@@ -21,6 +21,8 @@ all() { # FUNCTION HOST...: in parallel
     for h in "${pids[@]}"; do wait "$h"; done
 }
 kubectl_() { ssh_ "$(address "$first")" sudo kubectl --kubeconfig /etc/kubernetes/admin.conf "$@"; }
+# The API refuses connections for a moment when a new kubelet restarts its pods.
+retried() { for _ in $(seq 30); do "$@" && return; sleep 2; done; return 1; }
 
 binaries=$(jq -r '.artifacts[] | select(.kind == "binary") | "\(.name) \(.digest[7:])"' "$bundle/bundle.json" | grep -E '^(kubeadm|kubelet|kubectl) ')
 images=$(jq -r --slurpfile old "$lab/bundle/bundle.json" '.artifacts[] | select(.kind == "image" and (.name | IN($old[0].artifacts[].name) | not)) |
@@ -61,16 +63,16 @@ node_is() { [ "$(kubectl_ get node "$1" -o "'jsonpath={.status.nodeInfo.kubeletV
 for h in $planes $workers; do
     case $h in
     "$first") kubeadm_ "$h" apply "$version" --yes --ignore-preflight-errors=CoreDNSUnsupportedPlugins,CoreDNSMigration,ImagePull${ignored:+,$ignored} ;;
-    cp*) kubeadm_ "$h" node --ignore-preflight-errors=ImagePull${ignored:+,$ignored} ;;
-    *) kubeadm_ "$h" node --ignore-preflight-errors=ImagePull${ignored:+,$ignored} ;;
+    cp*) retried kubeadm_ "$h" node --ignore-preflight-errors=ImagePull${ignored:+,$ignored} ;;
+    *) retried kubeadm_ "$h" node --ignore-preflight-errors=ImagePull${ignored:+,$ignored} ;;
     esac
     stage kubeadm
-    kubectl_ drain "$h" --ignore-daemonsets --delete-emptydir-data >"$lab/drain.log" 2>&1 || { cat "$lab/drain.log" >&2; exit 1; }
+    retried kubectl_ drain "$h" --ignore-daemonsets --delete-emptydir-data >"$lab/drain.log" 2>&1 || { cat "$lab/drain.log" >&2; exit 1; }
     stage drain
     { echo 'set -e'; install_ kubelet kubectl; echo 'systemctl daemon-reload; systemctl restart kubelet'; } | ssh_ "$(address "$h")" sudo sh
     until node_is "$h"; do sleep 0.5; done
     stage kubelet
-    kubectl_ uncordon "$h" >/dev/null
+    retried kubectl_ uncordon "$h" >/dev/null
     stage uncordon
 done
 for s in send images kubeadm drain kubelet uncordon; do printf '%-10s %6.1f s\n' "$s" "${took[$s]}e-3"; done

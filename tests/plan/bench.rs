@@ -6,13 +6,17 @@
 
 #![expect(clippy::print_stdout, reason = "it prints figures")]
 
+mod mock_api;
+
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::time::Instant;
 
 use provision::bundle::{Artifact, ArtifactKind, BUNDLE_FORMAT, BlobRef, BundleManifest, Member, Verified};
+use provision::cluster::api::Api;
 use provision::cluster::facts::NodeList;
 use provision::cluster::facts::{CgroupVersion, Facts, HostFacts};
+use provision::cluster::forecast::Rehearsal;
 use provision::cluster::kubeadm::NodeObject;
 use provision::core::Digest;
 use provision::core::Reading;
@@ -21,7 +25,7 @@ use provision::core::version::KubeVersion;
 use provision::engine::{End, Schedule};
 use provision::inventory::{Arch, Inventory};
 use provision::plan::upgrade::{InUse, Presence, Running, Worker, dropped, refusals, waves};
-use provision::plan::{Observations, Step, assemble, desired};
+use provision::plan::{Observations, Step, assemble, desired, drain_scope};
 
 const CONTROL_PLANES: usize = 3;
 const POOLS: usize = 10;
@@ -55,14 +59,27 @@ fn main() -> Result<()> {
     println!("    {} refusals", refused.len());
 
     let bundle = bundle();
-    let new = steps("a new cluster", &inv, &bundle, &facts(&inv))?;
     let upgrade = steps("an upgrade", &inv, &bundle, &members(&inv, "v1.35.1"))?;
+    forecast(&inv, &upgrade)?;
+    let new = steps("a new cluster", &inv, &bundle, &facts(&inv))?;
     for (what, plan) in [("the new cluster", new), ("the upgrade", upgrade)] {
         let mut schedule = timed(&format!("schedule of {what}"), || Schedule::new(&plan, 64))?;
         let done = timed(&format!("{what} carried out in no time"), || carry_out(&mut schedule))?;
         println!("    {done} steps");
     }
     println!("all of it: {:.3} s", start.elapsed().as_secs_f64());
+    Ok(())
+}
+
+fn forecast(inv: &Inventory, steps: &[Step]) -> Result<()> {
+    let mock = mock_api::MockApi { nodes: inv.hosts.len() };
+    let rehearsal = Rehearsal { inv, api: Api(&mock), hosts: &BTreeMap::new(), scope: &drain_scope(steps) };
+    let what = format!("its forecast for {} pods, with the time of the mock", mock.nodes * mock_api::PODS_OF_A_NODE);
+    let forecast = timed(&what, || futures::executor::block_on(rehearsal.of_cluster()))?;
+
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap_or("unknown");
+    println!("    {}, {} risks; most memory so far: {}", forecast.summary(), forecast.risks.len(), peak.trim());
     Ok(())
 }
 
