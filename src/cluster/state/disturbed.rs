@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::api::{Application, Pod};
 use crate::cluster::kubeadm::{DISTURBED, MARK_PREFIX, NodeObject};
 use crate::core::error::{Error, Result};
+use crate::core::escape::shell_quote;
 
 /// The applications of one node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -72,5 +73,6 @@ impl Record {
 /// The way out that leaves an approved plan valid.
 #[must_use]
 pub fn how_to_forget(node: &str) -> String {
+    let node = shell_quote(node);
     format!("to continue without waiting, run `kubectl annotate node {node} {MARK_PREFIX}{DISTURBED}-`")
 }
