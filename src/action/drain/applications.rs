@@ -79,10 +79,13 @@ impl<'a> NodeTurn<'a> {
                 continue;
             }
 
-            let (earlier, record) = (NodeTurn { node: &other.name, ..self }, Record::of(other)?);
+            let (earlier, mut record) = (NodeTurn { node: &other.name, ..self }, Record::of(other)?);
             earlier.require_return(&record).await?;
             let attempted = format!("record that the applications of {} are back", other.name);
             marks::edit(self.ctx, self.through, &other.name, &attempted, &|marks| marks.forget_applications()).await?;
+
+            // The node may have written these numbers, so they must not excuse pods in the turn of another one.
+            record.0.retain(Entry::is_daemon);
             self.ctx.turns().records.insert(other.name.clone(), record);
         }
         Ok(())

@@ -141,8 +141,10 @@ async fn check(ctx: &Context, host: &str, wave: &WaitGates, version: Option<&str
 /// kube-proxy arrives before the turn, so it is never excused.
 async fn system_pods(ctx: &Context, host: &str, object: &NodeObject) -> Result<()> {
     let node = &object.name;
-    let stored = object.marks.contains_key(DISTURBED).then(|| Record::of(object)).transpose()?;
-    let record = stored.or_else(|| ctx.turns().records.get(node).cloned());
+    let mut record = ctx.turns().records.get(node).cloned();
+    if record.is_none() && object.marks.contains_key(DISTURBED) {
+        record = Some(Record::of(object)?);
+    }
     let is_excused = |pod: &Pod| {
         let application = pod.application();
         let was_broken =
