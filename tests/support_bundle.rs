@@ -168,6 +168,7 @@ fn planted_secrets_are_removed_and_the_text_around_them_is_kept() {
     }
     assert!(files["hosts/berlin1/files/etc/containerd/config.toml"].contains("username = \"robot\""));
     assert!(files["hosts/berlin1/journal/kubelet.log"].contains("the journal of -u kubelet"));
+    assert!(files["cluster/pods.txt"].contains("last  Pending"), "a long list is read to its last page");
     assert!(files["cluster/events.txt"].contains("BackOff") && files["status.txt"].contains("berlin1"));
     assert!(files["hosts/berlin1/facts.json"].contains("kernel") && files["inventory.yaml"].contains("/etc/motd"));
     let broken = state(&files, "hosts/berlin1/files/etc/kubernetes/manifests/broken.yaml");

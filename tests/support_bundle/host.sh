@@ -13,7 +13,10 @@ program nft 'echo "<script> password=canary-of-an-error" >&2; exit 3'
 program journalctl 'shift 8; echo "the journal of $*"; echo "sudo: COMMAND=/bin/join --token abcdef.0123456789abcdef"'
 program kubectl 'case $* in
 *"get secrets"*) printf "{\"key\":\"%s\",\"namespace\":\"a3ViZS1zeXN0ZW0=\"}\n" "$(printf canaryofasecret | base64)" ;;
-*"get pods -n"*) cat /etc/kubernetes/manifests/app.yaml ;;
+*"/v1/pods?limit=1") echo "{\"metadata\":{\"remainingItemCount\":501}}" ;;
+    *"/v1/pods?limit=500") echo "{\"metadata\":{\"continue\":\"a\"},\"items\":[$(cat /etc/kubernetes/manifests/app.yaml)]}" ;;
+    *"/v1/pods?limit=500&continue=a") echo "{\"items\":[{\"metadata\":{\"name\":\"last\"},\"status\":{\"phase\":\"Pending\"}}]}" ;;
+    *"get pods -n"*) cat /etc/kubernetes/manifests/app.yaml ;;
 *"get events"*) echo "Warning BackOff pod/app: canaryofasecret was refused" ;;
 *"get nodes -oj"*) echo "{\"metadata\":{\"name\":\"berlin1\"}}" ;;
 esac'

@@ -1,5 +1,7 @@
 //! Reads the sources on the hosts, each within limits of time and size. What cannot be read becomes an item with a reason.
 
+mod pages;
+
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -149,7 +151,7 @@ async fn api<'a>(inv: &Inventory, hosts: &'a Hosts, scope: &'a Scope, budget: Bu
                 reader.secrets.push(secrets);
             }
             for source in sources::of_api(&scope.namespaces) {
-                reader.store(&source.with(&server)).await;
+                reader.store_list(&source.with(&server), &server).await;
             }
             return Ok(reader);
         }

@@ -6,6 +6,7 @@ mod clean;
 mod collect;
 mod item;
 mod known;
+mod listings;
 mod objects;
 mod pairs;
 mod secrets;

@@ -1,6 +1,8 @@
 //! All that a support bundle reads on hosts. Every command only reads, and no other file is opened.
 
 use super::item::Form::{self, Log, Objects, Text};
+use super::listings::Listing;
+use crate::cluster::api::{ApiPath, Resource};
 use crate::cluster::state::etcd_space::member_hosts;
 use crate::core::node_paths::POD_LOG_DIR;
 use crate::inventory::{Inventory, Node};
@@ -10,12 +12,14 @@ pub(super) struct Source {
     pub(super) path: String,
     pub(super) form: Form,
     pub(super) command: Vec<String>,
+    /// The lists of the API that the command prints.
+    pub(super) listings: Vec<Listing>,
 }
 
 impl Source {
     /// `line` has no quotes: a space separates its words.
     pub(super) fn new(path: impl Into<String>, form: Form, line: &str) -> Self {
-        Self { path: path.into(), form, command: line.split(' ').map(str::to_owned).collect() }
+        Self { path: path.into(), form, command: line.split(' ').map(str::to_owned).collect(), listings: Vec::new() }
     }
 
     pub(super) fn with(mut self, words: &[impl AsRef<str>]) -> Self {
@@ -134,14 +138,24 @@ pub(super) fn file(path: &str, patterns: &[String]) -> Option<Source> {
 
 /// The objects and events of the cluster.
 pub(super) fn of_api(namespaces: &[String]) -> Vec<Source> {
-    let get = |path: &str, form, what: &str| Source::new(path, form, &format!("kubectl get {what}"));
-    let mut all: Vec<Source> = TABLES.iter().map(|(path, what)| get(path, Text, what)).collect();
-    all.push(get("events.txt", Log, "events -A -o wide --sort-by=.lastTimestamp"));
-    all.push(get("nodes.yaml", Objects, "nodes").with(&[EACH_ON_A_LINE]));
-    let pods =
-        |name: &String| get(&format!("pods/{name}.yaml"), Objects, "pods -n").with(&[name.as_str(), EACH_ON_A_LINE]);
-    all.extend(namespaces.iter().map(pods));
+    let mut all: Vec<Source> = TABLES.iter().map(|(path, what)| table(path, Text, what)).collect();
+    all.push(table("events.txt", Log, "events -A -o wide --sort-by=.lastTimestamp"));
+
+    all.push(objects("nodes.yaml", &["nodes"], Resource::NODES.all()));
+    for name in namespaces {
+        all.push(objects(&format!("pods/{name}.yaml"), &["pods", "-n", name], Resource::PODS.within(name)));
+    }
     all
+}
+
+fn table(path: &str, form: Form, arguments: &str) -> Source {
+    let listings = arguments.split([' ', ',']).filter_map(Listing::of).collect();
+    Source { listings, ..Source::new(path, form, &format!("kubectl get {arguments}")) }
+}
+
+fn objects(path: &str, arguments: &[&str], list: ApiPath) -> Source {
+    let source = Source::new(path, Objects, "kubectl get").with(arguments).with(&[EACH_ON_A_LINE]);
+    Source { listings: vec![Listing { path: list, fields: "" }], ..source }
 }
 
 /// The lines with secrets in the files that provision writes. They are searched for, and never stored.
