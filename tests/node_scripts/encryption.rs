@@ -41,7 +41,12 @@ case "$1 $3" in
     echo 'NAMESPACE NAME TYPE'; sed 's, .*, Opaque,; s,/, ,' store
     # This one is deleted during the scan.
     if [ -e listed ]; then rm listed; else : >listed; echo 'a short-lived Opaque'; fi ;;
-replace*)
+"get --raw")
+        case $4 in
+            *continue=) echo '{"continue":"b","items":['; head -n 100 store | cut -d' ' -f1 ;;
+            *continue=b) tail -n +101 store | cut -d' ' -f1 ;;
+        esac ;;
+    replace*)
     echo "a page" >>pages
     while read -r name; do
         case $name in
@@ -138,4 +143,13 @@ fn scan_follows_the_arguments_of_the_api_server_and_fails_when_it_misses_a_liste
         host.write("kube-apiserver.yaml", &format!("    - kube-apiserver\n    - {argument}\n"));
         assert_eq!(host.scan(NEW, "check"), (true, "1\na/one\n".into()), "{argument}");
     }
+}
+
+#[test]
+fn many_secrets_are_encrypted_in_pages_across_namespaces() {
+    let host = Host::new(&(0..102).map(|team| format!("team-{team}/key {OLD}\n")).collect::<String>());
+    host.write("etcdctl", &LISTS_SECRETS.replace("-lt 3", "-lt 200"));
+
+    assert_eq!(host.scan(NEW, "encrypt"), (true, "0\n".into()));
+    assert_eq!(host.read("pages").lines().count(), 2);
 }

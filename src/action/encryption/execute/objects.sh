@@ -90,6 +90,16 @@ again() {
     fi
     names='' n=0
 }
+# Writes all objects of a resource of the core group as they are. kubectl gets only five objects a second by their names.
+again_in_pages() {
+    next=''
+    while list=$(kubectl get --request-timeout=60s --raw "/api/v1/$plural?limit=100&continue=$next" 2>/dev/null); do
+        printf '%s\n' "$list" | kubectl replace --validate=false -f - >/dev/null 2>&1
+        next=$(printf '%.2000s\n' "$list" | sed -n 's/"items":.*//; s/.*"continue":"\([^"]*\)".*/\1/p')
+        [ -n "$next" ] || break
+    done
+}
+
 round=0
 while :; do
     scan || exit 1
@@ -97,6 +107,10 @@ while :; do
     if [ "$count" = 0 ] || [ "$mode" != encrypt ] || [ $round = 6 ]; then break; fi
     [ $round = 0 ] || sleep 2
     round=$((round + 1))
+    if [ -z "$group" ] && [ "$count" -gt 100 ] && [ $round -le 2 ]; then
+        again_in_pages
+        continue
+    fi
     space='' names='' n=0
     while IFS=/ read -r in name; do
         case $in$name in *[!a-z0-9.-]* | -*) continue ;; esac
