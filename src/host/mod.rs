@@ -9,6 +9,7 @@ mod output;
 mod probe;
 pub mod script;
 pub mod ssh;
+mod timed;
 
 pub use api::{Connector, FileSpec, Host, Identity};
 pub use command::{Command, DEFAULT_TIMEOUT, DiskFault, ExitState, Output};
@@ -17,3 +18,4 @@ pub use local::LocalHost;
 pub use node_scripts::{Query, Script};
 pub use output::Fields;
 pub use probe::{Answer, FileKind, FileState, Probe, UnitState};
+pub use timed::timed;

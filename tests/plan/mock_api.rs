@@ -32,6 +32,11 @@ fn spec() -> Value {
     json!({ "containers": [container, container], "tolerations": [toleration, toleration] })
 }
 
+fn admitted(pod: &str) -> Option<String> {
+    let pod: Value = serde_json::from_str(pod).ok()?;
+    Some(format!("pod/{}\n", pod["metadata"]["name"].as_str()?))
+}
+
 impl MockApi {
     fn item(&self, plural: &str, number: usize) -> Option<Value> {
         let pods = self.nodes * PODS_OF_A_NODE;
@@ -81,7 +86,9 @@ impl Host for MockApi {
     async fn probe(&self, probes: &[Probe]) -> Result<Vec<Answer>> {
         let output = match probes {
             [Probe::Shell(Query::Api, args)] => self.page(&args[0]),
-            [Probe::Shell(Query::DryRun, _)] => Some("end\n".to_owned()),
+            [Probe::Shell(Query::DryRun, args)] => {
+                Some(args[0].lines().filter_map(admitted).collect::<String>() + "end\n")
+            }
             _ => None,
         };
         Ok(vec![output.map_or(Answer::Absent, Answer::printed)])

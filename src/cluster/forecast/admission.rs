@@ -1,6 +1,7 @@
 //! Whether the API would admit new pods: dry runs pass its webhooks, its policies, Pod Security and quotas.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use super::model::{Cause, Forecast, Outcome};
 use super::scope::Disturbed;
@@ -9,7 +10,7 @@ use crate::bundle::thousandths;
 use crate::cluster::api::{Api, Application, Failure, Resource, excerpt};
 use crate::core::error::{Error, Result};
 use crate::core::refusal::listed;
-use crate::host::Query;
+use crate::host::{Query, timed};
 
 /// Policies often exempt administrators, so the requests are those of a controller.
 const CONTROLLER: &str = "system:serviceaccount:kube-system:replicaset-controller";
@@ -17,6 +18,8 @@ const CONTROLLER: &str = "system:serviceaccount:kube-system:replicaset-controlle
 const BATCH: usize = 200;
 /// A dead webhook may cost each request ten seconds, and the plan is refused anyway.
 const MOST_REFUSALS: usize = 10;
+/// The time for all pods that are sent alone. A dead webhook that the API ignores delays each of them, and refuses none.
+const TIME_FOR_SINGLES: Duration = Duration::from_secs(120);
 const REMEDY: &str =
     "repair or delete the webhook, the policy or the quota that refuses the pods, or change the application";
 
@@ -69,16 +72,20 @@ pub(super) async fn evaluate(api: Api<'_>, all: &[Disturbed<'_>], forecast: &mut
     let pods = new_pods(api, all).await?;
     let mut unknown: BTreeSet<&Application> = all.iter().map(|disturbed| &disturbed.application).collect();
     let mut refusals = 0;
+    let mut spent = Duration::ZERO;
 
     'batches: for batch in pods.chunks(BATCH) {
         let admitted = admitted(api, batch).await?;
         for NewPod { disturbed, name, json } in batch {
-            if refusals == MOST_REFUSALS {
+            if refusals == MOST_REFUSALS || spent > TIME_FOR_SINGLES {
                 break 'batches;
             }
 
             if !admitted.contains(name) {
-                match dry_run(api, &disturbed.application.namespace, json, CONTROLLER).await? {
+                let (verdict, took) = timed(dry_run(api, &disturbed.application.namespace, json, CONTROLLER)).await;
+                spent += took;
+
+                match verdict? {
                     Verdict::Admitted => {}
                     Verdict::Unknown => continue,
                     Verdict::Refused(why) => {
