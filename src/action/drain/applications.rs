@@ -1,6 +1,7 @@
 //! What served before a turn serves after it: the waits that end a turn, and the checks before the next one.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::marks;
 use super::readiness::{Shortfall, last_event, measure, shortfall};
@@ -103,7 +104,6 @@ impl<'a> NodeTurn<'a> {
 
     /// The first application that is not back within this time.
     pub(crate) async fn missing_after(self, limit_s: u64, record: &Record) -> Result<Option<Shortfall>> {
-        let (api, wait) = (self.api()?, Wait::seconds(limit_s).noting(self.notes));
         let mut by_namespace: BTreeMap<&str, Vec<&Entry>> = BTreeMap::new();
         for entry in
             record.0.iter().filter(|entry| entry.ready > 0 && !is_exempt(&self.ctx.inventory, &entry.application))
@@ -111,24 +111,42 @@ impl<'a> NodeTurn<'a> {
             by_namespace.entry(&entry.application.namespace).or_default().push(entry);
         }
 
-        for (namespace, entries) in &by_namespace {
-            let attempt = || async move {
-                let missing = shortfall(self.ctx, api, self.node, namespace, entries).await?;
-                missing.map_or(Ok(()), |shortfall| Err(Error::failed(shortfall.summary())))
-            };
-            // The last error may be that of the API, and not that of an application.
-            if let Err(error) = wait.until(attempt).await {
-                if error.kind() != Kind::Failed {
-                    return Err(error);
-                }
-                if let Some(missing) = shortfall(self.ctx, api, self.node, namespace, entries).await? {
-                    return Ok(Some(missing));
-                }
+        let first = AtomicUsize::new(0);
+        let attempt = || async {
+            let missing = self.missing_now(&by_namespace, &first).await?;
+            missing.map_or(Ok(()), |shortfall| Err(Error::failed(shortfall.summary())))
+        };
+        // The last error may be that of the API, and not that of an application.
+        if let Err(error) = Wait::seconds(limit_s).noting(self.notes).until(attempt).await {
+            if error.kind() != Kind::Failed {
+                return Err(error);
+            }
+            if let Some(missing) = self.missing_now(&by_namespace, &first).await? {
+                return Ok(Some(missing));
             }
         }
 
         let moved = by_namespace.values().flatten().filter(|entry| !entry.is_daemon());
         self.ctx.turns().moved.extend(moved.map(|entry| entry.application.clone()));
+        Ok(None)
+    }
+
+    /// All namespaces must pass in one round, because an application may fail again while another one is waited for. A
+    /// round begins at `first`, where the last one ended.
+    async fn missing_now(
+        self,
+        by_namespace: &BTreeMap<&str, Vec<&Entry>>,
+        first: &AtomicUsize,
+    ) -> Result<Option<Shortfall>> {
+        let mut round: Vec<_> = by_namespace.iter().enumerate().collect();
+        round.rotate_left(first.load(Ordering::Relaxed));
+
+        for (index, (namespace, entries)) in round {
+            if let Some(missing) = shortfall(self.ctx, self.api()?, self.node, namespace, entries).await? {
+                first.store(index, Ordering::Relaxed);
+                return Ok(Some(missing));
+            }
+        }
         Ok(None)
     }
 
