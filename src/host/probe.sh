@@ -1,5 +1,7 @@
 # The functions that answer probes. Each prints one line: the number of the probe, a keyword, and fields.
 export LC_ALL=C PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+# A start of kubectl spends a fifth of its time on the collection of garbage. With these, it collects only near the limit.
+export GOGC=400 GOMEMLIMIT=96MiB
 up=0.00
 [ ! -r /proc/uptime ] || read -r up _ </proc/uptime
 # In memory, so that a host whose disk is full or read-only still answers.
