@@ -26,6 +26,7 @@ mod harness;
 mod install;
 mod journals;
 mod kills;
+mod kube_vip;
 mod kubespray;
 mod life;
 mod load;

@@ -1,4 +1,6 @@
-//! The virtual address of the API on a control plane that leaves.
+//! The virtual address of the API on a control plane that leaves or restarts.
+
+pub(crate) mod handover;
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -27,7 +29,9 @@ impl Spec for ReleaseAddress {
     fn title(&self) -> String {
         format!("release the virtual address {}", self.address)
     }
-    async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
+    async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
+        handover::hand_over(ctx, host, notes).await?;
+
         let address = self.address.to_string();
         ctx.script(host, Script::ReleaseAddress, &[&address, host], TIMEOUT, &self.title()).await.map(drop)
     }

@@ -12,7 +12,7 @@ use super::{Cancel, Options, Runner, Summary, run};
 use crate::action::execute::Context;
 use crate::action::execute::turn::{wait_for_earlier_change, wait_for_other_members};
 use crate::action::relay::execute::Relays;
-use crate::action::{Action, Impact, Notes};
+use crate::action::{Action, Impact, Notes, hand_over};
 use crate::core::error::{Error, Result};
 use crate::core::event::Event;
 use crate::core::{StepNote, Turns};
@@ -131,7 +131,7 @@ impl HostRunner {
         if turns == Turns::Checked {
             wait_for_other_members(&self.context, &step.host, notes).await?;
         }
-        Ok(())
+        hand_over(&self.context, &step.host, notes).await
     }
 
     async fn probe(&self, step: &Step) -> Result<bool> {

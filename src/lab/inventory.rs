@@ -152,7 +152,9 @@ fn endpoint(mode: &str, made: &Made, local: bool) -> String {
         out.push_str("image = \"docker.io/library/haproxy:2.6\"\n");
     }
     // This machine has the address .1, and the first node .11.
-    if keepalived && let Some((network, _)) = made.nodes.first().and_then(|n| n.address.rsplit_once('.')) {
+    if (keepalived || mode == "kube-vip")
+        && let Some((network, _)) = made.nodes.first().and_then(|n| n.address.rsplit_once('.'))
+    {
         let _ = writeln!(out, "host = {}", toml_string(&format!("{network}.10")));
     }
     out

@@ -107,7 +107,9 @@ impl Lines {
                 if self.announces(step) { vec![self.aside(step, "started")] } else { Vec::new() }
             }
             Event::Note { step, text } if step == PhaseId::Distribute.as_str() => vec![format!("{step}: {text}")],
-            Event::Note { step, text } if self.verbose || self.announces(step) => vec![self.aside(step, text)],
+            Event::Note { step, text } if self.verbose || self.announces(step) || text.starts_with("Warning: ") => {
+                vec![self.aside(step, text)]
+            }
             // A release, a check or a drain may be awaited for many minutes, and its notes say why. Those of a stop name
             // the pods that were killed.
             Event::Note { step, text }

@@ -1,6 +1,7 @@
 # Deletes the virtual address $1 from this host. With the name of the node as $2, the pod that manages it is removed
 # first, and the script ends when the API answers at the address again.
-address=$1 node=$2
+# With $3, the pod of kube-vip only restarts, because another one has its lease already.
+address=$1 node=$2 stays=$3
 # keepalived and kube-vip add the address without a subnet. Any other one is the site's.
 held() { all=$(ip -o address show) && printf '%s\n' "$all" | awk -v a="$address" '$4 == a "/32" || $4 == a "/128" { print $4, $2 }'; }
 answers() { kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=3s get --raw /readyz >/dev/null 2>&1; }
@@ -12,7 +13,11 @@ tasks() {
 }
 
 answered=
-if [ -n "$node" ]; then
+if [ -n "$stays" ]; then
+    # Without a reset, a client of this host would wait for 45 s on its connection. Not every kernel can do this.
+    ss -Kt src "[$address]" >/dev/null 2>&1
+    for id in $(tasks kube-vip); do ctr -n k8s.io tasks kill -s TERM "$id" 2>/dev/null; done
+elif [ -n "$node" ]; then
     [ -z "$(held)" ] || ! answers || answered=yes
     for name in keepalived kube-vip; do
         manifest=/etc/kubernetes/manifests/$name.yaml

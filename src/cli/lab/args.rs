@@ -35,7 +35,7 @@ pub struct LabUp {
     /// 2021, without DNS), or dir:PATH; by default the first that answers
     #[arg(long, value_name = "SOURCE")]
     pub source: Option<String>,
-    /// How the API is reached: haproxy, first-node or keepalived-haproxy
+    /// How the API is reached: haproxy, first-node, keepalived-haproxy, or kube-vip with its image in --images
     #[arg(long, default_value = "haproxy", value_name = "MODE")]
     pub endpoint: String,
     /// More inventory, merged over that of the lab: charts, packages, settings to try

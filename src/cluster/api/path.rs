@@ -20,6 +20,7 @@ impl Resource<'_> {
     pub const ENDPOINTS: Self = Self { api_version: "v1", plural: "endpoints" };
     pub const EVENTS: Self = Self { api_version: "v1", plural: "events" };
     pub const JOBS: Self = Self { api_version: "batch/v1", plural: "jobs" };
+    pub const LEASES: Self = Self { api_version: "coordination.k8s.io/v1", plural: "leases" };
     pub const MUTATING_WEBHOOK_CONFIGURATIONS: Self =
         Self { api_version: "admissionregistration.k8s.io/v1", plural: "mutatingwebhookconfigurations" };
     pub const NAMESPACES: Self = Self { api_version: "v1", plural: "namespaces" };
