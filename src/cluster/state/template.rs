@@ -172,6 +172,8 @@ pub fn keepalived_conf(inv: &Inventory, node: &Node) -> Result<String> {
             "weight": planes.len() * 10,
             "address": node.address.to_string(),
             "peers": peers,
+            // keepalived 2.3 drops a script whose path has a link, as /bin is in many images, but not in the default one.
+            "has_default_image": inv.endpoint.keepalived_image.is_none(),
             "vip": inv.api_endpoint().host,
             "port": inv.api_endpoint().port,
         }),
