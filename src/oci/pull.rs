@@ -54,6 +54,13 @@ impl ImageName {
     }
 }
 
+/// The place of an image whose registry was closed: <https://github.com/istio/istio/issues/61467>. It keeps its name, so
+/// that locks, bundles and running pods stay valid.
+fn moved(image: &ImageName) -> Option<ImageName> {
+    let name = image.repository.strip_prefix("release/").filter(|_| image.registry == "registry.istio.io")?;
+    Some(ImageName { registry: "docker.io".into(), repository: format!("istio/{name}"), tag: image.tag.clone() })
+}
+
 /// The registries and their mirrors from the inventory's `[sources]`.
 pub(crate) struct Registries<'a> {
     pub(crate) web: Web<'a>,
@@ -72,6 +79,13 @@ impl<'a> Registries<'a> {
         Ok(Self { web: Web::new(sources)? })
     }
 
+    /// The name under which an image is requested. A mirror of the site has the name that pods use.
+    fn place(&self, image: &ImageName) -> ImageName {
+        moved(image)
+            .filter(|_| !self.web.sources().registries.contains_key(&image.registry))
+            .unwrap_or_else(|| image.clone())
+    }
+
     fn base(&self, image: &ImageName) -> String {
         match self.web.sources().registries.get(&image.registry) {
             Some(base) => base.trim_end_matches('/').to_owned(),
@@ -88,16 +102,18 @@ impl<'a> Registries<'a> {
 
     /// A request for a blob.
     pub(crate) fn blob(&self, image: &ImageName, digest: &Digest) -> WebRequest<'_> {
-        self.web.of_repository(&image.registry, &image.repository, self.blob_url(image, digest))
+        self.request(image, &format!("blobs/{digest}"))
     }
 
     fn request(&self, image: &ImageName, rest: &str) -> WebRequest<'_> {
+        let image = &self.place(image);
         self.web.of_repository(&image.registry, &image.repository, self.url(image, rest))
     }
 
     /// The URL of `rest` in an image's repository. The URL of a mirror may have a path, like the project of a proxy
     /// registry. The path is inserted before the repository.
     fn url(&self, image: &ImageName, rest: &str) -> String {
+        let image = &self.place(image);
         let base = self.base(image);
         let (scheme, after) = base.split_once("://").unwrap_or(("https", base.as_str()));
         let (host, prefix) = after.split_once('/').map_or((after, String::new()), |(h, p)| (h, format!("{p}/")));
