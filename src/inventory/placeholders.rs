@@ -13,13 +13,15 @@ use crate::core::kubernetes::VERIFY_NAMESPACE;
 pub(super) const MOST_REPLICAS: usize = 3;
 
 /// The placeholders that every component can use: see [`site`].
-pub(super) const FACTS: [&str; 23] = [
+pub(super) const FACTS: [&str; 25] = [
     "cluster",
     "domain",
     "dual-stack",
     "pods-v4",
     "pods-v6",
     "services-v4",
+    "node-address-v4",
+    "node-address-v6",
     "api-host",
     "api-port",
     "api-service",
@@ -42,6 +44,8 @@ pub(super) const FACTS: [&str; 23] = [
 /// The values of [`FACTS`]. `default`: whether the class of the component is the default one. `nodes` run workloads.
 pub(super) fn site(inv: &Inventory, default: bool, nodes: usize) -> BTreeMap<&'static str, Value> {
     let pods = |ipv4: bool| inv.network.pods.iter().find(|network| network.addr().is_ipv4() == ipv4);
+    // The operator of Calico stores its default, `firstFound`, and refuses a second method beside it.
+    let node_address = json!({ "kubernetes": "NodeInternalIP", "firstFound": false });
     let service = if inv.platform.load_balancer.is_some() { "LoadBalancer" } else { "NodePort" };
     let namespaces: BTreeSet<&str> = inv
         .platform
@@ -57,6 +61,8 @@ pub(super) fn site(inv: &Inventory, default: bool, nodes: usize) -> BTreeMap<&'s
         ("pods-v4", json!(pods(true))),
         ("pods-v6", json!(pods(false))),
         ("services-v4", json!(inv.network.services.iter().find(|network| network.addr().is_ipv4()))),
+        ("node-address-v4", json!(pods(true).map(|_| &node_address))),
+        ("node-address-v6", json!(pods(false).map(|_| &node_address))),
         ("api-host", json!(inv.api_endpoint().host)),
         ("api-port", json!(inv.api_endpoint().port)),
         ("api-service", json!(inv.api_service())),
