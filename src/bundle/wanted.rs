@@ -40,7 +40,7 @@ pub struct Wanted {
     pub images: Vec<String>,
 }
 
-/// The default helm version for installing charts. It supports every Kubernetes version that `provision` supports.
+/// The default helm version for installing charts. Upstream supports it with Kubernetes 1.33 to 1.36.
 const HELM: &str = "4.2.3";
 
 /// The start of the name of containerd's static archive. It needs no glibc, and upstream publishes it from 1.7 on.

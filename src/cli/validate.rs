@@ -6,6 +6,7 @@ use std::path::Path;
 use serde::Serialize;
 
 use crate::core::error::{Context, Error, Result};
+use crate::core::version::{DEFAULT_VERSION, KubeVersion};
 use crate::inventory::{self, Diagnostic, Inventory, Node, Role, SudoMethod};
 
 /// The output of `--format json`.
@@ -17,6 +18,7 @@ struct Report<'a> {
     /// The number of diagnostics that are not listed.
     #[serde(skip_serializing_if = "Option::is_none")]
     more_diagnostics: Option<usize>,
+    notes: Vec<String>,
     /// Null when the inventory is invalid.
     inventory: Option<InventoryView>,
 }
@@ -92,7 +94,7 @@ pub fn validate(path: &Path, json: bool) -> Result<()> {
         let loaded = loaded.strict().map_err(|found| inventory::invalid(path, &text, &found))?;
         let shown = inventory::render_for_stderr(&path.display().to_string(), &loaded.text, &loaded.warnings);
         std::io::stderr().write_all(shown.as_bytes()).context(|| "failed to write to stderr".into())?;
-        let notes = never_run(&loaded.inventory) + &loaded.inventory.notes_on_packages();
+        let notes = notes(&loaded.inventory);
         return print(&(summary(path, &loaded.inventory) + &notes));
     }
     let text = inventory::read(path)?;
@@ -106,6 +108,7 @@ pub fn validate(path: &Path, json: bool) -> Result<()> {
         ok: inventory.is_some(),
         diagnostics,
         more_diagnostics: (more > 0).then_some(more),
+        notes: inventory.as_ref().map(notes).unwrap_or_default().lines().map(str::to_owned).collect(),
         inventory: inventory.as_ref().map(Into::into),
     };
     let mut out = serde_json::to_string_pretty(&report).context(|| "failed to write JSON".into())?;
@@ -131,6 +134,27 @@ fn summary(path: &Path, inventory: &Inventory) -> String {
         plural(workers),
         inventory.api_endpoint().authority(),
     )
+}
+
+/// Lines about what is valid, and may surprise later.
+fn notes(inventory: &Inventory) -> String {
+    let mut notes = never_run(inventory) + &inventory.notes_on_packages();
+
+    if let Ok(version) = inventory.cluster.version.parse::<KubeVersion>() {
+        if version.is_past_its_end(&chrono::Utc::now().date_naive().to_string()) {
+            notes +=
+                &format!("Note: Kubernetes 1.{} is past its end of life, and gets no security fixes\n", version.minor);
+        } else if version.minor > DEFAULT_VERSION.minor {
+            notes += &format!("Note: Kubernetes 1.{} never ran on a cluster of provision\n", version.minor);
+        }
+    }
+    if inventory.runtime.containerd_version.as_ref().is_some_and(|version| version.starts_with("1.")) {
+        notes += "Note: containerd 1 is past its end of life\n";
+    }
+    if inventory.trust.signers.is_empty() && inventory.trust.allow_unsigned_bundle.is_none() {
+        notes += "Note: every bundle is refused until [[trust.signers]] has a key of `provision bundle keygen`\n";
+    }
+    notes
 }
 
 /// A line with the components whose programs have not run on a cluster of provision, or nothing.

@@ -25,6 +25,8 @@ pub struct KubeVersion {
 
 /// The oldest supported minor version of Kubernetes.
 pub const OLDEST_MINOR: u32 = 20;
+/// The version of a new inventory, and the newest that has run on a cluster of provision.
+pub const DEFAULT_VERSION: KubeVersion = KubeVersion { major: 1, minor: 36, patch: 3 };
 /// The newest supported minor version of Kubernetes.
 pub const NEWEST_MINOR: u32 = 37;
 
@@ -53,6 +55,18 @@ impl KubeadmApi {
 }
 
 impl KubeVersion {
+    /// Whether upstream publishes no more fixes for this minor version on a day like `2027-01-31`. The dates are those of
+    /// <https://kubernetes.io/releases/patch-releases/>.
+    #[must_use]
+    pub fn is_past_its_end(self, day: &str) -> bool {
+        match self.minor {
+            ..=34 => true,
+            35 => day > "2027-02-28",
+            36 => day > "2027-06-28",
+            _ => false,
+        }
+    }
+
     /// The configuration API of this version's kubeadm.
     #[must_use]
     pub fn kubeadm_api(self) -> KubeadmApi {

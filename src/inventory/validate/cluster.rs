@@ -3,7 +3,7 @@
 use super::syntax::{is_dns_label, is_dns_name, is_image_tag, is_release};
 use crate::core::kubernetes::CONTAINERD_2_FROM;
 use crate::core::nearest::nearest;
-use crate::core::version::{KubeVersion, NEWEST_MINOR, OLDEST_MINOR};
+use crate::core::version::{DEFAULT_VERSION, KubeVersion, NEWEST_MINOR, OLDEST_MINOR};
 use crate::inventory::CHECKS;
 use crate::inventory::model::{CniPlugin, Inventory};
 use crate::inventory::redact::shown;
@@ -79,7 +79,7 @@ fn versions(inventory: &Inventory, found: &mut Vec<Finding>) {
             found.push(Finding::error(
                 path(),
                 format!("\"{}\" is not a Kubernetes version", shown(&inventory.cluster.version)),
-                format!("write it as major.minor.patch, like \"1.{NEWEST_MINOR}.0\""),
+                format!("write it as major.minor.patch, like \"{DEFAULT_VERSION}\""),
             ));
             None
         }

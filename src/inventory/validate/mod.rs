@@ -10,6 +10,7 @@ mod charts;
 mod cluster;
 mod component;
 mod component_files;
+mod conflicts;
 mod declared;
 mod dns;
 mod dual_stack;

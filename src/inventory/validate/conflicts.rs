@@ -1,0 +1,70 @@
+//! Warns of settings that are valid alone, and known not to work together.
+
+use serde_json::json;
+
+use crate::core::version::Release;
+use crate::inventory::Chart;
+use crate::inventory::model::Inventory;
+use crate::inventory::platform_charts::platform_charts;
+use crate::inventory::security::Profile;
+use crate::inventory::tree::{Finding, at};
+
+pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
+    oidc_arguments(inventory, found);
+    for chart in platform_charts(inventory) {
+        match chart.name.as_str() {
+            // Files of values are not read yet, and may have the remedy.
+            "calico" if chart.values_files.is_empty() => calico(inventory, &chart, found),
+            "kyverno" => kyverno(&chart, found),
+            _ => {}
+        }
+    }
+}
+
+/// The API server refuses these arguments beside the file that limits anonymous requests.
+fn oidc_arguments(inventory: &Inventory, found: &mut Vec<Finding>) {
+    let argument = inventory.apiserver.extra_args.keys().find(|name| name.starts_with("oidc-"));
+    if let Some(name) =
+        argument.filter(|_| inventory.security.profile == Profile::Hardened && inventory.security.oidc.is_none())
+    {
+        found.push(Finding::warning(
+            at(["apiserver", "extra_args", name]),
+            "with this argument, the profile cannot limit anonymous requests",
+            "move the settings of the identity provider to [security.oidc]",
+        ));
+    }
+}
+
+fn calico(inventory: &Inventory, chart: &Chart, found: &mut Vec<Finding>) {
+    let values = json!(chart.values);
+    let dataplane = &values["installation"]["calicoNetwork"]["linuxDataplane"];
+
+    if inventory.kubeadm.skips_kube_proxy() {
+        if dataplane != "BPF" {
+            found.push(Finding::warning(
+                at(["kubeadm", "skip_phases"]),
+                "without kube-proxy, the operator of Calico cannot reach the API",
+                "keep kube-proxy, or set kubernetesServiceEndpoint and installation.calicoNetwork.linuxDataplane = \"BPF\" \
+                 in the `values` of Calico",
+            ));
+        }
+    } else if inventory.kube_proxy.config.get("mode").is_some_and(|mode| mode == "nftables") && dataplane.is_null() {
+        found.push(Finding::warning(
+            at(["kube_proxy", "config", "mode"]),
+            "kube-proxy uses nftables, and Calico uses iptables",
+            "set installation.calicoNetwork.linuxDataplane = \"Nftables\" in the `values` of Calico",
+        ));
+    }
+}
+
+/// See <https://github.com/kyverno/kyverno/issues/17535>.
+fn kyverno(chart: &Chart, found: &mut Vec<Finding>) {
+    let version = chart.version.as_ref().and_then(|version| version.parse::<Release>().ok());
+    if version >= Some(Release::new(3, 10, 0)) {
+        found.push(Finding::warning(
+            at(["platform", "policy"]),
+            "this version of Kyverno does not run the policies of the component, which are of kyverno.io/v1",
+            "use a chart before 3.10.0, or install Kyverno with [[charts]] and your own policies",
+        ));
+    }
+}
