@@ -12,6 +12,7 @@ mod catalog;
 mod certs;
 mod chain;
 mod charts;
+mod conflicts;
 mod convergence;
 mod estate;
 mod firewall;

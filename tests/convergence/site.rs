@@ -28,6 +28,8 @@ async fn findings_about_the_site_refuse_new_hosts_and_not_members() {
         ("site.place=/opt/cni/bin\t1 9000 ro /opt", "disk"),
         ("site.place=/var/lib/containerd\t1 200 rw /var/lib/containerd", "disk"),
         ("site.fapolicyd=rpmdb", "fapolicyd"),
+        ("site.cni=/etc/cni/net.d/10-calico.conflist", "network"),
+        ("site.place=/var/lib/kubelet\t1 9000 rw /var\nsite.size=/var/lib/kubelet\t100000", "disk"),
     ] {
         for fake in [&new, &running] {
             set(fake, &["w1", "w2"], lines);

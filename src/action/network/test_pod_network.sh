@@ -19,7 +19,9 @@ service=$(kubectl -n "$ns" get service provision-verify -o 'jsonpath={.spec.clus
 connect() { # POD ADDRESSES SERVER...
     pod=$1
     shift
-    until kubectl -n "$ns" exec "$pod" -- /bin/sh -c 'ips=$1; shift; for ip in $ips; do case $ip in *:*) u="[$ip]" ;; *) u=$ip ;; esac
+    until kubectl -n "$ns" exec "$pod" -- /bin/sh -c 'ips=$1; shift
+        busybox sleep 9 & kill $! || { echo "a process cannot signal its child: see the denials of AppArmor in dmesg" >&2; exit 1; }
+        for ip in $ips; do case $ip in *:*) u="[$ip]" ;; *) u=$ip ;; esac
             busybox timeout 5 busybox wget -q -O - "http://$u:8080/hostname" >/dev/null || { echo "no answer from $ip" >&2; exit 1; }; done
         for server; do host=${server%:*}; host=${host#[}
             busybox timeout 8 busybox nc "${host%]}" "${server##*:}" -e /bin/sh -c : </dev/null || { echo "no connection to $server" >&2; exit 1; }

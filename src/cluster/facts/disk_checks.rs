@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::finding::{Finding, Severity};
 use super::model::{Facts, HostFacts};
 use super::site::{BIN_DIR, CNI_DIR, KUBELET_DIR, Place, SBIN_DIR, containerd_dir, etcd_dir};
+use crate::bundle::quantity;
 use crate::cluster::state::Membership;
 use crate::core::node_paths::STATE_DIR;
 use crate::core::refusal::listed;
@@ -33,6 +34,43 @@ fn too_small(host: &HostFacts, needs: &BTreeMap<&str, u64>) -> Vec<String> {
         .collect()
 }
 
+/// Describes a file system on which the kubelet would evict pods when the directories have got what they need.
+fn under_pressure(inv: &Inventory, node: &Node, host: &HostFacts, needs: &BTreeMap<&str, u64>) -> Option<String> {
+    let kubelet = inv.kubelet_of(node.pool.as_deref());
+    if node.role == Role::Etcd || kubelet.extra_args.contains_key("eviction-hard") {
+        return None;
+    }
+
+    let signals = [("imagefs.available", containerd_dir(inv), "15%"), ("nodefs.available", KUBELET_DIR, "10%")];
+    signals.into_iter().find_map(|(signal, dir, default)| {
+        // A configuration with any limit has none of the defaults.
+        let limit = kubelet.config.get("evictionHard").map_or(Some(default), |all| all[signal].as_str())?;
+        let least = limit_mib(limit, *host.site.sizes.get(dir)?)?;
+
+        let place = host.site.places.get(dir)?;
+        let is_here = |dir: &str| host.site.places.get(dir).is_some_and(|other| other.device == place.device);
+        let left = needs
+            .iter()
+            .filter(|(dir, _)| is_here(dir))
+            .fold(place.free_mib, |left, (_, mib)| left.saturating_sub(*mib));
+        (left < least).then(|| {
+            format!(
+                "the kubelet evicts pods below {least} MiB ({signal} {limit}), and {left} MiB stay free on {}",
+                place.mount
+            )
+        })
+    })
+}
+
+/// A limit like `10%` or `5Gi`. The kubelet ignores `100%`.
+fn limit_mib(limit: &str, size_mib: u64) -> Option<u64> {
+    match limit.strip_suffix('%') {
+        Some("100") => None,
+        Some(percent) => Some(size_mib.saturating_mul(percent.split('.').next()?.parse().ok()?) / 100),
+        None => Some(quantity(limit)? >> 20),
+    }
+}
+
 /// What a host that joins needs in addition to the content of the bundle, in MiB by directory.
 fn to_start(inv: &Inventory, node: &Node) -> BTreeMap<&'static str, u64> {
     let small = ["/etc", KUBELET_DIR, "/var/log/pods"].map(|dir| (dir, SMALL_MIB));
@@ -55,7 +93,8 @@ pub(super) fn free_space(
         let message = format!("{free} MiB free for {dir}, {wanted} MiB required");
         find("disk", new, message, "free some space, or lower preflight.free_disk_mib");
     }
-    for message in too_small(host, &to_start(inv, node)) {
+    let needs = to_start(inv, node);
+    for message in too_small(host, &needs).into_iter().chain(under_pressure(inv, node, host, &needs)) {
         find("disk", new, message, "free some space, or enlarge the file system");
     }
 }
@@ -81,7 +120,7 @@ pub fn lacks_space(inv: &Inventory, facts: &Facts, node: &Node, writes: &[(&str,
         message: format!("{message} with this bundle"),
         remedy: "free some space, or enlarge the file system".into(),
     };
-    too_small(host, &needs).into_iter().map(finding).collect()
+    too_small(host, &needs).into_iter().chain(under_pressure(inv, node, host, &needs)).map(finding).collect()
 }
 
 /// Reports file systems that are unknown or read-only, or that do not run programs.

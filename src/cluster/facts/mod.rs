@@ -7,6 +7,7 @@ mod certificates;
 mod clock_checks;
 mod cluster_state;
 mod component_checks;
+mod conflict_checks;
 mod disk_checks;
 mod dns_checks;
 mod endpoint_checks;

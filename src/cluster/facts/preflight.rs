@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::adoption::Adoption;
 use super::certificate_checks::{expired_certificates, remedy_of_silence};
 use super::clock_checks::clocks;
+use super::conflict_checks::{earlier_pod_network, known_conflicts};
 use super::disk_checks::{free_space, mount_options};
 use super::endpoint_checks::{address_in_use, interface};
 use super::finding::{Finding, SLOW_HOST, Severity};
@@ -115,6 +116,7 @@ fn one_host(inv: &Inventory, facts: &Facts, node: &Node, host: &HostFacts, all: 
         for_kubernetes(inv, host, joins, &mut find);
         modules(inv, node, host, &mut find);
         other_runtimes(inv, node, host, &mut find);
+        known_conflicts(inv, node, host, &mut find);
         interface(inv, node, host, new, &mut find);
         super::dns_checks::name_servers(inv, facts, host, joins, &mut find);
         super::path_checks::missing_paths(inv, &host.missing_files, joins, &mut find);
@@ -123,6 +125,7 @@ fn one_host(inv: &Inventory, facts: &Facts, node: &Node, host: &HostFacts, all: 
         }
         if membership == Membership::Absent {
             etcd_data(inv, node, host, &mut find);
+            earlier_pod_network(inv, host, new, &mut find);
         }
         if facts.api_host.is_none() {
             external_etcd(inv, node, host, &mut find);
@@ -156,7 +159,10 @@ fn one_host(inv: &Inventory, facts: &Facts, node: &Node, host: &HostFacts, all: 
 
 /// Checks for a disk that accepts no writes, and for name servers that delay every program.
 fn disk_and_names(host: &HostFacts, find: &mut impl FnMut(&str, Severity, String, &str)) {
-    if !host.read_only.is_empty() {
+    if host.site.unprivileged {
+        let remedy = "log in as root, or set sudo = { method = \"passwordless\" }: the method \"none\" runs no sudo";
+        find("os", Severity::Error, "the user of the login is not root".into(), remedy);
+    } else if !host.read_only.is_empty() {
         find(
             "disk",
             Severity::Error,

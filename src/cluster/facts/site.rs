@@ -47,6 +47,18 @@ pub struct Site {
     pub cloud_init_hosts: Option<String>,
     /// Whether nm-cloud-setup runs or starts at boot.
     pub cloud_setup: bool,
+    /// By directory, the size of its file system in MiB.
+    pub sizes: BTreeMap<String, u64>,
+    /// The interface of the first default route. Unknown on a host that provision has changed.
+    pub default_link: Option<String>,
+    /// The configurations of pod networks. containerd uses the first.
+    pub cni_files: BTreeSet<String>,
+    /// Whether commands run as another user than root.
+    pub unprivileged: bool,
+    /// Whether containers get the AppArmor profile that is built into containerd.
+    pub default_apparmor: bool,
+    /// Whether multipathd runs without a blacklist.
+    pub multipath: bool,
 }
 
 /// A file system.
@@ -170,6 +182,13 @@ impl Site {
                 "swap" => site.swap.push(value.into()),
                 "cloud_init_hosts" => site.cloud_init_hosts = Some(value.into()),
                 "cloud_setup" => site.cloud_setup = true,
+                "size" => site
+                    .sizes
+                    .extend(value.split_once('\t').and_then(|(dir, mib)| Some((dir.into(), mib.parse().ok()?)))),
+                "cni" => _ = site.cni_files.insert(value.into()),
+                "unprivileged" => site.unprivileged = true,
+                "default_apparmor" => site.default_apparmor = true,
+                "multipath" => site.multipath = true,
                 _ => {}
             }
         }
@@ -182,6 +201,9 @@ impl Site {
         let after = |name: &str| words.iter().position(|word| *word == name).and_then(|at| words.get(at + 1).copied());
         let via = after("via").and_then(|via| via.parse().ok());
         let Some((to, interface)) = words.first().zip(after("dev")) else { return };
+        if *to == "default" {
+            self.default_link.get_or_insert_with(|| interface.into());
+        }
         match network(to) {
             Some(to) if via.is_some() || !words.contains(&"via") => {
                 self.routes.push(Route { to, via, interface: interface.into() });

@@ -22,6 +22,14 @@ site() {
         sources=$(sed -n 's/^ *trust *= *//p' /etc/fapolicyd/fapolicyd.conf 2>/dev/null)
         echo "site.fapolicyd=${sources:-rpmdb,file}"
     fi
+    [ "$(id -u)" = 0 ] || echo site.unprivileged=yes
+    for f in /etc/cni/net.d/*.conf /etc/cni/net.d/*.conflist /etc/cni/net.d/*.json; do [ ! -f "$f" ] || echo "site.cni=$f"; done
+    if grep -qsx Y /sys/module/apparmor/parameters/enabled && [ ! -e /etc/apparmor.d/cri-containerd.apparmor.d ]; then
+        echo site.default_apparmor=yes
+    fi
+    if [ -e /run/multipathd.pid ] && ! grep -qs '^ *blacklist' /etc/multipath.conf /etc/multipath/conf.d/*; then
+        echo site.multipath=yes
+    fi
     later_sysctls | head -n 500
     if [ -e /etc/systemd/zram-generator.conf ] || grep -q '^/dev/zram' /proc/swaps; then echo site.swap=zram; fi
     for f in /etc/systemd/system/*.swap; do [ ! -s "$f" ] || echo "site.swap=$f"; done
@@ -40,7 +48,9 @@ place() {
     mount=$(at=$at/ awk '{ p = $5; gsub(/\\040/, " ", p); q = p == "/" ? p : p "/" }
         index(ENVIRON["at"], q) == 1 && length(q) >= n { n = length(q); found = $6 " " p } END { print found }' /proc/self/mountinfo)
     [ -w "$at" ] || mount=ro,$mount
-    free=$(stat -fc '%a * %S' "$at") && echo "site.place=$1	$(stat -c %d "$at") $((($free) / 1048576)) $mount"
+    sizes=$(stat -fc '%a * %S,%b * %S' "$at") || return
+    echo "site.place=$1	$(stat -c %d "$at") $(((${sizes%,*}) / 1048576)) $mount"
+    echo "site.size=$1	$(((${sizes#*,}) / 1048576))"
 }
 # The settings of the files that systemd-sysctl reads after that of provision, in its order: by name, where a file in
 # /etc hides one of the same name elsewhere. `sysctl --system` reads /etc/sysctl.conf last.

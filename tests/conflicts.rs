@@ -1,0 +1,75 @@
+//! Hosts and settings that are known not to work together are named before the first change.
+
+use provision::cluster::facts::{Facts, HostFacts, Site, preflight};
+use provision::inventory::{Loaded, parse};
+
+fn loaded(more: &str) -> Loaded {
+    let base = "cluster = { name = 't', version = '1.36.2' }\nendpoint.mode = 'first-node'\n\
+                hosts = [{ name = 'a', address = '192.0.2.1', role = 'both' }]\n";
+    parse(&format!("{base}{more}")).unwrap()
+}
+
+fn findings(more: &str, kernel: &str, site: &str) -> String {
+    let host =
+        HostFacts { os_id: "ubuntu".into(), kernel: kernel.into(), site: Site::read(site), ..HostFacts::default() };
+    format!("{:?}", preflight(&loaded(more).inventory, &Facts::without_cluster([("a".into(), host)].into())))
+}
+
+#[test]
+fn conflict_with_a_host_is_reported_until_its_remedy_is_followed() {
+    let two_links = "site.address=192.0.2.1/24 eth1\nsite.route=default via 10.0.2.2 dev eth0";
+    let full = "site.place=/var/lib/containerd\t1 14000 rw /\nsite.size=/var/lib/containerd\t100000";
+    for (wrong, right, site, finding) in [
+        (
+            "platform.cni = 'flannel'",
+            "platform.cni = { name = 'flannel', interface = '^eth1$' }",
+            two_links,
+            "use eth0",
+        ),
+        ("platform.cni = 'cilium'", "platform.cni = { name = 'cilium', version = '1.19.12' }", "", "does not start"),
+        (
+            "platform.cni = 'flannel'",
+            "platform.cni = 'calico'",
+            "site.cni=/etc/cni/net.d/10-calico.conflist",
+            "10-calico",
+        ),
+        ("platform.storage = 'longhorn'", "", "site.multipath=yes", "multipathd"),
+        ("", "kubelet.config.evictionHard.'imagefs.available' = '5Gi'", full, "evicts pods below 15000 MiB"),
+    ] {
+        assert!(findings(wrong, "7.2.1-3", site).contains(finding), "{finding}");
+        assert!(!findings(right, "7.2.1-3", site).contains(finding), "{finding}");
+    }
+
+    assert!(findings("", "7.0.0-42-generic", "site.default_apparmor=yes").contains("AppArmor"));
+    assert!(!findings("", "6.8.0-42-generic", "site.default_apparmor=yes").contains("AppArmor"));
+    assert!(findings("", "6.8.0", "site.unprivileged=yes").contains("is not root"));
+}
+
+#[test]
+fn conflict_between_settings_is_a_warning() {
+    for (first, second, warning) in [
+        ("platform.cni = 'calico'", "kubeadm.skip_phases = ['addon/kube-proxy']", "cannot reach the API"),
+        ("platform.cni = 'calico'", "kube_proxy.config.mode = 'nftables'", "Calico uses iptables"),
+        ("platform.policy.name = 'kyverno'", "platform.policy.version = '3.10.0'", "kyverno.io/v1"),
+        (
+            "security = { profile = 'hardened', encryption = 'e' }",
+            "apiserver.extra_args.oidc-client-id = 'a'",
+            "anonymous",
+        ),
+    ] {
+        assert!(!format!("{:?}", loaded(first).warnings).contains(warning));
+        assert!(format!("{:?}", loaded(&format!("{first}\n{second}")).warnings).contains(warning), "{warning}");
+    }
+}
+
+#[test]
+fn components_get_the_settings_of_the_site() {
+    let more = "network.domain = 'site.test'\n[platform]\ncni = 'calico'\nmesh = 'istio'\n\
+                backup = { name = 'velero', url = 'https://s3.test', ca = 'Q0E=' }";
+    let values: String = loaded(more).inventory.charts.iter().flat_map(|chart| chart.values_texts()).collect();
+
+    for part in ["NodeInternalIP", "site.test", "Q0E=", "checksumAlgorithm"] {
+        assert!(values.contains(part), "{part}");
+    }
+    assert!(!values.contains("AutodetectionV6"));
+}
