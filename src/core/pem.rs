@@ -4,6 +4,7 @@ use std::net::IpAddr;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use x509_parser::asn1_rs::{Any, FromDer as _};
 use x509_parser::pem::Pem;
 
 use super::error::{Error, Result};
@@ -23,6 +24,55 @@ pub(crate) fn certificate_pem(der: &[u8]) -> String {
 pub(crate) fn certificate_der(text: &str) -> Result<Vec<u8>> {
     let block = Pem::iter_from_buffer(text.as_bytes()).next().and_then(std::result::Result::ok);
     block.map(|b| b.contents).ok_or_else(|| Error::invalid("the text is not a certificate in PEM"))
+}
+
+/// The certificates of a file in any form that a CA exports: X.509 or PKCS #7, as DER or as PEM. `None` when it has none,
+/// or a broken one.
+pub(crate) fn certificates_in(file: &[u8]) -> Option<Vec<Vec<u8>>> {
+    if let Some(all) = certificates_of_der(file) {
+        return Some(all);
+    }
+
+    let mut all = Vec::new();
+    for block in Pem::iter_from_buffer(String::from_utf8_lossy(file).as_bytes()) {
+        let block = block.ok()?;
+        if matches!(block.label.as_str(), "CERTIFICATE" | "PKCS7") {
+            all.extend(certificates_of_der(&block.contents)?);
+        }
+    }
+    Some(all).filter(|all| !all.is_empty())
+}
+
+/// The PEM of a file of certificates that has another form. `None` for PEM, and for all other files.
+pub(crate) fn converted_certificates(file: &[u8]) -> Option<String> {
+    let first = Pem::iter_from_buffer(file).next().and_then(std::result::Result::ok);
+    let der = first.as_ref().map_or(file, |block| &block.contents);
+    let is_other_form = certificates_of_der(der).is_some_and(|all| first.is_none() || all != [der]);
+    Some(certificates_in(Some(file).filter(|_| is_other_form)?)?.iter().map(|der| certificate_pem(der)).collect())
+}
+
+fn certificates_of_der(der: &[u8]) -> Option<Vec<Vec<u8>>> {
+    let is_certificate = |der: &[u8]| x509_parser::parse_x509_certificate(der).is_ok();
+    if is_certificate(der) {
+        return Some(vec![der.to_vec()]);
+    }
+
+    // RFC 2315: the content of the ContentInfo is a SignedData, whose fourth field has the certificates.
+    let list = [1, 0, 3].into_iter().try_fold(der, |value, index| fields(value)?.get(index).copied())?;
+    let all = fields(list).filter(|all| !all.is_empty())?;
+    all.into_iter().map(|der| is_certificate(der).then(|| der.to_vec())).collect()
+}
+
+/// The encoded fields of a constructed value.
+fn fields(der: &[u8]) -> Option<Vec<&[u8]>> {
+    let mut rest = Any::from_der(der).ok()?.1.data;
+    let mut all = Vec::new();
+    while !rest.is_empty() {
+        let after = Any::from_der(rest).ok()?.0;
+        all.push(&rest[..rest.len() - after.len()]);
+        rest = after;
+    }
+    Some(all)
 }
 
 /// A certificate signing request in PEM.

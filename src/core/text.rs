@@ -19,6 +19,12 @@ pub fn read(path: impl AsRef<Path>) -> Result<String> {
     decode(limits::read(path, limits::TEXT_FILE)?)
 }
 
+/// As [`read`] for the certificates of CAs, which are converted to PEM from DER and PKCS #7.
+pub fn read_certificates(path: impl AsRef<Path>) -> Result<String> {
+    let bytes = as_utf8(limits::read(path, limits::TEXT_FILE)?);
+    super::pem::converted_certificates(&bytes).map_or_else(|| decode(bytes), Ok)
+}
+
 /// As [`read`], but a file in UTF-8 keeps its mark: for a text whose digest is locked, and whose parser skips the mark.
 ///
 /// # Errors

@@ -74,9 +74,10 @@ pub fn load(path: &Path) -> Result<Loaded> {
     let dir = path.parent().unwrap_or(Path::new("")).to_owned();
     let files_read = std::cell::RefCell::new(std::collections::BTreeMap::new());
     let named = limits::Sum::new(limits::NAMED_FILES);
-    let content = |beside: &Path| {
+    let content = |beside: &Path, converts_certificates: bool| {
+        let read = if converts_certificates { text::read_certificates } else { text::read };
         let record = |text: &String| _ = files_read.borrow_mut().insert(beside.to_owned(), Digest::of(text.as_bytes()));
-        Some(named.text(|| text::read(dir.join(expand_home(beside)))).inspect(record))
+        Some(named.text(|| read(dir.join(expand_home(beside)))).inspect(record))
     };
     // A pipe, like /dev/fd/3, has no canonical path.
     let real = |path: &Path| path.canonicalize().ok().or_else(|| path.exists().then(|| path.to_owned()));
@@ -138,7 +139,7 @@ fn with_registry_ca(mut loaded: Loaded, inventory: &Path) -> Result<Loaded> {
         let path = inventory.parent().unwrap_or(Path::new("")).join(expand_home(file));
         let hint = "registry.ca_file must be a PEM file that contains only certificates";
         let reading = || format!("failed to read the registry's CA {}", path.display());
-        let text = text::read(&path).map_err(|e| Error::invalid(reading()).source(e).hint(hint))?;
+        let text = text::read_certificates(&path).map_err(|e| Error::invalid(reading()).source(e).hint(hint))?;
         // The file is copied to every node and into plans, so it must not contain a private key.
         if !text.contains("-----BEGIN CERTIFICATE-----") || text.contains("PRIVATE KEY") {
             return Err(Error::invalid(reading()).hint(hint));
@@ -229,12 +230,12 @@ pub fn parse(text: &str) -> Result<Loaded, Vec<Diagnostic>> {
 /// # Errors
 /// As [`parse`].
 pub fn parse_at(path: &Path, text: &str) -> Result<Loaded, Vec<Diagnostic>> {
-    diagnose(text, (Path::new(""), &Machine(path)), &|path| Some(path.to_owned()), &|_| None, &NoFiles)
+    diagnose(text, (Path::new(""), &Machine(path)), &|path| Some(path.to_owned()), &|_, _| None, &NoFiles)
 }
 
 /// As [`parse`], with these files of OpenSSH's client configuration.
 pub(super) fn diagnose_with(text: &str, ssh: &dyn Files) -> Result<Loaded, Vec<Diagnostic>> {
-    diagnose(text, (Path::new(""), &Nothing), &|path| Some(path.to_owned()), &|_| None, ssh)
+    diagnose(text, (Path::new(""), &Nothing), &|path| Some(path.to_owned()), &|_, _| None, ssh)
 }
 
 /// The files of this machine.
@@ -297,7 +298,7 @@ fn diagnose(
     text: &str,
     (dir, outside): (&Path, &dyn Outside),
     real: &dyn Fn(&Path) -> Option<PathBuf>,
-    content: &dyn Fn(&Path) -> Option<std::io::Result<String>>,
+    content: &dyn Fn(&Path, bool) -> Option<std::io::Result<String>>,
     ssh: &dyn Files,
 ) -> Result<Loaded, Vec<Diagnostic>> {
     let texts = Texts::read(text, outside)?;
@@ -317,6 +318,9 @@ fn diagnose(
         (inventory.dir, inventory.unresolved) = (dir.to_owned(), unresolved);
         findings.extend(inventory.find_in_working_dir(&shape.json, real));
         let beside = &|file: &Path| real(&dir.join(expand_home(file))).is_some();
+        let copied: Vec<PathBuf> = inventory.files.iter().filter_map(|file| file.source.clone()).collect();
+        // The files of [[files]] reach the hosts as they are.
+        let content = &|file: &Path| content(file, !copied.iter().any(|own| own == file));
         let mut authorities = validate::read_authorities(inventory, content);
         authorities.extend(validate::read_oidc_ca(inventory, content));
         authorities.extend(validate::read_image_lists(inventory, content));

@@ -13,6 +13,7 @@ use super::proxy::with_proxies;
 use super::trust::Trust;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::limits;
+use crate::core::pem::certificates_in;
 use crate::inventory::ClientCertificate;
 
 /// Installs the crypto provider of rustls for the process. It can be called more than once.
@@ -81,7 +82,7 @@ fn read_pem(path: &Path) -> std::io::Result<Zeroizing<Vec<u8>>> {
     limits::read(path, limits::TEXT_FILE).map(crate::core::text::as_utf8).map(Zeroizing::new)
 }
 
-/// Reads the certificates in a PEM file.
+/// Reads the certificates in a file.
 ///
 /// Errors (`Invalid`): the file cannot be read, or contains no certificate.
 pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>> {
@@ -90,6 +91,6 @@ pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>> 
             .hint("name a PEM file of the certificates to trust, as `openssl req -x509` writes them")
     };
     let pem = read_pem(path).map_err(|e| broken().source(e))?;
-    let all = CertificateDer::pem_slice_iter(&pem).collect::<Result<Vec<_>, _>>().map_err(|e| broken().source(e))?;
-    if all.is_empty() { Err(broken().source("it contains no certificate")) } else { Ok(all) }
+    let all = certificates_in(&pem).ok_or_else(|| broken().source("it contains no certificate, or a broken one"))?;
+    Ok(all.into_iter().map(CertificateDer::from).collect())
 }

@@ -22,10 +22,14 @@ impl Settings {
         }
     }
 
-    fn plain(self) -> &'static str {
-        match self {
-            Self::Sources => "write its URL with http:// in the inventory",
-            Self::Push => "add --plain-http",
+    fn plain(self, url: &str) -> String {
+        let parts: Vec<&str> = url.split('/').collect();
+        match (self, &parts[..]) {
+            (Self::Sources, [_, _, registry, "v2", ..]) => {
+                format!("set \"{registry}\" = \"http://{registry}\" in [sources.registries]")
+            }
+            (Self::Sources, _) => "write its URL with http:// in the inventory".into(),
+            (Self::Push, _) => "add --plain-http".into(),
         }
     }
 
@@ -78,11 +82,11 @@ fn hint(settings: Settings, url: &str, cause: Cause, proxy: Option<&str>) -> Str
             format!("name the server as its certificate does, or give {host} a certificate with that name")
         }
         (Cause::OutOfTime, _) => format!("renew the certificate of {host}, and check this machine's clock"),
-        (Cause::PlainServer, _) => format!("{host} has no encryption at port {port}: {}", settings.plain()),
+        (Cause::PlainServer, _) => format!("{host} has no encryption at port {port}: {}", settings.plain(url)),
         (Cause::NoHandshake, None) => {
             format!(
                 "{host} closes connections with TLS at port {port}: when it has no encryption, {}",
-                settings.plain()
+                settings.plain(url)
             )
         }
         (Cause::NoHttp, _) if url.starts_with("http://") => {

@@ -149,9 +149,32 @@ impl WebRequest<'_> {
                     renewed = true;
                     login = Some(self.renew(registry, name, answer.headers(), login.as_ref()).await?);
                 }
+                Of::Repository { name, .. } if answer.status() == StatusCode::UNAUTHORIZED && !wanted => {
+                    return self.at_other_registry(answer, name, from).await;
+                }
                 _ => return Ok(answer),
             }
         }
+    }
+
+    /// Repeats a request that was redirected to another registry, with an anonymous token of that one. No login is
+    /// sent there, because a server has chosen the place.
+    async fn at_other_registry(&self, refusal: Response, repository: &str, from: u64) -> Result<Response, Failure> {
+        let url = refusal.url();
+        let login = Login {
+            client: self.web.client.clone(),
+            settings: Settings::Sources,
+            registry: url.host_str().unwrap_or_default(),
+            secure: url.scheme() == "https",
+            user: None,
+            own: None,
+            scopes: &[format!("repository:{repository}:pull")],
+            scope_of_challenge: true,
+        };
+        let Ok(token) = login.answer(refusal.headers()).await else { return Ok(refusal) };
+
+        let moved = WebRequest { accept: self.accept.clone(), ..self.web.file(url.as_str()) };
+        moved.request(Some(&token), from).send().await.map_err(|e| unreachable(Settings::Sources, &self.url, e))
     }
 
     /// Whether the server answers that it has no such file. Object stores answer 403 for that.
