@@ -109,7 +109,7 @@ impl Counts {
     pub fn words(&self) -> String {
         let Self { passed, failed, waived, explained, manual, not_applicable } = self;
         format!(
-            "{passed} passed, {failed} failed, {waived} waived, {explained} explained, {manual} for a person, {not_applicable} not applicable"
+            "{passed} passed, {failed} failed, {waived} waived, {explained} explained, {manual} manual, {not_applicable} not applicable"
         )
     }
 }

@@ -169,13 +169,32 @@ fn parse(text: &str) -> Result<DeTable<'_>, Vec<Diagnostic>> {
 }
 
 fn syntax(text: &str, error: &toml::de::Error) -> Diagnostic {
-    let help = if error.message().contains("duplicate key") {
+    let pasted = error.span().and_then(|span| pasted(text, span.start));
+    let help = if let Some(help) = pasted {
+        help
+    } else if error.message().contains("duplicate key") {
         "a key or table may be set once only; lists of hosts are written [[hosts]]"
     } else {
         "the file is not valid TOML here: look for a missing quote, bracket or `=`"
     };
     let span = error.span().unwrap_or(0..0);
     Diagnostic::unnumbered(Severity::Error, text, span, error.message().trim_end(), help)
+}
+
+/// What a wiki, a mail or a chat has left in the line at this offset.
+fn pasted(text: &str, offset: usize) -> Option<&'static str> {
+    let start = text.get(..offset)?.rfind('\n').map_or(0, |at| at + 1);
+    let line = text[start..].lines().next()?.split('#').next()?;
+    if line.trim_start().starts_with("```") {
+        return Some("remove this line: it is a fence of Markdown");
+    }
+
+    line.chars().find_map(|character| match character {
+        '\u{a0}' | '\u{2007}' | '\u{202f}' => Some("the line has a no-break space: replace it by a plain one"),
+        '\u{200b}'..='\u{200d}' | '\u{feff}' => Some("the line has a character without width: type the line again"),
+        '\u{2018}'..='\u{201e}' => Some("the line has typographic quotes: replace them by \""),
+        _ => None,
+    })
 }
 
 /// The paths in the `include` of a file.

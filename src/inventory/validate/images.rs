@@ -7,6 +7,8 @@ use crate::inventory::model::Inventory;
 use crate::inventory::redact::shown;
 use crate::inventory::tree::{Finding, Path, at, under};
 
+const ARCHIVES: &str = "name a file of `docker save` or an OCI layout in `archives` of [images]";
+
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
     let endpoint = &inventory.endpoint;
     for (path, image) in [
@@ -36,15 +38,25 @@ pub(in crate::inventory) fn read_image_lists(
     for (index, file) in images.files.iter().enumerate() {
         let (path, name) = (under(&at(["images", "files"]), index), shown(&file.display().to_string()));
         let text = content(file).transpose().unwrap_or_else(|e| {
-            let help = "put the list there: `plan` and `apply` compare the bundle with it";
+            let help = if name.contains(".tar") {
+                ARCHIVES
+            } else {
+                "put the list there: `plan` and `apply` compare the bundle with it"
+            };
             found.push(Finding::error(path.clone(), format!("failed to read {name}: {e}"), help));
             None
         });
-        let text = text.unwrap_or_default();
+        let Some(text) = text.map(|text| text.replace("\r\n", "\n").replace('\r', "\n")) else { continue };
+        if text.get(257..262) == Some("ustar") {
+            found.push(Finding::error(path, format!("{name} is an archive, and not a list"), ARCHIVES));
+            continue;
+        }
         let lines = text.lines().map(|line| line.split('#').next().unwrap_or_default().trim());
         if let Some(wrong) = lines.clone().position(|line| !line.is_empty() && full_name(line).is_none()) {
             let message = format!("line {} of {name} is not the name of an image", wrong + 1);
             found.push(Finding::error(path, message, "write one image on each line, like quay.io/org/name:v1.2.3"));
+        } else if lines.clone().all(str::is_empty) {
+            found.push(Finding::warning(path, format!("{name} lists no image"), "export the list again, or remove it"));
         }
         images.listed.extend(lines.filter(|line| !line.is_empty()).map(str::to_owned));
     }
@@ -58,7 +70,9 @@ pub(super) fn all(path: &Path, images: &[String], found: &mut Vec<Finding>) {
 }
 
 fn one(path: Path, image: &str, found: &mut Vec<Finding>) {
-    if full_name(image).is_none() {
+    if image.starts_with("docker-archive:") || image.starts_with("oci-archive:") {
+        found.push(Finding::error(path, "this is a file, and not the name of an image", ARCHIVES));
+    } else if full_name(image).is_none() {
         found.push(Finding::error(
             path,
             format!("\"{}\" is not the name of an image", shown(image)),
