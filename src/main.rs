@@ -2,8 +2,6 @@
 
 use std::process::ExitCode;
 
-use provision::cli::{args::Cli, run};
-
 fn main() -> ExitCode {
     load_no_name_services();
     // The memory of this process contains keys and passwords of the cluster, which a core dump would write to disk.
@@ -13,22 +11,7 @@ fn main() -> ExitCode {
     let most = rustix::process::getrlimit(rustix::process::Resource::Nofile).maximum;
     let files = rustix::process::Rlimit { current: most, maximum: most };
     let _ = rustix::process::setrlimit(rustix::process::Resource::Nofile, files);
-    let cli = match Cli::from_arguments() {
-        Ok(cli) => cli,
-        Err(error) => {
-            let usage = error.use_stderr();
-            // When printing fails, there is no other way to report an error.
-            let _ = error.print();
-            return ExitCode::from(if usage { 64 } else { 0 });
-        }
-    };
-    match run(cli) {
-        Ok(code) => code,
-        Err(error) => {
-            eprint!("{}", error.report());
-            ExitCode::from(error.kind().exit_code())
-        }
-    }
+    provision::cli::main()
 }
 
 /// Makes a static glibc use only its built-in name services. Otherwise it loads the modules that /etc/nsswitch.conf names,

@@ -197,8 +197,7 @@ fn modules_that_describe_a_bundle_use_no_io_and_no_clock() {
 fn all_output_is_printed_through_the_escaping_macros() {
     let printing = ["println!", "eprintln!", "print!(", "eprint!("];
     only_in(&printing, &["cli/", "lab/", "main.rs"]);
-    let past =
-        offenders(&["std::print", "std::eprint", "io::stdout", "io::stderr"], &["cli/shared/print.rs", "report/"]);
+    let past = offenders(&["std::print", "std::eprint", "io::stdout", "io::stderr"], &["report/"]);
     let expected = |found: &&String| !found.contains("is_terminal") && !found.contains("flush");
     let past: Vec<&String> = past.iter().filter(expected).collect();
     assert!(past.len() <= 6, "{past:#?}");

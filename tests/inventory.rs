@@ -286,22 +286,6 @@ fn unreadable_inventory_file_is_invalid_with_a_hint() -> Tested {
 }
 
 #[test]
-fn init_writes_a_valid_inventory_and_overwrites_nothing() -> Tested {
-    let dir = tempfile::tempdir()?;
-    let target = dir.path().join("new");
-    provision::cli::init(&target, provision::cli::InitProfile::Cluster)?;
-    let file = target.join("inventory.toml");
-    assert_eq!(inventory::load(&file)?.warnings, []);
-    fs::write(&file, "mine")?;
-    assert_eq!(
-        provision::cli::init(&target, provision::cli::InitProfile::Cluster).err().map(|e| e.kind()),
-        Some(Kind::Refused)
-    );
-    assert_eq!(fs::read_to_string(&file)?, "mine");
-    Ok(())
-}
-
-#[test]
 fn missing_ssh_key_file_causes_a_warning() -> Tested {
     let dir = tempfile::tempdir()?;
     let (file, key) = (dir.path().join("inventory.toml"), dir.path().join("id"));

@@ -16,6 +16,7 @@ mod conflicts;
 mod convergence;
 mod estate;
 mod firewall;
+mod first_hour;
 mod golden_nodes;
 mod hostile_worker;
 mod invariants;

@@ -12,7 +12,8 @@ use super::certs::CertsCommand;
 use super::chart::ChartCommand;
 use super::cluster::ClusterCommand;
 use super::etcd::EtcdCommand;
-use super::init::InitProfile;
+use super::host_keys::HostKeys;
+use super::init::Init;
 use super::journal::JournalCommand;
 use super::kubeconfig::Kubeconfig;
 use super::lab::args::LabCommand;
@@ -22,7 +23,7 @@ use super::plan::Plan;
 use super::relay::RelayCommand;
 use super::reset::Reset;
 use super::serve::Serve;
-use super::shared::{Global, Inputs, InventoryArg};
+use super::shared::{Global, Inputs, InventoryArg, Paths};
 use super::support_bundle::SupportBundle;
 use super::usage;
 use super::verify::Verify;
@@ -42,6 +43,9 @@ pub struct Cli {
     /// The command.
     #[command(subcommand)]
     pub command: Command,
+    /// The files that the arguments name.
+    #[arg(skip)]
+    pub(super) paths: Paths,
 }
 
 impl Cli {
@@ -62,23 +66,19 @@ impl Cli {
         let command = usage::with_groups(expanding(<Self as clap::CommandFactory>::command()));
         let arguments = usage::with_help_last(std::env::args_os().collect());
         let matches = command.try_get_matches_from(&arguments).map_err(|error| usage::with_tip(error, &arguments))?;
-        clap::FromArgMatches::from_arg_matches(&matches)
+        Ok(Self { paths: Paths::of(&matches), ..clap::FromArgMatches::from_arg_matches(&matches)? })
     }
 }
 
 /// The commands.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Write a commented sample inventory
-    Init {
-        /// The directory of the new inventory
-        #[arg(default_value = ".")]
-        dir: PathBuf,
-        /// With "production", the inventory also has a pod network, storage, monitoring and the other components of
-        /// `provision catalog`
-        #[arg(long, value_enum, default_value = "cluster")]
-        profile: InitProfile,
-    },
+    /// Write an inventory for your hosts, or a commented sample
+    Init(Init),
+    /// Show the unknown SSH host keys, and record them after a confirmation
+    ///
+    /// Includes the jump hosts. A key that differs from a recorded one is never recorded, and the command exits with 4.
+    HostKeys(HostKeys),
     /// Write the inventory of a kubeadm cluster that another tool installed
     ///
     /// Reads the cluster and changes nothing. Reports every difference to a cluster of provision: kept, changed by the first
@@ -90,7 +90,14 @@ pub enum Command {
     /// Check an inventory and list every problem
     Validate(InventoryArg),
     /// Show the inventory with its included files and its ranges, and the origin of each value
-    Inventory(InventoryArg),
+    Inventory {
+        /// The inventory
+        #[command(flatten)]
+        inventory: InventoryArg,
+        /// Print the JSON Schema of inventories instead, for editors
+        #[arg(long)]
+        schema: bool,
+    },
     /// Create, verify and inspect bundles
     #[command(subcommand)]
     Bundle(BundleCommand),

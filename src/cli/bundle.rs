@@ -10,7 +10,7 @@ mod push;
 mod scan;
 pub(super) mod sign;
 pub(super) mod trust;
-mod verify;
+pub(super) mod verify;
 
 use std::path::Path;
 use std::process::ExitCode;

@@ -2,11 +2,13 @@
 
 mod defrag;
 mod drill;
+mod keygen;
 mod recover;
 mod restore;
 mod signers;
 mod snapshot;
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Subcommand;
@@ -17,6 +19,12 @@ use crate::core::error::Result;
 /// `provision etcd`
 #[derive(Debug, Subcommand)]
 pub enum EtcdCommand {
+    /// Create the key pair of age that encrypts backups, and print its public key
+    Keygen {
+        /// The file of the secret key
+        #[arg(short, long, value_name = "FILE", default_value = "backup.key")]
+        out: PathBuf,
+    },
     /// Write an encrypted backup: a snapshot of etcd, the cluster's CAs and kubeadm's configuration
     Snapshot(snapshot::Snapshot),
     /// Restore a backup into an etcd of its own on a control plane, to prove that it can be restored
@@ -50,6 +58,7 @@ pub enum EtcdCommand {
 pub(super) async fn etcd(command: EtcdCommand, global: &Global) -> Result<ExitCode> {
     let done = match command {
         EtcdCommand::Snapshot(args) => return snapshot::snapshot(&args, global).await,
+        EtcdCommand::Keygen { out } => keygen::keygen(&out),
         EtcdCommand::Drill(args) => drill::drill(&args, global).await,
         EtcdCommand::Recover(args) => recover::recover(args, global).await,
         EtcdCommand::Restore(args) => restore::restore(&args, global).await,

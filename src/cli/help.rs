@@ -8,11 +8,12 @@ use clap_complete::Shell;
 
 use super::args::Cli;
 use crate::core::error::{Context as _, Result};
+use crate::report::streams::{Stream, print_verbatim};
 
 pub(super) fn completion(shell: Shell) -> ExitCode {
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut Cli::command(), "provision", &mut script);
-    print!("{}", String::from_utf8_lossy(&script));
+    print_verbatim(Stream::Output, &String::from_utf8_lossy(&script));
     ExitCode::SUCCESS
 }
 

@@ -1,61 +1,99 @@
 //! `provision init [DIR]`
 
-use std::fs::OpenOptions;
-use std::io::{ErrorKind, Write};
+mod args;
+
+use std::io::{ErrorKind, Write as _};
+use std::net::IpAddr;
 use std::path::Path;
 
-use clap::ValueEnum;
-
-use crate::core::error::{Context, Error, Result};
+pub(super) use self::args::Init;
+use crate::bundle::write_new;
+use crate::core::error::{Context as _, Error, Kind, Result};
+use crate::core::escape::shell_quote;
 use crate::core::write_private;
-use crate::inventory::{SAMPLE, parse, production_sample};
+use crate::inventory::{Inventory, invalid, parse_at};
 use crate::ops::encryption_configuration;
-
-/// The content of a new inventory.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum InitProfile {
-    /// Kubernetes alone
-    Cluster,
-    /// Kubernetes with the platform of a production cluster
-    Production,
-}
+use crate::report::streams::path_field;
 
 /// The name of the file that is written.
 const FILE: &str = "inventory.toml";
-/// The file with the key for Secrets, which the sample names.
+/// The file with the key for Secrets, which the inventory names.
 const KEY_FILE: &str = "encryption.yaml";
+/// The secrets and the large files that commands write beside an inventory.
+const IGNORED: [&str; 8] =
+    ["/encryption.yaml*", "/*.key", "/kubeconfig", "/kubectl", "/backups/", "/bundle/", "/bundle-*/", "/*.tar"];
 
-/// Writes a commented sample to `dir/inventory.toml` and a new key for Secrets next to it, and prints the next commands.
-/// Creates `dir` if it does not exist.
+/// Writes an inventory, a new key for Secrets and a `.gitignore`, and prints the next commands.
 ///
-/// # Errors
-/// [`crate::core::error::Kind::Refused`] when the file exists; [`crate::core::error::Kind::Failed`] when it cannot be written.
-pub fn init(dir: &Path, profile: InitProfile) -> Result<()> {
+/// Errors: the inventory exists (`Refused`), or would not be valid (`Invalid`). No file is written then.
+pub(super) fn init(args: &Init) -> Result<()> {
+    let dir = &args.dir;
+    if dir.to_string_lossy().parse::<IpAddr>().is_ok() && !dir.is_dir() {
+        let address = dir.display();
+        return Err(Error::new(Kind::Usage, format!("{address} is an address, and this argument is a directory"))
+            .hint(format!("run `provision init --hosts {address}`, or write the directory as ./{address}")));
+    }
+
     let path = dir.join(FILE);
+    let text = args.text()?;
     std::fs::create_dir_all(dir).context(|| format!("failed to create the directory {}", dir.display()))?;
-    // `create_new` never overwrites a file, not even when two commands run at the same time.
-    let mut file = OpenOptions::new().write(true).create_new(true).open(&path).map_err(|e| match e.kind() {
+    let loaded = parse_at(&path, &text)
+        .map_err(|problems| invalid(&path, &text, &problems).hint("correct the options; no file was written"))?;
+
+    write_new(&path, text.as_bytes(), 0o644).map_err(|e| match e.kind() {
         ErrorKind::AlreadyExists => Error::refused(format!("{} already exists", path.display()))
             .hint("edit it, or name another directory: provision init DIR"),
         _ => Error::failed(format!("failed to write {}", path.display())).source(e),
     })?;
-    let text = match profile {
-        InitProfile::Cluster => SAMPLE.to_owned(),
-        InitProfile::Production => production_sample(),
-    };
-    file.write_all(text.as_bytes()).context(|| format!("failed to write {}", path.display()))?;
+    println!("wrote {}", path.display());
+    path_field("inventory", &path);
+
+    let ignore = dir.join(".gitignore");
+    ignore_secrets(&ignore).context(|| format!("failed to write {}", ignore.display()))?;
+
     // The file of an earlier inventory here may be the key of a cluster.
     let key = dir.join(KEY_FILE);
     if !key.exists() {
         write_private(&key, encryption_configuration()?.expose().as_bytes())?;
+        println!("wrote {}: the key that encrypts Secrets in etcd; keep it secret, and keep a copy", key.display());
     }
-    let (path, key) = (path.display(), key.display());
-    let notes = parse(&text).map(|loaded| loaded.inventory.notes_on_packages()).unwrap_or_default();
-    let next = format!(
-        "wrote {path}\nwrote {key}: the key that encrypts Secrets in etcd; keep it secret, and keep a copy\n{notes}Next: add your hosts to it, then run\n  provision validate -i {path}\n  provision bundle lock \
-         -i {path}\n  provision bundle build -i {path}\n  provision bundle keygen -o release    (and add the key that \
-         it prints to [trust])\n  provision bundle sign bundle --key release.key\n  provision plan -i {path} -b \
-         bundle\n  provision apply -i {path} -b bundle"
-    );
-    writeln!(std::io::stdout(), "{next}").context(|| "failed to write to stdout".into())
+    path_field("encryption", &key);
+
+    print_next(args, &loaded.inventory);
+    Ok(())
+}
+
+/// Appends the patterns that a `.gitignore` lacks.
+fn ignore_secrets(path: &Path) -> std::io::Result<()> {
+    let mut file = std::fs::OpenOptions::new().append(true).create(true).open(path)?;
+    let before = crate::core::text::read(path)?;
+    if !before.is_empty() && !before.ends_with('\n') {
+        writeln!(file)?;
+    }
+    IGNORED
+        .iter()
+        .filter(|pattern| !before.lines().any(|line| line == **pattern))
+        .try_for_each(|pattern| writeln!(file, "{pattern}"))
+}
+
+fn print_next(args: &Init, inv: &Inventory) {
+    print!("{}", inv.notes_on_packages());
+    if args.from_ansible.is_some() {
+        println!(
+            "Note: group_vars and host_vars were not read. For a cluster that runs, use `provision adopt` instead"
+        );
+    }
+
+    println!("Next: {}run", if args.is_sample() { "add your hosts to it, then " } else { "" });
+    if args.dir != Path::new(".") {
+        println!("  cd {}", shell_quote(&args.dir.to_string_lossy()));
+    }
+    if inv.trust.signers.is_empty() {
+        println!("  provision bundle keygen -o release    (and add the key that it prints to [trust])");
+    }
+    for command in
+        ["validate", "bundle lock", "bundle build", "bundle sign bundle --key release.key", "host-keys", "apply"]
+    {
+        println!("  provision {command}");
+    }
 }

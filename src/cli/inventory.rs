@@ -1,6 +1,7 @@
 //! `provision inventory`
 
 use std::path::Path;
+use std::process::ExitCode;
 
 use crate::core::error::Result;
 use crate::inventory::{merged, origins_text};
@@ -13,4 +14,9 @@ pub(super) fn inventory(path: &Path, format: Format) -> Result<()> {
         Format::Text => print!("{}", origins_text(&all)),
     }
     Ok(())
+}
+
+pub(super) fn schema() -> ExitCode {
+    println!("{:#}", crate::inventory::schema());
+    ExitCode::SUCCESS
 }

@@ -11,6 +11,7 @@ use crate::core::escape::visible;
 use crate::engine::{list_journals, verify_journal};
 use crate::ops::journal::{Heads, signer};
 use crate::ops::send_syslog;
+use crate::report::streams::{Stream, print_verbatim};
 use crate::report::{ExportFormat, journal_page, messages, render_journal};
 
 /// `provision journal`
@@ -114,7 +115,7 @@ async fn export(args: &Export) -> Result<()> {
     let form = if args.to.is_some() && args.form == ExportFormat::Json { ExportFormat::Syslog } else { args.form };
     let messages = messages(&journal, form);
     match &args.to {
-        None => messages.iter().for_each(|message| println!("{message}")),
+        None => messages.iter().for_each(|message| print_verbatim(Stream::Output, &format!("{message}\n"))),
         Some(server) => {
             send_syslog(server, args.ca.as_deref(), &messages).await?;
             eprintln!("sent {} messages to {server}", messages.len());

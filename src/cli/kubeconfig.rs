@@ -9,6 +9,7 @@ use clap::Args;
 use super::shared::{Global, InventoryArg, load};
 use crate::core::write_private;
 use crate::ops::kubeconfig::{self, Holder};
+use crate::report::streams::{Stream, path_field, print_verbatim};
 
 /// `provision kubeconfig`
 #[derive(Debug, Clone, Args)]
@@ -42,10 +43,11 @@ pub(super) async fn kubeconfig(args: &Kubeconfig, global: &Global) -> crate::cor
     let inv = load(&args.inventory.inventory)?;
     let text = kubeconfig::kubeconfig(&global.env(&inv), &inv, holder).await?;
     if args.out.as_os_str() == "-" {
-        print!("{text}");
+        print_verbatim(Stream::Output, &text);
         return Ok(ExitCode::SUCCESS);
     }
     write_private(&args.out, text.as_bytes())?;
+    path_field("kubeconfig", &args.out);
     eprintln!("wrote {}", args.out.display());
     Ok(ExitCode::SUCCESS)
 }

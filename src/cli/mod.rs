@@ -3,19 +3,19 @@
 /// Like `println!` of the standard library, but escapes control characters, because the text may come from nodes and
 /// registries.
 macro_rules! println {
-    ($($text:tt)*) => { $crate::cli::shared::print::print(false, format_args!("{}\n", format_args!($($text)*))) };
+    ($($text:tt)*) => { $crate::report::streams::print($crate::report::streams::Stream::Output, format_args!("{}\n", format_args!($($text)*))) };
 }
 /// As [`println`], without a line feed.
 macro_rules! print {
-    ($($text:tt)*) => { $crate::cli::shared::print::print(false, format_args!($($text)*)) };
+    ($($text:tt)*) => { $crate::report::streams::print($crate::report::streams::Stream::Output, format_args!($($text)*)) };
 }
 /// As [`println`], on standard error.
 macro_rules! eprintln {
-    ($($text:tt)*) => { $crate::cli::shared::print::print(true, format_args!("{}\n", format_args!($($text)*))) };
+    ($($text:tt)*) => { $crate::report::streams::print($crate::report::streams::Stream::Error, format_args!("{}\n", format_args!($($text)*))) };
 }
 /// As [`print`], on standard error.
 macro_rules! eprint {
-    ($($text:tt)*) => { $crate::cli::shared::print::print(true, format_args!($($text)*)) };
+    ($($text:tt)*) => { $crate::report::streams::print($crate::report::streams::Stream::Error, format_args!($($text)*)) };
 }
 
 mod adopt;
@@ -29,6 +29,7 @@ mod chart;
 mod cluster;
 mod etcd;
 mod help;
+mod host_keys;
 mod init;
 mod inventory;
 mod journal;
@@ -49,6 +50,5 @@ mod usage;
 mod validate;
 mod verify;
 
-pub use init::{InitProfile, init};
-pub use run::run;
+pub use run::main;
 pub use validate::validate;

@@ -11,14 +11,46 @@ use super::{
     apply, audit, bundle, catalog, certs, chart, cluster, etcd, help, init, inventory, journal, kubeconfig, lab, lock,
     node, plan, preflight, relay, reset, serve, status, support_bundle, validate, verify,
 };
-use crate::core::error::{Context as _, Result};
-use crate::report::Format;
+use crate::core::error::{Context as _, Error, Kind, Result};
+use crate::report::{Format, start_debug_log, streams};
 
 /// How long the program waits after an error for work on other threads.
 const STILL_RUNNING: Duration = Duration::from_secs(2);
 
+/// Runs the command of the arguments of this process, and prints its error.
+#[must_use]
+pub fn main() -> ExitCode {
+    let result = match Cli::from_arguments() {
+        Ok(cli) => {
+            streams::begin(cli.global.format);
+            run(cli)
+        }
+        Err(error) if error.use_stderr() && requests_json() => {
+            streams::begin(Format::Json);
+            Err(Error::new(Kind::Usage, error.to_string().trim_start_matches("error: ")))
+        }
+        Err(error) => {
+            // When printing fails, there is no other way to report an error.
+            let _ = error.print();
+            return ExitCode::from(if error.use_stderr() { Kind::Usage.exit_code() } else { 0 });
+        }
+    };
+
+    streams::end(result.as_ref().err());
+    result.unwrap_or_else(|error| ExitCode::from(error.kind().exit_code()))
+}
+
+/// For arguments that cannot be parsed.
+fn requests_json() -> bool {
+    let words: Vec<_> = std::env::args_os().collect();
+    words.windows(2).any(|pair| pair == ["--format", "json"] || pair[1] == "--format=json")
+}
+
 /// Runs the command on a new async runtime.
-pub fn run(cli: Cli) -> Result<ExitCode> {
+fn run(cli: Cli) -> Result<ExitCode> {
+    cli.paths.refuse_overwriting()?;
+    cli.global.debug_log.as_deref().map(start_debug_log).transpose()?;
+
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()
@@ -27,7 +59,8 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
     warn_of_unused_options(&cli.command, &global);
     let result = runtime.block_on(async move {
         match cli.command {
-            Command::Init { dir, profile } => init::init(&dir, profile).map(|()| ExitCode::SUCCESS),
+            Command::HostKeys(args) => super::host_keys::host_keys(&args, &global).await.map(|()| ExitCode::SUCCESS),
+            Command::Init(args) => init::init(&args).map(|()| ExitCode::SUCCESS),
             Command::Adopt(args) => super::adopt::adopt(&args, &global).await,
             Command::Catalog(CatalogCommand::List(own)) => catalog::list(&own, &global),
             Command::Catalog(CatalogCommand::Show { name, own }) => catalog::show(&name, &own, &global),
@@ -36,7 +69,10 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
             Command::Validate(i) => {
                 validate::validate(&i.inventory, global.format == Format::Json).map(|()| ExitCode::SUCCESS)
             }
-            Command::Inventory(i) => inventory::inventory(&i.inventory, global.format).map(|()| ExitCode::SUCCESS),
+            Command::Inventory { schema: true, .. } => Ok(inventory::schema()),
+            Command::Inventory { inventory: i, .. } => {
+                inventory::inventory(&i.inventory, global.format).map(|()| ExitCode::SUCCESS)
+            }
             Command::Bundle(command) => bundle::bundle(command, &global).await,
             Command::Preflight(inputs) => preflight::preflight(&inputs, &global).await,
             Command::Plan(args) => plan::plan(&args, &global).await,
@@ -78,10 +114,10 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
 fn warn_of_unused_options(command: &Command, global: &Global) {
     let has_no_hosts = matches!(
         command,
-        Command::Init { .. }
+        Command::Init(_)
             | Command::Catalog(_)
             | Command::Validate(_)
-            | Command::Inventory(_)
+            | Command::Inventory { .. }
             | Command::Bundle(_)
             | Command::Completion { .. }
             | Command::Man { .. }

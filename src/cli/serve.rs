@@ -9,6 +9,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use super::shared::open_for;
 use crate::core::error::{Context as _, Result};
 use crate::registry::{self, Pace, ServeOptions};
+use crate::report::streams;
 
 /// `provision serve`
 #[derive(Debug, Clone, Args)]
@@ -64,6 +65,9 @@ pub(super) async fn serve(args: &Serve) -> Result<ExitCode> {
     let shown = args.bundle.display();
     registry::serve(&bundle, &options, stop, |url, catalog| {
         println!("serving {shown} at {url}: {} repositories", catalog.repositories.len());
+        // The command runs until it is stopped, and a program waits for its address.
+        streams::field("url", url.to_string());
+        streams::end(None);
     })
     .await?;
     Ok(ExitCode::SUCCESS)

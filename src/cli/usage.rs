@@ -7,7 +7,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 /// The commands by task. A test checks that each command is in one group.
 const GROUPS: [(&str, &str); 6] = [
-    ("Describe a cluster", "init adopt validate inventory catalog"),
+    ("Describe a cluster", "init host-keys adopt validate inventory catalog"),
     ("Cross the air gap", "bundle serve"),
     ("Install, upgrade and change", "preflight plan apply kubeconfig"),
     ("Inspect", "status verify audit journal support-bundle"),
@@ -15,10 +15,11 @@ const GROUPS: [(&str, &str); 6] = [
     ("Try and set up", "lab completion man"),
 ];
 
-const EXAMPLES: [(&str, &str); 7] = [
+const EXAMPLES: [(&str, &str); 8] = [
     ("init", "write inventory.toml, then edit it"),
     ("bundle lock", "pin what the inventory needs, on a host with internet access"),
-    ("bundle build", "download it, then carry the bundle to the site"),
+    ("bundle build", "download it"),
+    ("bundle sign bundle --key FILE", "sign it, then carry it to the site"),
     ("plan", "show what would change"),
     ("apply", "install the cluster, or upgrade it to the inventory's version"),
     ("etcd snapshot", "back it up"),
@@ -52,7 +53,7 @@ pub(super) fn with_groups(root: clap::Command) -> clap::Command {
         text.push('\n');
     }
     text += &format!("{heading}Examples:{heading:#}\n");
-    text.extend(EXAMPLES.map(|(command, what)| format!("  provision {command:17} {what}\n")));
+    text.extend(EXAMPLES.map(|(command, what)| format!("  provision {command:16}  {what}\n")));
     root.help_template(format!(
         "{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{text}\n{heading}Options of every command:{heading:#}\n{{options}}{{after-help}}"
     ))

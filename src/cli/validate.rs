@@ -8,6 +8,7 @@ use serde::Serialize;
 use crate::core::error::{Context, Error, Result};
 use crate::core::version::{DEFAULT_VERSION, KubeVersion};
 use crate::inventory::{self, Diagnostic, Inventory, Node, Role, SudoMethod};
+use crate::report::streams;
 
 /// The output of `--format json`.
 #[derive(Debug, Serialize)]
@@ -175,5 +176,6 @@ fn plural(count: usize) -> &'static str {
 }
 
 fn print(text: &str) -> Result<()> {
+    streams::has_document();
     std::io::stdout().write_all(text.as_bytes()).context(|| "failed to write to stdout".into())
 }

@@ -221,6 +221,18 @@ impl Error {
         diagnostics.unwrap_or_default() + &visible(&self.chain())
     }
 
+    /// The hints of the first error in the chain that has some. Errors that only add context have none.
+    #[must_use]
+    pub fn nearest_hints(&self) -> &[String] {
+        let mut hints = self.hints();
+        let mut inner = std::error::Error::source(self);
+        while let Some(error) = inner.filter(|_| hints.is_empty()) {
+            hints = error.downcast_ref::<Error>().map(Error::hints).unwrap_or_default();
+            inner = error.source();
+        }
+        hints
+    }
+
     fn chain(&self) -> String {
         use std::fmt::Write as _;
         let mut out = String::new();
@@ -254,13 +266,7 @@ impl Error {
             number += 1;
             cause = inner.source();
         }
-        // Errors that only add context have no hints, so print those of the first error in the chain that has some.
-        let mut hints = self.hints();
-        let mut inner = std::error::Error::source(self);
-        while let Some(error) = inner.filter(|_| hints.is_empty()) {
-            hints = error.downcast_ref::<Error>().map(Error::hints).unwrap_or_default();
-            inner = error.source();
-        }
+        let hints = self.nearest_hints();
         if !hints.is_empty() {
             out.push('\n');
         }

@@ -62,6 +62,7 @@ mod skipped;
 mod sources;
 mod spares;
 pub mod ssh_config;
+pub mod starter;
 mod structure;
 mod tree;
 mod trust;
@@ -109,7 +110,7 @@ pub(crate) use redact::is_secret_key;
 pub use registry::{Registry, RegistryMode};
 pub use resolve::{ApiEndpoint, EtcdAccess, Node, SshTarget};
 pub use runtimes::{ContainerRuntime, RUNTIME_CLASSES, RUNTIME_LABEL};
-pub use sample::{SAMPLE, production_sample};
+pub use sample::{SAMPLE, production_platform, production_sample};
 pub use schema::schema;
 pub use security::{
     KubeletCertificates, Profile, STRONG_CIPHERS, Security, Selinux, SelinuxMode, Waiver, WeakArguments,

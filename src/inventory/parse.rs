@@ -199,7 +199,7 @@ pub fn read(path: &Path) -> Result<String> {
             "{} is an inventory of Ansible or Kubespray, and provision reads TOML",
             path.display()
         ))
-        .hint("for a running cluster, `provision adopt` writes the inventory; for a new one, `provision init` does"));
+        .hint("for a running cluster, `provision adopt` writes the inventory; for a new one, `provision init --from-ansible FILE` does"));
     }
     Ok(text)
 }

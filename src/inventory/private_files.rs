@@ -17,6 +17,16 @@ impl Inventory {
         self.charts.iter().flat_map(|chart| &chart.values_files).map(|path| self.locate(path)).collect()
     }
 
+    /// The paths on this machine of the files that the inventory names.
+    #[must_use]
+    pub fn named_files(&self) -> BTreeSet<PathBuf> {
+        let charts = self.charts.iter().filter_map(|chart| chart.source.path.as_ref());
+        let manifests = self.manifests.iter().filter_map(|manifest| manifest.path.as_ref());
+        let cas = self.registry.ca_file.iter().chain(&self.sources.ca_file);
+        let all = self.files_read.keys().chain(&self.images.archives).chain(charts).chain(manifests).chain(cas);
+        all.map(|path| self.locate(path)).chain(self.private_files()).collect()
+    }
+
     /// The paths on this machine of all files that may have a secret.
     #[must_use]
     pub fn private_files(&self) -> BTreeSet<PathBuf> {

@@ -39,6 +39,17 @@ pub fn production_sample() -> String {
     all + FOR_STORAGE
 }
 
+/// The table `[platform]` of [`production_sample`].
+#[must_use]
+pub fn production_platform() -> String {
+    let sample = production_sample();
+    let table = sample
+        .lines()
+        .skip_while(|line| *line != "[platform]")
+        .take_while(|line| !line.is_empty() && !line.starts_with('#'));
+    table.map(|line| format!("{line}\n")).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use super::vm;
 use crate::bundle::cache_dir;
 use crate::core::error::{Error, Result};
+use crate::report::streams::{Stream, print};
 
 /// Memory in MiB beyond the measured use of a busy cluster with a current version of Kubernetes.
 const MEMORY: u64 = 1024;
@@ -98,9 +99,13 @@ pub(super) async fn check(wanted: Wanted) -> Result<()> {
         let path = format!("/proc/sys/{}", key.replace('.', "/"));
         let before = std::fs::read_to_string(&path).unwrap_or_default();
         match std::fs::write(&path, value.to_string()) {
-            Ok(()) => {
-                eprintln!("lab: set {key} of this machine from {} to {value}, until its next start", before.trim())
-            }
+            Ok(()) => print(
+                Stream::Error,
+                format_args!(
+                    "lab: set {key} of this machine from {} to {value}, until its next start\n",
+                    before.trim()
+                ),
+            ),
             Err(error) => {
                 problems.push((format!("failed to set {key} to {value}: {error}"), format!("sysctl -w {key}={value}")));
             }

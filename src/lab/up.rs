@@ -21,6 +21,7 @@ use crate::bundle::{Bundle, SigningKey};
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::{Sink, write_private};
 use crate::ops::encryption_configuration;
+use crate::report::streams::{Stream, print};
 
 /// A lab that is ready for `bundle lock`.
 pub struct LabFiles {
@@ -78,11 +79,14 @@ pub async fn prepare(options: &LabOptions, sink: &dyn Sink) -> Result<LabFiles> 
     }
     // An interrupted run may have left a network or a volume with the same name.
     remove(&options.name).await?;
-    eprintln!(
-        "lab: {} of Kubernetes {version} from {source}. The first lab of a version takes minutes longer; its parts are \
-         kept in {} for later labs",
-        count(options),
-        crate::bundle::cache_dir().display()
+    print(
+        Stream::Error,
+        format_args!(
+            "lab: {} of Kubernetes {version} from {source}. The first lab of a version takes minutes longer; its parts are \
+         kept in {} for later labs\n",
+            count(options),
+            crate::bundle::cache_dir().display()
+        ),
     );
     let parts = source.parts(&version, sink).await?;
     let upstream = serve(options, parts.as_ref(), &[], None, sink).await?;

@@ -168,7 +168,7 @@ impl Remote {
                 }
             };
             let shown = without_query(&url);
-            let answer = request.send().await.map_err(|e| unreachable(Settings::Push, &shown, e))?;
+            let answer = super::http::send(request).await.map_err(|e| unreachable(Settings::Push, &shown, e))?;
             let status = answer.status();
             if fine.contains(&status) {
                 return Ok(answer);

@@ -21,6 +21,7 @@ mod exercise;
 mod fleet;
 mod forecast;
 mod health;
+pub mod host_keys;
 mod identity;
 pub mod journal;
 mod key_checks;

@@ -2,12 +2,14 @@
 //! output.
 
 mod bars;
+mod debug_log;
 mod export;
 mod journal;
 mod json;
 mod lines;
 mod page;
 mod plain;
+pub mod streams;
 
 use std::io::stderr;
 use std::sync::Arc;
@@ -16,6 +18,7 @@ use self::bars::Bars;
 use self::lines::Lines;
 use crate::core::Sink;
 
+pub use debug_log::start_debug_log;
 pub use export::{ExportFormat, messages};
 pub use journal::render as render_journal;
 pub use json::Json;

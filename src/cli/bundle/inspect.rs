@@ -10,6 +10,7 @@ use crate::cli::shared::write_whole;
 use crate::core::error::{Context as _, Result};
 use crate::core::escape::visible;
 use crate::report::Format;
+use crate::report::streams;
 
 pub(super) async fn inspect(path: &Path, page: Option<&Path>, format: Format) -> Result<()> {
     let opened = Bundle::open(path)?;
@@ -78,6 +79,7 @@ pub(super) async fn sbom(path: &Path, form: SbomForm, out: Option<&Path>) -> Res
 
 /// Prints to stdout. A closed pipe, as with `| head`, is not an error.
 fn print(text: &str) -> Result<()> {
+    streams::has_document();
     match std::io::stdout().lock().write_all(text.as_bytes()) {
         Err(e) if e.kind() != std::io::ErrorKind::BrokenPipe => Err(e).context(|| "failed to write to stdout".into()),
         _ => Ok(()),

@@ -8,6 +8,7 @@ use crate::bundle;
 use crate::bundle::{Form, Output, Written};
 use crate::cli::shared::{Global, sink};
 use crate::core::error::{Error, Kind, Result};
+use crate::report::streams::{field, path_field};
 
 /// The path and the form of the output. `--split`, or a path that ends in `.tar`, selects a tar.
 pub(super) fn output(arg: &OutArg) -> Result<Output> {
@@ -40,6 +41,10 @@ pub(super) async fn unpack(bundle: &Path, out: PathBuf, global: &Global) -> Resu
 
 /// Prints the path and the size of the bundle.
 pub(super) fn print_result(out: &Output, written: Written) {
+    path_field("bundle", &out.place);
+    field("bytes", written.bytes);
+    field("volumes", written.volumes);
+
     let (place, mb) = (out.place.display(), written.bytes.div_ceil(1_000_000));
     match out.form {
         Form::Volumes(_) => println!("{place}.001 to .{:03}: {mb} MB in {} volumes", written.volumes, written.volumes),

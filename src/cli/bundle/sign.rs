@@ -9,6 +9,7 @@ use crate::bundle;
 use crate::bundle::{Bundle, SigningKey};
 use crate::cli::shared::{Global, PasswordArg, sink};
 use crate::core::error::{Context as _, Error, Kind, Result};
+use crate::report::streams::{field, path_field};
 
 pub(super) async fn keygen(name: &Path, password: &PasswordArg) -> Result<()> {
     let secret = match given(password)? {
@@ -23,6 +24,10 @@ pub(super) async fn keygen(name: &Path, password: &PasswordArg) -> Result<()> {
     };
     let name = name.to_owned();
     let (public, secret_path, public_path) = blocking(move || bundle::keygen(&name, &secret)).await?;
+    path_field("secret_file", &secret_path);
+    path_field("public_file", &public_path);
+    field("key", public.to_string());
+
     println!(
         "{}: the secret key {}: anyone with this file and its password can sign as you",
         secret_path.display(),
@@ -49,6 +54,9 @@ pub(super) async fn sign(
     // A damaged bundle must not be signed.
     opened.verify(sink(global).as_ref()).await?;
     let written = key.sign(&opened, dir, expires)?;
+    path_field("signature", &written);
+    field("key", key.public().to_string());
+
     let until = expires.map_or(String::new(), |date| format!(", until {date}"));
     println!("{}: signed by {}{until}: {}", dir.display(), key.public().id(), written.display());
     Ok(())

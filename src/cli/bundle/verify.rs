@@ -123,7 +123,7 @@ fn of_keys(keys: &[String]) -> Result<Policy> {
 }
 
 /// Reads a public key from its text or from a file.
-fn read_key(given: &str) -> Result<PublicKey> {
+pub(in crate::cli) fn read_key(given: &str) -> Result<PublicKey> {
     if let Ok(key) = given.parse() {
         return Ok(key);
     }

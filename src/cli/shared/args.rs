@@ -37,6 +37,9 @@ pub struct Global {
     /// Sign the journal with this secret key; PROVISION_OPERATOR_PASSWORD replaces the prompt for its password
     #[arg(long, global = true, value_name = "FILE", env = "PROVISION_OPERATOR_KEY")]
     pub operator_key: Option<PathBuf>,
+    /// Append each SSH connection and command and each HTTP request to this file, without their data
+    #[arg(long, global = true, value_name = "FILE", env = "PROVISION_DEBUG_LOG")]
+    pub debug_log: Option<PathBuf>,
     /// Whether progress is shown by phase, unless `verbose` is set.
     #[arg(skip)]
     pub by_phase: bool,

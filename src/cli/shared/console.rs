@@ -13,6 +13,7 @@ use crate::engine::Cancel;
 use crate::inventory::Inventory;
 use crate::ops::{Console, Env};
 use crate::plan::{Plan, render};
+use crate::report::streams::{Stream, print_verbatim};
 use crate::report::{Detail, Format, reporter};
 
 /// The environment variable with the password of the operator's key.
@@ -71,6 +72,9 @@ impl Console for Terminal {
                 println!("{}", serde_json::to_string_pretty(plan).context(|| "failed to write the plan".into())?);
             }
             _ if !self.shows_plans => {}
+            Format::Json if self.is_terminal() && std::io::stderr().is_terminal() => {
+                print_verbatim(Stream::Error, &render(plan, self.global.verbose))
+            }
             Format::Json => eprint!("{}", render(plan, self.global.verbose)),
             Format::Text => print!("{}", render(plan, self.global.verbose)),
         }
@@ -86,7 +90,7 @@ impl Console for Terminal {
     }
 
     fn answer(&self, question: &str) -> Result<String> {
-        eprint!("{question}");
+        print_verbatim(Stream::Error, question);
         let _ = std::io::stderr().flush();
         let mut line = String::new();
         std::io::stdin().lock().read_line(&mut line).context(|| "failed to read the answer".into())?;

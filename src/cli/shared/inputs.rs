@@ -4,20 +4,20 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::args::{Global, Inputs};
-use crate::bundle::{Bundle, addon_gaps, closure, known_addons, missing_steps};
+use crate::bundle::{Bundle, addon_gaps, changed_sources, closure, known_addons, missing_steps};
 use crate::cli::bundle::trust::trusted;
 use crate::core::error::{Error, Result};
 use crate::inventory;
 use crate::inventory::{Inventory, Node, skipped_lines};
 use crate::ops::{Content, Hosts, Need, skip_absent};
+use crate::report::streams::print_diagnostics;
 
 /// Loads an inventory and prints its warnings to stderr.
 pub(in crate::cli) fn load(path: &Path) -> Result<Inventory> {
     let loaded = inventory::load(path)?;
     if !loaded.warnings.is_empty() {
-        // This text has colours, which the macro of this module would escape. It comes only from the operator's own
-        // file.
-        std::eprintln!("{}", inventory::render_for_stderr(&path.display().to_string(), &loaded.text, &loaded.warnings));
+        let text = inventory::render_for_stderr(&path.display().to_string(), &loaded.text, &loaded.warnings);
+        print_diagnostics(&format!("{text}\n"));
     }
     Ok(loaded.inventory)
 }
@@ -61,6 +61,12 @@ pub(in crate::cli) fn open_for(path: &Path, inventory: Option<&Path>) -> Result<
 
 /// Checks that a bundle contains everything that the inventory needs.
 pub(in crate::cli) fn closed(bundle: &Bundle, path: &Path, inv: &Inventory) -> Result<()> {
+    for source in changed_sources(inv, bundle.manifest()) {
+        eprintln!(
+            "warning: {source} differs from its copy in the bundle, which is the one that is installed; run `provision bundle lock --keep` and build again"
+        );
+    }
+
     let mut missing = closure(inv, bundle.manifest());
     missing.extend(missing_steps(inv, bundle.manifest()));
     missing.extend(addon_gaps(inv, bundle.manifest(), &known_addons(inv, bundle)?));
@@ -77,7 +83,7 @@ pub(in crate::cli) fn refuse_lacking(path: &Path, missing: &[String]) -> Result<
         path.display(),
         missing.join("\n  ")
     ))
-    .hint("create a bundle with this inventory: `provision bundle lock`, then `provision bundle build`"))
+    .hint("create a bundle with this inventory: `provision bundle lock --keep`, then `provision bundle build`"))
 }
 
 /// Opens the bundle of these arguments for an operation.

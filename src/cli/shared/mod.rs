@@ -4,9 +4,10 @@ mod args;
 mod console;
 mod inputs;
 mod output;
-pub(super) mod print;
+mod overwrite;
 
 pub(super) use args::{ChangeArgs, ConfirmArg, Global, Inputs, InventoryArg, LimitArg, PasswordArg, Window, YesArg};
 pub(super) use console::{Terminal, sink};
 pub(super) use inputs::{bundle_of, closed, content, load, open_bundle, open_for, reached, refuse_lacking};
 pub(super) use output::write_whole;
+pub(super) use overwrite::Paths;

@@ -39,7 +39,7 @@ pub(super) async fn login(session: &mut Handle<Verifier>, login: &Login<'_>, dea
         if at_agent.load(Ordering::Relaxed) { agent_silent(login, limit) } else { server_silent(login, limit) }
     };
     let (password, allowed) = match (login.key_file, login.password) {
-        (None, None) => return deadline.wait(with_agent(session, login, &at_agent), silent).await?,
+        (None, None) => return deadline.wait(with_defaults(session, login, &at_agent), silent).await?,
         (None, Some(password)) => (password, None),
         (Some(path), password) => {
             let mut tried = deadline.wait(with_file(session, login, path, &at_agent), silent).await??;
@@ -298,6 +298,24 @@ async fn open_agent<'a>(login: &Login<'_>, at_agent: &'a AtomicBool) -> Result<S
     let identities = agent.request_identities().await.map_err(|e| no_agent(login, &e))?;
     at_agent.store(false, Ordering::Relaxed);
     Ok(Signing::Agent { agent, identities, at_agent })
+}
+
+/// Tries what ssh tries without a configuration: the agent, and then the default files.
+async fn with_defaults(session: &mut Handle<Verifier>, login: &Login<'_>, at_agent: &AtomicBool) -> Result<()> {
+    let Err(mut error) = with_agent(session, login, at_agent).await else { return Ok(()) };
+    at_agent.store(false, Ordering::Relaxed);
+
+    for path in login.default_keys.iter().filter(|path| path.exists()) {
+        if session.is_closed() {
+            break;
+        }
+        error = match with_file(session, login, path, at_agent).await {
+            Ok(tried) if tried.answer.as_ref().is_some_and(AuthResult::success) => return Ok(()),
+            Ok(_) => error.hint(format!("or authorize {} for {}: the host refused it", path.display(), login.user)),
+            Err(_) => error.hint(format!("or, to use {}, {UNLOCK}", path.display())),
+        };
+    }
+    Err(error)
 }
 
 async fn with_agent(session: &mut Handle<Verifier>, login: &Login<'_>, at_agent: &AtomicBool) -> Result<()> {

@@ -1,6 +1,8 @@
 //! SSH connections, directly, through jump hosts or through a command. The host key of every end is verified, and every
 //! wait has a limit.
 
+pub(super) mod unknown_keys;
+
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -74,6 +76,8 @@ pub struct SshOptions {
     /// The socket of the SSH agent. The agent is used for hosts with neither a key file nor a password, and for key
     /// files that are encrypted or public.
     pub agent_socket: Option<PathBuf>,
+    /// The keys that ssh tries without a configuration. They follow those of the agent.
+    pub default_keys: Vec<PathBuf>,
 }
 
 impl Default for SshOptions {
@@ -81,6 +85,7 @@ impl Default for SshOptions {
         let home = std::env::home_dir().unwrap_or_default();
         Self {
             known_hosts: home.join(".ssh/known_hosts"),
+            default_keys: [".ssh/id_ed25519", ".ssh/id_ecdsa", ".ssh/id_rsa"].map(|file| home.join(file)).into(),
             connect_timeout: CONNECT_TIMEOUT,
             login_timeout: LOGIN_TIMEOUT,
             keepalive: KEEPALIVE,
@@ -158,12 +163,7 @@ impl SshConnector {
     /// Errors (`Unreachable`): the host does not answer, its key is not trusted, or it denies the login.
     pub(super) async fn open(&self, node: &str, target: &SshTarget) -> Result<Session> {
         let _permit = self.starts.acquire().await.map_err(|e| Error::failed("the connector is closed").source(e))?;
-        let passphrase = match &target.key_passphrase_env {
-            Some(name) => Some(SecretString::from(std::env::var(name).map_err(|_| {
-                Error::failed(format!("the environment variable {name} with the key's passphrase is not set")).on(node)
-            })?)),
-            None => None,
-        };
+        let passphrase = passphrase(node, target)?;
         let mut hops: Vec<Session> = Vec::new();
         for (index, jump) in target.jumps.iter().enumerate() {
             let name = format!("{node} (jump host {})", jump.address);
@@ -171,18 +171,7 @@ impl SshConnector {
             let before = target.jumps.get(index.wrapping_sub(1)).map(|j| j.address.as_str());
             hops.push(self.open_end(hops.last().map(|hop| &hop.handle).zip(before), &end).await?);
         }
-        let end = End {
-            node,
-            machine: node,
-            address: &target.address,
-            port: target.port,
-            host_key: target.host_key.as_deref(),
-            user: &target.user,
-            key_file: target.key_file.as_deref(),
-            passphrase,
-            password: target.password.clone(),
-            client: &target.client,
-        };
+        let end = host_end(node, target, passphrase);
         let last = target.jumps.last().map(|j| j.address.as_str());
         let session = self.open_end(hops.last().map(|hop| &hop.handle).zip(last), &end).await?;
         Ok(Session { _jumps: hops, ..session })
@@ -211,19 +200,26 @@ impl SshConnector {
             passphrase: end.passphrase.clone(),
             password: password.as_deref(),
             agent: self.options.agent_socket.as_deref(),
+            default_keys: &self.options.default_keys,
             accepted: OnceLock::new(),
         };
         let deadline = Deadline::after(self.options.login_timeout);
-        let own = [&self.options.known_hosts].into_iter().chain(&end.client.known_hosts).map(|file| expand_home(file));
-        let files: Vec<PathBuf> = own.chain([GLOBAL_KNOWN_HOSTS.into()]).collect();
-        let alias = end.client.host_key_alias.as_deref();
-        let trust = Trust::new(end.node, end.address, end.port, alias, end.host_key, &files)?;
+        let trust = self.trust(end)?;
+        tracing::debug!(host = end.node, end.address, end.port, end.user, "ssh connection");
         let (mut handle, guard, proxy) = self.exchange_keys(hop, end, trust.clone(), deadline).await?;
         login(&mut handle, &credentials, deadline).await?;
         // From here on the connection ends when its handle is dropped, or when keepalives remain unanswered.
         guard.disarm();
         let (key, host_key) = (credentials.accepted.into_inner(), trust.accepted.get().cloned());
+        tracing::debug!(host = end.node, key, "ssh login");
         Ok(Session { handle, key, host_key, reaches_sh: AtomicBool::new(false), _jumps: Vec::new(), _proxy: proxy })
+    }
+
+    fn trust(&self, end: &End<'_>) -> Result<Trust> {
+        let own = [&self.options.known_hosts].into_iter().chain(&end.client.known_hosts).map(|file| expand_home(file));
+        let files: Vec<PathBuf> = own.chain([GLOBAL_KNOWN_HOSTS.into()]).collect();
+        let alias = end.client.host_key_alias.as_deref();
+        Trust::new(end.node, end.address, end.port, alias, end.host_key, &files)
     }
 
     /// Connects to a host, exchanges keys and verifies the host. When the server closes the connection before that, this
@@ -383,6 +379,31 @@ enum Started {
     Refused(Refusal),
     /// The server closed the connection before its key was known.
     Closed(russh::Error),
+}
+
+fn passphrase(node: &str, target: &SshTarget) -> Result<Option<SecretString>> {
+    let passphrase = match &target.key_passphrase_env {
+        Some(name) => Some(SecretString::from(std::env::var(name).map_err(|_| {
+            Error::failed(format!("the environment variable {name} with the key's passphrase is not set")).on(node)
+        })?)),
+        None => None,
+    };
+    Ok(passphrase)
+}
+
+fn host_end<'a>(node: &'a str, target: &'a SshTarget, passphrase: Option<SecretString>) -> End<'a> {
+    End {
+        node,
+        machine: node,
+        address: &target.address,
+        port: target.port,
+        host_key: target.host_key.as_deref(),
+        user: &target.user,
+        key_file: target.key_file.as_deref(),
+        passphrase,
+        password: target.password.clone(),
+        client: &target.client,
+    }
 }
 
 /// Returns a jump host with its credentials. A jump host with neither a key file nor a password of its own has those of

@@ -24,6 +24,8 @@ pub(super) struct Login<'a> {
     /// The socket of the SSH agent. The agent is used when there is neither a key file nor a password, and when the key
     /// file cannot sign without it.
     pub(super) agent: Option<&'a Path>,
+    /// The files that are tried after the agent, as far as they exist.
+    pub(super) default_keys: &'a [PathBuf],
     /// The fingerprint of the key that the server accepted.
     pub(super) accepted: OnceLock<String>,
 }

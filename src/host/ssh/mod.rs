@@ -21,5 +21,6 @@ mod transient;
 mod trust;
 mod upload;
 
+pub use connect::unknown_keys::UnknownKey;
 pub use connect::{SshConnector, SshOptions};
 pub use session::SshHost;

@@ -188,6 +188,8 @@ impl SshHost {
         self.trips.fetch_add(1, Ordering::Relaxed);
         let options = &self.connector.options;
         let limits = Limits { reply: options.login_timeout, total: timeout, output: options.max_output };
+        let command: String = shown.chars().take(200).collect();
+        tracing::debug!(host = self.name, command, "ssh command");
         let mut result = exec(&session, wrapped, &mut stdin, limits, sent).await;
         // A command that runs for minutes must not delay the others, such as the renewal of the lease. An idle connection may
         // be full for a moment after its last command, a new one is not.
@@ -201,6 +203,8 @@ impl SshHost {
                 self.more.lock().await.push(another);
             }
         }
+        let ended = result.as_ref().map_or("broken".to_owned(), |ran| ran.output.exit.to_string());
+        tracing::debug!(host = self.name, command, ended, "ssh result");
         let broken = match result {
             Ok(ran) => return Ok(ran),
             Err(broken) => broken,

@@ -31,6 +31,8 @@ pub(super) struct Trust {
     files: String,
     /// The key with which the host was accepted, in the format of OpenSSH. Clones share it. A certificate sets none.
     pub(super) accepted: Arc<OnceLock<String>>,
+    /// The key that was refused only because nothing is recorded for the host. Clones share it.
+    pub(super) unknown: Arc<OnceLock<PublicKey>>,
 }
 
 #[derive(Debug, Clone)]
@@ -82,7 +84,12 @@ impl Trust {
             origin,
             files,
             accepted: Arc::default(),
+            unknown: Arc::default(),
         })
+    }
+
+    pub(super) fn has_records(&self) -> bool {
+        !self.known.keys.is_empty() || self.accepts_certificates()
     }
 
     pub(super) fn accepts_certificates(&self) -> bool {
@@ -157,7 +164,10 @@ impl Trust {
             if self.accepts_certificates() {
                 error.hint("known_hosts has a certificate authority for the host, but its sshd has no HostCertificate")
             } else {
-                error
+                _ = self.unknown.set(plain);
+                error.hint(
+                    "run `provision host-keys`: it shows all unknown keys, and records them after one confirmation",
+                )
             }
         } else if !self.has_type(&key.algorithm()) {
             let recorded: Vec<String> = self.known.keys.iter().map(|key| key.algorithm().to_string()).collect();

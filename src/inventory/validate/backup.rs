@@ -90,7 +90,7 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
     if backup.recipients.is_empty() && backup.allow_unencrypted.is_none() {
         wrong(
             "a backup contains every secret of the cluster, and no recipient is set to encrypt it to",
-            "add recipients = [\"age1...\"]: `age-keygen -o KEYFILE` creates a key and prints the recipient",
+            "add recipients = [\"age1...\"]: `provision etcd keygen` creates a key and prints the recipient",
         );
     }
 }

@@ -8,6 +8,7 @@ use crate::core::Sink;
 use crate::core::error::{Error, Result};
 use crate::lab::part::part;
 use crate::lab::process::run;
+use crate::report::streams::{Stream, print};
 
 /// With KVM on an idle machine, a kernel without a disk boots and restarts within two seconds.
 const PROBE: Duration = Duration::from_secs(30);
@@ -70,7 +71,12 @@ impl Accelerator {
                 Err(Error::failed("there is no /dev/kvm"))
             };
             let Err(error) = found else { return Ok(Self::Kvm) };
-            eprintln!("lab: KVM does not run a kernel: {error}; the machines run in software, about ten times slower");
+            print(
+                Stream::Error,
+                format_args!(
+                    "lab: KVM does not run a kernel: {error}; the machines run in software, about ten times slower\n"
+                ),
+            );
             Ok(Self::Software)
         })
         .await

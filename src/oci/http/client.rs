@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
-use reqwest::ClientBuilder;
+use reqwest::{ClientBuilder, RequestBuilder, Response, Url};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use secrecy::zeroize::Zeroizing;
@@ -93,4 +93,22 @@ pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>> 
     let pem = read_pem(path).map_err(|e| broken().source(e))?;
     let all = certificates_in(&pem).ok_or_else(|| broken().source("it contains no certificate, or a broken one"))?;
     Ok(all.into_iter().map(CertificateDer::from).collect())
+}
+
+/// Sends a request, and writes it to the debug log. Its headers and its query may have a token, and are omitted.
+pub(crate) async fn send(request: RequestBuilder) -> reqwest::Result<Response> {
+    let shown = |url: &Url| url.origin().ascii_serialization() + url.path();
+    let (client, request) = request.build_split();
+    let request = request?;
+    let url = shown(request.url());
+    tracing::debug!(method = %request.method(), url, "http request");
+
+    let answer = client.execute(request).await;
+    match &answer {
+        Ok(answer) => {
+            tracing::debug!(url, status = answer.status().as_u16(), from = shown(answer.url()), "http answer")
+        }
+        Err(error) => tracing::debug!(url, cause = ?super::cause::cause(error), "http failure"),
+    }
+    answer
 }

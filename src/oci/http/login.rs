@@ -10,6 +10,7 @@ use secrecy::{ExposeSecret as _, SecretString};
 
 use super::answer::{LoggedIn, Refused};
 use super::body::body;
+use super::client::send;
 use super::fault::{Settings, unreachable};
 use super::retry::Failure;
 use crate::core::error::{Error, Result};
@@ -81,7 +82,7 @@ impl Login<'_> {
         if let Some(basic) = &self.own {
             request = authorized(request, basic);
         }
-        let answer = request.send().await.map_err(|e| unreachable(self.settings, realm, e))?;
+        let answer = send(request).await.map_err(|e| unreachable(self.settings, realm, e))?;
         if !answer.status().is_success() {
             let who = LoggedIn { host: self.registry, user: self.user };
             return Err(Refused::read(realm, answer).await.failure(self.settings, realm, who));

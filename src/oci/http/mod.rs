@@ -13,6 +13,7 @@ mod trust;
 mod web;
 
 pub(crate) use answer::{LoggedIn, Refused};
+pub(crate) use client::send;
 pub use client::tls_init;
 pub(crate) use client::{builder, certificates, tls_config};
 pub(crate) use fault::{Settings, unreachable};

@@ -10,7 +10,7 @@ use tokio::sync::Mutex;
 
 use super::answer::{LoggedIn, Refused, same_server};
 use super::body::body;
-use super::client::{builder_as, certificates};
+use super::client::{builder_as, certificates, send};
 use super::docker::DockerConfig;
 use super::fault::{Settings, unreachable};
 use super::login::{Login, authorized, base64_basic, read_password};
@@ -141,7 +141,7 @@ impl WebRequest<'_> {
         let mut login = self.login().await?;
         let mut renewed = false;
         loop {
-            let sent = self.request(login.as_ref(), from).send().await;
+            let sent = send(self.request(login.as_ref(), from)).await;
             let answer = sent.map_err(|e| unreachable(Settings::Sources, &self.url, e))?;
             let wanted = answer.status() == StatusCode::UNAUTHORIZED && same_server(&self.url, answer.url());
             match &self.of {
@@ -174,7 +174,7 @@ impl WebRequest<'_> {
         let Ok(token) = login.answer(refusal.headers()).await else { return Ok(refusal) };
 
         let moved = WebRequest { accept: self.accept.clone(), ..self.web.file(url.as_str()) };
-        moved.request(Some(&token), from).send().await.map_err(|e| unreachable(Settings::Sources, &self.url, e))
+        send(moved.request(Some(&token), from)).await.map_err(|e| unreachable(Settings::Sources, &self.url, e))
     }
 
     /// Whether the server answers that it has no such file. Object stores answer 403 for that.

@@ -133,7 +133,7 @@ fn may_write(env: &Env, inv: &Inventory) -> Result<Vec<age::x25519::Recipient>> 
             return Err(Error::refused(
                 "a backup contains every secret of the cluster, and the inventory has no recipient to encrypt it to",
             )
-            .hint("set [backup] recipients: `age-keygen -o KEYFILE` creates a key and prints its recipient, age1..."));
+            .hint("set [backup] recipients: `provision etcd keygen` creates a key and prints its recipient, age1..."));
         }
         env.warn("the backup is not encrypted: anyone who can read the file controls the cluster");
     }

@@ -46,6 +46,7 @@ const WITHOUT_A_CASE: &[&str] = &[
     // These have no plan to approve, and leave the cluster as it is.
     "etcd drill",
     "etcd snapshot",
+    "host-keys",
     "lock break",
 ];
 

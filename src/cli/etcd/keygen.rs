@@ -1,0 +1,32 @@
+//! `provision etcd keygen`
+
+use std::io::ErrorKind;
+use std::path::Path;
+
+use secrecy::ExposeSecret as _;
+use secrecy::zeroize::Zeroizing;
+
+use crate::bundle::write_new;
+use crate::core::error::{Error, Result};
+use crate::report::streams::{field, path_field};
+
+/// Writes a file as `age-keygen` does, and prints its public key.
+pub(super) fn keygen(out: &Path) -> Result<()> {
+    let identity = age::x25519::Identity::generate();
+    let recipient = identity.to_public().to_string();
+
+    let text = Zeroizing::new(format!("# public key: {recipient}\n{}\n", identity.to_string().expose_secret()));
+    write_new(out, text.as_bytes(), 0o600).map_err(|e| match e.kind() {
+        ErrorKind::AlreadyExists => {
+            Error::refused(format!("{} already exists, and backups may need it", out.display()))
+                .hint("name another file with --out")
+        }
+        _ => Error::failed(format!("failed to write {}", out.display())).source(e),
+    })?;
+
+    eprintln!("wrote {}: no backup can be restored without it. Its public key, for backup.recipients:", out.display());
+    println!("{recipient}");
+    path_field("identity", out);
+    field("recipient", recipient);
+    Ok(())
+}
