@@ -1,6 +1,7 @@
 //! `provision bundle` as a user runs it, against an upstream on loopback that fails on demand.
 
 mod architectures;
+mod archives;
 mod delta;
 mod formats;
 mod full;
@@ -14,6 +15,7 @@ mod sources;
 mod upstream;
 mod versions;
 mod web;
+mod weekly;
 
 use std::process::Stdio;
 
@@ -77,7 +79,7 @@ fn lock_update_changes_only_the_named_artifacts() {
     site.image_with("pause:3.10.2", b"published again");
 
     let asked = site.upstream.log().len();
-    let said = text(&site.bundle("c", &["lock", "--update", "containerd"]));
+    let said = text(&site.bundle("c", &["lock", "--update", "containerd", "--accept-changed", "containerd"]));
     let (first, after) = (changed(&before, &read()).len(), read());
     let [(old, new)] = changed(&before, &after)[..] else { panic!("{first} pins changed: {said}") };
     assert!(old.contains("containerd-2.0.0-linux-amd64") && new.contains("containerd-2.0.0-linux-amd64"), "{new}");
@@ -101,7 +103,7 @@ fn lock_update_changes_only_the_named_artifacts() {
     assert_eq!(changed(&after, &both).len(), 2);
     assert_ne!(pause(&after), pause(&both));
     // After the last update, the lock equals a new one, and a bundle can be built from it.
-    site.ok("c", &["lock", "--update", "cni-plugins"]);
+    site.ok("c", &["lock", "--update", "cni-plugins", "--accept-changed", "cni-plugins"]);
     let all = read();
     site.ok("c", &["lock"]);
     assert_eq!(read(), all);
@@ -197,7 +199,7 @@ fn lock_update_of_kubeadm_also_locks_its_new_images() {
     site.upstream.put(path, "application/octet-stream", *kubeadm);
     site.image("more:v1");
     site.image_with("kube-apiserver:v1.36.2", b"published again");
-    let said = text(&site.bundle("c", &["lock", "--update", "kubeadm"]));
+    let said = text(&site.bundle("c", &["lock", "--update", "kubeadm", "--accept-changed", "kubeadm"]));
     assert!(
         said.contains("~ binary   amd64  kubeadm 1.36.2") && said.contains("1 added, 0 removed, 1 changed"),
         "{said}"

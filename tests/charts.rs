@@ -256,7 +256,7 @@ fn lock_update_of_one_chart_changes_only_that_chart_and_its_images() {
     push(&site, "team/other", "0.2.0_build.5", &packed("other", "0.2.0+build.5", "registry.k8s.io/other:v2"));
     site.image("web:v2");
     site.image_with("library/busybox:1.36", b"published again");
-    let out = site.bundle("c", &["lock", "--update", "stable"]);
+    let out = site.bundle("c", &["lock", "--update", "stable", "--accept-changed", "stable"]);
     let (said, after) = (text(&out), read());
     assert!(
         out.status.success() && said.contains("~ chart ") && said.contains("1 added, 0 removed, 1 changed"),
@@ -464,9 +464,10 @@ fn local_charts_and_manifests_are_pinned_by_the_lock() {
     std::fs::write(site.path("charts/hello/values.yaml"), "message: changed\n").unwrap();
     let said = site.fails(3, "fresh", &["build"]);
     assert!(said.contains("charts/hello hashes to sha256:") && said.contains("the lock pins"), "{said}");
-    // The cache still contains the locked content.
-    site.ok("c", &["build"]);
+    // The cache still contains the locked content, which must not hide the edit.
+    assert!(site.fails(3, "c", &["build"]).contains("the lock pins"));
     copy(&sample(), &site.path("charts/hello"));
+    site.ok("c", &["build"]);
     site.ok("fresh", &["build", "--out", "other"]);
     assert_eq!(tree(&site.path("bundle")), tree(&site.path("other")));
     edit(&site, "path = \"m.yaml\"", &format!("path = \"m.yaml\"\nsha256 = \"{}\"", "0".repeat(64)));

@@ -17,6 +17,7 @@ use super::layout::{artifact_manifest, index, listed};
 use super::lock::is_archive;
 use super::lockfile::{Lock, LockedFile, LockedImage};
 use super::manifest::{Artifact, ArtifactKind, BUNDLE_FORMAT, BlobRef, BundleManifest, Verified};
+use super::manifest_cache::image_manifest;
 use super::os_packages::add_packages;
 use super::place::{fetch_into, write_blob};
 use super::progress::reported;
@@ -228,10 +229,8 @@ async fn add_image(
     let step = format!("build/-/{}-{arch}", locked.name);
     reported(sink, &step, locked.name.clone(), async {
         let image = ImageName::parse(&locked.name)?;
-        let pulled = registries
-            .manifest(&image, &digest.to_string())
-            .await
-            .context(|| format!("failed to pull {}", locked.name))?;
+        let pulled =
+            image_manifest(registries, &image, digest).await.context(|| format!("failed to pull {}", locked.name))?;
         write_blob(dir, &pulled.bytes).await?;
         let json: serde_json::Value = serde_json::from_slice(&pulled.bytes)
             .context(|| format!("failed to read the manifest of {}", locked.name))?;
@@ -270,8 +269,11 @@ async fn add_image(
             arch: Some(arch),
             digest: digest.clone(),
             size: blobs.iter().map(|b| b.size).sum(),
-            source: registries.blob_url(&image, digest).replace("/blobs/", "/manifests/"),
-            verified: Verified::RegistryDigest,
+            source: locked
+                .source
+                .clone()
+                .unwrap_or_else(|| registries.blob_url(&image, digest).replace("/blobs/", "/manifests/")),
+            verified: if locked.source.is_some() { Verified::LockOnly } else { Verified::RegistryDigest },
             manifest: digest.clone(),
             blobs,
             members: Vec::new(),

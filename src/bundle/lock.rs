@@ -11,9 +11,12 @@ use super::charts::{Selection, lock_addons};
 use super::checksum::find_checksum;
 use super::fetch::fetch;
 use super::git::lock_git;
+use super::image_archive::import_archives;
 use super::kept::{Previous, is_etcd_image};
 use super::lockfile::{Lock, LockedFile, LockedImage};
 use super::manifest::ArtifactKind;
+use super::pins::Pins;
+use super::platform::of_arch;
 use super::program::{PROGRAM, lock_program, other_machine_hint};
 use super::progress::reported;
 use super::proven::{Proven, not_started, read_cached};
@@ -39,9 +42,19 @@ pub async fn lock(inv: &Inventory, sink: Arc<dyn Sink>) -> Result<Lock> {
 /// Like [`lock`], for the cluster that runs the lock `old`: where the inventory names no version, that of `old` stays
 /// or gets an upgrade that is supported.
 pub async fn lock_after(inv: &Inventory, old: Option<&Lock>, sink: Arc<dyn Sink>) -> Result<Lock> {
+    lock_with(inv, Pins { old, ..Pins::default() }, sink).await
+}
+
+/// Like [`lock_after`], and every pin of `old` stays that the inventory still needs. Local sources are read again.
+pub async fn lock_keeping(inv: &Inventory, old: &Lock, sink: Arc<dyn Sink>) -> Result<Lock> {
+    lock_with(inv, Pins { old: Some(old), keeps: true, imported: &[] }, sink).await
+}
+
+async fn lock_with(inv: &Inventory, pins: Pins<'_>, sink: Arc<dyn Sink>) -> Result<Lock> {
+    let pins = Pins { imported: &import_archives(inv, sink.as_ref()).await?, ..pins };
     let registries = Registries::new(&inv.sources)?;
-    let steps = lock_steps(inv, old, &registries, sink.as_ref()).await?;
-    let old = old.map(|old| old.at(&old.kubernetes));
+    let steps = lock_steps(inv, pins, &registries, sink.as_ref()).await?;
+    let old = pins.old.map(|old| old.at(&old.kubernetes));
     // Only a stacked etcd changes in the steps.
     let is_same = old.as_ref().is_some_and(|old| old.kubernetes == inv.cluster.version.trim_start_matches('v'));
     let last = steps.last().filter(|_| !is_same && inv.etcd.mode == EtcdMode::Stacked);
@@ -49,20 +62,22 @@ pub async fn lock_after(inv: &Inventory, old: Option<&Lock>, sink: Arc<dyn Sink>
     let inv = &previous.settle(inv)?;
     let mut wanted = wanted(inv)?;
     previous.settle_files(inv, &mut wanted.files);
-    let files = lock_files(&registries.web, &wanted.files, sink.as_ref()).await?;
+    let files = lock_files(&registries.web, &wanted.files, pins, sink.as_ref()).await?;
     let mut names: BTreeSet<String> = wanted.images.into_iter().collect();
+    names.extend(pins.imported.iter().map(|image| image.name.clone()));
     names.extend(kubeadm_images(inv, &registries, &files, sink.as_ref()).await?);
-    let asked = Selection { all: inv, pinned: inv, old: None };
+    let asked = Selection { all: inv, pinned: inv, old: None, pins };
     let addons = lock_addons(&asked, &files, &registries, sink.as_ref()).await?;
     let (certain, mut possible) = (addons.certain(), addons.possible());
     names.extend(certain.keys().cloned());
     possible.retain(|name, _| !names.contains(name));
-    let mut images = lock_images(inv, &registries, &names, &certain, sink.as_ref()).await?;
-    images.extend(lock_possible(inv, &registries, &possible, sink.as_ref()).await?);
+    let mut images = lock_images(inv, &registries, &names, &certain, pins, sink.as_ref()).await?;
+    images.extend(lock_possible(inv, &registries, &possible, pins, sink.as_ref()).await?);
+    let new_git: Vec<_> = inv.git.iter().filter(|git| pins.git(git).is_none()).cloned().collect();
     let mut lock = Lock {
         charts: addons.charts,
         manifests: addons.manifests,
-        git: lock_git(&inv.git, sink.as_ref()).await?,
+        git: inv.git.iter().filter_map(|git| pins.git(git)).chain(lock_git(&new_git, sink.as_ref()).await?).collect(),
         ..Lock::of(&inv.cluster.version, files, images)
     };
     lock.add_steps(steps);
@@ -70,32 +85,37 @@ pub async fn lock_after(inv: &Inventory, old: Option<&Lock>, sink: Arc<dyn Sink>
     Ok(lock)
 }
 
-/// Locks each version of `upgrade.through` for the cluster of the version before. `old` is the previous lock.
+/// Locks each version of `upgrade.through` for the cluster of the version before.
 async fn lock_steps(
     inv: &Inventory,
-    old: Option<&Lock>,
+    pins: Pins<'_>,
     registries: &Registries<'_>,
     sink: &dyn Sink,
 ) -> Result<Vec<Lock>> {
     let mut all: Vec<Lock> = Vec::new();
     for step in inv.chain() {
         let version = step.cluster.version.trim_start_matches('v');
-        let old = old.map(|old| old.at(version));
+        let old = pins.old.map(|old| old.at(version));
         let previous = old.as_ref().filter(|old| old.kubernetes == version).or(all.last()).or(old.as_ref());
         let settled = &Previous { lock: previous, updated: &[] }.settle(&step)?;
         let mut wants = wanted(settled)?.files;
         wants.retain(|want| PROGRAMS.contains(&want.name.as_str()));
-        let files = lock_files(&registries.web, &wants, sink).await?;
+        let files = lock_files(&registries.web, &wants, pins, sink).await?;
         let names = kubeadm_images(settled, registries, &files, sink).await?.into_iter().collect();
-        let images = lock_images(settled, registries, &names, &Default::default(), sink).await?;
+        let images = lock_images(settled, registries, &names, &Default::default(), pins, sink).await?;
         all.push(Lock::of(version, files, images));
     }
     Ok(all)
 }
 
 /// Locks these files.
-pub(super) async fn lock_files(web: &Web<'_>, wants: &[FileWant], sink: &dyn Sink) -> Result<Vec<LockedFile>> {
-    let each = futures::stream::iter(wants.iter().map(|want| lock_file(web, want, sink)));
+pub(super) async fn lock_files(
+    web: &Web<'_>,
+    wants: &[FileWant],
+    pins: Pins<'_>,
+    sink: &dyn Sink,
+) -> Result<Vec<LockedFile>> {
+    let each = futures::stream::iter(wants.iter().map(|want| lock_file(web, want, pins, sink)));
     each.buffer_unordered(CONCURRENCY).try_collect().await
 }
 
@@ -105,10 +125,11 @@ pub(super) async fn lock_images(
     registries: &Registries<'_>,
     names: &BTreeSet<String>,
     named_by: &BTreeMap<String, Vec<String>>,
+    pins: Pins<'_>,
     sink: &dyn Sink,
 ) -> Result<Vec<LockedImage>> {
     let each = names.iter().map(|name| async move {
-        let locked = lock_image(inv, registries, name, sink).await;
+        let locked = lock_image(inv, registries, name, pins, sink).await;
         let Some(by) = named_by.get(name).and_then(|by| by.first()) else { return locked };
         let why = || format!("failed to lock {name}, which {by}");
         let hint = format!("if nothing runs it, dismiss it with ignore_images = [\"{name}\"] there");
@@ -126,9 +147,10 @@ pub(super) async fn lock_possible(
     inv: &Inventory,
     registries: &Registries<'_>,
     possible: &BTreeMap<String, Vec<String>>,
+    pins: Pins<'_>,
     sink: &dyn Sink,
 ) -> Result<Vec<LockedImage>> {
-    let each = possible.keys().map(|name| async move { (name, lock_image(inv, registries, name, sink).await) });
+    let each = possible.keys().map(|name| async move { (name, lock_image(inv, registries, name, pins, sink).await) });
     let each: Vec<_> = futures::stream::iter(each).buffered(CONCURRENCY).collect().await;
     let (mut images, mut undecided) = (Vec::new(), Vec::new());
     for (name, locked) in each {
@@ -153,9 +175,13 @@ pub(super) async fn lock_possible(
     .hint(hint))
 }
 
-async fn lock_file(web: &Web<'_>, want: &FileWant, sink: &dyn Sink) -> Result<LockedFile> {
+async fn lock_file(web: &Web<'_>, want: &FileWant, pins: Pins<'_>, sink: &dyn Sink) -> Result<LockedFile> {
     let step = format!("lock/-/{}-{}", want.name, want.arch.as_str());
     reported(sink, &step, format!("{} {}", want.name, want.version), async {
+        if let Some(kept) = pins.file(want) {
+            return Ok((kept, Outcome::Unchanged));
+        }
+
         let (url, (sha256, checksum_url)) = if want.url.starts_with(PROGRAM) {
             (&want.url, (lock_program(want.arch).await?, None))
         } else {
@@ -170,7 +196,8 @@ async fn lock_file(web: &Web<'_>, want: &FileWant, sink: &dyn Sink) -> Result<Lo
             url: url.clone(),
             checksum_url,
         };
-        Ok((locked, Outcome::Changed))
+        let outcome = pins.outcome(&locked.sha256);
+        Ok((locked, outcome))
     })
     .await
 }
@@ -273,7 +300,7 @@ pub(super) async fn kubeadm_images(
         }
         let mut images = control_plane_images(inv, &listed)?;
         available_etcd(inv, registries, &listed, &mut images).await?;
-        Ok((images, Outcome::Changed))
+        Ok((images, Outcome::Unchanged))
     })
     .await
 }
@@ -286,8 +313,19 @@ async fn runnable(cached: PathBuf, digest: &Digest) -> Result<(tempfile::TempDir
     copied.await.context(|| "failed to copy the locked kubeadm".into())?
 }
 
-async fn lock_image(inv: &Inventory, registries: &Registries<'_>, name: &str, sink: &dyn Sink) -> Result<LockedImage> {
+async fn lock_image(
+    inv: &Inventory,
+    registries: &Registries<'_>,
+    name: &str,
+    pins: Pins<'_>,
+    sink: &dyn Sink,
+) -> Result<LockedImage> {
     reported(sink, &format!("lock/-/{name}"), name.to_owned(), async {
+        if let Some(known) = pins.image(inv, name) {
+            let outcome = pins.outcome(&known.digest);
+            return Ok((known, outcome));
+        }
+
         let image = ImageName::parse(name)?;
         let pulled = registries.manifest(&image, &image.tag).await.context(|| format!("failed to resolve {name}"))?;
         let mut manifests = BTreeMap::new();
@@ -316,27 +354,10 @@ async fn lock_image(inv: &Inventory, registries: &Registries<'_>, name: &str, si
         }
         let pins_index = is_index && image.tag == pulled.digest.to_string();
         let index_size = pins_index.then_some(pulled.bytes.len() as u64);
-        Ok((LockedImage { name: name.into(), digest: pulled.digest, index_size, manifests }, Outcome::Changed))
+        let outcome = pins.outcome(&pulled.digest);
+        Ok((LockedImage { name: name.into(), digest: pulled.digest, index_size, source: None, manifests }, outcome))
     })
     .await
-}
-
-/// The digest of the manifest for linux and this architecture in an index; `name` names the image in errors.
-pub(super) fn of_arch(name: &str, index: &serde_json::Value, arch: Arch) -> Result<Digest> {
-    let entries = index.get("manifests").and_then(|m| m.as_array()).cloned().unwrap_or_default();
-    let at = |e: &serde_json::Value, p: &str| e.pointer(p).and_then(|v| v.as_str()).map(str::to_owned);
-    let fits = |e: &&serde_json::Value| {
-        at(e, "/platform/architecture").as_deref() == Some(arch.as_str())
-            && at(e, "/platform/os").as_deref() == Some("linux")
-    };
-    // containerd makes the same choice on a node when it has the complete index: it prefers plain amd64 to amd64/v3.
-    let special = |e: &&serde_json::Value| {
-        let plain = if arch == Arch::Arm64 { "v8" } else { "v1" };
-        at(e, "/platform/variant").is_some_and(|v| !v.is_empty() && v != plain)
-    };
-    let found = entries.iter().filter(fits).min_by_key(special);
-    let digest = found.and_then(|e| e.get("digest")).and_then(|d| d.as_str());
-    digest.ok_or_else(|| Error::invalid(format!("{name} has no manifest for linux/{}", arch.as_str())))?.parse()
 }
 
 async fn config_arch(registries: &Registries<'_>, image: &ImageName, config: &Digest) -> Result<String> {

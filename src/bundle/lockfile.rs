@@ -7,6 +7,7 @@ use std::path::Path;
 use chrono::{Datelike as _, NaiveDate};
 use serde::{Deserialize, Serialize};
 
+pub(super) use super::manifest::PATH;
 use super::manifest::{ArtifactKind, ChainStep, LockedGit, NamedImage, is_zero};
 use super::os_packages::LockedPackage;
 use crate::core::Digest;
@@ -16,6 +17,11 @@ use crate::inventory::{Arch, SignatureScheme};
 
 /// The version of the lock format.
 pub const LOCK_FORMAT: u32 = 1;
+
+/// The `source` for a local path.
+pub(super) fn path_source(path: &Path) -> String {
+    format!("{PATH}{}", path.display())
+}
 
 /// A lock file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,6 +34,12 @@ pub struct Lock {
     /// The serial number: see [`Lock::number`]. 0 in locks of earlier versions.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub serial: u64,
+    /// The name of the cluster that it was created for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster: Option<String>,
+    /// The digest of the settings from which all packages were resolved.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub package_inputs: Option<Digest>,
     /// Files.
     #[serde(rename = "file", default)]
     pub files: Vec<LockedFile>,
@@ -74,6 +86,9 @@ pub struct LockedSignature {
     pub sha256: Digest,
     /// The URL of the signature.
     pub url: String,
+    /// For the keyless signature of a file: the Sigstore bundle. It may come from several requests, whose answers vary.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proof: Option<String>,
 }
 
 /// A locked chart of one release.
@@ -172,6 +187,9 @@ pub struct LockedImage {
     /// index.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub index_size: Option<u64>,
+    /// For the image of an archive: `path:` and its path, relative to the inventory.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<String>,
     /// The digest of the manifest for each architecture.
     pub manifests: BTreeMap<String, Digest>,
 }
@@ -195,6 +213,8 @@ impl Lock {
             format_version,
             kubernetes,
             serial: 0,
+            cluster: None,
+            package_inputs: None,
             files,
             images,
             charts,

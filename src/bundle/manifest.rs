@@ -201,6 +201,12 @@ pub struct Artifact {
 }
 
 impl Artifact {
+    /// Whether it comes from a file beside the inventory.
+    #[must_use]
+    pub fn is_local(&self) -> bool {
+        self.source.starts_with(PATH)
+    }
+
     /// The digest in an image's name: that of its manifest, or of an index that lists the manifest.
     #[must_use]
     pub fn pinned(&self) -> Option<Digest> {
@@ -354,6 +360,9 @@ impl BundleManifest {
         self.artifacts.iter().find(|a| a.kind == kind && a.name == name && a.arch.is_none_or(|a| a == arch))
     }
 }
+
+/// The prefix of a local path in the `source` of a part.
+pub(super) const PATH: &str = "path:";
 
 /// Whether a bundle or lock has no serial number.
 pub(super) fn is_zero(serial: &u64) -> bool {

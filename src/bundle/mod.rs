@@ -11,10 +11,12 @@ mod delta;
 mod delta_file;
 mod diff;
 mod documents;
+mod extract;
 mod fetch;
 mod form;
 mod full;
 mod git;
+mod image_archive;
 mod inspect;
 mod kept;
 mod known;
@@ -23,9 +25,13 @@ mod licences;
 mod lock;
 mod lockfile;
 mod manifest;
+mod manifest_cache;
 pub mod os_packages;
+pub mod outdated;
 mod pack;
+mod pins;
 mod place;
+mod platform;
 mod program;
 mod progress;
 mod proven;
@@ -52,18 +58,20 @@ pub use build::build;
 pub use cache::cache_dir;
 pub use chain::missing_steps;
 pub use charts::{
-    ByRelease, Copies, Naming, Outside, Pods, Resources, Toleration, Why, addon_gaps, addon_inputs, chart_warnings,
-    differences_of, egress, failing_pulls, keep_local, known_addons, naming, quantity, release_changes, requests,
-    thousandths, why,
+    ByRelease, Copies, Naming, Outside, Pods, Resources, Toleration, Why, addon_gaps, addon_inputs, changed_sources,
+    chart_warnings, differences_of, egress, failing_pulls, keep_local, known_addons, naming, quantity, release_changes,
+    requests, thousandths, why,
 };
 pub use checksum::find_checksum;
 pub use delta::{delta, merge};
 pub use delta_file::{Base, DELTA_FORMAT, Delta};
 pub use diff::{Change, Diff, Entry as DiffEntry, diff};
 pub use documents::{Maker, image_labels, write_documents};
+pub use extract::extract;
 pub use form::{Form, Output, Written, parse_size};
 pub(crate) use full::Writing;
 pub use git::push_git;
+pub use image_archive::keep_archives;
 pub(crate) use inspect::human;
 pub use inspect::{Contents, Entry, Group, INSPECT_FORMAT, Totals, contents, html, text};
 pub use kept::{containerd_glibc, version_warnings};
@@ -71,7 +79,7 @@ pub use known::Known;
 pub use layout::index_digests;
 pub(crate) use layout::{OCI_MANIFEST, is_of_image, listed};
 pub use licences::{Labels, Licence, LicenceBasis, NO_ASSERTION, licence};
-pub use lock::{lock, lock_after};
+pub use lock::{lock, lock_after, lock_keeping};
 pub use lockfile::{LOCK_FORMAT, Lock, LockedChart, LockedFile, LockedImage, LockedManifest, LockedSignature};
 pub use manifest::{
     Addon, Artifact, ArtifactKind, BUNDLE_FORMAT, BlobRef, BundleManifest, ChainStep, LockedGit, Member, NamedBy,

@@ -18,7 +18,7 @@ pub(super) const PROGRAM: &str = "program:";
 
 /// What to do when the lock needs a program for this machine, and the cluster has other architectures.
 pub(super) fn other_machine_hint() -> String {
-    let elsewhere = "run `provision bundle lock` on a machine of one of the cluster's architectures";
+    let elsewhere = "run `provision bundle lock --keep` on a machine of one of the cluster's architectures";
     Arch::from_uname(std::env::consts::ARCH).map_or_else(
         || elsewhere.into(),
         |own| format!("add \"{}\" to cluster.arch, which adds its files to the bundle, or {elsewhere}", own.as_str()),
@@ -56,7 +56,9 @@ pub async fn keep_program(lock: &Lock) -> Result<()> {
                 file.version,
                 file.sha256
             ))
-            .hint("build with the program that created the lock, or pin this one with `provision bundle lock`"));
+            .hint(
+                "build with the program that created the lock, or pin this one with `provision bundle lock --keep`",
+            ));
         }
     }
     Ok(())

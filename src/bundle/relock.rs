@@ -5,10 +5,12 @@ use std::sync::Arc;
 
 use super::charts::{Selection, lock_addons};
 use super::chosen::{Parts, choose, may_be_of_kubeadm};
+use super::image_archive::import_archives;
 use super::kept::{Previous, etcd_image, is_etcd_image};
 use super::lock::{kubeadm_images, lock_files, lock_images, lock_possible};
-use super::lockfile::{Lock, LockedChart, LockedSignature};
+use super::lockfile::{Lock, LockedChart};
 use super::os_packages::lock_packages;
+use super::pins::Pins;
 use super::upstream::lock_signatures;
 use super::wanted::{Wanted, wanted};
 use crate::core::Sink;
@@ -16,7 +18,7 @@ use crate::core::error::{Error, Result};
 use crate::inventory::Inventory;
 use crate::oci::pull::Registries;
 
-const LOCK_AGAIN: &str = "run `provision bundle lock` without --update to create a new lock";
+const LOCK_AGAIN: &str = "run `provision bundle lock --keep` without --update";
 
 /// Resolves the parts of `old` with these `names` again, and adds parts that only the inventory has. A name is one of:
 ///
@@ -51,7 +53,9 @@ pub async fn relock(
     }
     let (steps, old) = (old.steps(), &old.at(version));
     let registries = Registries::new(&inv.sources)?;
-    let Wanted { files, images } = wanted(inv)?;
+    let pins = Pins { old: Some(old), keeps: false, imported: &import_archives(inv, sink.as_ref()).await? };
+    let Wanted { files, mut images } = wanted(inv)?;
+    images.extend(pins.imported.iter().map(|image| image.name.clone()));
     let mut known = Parts::of_lock(old).with(Parts::of_inventory(inv, &files, &images));
     if may_be_of_kubeadm(&known, names) && old.files.iter().any(|f| f.name == "kubeadm") {
         let kept = Previous { lock: Some(old), updated: &[] }.settle(inv)?;
@@ -69,14 +73,14 @@ pub async fn relock(
     let wants: Vec<_> = wanted(inv)?.files.into_iter().filter(|want| chosen.files.contains(&want.name)).collect();
     all_requested(&chosen.files, wants.iter().map(|w| w.name.clone()))?;
     lock.files.retain(|f| !chosen.files.contains(&f.name));
-    lock.files.extend(lock_files(&registries.web, &wants, sink.as_ref()).await?);
+    lock.files.extend(lock_files(&registries.web, &wants, pins, sink.as_ref()).await?);
 
     let mut needed = control_plane(inv, &registries, &mut lock, &mut chosen, sink.as_ref()).await?;
     let full = |(namespace, name): &(String, String)| format!("{namespace}/{name}");
     let releases: BTreeSet<String> = chosen.charts.iter().map(full).collect();
     all_requested(&releases, asked.charts.iter().map(|c| full(&(c.namespace.clone(), c.name.clone()))))?;
     all_requested(&chosen.manifests, asked.manifests.iter().map(|m| m.name.clone()))?;
-    let whole = Selection { all: inv, pinned: &asked, old: Some(old) };
+    let whole = Selection { all: inv, pinned: &asked, old: Some(old), pins };
     let addons = lock_addons(&whole, &lock.files, &registries, sink.as_ref()).await?;
     let (certain, mut possible) = (addons.certain(), addons.possible());
     needed.extend(certain.keys().cloned());
@@ -93,9 +97,9 @@ pub async fn relock(
     lock.images.retain(|i| !chosen.images.contains(&i.name));
     needed.extend(chosen.images);
     needed.retain(|name| !lock.images.iter().any(|i| i.name == *name));
-    lock.images.extend(lock_images(inv, &registries, &needed, &certain, sink.as_ref()).await?);
+    lock.images.extend(lock_images(inv, &registries, &needed, &certain, pins, sink.as_ref()).await?);
     possible.retain(|name, _| !lock.images.iter().any(|i| i.name == *name));
-    lock.images.extend(lock_possible(inv, &registries, &possible, sink.as_ref()).await?);
+    lock.images.extend(lock_possible(inv, &registries, &possible, pins, sink.as_ref()).await?);
 
     let kinds: BTreeSet<String> = chosen.packages.iter().map(|k| k.as_str().to_owned()).collect();
     all_requested(&kinds, asked.packages.repository.iter().map(|r| r.kind.as_str().to_owned()))?;
@@ -103,13 +107,7 @@ pub async fn relock(
     lock.packages.extend(lock_packages(&asked, allow_expired, Arc::clone(&sink)).await?);
     lock.add_steps(steps);
     lock_signatures(inv, &mut lock, sink).await?;
-    // Upstream may have signed the same bytes again. The locked signature is still valid, so it is kept.
-    let kept = |new: &LockedSignature| {
-        old.signatures
-            .iter()
-            .find(|s| (&s.name, s.arch, &s.signed, &s.key) == (&new.name, new.arch, &new.signed, &new.key))
-    };
-    lock.signatures = lock.signatures.iter().map(|s| kept(s).unwrap_or(s).clone()).collect();
+    lock.keep_signatures(old);
     lock.sort();
     Ok(lock)
 }

@@ -182,6 +182,7 @@ pub fn closure(inv: &Inventory, manifest: &BundleManifest) -> Vec<String> {
         }
     }
     missing.extend(missing_packages(inv, manifest));
+    missing.extend(super::image_archive::missing_archives(inv, manifest));
     missing.extend(super::git::missing_git(inv, manifest));
     missing
 }

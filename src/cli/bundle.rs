@@ -3,8 +3,10 @@
 pub(super) mod args;
 mod delta;
 mod diff;
+mod extract;
 mod inspect;
 mod lock;
+mod outdated;
 mod pack;
 mod push;
 mod scan;
@@ -21,19 +23,25 @@ use super::shared::{Global, load, sink};
 use crate::bundle;
 use crate::bundle::{Lock, Maker, addon_gaps, closure};
 use crate::core::error::{Error, Result};
-use crate::inventory::Inventory;
+use crate::inventory::{Inventory, expand_home};
+use crate::report::streams::{field, path_field};
 
 pub(super) async fn bundle(command: BundleCommand, global: &Global) -> Result<ExitCode> {
     match command {
-        BundleCommand::Lock { inventory, lock, update, allow_expired } => {
-            let inv = load(&inventory.inventory)?;
-            let locked = lock::lock(&inv, &lock, &update, allow_expired, global).await;
-            locked.map_err(|error| with_hint_for_labs(error, &inventory.inventory, &inv))?;
+        BundleCommand::Lock(args) => {
+            let inv = load(&args.inventory.inventory)?;
+            warn_of_other_directory(&args.inventory.inventory, &args.lock, "bundle.lock.toml", "--lock");
+            let locked = lock::lock(&inv, &args, global).await;
+            locked.map_err(|error| with_hint_for_labs(error, &args.inventory.inventory, &inv))?;
         }
+        BundleCommand::Outdated { inventory, lock } => outdated::show(&load(&inventory.inventory)?, &lock).await?,
+        BundleCommand::Extract { program, inputs, out } => extract::extract(&program, &inputs, out.as_deref())?,
         BundleCommand::Build { inventory, lock, out, builder } => {
             let inv = load(&inventory.inventory)?;
             let locked = Lock::load(&lock)?;
+            warn_of_other_directory(&inventory.inventory, &out.out, "bundle", "--out");
             bundle::keep_local(&inv, &locked).await?;
+            bundle::keep_archives(&inv, &locked, sink(global).as_ref()).await?;
             bundle::keep_program(&locked).await?;
             let out = pack::output(&out)?;
             let maker = Maker { sources: &inv.sources, builder: &builder };
@@ -47,9 +55,12 @@ pub(super) async fn bundle(command: BundleCommand, global: &Global) -> Result<Ex
                     "the lock lacks what the inventory specifies:\n  {}",
                     missing.join("\n  ")
                 ))
-                .hint("run `provision bundle lock` again"));
+                .hint("run `provision bundle lock --keep`: it pins only what is new"));
             }
             let bytes: u64 = made.artifacts.iter().map(|a| a.size).sum();
+            path_field("bundle", &out.place);
+            field("digest", made.digest().to_string());
+            field("bytes", bytes);
             println!("{}: {} artifacts, {} MB", out.place.display(), made.artifacts.len(), bytes.div_ceil(1_000_000));
         }
         BundleCommand::Pack { bundle, out, split } => pack::pack(&bundle, out, split, global).await?,
@@ -61,6 +72,8 @@ pub(super) async fn bundle(command: BundleCommand, global: &Global) -> Result<Ex
             return diff::diff(&old, &new, detailed_exitcode, global);
         }
         BundleCommand::Verify { bundle, inventory, strict, egress, keys } => {
+            let variable = std::env::var_os("PROVISION_INVENTORY").filter(|path| keys.is_empty() && !path.is_empty());
+            let inventory = inventory.or(variable.map(|path| expand_home(Path::new(&path))));
             let asked = Requirements { inventory: inventory.as_deref(), strict, egress, keys: &keys };
             verify::verify(&bundle, &asked, global).await?;
         }
@@ -83,6 +96,18 @@ pub(super) async fn bundle(command: BundleCommand, global: &Global) -> Result<Ex
     Ok(ExitCode::SUCCESS)
 }
 
+/// The defaults of the outputs are in the working directory, while `plan` searches beside the inventory.
+fn warn_of_other_directory(inventory: &Path, out: &Path, default: &str, option: &str) {
+    let is_here = inventory.with_file_name(".").canonicalize().ok() == Path::new(".").canonicalize().ok();
+    if out == Path::new(default) && !is_here {
+        let beside = inventory.with_file_name(default);
+        eprintln!(
+            "warning: {default} is written to the working directory; to keep it with its inventory, add {option} {}",
+            beside.display()
+        );
+    }
+}
+
 /// Adds a hint for the inventory of a lab with its own download site, which has ended.
 fn with_hint_for_labs(error: Error, path: &Path, inv: &Inventory) -> Error {
     let is_of_lab = crate::core::text::read(path).is_ok_and(|text| crate::lab::is_of_lab(&text));
@@ -91,7 +116,7 @@ fn with_hint_for_labs(error: Error, path: &Path, inv: &Inventory) -> Error {
         return error;
     }
     error.hint(
-        "the download site of a lab runs only during `lab up`: create the lab again with `--also VERSION` for another \
-         version of Kubernetes, or with `--with FILE` for charts, images and packages",
+        "the download site of a lab runs only during `lab up`: lock with --keep, and name new images in images.archives; \
+         for another version of Kubernetes, create the lab again with `--also VERSION`",
     )
 }

@@ -15,6 +15,10 @@ pub struct Images {
     pub names: Vec<String>,
     /// Files with one image on each line, relative to the inventory. `#` starts a comment.
     pub files: Vec<PathBuf>,
+    /// Files of `docker save` and OCI layouts, relative to the inventory. Their images keep the names that they have
+    /// there, and replace those of registries. Only `bundle lock` and `bundle build` read them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub archives: Vec<PathBuf>,
     /// The images in `files`.
     #[serde(skip)]
     #[schemars(skip)]

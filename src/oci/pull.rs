@@ -4,7 +4,7 @@
 //! This uses reqwest and not a crate for registries, so that blobs are downloaded in the same way as files: resumed and
 //! hashed.
 
-use reqwest::header::{CONTENT_TYPE, HeaderMap};
+use reqwest::header::{CONTENT_TYPE, HeaderMap, LINK};
 
 use super::http::{Web, WebRequest};
 use crate::core::Digest;
@@ -20,6 +20,7 @@ pub(crate) const MANIFEST_TYPES: [&str; 2] =
     ["application/vnd.oci.image.manifest.v1+json", "application/vnd.docker.distribution.manifest.v2+json"];
 /// The largest number of manifests that are read of those that refer to one image.
 const MAX_REFERRERS: usize = 20;
+const MAX_PAGES: usize = 100;
 
 /// The parts of an image's name.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -140,6 +141,25 @@ impl<'a> Registries<'a> {
             return Err(Error::invalid(format!("{} hashes to {digest}", ask.url)));
         }
         Ok(Some(Pulled { digest, media_type: media_type(&headers), bytes }))
+    }
+
+    /// All tags of the repository of an image.
+    pub(crate) async fn tags(&self, image: &ImageName) -> Result<Vec<String>> {
+        let (mut all, mut query) = (Vec::new(), String::new());
+        for _ in 0..MAX_PAGES {
+            let request = self.request(image, &format!("tags/list{query}"));
+            let missing = || Error::failed(format!("{} is not a list of tags", request.url));
+            let (headers, body) = request.answer(limits::METADATA).await?.ok_or_else(missing)?;
+            let page: serde_json::Value = serde_json::from_slice(&body).map_err(|_| missing())?;
+            all.extend(
+                page["tags"].as_array().ok_or_else(missing)?.iter().filter_map(|tag| tag.as_str()).map(str::to_owned),
+            );
+
+            let link = headers.get(LINK).and_then(|link| link.to_str().ok()?.split_once('?')?.1.split_once('>'));
+            let Some((next, _)) = link else { return Ok(all) };
+            query = format!("?{next}");
+        }
+        Err(Error::failed(format!("{} has more than {MAX_PAGES} pages of tags", image.repository)))
     }
 
     /// The digests of the manifests of these types that refer to `digest`. They come from the referrers API, or from

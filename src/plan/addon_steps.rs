@@ -176,6 +176,6 @@ fn find<'a>(input: &Input<'a>, kind: ArtifactKind, namespace: &str, name: &str) 
     let found = input.parts.addons().iter().find(|a| a.kind == kind && a.namespace == namespace && a.name == name);
     found.ok_or_else(|| {
         Error::invalid(format!("the bundle has no chart or manifest {name}"))
-            .hint("run `provision bundle lock` and `provision bundle build` with this inventory")
+            .hint("run `provision bundle lock --keep` and `provision bundle build` with this inventory")
     })
 }

@@ -131,7 +131,7 @@ pub fn image_findings(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -
                 Severity::Error
             },
             message: format!("the bundle lacks the image {image}, which a patch of kubeadm adds"),
-            remedy: "run `provision bundle lock` and `provision bundle build` with this inventory, or list the image in \
+            remedy: "run `provision bundle lock --keep` and `provision bundle build` with this inventory, or list the image in \
                      `ignore_images` of the patch".into(),
         }));
     }

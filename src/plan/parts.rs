@@ -27,7 +27,7 @@ impl<'a> Parts<'a> {
     pub(super) fn get(&self, kind: ArtifactKind, name: &str, arch: Arch) -> Result<&'a Artifact> {
         self.bundle.find(kind, name, arch).ok_or_else(|| {
             Error::invalid(format!("the bundle has no {name} for {}", arch.as_str()))
-                .hint("run `provision bundle lock` and `provision bundle build` with this inventory")
+                .hint("run `provision bundle lock --keep` and `provision bundle build` with this inventory")
         })
     }
 
@@ -103,7 +103,7 @@ impl<'a> Parts<'a> {
     /// The images of charts, manifests and `[images]`.
     fn of_workloads(&self) -> BTreeSet<&'a str> {
         let listed: BTreeSet<String> = self.inv.images.all().collect();
-        let listed = self.images().into_iter().map(|a| &a.name).filter(|name| listed.contains(*name));
+        let listed = self.images().into_iter().filter(|a| a.is_local() || listed.contains(&a.name)).map(|a| &a.name);
         self.bundle.addons.iter().flat_map(|a| &a.images).chain(listed).map(String::as_str).collect()
     }
 
@@ -137,7 +137,7 @@ impl<'a> Parts<'a> {
         let own = images.map(|a| a.name.as_str()).find(|i| base_name(i) == "pause" && i.ends_with(&format!(":{tag}")));
         own.ok_or_else(|| {
             Error::invalid(format!("the bundle has no image pause:{tag}, which kubeadm.pause_tag names"))
-                .hint("run `provision bundle lock` and `provision bundle build` with this inventory")
+                .hint("run `provision bundle lock --keep` and `provision bundle build` with this inventory")
         })
     }
 

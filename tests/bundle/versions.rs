@@ -120,6 +120,9 @@ fn site_with_earlier_lock() -> Site {
     pins.iter().for_each(|(_, pin)| site.edit(pin, ""));
     containerd(&site, "containerd-static", "2.2.5");
     release(&site, 36);
+    for program in ["kubeadm", "kubelet", "kubectl"] {
+        lock(&site, &["--update", program, "--accept-changed", program]);
+    }
     site
 }
 
@@ -127,7 +130,6 @@ fn site_with_earlier_lock() -> Site {
 fn lock_of_an_unchanged_inventory_keeps_earlier_defaults_until_they_are_updated() {
     let site = site_with_earlier_lock();
     let read = || std::fs::read_to_string(site.path("bundle.lock.toml")).unwrap();
-    site.ok("c", &["lock", "--update", "kubeadm", "--update", "kubelet", "--update", "kubectl"]);
     let before = read();
     builds(&site);
     let said = lock(&site, &[]);

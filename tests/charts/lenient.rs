@@ -176,7 +176,7 @@ fn invalid_image_is_reported_with_its_position_and_can_be_ignored() {
         let said = site.fails(if image.contains('<') { 3 } else { 1 }, "c", &["lock"]);
         assert!(said.contains(place) && said.contains(said_of) && said.contains("ignore_images = ["), "{said}");
         site.edit("name = \"shop\"\n", &format!("name = \"shop\"\nignore_images = [\"{image}\"]\n"));
-        site.ok("c", &["lock"]);
+        site.ok("c", &["lock", "--accept-changed", "shop"]);
         assert_eq!(images(&site), ["docker.io/library/busybox:1.36"]);
         site.ok("c", &["lock", "--update", "shop"]);
         site.ok("c", &["build"]);

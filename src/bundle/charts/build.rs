@@ -5,12 +5,11 @@ use std::path::Path;
 
 use serde_json::json;
 
-use super::local::PATH;
 use super::lock::{HELM_CONFIG, HELM_CONTENT, carried, chart_image};
 use super::pack::meta_of;
 use crate::bundle::fetch::cached;
 use crate::bundle::layout::{OCI_MANIFEST, artifact_manifest};
-use crate::bundle::lockfile::{Lock, LockedChart, LockedManifest};
+use crate::bundle::lockfile::{Lock, LockedChart, LockedManifest, PATH};
 use crate::bundle::manifest::{Addon, Artifact, ArtifactKind, BlobRef, Verified};
 use crate::bundle::place::{fetch_into, place_cached, write_blob};
 use crate::bundle::progress::reported;
@@ -87,7 +86,7 @@ fn local(source: &str, digest: &Digest) -> Result<std::path::PathBuf> {
         return Ok(path);
     }
     Err(Error::invalid(format!("{} is not available as it was locked ({digest})", source.trim_start_matches(PATH)))
-        .hint("build where the inventory and the files beside it are, or run `provision bundle lock` again"))
+        .hint("build where the inventory and the files beside it are, or run `provision bundle lock --keep` again"))
 }
 
 async fn add_chart(dir: &Path, registries: &Registries<'_>, chart: &LockedChart) -> Result<Artifact> {

@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::apis::apis_of;
+use super::needs::{Need, needs_of};
 use super::possible::{LISTS, PLACEHOLDER, behind_transport, hub, in_words, is_candidate, is_prose, pair, with_hub};
 use super::pulls::{Pull, pulls_of};
 use super::table::{Known, known};
@@ -41,6 +42,7 @@ pub(super) struct Scan {
     pub(super) apis: BTreeSet<String>,
     /// The images that are pulled at every start.
     pub(super) pulls: BTreeSet<Pull>,
+    pub(super) needs: BTreeSet<Need>,
 }
 
 impl Scan {
@@ -58,6 +60,7 @@ impl Scan {
         other.named.into_values().for_each(|named| self.add(named));
         self.apis.extend(other.apis);
         self.pulls.extend(other.pulls);
+        self.needs.extend(other.needs);
     }
 
     /// Adds images that are not from an object. `object` describes their origin.
@@ -116,6 +119,7 @@ pub(super) fn images_in(yaml: &str, ignored: &[IgnoredImage]) -> Result<Scan> {
         let document = document.map_err(unreadable)?;
         search.object(&document, 0)?;
         pulls_of(&document, ignored, &mut search.found.pulls);
+        search.found.needs.extend(needs_of(&document));
     }
     Ok(search.found)
 }

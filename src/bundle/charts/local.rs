@@ -1,71 +1,130 @@
 //! Copies charts and manifests with a local path into the cache, where the build reads them like downloads.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::pack::pack;
 use super::private::{refuse_private_manifest, refuse_private_members};
 use crate::bundle::fetch::{cached, into_cache};
-use crate::bundle::lockfile::Lock;
-use crate::core::Digest;
+use crate::bundle::lockfile::{Lock, PATH};
+use crate::bundle::manifest::{ArtifactKind, BundleManifest};
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::limits::{self, InputLimit};
+use crate::core::{Digest, text};
 use crate::inventory::{ChartFrom, Inventory, OBJECTS_CHART};
 
-/// The prefix of a local path in a lock's `source`.
-pub(super) const PATH: &str = "path:";
-
-/// Copies the inventory's local charts and manifests into the cache, where [`crate::bundle::build`] expects them. Files
-/// that the cache has are not read again.
+/// Copies the inventory's local charts and manifests into the cache, where [`crate::bundle::build`] expects them. The
+/// cache replaces only one that this machine lacks.
 ///
 /// Errors (`Invalid`): a chart or manifest differs from the locked one.
 pub async fn keep_local(inv: &Inventory, lock: &Lock) -> Result<()> {
-    let charts = lock.charts.iter().map(|c| (&c.source, &c.sha256, true));
-    let manifests = lock.manifests.iter().map(|m| (&m.source, &m.sha256, false));
-    for (source, digest, chart) in charts.chain(manifests) {
-        let Some(path) = source.strip_prefix(PATH) else { continue };
-        if !chart {
-            refuse_private_manifest(inv, Path::new(path), digest)?;
-        }
-        if cached(digest).exists() {
-            // The lock may be older than the line that names a file as private.
-            if chart {
-                let packed = limits::read(cached(digest), limits::CHART)
-                    .context(|| format!("failed to read {path} from the cache"))?;
-                refuse_private_members(inv, Path::new(path), &packed)?;
-            }
+    let charts = lock.charts.iter().map(|c| (&c.source, &c.sha256, ArtifactKind::Chart));
+    let manifests = lock.manifests.iter().map(|m| (&m.source, &m.sha256, ArtifactKind::Manifest));
+    for (source, digest, kind) in charts.chain(manifests) {
+        let Some(name) = source.strip_prefix(PATH) else { continue };
+        let path = Path::new(name);
+        if !inv.locate(path).exists() && cached(digest).exists() {
+            refuse_private_copy(inv, kind, path, digest)?;
             continue;
         }
-        let bytes = if chart {
-            read_chart(inv, Path::new(path)).await?
-        } else {
-            read_file(inv, Path::new(path), limits::MANIFEST).await?
-        };
+
+        let bytes = read(inv, kind, path)?;
         let found = Digest::of(&bytes);
         if found != *digest {
-            return Err(Error::invalid(format!("{path} hashes to {found}, the lock pins {digest}"))
-                .hint("run `provision bundle lock` to pin the current content"));
+            return Err(Error::invalid(format!("{name} hashes to {found}, the lock pins {digest}"))
+                .hint("run `provision bundle lock --keep` to pin the current content"));
         }
         keep(bytes).await?;
     }
     Ok(())
 }
 
+/// The lock may be older than the line that names a file as private.
+fn refuse_private_copy(inv: &Inventory, kind: ArtifactKind, path: &Path, digest: &Digest) -> Result<()> {
+    if kind == ArtifactKind::Manifest {
+        return refuse_private_manifest(inv, path, digest);
+    }
+    refuse_private_members(inv, path, &read_file(&cached(digest), limits::CHART)?)
+}
+
+/// The local charts and manifests that this machine has with another content than the bundle.
+#[must_use]
+pub fn changed_sources<'a>(inv: &Inventory, bundle: &'a BundleManifest) -> Vec<&'a str> {
+    let mut changed = Vec::new();
+    for artifact in bundle.artifacts.iter().filter(|a| matches!(a.kind, ArtifactKind::Chart | ArtifactKind::Manifest)) {
+        let Some(name) = artifact.source.strip_prefix(PATH) else { continue };
+        let path = Path::new(name);
+        if inv.locate(path).exists()
+            && !read(inv, artifact.kind, path).is_ok_and(|bytes| Digest::of(&bytes) == artifact.digest)
+        {
+            changed.push(name);
+        }
+    }
+    changed
+}
+
+fn read(inv: &Inventory, kind: ArtifactKind, path: &Path) -> Result<Vec<u8>> {
+    if kind == ArtifactKind::Chart { read_chart(inv, path) } else { read_manifest(inv, path) }
+}
+
 /// Reads a local chart, and packages it when it is a directory. `path` is relative to the inventory.
-pub(super) async fn read_chart(inv: &Inventory, path: &Path) -> Result<Vec<u8>> {
+pub(super) fn read_chart(inv: &Inventory, path: &Path) -> Result<Vec<u8>> {
     if path == Path::new(OBJECTS_CHART) {
         return objects_chart();
     }
-    let at = inv.locate(path);
-    let packed = if at.is_dir() {
-        let omitted: Vec<_> = inv.values_files().iter().filter_map(|file| file.canonicalize().ok()).collect();
-        let packing = tokio::task::spawn_blocking(move || pack(&at, &omitted));
-        packing.await.context(|| format!("failed to pack {}", path.display()))??
-    } else {
-        read_file(inv, path, limits::CHART).await?
-    };
 
+    let at = inv.locate(path);
+    let omitted: Vec<_> = inv.values_files().iter().filter_map(|file| file.canonicalize().ok()).collect();
+    let packed = if at.is_dir() { pack(&at, &omitted)? } else { read_file(&at, limits::CHART)? };
     refuse_private_members(inv, path, &packed)?;
     Ok(packed)
+}
+
+/// Reads a file of objects, or joins those of a directory. `path` is relative to the inventory.
+pub(super) fn read_manifest(inv: &Inventory, path: &Path) -> Result<Vec<u8>> {
+    let at = inv.locate(path);
+    if !at.is_dir() {
+        return read_public(inv, &at);
+    }
+
+    let mut joined = String::new();
+    for file in manifest_files(&at)? {
+        let text = text::decode(read_public(inv, &file)?).context(|| format!("failed to read {}", file.display()))?;
+        joined += &format!("---\n{text}{}", if text.ends_with('\n') { "" } else { "\n" });
+        limits::MANIFEST.check(joined.len() as u64).map_err(|exceeded| Error::beyond(at.display(), exceeded))?;
+    }
+    Ok(joined.into_bytes())
+}
+
+fn read_public(inv: &Inventory, file: &Path) -> Result<Vec<u8>> {
+    let bytes = read_file(file, limits::MANIFEST)?;
+    refuse_private_manifest(inv, file, &Digest::of(&bytes))?;
+    Ok(bytes)
+}
+
+/// The files that `kubectl apply --recursive` would read, without hidden ones, in the order of their names.
+fn manifest_files(dir: &Path) -> Result<Vec<PathBuf>> {
+    let shown = dir.display();
+    let mut files = Vec::new();
+    for entry in ignore::WalkBuilder::new(dir).standard_filters(false).hidden(true).sort_by_file_name(Ord::cmp).build()
+    {
+        let path = entry.context(|| format!("failed to list {shown}"))?.into_path();
+        if path.file_stem().is_some_and(|name| name == "kustomization" || name == "Chart") {
+            return Err(Error::invalid(format!("{} shows that {shown} has no plain manifests", path.display()))
+                .hint("name the output of `kubectl kustomize`, or list a chart in [[charts]]"));
+        }
+        if !path.is_dir()
+            && path.extension().is_some_and(|ending| ["yaml", "yml", "json"].iter().any(|own| ending == *own))
+        {
+            files.push(path);
+        }
+    }
+
+    if files.is_empty() {
+        return Err(
+            Error::invalid(format!("{shown} has no manifests")).hint("their names must end in .yaml, .yml or .json")
+        );
+    }
+    Ok(files)
 }
 
 /// Packages the chart of provision that installs the objects in its values.
@@ -82,23 +141,14 @@ fn objects_chart() -> Result<Vec<u8>> {
     pack(dir.path(), &[])
 }
 
-/// Reads a local file. `path` is relative to the inventory.
-pub(super) async fn read_file(inv: &Inventory, path: &Path, limit: &'static InputLimit) -> Result<Vec<u8>> {
-    let at = inv.locate(path);
-    let reading = || format!("failed to read {}", at.display());
-    let file = at.clone();
-    tokio::task::spawn_blocking(move || limits::read(file, limit)).await.context(reading)?.context(reading)
+fn read_file(path: &Path, limit: &'static InputLimit) -> Result<Vec<u8>> {
+    limits::read(path, limit).context(|| format!("failed to read {}", path.display()))
 }
 
 /// Writes bytes to the cache and returns their digest.
 pub(super) async fn keep(bytes: Vec<u8>) -> Result<Digest> {
     let kept = tokio::task::spawn_blocking(move || into_cache(&mut bytes.as_slice()));
     kept.await.context(|| "failed to write to the cache".into())?
-}
-
-/// The `source` in the lock for a local path.
-pub(super) fn path_source(path: &Path) -> String {
-    format!("{PATH}{}", path.display())
 }
 
 /// The type of a chart's source. The inventory's parser refuses charts without a source, so the error does not occur.

@@ -7,21 +7,23 @@ use super::gaps::{addon_inputs, apis_for, manifest_inputs};
 use super::helm::{Helm, HelmRelease};
 use super::images::{Scan, images_in};
 use super::keys::refuse_unknown_keys;
-use super::local::{form, keep, path_source, read_chart, read_file};
+use super::local::{form, keep, read_chart, read_manifest};
+use super::needs::Needs;
 use super::objects::{check_objects, custom_resources};
 use super::pack::{Meta, meta_of};
 use super::pulls::refuse_pulls;
 use super::repo::{Listed, find};
 use crate::bundle::fetch::{cached, fetch};
-use crate::bundle::lockfile::{Lock, LockedChart, LockedFile, LockedManifest};
+use crate::bundle::lockfile::{Lock, LockedChart, LockedFile, LockedManifest, path_source};
 use crate::bundle::manifest::NamedBy;
+use crate::bundle::pins::Pins;
 use crate::bundle::program::other_machine_hint;
 use crate::bundle::progress::reported;
 use crate::bundle::proven::{Proven, read_cached};
 use crate::bundle::remote_digest::hash_remote;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::limits;
-use crate::core::{Digest, Outcome, Sink};
+use crate::core::{Digest, Event, Outcome, Sink};
 use crate::inventory::{Arch, Chart, ChartFrom, Inventory, NeededApi, RawManifest, RegistryMode};
 use crate::oci::http::Web;
 use crate::oci::pull::{ImageName, Registries};
@@ -78,6 +80,7 @@ pub(crate) struct Selection<'a> {
     pub(crate) pinned: &'a Inventory,
     /// The previous lock, with the API versions that the other charts and manifests define; `None` for a new lock.
     pub(crate) old: Option<&'a Lock>,
+    pub(crate) pins: Pins<'a>,
 }
 
 /// Locks charts and manifests. A chart is rendered with the API versions that earlier manifests and charts define. When
@@ -91,6 +94,7 @@ pub(crate) async fn lock_addons(
     sink: &dyn Sink,
 ) -> Result<LockedAddons> {
     let mut locked = LockedAddons::default();
+    let mut needs = Needs::default();
     let (mut apis, mut old_apis) = (BTreeSet::new(), BTreeSet::new());
     for manifest in &asked.all.manifests {
         let known = asked.old.into_iter().flat_map(|old| &old.manifests).find(|m| m.name == manifest.name);
@@ -101,7 +105,9 @@ pub(crate) async fn lock_addons(
         }
         let step = format!("lock/-/manifest-{}", manifest.name);
         let pinned = reported(sink, &step, format!("manifest {}", manifest.name), async {
-            Ok((lock_manifest(asked.all, manifest, registries).await?, Outcome::Changed))
+            let new = lock_manifest(asked, manifest, registries, &mut needs).await?;
+            let outcome = outcome(asked.pins.old.is_some_and(|old| old.manifests.contains(&new)));
+            Ok((new, outcome))
         })
         .await?;
         apis.extend(pinned.apis.iter().cloned());
@@ -124,12 +130,18 @@ pub(crate) async fn lock_addons(
         };
         let step = format!("lock/-/chart-{}.{}", chart.namespace, chart.name);
         let pinned = reported(sink, &step, format!("chart of {}", chart.name), async {
-            Ok((lock_chart(asked.all, chart, there, helm, registries).await?, Outcome::Changed))
+            let new = lock_chart(asked.all, chart, there, helm, registries, &mut needs).await?;
+            let outcome = outcome(asked.pins.old.is_some_and(|old| old.charts.contains(&new)));
+            Ok((new, outcome))
         })
         .await?;
         apis.extend(pinned.apis.iter().cloned());
         locked.charts.push(pinned);
     }
+    for warning in needs.warnings(asked.all) {
+        sink.event(&Event::Note { step: "lock/-/charts".into(), text: format!("Warning: {warning}") });
+    }
+
     // Without a registry, charts are identified by their digests, and two charts may have the same name and version.
     if asked.all.registry.mode != RegistryMode::Preload {
         let is = |a: &LockedChart, name: &str, namespace: &str| a.name == name && a.namespace == namespace;
@@ -139,6 +151,10 @@ pub(crate) async fn lock_addons(
         refuse_other_bytes(locked.charts.iter().chain(kept))?;
     }
     Ok(locked)
+}
+
+fn outcome(was_locked: bool) -> Outcome {
+    if was_locked { Outcome::Unchanged } else { Outcome::Changed }
 }
 
 /// Refuses charts of the same name and version with different bytes, because a registry can have only one of them.
@@ -152,7 +168,7 @@ fn refuse_other_bytes<'a>(charts: impl Iterator<Item = &'a LockedChart>) -> Resu
                 "{one} and {other} use different charts of the same name and version: {} and {}",
                 first.sha256, chart.sha256
             ))
-            .hint("use one source for both releases, or change the version of one chart; then run `provision bundle lock`"));
+            .hint("use one source for both releases, or change the version of one chart; then run `provision bundle lock --keep`"));
         }
     }
     Ok(())
@@ -191,6 +207,7 @@ async fn lock_chart(
     apis: Vec<String>,
     helm: &std::sync::Arc<Helm>,
     registries: &Registries<'_>,
+    unmet: &mut Needs,
 ) -> Result<LockedChart> {
     if let Some(NeededApi { api, url }) = chart.needs.iter().find(|need| !apis.contains(&need.api)) {
         return Err(Error::invalid(format!(
@@ -206,7 +223,7 @@ async fn lock_chart(
         ChartFrom::Repo { url, chart } => from_repo(url, chart, version, registries).await?,
         ChartFrom::Oci(reference) => from_registry(&chart_image(reference, version)?, registries).await?,
         ChartFrom::Path(path) => {
-            let sha256 = keep(read_chart(inv, path).await?).await?;
+            let sha256 = keep(read_chart(inv, path)?).await?;
             let (path, source) = (cached(&sha256), path_source(path));
             CachedChart { path, sha256, source, manifest: None, index_url: None, index_without_digest: false }
         }
@@ -235,6 +252,7 @@ async fn lock_chart(
         )));
     }
     refuse_pulls(inv, &format!("release {}", chart.name), &scan.pulls)?;
+    unmet.add(inv, &format!("release {}", chart.name), &chart.namespace, &scan.needs);
     Ok(LockedChart {
         name: chart.name.clone(),
         namespace: chart.namespace.clone(),
@@ -313,14 +331,21 @@ pub(super) fn chart_image(reference: &str, version: &str) -> Result<ImageName> {
     ImageName::parse(&format!("{reference}:{}", version.replace('+', "_")))
 }
 
-async fn lock_manifest(inv: &Inventory, manifest: &RawManifest, registries: &Registries<'_>) -> Result<LockedManifest> {
+async fn lock_manifest(
+    asked: &Selection<'_>,
+    manifest: &RawManifest,
+    registries: &Registries<'_>,
+    unmet: &mut Needs,
+) -> Result<LockedManifest> {
+    let inv = asked.all;
     let (sha256, source) = match (&manifest.path, &manifest.url) {
-        (Some(path), _) => (keep(read_file(inv, path, limits::MANIFEST).await?).await?, path_source(path)),
+        (Some(path), _) => (keep(read_manifest(inv, path)?).await?, path_source(path)),
         (None, Some(url)) => {
             let ask = registries.web.file(url).within(limits::MANIFEST);
-            let sha256 = match &manifest.sha256 {
-                Some(sha256) => sha256.parse()?,
-                None => hash_remote(&ask).await?,
+            let sha256 = match (&manifest.sha256, asked.pins.manifest(manifest)) {
+                (Some(sha256), _) => sha256.parse()?,
+                (None, Some(kept)) => kept.sha256.clone(),
+                (None, None) => hash_remote(&ask).await?,
             };
             fetch(&ask, &sha256, &|_, _| {}).await?;
             (sha256, url.clone())
@@ -336,6 +361,12 @@ async fn lock_manifest(inv: &Inventory, manifest: &RawManifest, registries: &Reg
     let (scan, needs) =
         scan(&sha256, manifest).await.context(|| format!("failed to use manifest {}", manifest.name))?;
     refuse_pulls(inv, &format!("manifest {}", manifest.name), &scan.pulls)?;
+    unmet.add(
+        inv,
+        &format!("manifest {}", manifest.name),
+        manifest.namespace.as_deref().unwrap_or("default"),
+        &scan.needs,
+    );
     Ok(LockedManifest {
         name: manifest.name.clone(),
         sha256,

@@ -46,7 +46,7 @@ pub(super) fn refuse_private_manifest(inv: &Inventory, path: &Path, digest: &Dig
 
 fn leak(what: &str, private: &Path) -> Error {
     Error::invalid(format!("{what} has the content of {}, which must stay out of the bundle", private.display()))
-        .hint("move the private content to a file outside the chart, then run `provision bundle lock`")
+        .hint("move the private content to a file outside the chart, then run `provision bundle lock --keep`")
         .hint("remove the chart's own values.yaml from `values_files`, if it is there: helm reads it anyway")
 }
 
@@ -60,8 +60,8 @@ mod tests {
         [[hosts]]\nname = 'a'\naddress = '192.0.2.1'\nrole = 'both'\nkey_file = 'id'\n\
         [[charts]]\nname = 'shop'\nsource = { path = 'shop' }\nvalues_files = ['shop/prod.yaml']\n";
 
-    #[tokio::test]
-    async fn values_files_stay_out_of_a_chart_and_copies_of_private_files_are_refused() {
+    #[test]
+    fn values_files_stay_out_of_a_chart_and_copies_of_private_files_are_refused() {
         let dir = tempfile::tempdir().unwrap();
         let write = |name: &str, text: &str| std::fs::write(dir.path().join(name), text).unwrap();
         std::fs::create_dir(dir.path().join("shop")).unwrap();
@@ -74,17 +74,17 @@ mod tests {
         let shop = Path::new("shop");
 
         // Charts are not compressed.
-        let packed = String::from_utf8_lossy(&read_chart(&inv, shop).await.unwrap()).into_owned();
+        let packed = String::from_utf8_lossy(&read_chart(&inv, shop).unwrap()).into_owned();
         assert!(packed.contains("replicas") && !packed.contains("planted"));
 
         for secret in ["password: planted\n", "a key\n"] {
             write("shop/copy", secret);
-            assert!(read_chart(&inv, shop).await.unwrap_err().report().contains("shop/copy of the chart"));
+            assert!(read_chart(&inv, shop).unwrap_err().report().contains("shop/copy of the chart"));
             assert!(refuse_private_manifest(&inv, shop, &Digest::of(secret.as_bytes())).is_err());
         }
 
         write("shop/copy", "");
         inv.charts[0].values_files = vec!["shop/values.yaml".into()];
-        assert!(read_chart(&inv, shop).await.unwrap_err().report().contains("shop/values.yaml of the chart"));
+        assert!(read_chart(&inv, shop).unwrap_err().report().contains("shop/values.yaml of the chart"));
     }
 }

@@ -44,8 +44,7 @@ impl<'a> Entry<'a> {
     }
 }
 
-/// Finds this exact version of a chart in the text of `base`'s index.yaml.
-pub(super) fn find(index: &str, base: &str, chart: &str, version: &str) -> Result<Listed> {
+fn entries_of(index: &str, base: &str, chart: &str) -> Result<Vec<Node>> {
     let parser = limits::yaml::documents(index).map_err(|e| Error::beyond(format!("{base}/index.yaml"), e))?;
     let index = Under(&["entries", chart])
         .deserialize(parser)
@@ -58,6 +57,17 @@ pub(super) fn find(index: &str, base: &str, chart: &str, version: &str) -> Resul
                 .hint("`helm search repo` lists the charts of a repository"));
         }
     };
+    Ok(all)
+}
+
+/// All versions of a chart in the text of `base`'s index.yaml.
+pub(crate) fn listed_versions(index: &str, base: &str, chart: &str) -> Result<Vec<String>> {
+    Ok(entries_of(index, base, chart)?.iter().filter_map(Entry::read).map(|entry| entry.version.to_owned()).collect())
+}
+
+/// Finds this exact version of a chart in the text of `base`'s index.yaml.
+pub(super) fn find(index: &str, base: &str, chart: &str, version: &str) -> Result<Listed> {
+    let all = entries_of(index, base, chart)?;
     let entries: Vec<Entry<'_>> = all.iter().filter_map(Entry::read).collect();
     let entry = entries.iter().find(|e| e.version == version).ok_or_else(|| {
         let known: Vec<&str> = entries.iter().take(8).map(|e| e.version).collect();

@@ -7,8 +7,8 @@ use serde_json::Value;
 use super::cosign::{CosignKey, CosignSignature, CosignWorth, MAX_SIGNATURE, cosign_signatures, cosign_worth};
 use super::files::{minisign_holds, openpgp_holds};
 use super::rules::{Key, Rules};
-use crate::bundle::lock::of_arch;
 use crate::bundle::manifest::{Artifact, ArtifactKind, BundleManifest, Verified};
+use crate::bundle::platform::of_arch;
 use crate::bundle::store::Bundle;
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
@@ -60,7 +60,7 @@ pub fn check_upstream(inv: &Inventory, bundle: &Bundle) -> Result<UpstreamChecks
             problems.join("\n  ")
         ))
         .hint(
-            "run `provision bundle lock` with this inventory to fetch the signatures, then `provision bundle build`",
+            "run `provision bundle lock --keep` with this inventory to fetch the signatures, then `provision bundle build`",
         ));
     }
     checks.unchecked = signed(manifest).filter(|a| rules.of(a.kind, &a.name).is_none()).map(shown).collect();

@@ -6,7 +6,7 @@ use chrono::NaiveDate;
 use clap::{Args, Subcommand, ValueEnum};
 
 use super::push::{Push, PushGit};
-use crate::cli::shared::{InventoryArg, PasswordArg};
+use crate::cli::shared::{Inputs, InventoryArg, PasswordArg};
 
 /// Where a bundle is written to.
 #[derive(Debug, Clone, Args)]
@@ -39,20 +39,27 @@ fn date(text: &str) -> Result<NaiveDate, String> {
 #[derive(Debug, Subcommand)]
 pub enum BundleCommand {
     /// Query upstream and pin every digest
-    Lock {
+    Lock(LockArgs),
+    /// List newer releases of Kubernetes, the runtime and the charts, each with the line of the inventory that selects it
+    Outdated {
         /// The inventory
         #[command(flatten)]
         inventory: InventoryArg,
         /// The lock
         #[arg(short, long, value_name = "FILE", default_value = "bundle.lock.toml")]
         lock: PathBuf,
-        /// Add or update only this file, image, chart, manifest, git repository or set of packages (deb, rpm), or all
-        /// `files`, `images`, `charts`, `manifests`, `git` or `packages`, and keep every other pin; repeat it for several
-        #[arg(long, value_name = "NAME")]
-        update: Vec<String>,
-        /// Accept expired metadata and keys of package repositories
-        #[arg(long)]
-        allow_expired: bool,
+    },
+    /// Write a program of a trusted bundle to a file
+    Extract {
+        /// The program
+        #[arg(value_parser = ["kubectl", "kubeadm"])]
+        program: String,
+        /// The inventory and the bundle
+        #[command(flatten)]
+        inputs: Inputs,
+        /// The file [default: the name of the program]
+        #[arg(short, long, value_name = "FILE")]
+        out: Option<PathBuf>,
     },
     /// Fetch what is locked and write the bundle
     Build {
@@ -161,7 +168,7 @@ pub enum BundleCommand {
         /// The bundle
         #[arg(value_name = "BUNDLE")]
         bundle: PathBuf,
-        /// The inventory, whose `[trust]` names the signers
+        /// The inventory, whose `[trust]` names the signers [default without --key: PROVISION_INVENTORY]
         #[arg(short, long, value_name = "FILE")]
         inventory: Option<PathBuf>,
         /// Refuse artifacts that only the lock pins, and upstream signatures whose key is not available
@@ -169,7 +176,7 @@ pub enum BundleCommand {
         strict: bool,
         /// Also refuse charts and manifests that name addresses outside the site: with the values of the inventory, and
         /// besides the addresses that the inventory names itself
-        #[arg(long, requires = "inventory")]
+        #[arg(long)]
         egress: bool,
         /// A public key, or its file, whose signature is required; repeat it for several
         #[arg(long = "key", value_name = "PUBKEY", conflicts_with = "inventory")]
@@ -233,9 +240,33 @@ pub struct Scan {
     #[arg(long, requires = "out")]
     pub carry_database: bool,
     /// Compare the findings with `[trust.scan]` of this inventory, and exit with 2 when it would refuse the bundle
-    #[arg(short, long, value_name = "FILE")]
+    #[arg(short, long, value_name = "FILE", env = "PROVISION_INVENTORY")]
     pub inventory: Option<PathBuf>,
     /// The scanner
     #[arg(long, value_name = "PATH", default_value = "grype")]
     pub grype: PathBuf,
+}
+
+/// The arguments of `bundle lock`.
+#[derive(Debug, Args)]
+pub struct LockArgs {
+    /// The inventory
+    #[command(flatten)]
+    pub inventory: InventoryArg,
+    /// The lock
+    #[arg(short, long, value_name = "FILE", default_value = "bundle.lock.toml")]
+    pub lock: PathBuf,
+    /// Pin only what is new in the inventory and in its local sources, keep the other pins, and drop the unused ones
+    #[arg(long, conflicts_with = "update")]
+    pub keep: bool,
+    /// Add or update only this file, image, chart, manifest, git repository or set of packages (deb, rpm), or all
+    /// `files`, `images`, `charts`, `manifests`, `git` or `packages`, and keep every other pin; repeat it for several
+    #[arg(long, value_name = "NAME")]
+    pub update: Vec<String>,
+    /// Accept other bytes for the locked version of this file or release; repeat it for several
+    #[arg(long, value_name = "NAME")]
+    pub accept_changed: Vec<String>,
+    /// Accept expired metadata and keys of package repositories
+    #[arg(long)]
+    pub allow_expired: bool,
 }

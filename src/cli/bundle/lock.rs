@@ -4,36 +4,36 @@ use std::path::Path;
 
 use chrono::Utc;
 
+use super::args::LockArgs;
 use super::diff::text;
 use super::inspect::how;
 use crate::bundle;
+use crate::bundle::os_packages::lock_packages;
 use crate::bundle::{Known, Lock, Naming};
 use crate::cli::shared::{Global, sink, write_whole};
+use crate::core::Digest;
 use crate::core::error::{Context as _, Result};
 use crate::inventory::Inventory;
 use crate::report::Format;
 
-/// Creates the lock at `path`. With names in `update`, only their pins change.
-pub(super) async fn lock(
-    inv: &Inventory,
-    path: &Path,
-    update: &[String],
-    allow_expired: bool,
-    global: &Global,
-) -> Result<()> {
+/// Creates the lock. With names in `update`, only their pins change.
+pub(super) async fn lock(inv: &Inventory, args: &LockArgs, global: &Global) -> Result<()> {
     eprint!("{}", inv.notes_on_packages());
-    if !update.is_empty() {
-        return relock(inv, path, update, allow_expired, global).await;
+    if !args.update.is_empty() {
+        return relock(inv, args, global).await;
     }
-    // A lock that cannot be read counts as lost.
-    let old = Lock::load(path).ok();
-    let mut made = bundle::lock_after(inv, old.as_ref(), sink(global)).await?;
-    made.packages = crate::bundle::os_packages::lock_packages(inv, allow_expired, sink(global)).await?;
-    bundle::lock_signatures(inv, &mut made, sink(global)).await?;
-    made.number(old.as_ref(), Utc::now().date_naive());
-    write_whole(path, &made.to_toml()?)?;
+
+    // A lock that cannot be read counts as lost, unless its pins are to be kept.
+    let path = &args.lock;
+    let old = if args.keep && path.exists() { Some(Lock::load(path)?) } else { Lock::load(path).ok() };
+    let mut made = resolve(inv, old.as_ref(), args, global).await?;
+    store(inv, &mut made, old.as_ref(), args)?;
     warn(inv, &made)?;
+
     let known = Known::Lock(made.clone());
+    if let Some(old) = old {
+        print!("{}", text(&bundle::diff(&Known::Lock(old), &known)));
+    }
     if global.format == Format::Json {
         let named = bundle::naming(&known);
         println!("{}", serde_json::to_string_pretty(&named).context(|| "failed to write the images".into())?);
@@ -55,6 +55,63 @@ pub(super) async fn lock(
     Ok(())
 }
 
+async fn resolve(inv: &Inventory, old: Option<&Lock>, args: &LockArgs, global: &Global) -> Result<Lock> {
+    let kept = old.filter(|_| args.keep);
+    let mut new = match kept {
+        Some(kept) => bundle::lock_keeping(inv, kept, sink(global)).await?,
+        None => bundle::lock_after(inv, old, sink(global)).await?,
+    };
+
+    new.package_inputs = package_inputs(inv);
+    new.packages = match kept.filter(|kept| kept.package_inputs.is_some() && kept.package_inputs == new.package_inputs)
+    {
+        Some(kept) => kept.packages.clone(),
+        None => lock_packages(inv, args.allow_expired, sink(global)).await?,
+    };
+
+    bundle::lock_signatures(inv, &mut new, sink(global)).await?;
+    if let Some(kept) = kept {
+        new.keep_signatures(kept);
+    }
+    Ok(new)
+}
+
+fn package_inputs(inv: &Inventory) -> Option<Digest> {
+    let settings = serde_json::json!([inv.packages, inv.cluster.arch]).to_string();
+    (!inv.packages.repository.is_empty()).then(|| Digest::of(settings.as_bytes()))
+}
+
+/// Writes the lock, unless it has the pins of `old`.
+fn store(inv: &Inventory, new: &mut Lock, old: Option<&Lock>, args: &LockArgs) -> Result<()> {
+    new.cluster = Some(inv.cluster.name.clone());
+    if let Some(old) = old {
+        new.refuse_other_bytes(old, &args.accept_changed)?;
+        let package_inputs = old.package_inputs.as_ref().and(new.package_inputs.clone());
+        if *old == (Lock { serial: old.serial, cluster: old.cluster.clone(), package_inputs, ..new.clone() }) {
+            new.clone_from(old);
+        }
+        set_aside(old, new, &args.lock)?;
+    }
+
+    new.number(old, Utc::now().date_naive());
+    if Some(&*new) == old { Ok(()) } else { write_whole(&args.lock, &new.to_toml()?) }
+}
+
+/// Keeps a copy of another cluster's lock. Scripts lock several clusters in one directory, so this is no error.
+fn set_aside(old: &Lock, new: &Lock, path: &Path) -> Result<()> {
+    let Some(cluster) = old.cluster.as_ref().filter(|_| old.cluster != new.cluster) else { return Ok(()) };
+    let name: String = cluster.chars().filter(|c| c.is_ascii_alphanumeric() || *c == '-').collect();
+    let copy = path.with_extension(format!("{name}-{}.toml", old.serial));
+
+    write_whole(&copy, &old.to_toml()?)?;
+    eprintln!(
+        "warning: {} was the lock of cluster {name}, which is now in {}; give each cluster its own with --lock",
+        path.display(),
+        copy.display()
+    );
+    Ok(())
+}
+
 /// Prints the images whose use is not certain, each with what names it.
 fn list(all: &[Naming]) {
     let beside = |n: &&Naming| !n.named.by.is_certain();
@@ -70,14 +127,15 @@ fn warn(inv: &Inventory, lock: &Lock) -> Result<()> {
     Ok(())
 }
 
-async fn relock(inv: &Inventory, path: &Path, names: &[String], allow_expired: bool, global: &Global) -> Result<()> {
+async fn relock(inv: &Inventory, args: &LockArgs, global: &Global) -> Result<()> {
+    let path = &args.lock;
     let old = Lock::load(path)?;
-    let mut new = bundle::relock(inv, &old, names, allow_expired, sink(global)).await?;
-    new.number(Some(&old), Utc::now().date_naive());
-    let changed = new != old;
-    if changed {
-        write_whole(path, &new.to_toml()?)?;
+    let mut new = bundle::relock(inv, &old, &args.update, args.allow_expired, sink(global)).await?;
+    if args.update.iter().any(|name| name == "packages") {
+        new.package_inputs = package_inputs(inv);
     }
+    store(inv, &mut new, Some(&old), args)?;
+    let changed = new != old;
     warn(inv, &new)?;
     let (old, new) = (Known::Lock(old), Known::Lock(new));
     let before = bundle::naming(&old);

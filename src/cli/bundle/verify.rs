@@ -14,7 +14,7 @@ use crate::bundle::{
     Bundle, BundleManifest, Outside, Policy, UpstreamChecks, Verdict, Verified, check_upstream, decide, egress,
 };
 use crate::cli::shared::{Global, closed, load, refuse_lacking, sink};
-use crate::core::error::{Error, Result};
+use crate::core::error::{Error, Kind, Result};
 use crate::inventory::{Inventory, PublicKey};
 use crate::report::Format;
 
@@ -31,6 +31,9 @@ pub(super) struct Requirements<'a> {
 }
 
 pub(super) async fn verify(dir: &Path, asked: &Requirements<'_>, global: &Global) -> Result<()> {
+    if asked.egress && asked.inventory.is_none() {
+        return Err(Error::new(Kind::Usage, "--egress needs --inventory"));
+    }
     let bundle = Bundle::open(dir)?;
     let inv = asked.inventory.map(load).transpose()?;
     let policy = inv.as_ref().map_or_else(|| of_keys(asked.keys), |inv| Policy::of(&inv.trust))?;

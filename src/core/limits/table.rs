@@ -57,7 +57,7 @@ limits! {
     SIGNATURE "signature" Bytes 16 * KIB, "A signature of a bundle, a plan or a backup";
     LOCK "lock" Bytes 64 * MIB, "A lock, and the list of the volumes of a bundle";
     BUNDLE_DOCUMENT "bundle-document" Bytes 256 * MIB, "`bundle.json` and each other document of a bundle or delta";
-    BUNDLE_FILES "bundle-files" Files 200_000, "A bundle as a tar or as volumes";
+    BUNDLE_FILES "bundle-files" Files 200_000, "A bundle as a tar or as volumes, and an archive of images";
     PLAN "plan" Bytes 768 * MIB, "A saved plan";
     JOURNAL "journal" Bytes 768 * MIB, "A journal";
     JOURNAL_LINE "journal-line" Bytes 32 * MIB, "One line of a journal";
@@ -66,6 +66,7 @@ limits! {
     CHART "chart" Bytes 256 * MIB, "A chart, packed or as a directory";
     CHART_INDEX "chart-index" Bytes 96 * MIB, "The `index.yaml` of a chart repository";
     DOWNLOAD "download" Bytes 16 * GIB, "A download whose size is not known before";
+    IMAGE_ARCHIVE "image-archive" Bytes 256 * GIB, "The content of an archive of images";
     METADATA "metadata" Bytes 4 * MIB, "An OCI manifest, a file of checksums, the token of a registry";
     UPSTREAM_SIGNATURE "upstream-signature" Bytes 64 * KIB, "The signature of an upstream file";
     ARCHIVE "archive" Bytes 4 * GIB, "A release archive or a chart, unpacked";

@@ -1,0 +1,122 @@
+//! The images in the files of an archive. Blocks.
+
+use std::collections::BTreeMap;
+use std::io::Read as _;
+
+use serde_json::{Value, json};
+
+use super::files::{Files, GZIP, Stored};
+use crate::bundle::fetch::cached;
+use crate::bundle::layout::OCI_MANIFEST;
+use crate::bundle::lockfile::LockedImage;
+use crate::bundle::platform::of_arch;
+use crate::core::Digest;
+use crate::core::error::{Context as _, Error, Result};
+use crate::core::image::full_name;
+use crate::inventory::Arch;
+
+const ZSTD: [u8; 2] = [0x28, 0xb5];
+
+fn items(list: &Value) -> &[Value] {
+    list.as_array().map_or(&[], Vec::as_slice)
+}
+
+fn digest_of(descriptor: &Value) -> Result<Digest> {
+    descriptor["digest"].as_str().unwrap_or_default().parse()
+}
+
+/// Docker 25 and later write both lists. That of OCI keeps the digests and all architectures.
+pub(super) fn images(files: &mut Files, arches: &[Arch]) -> Result<Vec<LockedImage>> {
+    let mut all = Vec::new();
+    if let Some(index) = files.find("index.json")? {
+        for entry in items(&index.json()?["manifests"]) {
+            all.push(of_layout(files, entry, arches)?);
+        }
+    } else {
+        for entry in items(&files.get("manifest.json")?.json()?) {
+            all.extend(of_docker(files, entry, arches)?);
+        }
+    }
+
+    if all.is_empty() { Err(Error::invalid("it has no image")) } else { Ok(all) }
+}
+
+fn of_layout(files: &mut Files, entry: &Value, arches: &[Arch]) -> Result<LockedImage> {
+    // The second annotation often has only a tag.
+    let names = ["io.containerd.image.name", "org.opencontainers.image.ref.name"].map(|key| &entry["annotations"][key]);
+    let name = names.into_iter().find_map(tagged_name).ok_or_else(nameless)?;
+    let digest = digest_of(entry)?;
+    let top = files.blob(&digest)?.json()?;
+
+    let mut manifests = BTreeMap::new();
+    for arch in arches {
+        let own = if top["manifests"].is_array() { of_arch(&name, &top, *arch)? } else { digest.clone() };
+        let manifest = files.blob(&own)?.json()?;
+        check_arch(&name, &files.blob(&digest_of(&manifest["config"])?)?.json()?, *arch)?;
+
+        for layer in items(&manifest["layers"]) {
+            files.blob(&digest_of(layer)?)?;
+        }
+        manifests.insert(arch.as_str().to_owned(), own);
+    }
+    Ok(LockedImage { name, digest, index_size: None, source: None, manifests })
+}
+
+/// This format has no manifest, so one is created. The same archive always gives the same one.
+fn of_docker(files: &mut Files, entry: &Value, arches: &[Arch]) -> Result<Vec<LockedImage>> {
+    let names: Vec<String> = items(&entry["RepoTags"]).iter().filter_map(tagged_name).collect();
+    let name = names.first().ok_or_else(nameless)?;
+    let config = files.get(entry["Config"].as_str().unwrap_or("a configuration"))?;
+    let settings = config.json()?;
+    arches.iter().try_for_each(|arch| check_arch(name, &settings, *arch))?;
+
+    let mut layers = Vec::new();
+    for (index, path) in items(&entry["Layers"]).iter().enumerate() {
+        let layer = files.get(path.as_str().unwrap_or("a layer"))?;
+        let compression = compression(&layer)?;
+        if compression.is_empty() && settings["rootfs"]["diff_ids"][index] != layer.digest.to_string() {
+            return Err(Error::invalid(format!("its layer {path} is damaged")));
+        }
+        layers.push(descriptor(&format!("layer.v1.tar{compression}"), &layer));
+    }
+
+    let config = descriptor("config.v1+json", &config);
+    let manifest = json!({ "schemaVersion": 2, "mediaType": OCI_MANIFEST, "config": config, "layers": layers });
+    let digest = Stored::of(manifest.to_string().as_bytes())?.digest;
+
+    let manifests = arches.iter().map(|arch| (arch.as_str().to_owned(), digest.clone())).collect();
+    let image = LockedImage { name: String::new(), digest, index_size: None, source: None, manifests };
+    Ok(names.into_iter().map(|name| LockedImage { name, ..image.clone() }).collect())
+}
+
+fn descriptor(kind: &str, blob: &Stored) -> Value {
+    json!({ "mediaType": format!("application/vnd.oci.image.{kind}"), "digest": blob.digest.to_string(), "size": blob.size })
+}
+
+/// The suffix of a layer's media type.
+fn compression(layer: &Stored) -> Result<&'static str> {
+    let mut start = [0; 2];
+    let read = std::fs::File::open(cached(&layer.digest)).and_then(|mut file| file.read_exact(&mut start));
+    read.context(|| format!("failed to read the layer {}", layer.digest))?;
+
+    Ok(match start {
+        GZIP => "+gzip",
+        ZSTD => "+zstd",
+        _ => "",
+    })
+}
+
+fn tagged_name(name: &Value) -> Option<String> {
+    full_name(name.as_str().filter(|name| name.contains(':') && !name.contains('@'))?)
+}
+
+fn nameless() -> Error {
+    Error::invalid("it has an image without a name and a tag")
+}
+
+fn check_arch(name: &str, config: &Value, arch: Arch) -> Result<()> {
+    if config["architecture"] == arch.as_str() {
+        return Ok(());
+    }
+    Err(Error::invalid(format!("{name} is for {}, and the cluster needs {}", config["architecture"], arch.as_str())))
+}

@@ -1,0 +1,9 @@
+//! Images from the files of `docker save` and from OCI layouts. Their blobs are copied into the cache, where a build
+//! reads them like downloads.
+
+mod files;
+mod images;
+mod import;
+
+pub use import::keep_archives;
+pub(super) use import::{import_archives, missing_archives};

@@ -1,0 +1,31 @@
+//! The manifests of images in the cache. With them, a build needs a registry only for what is new.
+
+use serde_json::Value;
+
+use super::fetch::{cached, into_cache};
+use super::layout::OCI_MANIFEST;
+use super::proven::read_cached;
+use crate::core::Digest;
+use crate::core::error::Result;
+use crate::oci::pull::{ImageName, Pulled, Registries};
+
+/// The manifest with this digest, from the cache or else from the registry.
+pub(super) async fn image_manifest(registries: &Registries<'_>, image: &ImageName, digest: &Digest) -> Result<Pulled> {
+    if cached(digest).exists() {
+        let bytes = read_cached(&cached(digest), digest).await?;
+        return Ok(Pulled { digest: digest.clone(), media_type: media_type(&bytes), bytes });
+    }
+
+    let pulled = registries.manifest(image, &digest.to_string()).await?;
+    // The cache does not store the type of the answer, and a bundle must not depend on the cache.
+    if media_type(&pulled.bytes) == pulled.media_type {
+        into_cache(&mut pulled.bytes.as_slice())?;
+    }
+    Ok(pulled)
+}
+
+/// Only a manifest of OCI may omit its type.
+fn media_type(manifest: &[u8]) -> String {
+    let json: Value = serde_json::from_slice(manifest).unwrap_or_default();
+    json["mediaType"].as_str().unwrap_or(OCI_MANIFEST).to_owned()
+}

@@ -1,0 +1,23 @@
+//! Selects the image of one architecture in an index.
+
+use crate::core::Digest;
+use crate::core::error::{Error, Result};
+use crate::inventory::Arch;
+
+/// The digest of the manifest for linux and this architecture in an index; `name` names the image in errors.
+pub(super) fn of_arch(name: &str, index: &serde_json::Value, arch: Arch) -> Result<Digest> {
+    let entries = index.get("manifests").and_then(|m| m.as_array()).cloned().unwrap_or_default();
+    let at = |e: &serde_json::Value, p: &str| e.pointer(p).and_then(|v| v.as_str()).map(str::to_owned);
+    let fits = |e: &&serde_json::Value| {
+        at(e, "/platform/architecture").as_deref() == Some(arch.as_str())
+            && at(e, "/platform/os").as_deref() == Some("linux")
+    };
+    // containerd makes the same choice on a node when it has the complete index: it prefers plain amd64 to amd64/v3.
+    let special = |e: &&serde_json::Value| {
+        let plain = if arch == Arch::Arm64 { "v8" } else { "v1" };
+        at(e, "/platform/variant").is_some_and(|v| !v.is_empty() && v != plain)
+    };
+    let found = entries.iter().filter(fits).min_by_key(special);
+    let digest = found.and_then(|e| e.get("digest")).and_then(|d| d.as_str());
+    digest.ok_or_else(|| Error::invalid(format!("{name} has no manifest for linux/{}", arch.as_str())))?.parse()
+}

@@ -1,0 +1,145 @@
+//! The second bundle and the later ones.
+
+use provision::bundle::Lock;
+use provision::core::Digest;
+use serde_json::{Value, json};
+
+use super::KUBELET;
+use crate::support::server::Server;
+use crate::support::site::{Site, text};
+
+const SETTINGS: &str = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: first}\n";
+
+fn lock(site: &Site) -> Lock {
+    Lock::load(&site.path("bundle.lock.toml")).unwrap()
+}
+
+fn site_with(tables: &str) -> Site {
+    let site = Site::new();
+    site.edit("[[hosts]]", &format!("{tables}\n[[hosts]]"));
+    site
+}
+
+#[test]
+fn new_image_changes_one_pin_and_needs_only_its_own_source() {
+    let site = site_with("[images]\nnames = ['shop/web:1']");
+    site.image("shop/web:1");
+    site.image("shop/web:2");
+    site.ok("c", &["lock"]);
+    site.ok("c", &["build"]);
+
+    site.image_with("library/haproxy:3.2", b"the tag has moved");
+    site.edit("web:1", "web:2");
+    let before = site.upstream.log().len();
+    let printed = site.fails(0, "c", &["lock", "--keep"]);
+    site.ok("c", &["build"]);
+
+    assert!(printed.contains("1 -> 2") && !printed.contains("haproxy"), "{printed}");
+    assert!(!lock(&site).to_toml().unwrap().contains("web:1"));
+    let requests = &site.upstream.log()[before..];
+    assert!(requests.iter().all(|request| request.contains("shop/web")), "{requests:?}");
+    assert!(site.fails(0, "c", &["lock"]).contains("~ image    amd64  docker.io/library/haproxy"));
+}
+
+#[test]
+fn other_bytes_of_a_locked_version_are_refused_until_they_are_accepted() {
+    let site = Site::new();
+    site.ok("c", &["lock"]);
+    let first = lock(&site);
+    site.upstream.put(&format!("{KUBELET}.sha256"), "text/plain", Digest::of(b"other").hex());
+
+    for args in [&["lock"][..], &["lock", "--update", "files"], &["lock", "--accept-changed", "kubectl"]] {
+        assert!(site.fails(5, "c", args).contains("--accept-changed kubelet"));
+    }
+    assert_eq!(lock(&site), first);
+    assert!(site.fails(0, "c", &["lock", "--accept-changed", "kubelet"]).contains("1 changed"));
+}
+
+#[test]
+fn lock_of_another_cluster_is_set_aside() {
+    let site = Site::new();
+    site.ok("c", &["lock"]);
+    let first = lock(&site);
+
+    site.edit("name = \"t\"", "name = \"other\"");
+    site.edit("\"haproxy\"", "\"first-node\"");
+    assert!(site.fails(0, "c", &["lock"]).contains("was the lock of cluster t"));
+    assert_eq!(Lock::load(&site.path(&format!("bundle.lock.t-{}.toml", first.serial))).unwrap(), first);
+}
+
+#[test]
+fn directory_of_manifests_is_compared_with_the_lock_and_the_bundle() {
+    let site = site_with("[[manifests]]\nname = 'shop'\npath = 'shop'");
+    std::fs::create_dir_all(site.path("shop/more")).unwrap();
+    assert!(site.fails(3, "c", &["lock"]).contains("has no manifests"));
+
+    std::fs::write(site.path("shop/a.yaml"), SETTINGS).unwrap();
+    std::fs::write(site.path("shop/README.md"), "[").unwrap();
+    site.ok("c", &["lock"]);
+    site.ok("c", &["build"]);
+
+    std::fs::write(site.path("shop/more/b.yml"), SETTINGS.replace("first", "second")).unwrap();
+    assert!(site.fails(3, "c", &["build"]).contains("lock --keep"));
+    let verified = site.command("c", &["verify", "bundle"]).env("PROVISION_INVENTORY", "inventory.toml").output();
+    assert!(text(&verified.unwrap()).contains("shop differs from its copy"));
+    assert!(site.fails(0, "c", &["lock", "--keep"]).contains("1 changed"));
+}
+
+#[test]
+fn lock_warns_of_claims_without_storage_and_of_pods_that_will_be_refused() {
+    let site =
+        site_with("[security]\nprofile = 'hardened'\nencryption = 'e'\n[[manifests]]\nname = 'db'\npath = 'db.json'");
+    let pod = json!({ "containers": [{ "name": "db", "image": "busybox:1.36" }] });
+    let spec = json!({ "template": { "spec": pod }, "volumeClaimTemplates": [{}] });
+    let set = json!({ "apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": { "name": "db" }, "spec": spec });
+    std::fs::write(site.path("db.json"), set.to_string()).unwrap();
+
+    let printed = site.fails(0, "c", &["lock"]);
+    assert!(printed.contains("platform.storage") && printed.contains("refuse the pods of StatefulSet/db"), "{printed}");
+    site.edit("encryption =", "pod_security = 'baseline'\nencryption =");
+    assert!(!site.fails(0, "c", &["lock"]).contains("Pod Security"));
+}
+
+#[test]
+fn outdated_names_the_lines_for_final_releases_and_what_it_could_not_read() {
+    let site = Site::new();
+    site.ok("c", &["lock"]);
+    site.edit("/containerd\"", "/containerd/releases/download\"");
+    let tags =
+        ["2.0.0", "2.0.9", "2.0.10", "2.0.10^{}", "2.1.0-rc.1", "2.2.0"].map(|tag| format!("3f refs/tags/v{tag}\n"));
+    for (path, body) in [
+        ("/k8s/stable-1.36.txt", "v1.36.8"),
+        ("/k8s/stable-1.37.txt", "v1.37.4\n"),
+        ("/containerd/info/refs", &tags.concat()),
+        ("/containerd/info/refs?service=git-upload-pack", &tags.concat()),
+        ("/containerd/v2.0.10/containerd-2.0.10-linux-amd64.tar.gz", "a file"),
+        ("/runc/", "<a href=\"v1.0.0/\">"),
+    ] {
+        site.upstream.put(path, "text/plain", body);
+    }
+
+    let out = site.bundle("c", &["outdated", "--format", "json"]);
+    let parts = serde_json::from_slice::<Value>(&out.stdout).unwrap()["parts"].as_array().unwrap().clone();
+    let lines: Vec<&Value> =
+        parts.iter().flat_map(|part| part["updates"].as_array().unwrap()).map(|one| &one["line"]).collect();
+    assert_eq!(lines, ["version = \"1.36.8\"", "version = \"1.37.4\"", "containerd_version = \"2.0.10\""]);
+    assert!(parts[2]["error"].is_null() && parts[3]["error"].is_string() && out.status.code() == Some(1), "{parts:?}");
+}
+
+#[test]
+fn registry_behind_a_redirect_gets_its_own_token_and_no_password() {
+    let site = site_with("[images]\nnames = ['registry.istio.io/release/pilot:1']");
+    let (other, path) = (Server::start(), "/v2/istio/pilot/manifests/1");
+    let entry = json!({ "digest": Digest::of(b""), "platform": { "architecture": "amd64", "os": "linux" } });
+    other.put(path, "application/vnd.oci.image.index.v1+json", json!({ "manifests": [entry] }).to_string());
+    other.put("/anonymous?scope=repository%3Aistio%2Fpilot%3Apull", "application/json", r#"{"token":"t0k3n"}"#);
+    let challenge = format!("WWW-Authenticate: Bearer realm=\"{}/anonymous\"\r\n", other.base).leak();
+    other.fail(path, &[super::Fault::Said(401, challenge, "")]);
+    site.upstream.move_to(path, &format!("{}{path}", other.base));
+
+    site.ok("c", &["lock", "--debug-log", "debug.log"]);
+    let logins: Vec<String> = other.logins().into_iter().filter_map(|(_, login)| login).collect();
+    assert_eq!(logins, ["Bearer t0k3n"]);
+    let log = std::fs::read_to_string(site.path("debug.log")).unwrap();
+    assert!(log.contains("status=401") && !log.contains("t0k3n") && !log.contains('?'), "{log}");
+}
