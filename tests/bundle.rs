@@ -6,6 +6,7 @@ mod delta;
 mod formats;
 mod full;
 mod git;
+mod keyless;
 mod media;
 mod once;
 mod sbom;

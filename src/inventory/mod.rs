@@ -123,7 +123,7 @@ pub(crate) use trust::key_id;
 pub use trust::{PublicKey, ScanPolicy, ScanWaiver, Signer, Trust, UnsignedBundle, VulnerabilitySeverity};
 pub use tuning::{ManagerPolicy, TopologyPolicy, Tuning};
 pub use upgrade::{Drain, Gate, GateCheck, LostPods, Share, Unfinished, Upgrade};
-pub use upstream::{SignatureScheme, UpstreamSigner};
+pub use upstream::{KeylessSigner, SignatureScheme, UpstreamSigner};
 pub use validate::read_component;
 pub(crate) use validate::syntax::{is_dns_label, is_dns_name};
 pub use verify::{NodeCheck, Verify, host_and_port};

@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// `[[trust.upstream]]`: every image or file that matches must be signed with the key of this entry. The first entry
-/// that matches is used. Each entry has exactly one of `cosign_key`, `gpg_key` and `minisign_key`.
+/// that matches is used. Each entry has exactly one of `cosign_key`, `gpg_key`, `minisign_key` and `keyless`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct UpstreamSigner {
@@ -25,6 +25,24 @@ pub struct UpstreamSigner {
     /// files.
     #[serde(default)]
     pub gpg_key: Option<PathBuf>,
+    /// The signer of keyless Sigstore signatures, for images and files. They are verified by cosign 3, which must be in PATH.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keyless: Option<KeylessSigner>,
+}
+
+/// The owner of the short-lived certificates of keyless signatures.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct KeylessSigner {
+    /// The mail address or the URI in the certificate.
+    pub identity: String,
+    /// The OIDC provider that confirmed the identity, like "https://accounts.google.com".
+    pub issuer: String,
+    /// The trusted_root.json of Sigstore, relative to the inventory.
+    pub trusted_root: PathBuf,
+    /// The transparency log with the entries of signatures that are published without one. By default the public Rekor.
+    #[serde(default)]
+    pub rekor: Option<String>,
 }
 
 /// The format of an upstream signature.
@@ -37,6 +55,8 @@ pub enum SignatureScheme {
     Minisign,
     /// A detached OpenPGP signature.
     Openpgp,
+    /// A keyless signature with its certificate and its entry in a transparency log.
+    Sigstore,
 }
 
 impl SignatureScheme {
@@ -47,6 +67,7 @@ impl SignatureScheme {
             Self::Cosign => "cosign",
             Self::Minisign => "minisign",
             Self::Openpgp => "openpgp",
+            Self::Sigstore => "sigstore",
         }
     }
 }
@@ -62,6 +83,7 @@ impl UpstreamSigner {
         ]
         .into_iter()
         .filter_map(|(scheme, setting, path)| Some((scheme, setting, path.as_deref()?)))
+        .chain(self.keyless.iter().map(|signer| (SignatureScheme::Sigstore, "keyless", &*signer.trusted_root)))
         .collect()
     }
 

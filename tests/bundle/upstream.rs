@@ -281,7 +281,7 @@ fn image_without_the_required_upstream_signature_is_not_locked() {
     publish(&site, "library/busybox", &index, &Published { key: "p256-other", ..Published::default() });
     assert!(refused().contains("none of the 1 signatures is by the key"));
     publish(&site, "library/busybox", &index, &Published { key: "p256-other", keyless: true, ..Published::default() });
-    assert!(refused().contains("1 are keyless, which only online services can check"));
+    assert!(refused().contains("1 are keyless, and need `keyless` in place of the key"));
     // A broken manifest does not hide a valid signature.
     let tag = format!("/v2/library/busybox/manifests/sha256-{}.sig", index.hex());
     site.upstream.put(&tag, "application/vnd.oci.image.manifest.v1+json", "{}");

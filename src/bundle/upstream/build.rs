@@ -6,6 +6,7 @@ use std::path::Path;
 use serde_json::Value;
 
 use super::lock::signature_tag;
+use crate::bundle::fetch::into_cache;
 use crate::bundle::layout::signature_manifest;
 use crate::bundle::lockfile::{Lock, LockedSignature};
 use crate::bundle::manifest::{Artifact, ArtifactKind, BlobRef, Verified};
@@ -37,11 +38,9 @@ pub(crate) async fn add_signatures(
         };
         let step = format!("build/-/signature-{}-{}", locked.name, locked.signed.short());
         let added = reported(sink, &step, format!("signature of {}", locked.name), async {
-            let added = match locked.scheme {
-                SignatureScheme::Cosign => of_image(dir, registries, lock, locked, &verified).await?,
-                SignatureScheme::Minisign | SignatureScheme::Openpgp => {
-                    of_file(dir, &registries.web, locked, artifacts, &verified).await?
-                }
+            let added = match locked.arch {
+                None => of_image(dir, registries, lock, locked, &verified).await?,
+                Some(_) => of_file(dir, &registries.web, locked, artifacts, &verified).await?,
             };
             Ok((added, Outcome::Changed))
         })
@@ -83,9 +82,13 @@ async fn of_file(
         .iter()
         .find(|a| a.arch == locked.arch && a.name == locked.name && a.digest == locked.signed)
         .ok_or_else(broken)?;
+    if let Some(proof) = &locked.proof {
+        into_cache(&mut proof.as_bytes())?;
+    }
     let ask = web.file(&locked.url).within(limits::UPSTREAM_SIGNATURE);
     let (_, size) = fetch_into(dir, &ask, &locked.sha256, &|_, _| {}).await?;
     let media_type = match locked.scheme {
+        SignatureScheme::Sigstore => "application/vnd.dev.sigstore.bundle+json",
         SignatureScheme::Openpgp => "application/pgp-signature",
         SignatureScheme::Cosign | SignatureScheme::Minisign => "text/plain",
     };

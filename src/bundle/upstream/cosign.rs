@@ -13,6 +13,7 @@ use x509_parser::pem::Pem;
 use x509_parser::prelude::FromDer as _;
 use x509_parser::x509::SubjectPublicKeyInfo;
 
+use super::proof::proof_of_annotation;
 use super::sigstore::envelope;
 use crate::core::Digest;
 use crate::core::error::{Error, Result};
@@ -52,6 +53,8 @@ pub struct CosignSignature {
     pub size: u64,
     /// The format of the signature.
     pub form: CosignForm,
+    /// For a keyless signature in annotations: the same as a Sigstore bundle.
+    pub proof: Option<String>,
 }
 
 /// The format of a signature.
@@ -131,7 +134,8 @@ pub fn cosign_signatures(manifest: &[u8]) -> Result<Vec<CosignSignature>> {
         }
         let payload = layer.get("digest").and_then(Value::as_str).unwrap_or_default();
         let payload: Digest = payload.parse().map_err(|e: Error| broken("lacks a digest").source(e))?;
-        all.push(CosignSignature { payload, size, form });
+        let proof = annotation("dev.sigstore.cosign/bundle").and_then(proof_of_annotation);
+        all.push(CosignSignature { payload, size, form, proof });
     }
     if all.len() > MAX_SIGNATURES {
         return Err(broken("lists too many signatures"));
@@ -172,6 +176,8 @@ pub fn cosign_payload(payload: &[u8]) -> Result<Digest> {
 pub enum CosignWorth {
     /// A signature by the key with this id is valid for the digest.
     Signed(Digest),
+    /// A keyless signature of this identity is valid for the digest.
+    Keyless(String),
     /// No signature is valid, with the reason.
     Not(String),
 }
@@ -198,7 +204,7 @@ pub fn cosign_worth(keys: &[CosignKey], found: &[(CosignSignature, Vec<u8>)], si
         (all, 0) => format!("none of the {all} signatures is by the key"),
         (all, some) => {
             format!(
-                "none of the {all} signatures is by the key; {some} are keyless, which only online services can check"
+                "none of the {all} signatures is by the key; {some} are keyless, and need `keyless` in place of the key"
             )
         }
     }))

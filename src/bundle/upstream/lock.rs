@@ -4,8 +4,10 @@ use std::sync::Arc;
 
 use futures::{StreamExt as _, TryStreamExt as _};
 
-use super::cosign::{CosignKey, CosignSignature, CosignWorth, cosign_signatures, cosign_worth};
+use super::cosign::{CosignSignature, CosignWorth, cosign_signatures};
 use super::files::{minisign_holds, openpgp_holds};
+use super::keyless::Keyless;
+use super::proof::proof_of_file;
 use super::rules::{Key, Rules};
 use crate::bundle::fetch::fetch;
 use crate::bundle::lockfile::{Lock, LockedFile, LockedImage, LockedSignature};
@@ -45,10 +47,7 @@ pub async fn lock_signatures(inv: &Inventory, lock: &mut Lock, sink: Arc<dyn Sin
             .buffer_unordered(CONCURRENCY)
             .try_collect()
             .await?;
-    let images = lock.images.iter().filter_map(|image| match rules.of(ArtifactKind::Image, &image.name)? {
-        Key::Cosign(keys) => Some((image, keys)),
-        Key::Minisign(_) | Key::Openpgp(_) => None,
-    });
+    let images = lock.images.iter().filter_map(|image| Some((image, rules.of(ArtifactKind::Image, &image.name)?)));
     let images: Vec<Vec<LockedSignature>> =
         futures::stream::iter(images.map(|(image, keys)| of_image(registries, image, keys, sink)))
             .buffer_unordered(CONCURRENCY)
@@ -72,6 +71,12 @@ async fn of_file(web: &Web<'_>, file: &LockedFile, key: &Key, sink: &dyn Sink) -
     reported(sink, &step, format!("signature of {} {}", file.name, file.version), async {
         let shown = format!("{} {} for {}", file.name, file.version, file.arch.as_str());
         let suffixes: &[&str] = match key {
+            Key::Keyless(keyless) => {
+                let locked = keyless_of_file(web, file, keyless).await;
+                let locked =
+                    locked.map_err(|e| if e.kind() == Kind::Invalid { unsigned(&shown, &e.to_string()) } else { e });
+                return Ok((locked?, Outcome::Changed));
+            }
             Key::Minisign(_) => &[".minisig"],
             Key::Openpgp(_) | Key::Cosign(_) => &[".asc", ".sig"],
         };
@@ -95,7 +100,7 @@ async fn of_file(web: &Web<'_>, file: &LockedFile, key: &Key, sink: &dyn Sink) -
         let held = match key {
             Key::Minisign(key) => minisign_holds(key, &file.url, &open, &bytes),
             Key::Openpgp(keys) => openpgp_holds(keys, &file.url, &open, &bytes),
-            Key::Cosign(_) => Err(Error::invalid("cosign's keys are for images")),
+            Key::Cosign(_) | Key::Keyless(_) => Err(Error::invalid("cosign's keys are for images")),
         };
         let by = held.map_err(|e| if e.kind() == Kind::Invalid { unsigned(&shown, &url).source(e) } else { e })?;
         let locked = LockedSignature {
@@ -106,10 +111,27 @@ async fn of_file(web: &Web<'_>, file: &LockedFile, key: &Key, sink: &dyn Sink) -
             signed: file.sha256.clone(),
             sha256: Digest::of(&bytes),
             url,
+            proof: None,
         };
         Ok((locked, Outcome::Changed))
     })
     .await
+}
+
+async fn keyless_of_file(web: &Web<'_>, file: &LockedFile, keyless: &Keyless) -> Result<LockedSignature> {
+    let (proof, url) = proof_of_file(web, file, keyless.signer.rekor.as_deref()).await?;
+    keyless.verify(proof.as_bytes(), &file.sha256)?;
+
+    Ok(LockedSignature {
+        name: file.name.clone(),
+        arch: Some(file.arch),
+        scheme: SignatureScheme::Sigstore,
+        key: keyless.signer.identity.clone(),
+        signed: file.sha256.clone(),
+        sha256: Digest::of(proof.as_bytes()),
+        url,
+        proof: Some(proof),
+    })
 }
 
 /// Finds the signatures of an image. cosign signs what the tag refers to, which is the index, and with `--recursive`
@@ -118,7 +140,7 @@ async fn of_file(web: &Web<'_>, file: &LockedFile, key: &Key, sink: &dyn Sink) -
 async fn of_image(
     registries: &Registries<'_>,
     image: &LockedImage,
-    keys: &[CosignKey],
+    keys: &Key,
     sink: &dyn Sink,
 ) -> Result<Vec<LockedSignature>> {
     reported(sink, &format!("lock/-/signature-{}", image.name), format!("signature of {}", image.name), async {
@@ -141,7 +163,7 @@ async fn of_image(
 async fn over(
     registries: &Registries<'_>,
     image: &LockedImage,
-    keys: &[CosignKey],
+    keys: &Key,
     signed: &Digest,
 ) -> Result<std::result::Result<LockedSignature, String>> {
     let name = ImageName::parse(&image.name)?;
@@ -177,21 +199,25 @@ async fn over(
         if found.is_empty() {
             continue;
         }
-        match cosign_worth(keys, &found, signed) {
-            CosignWorth::Signed(key) => {
-                let url = registries.blob_url(&name, &place.digest).replace("/blobs/", "/manifests/");
-                return Ok(Ok(LockedSignature {
-                    name: image.name.clone(),
-                    arch: None,
-                    scheme: SignatureScheme::Cosign,
-                    key: key.to_string(),
-                    signed: signed.clone(),
-                    sha256: place.digest,
-                    url,
-                }));
+        let key = match keys.worth(&found, signed)? {
+            CosignWorth::Signed(key) => key.to_string(),
+            CosignWorth::Keyless(identity) => identity,
+            CosignWorth::Not(reason) => {
+                why = Some(reason);
+                continue;
             }
-            CosignWorth::Not(reason) => why = Some(reason),
-        }
+        };
+        let url = registries.blob_url(&name, &place.digest).replace("/blobs/", "/manifests/");
+        return Ok(Ok(LockedSignature {
+            name: image.name.clone(),
+            arch: None,
+            scheme: keys.scheme(),
+            key,
+            signed: signed.clone(),
+            sha256: place.digest,
+            url,
+            proof: None,
+        }));
     }
     let reasons: Vec<String> = why.into_iter().chain(skipped).collect();
     Ok(Err(if reasons.is_empty() {

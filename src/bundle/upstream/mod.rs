@@ -4,7 +4,9 @@
 mod build;
 mod cosign;
 mod files;
+mod keyless;
 mod lock;
+mod proof;
 mod rules;
 mod sigstore;
 mod verify;

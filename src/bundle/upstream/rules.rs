@@ -1,9 +1,11 @@
 //! The entries of `[[trust.upstream]]` with their keys.
 
-use super::cosign::{CosignKey, cosign_keys};
+use super::cosign::{CosignKey, CosignSignature, CosignWorth, cosign_keys, cosign_worth};
+use super::keyless::Keyless;
 use crate::bundle::chain::program;
 use crate::bundle::manifest::ArtifactKind;
 use crate::bundle::os_packages::Keyring;
+use crate::core::Digest;
 use crate::core::error::{Error, Result};
 use crate::core::limits;
 use crate::inventory::{Inventory, PublicKey, SignatureScheme, UpstreamSigner};
@@ -13,14 +15,25 @@ pub(super) enum Key {
     Cosign(Vec<CosignKey>),
     Minisign(PublicKey),
     Openpgp(Keyring),
+    Keyless(Keyless),
 }
 
 impl Key {
+    /// Finds a valid signature of the image `signed` among these, which come with their blobs. Blocks.
+    pub(super) fn worth(&self, signatures: &[(CosignSignature, Vec<u8>)], signed: &Digest) -> Result<CosignWorth> {
+        match self {
+            Self::Cosign(keys) => Ok(cosign_worth(keys, signatures, signed)),
+            Self::Keyless(keyless) => keyless.worth(signatures, signed),
+            Self::Minisign(_) | Self::Openpgp(_) => Err(Error::invalid("this key is for files")),
+        }
+    }
+
     pub(super) fn scheme(&self) -> SignatureScheme {
         match self {
             Self::Cosign(_) => SignatureScheme::Cosign,
             Self::Minisign(_) => SignatureScheme::Minisign,
             Self::Openpgp(_) => SignatureScheme::Openpgp,
+            Self::Keyless(_) => SignatureScheme::Sigstore,
         }
     }
 }
@@ -46,6 +59,11 @@ impl Rules {
                 SignatureScheme::Cosign => Key::Cosign(cosign_keys(&bytes, &shown)?),
                 SignatureScheme::Minisign => Key::Minisign(minisign_key(&bytes, &shown)?),
                 SignatureScheme::Openpgp => Key::Openpgp(Keyring::parse(&shown, &bytes)?),
+                SignatureScheme::Sigstore => {
+                    let signer =
+                        signer.keyless.clone().ok_or_else(|| Error::invalid(format!("{shown} has no signer")))?;
+                    Key::Keyless(Keyless { signer, trusted_root: bytes })
+                }
             };
             Ok((signer.clone(), key))
         };
@@ -66,7 +84,11 @@ impl Rules {
         match self.0.iter().find(|(signer, key)| !used(signer, key)) {
             None => Ok(()),
             Some((signer, key)) => {
-                let what = if matches!(key, Key::Cosign(_)) { "image" } else { "binary or archive" };
+                let what = match key {
+                    Key::Cosign(_) => "image",
+                    Key::Keyless(_) => "image, binary or archive",
+                    _ => "binary or archive",
+                };
                 Err(Error::invalid(format!("[[trust.upstream]] match = \"{}\" matches no {what} of the bundle", signer.pattern))
                     .hint("cosign_key is for full names of images with tags, minisign_key and gpg_key for names like \"runc\"; `*` matches any characters"))
             }
@@ -77,6 +99,7 @@ impl Rules {
 fn is_for(key: &Key, kind: ArtifactKind) -> bool {
     match key {
         Key::Cosign(_) => kind == ArtifactKind::Image,
+        Key::Keyless(_) => matches!(kind, ArtifactKind::Image | ArtifactKind::Binary | ArtifactKind::Archive),
         Key::Minisign(_) | Key::Openpgp(_) => matches!(kind, ArtifactKind::Binary | ArtifactKind::Archive),
     }
 }

@@ -4,8 +4,9 @@ use std::io::Read as _;
 
 use serde_json::Value;
 
-use super::cosign::{CosignKey, CosignSignature, CosignWorth, MAX_SIGNATURE, cosign_signatures, cosign_worth};
+use super::cosign::{CosignSignature, CosignWorth, MAX_SIGNATURE, cosign_signatures};
 use super::files::{minisign_holds, openpgp_holds};
+use super::keyless::has_cosign;
 use super::rules::{Key, Rules};
 use crate::bundle::manifest::{Artifact, ArtifactKind, BundleManifest, Verified};
 use crate::bundle::platform::of_arch;
@@ -45,6 +46,10 @@ pub fn check_upstream(inv: &Inventory, bundle: &Bundle) -> Result<UpstreamChecks
     let (mut checks, mut problems) = (UpstreamChecks::default(), Vec::new());
     for artifact in &manifest.artifacts {
         let Some(key) = rules.of(artifact.kind, &artifact.name) else { continue };
+        if matches!((key, &artifact.verified), (Key::Keyless(_), Verified::UpstreamSignature { .. })) && !has_cosign() {
+            checks.unchecked.push(format!("{} (cosign is not in PATH)", shown(artifact)));
+            continue;
+        }
         match holds(bundle, artifact, key) {
             Ok(()) => checks.checked += 1,
             Err(e) => {
@@ -63,7 +68,7 @@ pub fn check_upstream(inv: &Inventory, bundle: &Bundle) -> Result<UpstreamChecks
             "run `provision bundle lock --keep` with this inventory to fetch the signatures, then `provision bundle build`",
         ));
     }
-    checks.unchecked = signed(manifest).filter(|a| rules.of(a.kind, &a.name).is_none()).map(shown).collect();
+    checks.unchecked.extend(signed(manifest).filter(|a| rules.of(a.kind, &a.name).is_none()).map(shown));
     Ok(checks)
 }
 
@@ -83,7 +88,10 @@ fn holds(bundle: &Bundle, artifact: &Artifact, key: &Key) -> Result<()> {
         return Err(Error::invalid("no signature was recorded when it was locked"));
     };
     match key {
-        Key::Cosign(keys) => {
+        Key::Keyless(keyless) if artifact.kind != ArtifactKind::Image => {
+            keyless.verify(&small(bundle, signature, MAX_SIGNATURE)?, &artifact.digest)
+        }
+        Key::Cosign(_) | Key::Keyless(_) => {
             if *signed != artifact.digest {
                 let index: Value = serde_json::from_slice(&small(bundle, signed, MAX_MANIFEST)?)
                     .map_err(|e| Error::invalid(format!("the signed index {signed} is broken")).source(e))?;
@@ -92,7 +100,7 @@ fn holds(bundle: &Bundle, artifact: &Artifact, key: &Key) -> Result<()> {
                     return Err(Error::invalid(format!("the signed index {signed} names another manifest")));
                 }
             }
-            cosign_holds(bundle, signature, keys, signed)
+            cosign_holds(bundle, signature, key, signed)
         }
         Key::Minisign(_) | Key::Openpgp(_) => {
             if *signed != artifact.digest {
@@ -104,21 +112,21 @@ fn holds(bundle: &Bundle, artifact: &Artifact, key: &Key) -> Result<()> {
             match key {
                 Key::Minisign(key) => minisign_holds(key, &artifact.name, &open, &bytes)?,
                 Key::Openpgp(keys) => openpgp_holds(keys, &artifact.name, &open, &bytes)?,
-                Key::Cosign(_) => return Err(Error::invalid("cosign's keys are for images")),
+                Key::Cosign(_) | Key::Keyless(_) => return Err(Error::invalid("cosign's keys are for images")),
             };
             Ok(())
         }
     }
 }
 
-fn cosign_holds(bundle: &Bundle, manifest: &Digest, keys: &[CosignKey], signed: &Digest) -> Result<()> {
+fn cosign_holds(bundle: &Bundle, manifest: &Digest, key: &Key, signed: &Digest) -> Result<()> {
     let found = cosign_signatures(&small(bundle, manifest, MAX_MANIFEST)?)?;
     let with_payloads: Vec<(CosignSignature, Vec<u8>)> = found
         .into_iter()
         .map(|s| small(bundle, &s.payload, MAX_SIGNATURE).map(|bytes| (s, bytes)))
         .collect::<Result<_>>()?;
-    match cosign_worth(keys, &with_payloads, signed) {
-        CosignWorth::Signed(_) => Ok(()),
+    match key.worth(&with_payloads, signed)? {
+        CosignWorth::Signed(_) | CosignWorth::Keyless(_) => Ok(()),
         CosignWorth::Not(why) => Err(Error::invalid(why)),
     }
 }

@@ -101,7 +101,9 @@ pub(super) async fn verify(dir: &Path, asked: &Requirements<'_>, global: &Global
     }
     if !upstream.unchecked.is_empty() {
         let count = upstream.unchecked.len();
-        println!("{count} upstream signatures were not checked again: pass an inventory with [[trust.upstream]] (-i)");
+        println!(
+            "{count} upstream signatures were not checked again: pass an inventory with [[trust.upstream]] (-i); keyless ones need cosign"
+        );
     }
     if inv.is_none() && asked.keys.is_empty() && !seen.is_empty() {
         println!("signatures were not checked: name the keys with --key, or an inventory that pins them with -i");
