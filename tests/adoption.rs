@@ -231,7 +231,8 @@ fn balancer_of_kubekey_becomes_a_local_endpoint_with_its_name() {
 fn cluster_of_kubekey_keeps_its_endpoint_its_etcd_and_the_settings_of_one_kubelet() {
     let etcd = json!({"endpoints": ["https://192.168.1.1:2379"], "caFile": "/e/ca.pem", "certFile": "/e/n.pem", "keyFile": "/e/k.pem"});
     let found = cluster(
-        &json!({"controlPlaneEndpoint": "lb.kubesphere.local", "etcd": {"external": etcd}, "encryptionAlgorithm": "ECDSA-P256"}),
+        &json!({"controlPlaneEndpoint": "lb.kubesphere.local", "etcd": {"external": etcd}, "encryptionAlgorithm": "ECDSA-P256",
+            "certificateValidityPeriod": "2160h0m0s", "laterKey": "x"}),
     );
     let draft = described(&found, |name, node| {
         node.tool = Some("KubeKey".into());
@@ -256,7 +257,9 @@ fn cluster_of_kubekey_keeps_its_endpoint_its_etcd_and_the_settings_of_one_kubele
     assert_eq!(inv.runtime.containerd_config["plugins"][CRI]["cni"]["bin_dir"], "/usr/lib/cni");
     let changed = with(&draft, Verdict::Changed).join("\n");
     assert!(changed.contains("n2: the kubelet restarts under all pods of the Services shop/db\n"), "{changed}");
-    assert!(changed.contains("encryptionAlgorithm is removed"), "{changed}");
+    assert!(changed.contains("laterKey is removed"), "{changed}");
+    assert_eq!(inv.certificates.kubeadm_settings()["encryptionAlgorithm"], "ECDSA-P256");
+    assert_eq!(inv.certificates.validity_days, Some(90));
 }
 
 #[test]

@@ -124,8 +124,12 @@ mod tests {
         let inv = parse(text).map_err(|e| format!("{e:?}"))?.inventory;
         let requests = requests(&inv, &inv.nodes()[0])?;
         let dir = tempfile::tempdir()?;
-        let made =
-            make_keys(&KeyOrder { dir: dir.path().into(), service_accounts: false, requests: requests.clone() })?;
+        let made = make_keys(&KeyOrder {
+            dir: dir.path().into(),
+            service_accounts: false,
+            requests: requests.clone(),
+            algorithm: None,
+        })?;
         let mut stdout: String = made.made.iter().map(|name| format!("key {name}\n")).collect();
         stdout.extend(made.requests.iter().map(|(name, csr)| format!("file {name}.csr\n{csr}")));
         let answer = Answer::Shell { code: 0, stdout, stderr: String::new() };

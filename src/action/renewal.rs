@@ -33,9 +33,9 @@ impl RenewCertificates {
         Self { expire: found.iter().filter(kubeadm).map(|c| (c.path.clone(), c.not_after)).collect() }
     }
 
-    /// The files whose certificate does not expire later than before.
+    /// The files whose certificate is the same as before. With a shorter lifetime, a new one expires sooner.
     pub(super) fn not_renewed(&self, now: &[Certificate]) -> Vec<&str> {
-        let is_new = |path: &str, old: i64| now.iter().any(|new| new.path == path && new.not_after > old);
+        let is_new = |path: &str, old: i64| now.iter().any(|new| new.path == path && new.not_after != old);
         self.expire.iter().filter(|(path, old)| !is_new(path, **old)).map(|(path, _)| path.as_str()).collect()
     }
 }
@@ -209,7 +209,7 @@ mod tests {
         assert_eq!(renewal.not_renewed(&after), ["/etc/kubernetes/admin.conf", "/etc/kubernetes/pki/apiserver.crt"]);
         after[1].not_after = 6;
         assert_eq!(renewal.not_renewed(&after), ["/etc/kubernetes/admin.conf"]);
-        after[2].not_after = 6;
+        after[2].not_after = 4;
         assert!(renewal.not_renewed(&after).is_empty());
         assert_eq!(renewal.not_renewed(&after[..1]).len(), 2, "one that is gone is not renewed");
     }

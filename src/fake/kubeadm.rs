@@ -40,7 +40,7 @@ impl World {
         }
         let config = String::from_utf8_lossy(stdin).into_owned();
         match args {
-            ["certs", "renew", "all"] => {
+            ["certs", "renew", "all", ..] => {
                 self.renew_certificate(name, now);
                 done("Done renewing certificates\n")
             }

@@ -1,5 +1,6 @@
 //! `[certificates]`: who signs the cluster's certificates.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use schemars::JsonSchema;
@@ -22,6 +23,15 @@ pub struct Certificates {
     /// When each control plane renews its certificates itself, as `OnCalendar=` of systemd, like "monthly".
     #[serde(skip_serializing_if = "Option::is_none")]
     pub renew_schedule: Option<String>,
+    /// The lifetime of new certificates, by default 365. It needs Kubernetes 1.31, like the next two keys.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub validity_days: Option<u32>,
+    /// The lifetime of new CAs of Kubernetes, by default 3650.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ca_validity_days: Option<u32>,
+    /// The algorithm of new keys. By default, kubeadm creates RSA-2048 and provision ECDSA-P256.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key_algorithm: Option<KeyAlgorithm>,
     /// The content of these files, read when the inventory is loaded. It is serialized so that the digest of the
     /// inventory, which a plan records, depends on it.
     #[serde(skip_deserializing, skip_serializing_if = "Authorities::is_empty")]
@@ -39,6 +49,39 @@ pub enum CertificatesMode {
     /// External CAs, whose keys are not on the nodes. The nodes create their own keys and keep them: only requests
     /// leave the nodes (`provision certs csr`), and only certificates are installed (`provision certs install`).
     External,
+}
+
+/// The algorithm of a key, with the name that kubeadm uses.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum KeyAlgorithm {
+    /// RSA with 2048 bits.
+    #[serde(rename = "RSA-2048")]
+    Rsa2048,
+    /// RSA with 3072 bits.
+    #[serde(rename = "RSA-3072")]
+    Rsa3072,
+    /// RSA with 4096 bits.
+    #[serde(rename = "RSA-4096")]
+    Rsa4096,
+    /// ECDSA on the curve P-256.
+    #[serde(rename = "ECDSA-P256")]
+    EcdsaP256,
+    /// ECDSA on the curve P-384, from Kubernetes 1.34 on.
+    #[serde(rename = "ECDSA-P384")]
+    EcdsaP384,
+}
+
+impl KeyAlgorithm {
+    /// The size of an RSA key.
+    #[must_use]
+    pub fn rsa_bits(self) -> Option<usize> {
+        match self {
+            Self::Rsa2048 => Some(2048),
+            Self::Rsa3072 => Some(3072),
+            Self::Rsa4096 => Some(4096),
+            Self::EcdsaP256 | Self::EcdsaP384 => None,
+        }
+    }
 }
 
 /// The certificates of the CAs in PEM.
@@ -59,6 +102,18 @@ impl Authorities {
 }
 
 impl Certificates {
+    /// The lifetimes and the algorithm that are set, as kubeadm stores them in its ClusterConfiguration.
+    #[must_use]
+    pub fn kubeadm_settings(&self) -> BTreeMap<String, String> {
+        let duration = |days: u32| format!("{}h0m0s", u64::from(days) * 24);
+        let settings = [
+            ("certificateValidityPeriod", self.validity_days.map(duration)),
+            ("caCertificateValidityPeriod", self.ca_validity_days.map(duration)),
+            ("encryptionAlgorithm", serde_json::json!(self.key_algorithm).as_str().map(str::to_owned)),
+        ];
+        settings.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))).collect()
+    }
+
     /// Whether external CAs sign the certificates.
     #[must_use]
     pub fn is_external(&self) -> bool {

@@ -76,7 +76,7 @@ pub use access::{Access, AccessRole};
 pub use backup::{Backup, UnencryptedBackup, recipient};
 pub use catalog::{CatalogEntry, CatalogPart, CatalogSetting, CatalogTest, Tested, catalog};
 pub use catalog_page::{as_toml, component_line, component_page};
-pub use certificates::{Authorities, Certificates, CertificatesMode};
+pub use certificates::{Authorities, Certificates, CertificatesMode, KeyAlgorithm};
 pub(crate) use charts::is_api_version;
 pub use charts::{Chart, ChartFrom, ChartSource, IgnoredImage, RawManifest, Tools};
 pub use checks::CHECKS;

@@ -9,6 +9,7 @@ use secrecy::SecretString;
 use tokio::time::Instant;
 use x509_parser::pem::parse_x509_pem;
 
+use crate::action::execute::private_key::generate_key;
 use crate::action::execute::{Context, kubectl};
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
@@ -26,7 +27,7 @@ pub struct Credentials {
 /// Lets the cluster sign a client certificate for `user` in `group`, which ends after `ttl`. `api_host` is a control plane
 /// whose API server answers.
 pub async fn credentials(ctx: &Context, api_host: &str, user: &str, group: &str, ttl: Duration) -> Result<Credentials> {
-    let key = KeyPair::generate().context(|| "failed to create a key".into())?;
+    let key = generate_key(ctx.inventory.certificates.key_algorithm)?;
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();
     params.distinguished_name.push(DnType::CommonName, user);

@@ -173,7 +173,8 @@ mod tests {
     fn give(inv: &Inventory, node: &Node, ca: &Ca, host: &mut HostFacts) -> Tested {
         let dir = tempfile::tempdir()?;
         let wanted = requests(inv, node)?;
-        let order = KeyOrder { dir: dir.path().into(), service_accounts: false, requests: wanted.clone() };
+        let order =
+            KeyOrder { dir: dir.path().into(), service_accounts: false, requests: wanted.clone(), algorithm: None };
         let made = make_keys(&order)?;
         for (name, csr) in &made.requests {
             let cert = CertificateSigningRequestParams::from_pem(csr)?.signed_by(ca)?.pem();

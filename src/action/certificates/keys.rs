@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::action::CreateKeys;
 use crate::action::execute::context::Context;
-use crate::action::execute::private_key::key_pair;
+use crate::action::execute::private_key::{generate_key, key_pair};
 use crate::action::execute::program::{Program, Task};
 use crate::cluster::kubeadm::{Request, checked_csr, purpose, subject};
 use crate::cluster::state::SERVICE_ACCOUNTS;
@@ -23,6 +23,7 @@ use crate::core::error::{Context as _, Error, Result};
 use crate::core::node_paths::NODE_KEYS;
 use crate::core::write_private;
 use crate::host::Script;
+use crate::inventory::KeyAlgorithm;
 
 const KEYS: Task = Task { verb: "keys", script: Script::MakeKeys, attempted: "create the keys" };
 
@@ -38,6 +39,9 @@ pub struct KeyOrder {
     pub service_accounts: bool,
     /// One key is created for each of these requests.
     pub requests: Vec<Request>,
+    /// The algorithm of the new keys.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub algorithm: Option<KeyAlgorithm>,
 }
 
 /// The result of a [`KeyOrder`].
@@ -52,7 +56,12 @@ pub struct KeysMade {
 /// Lets this program create the keys on the host, and checks the requests.
 pub(crate) async fn create(ctx: &Context, host: &str, action: &CreateKeys) -> Result<()> {
     let CreateKeys { requests, service_accounts } = action.clone();
-    let order = KeyOrder { dir: NODE_KEYS.into(), service_accounts, requests };
+    let order = KeyOrder {
+        dir: NODE_KEYS.into(),
+        service_accounts,
+        requests,
+        algorithm: ctx.inventory.certificates.key_algorithm,
+    };
     let made: KeysMade = Program::of(ctx).await?.run(ctx, host, &KEYS, &order).await?;
     order.requests.iter().try_for_each(|r| expected_csr(host, r, made.requests.get(&r.name)).map(drop))
 }
@@ -71,7 +80,7 @@ pub(crate) fn expected_csr(host: &str, expected: &Request, csr: Option<&String>)
     })
 }
 
-/// Creates the missing keys (ECDSA on P-256), and a request for each key. Existing keys are kept.
+/// Creates the missing keys, and a request for each key. Existing keys are kept.
 ///
 /// # Errors
 /// A file cannot be written, or an existing file is not a key.
@@ -90,7 +99,8 @@ pub fn make_keys(order: &KeyOrder) -> Result<KeysMade> {
                     .hint("move it away: the next run creates a new one")
             })?,
             Err(e) if e.kind() == ErrorKind::NotFound => {
-                let key = KeyPair::generate().context(|| format!("failed to create the key {}", path.display()))?;
+                let key =
+                    generate_key(order.algorithm).context(|| format!("failed to create the key {}", path.display()))?;
                 write_private(&path, Zeroizing::new(key.serialize_pem()).as_bytes())?;
                 done.made.push(request.name.clone());
                 key
@@ -101,7 +111,7 @@ pub fn make_keys(order: &KeyOrder) -> Result<KeysMade> {
         write_private(&order.dir.join(format!("{}.csr", request.name)), text.as_bytes())?;
         done.requests.insert(request.name.clone(), text);
     }
-    if order.service_accounts && service_accounts(&order.dir)? {
+    if order.service_accounts && service_accounts(&order.dir, order.algorithm)? {
         done.made.push(SERVICE_ACCOUNTS.into());
     }
     Ok(done)
@@ -118,7 +128,7 @@ fn csr(request: &Request, key: &KeyPair) -> Result<String> {
 
 /// Creates the missing files of the key pair for service account tokens. Returns whether the private key is new. A
 /// missing public key is derived from the private key.
-fn service_accounts(dir: &Path) -> Result<bool> {
+fn service_accounts(dir: &Path, algorithm: Option<KeyAlgorithm>) -> Result<bool> {
     let (path, public) = (dir.join(format!("{SERVICE_ACCOUNTS}.key")), dir.join(format!("{SERVICE_ACCOUNTS}.pub")));
     if path.exists() && public.exists() {
         return Ok(false);
@@ -135,7 +145,11 @@ fn service_accounts(dir: &Path) -> Result<bool> {
             false,
         ),
         Err(e) if e.kind() == ErrorKind::NotFound => {
-            let key = RsaPrivateKey::new(&mut rsa::rand_core::OsRng, RSA_BITS).context(making)?;
+            let key = RsaPrivateKey::new(
+                &mut rsa::rand_core::OsRng,
+                algorithm.and_then(KeyAlgorithm::rsa_bits).unwrap_or(RSA_BITS),
+            )
+            .context(making)?;
             write_private(&path, key.to_pkcs8_pem(LineEnding::LF).context(making)?.as_bytes())?;
             (key, true)
         }
@@ -165,7 +179,8 @@ mod tests {
         let inv = parse(&text).map_err(|e| format!("{e:?}"))?.inventory;
         let dir = tempfile::tempdir()?;
         let wanted = requests(&inv, &inv.nodes()[0])?;
-        let order = KeyOrder { dir: dir.path().join("pki"), service_accounts: true, requests: wanted.clone() };
+        let order =
+            KeyOrder { dir: dir.path().join("pki"), service_accounts: true, requests: wanted.clone(), algorithm: None };
         let first = make_keys(&order)?;
         assert_eq!(first.made.len(), wanted.len() + 1);
         let read = |name: &str| std::fs::read_to_string(order.dir.join(name));

@@ -4,13 +4,13 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
     KeyUsagePurpose, SubjectPublicKeyInfo,
 };
 use secrecy::{ExposeSecret as _, SecretString};
 
 use super::context::Context;
-use super::private_key::key_pair;
+use super::private_key::{generate_key, key_pair};
 use crate::action::files::execute::write;
 use crate::cluster::kubeadm::{Request, purpose, subject};
 use crate::cluster::state::is_valid_ca;
@@ -18,6 +18,7 @@ use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::escape::comment;
 use crate::host::{Answer, Probe};
+use crate::inventory::KeyAlgorithm;
 
 /// The validity of a CA in days, for the whole life of a cluster.
 const CA_DAYS: i64 = 3650;
@@ -70,7 +71,7 @@ impl Authority<'_> {
     pub(crate) async fn obtain(&self, ctx: &Context, host: &str, wanted: Option<&Digest>) -> Result<Ca> {
         match self.existing(ctx, wanted).await? {
             Some(found) => self.with_key(ctx, found).await,
-            None if wanted.is_none() => Ca::new(&self.name),
+            None if wanted.is_none() => Ca::new(&self.name, None, ctx.inventory.certificates.key_algorithm),
             None => {
                 Err(Error::failed(format!("{} has changed since the plan: no host has the planned one", self.title))
                     .on(host)
@@ -121,18 +122,18 @@ impl Authority<'_> {
 
 impl Ca {
     /// Creates a CA with this common name.
-    pub(crate) fn new(name: &str) -> Result<Self> {
+    pub(crate) fn new(name: &str, days: Option<u32>, algorithm: Option<KeyAlgorithm>) -> Result<Self> {
         let making = || format!("failed to create the {name}");
-        let mut params = params(name, CA_DAYS)?;
+        let mut params = params(name, days.map_or(CA_DAYS, i64::from))?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        let key = KeyPair::generate().context(making)?;
+        let key = generate_key(algorithm).context(making)?;
         let cert = params.self_signed(&key).context(making)?;
         Ok(Self { cert: cert.pem(), key: key.serialize_pem().into() })
     }
 
     /// Issues a certificate for a new key. Returns both in PEM.
-    pub(crate) fn issue(&self, leaf: &Leaf<'_>) -> Result<(String, SecretString)> {
+    pub(crate) fn issue(&self, leaf: &Leaf<'_>, algorithm: Option<KeyAlgorithm>) -> Result<(String, SecretString)> {
         let making = || format!("failed to create a certificate for {}", leaf.name);
         let signer = key_pair(self.key.expose_secret()).context(making)?;
         let issuer = Issuer::from_ca_cert_pem(&self.cert, signer).context(making)?;
@@ -141,7 +142,7 @@ impl Ca {
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = leaf.usages.to_vec();
         params.use_authority_key_identifier_extension = true;
-        let key = KeyPair::generate().context(making)?;
+        let key = generate_key(algorithm).context(making)?;
         let cert = params.signed_by(&key, &issuer).context(making)?;
         Ok((cert.pem(), key.serialize_pem().into()))
     }
@@ -168,7 +169,7 @@ impl Ca {
     /// is copied from `old`, because it comes from a node. The private key stays on the node.
     ///
     /// Errors: `old` cannot be read, or has another common name than `request`.
-    pub(crate) fn reissue(&self, request: &Request, old: &[u8]) -> Result<String> {
+    pub(crate) fn reissue(&self, request: &Request, old: &[u8], days: Option<u32>) -> Result<String> {
         let making = || format!("failed to issue the certificate {}", request.name);
         let (_, old) = x509_parser::parse_x509_certificate(old).context(making)?;
         let mut names = old.subject().iter_common_name();
@@ -179,7 +180,7 @@ impl Ca {
                 request.common_name
             )));
         }
-        let mut params = params(&request.common_name, REISSUED_DAYS)?;
+        let mut params = params(&request.common_name, days.map_or(REISSUED_DAYS, i64::from))?;
         params.distinguished_name = subject(request);
         params.subject_alt_names = CertificateParams::new(request.sans.clone()).context(making)?.subject_alt_names;
         params.extended_key_usages = request.usages.iter().map(purpose).collect();
@@ -207,7 +208,7 @@ impl Ca {
         file: &str,
         leaf: &Leaf<'_>,
     ) -> Result<()> {
-        let (cert, key) = self.issue(leaf)?;
+        let (cert, key) = self.issue(leaf, ctx.inventory.certificates.key_algorithm)?;
         secret(ctx, host, &format!("{dir}/{file}.key"), &key).await?;
         write(ctx, host, &format!("{dir}/{file}.crt"), &cert, 0o644).await
     }
@@ -266,10 +267,28 @@ mod tests {
     /// The old certificate is from kubeadm, and its RSA key is not in the repository. It has names and usages
     /// that the request does not have.
     #[test]
+    fn ca_and_certificate_get_the_prescribed_lifetime_and_key() -> std::result::Result<(), Box<dyn std::error::Error>> {
+        for (algorithm, bits) in [(KeyAlgorithm::Rsa2048, 2048), (KeyAlgorithm::EcdsaP384, 384)] {
+            let ca = Ca::new("t", Some(730), Some(algorithm))?;
+            let leaf = der(&ca.reissue(&kubelet("w1"), &der(include_str!("rsa.pem")), Some(90))?);
+            let ca = der(&ca.cert);
+            let (ca, leaf) =
+                (x509_parser::parse_x509_certificate(&ca)?.1, x509_parser::parse_x509_certificate(&leaf)?.1);
+
+            assert_eq!(ca.public_key().parsed()?.key_size(), bits);
+            assert_eq!(
+                [&ca, &leaf].map(|cert| (cert.validity().not_after.timestamp() - now() + 600) / 86_400),
+                [730, 90]
+            );
+        }
+        Ok(())
+    }
+
+    #[test]
     fn reissued_certificate_keeps_only_the_public_key_of_the_old_certificate() {
         let old = der(include_str!("rsa.pem"));
-        let ca = Ca::new("t").unwrap_or_else(|e| panic!("{e}"));
-        let new = der(&ca.reissue(&kubelet("w1"), &old).unwrap_or_else(|e| panic!("{e}")));
+        let ca = Ca::new("t", None, None).unwrap_or_else(|e| panic!("{e}"));
+        let new = der(&ca.reissue(&kubelet("w1"), &old, None).unwrap_or_else(|e| panic!("{e}")));
         let ca = der(&ca.cert);
         let read = |der| x509_parser::parse_x509_certificate(der).unwrap_or_else(|e| panic!("{e}")).1;
         let (old, new, ca) = (read(&old), read(&new), read(&ca));
@@ -297,7 +316,7 @@ mod tests {
             let key = std::fs::read_to_string(dir.path().join("key"))?;
             assert!(made.status.success() && key.contains(label), "{make}");
             let ca = Ca::of_pem(String::from_utf8(made.stdout)?, key.into());
-            let new = der(&ca.reissue(&kubelet("w1"), &der(include_str!("rsa.pem"))).map_err(|e| e.report())?);
+            let new = der(&ca.reissue(&kubelet("w1"), &der(include_str!("rsa.pem")), None).map_err(|e| e.report())?);
             let ca = der(&ca.cert);
             let (new, ca) = (x509_parser::parse_x509_certificate(&new)?.1, x509_parser::parse_x509_certificate(&ca)?.1);
             assert!(new.verify_signature(Some(ca.public_key())).is_ok() && new.issuer() == ca.subject(), "{make}");
@@ -307,23 +326,23 @@ mod tests {
 
     #[test]
     fn certificate_with_another_subject_is_not_reissued() {
-        let ca = Ca::new("t").unwrap_or_else(|e| panic!("{e}"));
+        let ca = Ca::new("t", None, None).unwrap_or_else(|e| panic!("{e}"));
         let old = der(include_str!("rsa.pem"));
-        let error = ca.reissue(&kubelet("w2"), &old).map_or_else(|e| e.report(), |_| String::new());
+        let error = ca.reissue(&kubelet("w2"), &old, None).map_or_else(|e| e.report(), |_| String::new());
         assert!(error.contains("CN=system:node:w1, not for CN=system:node:w2"), "{error}");
         let mut params = params("system:node:w2", 1).unwrap_or_else(|e| panic!("{e}"));
         params.distinguished_name.push(DnType::CustomDnType(vec![2, 5, 4, 3]), "kubernetes-admin");
-        let key = KeyPair::generate().unwrap_or_else(|e| panic!("{e}"));
+        let key = generate_key(None).unwrap_or_else(|e| panic!("{e}"));
         let two = params.self_signed(&key).unwrap_or_else(|e| panic!("{e}"));
-        let error = ca.reissue(&kubelet("w2"), two.der()).map_or_else(|e| e.report(), |_| String::new());
+        let error = ca.reissue(&kubelet("w2"), two.der(), None).map_or_else(|e| e.report(), |_| String::new());
         assert!(error.contains("not for CN=system:node:w2"), "{error}");
     }
 
     #[test]
     fn leaf_certificate_and_expired_ca_are_not_valid_cas() {
-        let ca = Ca::new("t").unwrap_or_else(|e| panic!("{e}"));
+        let ca = Ca::new("t", None, None).unwrap_or_else(|e| panic!("{e}"));
         let leaf = Leaf { name: "a", sans: &["a".to_owned()], usages: &[ExtendedKeyUsagePurpose::ServerAuth] };
-        let (cert, _) = ca.issue(&leaf).unwrap_or_else(|e| panic!("{e}"));
+        let (cert, _) = ca.issue(&leaf, None).unwrap_or_else(|e| panic!("{e}"));
         assert!(is_valid_ca(&ca.cert, now()));
         assert!(!is_valid_ca(&cert, now()), "a host's certificate is no CA");
         assert!(!is_valid_ca(&ca.cert, now() + CA_DAYS * 86_400));

@@ -8,7 +8,7 @@ pub(super) mod context;
 pub(super) mod etcd_util;
 pub(super) mod left_over;
 pub(super) mod older_pods;
-pub(super) mod private_key;
+pub(crate) mod private_key;
 pub(super) mod program;
 pub(super) mod sign;
 pub(super) mod transfer;

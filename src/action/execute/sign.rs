@@ -26,6 +26,9 @@ pub struct Leaf {
     pub request: Request,
     /// The old certificate in DER. Only its public key is copied to the new one.
     pub old: Vec<u8>,
+    /// Its lifetime, by default that of kubeadm.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub days: Option<u32>,
 }
 
 /// The result of a [`SignOrder`].
@@ -53,6 +56,7 @@ pub fn sign(order: &SignOrder) -> Result<Signatures> {
 /// The CA is not valid, or an old certificate cannot be read or has another subject.
 pub fn sign_with(cert: &str, key: String, leaves: &[Leaf]) -> Result<Signatures> {
     let ca = Ca::of_pem(cert.to_owned(), key.into());
-    let certificates = leaves.iter().map(|leaf| ca.reissue(&leaf.request, &leaf.old)).collect::<Result<_>>()?;
+    let certificates =
+        leaves.iter().map(|leaf| ca.reissue(&leaf.request, &leaf.old, leaf.days)).collect::<Result<_>>()?;
     Ok(Signatures { certificates })
 }

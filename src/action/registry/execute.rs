@@ -51,9 +51,9 @@ mod tests {
 
     #[test]
     fn registry_certificate_is_replaced_for_other_names_another_ca_or_near_expiry() {
-        let ca = Ca::new("t").unwrap_or_else(|e| panic!("{e}"));
+        let ca = Ca::new("t", None, None).unwrap_or_else(|e| panic!("{e}"));
         let names = ["a".to_owned(), "192.0.2.1".to_owned(), "2001:db8::1".to_owned()];
-        let (cert, _) = ca.issue(&leaf(&names)).unwrap_or_else(|e| panic!("{e}"));
+        let (cert, _) = ca.issue(&leaf(&names), None).unwrap_or_else(|e| panic!("{e}"));
         let known = Digest::of(ca.cert.as_bytes());
         let whole = |answer: Answer, names: &[String], ca: Option<Digest>| {
             let action = RegistryIdentity { names: names.to_vec(), peers: Vec::new(), ca };
@@ -66,7 +66,7 @@ mod tests {
         assert!(!whole(answer(now(), &ca.cert, &cert), &["192.0.2.2".to_owned()], None));
         assert!(!whole(answer(now() + (LEAF_DAYS - 80) * day, &ca.cert, &cert), &names, None));
         assert!(!whole(answer(now(), &ca.cert, ""), &names, None));
-        let other = Ca::new("t").unwrap_or_else(|e| panic!("{e}"));
+        let other = Ca::new("t", None, None).unwrap_or_else(|e| panic!("{e}"));
         assert!(!whole(answer(now(), &other.cert, &cert), &names, None), "of another CA");
         assert!(!whole(answer(now(), &ca.cert, &cert), &names, Some(Digest::of(other.cert.as_bytes()))));
         assert!(!whole(Answer::Absent, &names, None));

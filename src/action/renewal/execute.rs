@@ -8,15 +8,16 @@ use crate::action::execute::context::Context;
 use crate::action::execute::left_over::left_over;
 use crate::action::execute::program::{Program, Task};
 use crate::action::execute::sign::{Leaf, SignOrder, Signatures};
+use crate::action::files::execute::write;
 use crate::action::units::execute::restart_unit;
 use crate::action::{
     KubeletCertificate, Notes, RenewCertificates, RestartStaticPods, ServeCertificates, SignKubeletCertificates,
     Spec as _, WaitEtcdLeader, WaitEtcdMembers,
 };
-use crate::cluster::kubeadm::{Authority, certificates, signed_for};
+use crate::cluster::kubeadm::{Authority, certificates, signed_for, upload_certs_document};
 use crate::cluster::state::certs_probe;
 use crate::core::error::{Error, Result};
-use crate::core::node_paths::CLUSTER_CA_KEY;
+use crate::core::node_paths::{CLUSTER_CA_KEY, SETTINGS_STAGE};
 use crate::core::pem::certificate_der;
 use crate::host::{Command, Script};
 
@@ -37,7 +38,9 @@ const SIGN: Task =
 pub(crate) async fn renew(ctx: &Context, host: &str, action: &RenewCertificates) -> Result<()> {
     // A command of an earlier run could change the certificates after they were read.
     left_over(ctx, host, UNIT, TIMEOUT).await?;
-    let command = Command::script(Script::Kubeadm, &["certs", "renew", "all"]).timeout(TIMEOUT).unit(UNIT);
+    let config = stage_settings(ctx, host).await?;
+    let arguments: Vec<&str> = ["certs", "renew", "all"].into_iter().chain(config.as_deref()).collect();
+    let command = Command::script(Script::Kubeadm, &arguments).timeout(TIMEOUT).unit(UNIT);
     ctx.must(host, command, "renew the certificates").await?;
     let answer = ctx.probe(host, certs_probe(&[])).await?;
     let stdout = answer.output().map_err(|e| Error::failed("failed to read the certificates").on(host).source(e))?;
@@ -47,6 +50,18 @@ pub(crate) async fn renew(ctx: &Context, host: &str, action: &RenewCertificates)
         return Ok(());
     }
     Err(Error::failed(format!("kubeadm did not renew {}", old.join(", "))).on(host))
+}
+
+/// The argument that gives kubeadm the lifetime and the algorithm of the inventory. Without it, kubeadm uses its defaults
+/// while the API is down.
+async fn stage_settings(ctx: &Context, host: &str) -> Result<Option<String>> {
+    let inv = &ctx.inventory;
+    let node = inv.control_planes().into_iter().find(|node| node.name == host);
+    let Some(node) = node.filter(|_| !inv.certificates.kubeadm_settings().is_empty()) else { return Ok(None) };
+
+    let path = format!("{SETTINGS_STAGE}/kubeadm.yaml");
+    write(ctx, host, &path, &upload_certs_document(inv, &node)?, 0o600).await?;
+    Ok(Some(format!("--config={path}")))
 }
 
 /// Restarts the components at the same time: instances on other control planes lead meanwhile.
@@ -104,7 +119,8 @@ pub(crate) async fn sign(ctx: &Context, host: &str, action: &SignKubeletCertific
     let ca = content(ctx, host, &path).await?;
     let ca = ca.ok_or_else(|| Error::failed(format!("{path} is missing")).on(host))?;
     let program = Program::of(ctx).await?;
-    let leaf = |c: &KubeletCertificate| Ok(Leaf { request: c.request.clone(), old: certificate_der(&c.old)? });
+    let days = ctx.inventory.certificates.validity_days;
+    let leaf = |c: &KubeletCertificate| Ok(Leaf { request: c.request.clone(), old: certificate_der(&c.old)?, days });
     let leaves = action.certificates.iter().map(leaf).collect::<Result<_>>()?;
     let order = SignOrder { cert: path.into(), key: CLUSTER_CA_KEY.into(), leaves };
     let signed = program.run::<Signatures>(ctx, host, &SIGN, &order).await?.certificates;

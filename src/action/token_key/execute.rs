@@ -21,6 +21,7 @@ use crate::cluster::token_key::{NEW_PRIVATE, NEW_PUBLIC, OLD_PUBLIC, PublicKeys,
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::node_paths::{TOKEN_KEY, TOKEN_KEY_ROTATION, TOKEN_PUBLIC_KEYS};
 use crate::host::{Command, Script};
+use crate::inventory::KeyAlgorithm;
 
 /// The time limit for all Secrets with tokens. Clusters before 1.24 have one for every service account.
 const SECRETS_TIMEOUT: Duration = Duration::from_secs(1800);
@@ -70,7 +71,8 @@ pub(crate) async fn store(ctx: &Context, host: &str) -> Result<()> {
     let (old, key) = match seen.iter().find_map(|(name, state)| Some((name, state.stored.as_ref()?))) {
         Some((other, keys)) => (keys.old.clone(), new_key(ctx, other, keys).await?),
         None => {
-            let key = RsaPrivateKey::new(&mut rsa::rand_core::OsRng, RSA_BITS);
+            let bits = ctx.inventory.certificates.key_algorithm.and_then(KeyAlgorithm::rsa_bits);
+            let key = RsaPrivateKey::new(&mut rsa::rand_core::OsRng, bits.unwrap_or(RSA_BITS));
             (own.accepted, key.context(|| "failed to create the new key".into())?)
         }
     };

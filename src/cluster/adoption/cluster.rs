@@ -13,14 +13,17 @@ use crate::cluster::state::plain_version;
 
 const REGISTRY: &str = "registry.k8s.io";
 /// The keys of a ClusterConfiguration that the inventory has, that the static pods show, or that have a check here.
-const COVERED: [&str; 20] = [
+const COVERED: [&str; 23] = [
     "apiServer.",
     "apiVersion",
+    "caCertificateValidityPeriod",
+    "certificateValidityPeriod",
     "certificatesDir",
     "clusterName",
     "controlPlaneEndpoint",
     "controllerManager.",
     "dns.",
+    "encryptionAlgorithm",
     "etcd.external.caFile",
     "etcd.external.certFile",
     "etcd.external.endpoints",
@@ -127,17 +130,29 @@ fn kubeadm(draft: &mut Draft, config: &Value) {
             "disable this feature gate of kubeadm",
         );
     }
-    let defaults = json!({
-        "caCertificateValidityPeriod": "87600h0m0s", "certificateValidityPeriod": "8760h0m0s", "encryptionAlgorithm": "RSA-2048",
-    });
-    for (path, ..) in differences("", &Value::Object(added(&defaults, config)), &Value::Null) {
+    certificates(draft, config);
+    for (path, ..) in differences("", &Value::Object(added(&json!({}), config)), &Value::Null) {
         if path != "proxy.disabled" && !COVERED.iter().any(|start| path.starts_with(start)) {
             let what = format!("{path} is removed from kubeadm's configuration, because the inventory has no such key");
-            draft.changed("", what, "none now; certificates that are created later get kubeadm's default");
+            draft.changed("", what, "none now; later changes get kubeadm's default");
         }
     }
     let what = "the ConfigMaps kubeadm-config and kubelet-config get the settings with which the nodes run";
     draft.changed("", what, "none");
+}
+
+/// kubeadm writes a lifetime like `8760h0m0s`.
+fn certificates(draft: &mut Draft, config: &Value) {
+    for (ours, theirs, default) in
+        [("validity_days", "certificateValidityPeriod", 365), ("ca_validity_days", "caCertificateValidityPeriod", 3650)]
+    {
+        let hours = config[theirs].as_str().and_then(|text| text.split_once('h')?.0.parse::<u32>().ok());
+        draft.set_later(&["certificates", ours], hours.map(|hours| hours.div_ceil(24)).filter(|days| *days != default));
+    }
+    draft.set(
+        &["certificates", "key_algorithm"],
+        config["encryptionAlgorithm"].as_str().filter(|name| *name != "RSA-2048"),
+    );
 }
 
 fn addons(draft: &mut Draft, found: &FoundCluster) {

@@ -238,6 +238,10 @@ pub(super) fn controller_manager_args(inv: &Inventory) -> BTreeMap<String, Strin
             args.extend((length != default).then(|| (name, length.to_string())));
         }
     }
+    // Kubelets renew their certificates themselves, so these only follow a lifetime below the default.
+    if let Some(days) = inv.certificates.validity_days.filter(|days| *days < 365) {
+        args.insert("cluster-signing-duration".to_owned(), format!("{}h", days * 24));
+    }
     args.extend(inv.controller_manager.extra_args.clone());
     args
 }
@@ -313,6 +317,7 @@ fn cluster_configuration(inv: &Inventory, images: &ClusterImages, api: KubeadmAp
         },
         proxy: (can_disable && inv.kubeadm.skips_kube_proxy()).then_some(Proxy { disabled: true }),
         feature_gates: inv.kubeadm.feature_gates.clone(),
+        certificates: inv.certificates.kubeadm_settings(),
     }
 }
 

@@ -51,6 +51,9 @@ pub struct ControlPlaneSettings {
     /// The arguments with which the API server reaches the etcd of `[etcd] hosts`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub etcd_access: BTreeMap<String, String>,
+    /// The settings of kubeadm for new certificates and keys. No pod depends on them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub certificates: BTreeMap<String, String>,
 }
 
 impl ControlPlaneSettings {
@@ -82,6 +85,7 @@ impl ControlPlaneSettings {
             etcd_tag,
             patches: patch_digests(inv),
             etcd_access: etcd_access(inv),
+            certificates: inv.certificates.kubeadm_settings(),
         }
     }
 
@@ -106,7 +110,11 @@ impl ControlPlaneSettings {
     /// etcd and the access to it do not count: earlier values leave nothing behind, and the manifests show the present ones.
     #[must_use]
     pub fn is_kept(&self, kept: &str) -> bool {
-        let lasting = |settings: Self| Self { etcd_access: BTreeMap::new(), ..settings.without_etcd_tag() };
+        let lasting = |settings: Self| Self {
+            etcd_access: BTreeMap::new(),
+            certificates: BTreeMap::new(),
+            ..settings.without_etcd_tag()
+        };
         Self::read(kept).is_some_and(|kept| lasting(kept) == lasting(self.clone()))
     }
 
@@ -180,6 +188,7 @@ impl ControlPlaneSettings {
         self.extra_args.iter().all(|(name, wanted)| has(&arguments(&part(name)["extraArgs"]), wanted))
             && self.mounts.iter().all(|(name, wanted)| mounted(name, wanted))
             && has(&etcd_arguments(&all["etcd"]["external"]), &self.etcd_access)
+            && self.certificates.iter().all(|(key, value)| all[key] == **value)
             && self.cert_sans.iter().all(|s| sans.contains(s.as_str()))
             && self.etcd_tag.as_deref().is_none_or(|tag| all["etcd"]["local"]["imageTag"].as_str() == Some(tag))
     }

@@ -13,6 +13,7 @@ fn wanted(args: &[(&str, &str)]) -> ControlPlaneSettings {
         extra_args: [(API_SERVER.to_owned(), args)].into(),
         mounts: BTreeMap::new(),
         etcd_tag: None,
+        certificates: BTreeMap::new(),
         etcd_access: BTreeMap::new(),
     }
 }

@@ -199,6 +199,8 @@ pub(super) struct ClusterConfiguration {
     pub proxy: Option<Proxy>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub feature_gates: BTreeMap<String, bool>,
+    #[serde(flatten)]
+    pub certificates: BTreeMap<String, String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize)]

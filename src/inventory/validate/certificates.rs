@@ -3,12 +3,43 @@
 use std::io;
 use std::path::Path as FilePath;
 
+use crate::core::version::KubeVersion;
 use crate::inventory::certificates::authority;
 use crate::inventory::redact::shown;
 use crate::inventory::tree::{Finding, at};
-use crate::inventory::{EtcdMode, Inventory};
+use crate::inventory::{EtcdMode, Inventory, KeyAlgorithm};
+
+fn check_lifetimes_and_keys(inventory: &Inventory, found: &mut Vec<Finding>) {
+    let certificates = &inventory.certificates;
+    let oldest = inventory.upgrade.through.first().unwrap_or(&inventory.cluster.version);
+    let needed = if certificates.key_algorithm == Some(KeyAlgorithm::EcdsaP384) { 34 } else { 31 };
+    if !certificates.kubeadm_settings().is_empty()
+        && oldest.parse::<KubeVersion>().is_ok_and(|version| version.minor < needed)
+    {
+        let message = format!("these lifetimes and keys need the kubeadm of Kubernetes 1.{needed}");
+        found.push(Finding::error(at(["certificates"]), message, "upgrade the cluster first"));
+    }
+
+    for (key, days) in
+        [("validity_days", certificates.validity_days), ("ca_validity_days", certificates.ca_validity_days)]
+    {
+        if days.is_some_and(|days| !(1..=36_600).contains(&days)) {
+            found.push(Finding::error(at(["certificates", key]), "this is not a lifetime", "write 1 to 36600 days"));
+        } else if days.is_some() && certificates.is_external() {
+            found.push(Finding::warning(at(["certificates", key]), "external CAs decide the lifetime", "remove it"));
+        }
+    }
+    if certificates.validity_days.unwrap_or(365) > certificates.ca_validity_days.unwrap_or(3650) {
+        found.push(Finding::warning(
+            at(["certificates"]),
+            "certificates would outlast their CA, and fail with it",
+            "raise ca_validity_days",
+        ));
+    }
+}
 
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
+    check_lifetimes_and_keys(inventory, found);
     let certificates = &inventory.certificates;
     let stacked = inventory.etcd.mode == EtcdMode::Stacked;
     for (name, file) in certificates.files() {

@@ -37,7 +37,11 @@ pub(crate) async fn store(ctx: &Context, host: &str, cluster_ca: ClusterCa) -> R
     let ca = match coming(ctx, cluster_ca, &around(ctx, cluster_ca, host).await?).await? {
         Some(ca) => ca,
         // The name differs from that of the old CA, because some libraries select a CA by its name only.
-        None => Ca::new(&format!("{}-ca {}", cluster_ca.name(), OffsetDateTime::now_utc().date()))?,
+        None => Ca::new(
+            &format!("{}-ca {}", cluster_ca.name(), OffsetDateTime::now_utc().date()),
+            ctx.inventory.certificates.ca_validity_days,
+            ctx.inventory.certificates.key_algorithm,
+        )?,
     };
     let args = [dir.as_str(), cluster_ca.cert(), cluster_ca.key()];
     ctx.script(host, Script::RotationKeep, &args, SHORT, "keep a copy of the old CA").await?;

@@ -113,7 +113,7 @@ impl Work<'_> {
             return Err(Error::failed("no control plane has the new CA").on(host));
         };
         let issue = |(path, request, old): (&'a str, &Request, &Vec<u8>)| {
-            let issued = ca.reissue(request, old);
+            let issued = ca.reissue(request, old, self.ctx.inventory.certificates.validity_days);
             issued.map(|cert| (path, cert)).map_err(|e| {
                 Error::refused(format!("failed to issue a certificate of the new CA for {path}")).on(host).source(e)
             })
