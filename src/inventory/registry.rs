@@ -27,6 +27,10 @@ pub struct Registry {
     /// With mode "external": the login of the nodes, by HTTP basic authentication. The password itself is never in the
     /// inventory; `apply` writes the password to files on the nodes that only root can read.
     pub auth: Option<RegistryAuth>,
+    /// Whether the kubelets get the logins of `auth` and of `runtime.registries`, in /var/lib/kubelet/config.json.
+    /// Registries that accept only the tokens of their token service need that.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub tokens: bool,
     /// With mode "builtin": the hosts of the inventory that each serve all images of the bundle. With two or more,
     /// nodes can still pull images after the loss of one.
     pub hosts: Vec<String>,
@@ -51,6 +55,7 @@ impl Default for Registry {
             prefix: None,
             ca_file: None,
             auth: None,
+            tokens: false,
             hosts: Vec::new(),
             // Not 5000, which docker-registry and similar programs use.
             port: 5443,

@@ -193,6 +193,13 @@ impl Remote {
         }
     }
 
+    /// Whether the registry requires a token for this manifest although the request has the user and the password.
+    pub(crate) async fn refuses_basic(&self, url: &Url) -> bool {
+        let Some((user, password)) = &self.own else { return false };
+        let request = authorized(self.client.head(url.clone()), &base64_basic(user, password));
+        super::http::send(request).await.is_ok_and(|answer| answer.status() == StatusCode::UNAUTHORIZED)
+    }
+
     async fn log_in(&self, answer: &Response, scopes: &[String], key: String) -> Result<(), Failure> {
         let login = Login {
             client: self.client.clone(),

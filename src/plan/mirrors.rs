@@ -37,7 +37,8 @@ pub(super) fn hosts_files(
         let builtin = inv.registry.mode == RegistryMode::Builtin;
         let urls = if builtin { registry_steps::urls(inv)? } else { inv.registry.urls.clone() };
         let trusts = builtin || inv.registry.ca.is_some();
-        let login = if builtin { None } else { login(inv)? };
+        // With tokens, containerd would send a second Authorization header, which nginx refuses.
+        let login = if builtin || inv.registry.tokens { None } else { login(inv)? };
         for registry in registries {
             let mut mirrors: Vec<Mirror> =
                 urls.iter().map(|url| Mirror { auth: login.clone(), ..ours(inv, url, registry, trusts) }).collect();
@@ -81,6 +82,8 @@ pub(super) fn site_file(inv: &Inventory, registry: &str, urls: &[String], first:
             Error::failed(format!("failed to read the password for the registry {name}: {why}"))
                 .hint("set the password that its `auth` names (password_env or password_file) before the run")
         })?;
+        let is_of_kubelet = inv.registry.tokens && !inv.runtime.mirrors.contains_key(registry);
+        let auth = auth.filter(|_| !is_of_kubelet);
         mirrors.push(Mirror { ca: own.ca_file.as_ref().map(|_| site_ca(name)), auth, ..of_the_site(url) });
     }
     let text = hosts_toml(registry, &mirrors, !is_listed)?;
@@ -130,6 +133,28 @@ fn ours(inv: &Inventory, url: &str, registry: &str, trusts: bool) -> Mirror {
     }
 }
 
+/// The logins of the kubelet, by the registry in the name of an image. containerd offers such a login to each server
+/// that it tries for the image, so a registry with `runtime.mirrors` gets none.
+pub(super) fn kubelet_logins(inv: &Inventory, of_bundle: &BTreeSet<String>) -> Result<SecretText> {
+    let own = inv.runtime.registries.iter().filter_map(|(name, registry)| Some((name, registry.login.clone()?.ok()?)));
+    let mut logins: BTreeMap<&String, SecretText> = own.collect();
+    logins.retain(|name, _| inv.registry.mode == RegistryMode::Preload || !of_bundle.contains(*name));
+    if let Some(header) = login(inv)?.filter(|_| inv.registry.mode == RegistryMode::External) {
+        logins.extend(of_bundle.iter().map(|name| (name, header.clone())));
+    }
+
+    let mut auths = BTreeMap::new();
+    for (name, header) in logins.iter().filter(|(name, _)| !inv.runtime.mirrors.contains_key(**name)) {
+        let entry = serde_json::json!({ "auth": header.expose().trim_start_matches("Basic ") });
+        // The kubelet uses this name for images without a registry.
+        if *name == "docker.io" {
+            auths.insert("index.docker.io", entry.clone());
+        }
+        auths.insert(name.as_str(), entry);
+    }
+    Ok(serde_json::json!({ "auths": auths }).to_string().into())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -141,6 +166,23 @@ mod tests {
             HostsFile::Secret(secret) => format!("secret: {secret:?}"),
         };
         hosts_files(inv, registries, node).unwrap_or_default().into_iter().map(|(r, f)| (r, text(f))).collect()
+    }
+
+    #[test]
+    fn kubelet_gets_the_login_for_each_registry_without_another_mirror() {
+        let more = "[runtime.mirrors]\n'quay.io' = ['https://other.example']";
+        let mut inv = parse(&format!("{SAMPLE}\n{more}")).unwrap_or_else(|e| panic!("{e:?}")).inventory;
+        inv.registry.mode = RegistryMode::External;
+        inv.registry.login = Some(Ok(SecretText::from("Basic YTpi".to_owned())));
+
+        let logins = kubelet_logins(&inv, &["docker.io", "quay.io"].map(str::to_owned).into())
+            .unwrap_or_else(|e| panic!("{e:?}"));
+        assert_eq!(logins.expose(), r#"{"auths":{"docker.io":{"auth":"YTpi"},"index.docker.io":{"auth":"YTpi"}}}"#);
+
+        inv.registry.tokens = true;
+        inv.registry.urls = vec!["https://a.example".into()];
+        let file = &texts(&inv, &["docker.io".to_owned()].into(), &inv.hosts[0].name)["docker.io"];
+        assert!(file.contains("a.example") && !file.contains("YTpi"), "{file}");
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::path::PathBuf;
 
 use super::input::{Input, Wanted};
-use super::mirrors::{HostsFile, of_nodes, site_ca, site_file};
+use super::mirrors::{HostsFile, kubelet_logins, of_nodes, site_ca, site_file};
 use super::renewal::READ_ONCE;
 use crate::action::{FileContent, PlaceFile};
 use crate::bundle::ArtifactKind;
@@ -131,6 +131,14 @@ fn trust_store(inv: &Inventory, node: &Node, host: &HostFacts) -> Option<Wanted>
 
 fn registries(input: &Input<'_>, node: &Node) -> Result<Vec<Wanted>> {
     let (inv, mut all) = (input.inv, Vec::new());
+    if inv.registry.tokens {
+        let mut logins =
+            Wanted::new("/var/lib/kubelet/config.json", Some(String::new()), "the logins for the tokens of registries");
+        logins.file.content = FileContent::Secret(kubelet_logins(inv, &input.parts.registries()?)?);
+        logins.file.mode = 0o600;
+        all.push(logins);
+    }
+
     for (name, registry) in &inv.runtime.registries {
         let why = "containerd verifies the registry with this CA";
         all.extend(registry.ca_file.iter().map(|file| Wanted::new(site_ca(name), text_of(inv, file), why)));

@@ -48,15 +48,23 @@ async fn missing_at(inv: &Inventory, bundle: &BundleManifest, url: &str) -> Resu
     let has_own_mirror =
         |image: &Artifact| inv.runtime.mirrors.keys().any(|name| image.name.starts_with(&format!("{name}/")));
     let images = bundle.artifacts.iter().filter(|a| a.kind == ArtifactKind::Image && !has_own_mirror(a));
-    let mut asked = Vec::new();
+    let (mut asked, mut sample) = (Vec::new(), None);
     for image in images {
         let place = place(image)?;
         let repository =
             registry.prefix.iter().map(|prefix| format!("{prefix}/")).collect::<String>() + &place.repository;
         let reference = image.name.split_once('@').map_or(place.tag, |(_, digest)| digest.to_owned());
+        sample = Some(remote.url(&format!("{repository}/manifests/{reference}")));
         asked.push(lacks(remote, image.name.clone(), repository, reference));
     }
     let answers: Vec<Option<String>> = futures::stream::iter(asked).buffer_unordered(8).try_collect().await?;
+    if let Some(manifest) = sample.filter(|_| !registry.tokens)
+        && remote.refuses_basic(&manifest).await
+    {
+        return Err(Error::failed(format!(
+            "{url} accepts only tokens, and so refuses the nodes: set registry.tokens = true"
+        )));
+    }
     Ok(answers.into_iter().flatten().collect())
 }
 
