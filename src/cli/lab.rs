@@ -12,14 +12,15 @@ use chrono::Utc;
 use self::args::{LabCommand, LabUp};
 use super::shared::{Global, Terminal, load, open_bundle, sink};
 use crate::bundle;
-use crate::bundle::{ArtifactKind, Bundle, Form, Hashed, Maker, Output};
-use crate::core::error::{Context as _, Error, Result};
+use crate::bundle::{Bundle, Form, Maker, Output};
+use crate::core::error::{Context as _, Result};
 use crate::core::escape::shell_quote;
 use crate::engine::list_journals;
-use crate::inventory::{Arch, Inventory};
+use crate::inventory::Inventory;
 use crate::lab;
 use crate::lab::{LabFiles, LabOptions, LabState};
 use crate::ops::{self, Apply, Given, Request};
+use crate::report::streams::{field, path_field};
 
 pub(super) async fn lab(command: LabCommand, global: &Global) -> Result<ExitCode> {
     match command {
@@ -38,7 +39,12 @@ pub(super) async fn lab(command: LabCommand, global: &Global) -> Result<ExitCode
             Ok(ExitCode::SUCCESS)
         }
         LabCommand::List => {
-            for (name, node, status) in lab::list().await? {
+            let nodes = lab::list().await?;
+            let described = nodes
+                .iter()
+                .map(|(lab, node, status)| serde_json::json!({ "lab": lab, "node": node, "status": status }));
+            field("nodes", described.collect::<Vec<_>>());
+            for (name, node, status) in nodes {
                 println!("{name}\t{node}\t{status}");
             }
             Ok(ExitCode::SUCCESS)
@@ -97,7 +103,10 @@ async fn lab_up(up: &LabUp, global: &Global) -> Result<ExitCode> {
             upstream.stop().await?;
         }
     }
-    keep_kubectl(&state)?;
+    bundle::extract(&Bundle::open(&state.bundle())?, "kubectl", &state.kubectl())?;
+    path_field("kubectl", &state.kubectl());
+    path_field("inventory", &state.inventory());
+    path_field("bundle", &state.bundle());
     if !up.no_apply {
         let env = Terminal { global: global.clone(), shows_plans: global.verbose }.env(&inv);
         let request = Request { given: Given { yes: true, name: None }, ..Request::default() };
@@ -112,6 +121,7 @@ async fn lab_up(up: &LabUp, global: &Global) -> Result<ExitCode> {
         })?;
         let text = ops::kubeconfig::of_lab(&env, &inv).await?;
         crate::core::write_private(&state.kubeconfig(), text.as_bytes())?;
+        path_field("kubeconfig", &state.kubeconfig());
     }
     let first = inv.nodes().first().map(|n| n.address.to_string()).unwrap_or_default();
     println!("lab {} is up after {:.0} s. Next:", up.name, begun.elapsed().as_secs_f64());
@@ -156,72 +166,9 @@ fn this_program() -> String {
     if same { "provision".into() } else { own.display().to_string() }
 }
 
-/// Writes the kubectl of the lab's bundle next to the inventory.
-///
-/// Errors (`Invalid`): its digest differs from that in the bundle.
-fn keep_kubectl(state: &LabState) -> Result<()> {
-    use std::os::unix::fs::PermissionsExt as _;
-    let bundle = Bundle::open(&state.bundle())?;
-    let arch = Arch::from_uname(std::env::consts::ARCH);
-    let Some(kubectl) = arch.and_then(|arch| bundle.manifest().find(ArtifactKind::Binary, "kubectl", arch)) else {
-        return Err(Error::failed("the lab's bundle has no kubectl for this machine"));
-    };
-    let to = state.kubectl();
-    let writing = || format!("failed to write {}", to.display());
-    let mut from = Hashed::new(bundle.blob(&kubectl.digest)?.reader());
-    let mut file = std::fs::File::create(&to).context(writing)?;
-    std::io::copy(&mut from, &mut file).context(writing)?;
-    if from.finish().context(writing)? != kubectl.digest {
-        let _ = std::fs::remove_file(&to);
-        return Err(Error::invalid("kubectl in the lab's bundle is damaged").hint("run `provision lab up` again"));
-    }
-    file.set_permissions(std::fs::Permissions::from_mode(0o755)).context(writing)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bundle::{Artifact, BUNDLE_FORMAT, BlobRef, BundleManifest, Verified};
-    use crate::core::Digest;
-
-    #[test]
-    fn damaged_kubectl_is_not_kept() -> Result<()> {
-        let dir = tempfile::tempdir().context(|| "no directory".into())?;
-        let state = LabState { dir: dir.path().to_owned() };
-        let digest = Digest::of(b"good");
-        let kubectl = Artifact {
-            kind: ArtifactKind::Binary,
-            name: "kubectl".into(),
-            version: "1.36.2".into(),
-            arch: Arch::from_uname(std::env::consts::ARCH),
-            digest: digest.clone(),
-            size: 4,
-            source: String::new(),
-            verified: Verified::LockOnly,
-            manifest: digest.clone(),
-            blobs: vec![BlobRef { digest: digest.clone(), size: 4, media_type: "t".into() }],
-            members: Vec::new(),
-        };
-        let manifest = BundleManifest {
-            format_version: BUNDLE_FORMAT,
-            kubernetes: "1.36.2".into(),
-            lock: digest.clone(),
-            serial: 0,
-            git: Vec::new(),
-            chain: Vec::new(),
-            artifacts: vec![kubectl],
-            addons: Vec::new(),
-        };
-        let blobs = state.bundle().join("blobs/sha256");
-        std::fs::create_dir_all(&blobs).context(|| "no blobs".into())?;
-        std::fs::write(state.bundle().join("bundle.json"), manifest.to_canonical_json())
-            .context(|| "no list".into())?;
-        for (content, kept) in [("good", true), ("evil", false)] {
-            std::fs::write(blobs.join(digest.hex()), content).context(|| "no blob".into())?;
-            assert_eq!((keep_kubectl(&state).is_ok(), state.kubectl().exists()), (kept, kept), "{content}");
-        }
-        Ok(())
-    }
 
     #[test]
     fn suggested_next_commands_have_quoted_paths_of_the_lab_files() {

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use super::engine::Engine;
 use super::process::run;
 use crate::core::error::Result;
 
@@ -34,14 +35,19 @@ pub(super) async fn load_modules() {
 
 /// The command that checks (`-C`), inserts (`-I`) or deletes (`-D`) the rule for packets between the nodes on a bridge.
 fn between_nodes<'a>(verb: &'a str, bridge: &'a str) -> [&'a str; 10] {
-    ["iptables", "-w", verb, "FORWARD", "-i", bridge, "-o", bridge, "-j", "ACCEPT"]
+    let chain = if Engine::of_machine() == Engine::Docker { "DOCKER-USER" } else { "FORWARD" };
+    ["iptables", "-w", verb, chain, "-i", bridge, "-o", bridge, "-j", "ACCEPT"]
 }
 
 /// Lets the nodes on a bridge reach each other. With br_netfilter their packets pass the chain FORWARD of this machine,
 /// whose policy Docker and ufw set to DROP.
 pub(super) async fn allow_forwarding(bridge: &str) -> Result<()> {
     let chain = run(&["iptables", "-w", "-S", "FORWARD"], "", "read the firewall of this machine").await?;
-    if chain.contains("-P FORWARD DROP") && run(&between_nodes("-C", bridge), "", "find a rule").await.is_err() {
+    // In an internal network, Docker drops the addresses of pods.
+    let is_isolated = Engine::of_machine() == Engine::Docker && chain.contains("DOCKER-USER");
+    if (is_isolated || chain.contains("-P FORWARD DROP"))
+        && run(&between_nodes("-C", bridge), "", "find a rule").await.is_err()
+    {
         run(&between_nodes("-I", bridge), "", "allow packets between the nodes").await?;
     }
     Ok(())

@@ -1,8 +1,9 @@
-//! Local test clusters. The nodes are podman containers or virtual machines with systemd and sshd and without
+//! Local test clusters. The nodes are containers or virtual machines with systemd and sshd and without
 //! Kubernetes, and a local upstream provides the files for the bundle. Everything else uses the same code as for real
 //! hosts.
 
 mod conda;
+mod engine;
 mod inventory;
 mod journals;
 mod kernel;

@@ -1,23 +1,16 @@
-//! The Debian packages that a lab needs on the operator's machine.
+//! The packages that a lab needs on the operator's machine.
 
+use super::engine::Engine;
 use super::part::run_local;
-use super::process::run;
+use super::process::{is_installed, run};
 use super::source::Source;
 use crate::core::Sink;
 use crate::core::error::{Error, Result};
 
-/// For nodes that are containers, and for every lab.
-const NODES: &[&str] = &[
-    "podman",
-    "runc",
-    "netavark",
-    "aardvark-dns",
-    "iptables",
-    "iproute2",
-    "debian-archive-keyring",
-    "mmdebstrap",
-    "openssh-client",
-];
+/// For a machine without Docker.
+const PODMAN: &[&str] = &["podman", "runc", "netavark", "aardvark-dns"];
+/// For every lab.
+const NODES: &[&str] = &["iptables", "iproute2", "debian-archive-keyring", "mmdebstrap", "openssh-client"];
 /// For nodes that are virtual machines.
 const MACHINES: &[&str] = &["qemu-system-x86", "e2fsprogs"];
 /// For a local upstream and its images.
@@ -35,14 +28,37 @@ fn install_command(packages: &[&str]) -> String {
     format!("apt-get update && apt-get install -y --no-install-recommends --no-remove {}", packages.join(" "))
 }
 
+/// On other distributions, the user installs the programs.
+fn require_programs(source: &Source, vm: bool, is_installed: &dyn Fn(&str) -> bool) -> Result<()> {
+    if !matches!(source, Source::Upstream(_)) {
+        return Err(Error::refused(format!("a lab from {source} needs Debian's packages; nothing was changed"))
+            .hint("use --source upstream, or run the lab in a virtual machine with Debian 12"));
+    }
+
+    let mut programs = vec!["mmdebstrap", "apt-get", "iptables", "ip", "ssh-keygen"];
+    programs.extend(if Engine::of_machine() == Engine::Podman { &["podman", "runc"][..] } else { &["docker"] });
+    programs.extend(if vm { &["qemu-system-x86_64", "mke2fs"][..] } else { &[] });
+    programs.retain(|program| !is_installed(program));
+    if programs.is_empty() {
+        return Ok(());
+    }
+    Err(Error::refused(format!("the lab needs programs that are not installed: {}; nothing was changed", programs.join(", ")))
+.hint("install them and the keyring of Debian's archive with your package manager: mmdebstrap and apt build the nodes"))
+}
+
 /// Installs the missing packages if run as root. Otherwise the error contains the command that installs them.
 pub(super) async fn ensure(source: &Source, vm: bool, sink: &dyn Sink) -> Result<()> {
+    if !std::path::Path::new("/etc/debian_version").exists() {
+        return require_programs(source, vm, &is_installed);
+    }
+
     let groups: &[&[&str]] = match source {
         Source::Upstream(_) => &[NODES],
         Source::Conda(_) | Source::Dir(_) => &[NODES, UPSTREAM],
         Source::Debian => &[NODES, UPSTREAM, BUILD],
     };
     let mut wanted = groups.concat();
+    wanted.extend(if Engine::of_machine() == Engine::Podman { PODMAN } else { &[] });
     wanted.extend(if vm { MACHINES } else { &[] });
     let mut missing = Vec::new();
     for package in &wanted {
@@ -89,6 +105,15 @@ echo "Dir \"$PWD\"; Dir::State::status \"$PWD/var/lib/dpkg/status\"; APT::Get::S
 ln -s /bin/true bin/runc
 export APT_CONFIG=$PWD/apt.conf DPKG_ADMINDIR=$PWD/var/lib/dpkg PATH=$PWD/bin:$PATH LC_ALL=C
 "#;
+
+    #[test]
+    fn other_distribution_gets_the_names_of_the_missing_programs() {
+        let source = Source::Upstream(crate::core::version::DEFAULT_VERSION);
+        let report = require_programs(&source, false, &|program| program != "mmdebstrap").unwrap_err().report();
+        assert!(report.contains("not installed: mmdebstrap;"), "{report}");
+        assert!(require_programs(&source, false, &|_| true).is_ok());
+        assert!(require_programs(&Source::Debian, false, &|_| true).is_err());
+    }
 
     fn with_docker(line: &str) -> Output {
         let dir = tempfile::tempdir().unwrap();

@@ -1,7 +1,8 @@
-//! Nodes that are podman containers with Debian, systemd and sshd.
+//! Nodes that are containers with Debian, systemd and sshd.
 
 use std::path::PathBuf;
 
+use super::engine::Engine;
 use super::kernel::{Kernel, allow_forwarding, end_forwarding};
 use super::part::{part, run_local};
 use super::process::run;
@@ -10,7 +11,7 @@ use crate::bundle::cache_dir;
 use crate::core::Sink;
 use crate::core::error::{Context as _, Error, Result};
 
-/// The label on everything that a lab creates in podman. Its value is the name of the lab.
+/// The label on everything that a lab creates in the engine. Its value is the name of the lab.
 pub const NODE_LABEL: &str = "provision.lab";
 /// The packages of a typical server, without any part of Kubernetes.
 const PACKAGES: &str = "systemd,systemd-sysv,dbus,openssh-server,sudo,iproute2,iptables,nftables,conntrack,ethtool,socat,kmod,procps,util-linux,mount,ca-certificates,libseccomp2";
@@ -96,22 +97,20 @@ fn image_name(os: Os) -> String {
     format!("localhost/provision-lab-node:{}", recipe(os, &os.packages("")))
 }
 
-/// Runs podman with runc, because crun does not support hybrid cgroup hierarchies.
-async fn podman(args: &[&str], stdin: &str, attempted: &str) -> Result<String> {
-    let argv: Vec<&str> = ["podman", "--runtime", "runc"].into_iter().chain(args.iter().copied()).collect();
-    run(&argv, stdin, attempted).await
+async fn engine(args: &[&str], stdin: &str, attempted: &str) -> Result<String> {
+    Engine::of_machine().run(args, stdin, attempted).await
 }
 
 /// Creates the image of the nodes if it does not exist.
 pub(super) async fn image(os: Os, sink: &dyn Sink) -> Result<()> {
     let name = image_name(os);
-    if podman(&["image", "exists", &name], "", "check for the node image").await.is_ok() {
+    if engine(&["image", "inspect", &name], "", "check for the node image").await.is_ok() {
         return Ok(());
     }
     let tar = tree(os, "", sink).await?;
     let tar = tar.to_string_lossy();
-    let import = ["import", "--quiet", &*tar, &name];
-    part(sink, "-", "import the node image", podman(&import, "", "import the node image")).await.map(drop)
+    let import = ["import", &*tar, &name];
+    part(sink, "-", "import the node image", engine(&import, "", "import the node image")).await.map(drop)
 }
 
 /// Creates a tar with the root file system of a server and the packages `more`, if it does not exist. Returns its path.
@@ -142,13 +141,8 @@ pub(super) async fn network(lab: &str) -> Result<String> {
     for third in 77..117 {
         let prefix = format!("10.89.{third}");
         let subnet = format!("{prefix}.0/24");
-        match podman(
-            // podman's DNS would resolve names on the internet, because it uses the resolver of this machine.
-            &["network", "create", "--internal", "--disable-dns", "--label", &label, "--subnet", &subnet, &name],
-            "",
-            "create the lab's network",
-        )
-        .await
+        let create = ["network", "create", "--internal", "--label", &label, "--subnet", &subnet, &name];
+        match engine(&[&create, Engine::of_machine().network_options()].concat(), "", "create the lab's network").await
         {
             Ok(_) => return Ok(prefix),
             Err(error) => last = error,
@@ -166,8 +160,8 @@ pub async fn reach(lab: &str, prefix: &str) -> Result<()> {
 }
 
 async fn bridge(network: &str) -> Result<String> {
-    let inspect = ["network", "inspect", "-f", "{{.NetworkInterface}}", network];
-    Ok(podman(&inspect, "", "find the lab's bridge").await?.trim().to_owned())
+    let inspect = ["network", "inspect", "-f", Engine::of_machine().bridge_template(), network];
+    Ok(engine(&inspect, "", "find the lab's bridge").await?.trim().to_owned())
 }
 
 /// The properties of a new node.
@@ -188,19 +182,18 @@ pub struct NewNode<'a> {
 /// Starts a node without Kubernetes. Returns its SSH host key, which is new each time.
 ///
 /// # Errors
-/// podman failed (`Failed`): a node with this name or address exists, the lab has no network, or systemd did not start.
+/// The engine failed (`Failed`): a node with this name or address exists, the lab has no network, or systemd did not start.
 pub async fn start(node: &NewNode<'_>) -> Result<String> {
     let container = container(node.lab, node.name);
     let label = format!("{NODE_LABEL}={}", node.lab);
     let volume = format!("{container}-var");
-    podman(&["volume", "create", "--label", &label, &volume], "", "create a node's volume").await?;
+    engine(&["volume", "create", "--label", &label, &volume], "", "create a node's volume").await?;
     let network = format!("provision-{}", node.lab);
-    // /var is a volume because overlayfs cannot be stacked. `--no-hosts` keeps /etc/hosts an ordinary file.
+    // /var is a volume because overlayfs cannot be stacked.
     let (mount, image) = (format!("{volume}:/var"), image_name(node.os));
     let mut args = vec![
         "run",
         "-d",
-        "--quiet",
         "--name",
         &container,
         "--hostname",
@@ -208,12 +201,8 @@ pub async fn start(node: &NewNode<'_>) -> Result<String> {
         "--label",
         &label,
         "--privileged",
-        // podman's own systemd mode is off: on cgroup v1 it mounts the systemd hierarchy of this machine into every
-        // node, and the shutdown of one node would remove the cgroups of all others. The following options replace the
-        // rest of that mode.
-        "--systemd=false",
+        // systemd needs the following options.
         "--cgroupns=private",
-        "--env=container=podman",
         "--stop-signal=SIGRTMIN+3",
         "--tmpfs=/run:rw,nosuid,nodev,exec,mode=755",
         "--tmpfs=/run/lock:rw,nosuid,nodev",
@@ -224,7 +213,6 @@ pub async fn start(node: &NewNode<'_>) -> Result<String> {
         "nproc=20000:20000",
         // A node runs as many processes as a server, which is more than podman allows for a container.
         "--pids-limit=-1",
-        "--no-hosts",
         "--network",
         &network,
         "--ip",
@@ -233,27 +221,23 @@ pub async fn start(node: &NewNode<'_>) -> Result<String> {
         &mount,
     ];
     let site = (node.os == Os::Site).then(|| SiteHost::of(node.name));
-    args.extend(match site {
-        // podman starts the container again after `systemctl reboot`.
-        Some(host) => {
-            vec![
-                "--dns=none",
-                "--restart=always",
-                &image,
-                "sh",
-                "-c",
-                include_str!("site.sh"),
-                "sh",
-                host.name(),
-                node.address,
-            ]
-        }
+    let kind = Engine::of_machine();
+    args.extend(kind.node_options());
+    match site {
+        // The engine starts the container again after `systemctl reboot`.
+        Some(_) => args.extend([kind.without_dns(), &["--restart=always"]].concat()),
         // This address is from a range for documentation and has no route.
-        None => vec!["--dns=198.51.100.53", "--dns-search=.", &image],
-    });
+        None => args.extend(["--dns=198.51.100.53", "--dns-search=."]),
+    }
+
+    args.push(&image);
+    args.extend(kind.entrypoint());
+    if let Some(host) = site {
+        args.extend(["sh", "-c", include_str!("site.sh"), "sh", host.name(), node.address]);
+    }
     args.push("/sbin/init");
     args.extend(node.os.init_arguments(!Kernel::read().has_cgroup_v2));
-    podman(&args, "", &format!("start node {}", node.name)).await?;
+    engine(&args, "", &format!("start node {}", node.name)).await?;
     set_up(node, site).await
 }
 
@@ -271,7 +255,7 @@ async fn set_up(node: &NewNode<'_>, site: Option<SiteHost>) -> Result<String> {
         systemctl reset-failed ssh 2>/dev/null || true; systemctl restart ssh\n\
         cut -d' ' -f1,2 /etc/ssh/ssh_host_$1_key.pub\n";
     let kind = if site == Some(SiteHost::Rhel) { "ecdsa" } else { "ed25519" };
-    let key = podman(
+    let key = engine(
         &["exec", "-i", &container, "sh", "-c", setup, "sh", kind],
         node.public_key,
         &format!("set node {} up", node.name),
@@ -288,18 +272,19 @@ pub(super) fn container(lab: &str, node: &str) -> String {
 /// Removes a node with all its data and without a shutdown, as if its hardware had failed.
 ///
 /// # Errors
-/// podman failed (`Failed`): the node does not exist.
+/// The engine failed (`Failed`): the node does not exist.
 pub async fn destroy(lab: &str, node: &str) -> Result<()> {
     let container = container(lab, node);
-    podman(&["rm", "-f", "-t", "0", &container], "", &format!("destroy node {node}")).await?;
-    podman(&["volume", "rm", "-f", &format!("{container}-var")], "", "destroy a node's volume").await.map(drop)
+    engine(&[Engine::of_machine().removal(), &[&container]].concat(), "", &format!("destroy node {node}")).await?;
+    engine(&["volume", "rm", "-f", &format!("{container}-var")], "", "destroy a node's volume").await.map(drop)
 }
 
 /// The nodes of all labs: the lab, the container or machine, and its state.
 pub async fn list() -> Result<Vec<(String, String, String)>> {
     let filter = format!("label={NODE_LABEL}");
-    let format = format!("{{{{index .Labels \"{NODE_LABEL}\"}}}}\t{{{{.Names}}}}\t{{{{.Status}}}}");
-    let out = podman(&["ps", "-a", "--filter", &filter, "--format", &format], "", "list labs").await?;
+    let label = Engine::of_machine().label_function();
+    let format = format!("{{{{{label} \"{NODE_LABEL}\"}}}}\t{{{{.Names}}}}\t{{{{.Status}}}}");
+    let out = engine(&["ps", "-a", "--filter", &filter, "--format", &format], "", "list labs").await?;
     let mut all: Vec<(String, String, String)> = vm::all()?;
     let containers = out.lines().filter_map(|l| {
         let mut words = l.split('\t');
@@ -314,20 +299,20 @@ pub async fn list() -> Result<Vec<(String, String, String)>> {
 pub async fn remove(lab: &str) -> Result<()> {
     vm::remove(lab).await?;
     let filter = format!("label={NODE_LABEL}={lab}");
-    let containers = podman(&["ps", "-aq", "--filter", &filter], "", "list the lab's nodes").await?;
+    let containers = engine(&["ps", "-aq", "--filter", &filter], "", "list the lab's nodes").await?;
     let ids: Vec<&str> = containers.split_whitespace().collect();
     if !ids.is_empty() {
-        let args: Vec<&str> = ["rm", "-f", "-t", "0"].into_iter().chain(ids).collect();
-        podman(&args, "", "remove the lab's nodes").await?;
+        let args: Vec<&str> = [Engine::of_machine().removal(), &ids].concat();
+        engine(&args, "", "remove the lab's nodes").await?;
     }
-    let volumes = podman(&["volume", "ls", "-q", "--filter", &filter], "", "list the lab's volumes").await?;
+    let volumes = engine(&["volume", "ls", "-q", "--filter", &filter], "", "list the lab's volumes").await?;
     for volume in volumes.split_whitespace() {
-        podman(&["volume", "rm", "-f", volume], "", "remove a volume of the lab").await?;
+        engine(&["volume", "rm", "-f", volume], "", "remove a volume of the lab").await?;
     }
-    let networks = podman(&["network", "ls", "-q", "--filter", &filter], "", "list the lab's networks").await?;
+    let networks = engine(&["network", "ls", "-q", "--filter", &filter], "", "list the lab's networks").await?;
     for network in networks.split_whitespace() {
         end_forwarding(&bridge(network).await?).await?;
-        podman(&["network", "rm", "-f", network], "", "remove the lab's network").await?;
+        engine(&[Engine::of_machine().network_removal(), &[network]].concat(), "", "remove the lab's network").await?;
     }
     Ok(())
 }

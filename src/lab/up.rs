@@ -134,7 +134,7 @@ pub async fn prepare(options: &LabOptions, sink: &dyn Sink) -> Result<LabFiles> 
 
 /// The type of the hosts of a lab.
 enum Hosts {
-    /// podman containers. The text is the first three octets of their network.
+    /// Containers. The text is the first three octets of their network.
     Containers(String),
     /// Virtual machines with what they share.
     Machines(vm::Shared),
