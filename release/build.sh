@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # release/build.sh [amd64] [arm64]
 #
-# Builds the release of the last commit into target/dist: for each architecture the program, a tar, a deb and an rpm, and
+# Builds the release of the last commit into target/dist: for each architecture the program, a tar, a deb, an rpm and an image, and
 # for all an SBOM and the checksums. It needs no root. It runs on amd64. The compiler, its seed, paths and times are fixed,
 # so that only the commit and Debian's packages decide the bytes.
 set -euo pipefail
@@ -78,6 +78,7 @@ for arch; do
     install -D "$dist/provision-linux-$arch" "$work/root/usr/bin/provision"
     find "$work/root" -exec touch -d "@$SOURCE_DATE_EPOCH" {} +
     for kind in tar deb rpm; do "${kind}_of" "$work/root" "$version" "$arch" "$dist"; done
+    release/image.sh "$work/root" "$version" "$arch" "$dist/provision-$version-image-$arch.tar"
 done
 
 cd "$dist"
