@@ -47,13 +47,37 @@ measure() {
     row status 3 own status
 }
 create() { # KIND FIRST LAST
-    python3 tests/lab/bench_objects.py "$@" "$version" | podman --runtime runc exec -i "provision-$name-cp1" \
-        kubectl --kubeconfig /etc/kubernetes/admin.conf create --validate=false -f - >/dev/null
+    python3 tests/lab/bench_objects.py "$@" "$version" |
+        in_cp1 kubectl --kubeconfig /etc/kubernetes/admin.conf create --validate=false -f - >/dev/null
 }
 fill() { # KIND FIRST LAST: creates the objects of these namespaces with two clients
     create "$1" "$2" $((($2 + $3) / 2)) &
     create "$1" $((($2 + $3) / 2 + 1)) "$3"
     wait $!
+}
+in_cp1() { podman --runtime runc exec -i "provision-$name-cp1" "$@"; }
+request_certificates() {
+    local node
+    openssl ecparam -name prime256v1 -genkey -out "$work/kubelet.key"
+    for node in node-{0..499}; do
+        echo "kubectl --kubeconfig /etc/kubernetes/admin.conf --as system:node:$node --as-group system:nodes \
+            create --raw /apis/certificates.k8s.io/v1/certificatesigningrequests -f - <<'END' || exit"
+        openssl req -new -key "$work/kubelet.key" -subj "/O=system:nodes/CN=system:node:$node" -addext "subjectAltName=DNS:$node" |
+            jq -Rsc --arg name "$node" '{metadata: {name: $name},
+                spec: {request: @base64, signerName: "kubernetes.io/kubelet-serving", usages: ["digital signature", "server auth"]}}'
+        echo END
+    done | on cp1 >/dev/null
+}
+# The added nodes have no hosts, so no inventory can name them. This runs the two scripts of the step, in its parts of 48.
+approve_certificates() {
+    local kubelets
+    printf "%s=$(address w1)\n" node-{0..499} | xargs -n 48 | while read -ra kubelets; do
+        in_cp1 sh -s "${kubelets[@]}" <src/cluster/state/serving.sh |
+            jq -Rr 'split(" ") | select(.[0] == "pending") |
+                "\(.[2]) \(.[3] | @base64d | fromjson | .status.conditions = [{type: "Approved", status: "True"}] | @base64)"' |
+            in_cp1 sh -c "$(cat src/action/serving/approve_certificates.sh)"
+    done
+    [ "$(kubectl_ get csr | grep -c '^node-[0-9].*Approved')" = 500 ]
 }
 
 up --control-planes 1 --workers 1 --also "$newest"
@@ -85,3 +109,5 @@ row 'audit of the STIG' 1 audit
 row support-bundle 1 own support-bundle -o "$work/support.tar.gz"
 fill secrets 1 100
 row 'rotation of the key of 10,000 Secrets' 1 own certs rotate-encryption-key --confirm "$name"
+request_certificates
+row 'approval of 500 certificates' 1 approve_certificates
