@@ -10,6 +10,17 @@ const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 /// The line that the script prints before each command.
 const MARK: &str = "#### next command\n";
 
+/// Creates the two images of the reader in a store of their own. Each has its name in `/version`.
+const IMAGES: &str = r#"
+docker() { podman --root ~/store --runroot "$run" --storage-driver vfs "$@"; }
+run=$(mktemp -d); trap 'rm -rf "$run"' EXIT
+for image in "$IMAGE" "$NEXT_IMAGE"; do
+    echo "$image" >version
+    tar -ch version /bin/busybox $(ldd /bin/busybox | grep -o '/[^ ]*') |
+        docker import --change 'CMD ["/bin/busybox", "sleep", "9999"]' --change 'STOPSIGNAL 9' - "$image"
+done
+"#;
+
 /// A command or a block of commands, and the lines of its output that a page shows.
 struct Printed {
     command: String,
@@ -64,7 +75,7 @@ fn example_of_the_readme_is_a_part_of_the_tutorial() {
     }
 }
 
-/// The settings that containers need, and the pins of the imitation, as a shell line that appends them to the inventory.
+/// The settings that containers need, and the pins of the imitation, as a shell line that writes them to `lab.toml`.
 fn settings_of(lab: &Lab) -> String {
     let own: toml::Table = std::fs::read_to_string(lab.inventory()).unwrap().parse().unwrap();
     let keys_of = |table: &str, keys: &[&str]| {
@@ -78,7 +89,7 @@ fn settings_of(lab: &Lab) -> String {
     let tables: toml::Table = ["kubelet", "kube_proxy"].map(|key| (key.into(), own[key].clone())).into_iter().collect();
     let file = lab.file("tables.toml");
     std::fs::write(&file, tables.to_string()).unwrap();
-    format!("sed {runtime} {kubeadm} \"$PROVISION_TEST_WITH\" | cat - {file} >>inventory.toml\n")
+    format!("sed {runtime} {kubeadm} \"$PROVISION_TEST_WITH\" | cat - {file} >lab.toml\n")
 }
 
 #[test]
@@ -86,18 +97,20 @@ fn settings_of(lab: &Lab) -> String {
 fn commands_work_as_printed() {
     let lab = Lab::prepare("tutorial", 3, 0);
     let commands = printed("docs/src/tutorial.md");
-    let (home, hosts) = (lab.file("home"), ["cp1", "cp2", "cp3"].map(|node| lab.address(node)).join(" "));
+    let (home, hosts) = (lab.file("home"), ["cp1", "cp2", "cp3"].map(|node| lab.address(node)).join(","));
     let mut script = format!(
         "set -euo pipefail; exec 2>&1; export HOME={home}; mkdir -p ~/.ssh ~/bin; cd; cp {key} .ssh\n\
          ln -s \"$PROVISION_LAB_PROGRAM\" bin/provision; PATH=~/bin:$PATH\n",
         key = lab.file("id_ed25519")
     );
     for Printed { command, .. } in &commands {
-        script += &format!("printf %s '{MARK}'\n{command}\n");
-        if command.starts_with("HOSTS=") {
-            script += &format!("HOSTS=({hosts}) VERSION=$PROVISION_TEST_FROM NEXT_VERSION=$PROVISION_TEST_TO\n");
-        } else if command.starts_with("cat >inventory.toml") {
+        script += &format!("printf %s '{MARK}'\n");
+        if command.contains("provision init") {
             script += &settings_of(&lab);
+        }
+        script += &format!("{}\n", command.replace("provision init", "provision init --include lab.toml"));
+        if command.starts_with("HOSTS=") {
+            script += &format!("HOSTS={hosts} VERSION=$PROVISION_TEST_FROM NEXT_VERSION=$PROVISION_TEST_TO\n{IMAGES}");
         }
     }
     let mut run = Command::new(format!("{ROOT}/tests/lab/upstream.sh"));
@@ -111,6 +124,10 @@ fn commands_work_as_printed() {
     for (Printed { command, output }, real) in commands.iter().zip(outputs) {
         assert_eq!(stale_line(output, real), None, "the tutorial shows a line that `{command}` did not print:\n{real}");
     }
+    let served = super::load::kubectl(&lab, "exec deployment/web -- /bin/busybox cat /version");
+    assert_eq!(served.trim(), "shop.example/web:2");
+    assert!(std::fs::metadata(format!("{home}/shop/delta.tar")).unwrap().len() < 20 << 20);
+
     let [_, to] = super::release::upgrade();
     let versions = super::load::kubectl(&lab, "get nodes --no-headers");
     assert_eq!(
