@@ -354,7 +354,8 @@ impl Lab {
 
     /// Runs a shell line on a node without the use of `provision`. Returns whether it succeeded, and its output.
     pub fn exec(&self, node: &str, line: &str) -> (bool, String) {
-        let out = podman(&["exec", &self.container(node), "sh", "-c", line]);
+        // kubectl starts sooner when it collects less garbage.
+        let out = podman(&["exec", "--env=GOGC=400", &self.container(node), "sh", "-c", line]);
         (out.status.success(), stdout(&out) + &stderr(&out))
     }
 
