@@ -69,6 +69,12 @@ fn command_reference_is_up_to_date() {
     same(&book().join("reference/commands.md"), &page);
 }
 
+/// The name with which the description of a table begins, when `path` is another place of the same table.
+fn own_name<'a>(table: &'a Value, path: &str) -> Option<&'a str> {
+    let name = table["description"].as_str()?.strip_prefix("`[")?.split(']').next()?.trim_start_matches('[');
+    (name.rsplit('.').next() == path.rsplit('.').next()).then_some(name)
+}
+
 /// Writes one section for each type of table in the schema.
 struct Tables<'a> {
     root: &'a Value,
@@ -117,6 +123,7 @@ impl<'a> Tables<'a> {
         if let Some((_, heading)) = self.written.iter().find(|(other, _)| *other == table) {
             return heading.clone();
         }
+        let path = own_name(table, path).unwrap_or(path);
         self.written.push((table, path.into()));
         let mut text = table["description"].as_str().map(|text| format!("\n{}\n", line(text))).unwrap_or_default();
         text += "\n| Key | Type | Default | Meaning |\n|---|---|---|---|\n";
