@@ -16,7 +16,8 @@ answered=
 if [ -n "$stays" ]; then
     # Without a reset, a client of this host would wait for 45 s on its connection. Not every kernel can do this.
     ss -Kt src "[$address]" >/dev/null 2>&1
-    for id in $(tasks kube-vip); do ctr -n k8s.io tasks kill -s TERM "$id" 2>/dev/null; done
+    # After TERM, a holder that has not yet read the lease would release it, and could win it again at its start.
+    for id in $(tasks kube-vip); do ctr -n k8s.io tasks kill -s KILL "$id" 2>/dev/null; done
 elif [ -n "$node" ]; then
     [ -z "$(held)" ] || ! answers || answered=yes
     for name in keepalived kube-vip; do
