@@ -9,7 +9,7 @@ use crate::core::error::{Error, Result};
 use crate::inventory;
 
 /// The ids of the arguments that name what a command writes.
-const OUTPUTS: [&str; 8] = ["out", "anonymize", "html", "junit", "oscal", "metrics", "save_plan", "debug_log"];
+const OUTPUTS: [&str; 7] = ["out", "html", "junit", "oscal", "metrics", "save_plan", "debug_log"];
 /// These write a whole bundle, which may take the place of one that they have read. They check that themselves.
 const REWRITES: [&str; 5] = ["bundle delta", "bundle merge", "bundle pack", "bundle scan", "bundle unpack"];
 
@@ -37,6 +37,8 @@ impl Paths {
                 "inventory" => &mut all.inventories,
                 "lock" if command == "bundle lock" => &mut all.outputs,
                 "out" if REWRITES.contains(&command.as_str()) => continue,
+                // `support-bundle` extends this map, and refuses any other file with the exit code of invalid input.
+                "anonymize" => continue,
                 _ if OUTPUTS.contains(&id) => &mut all.outputs,
                 _ => &mut all.inputs,
             };
