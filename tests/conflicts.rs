@@ -73,3 +73,13 @@ fn components_get_the_settings_of_the_site() {
     }
     assert!(!values.contains("AutodetectionV6"));
 }
+
+#[test]
+fn own_address_detection_of_calico_replaces_the_default() {
+    let own = "values.installation.calicoNetwork.nodeAddressAutodetectionV4.interface = 'bond0'";
+    let charts = loaded(&format!("platform.cni = {{ name = 'calico', {own} }}")).inventory.charts;
+    let values: String = charts.iter().flat_map(|chart| chart.values_texts()).collect();
+
+    assert!(values.contains("bond0") && values.contains("VXLAN"), "{values}");
+    assert!(!values.contains("NodeInternalIP"), "{values}");
+}

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::alternatives::without_replaced;
 use super::declared::{NeededApi, SecretFiles};
 use super::pod_security::PodSecurity;
 use crate::core::image::full_name;
@@ -184,7 +185,8 @@ impl Chart {
         let text = |values: &BTreeMap<String, serde_json::Value>| {
             (!values.is_empty()).then(|| serde_json::to_string(values).unwrap_or_default())
         };
-        text(&self.defaults).into_iter().chain(self.file_texts.0.clone()).chain(text(&self.values)).collect()
+        let own: Vec<String> = self.file_texts.0.iter().cloned().chain(text(&self.values)).collect();
+        text(&without_replaced(&self.defaults, &own)).into_iter().chain(own).collect()
     }
 
     /// The name in messages of each of [`values_texts`](Self::values_texts).

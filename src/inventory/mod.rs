@@ -1,6 +1,7 @@
 //! The inventory: the desired cluster, read from TOML, validated, and resolved to the settings of each host.
 
 mod access;
+mod alternatives;
 mod backup;
 mod catalog;
 mod catalog_page;
