@@ -50,6 +50,11 @@ fn conflict_between_settings_is_a_warning() {
     for (first, second, warning) in [
         ("platform.cni = 'calico'", "kubeadm.skip_phases = ['addon/kube-proxy']", "cannot reach the API"),
         ("platform.cni = 'calico'", "kube_proxy.config.mode = 'nftables'", "Calico uses iptables"),
+        (
+            "registry = { mode = 'external', urls = ['https://r.test'], tokens = true, auth = { user = 'a', password_env = 'P' } }",
+            "platform.registry = 'spegel'",
+            "sends the login",
+        ),
         ("platform.policy.name = 'kyverno'", "platform.policy.version = '3.10.0'", "kyverno.io/v1"),
         (
             "security = { profile = 'hardened', encryption = 'e' }",

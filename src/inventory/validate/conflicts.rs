@@ -11,6 +11,7 @@ use crate::inventory::tree::{Finding, at};
 
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
     oidc_arguments(inventory, found);
+    tokens_with_mirror_of_nodes(inventory, found);
     for chart in platform_charts(inventory) {
         match chart.name.as_str() {
             // Files of values are not read yet, and may have the remedy.
@@ -31,6 +32,18 @@ fn oidc_arguments(inventory: &Inventory, found: &mut Vec<Finding>) {
             at(["apiserver", "extra_args", name]),
             "with this argument, the profile cannot limit anonymous requests",
             "move the settings of the identity provider to [security.oidc]",
+        ));
+    }
+}
+
+/// containerd answers the challenge of any mirror with the login that it has from the kubelet.
+fn tokens_with_mirror_of_nodes(inventory: &Inventory, found: &mut Vec<Finding>) {
+    let mirror = inventory.platform.entries().find(|entry| entry.mirror_port.is_some());
+    if let Some(mirror) = mirror.filter(|_| inventory.registry.tokens) {
+        found.push(Finding::warning(
+            at(["registry", "tokens"]),
+            format!("containerd sends the login of the registry to {} too, if that mirror requests one", mirror.name),
+            "use an account that can only pull, or remove the component",
         ));
     }
 }
