@@ -1,6 +1,5 @@
 //! The bundle of an operation.
 
-use std::collections::BTreeSet;
 use std::io::Read as _;
 
 use async_trait::async_trait;
@@ -9,6 +8,7 @@ use crate::bundle::{Bundle, BundleManifest, ByRelease, release_changes};
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::{Blob, Digest};
 use crate::inventory::Inventory;
+use crate::registry::Presence;
 
 /// What operations read from a bundle.
 #[async_trait(?Send)]
@@ -17,8 +17,8 @@ pub trait Content: Send + Sync {
     fn blob(&self, digest: &Digest) -> Result<Blob>;
     /// The content of a small blob, after its digest was checked.
     fn bytes(&self, digest: &Digest) -> Result<Vec<u8>>;
-    /// The names of its images that the external registry of the inventory lacks.
-    async fn missing_in_registry(&self, inv: &Inventory) -> Result<BTreeSet<String>>;
+    /// Whether the nodes can pull its images from the external registry of the inventory.
+    async fn missing_in_registry(&self, inv: &Inventory) -> Result<Presence>;
     /// What the upgrade of each installed release changes. Blocks.
     fn release_changes(&self, inv: &Inventory, installed: &ByRelease) -> Result<ByRelease>;
 }
@@ -42,7 +42,7 @@ impl Content for Bundle {
         Ok(bytes)
     }
 
-    async fn missing_in_registry(&self, inv: &Inventory) -> Result<BTreeSet<String>> {
+    async fn missing_in_registry(&self, inv: &Inventory) -> Result<Presence> {
         crate::registry::missing_images(inv, self.manifest()).await
     }
 

@@ -7,6 +7,7 @@ use crate::core::error::{Error, Result};
 use crate::core::refusal::listed;
 use crate::inventory::RegistryMode;
 use crate::plan::{Plan, pulled_images};
+use crate::registry::Presence;
 
 /// Warns of images that an external registry lacks. The warning is no part of the plan, so a push does not outdate that.
 ///
@@ -16,8 +17,8 @@ pub(super) async fn check_registry(site: &Site<'_>, bundle: &dyn Content, plan: 
     let Some(url) = inv.registry.urls.first().filter(|_| inv.registry.mode == RegistryMode::External) else {
         return Ok(());
     };
-    let missing = match bundle.missing_in_registry(inv).await {
-        Ok(missing) => missing,
+    let Presence { missing, need_tokens } = match bundle.missing_in_registry(inv).await {
+        Ok(presence) => presence,
         Err(error) => {
             site.env.warn(format!(
                 "failed to check from this machine that the registry has the images: {}",
@@ -26,6 +27,9 @@ pub(super) async fn check_registry(site: &Site<'_>, bundle: &dyn Content, plan: 
             return Ok(());
         }
     };
+    for url in need_tokens {
+        site.env.warn(format!("{url} accepts only tokens, and so refuses the nodes: set registry.tokens = true"));
+    }
     if missing.is_empty() {
         return Ok(());
     }

@@ -22,7 +22,7 @@ pub use activity::Pace;
 pub use catalog::{Catalog, Manifest, Repository};
 pub use fetch::{Fetch, Server};
 pub use names::{Place, image_path, place, repositories};
-pub use presence::missing_images;
+pub use presence::{Presence, missing_images};
 pub use push::{PushOptions, Pushed, push};
 pub use relay::Relay;
 pub use server::{ServeOptions, serve};

@@ -16,27 +16,43 @@ use crate::oci::push::{Carried, Remote};
 /// A plan must not wait long for a registry that only the nodes reach.
 const TIMEOUT: Duration = Duration::from_secs(15);
 
-/// The names of the bundle's images that none of `registry.urls` has.
+/// What would keep the nodes from pulling.
+#[derive(Debug, Default)]
+pub struct Presence {
+    /// The names of the bundle's images that none of `registry.urls` has.
+    pub missing: BTreeSet<String>,
+    /// The registries that accept only tokens, while the nodes have none.
+    pub need_tokens: Vec<String>,
+}
+
+impl Presence {
+    /// A node tries each registry.
+    fn or(self, other: Self) -> Self {
+        Self { missing: &self.missing & &other.missing, need_tokens: [self.need_tokens, other.need_tokens].concat() }
+    }
+}
+
+/// Requests the bundle's images from `registry.urls`.
 ///
 /// Errors: none of them answers.
-pub async fn missing_images(inv: &Inventory, bundle: &BundleManifest) -> Result<BTreeSet<String>> {
-    let mut missing: Result<BTreeSet<String>> = Err(Error::invalid("[registry] has no `urls`"));
+pub async fn missing_images(inv: &Inventory, bundle: &BundleManifest) -> Result<Presence> {
+    let mut presence: Result<Presence> = Err(Error::invalid("[registry] has no `urls`"));
     for url in &inv.registry.urls {
         let late = |_| Error::failed(format!("{url} did not answer within {} s", TIMEOUT.as_secs()));
-        let here = tokio::time::timeout(TIMEOUT, missing_at(inv, bundle, url)).await.map_err(late).and_then(|all| all);
-        missing = match (missing, here) {
-            (Ok(before), Ok(here)) => Ok(&before & &here),
+        let here = tokio::time::timeout(TIMEOUT, presence_at(inv, bundle, url)).await.map_err(late).and_then(|all| all);
+        presence = match (presence, here) {
+            (Ok(before), Ok(here)) => Ok(before.or(here)),
             (Ok(known), Err(_)) | (Err(_), Ok(known)) => Ok(known),
             (Err(_), Err(error)) => Err(error),
         };
-        if missing.as_ref().is_ok_and(BTreeSet::is_empty) {
+        if presence.as_ref().is_ok_and(|presence| presence.missing.is_empty()) {
             break;
         }
     }
-    missing
+    presence
 }
 
-async fn missing_at(inv: &Inventory, bundle: &BundleManifest, url: &str) -> Result<BTreeSet<String>> {
+async fn presence_at(inv: &Inventory, bundle: &BundleManifest, url: &str) -> Result<Presence> {
     let registry = &inv.registry;
     let host = url.split('/').nth(2).unwrap_or_default();
     let login = registry.auth.as_ref().map(|auth| {
@@ -58,14 +74,14 @@ async fn missing_at(inv: &Inventory, bundle: &BundleManifest, url: &str) -> Resu
         asked.push(lacks(remote, image.name.clone(), repository, reference));
     }
     let answers: Vec<Option<String>> = futures::stream::iter(asked).buffer_unordered(8).try_collect().await?;
+
+    let mut presence = Presence { missing: answers.into_iter().flatten().collect(), need_tokens: Vec::new() };
     if let Some(manifest) = sample.filter(|_| !registry.tokens)
         && remote.refuses_basic(&manifest).await
     {
-        return Err(Error::failed(format!(
-            "{url} accepts only tokens, and so refuses the nodes: set registry.tokens = true"
-        )));
+        presence.need_tokens.push(url.to_owned());
     }
-    Ok(answers.into_iter().flatten().collect())
+    Ok(presence)
 }
 
 async fn lacks(remote: &Remote, image: String, repository: String, reference: String) -> Result<Option<String>> {

@@ -58,7 +58,26 @@ async fn registry_that_refuses_artifacts_gets_all_images_by_the_option_of_the_hi
     let bundle = Bundle::open(&made.path()).unwrap();
     let (code, printed) = push(&made, &hosted.address, &[]);
     assert!(code == Some(1) && printed.contains("add --images-only"), "{printed}");
-    assert!(!missing_images(&inv, bundle.manifest()).await.unwrap().is_empty());
+    assert!(!missing_images(&inv, bundle.manifest()).await.unwrap().missing.is_empty());
     assert_eq!(push(&made, &hosted.address, &["--images-only"]).0, Some(0));
-    assert_eq!(missing_images(&inv, bundle.manifest()).await.unwrap(), [].into());
+    assert_eq!(missing_images(&inv, bundle.manifest()).await.unwrap().missing, [].into());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
+async fn registry_that_takes_only_tokens_is_named_beside_its_missing_images() {
+    let (made, dir) = (Made::new(), tempfile::tempdir().unwrap());
+    let registry = docker_registry(dir.path(), "", "");
+    let hosted = Faulty::start(&registry.address);
+    hosted.want_token("YTpi");
+
+    let password = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&password, "b").unwrap();
+    let url = format!("http://{}", hosted.address);
+    let auth = format!("{{ user = 'a', password_file = '{}' }}", password.path().display());
+    let inv = read(&format!("{INVENTORY}[registry]\nmode = 'external'\nurls = ['{url}']\nauth = {auth}\n"));
+
+    let presence = missing_images(&inv, Bundle::open(&made.path()).unwrap().manifest()).await.unwrap();
+    assert_eq!(presence.need_tokens, [url]);
+    assert!(!presence.missing.is_empty());
 }

@@ -20,6 +20,7 @@ use provision::ops::{
     self, Apply, Console, Content, Env, Given, Leave, Operation, Outcome, RemoveChart, Request, Reset,
 };
 use provision::plan::{Plan, Step, render};
+use provision::registry::Presence;
 use secrecy::SecretString;
 
 /// A command that changes a cluster, with its arguments.
@@ -68,9 +69,10 @@ impl Content for InMemory {
     }
 
     /// The registry `empty.example` has no images, and every other one has all.
-    async fn missing_in_registry(&self, inv: &Inventory) -> Result<std::collections::BTreeSet<String>> {
+    async fn missing_in_registry(&self, inv: &Inventory) -> Result<Presence> {
         let is_empty = inv.registry.urls.iter().any(|url| url.contains("empty.example"));
-        Ok(self.0.artifacts.iter().filter(|a| is_empty && a.name.contains(':')).map(|a| a.name.clone()).collect())
+        let images = self.0.artifacts.iter().filter(|a| is_empty && a.name.contains(':'));
+        Ok(Presence { missing: images.map(|a| a.name.clone()).collect(), ..Presence::default() })
     }
 
     fn release_changes(&self, _: &Inventory, installed: &ByRelease) -> Result<ByRelease> {
