@@ -17,6 +17,7 @@ mod page;
 pub mod pem;
 mod phase;
 mod private;
+pub(crate) mod programs;
 pub mod ranges;
 mod reading;
 pub mod refusal;

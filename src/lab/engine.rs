@@ -1,7 +1,8 @@
 //! The container engine of a lab, and where podman and Docker differ.
 
-use super::process::{is_installed, run};
+use super::process::run;
 use crate::core::error::Result;
+use crate::core::programs::is_installed;
 
 /// Docker mounts these files, and a host has ordinary ones. Its own name server would reach the internet.
 const OWN_FILES: &str = r#"for f in hosts hostname resolv.conf; do umount /etc/$f; done

@@ -2,10 +2,11 @@
 
 use super::engine::Engine;
 use super::part::run_local;
-use super::process::{is_installed, run};
+use super::process::run;
 use super::source::Source;
 use crate::core::Sink;
 use crate::core::error::{Error, Result};
+use crate::core::programs::is_installed;
 
 /// For a machine without Docker.
 const PODMAN: &[&str] = &["podman", "runc", "netavark", "aardvark-dns"];

@@ -35,8 +35,3 @@ pub(super) async fn run(argv: &[&str], stdin: &str, attempted: &str) -> Result<S
         &stderr,
     )))
 }
-
-/// Whether a program is in PATH.
-pub(super) fn is_installed(program: &str) -> bool {
-    std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()).any(|dir| dir.join(program).is_file())
-}

@@ -14,10 +14,6 @@ pub(super) struct Keyless {
     pub trusted_root: Vec<u8>,
 }
 
-pub(super) fn has_cosign() -> bool {
-    std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()).any(|dir| dir.join("cosign").is_file())
-}
-
 impl Keyless {
     /// Checks that a Sigstore bundle proves a signature of this signer for the digest. Blocks.
     ///

@@ -6,13 +6,13 @@ use serde_json::Value;
 
 use super::cosign::{CosignSignature, CosignWorth, MAX_SIGNATURE, cosign_signatures};
 use super::files::{minisign_holds, openpgp_holds};
-use super::keyless::has_cosign;
 use super::rules::{Key, Rules};
 use crate::bundle::manifest::{Artifact, ArtifactKind, BundleManifest, Verified};
 use crate::bundle::platform::of_arch;
 use crate::bundle::store::Bundle;
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
+use crate::core::programs::is_installed;
 use crate::inventory::Inventory;
 
 /// The largest manifest or index that is read, in bytes.
@@ -46,7 +46,9 @@ pub fn check_upstream(inv: &Inventory, bundle: &Bundle) -> Result<UpstreamChecks
     let (mut checks, mut problems) = (UpstreamChecks::default(), Vec::new());
     for artifact in &manifest.artifacts {
         let Some(key) = rules.of(artifact.kind, &artifact.name) else { continue };
-        if matches!((key, &artifact.verified), (Key::Keyless(_), Verified::UpstreamSignature { .. })) && !has_cosign() {
+        if matches!((key, &artifact.verified), (Key::Keyless(_), Verified::UpstreamSignature { .. }))
+            && !is_installed("cosign")
+        {
             checks.unchecked.push(format!("{} (cosign is not in PATH)", shown(artifact)));
             continue;
         }
