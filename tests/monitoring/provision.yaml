@@ -128,7 +128,7 @@ tests:
             exp_annotations:
               summary: etcd has no quorum
               description: No control plane can read from etcd. The API refuses all changes.
-              action: Start the hosts of the lost members again. If more than half of the members are lost for ever, run `provision etcd restore`.
+              action: Start the hosts of the lost members again. If more than half of the members are lost for ever, run `provision etcd recover`, or `provision etcd restore` when no member is left.
 
   - name: an upgrade stops after the first control plane
     interval: 5m

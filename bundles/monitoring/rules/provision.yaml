@@ -57,7 +57,7 @@ groups:
         annotations:
           summary: etcd has no quorum
           description: No control plane can read from etcd. The API refuses all changes.
-          action: Start the hosts of the lost members again. If more than half of the members are lost for ever, run `provision etcd restore`.
+          action: Start the hosts of the lost members again. If more than half of the members are lost for ever, run `provision etcd recover`, or `provision etcd restore` when no member is left.
       - alert: ProvisionEtcdOneFailureLeft
         expr: |-
           max by (cluster) (provision_etcd_voters_answering{host!=""}) <= max by (cluster) (provision_etcd_quorum{host!=""})
