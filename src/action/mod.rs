@@ -118,7 +118,7 @@ pub use units::Unit;
 pub(crate) use upgrade::kept_path;
 pub use upgrade::{KeepVersion, KubeadmUpgrade, UpgradeAddons, WaitNodeVersion};
 pub use virtual_address::ReleaseAddress;
-pub(crate) use virtual_address::handover::hand_over;
+pub(crate) use virtual_address::handover::{address_holders, hand_over};
 
 macro_rules! actions {
     ($($name:ident: $disruption:ident, $retry:ident;)*) => {

@@ -12,7 +12,7 @@ use super::{Cancel, Options, Runner, Summary, run};
 use crate::action::execute::Context;
 use crate::action::execute::turn::{wait_for_earlier_change, wait_for_other_members};
 use crate::action::relay::execute::Relays;
-use crate::action::{Action, Impact, Notes, hand_over};
+use crate::action::{Action, Notes, hand_over};
 use crate::core::error::{Error, Result};
 use crate::core::event::Event;
 use crate::core::{StepNote, Turns};
@@ -119,16 +119,14 @@ impl HostRunner {
 
     /// Waits until a step of a turn may disturb its host.
     async fn wait_for_turn(&self, step: &Step, notes: Notes<'_>) -> Result<()> {
-        let empties = matches!(step.action, Action::Cordon(_) | Action::Drain(_));
-        let turns = step.phase.turns();
-        if !matches!(turns, Turns::Checked | Turns::OwnChecks) || !empties && step.action.impact() < Impact::Host {
+        if !step.disturbs_in_turn() {
             return Ok(());
         }
         if !self.state().idle.contains(&step.host) {
             wait_for_earlier_change(&self.context, &step.host, notes).await?;
             self.state().idle.insert(step.host.clone());
         }
-        if turns == Turns::Checked {
+        if step.phase.turns() == Turns::Checked {
             wait_for_other_members(&self.context, &step.host, notes).await?;
         }
         hand_over(&self.context, &step.host, notes).await

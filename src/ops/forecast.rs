@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::survey::{Hosts, Probing};
 use crate::action::execute::api::Wait;
-use crate::action::{Action, test_pod_warning};
+use crate::action::{Action, address_holders, test_pod_warning};
 use crate::cluster::api::Api;
 use crate::cluster::facts::{Facts, observe};
 use crate::cluster::forecast::{Forecast, Rehearsal, Restarts, Scope, removed_apis, removed_apis_probe};
@@ -44,6 +44,7 @@ impl Forecaster<'_> {
         if let Some(api) = api.filter(|_| tests) {
             forecast.warnings.extend(test_pod_warning(api, self.inv).await);
         }
+        forecast.warnings.extend(api.and_then(|_| handover_warning(self.inv, steps)));
         Ok(Some(forecast).filter(|forecast| *forecast != Forecast::default()))
     }
 
@@ -85,6 +86,19 @@ impl Forecaster<'_> {
         forecast.warnings.extend(warnings);
         Ok(())
     }
+}
+
+/// The handover of kube-vip is no step, because the holder of the address changes between a plan and its run.
+fn handover_warning(inv: &Inventory, steps: &[&Step]) -> Option<String> {
+    let holders = address_holders(inv);
+    let mut disturbing =
+        steps.iter().filter(|step| step.disturbs_in_turn() || matches!(step.action, Action::ReleaseAddress(_)));
+
+    disturbing.any(|step| holders.contains(&step.host)).then(|| {
+        "the API pauses for some seconds when the turn comes to the control plane with the virtual address: provision \
+         writes another holder into the lease of kube-vip, and restarts the kube-vip of the previous one"
+            .to_owned()
+    })
 }
 
 fn unknown(cause: Error) -> Error {

@@ -6,9 +6,9 @@ use chrono::{DateTime, SecondsFormat, Utc};
 use serde::{Deserialize, Serialize};
 
 pub use super::step_id::StepId;
-use crate::action::{Action, Disruption, Gate, WaitGates};
+use crate::action::{Action, Disruption, Gate, Impact, WaitGates};
 use crate::cluster::forecast::Forecast;
-use crate::core::{Digest, Drift, PhaseId};
+use crate::core::{Digest, Drift, PhaseId, Turns};
 
 /// The version of the plan format that this program writes and reads.
 pub const PLAN_FORMAT: u32 = 2;
@@ -221,6 +221,13 @@ pub struct Step {
 }
 
 impl Step {
+    /// Whether the step empties or restarts its host in a phase whose hosts take turns.
+    pub(crate) fn disturbs_in_turn(&self) -> bool {
+        let empties = matches!(self.action, Action::Cordon(_) | Action::Drain(_));
+        matches!(self.phase.turns(), Turns::Checked | Turns::OwnChecks)
+            && (empties || self.action.impact() >= Impact::Host)
+    }
+
     /// A step that needs no other step.
     #[must_use]
     pub fn new(phase: PhaseId, host: &str, what: &str, action: Action, reason: &str) -> Self {

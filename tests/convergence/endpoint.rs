@@ -5,6 +5,8 @@ use provision::cluster::facts::{Severity, gather, preflight};
 use provision::fake::FakeCluster;
 use provision::inventory::Inventory;
 
+use super::forecast::forecast;
+use crate::support::operator::Command;
 use crate::support::world::{
     INVENTORY, apply_once, artifact, bundle, connect, fresh, plan, plan_ids, read, undisturbed,
 };
@@ -138,5 +140,17 @@ async fn other_comments_restart_nothing_and_a_setting_that_became_a_comment_is_r
     let ids = plan_ids(&fake, &inv, &bundle).await.unwrap();
     for id in ["endpoint/cp1/haproxy", "settings-worker/w1/containerd", "settings-worker/w1/kubelet-service"] {
         assert!(ids.iter().any(|planned| planned == id), "{id}: {ids:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn plan_names_the_handover_of_kube_vip_only_for_a_control_plane() {
+    let (inv, bundle) = with_address("kube-vip", "");
+    let fake = installed(&inv, &bundle).await;
+    fake.world().pods.insert("web-1".into(), "w1".into());
+
+    for (host, hands_over) in [("cp2", true), ("w1", false)] {
+        let warnings = forecast(&fake, &inv, &Command::Reboot(host)).await.warnings;
+        assert_eq!(warnings.concat().contains("lease of kube-vip"), hands_over, "{host}: {warnings:?}");
     }
 }

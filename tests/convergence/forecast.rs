@@ -30,7 +30,7 @@ pub fn set_spec(world: &mut World, spec: Value) {
 }
 
 /// The forecast that a dry run shows, also when it is refused.
-async fn forecast(fake: &FakeCluster, inv: &Inventory, command: &Command) -> Forecast {
+pub async fn forecast(fake: &FakeCluster, inv: &Inventory, command: &Command) -> Forecast {
     let (operator, dry_run) = (Operator::default(), Request { dry_run: true, ..Request::default() });
     let result = operator.request(fake, inv, command, &dry_run).await;
 

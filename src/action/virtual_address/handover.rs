@@ -16,7 +16,7 @@ use crate::cluster::state::static_pods::{static_pods_probes, unsettled};
 use crate::core::StepNote;
 use crate::core::error::{Error, Kind, Result};
 use crate::host::Script;
-use crate::inventory::EndpointMode;
+use crate::inventory::{EndpointMode, Inventory};
 
 const LEASE: &str = "plndr-cp-lock";
 /// A kube-vip reads the lease at least every 4.4 s, and the holder gives the address up after 10 s without a renewal.
@@ -36,14 +36,20 @@ struct Term {
     renew_time: Option<String>,
 }
 
+/// The control planes that hand the address over to each other.
+pub(crate) fn address_holders(inv: &Inventory) -> Vec<String> {
+    if inv.endpoint.mode != EndpointMode::KubeVip {
+        return Vec::new();
+    }
+    let planes: Vec<String> = inv.control_planes().into_iter().map(|node| node.name).collect();
+    if planes.len() < 2 { Vec::new() } else { planes }
+}
+
 /// Moves the address if this host has it. A handover that fails is a warning: the change may be the repair of the API,
 /// and the address still moves when the lease expires.
 pub(crate) async fn hand_over(ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
-    if ctx.inventory.endpoint.mode != EndpointMode::KubeVip {
-        return Ok(());
-    }
-    let planes: Vec<String> = ctx.inventory.control_planes().into_iter().map(|node| node.name).collect();
-    if planes.len() < 2 || !planes.iter().any(|name| name == host) {
+    let planes = address_holders(&ctx.inventory);
+    if !planes.iter().any(|name| name == host) {
         return Ok(());
     }
 
