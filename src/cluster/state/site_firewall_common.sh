@@ -6,12 +6,34 @@ added=/etc/provision/firewall-added
 rules_of() {
     if [ "$1" = ufw ]; then
         said=$(ufw show added) && printf '%s\n' "$said" | sed -n "s/ comment '.*//; s/^ufw //p"
-    else
+    elif ! rules_from_bus "${2:-}" 2>/dev/null; then
         sources=$(firewall-cmd ${2:+"$2"} --zone=trusted --list-sources) &&
             ports=$(firewall-cmd ${2:+"$2"} --list-ports) || return 1
         for word in $sources; do echo "source=$word"; done
         for word in $ports; do echo "port=$word"; done
     fi
+}
+# Prints the rules of firewalld from its interface on D-Bus: see firewalld.dbus(5). Each start of firewall-cmd costs half a
+# second. $1 is "--permanent" or empty.
+rules_from_bus() {
+    if [ -z "$1" ]; then
+        sources=$(on_bus '' .zone getSources s trusted) && ports=$(on_bus '' .zone getPorts s '') || return 1
+    else
+        default=$(on_bus '' '' getDefaultZone) && default=${default#*\"} &&
+            sources=$(of_stored_zone trusted getSources) && ports=$(of_stored_zone "${default%\"}" getPorts) || return 1
+    fi
+    # The values are in quotes, and each port is followed by its protocol.
+    printf '%s\n' "$sources" | awk -F'"' '{ for (i = 2; i < NF; i += 2) print "source=" $i }'
+    printf '%s\n' "$ports" | awk -F'"' '{ for (i = 2; i < NF; i += 4) print "port=" $i "/" $(i + 2) }'
+}
+on_bus() { # OBJECT INTERFACE METHOD [SIGNATURE ARGUMENT]
+    object=/org/fedoraproject/FirewallD1$1 interface=org.fedoraproject.FirewallD1$2
+    shift 2
+    busctl --auto-start=no --timeout=10 call org.fedoraproject.FirewallD1 "$object" "$interface" "$@"
+}
+of_stored_zone() { # ZONE METHOD
+    stored=$(on_bus /config .config getZoneByName s "$1") && stored=${stored#*/FirewallD1} &&
+        on_bus "${stored%\"}" .config.zone "$2"
 }
 # $1 the firewall, $2 "add" or "remove", $3 rules, one on each line.
 # shellcheck disable=SC2086 # A rule of ufw is several words.
