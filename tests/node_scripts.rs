@@ -1,6 +1,7 @@
 //! Scripts for nodes that need a kernel, run with the real programs in a network namespace.
 
 mod answers;
+mod api_request;
 mod containerd;
 mod encryption;
 mod endpoint;

@@ -240,16 +240,16 @@ scripts! {
         "cluster/adoption/node.sh",
         "cluster/adoption/files.sh",
         "cluster/adoption/etcd.sh";
-    Api "api": "cluster/api/get.sh";
+    Api "api": "cluster/api/request.sh", "cluster/api/get.sh";
     Audit "audit": "cluster/state/api_flags.sh", "cluster/state/audit.sh";
     Bounded "bounded": "cluster/state/etcd_access.sh", "ops/support/bounded.sh";
     Certs "certs": "cluster/state/kubeconfigs.sh", "cluster/state/certs.sh";
     Checked "checked": "cluster/state/checked.sh";
     ClusterSettings "cluster-settings": "cluster/state/cluster_settings.sh";
-    ClusterStatus "cluster-status": "cluster/state/etcd_access.sh", "cluster/state/status.sh";
-    Configz "configz": "cluster/state/configz.sh";
+    ClusterStatus "cluster-status": "cluster/api/request.sh", "cluster/state/etcd_access.sh", "cluster/state/status.sh";
+    Configz "configz": "cluster/api/request.sh", "cluster/state/configz.sh";
     Containers "containers": "action/power/select.sh", "action/power/containers.sh";
-    ControlPlane "control-plane": "cluster/state/control_plane.sh";
+    ControlPlane "control-plane": "cluster/api/request.sh", "cluster/state/control_plane.sh";
     Corefile "corefile": "cluster/state/dns/corefile.sh";
     Dns "dns": "cluster/state/dns.sh";
     DryRun "dry-run": "cluster/forecast/dry_run.sh";
@@ -265,15 +265,15 @@ scripts! {
     Identity "identity": "cluster/state/identity.sh";
     KubeadmAddons "kubeadm-addons": "cluster/state/kubeadm_addons.sh";
     KubeadmStatus "kubeadm-status": "cluster/state/kubeadm_status.sh";
-    Kubelet "kubelet": "cluster/state/kubelet.sh";
-    LeaseObject "lease-object": "cluster/state/lease_object.sh";
+    Kubelet "kubelet": "cluster/api/request.sh", "cluster/state/kubelet.sh";
+    LeaseObject "lease-object": "cluster/api/request.sh", "cluster/state/lease_object.sh";
     Manifest "manifest": "cluster/state/manifest.sh";
     ManifestObjects "manifest-objects": "cluster/state/manifest_objects.sh";
     Module "module": "cluster/state/module_state.sh", "cluster/state/module.sh";
     NetworkPrograms "network-programs": "cluster/state/network_programs.sh";
     NodeKeys "node-keys": "cluster/state/node_keys.sh";
-    NodeState "node-state": "cluster/state/unit_states.sh", "cluster/state/node_state.sh";
-    Nodes "nodes": "cluster/state/nodes.sh";
+    NodeState "node-state": "cluster/api/request.sh", "cluster/state/unit_states.sh", "cluster/state/node_state.sh";
+    Nodes "nodes": "cluster/api/request.sh", "cluster/state/nodes.sh";
     OldPods "old-pods": "cluster/state/daemon_pods.sh", "cluster/state/old_pods.sh";
     PackagesDeb "packages-deb": "cluster/state/packages_deb.sh";
     PackagesRpm "packages-rpm": "cluster/state/packages_rpm.sh";
@@ -299,7 +299,7 @@ scripts! {
     SiteFirewall "site-firewall": "cluster/state/site_firewall_common.sh", "cluster/state/site_firewall.sh";
     Snapshot "snapshot": "cluster/state/snapshot.sh";
     Starts "starts": "cluster/state/starts.sh";
-    StaticPods "static-pods": "cluster/state/static_pods.sh";
+    StaticPods "static-pods": "cluster/api/request.sh", "cluster/state/static_pods.sh";
     Stored "stored": "cluster/state/stored.sh";
     Survivor "survivor":
         "cluster/state/etcd_access.sh",

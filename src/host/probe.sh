@@ -9,6 +9,8 @@ t=$(mktemp -d -p /run 2>/dev/null || mktemp -d) || exit 1
 trap 'rm -rf "$t"' EXIT
 # The query of the nodes creates this file when it fails. Each later query of the API would wait as long, and fail too.
 export API_FAILED="$t/api-failed"
+# A response of the API stays in this file until it is complete.
+export API_ANSWER="$t/api-answer"
 # Only %y and %z have fractions of a second in all of GNU, uutils and BusyBox.
 fields='%a %u %g %s %Y %y %d-%i %Z %z'
 # stats PATH...: reads the metadata with one process, in the order in which `meta` gets these paths.

@@ -24,7 +24,6 @@ const ALLOWED: &[(&str, usize)] = &[
     ("cluster/state/kubeadm_status.sh", 1),
     ("cluster/state/manifest.sh", 1),
     ("cluster/state/manifest_objects.sh", 2),
-    ("cluster/state/node_state.sh", 1),
     ("cluster/state/serving.sh", 1),
     ("cluster/state/upgrade.sh", 1),
     ("cluster/state/workloads.sh", 2),

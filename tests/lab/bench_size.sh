@@ -9,9 +9,9 @@ cd "$(dirname "$0")/../.."
 name=bench-size
 . tests/lab/bench_common.sh
 
-# The most resident memory that one kubectl on this machine had, in MiB, until $work/ended exists.
+# The most resident memory that one kubectl or openssl on this machine had, in MiB, until $work/ended exists.
 peak() {
-    until [ -e "$work/ended" ]; do ps -C kubectl -o rss= || true; sleep 0.3; done |
+    until [ -e "$work/ended" ]; do ps -C kubectl,openssl -o rss= || true; sleep 0.3; done |
         awk '$1 > most { most = $1 } END { printf "%d", most / 1024 }'
 }
 row() { # WHAT RUNS COMMAND...: prints the median time

@@ -1,3 +1,3 @@
-# Prints the answer of the API for the path $1. With --raw, kubectl needs no discovery and holds no object in its memory.
+# Prints the answer of the API for the path $1.
 export PATH=$PATH:/usr/local/bin
-kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=20s get --raw "$1"
+api_get /etc/kubernetes/admin.conf 20 "$1"

@@ -1,6 +1,6 @@
 //! Typed requests to the API of Kubernetes.
 //!
-//! A request is a `kubectl --raw` on a control plane, so the credentials stay there. Reads are probes. Writes are commands,
+//! A control plane sends each request (`request.sh`), so the credentials stay there. Reads are probes. Writes are commands,
 //! which pass the lease and the journal: see `action::execute::api`.
 
 mod client;

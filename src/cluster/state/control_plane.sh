@@ -5,7 +5,7 @@ case $1 in *:*) a="[$1]" ;; *) a=$1 ;; esac
 ask() {
     if out=$("$@" 2>&1); then echo ok; else printf '%s\n' "$out" | head -n 1; fi
 }
-echo "kube-apiserver=$(ask kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=8s --server "https://$a:6443" get --raw /readyz)"
+echo "kube-apiserver=$(ask api_get /etc/kubernetes/admin.conf 8 /readyz "https://$a:6443")"
 # openssl starts in a tenth of the time of kubectl, which runs only to report a fault, and on a host without openssl.
 is_healthy() { # PORT
     answer=$(printf 'GET /healthz HTTP/1.0\r\n\r\n' | timeout 3 openssl s_client -quiet -no-CAfile -connect "127.0.0.1:$1" 2>/dev/null)

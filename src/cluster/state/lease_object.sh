@@ -2,5 +2,5 @@
 # Exit status 3: the host is not a control plane yet.
 [ -s /etc/kubernetes/admin.conf ] || exit 3
 date +%s
-kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=5s get --raw \
+api_get /etc/kubernetes/admin.conf 5 \
     '/apis/coordination.k8s.io/v1/namespaces/kube-system/leases?fieldSelector=metadata.name%3Dprovision'

@@ -29,10 +29,10 @@ fi
 certificate=/var/lib/kubelet/pki/kubelet-client-current.pem
 if [ ! -s $certificate ] && grep -qs "client-certificate: *$certificate" /etc/kubernetes/kubelet.conf; then echo lost_certificate=yes; fi
 if [ -n "$1" ] && [ -s /etc/kubernetes/kubelet.conf ] && command -v kubectl >/dev/null; then
-    # kubectl repeats its discovery when the API hangs, so the limit is that of three requests.
-    if out=$(timeout 25 kubectl --kubeconfig /etc/kubernetes/kubelet.conf --request-timeout=8s get node "$1" -o 'jsonpath={.metadata.labels}' 2>&1); then
+    if out=$(api_get /etc/kubernetes/kubelet.conf 20 "/api/v1/nodes/$1" 2>&1); then
         echo node=yes
-        case $out in *node-role.kubernetes.io/control-plane* | *node-role.kubernetes.io/master*) echo role=control-plane ;; esac
+        # A label is a key in the JSON, and a taint is a value.
+        case $out in *'"node-role.kubernetes.io/control-plane":'* | *'"node-role.kubernetes.io/master":'*) echo role=control-plane ;; esac
     else
         case $out in *NotFound* | *"not found"*) echo node=no ;; *) echo node=unknown ;; esac
     fi
