@@ -276,22 +276,26 @@ pub fn lost_and_restored(lab: &Lab, keys: &Keys, backup: &str) {
     lab.must("cp1", "systemctl is-active provision-etcd-snapshot.timer");
 }
 
+/// For each path, when its certificates expire on the hosts.
+fn expiries(lab: &Lab, paths: [&str; 3]) -> [Vec<String>; 3] {
+    let out = lab.provision(&["certs", "check", "--format", "json", "-i", &lab.inventory()]);
+    let report: serde_json::Value = serde_json::from_str(&stdout(&out)).unwrap();
+
+    paths.map(|path| {
+        let certificates = report["certificates"].as_array().unwrap().iter().filter(|c| c["path"] == path);
+        certificates.map(|c| c["not_after"].as_str().unwrap().to_owned()).collect()
+    })
+}
+
 /// Every control plane has new certificates of kubeadm and uses them. A client that wrote and watched all the time lost
 /// nothing.
 pub fn certificates_are_renewed(lab: &Lab) {
     println!("-- certs renew");
     let inventory = lab.inventory();
     let inventory = inventory.as_str();
-    let until = |path: &str| {
-        let out = lab.provision(&["certs", "check", "--format", "json", "-i", inventory]);
-        let report: serde_json::Value = serde_json::from_str(&stdout(&out)).unwrap();
-        let found = report["certificates"].as_array().unwrap();
-        let of = |c: &&serde_json::Value| c["path"].as_str().unwrap() == path;
-        found.iter().filter(of).map(|c| c["not_after"].as_str().unwrap().to_owned()).collect::<Vec<_>>()
-    };
     let paths =
         ["/etc/kubernetes/pki/apiserver.crt", "/etc/kubernetes/pki/etcd/peer.crt", "/etc/kubernetes/scheduler.conf"];
-    let before = paths.map(until);
+    let before = expiries(lab, paths);
     // Components that read their certificates again are not restarted.
     let servers = |node: &str| {
         let running = "for c in etcd kube-apiserver; do ctr -n k8s.io containers ls -q \"labels.\\\"io.kubernetes.container.name\\\"==$c\"; done";
@@ -306,8 +310,7 @@ pub fn certificates_are_renewed(lab: &Lab) {
     lab.done(&renew);
     watch.end();
     assert_eq!(["cp1", "cp2", "cp3"].map(servers), ran, "etcd or an API server was restarted");
-    for (path, old) in paths.iter().zip(before) {
-        let new = until(path);
+    for ((path, old), new) in paths.iter().zip(before).zip(expiries(lab, paths)) {
         assert_eq!(new.len(), 3, "{path}");
         assert!(new.iter().all(|n| old.iter().all(|o| n > o)), "{path}: {old:?} {new:?}");
     }
