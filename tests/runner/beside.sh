@@ -3,7 +3,8 @@
 # There they get the processor time that the real cluster leaves. Their clock is simulated, so they can wait for it.
 
 moved=()
-[ -z "${PROVISION_TEST_BESIDE:-}" ] || [[ -n $mode && $mode != --cluster ]] || moved=(convergence:: invariants::)
+[ -z "${PROVISION_TEST_BESIDE:-}" ] || [[ -n $mode && $mode != --cluster ]] ||
+    moved=(convergence:: invariants:: restore_is_completed_after_any_fault hidden_character_in_any_string)
 
 # The kernel divides the processors among cgroups and sessions first, so the priority of a process alone does not spare
 # a lab. Only a cgroup with `cpu.idle` gives its processor up at once when a process of a node wakes. With cgroup v2, our
@@ -19,7 +20,7 @@ create_idle_group() {
 
 remove_idle_group() {
     local job
-    for job in $beside; do wait "$job" || true; done
+    for job in $beside $checking; do wait "$job" || true; done
     rmdir "$idle_group" || true
 }
 

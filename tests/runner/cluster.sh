@@ -63,16 +63,16 @@ install_packages() {
 
 # Runs the checks and tests that need root or packages, but no lab.
 with_packages() {
-    part "shellcheck, licences, manual, and the tests with root or packages"
+    part "tests with root or packages"
     # The image of the nodes is built once for all labs. That mostly waits for downloads.
     lab_parts >"$work/parts" 2>&1 </dev/null &
     background=$!
-    # The tests of SSH mostly wait for hosts that do not answer, so many of them run at once, and beside the checks.
-    tests/runner/checks.sh "$program" >"$work/checks" 2>&1 </dev/null &
+    # The checks have no time limits, so they can use what the tests and the cluster leave.
+    exec_idly tests/runner/checks.sh "$program" >"$work/checks" 2>&1 </dev/null &
     checking=$!
+    # The tests of SSH mostly wait for hosts that do not answer, so many of them run at once.
     "$suite" --ignored --test-threads 8 ssh:: </dev/null || broken=1
     "$suite" --ignored --test-threads $(($(nproc) * 2)) --skip=ssh:: --skip=lab:: --skip=::scale::benchmark "${need_input[@]/#/--skip=}" </dev/null || broken=1
-    end_checks
     closing+="Not run, because they need published charts or a mirror of Debian: ${need_input[*]}"$'\n'
     cargo test --locked --no-fail-fast --lib --test fuzz_bounded -- --ignored || broken=1
     wait "$background" || { cat "$work/parts"; echo "the lab's parts could not be made" >&2; exit 1; }
@@ -80,6 +80,7 @@ with_packages() {
 }
 
 end_checks() {
+    part "the rest of shellcheck, licences and manual"
     wait "$checking" || broken=1
     checking=''
     cat "$work/checks"
