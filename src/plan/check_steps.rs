@@ -50,17 +50,15 @@ fn components(inv: &Inventory) -> impl Iterator<Item = (CatalogEntry, Action, St
     })
 }
 
-/// Adds the checks of `apply`, one after the other and after the steps of `api_host`: all test pods have one namespace.
-pub(super) fn with_checks(inv: &Inventory, api_host: &str, mut before: Vec<Desired>) -> Vec<Desired> {
-    let after: Vec<StepId> = before.iter().filter(|d| d.host == api_host).map(|d| d.id.clone()).collect();
+/// The checks of `apply`, one after the other and after `after`: all test pods have one namespace.
+pub(super) fn component_checks(inv: &Inventory, api_host: &str, after: &[StepId]) -> Vec<Desired> {
     let mut steps = HostSteps::new(api_host);
     for (entry, action, why) in components(inv) {
         steps.add(PhaseId::Verify, &format!("check-{}", entry.name), action, why);
         steps.when(When::DriftOrWith(component_steps(&entry, api_host)));
-        steps.first_after(&after);
+        steps.first_after(after);
     }
-    before.extend(steps.into_steps());
-    before
+    steps.into_steps()
 }
 
 /// All checks of `provision verify`, by name. None depends on another.
