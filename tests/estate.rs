@@ -40,7 +40,7 @@ fn estate_has_three_clusters_and_200_hosts_in_fewer_than_100_lines() {
     assert_eq!(all.each_ref().map(|inv| inv.hosts.len()), [8, 25, 200]);
     assert_eq!(all.each_ref().map(|inv| inv.time_servers(Some("gpu")).len()), [1, 1, 2]);
     let [.., production] = all;
-    assert_eq!(production.skipped.keys().collect::<Vec<_>>(), ["w017"]);
+    assert_eq!(production.selection.skipped().keys().collect::<Vec<_>>(), ["w017"]);
     let last = production.nodes().pop().unwrap();
     assert_eq!((&*last.name, &*last.address.to_string(), last.taints.len()), ("gpu17", "203.0.113.227", 1));
 }
@@ -124,7 +124,7 @@ fn limit_that_selects_nothing_or_splits_the_control_plane_is_refused() {
     let inv = load(&estate("production.toml")).unwrap().inventory;
     let limit = |words: &str| {
         let mut inv = inv.clone();
-        inv.limit(&[words.to_owned()]).map(|()| inv.limited.unwrap().len()).map_err(|e| e.kind())
+        inv.limit(&[words.to_owned()]).map(|()| inv.selection.limit().unwrap().len()).map_err(|e| e.kind())
     };
     assert_eq!([limit("gpu"), limit("w[001-003,007],gpu01"), limit("control-plane,w001")], [Ok(17), Ok(5), Ok(4)]);
     assert_eq!([limit("w181"), limit(""), limit("cp1,gpu")], [Kind::Invalid, Kind::Invalid, Kind::Refused].map(Err));

@@ -83,5 +83,5 @@ pub(crate) fn rollout(namespace: &str, name: &str, skipped: &str, timeout_s: u64
 
 /// The names of the skipped hosts, as a script reads them.
 pub(crate) fn skipped(ctx: &Context) -> String {
-    ctx.inventory.skipped.keys().map(String::as_str).collect::<Vec<_>>().join(" ")
+    ctx.inventory.selection.skipped().keys().map(String::as_str).collect::<Vec<_>>().join(" ")
 }

@@ -105,7 +105,7 @@ pub fn assess(catalogue: &Catalogue, inv: &Inventory, api_host: &str, answers: &
         cluster: inv.cluster.name.clone(),
         kubernetes: inv.cluster.version.clone(),
         findings: findings.collect(),
-        skipped: inv.skipped.clone(),
+        skipped: inv.selection.skipped().clone(),
         topics: catalogue.topics.clone(),
     }
 }

@@ -49,7 +49,7 @@ pub(super) async fn preflight(inputs: &Inputs, global: &Global) -> Result<ExitCo
     }
     if global.format == Format::Json {
         let report = serde_json::json!({ "checks": CHECKS, "findings": findings, "facts": facts_json(&facts), "capacity": fit,
-                "skipped": inv.skipped });
+                "skipped": inv.selection.skipped() });
         println!("{report:#}");
     } else {
         for f in by_cause(&findings) {

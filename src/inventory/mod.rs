@@ -57,6 +57,7 @@ mod sample;
 mod schema;
 mod secret_files;
 mod security;
+mod selection;
 mod site;
 mod site_settings;
 mod skipped;
@@ -116,6 +117,7 @@ pub use schema::schema;
 pub use security::{
     KubeletCertificates, Profile, STRONG_CIPHERS, Security, Selinux, SelinuxMode, Waiver, WeakArguments,
 };
+pub use selection::HostSelection;
 pub use site::{Hook, HookTime, Patch, PatchTarget, SiteFile, SiteRegistry};
 pub use site_settings::selects;
 pub use skipped::{OUTSIDE_LIMIT, UNREACHABLE, skipped_lines};

@@ -29,6 +29,7 @@ use super::packages::Packages;
 use super::platform::Platform;
 use super::registry::Registry;
 use super::security::Security;
+use super::selection::HostSelection;
 use super::site::{Hook, SiteFile, SiteRegistry};
 use super::sources::Sources;
 use super::ssh_config::SshFound;
@@ -167,18 +168,14 @@ pub struct Inventory {
     #[serde(skip)]
     #[schemars(skip)]
     pub site_texts: BTreeMap<PathBuf, SecretText>,
-    /// The workers that the operation leaves alone, each with the reason: see [`Self::skip`].
+    /// The hosts that this run selects and skips: see [`Self::limit`] and [`Self::skip`].
     #[serde(skip)]
     #[schemars(skip)]
-    pub skipped: BTreeMap<String, String>,
+    pub selection: HostSelection,
     /// The settings at the versions of `upgrade.through`: see [`Self::chain`].
     #[serde(skip)]
     #[schemars(skip)]
     pub(super) steps: Vec<Inventory>,
-    /// The hosts that `--limit` selects.
-    #[serde(skip)]
-    #[schemars(skip)]
-    pub limited: Option<std::collections::BTreeSet<String>>,
     /// The first name of a host that this machine does not resolve. Addresses are then placeholders.
     #[serde(skip)]
     #[schemars(skip)]

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::host::Host;
 use super::model::Inventory;
 use super::redact::shown;
+use super::selection::HostSelection;
 use crate::core::error::{Error, Result};
 use crate::core::ranges::{compress, expand};
 
@@ -24,7 +25,7 @@ impl Inventory {
     pub fn skip<'a>(&mut self, names: impl IntoIterator<Item = &'a String>, why: &str) {
         for name in names {
             if self.may_skip(name) {
-                self.skipped.entry(name.clone()).or_insert_with(|| why.to_owned());
+                self.selection.skip(name, why);
             }
         }
     }
@@ -32,18 +33,18 @@ impl Inventory {
     /// Whether the operation leaves this host alone.
     #[must_use]
     pub fn skips(&self, name: &str) -> bool {
-        self.skipped.contains_key(name)
+        self.selection.skipped().contains_key(name)
     }
 
     /// Whether `--limit` does not select this host.
     #[must_use]
     pub fn is_outside(&self, name: &str) -> bool {
-        self.limited.as_ref().is_some_and(|chosen| !chosen.contains(name))
+        self.selection.limit().is_some_and(|chosen| !chosen.contains(name))
     }
 
     pub(super) fn skip_maintenance(&mut self) {
         let reason = |host: &Host| Some((host.name.clone(), format!("maintenance: {}", host.maintenance.as_ref()?)));
-        self.skipped = self.hosts.iter().filter_map(reason).collect();
+        self.selection = HostSelection::skipping(self.hosts.iter().filter_map(reason).collect());
     }
 
     /// The hosts that these words select. Each word is a list, separated by commas, of names of hosts, ranges of them,
@@ -96,7 +97,7 @@ impl Inventory {
             let others: Vec<&String> = outside.iter().filter(|name| !self.registry.is_served_by(name)).collect();
             self.skip(others, OUTSIDE_LIMIT);
         }
-        self.limited = Some(chosen);
+        self.selection.limit_to(chosen);
         Ok(())
     }
 }

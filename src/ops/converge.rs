@@ -26,7 +26,7 @@ impl Run<'_> {
     /// Skips these workers from now on.
     pub(super) fn skip(&self, inv: &mut Inventory, names: &[String], why: &str) {
         inv.skip(names, why);
-        self.recorder.skips(&inv.skipped);
+        self.recorder.skips(inv.selection.skipped());
         if !names.is_empty() {
             self.site.env.warn(format!("continuing without {} ({why})", compress(names.iter().map(String::as_str))));
         }

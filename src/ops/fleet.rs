@@ -66,7 +66,7 @@ impl Env {
 
 /// Errors (`Refused`): with the hosts of these errors, more workers do not answer than the inventory allows.
 pub(super) fn within_share(inv: &Inventory, errors: &[Error], need: Need) -> Result<()> {
-    let before = inv.skipped.iter().filter(|(_, why)| *why == UNREACHABLE).map(|(name, _)| name.as_str());
+    let before = inv.selection.skipped().iter().filter(|(_, why)| *why == UNREACHABLE).map(|(name, _)| name.as_str());
     let names: Vec<&str> = before.chain(errors.iter().filter_map(Error::host)).collect();
     let workers = inv.hosts.iter().filter(|host| host.role.is_worker()).count();
     let (count, most) = (names.len(), inv.preflight.max_unreachable.of(workers));

@@ -63,7 +63,7 @@ impl Leave {
     /// The inventory without the nodes that leave, and with the hosts that `inv` skips.
     fn rest(&self, inv: &Inventory) -> Inventory {
         let mut rest = self.rest.clone();
-        rest.skipped.clone_from(&inv.skipped);
+        rest.selection.copy_skipped(&inv.selection);
         rest
     }
 

@@ -148,7 +148,7 @@ impl Operation for Reboot {
         refuse_earlier_change(site, names.iter()).await?;
         let Interrupted { begun, rebooted } = &self.interrupted(site, &names).await?;
         let mut own = inv.clone();
-        own.limited = Some(self.names.clone());
+        own.selection.limit_to(self.names.clone());
         let inv = &own;
         let (mark, timeout_s) = (&self.mark(), self.timeout_s);
         let steps = reboot_steps(&Reboots { inv, facts, nodes, api_host, mark, begun, rebooted, timeout_s });

@@ -154,7 +154,7 @@ impl Operation for Reset {
 
 /// Refuses a command that names a host which it must not contact.
 pub(super) fn refuse_skipped<'a>(inv: &Inventory, names: impl IntoIterator<Item = &'a String>) -> Result<()> {
-    names.into_iter().find_map(|name| inv.skipped.get_key_value(name)).map_or(Ok(()), |(name, why)| {
+    names.into_iter().find_map(|name| inv.selection.skipped().get_key_value(name)).map_or(Ok(()), |(name, why)| {
         let hint = "remove `maintenance` from the host in the inventory, and run the command when the host answers";
         Err(Error::refused(format!("the host is skipped ({why}); nothing was changed")).on(name).hint(hint))
     })

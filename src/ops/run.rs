@@ -210,8 +210,10 @@ fn with_frame(mut plan: Plan, mut frame: Plan, inv: &Inventory, operation: &impl
     frame.inputs.hosts = std::mem::take(&mut plan.inputs.hosts);
 
     let outside = inv.hosts.iter().filter(|h| inv.is_outside(&h.name)).map(|h| (h.name.clone(), OUTSIDE_LIMIT.into()));
-    let skipped =
-        outside.chain(inv.skipped.clone()).filter(|(name, _)| operation.need(name) != Need::Untouched).collect();
+    let skipped = outside
+        .chain(inv.selection.skipped().clone())
+        .filter(|(name, _)| operation.need(name) != Need::Untouched)
+        .collect();
 
     Plan { subject: frame.subject, inputs: frame.inputs, change: frame.change, skipped, ..plan }
 }
@@ -219,7 +221,7 @@ fn with_frame(mut plan: Plan, mut frame: Plan, inv: &Inventory, operation: &impl
 /// The hosts whose absence does not make a saved plan stale, and the warnings about them.
 fn tolerated_loss(site: &Site<'_>, operation: &impl Operation, plan: &Plan) -> Loss {
     let Site { env, inv, facts, .. } = *site;
-    let tolerated = inv.skipped.keys().filter(|name| env.tolerates(operation.need(name))).cloned();
+    let tolerated = inv.selection.skipped().keys().filter(|name| env.tolerates(operation.need(name))).cloned();
     let warnings = match &facts.nodes {
         Reading::Known(nodes) => absence_warnings(inv, nodes, &plan.steps),
         // The plan has no such warning either, so the comparison excuses none.

@@ -44,7 +44,7 @@ pub(super) fn hold(input: &Input<'_>, api_host: &str, upgrades: &[StepId], steps
 /// Whether a skipped node is down. A host that has just stopped does not answer, but is Ready for another minute, and
 /// for longer when the controller manager restarts.
 pub(super) fn is_down(inv: &Inventory, object: &NodeObject) -> bool {
-    !object.ready || inv.skipped.get(&object.name).is_some_and(|why| why == UNREACHABLE)
+    !object.ready || inv.selection.skipped().get(&object.name).is_some_and(|why| why == UNREACHABLE)
 }
 
 /// Cordons the skipped nodes that are down, before the first of the steps that make pods start on other nodes.

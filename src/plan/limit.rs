@@ -15,7 +15,7 @@ use crate::inventory::Inventory;
 ///
 /// Errors (`Refused`): the selected hosts need a change of others.
 pub fn limited(inv: &Inventory, nodes: &NodeList, steps: Vec<Step>) -> Result<Vec<Step>> {
-    let Some(chosen) = &inv.limited else { return Ok(steps) };
+    let Some(chosen) = inv.selection.limit() else { return Ok(steps) };
     let is_own = |step: &Step| step.nodes().iter().any(|name| chosen.contains(*name));
     let (own, others): (Vec<&Step>, Vec<&Step>) = steps.iter().partition(|step| is_own(step));
     let joins = own.iter().any(|step| matches!(step.action, Action::KubeadmJoin(_)));

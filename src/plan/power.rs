@@ -211,7 +211,7 @@ pub fn node_checks(inv: &Inventory, facts: &Facts) -> Vec<Step> {
     };
     // Pods on skipped nodes are replaced only after some minutes.
     let addons = facts.api_host.as_ref().zip(super::kubeadm_addon_steps::wait_for_addons(inv));
-    let addons = addons.filter(|_| inv.skipped.is_empty());
+    let addons = addons.filter(|_| inv.selection.skipped().is_empty());
     let addons =
         addons.map(|(host, wait)| Step::new(PhaseId::Resume, host, "addons", wait, "DNS and Services must work"));
     effects_of_members(inv, facts).into_iter().map(check).chain(addons).collect()

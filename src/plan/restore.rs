@@ -170,7 +170,7 @@ impl Steps {
         let (phase, name) = (PhaseId::Reconnect, restore.chosen.name.as_str());
         let forget = action::ForgetLostNodes {
             bare: restore.bare.to_vec(),
-            missed: restore.inv.skipped.keys().cloned().collect(),
+            missed: restore.inv.selection.skipped().keys().cloned().collect(),
         };
         let why = "the snapshot contains the nodes of its time";
         self.add(phase, name, "lost-nodes", Action::ForgetLostNodes(forget), why);

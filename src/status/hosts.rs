@@ -159,7 +159,7 @@ pub(super) fn row(seen: &StatusInput<'_>, node: &Node, drift: &[Drift], leader: 
     // A host that runs only etcd is not a node of Kubernetes.
     let of_etcd = node.role == Role::Etcd && membership == Some(Membership::Absent) && member.is_some();
     let state = match &membership {
-        None => inv.skipped.get(&node.name).cloned().unwrap_or_else(|| "unreachable".to_owned()),
+        None => inv.selection.skipped().get(&node.name).cloned().unwrap_or_else(|| "unreachable".to_owned()),
         Some(Membership::Absent) if host.is_some_and(|h| h.state.stopped) => "stopped".to_owned(),
         Some(Membership::Down(_)) if facts.stopped(inv).is_some() => "stopped".to_owned(),
         Some(Membership::Absent) if of_etcd => "etcd".to_owned(),

@@ -33,7 +33,7 @@ pub(crate) const NOT_RESTARTED: &str = "they have no controller, or their new po
 pub(crate) async fn older_pods(ctx: &Context, host: &str, since: &str) -> Result<Vec<Behind>> {
     // The pods of a node that is down never end.
     let mut down = Vec::new();
-    if !ctx.inventory.skipped.is_empty() {
+    if !ctx.inventory.selection.skipped().is_empty() {
         down = node_objects(&ctx.probe(host, nodes_probe()).await?).map_err(|e| e.on(host))?;
         down.retain(|node| !node.ready && ctx.inventory.skips(&node.name));
     }

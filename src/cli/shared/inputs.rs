@@ -26,7 +26,7 @@ pub(in crate::cli) fn load(path: &Path) -> Result<Inventory> {
 pub(in crate::cli) async fn reached(inv: &mut Inventory, nodes: &[Node], global: &Global) -> Result<Hosts> {
     let hosts = global.env(inv).connect_fleet(inv, nodes, Need::Needed).await?;
     skip_absent(inv, &hosts, |_| Need::Needed);
-    skipped_lines(&inv.skipped).iter().for_each(|line| eprintln!("skipped: {line}"));
+    skipped_lines(inv.selection.skipped()).iter().for_each(|line| eprintln!("skipped: {line}"));
     Ok(hosts)
 }
 

@@ -398,7 +398,7 @@ pub fn fact_probes(inv: &Inventory, node: &Node, of_cluster: bool) -> Vec<Probe>
     }
     probes.extend((node.role != crate::inventory::Role::Etcd).then(|| resolver_probe(inv)));
     // Only the other nodes have the pod subnet of a host that is skipped.
-    if node.role.is_control_plane() || !inv.skipped.is_empty() {
+    if node.role.is_control_plane() || !inv.selection.skipped().is_empty() {
         probes.push(Probe::Content(NETWORK_CONF.into()));
     }
     if asks_external_etcd(inv, node) {

@@ -125,7 +125,7 @@ pub async fn collect(env: &Env, inv: &Inventory, scope: &Scope) -> Evidence {
         }
     }
     let absent = all.errors.iter().map(|error| (error.host().unwrap_or_default(), error.in_short()));
-    for (name, why) in absent.chain(inv.skipped.iter().map(|(name, why)| (name.as_str(), why.clone()))) {
+    for (name, why) in absent.chain(inv.selection.skipped().iter().map(|(name, why)| (name.as_str(), why.clone()))) {
         all.items.push(Item::missing(&format!("hosts/{name}"), "the host", why));
     }
     all

@@ -63,7 +63,7 @@ pub fn stage(mut step: Inventory, bundle: &BundleManifest, facts: &Facts) -> Res
         return Err(Error::refused(format!("{message}; nothing was changed"))
             .hint(format!("upgrade to 1.{CRI_V1_SINCE} with a bundle of its own first")));
     }
-    step.limited = Some(chosen);
+    step.selection.limit_to(chosen);
     Ok(Some(step))
 }
 
