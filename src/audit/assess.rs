@@ -10,7 +10,6 @@ use super::report::{Evidence, Finding, Report, Status};
 use super::value::passes;
 use crate::cluster::encryption::Readers;
 use crate::core::node_paths::{CNI_CONF, MANIFEST_DIR};
-use crate::core::version::KubeVersion;
 use crate::host::{Answer, FileState, Probe, Query};
 use crate::inventory::{AccessRole, CniPlugin, EtcdMode, Inventory, Node, Waiver};
 
@@ -36,7 +35,7 @@ fn configz(node: &str) -> Probe {
 }
 
 fn applies(item: &Item, inv: &Inventory) -> bool {
-    item.before.zip(inv.cluster.version.parse::<KubeVersion>().ok()).is_none_or(|(before, now)| now.minor < before)
+    item.before.zip(inv.cluster.version.parsed().ok()).is_none_or(|(before, now)| now.minor < before)
 }
 
 /// The item and those whose evidence it includes, each with every host to which it applies.
@@ -103,7 +102,7 @@ pub fn assess(catalogue: &Catalogue, inv: &Inventory, api_host: &str, answers: &
     Report {
         benchmark: catalogue.benchmark.clone(),
         cluster: inv.cluster.name.clone(),
-        kubernetes: inv.cluster.version.clone(),
+        kubernetes: inv.cluster.version.to_string(),
         findings: findings.collect(),
         skipped: inv.selection.skipped().clone(),
         topics: catalogue.topics.clone(),

@@ -7,7 +7,7 @@ use super::versions::{ETCD_IMAGE, has_security_fixes, versions};
 use super::wanted::{FileWant, STATIC_CONTAINERD, wanted};
 use crate::core::error::Result;
 use crate::core::kubernetes::floor_before;
-use crate::core::version::{KubeVersion, Release};
+use crate::core::version::Release;
 use crate::inventory::{EtcdMode, Inventory};
 
 /// The previous lock.
@@ -27,7 +27,7 @@ impl<'a> Previous<'a> {
 
     /// The inventory with the versions to lock, where it names none and they are not the defaults.
     pub(super) fn settle(self, inv: &Inventory) -> Result<Inventory> {
-        let defaults = versions(inv.cluster.version.parse::<KubeVersion>()?.minor)?;
+        let defaults = versions(inv.cluster.version.parsed()?.minor)?;
         let earlier =
             |name: &str| self.kept(inv, name).map(|f| f.version.clone()).filter(|v| defaults.earlier(name).contains(v));
         let mut settled = inv.clone();
@@ -133,7 +133,7 @@ pub fn version_warnings(inv: &Inventory, lock: &Lock) -> Result<Vec<String>> {
         }
     }
     let Some(server) = etcd_server(inv, lock) else { return Ok(all) };
-    let next = inv.cluster.version.parse::<KubeVersion>()?.minor.saturating_add(1);
+    let next = inv.cluster.version.parsed()?.minor.saturating_add(1);
     let floor = floor_before(versions(next)?.etcd.parse()?);
     // An adoption must keep the release that runs, which `provision adopt` pins.
     let is_pinned = !inv.adopt.is_empty() && (inv.etcd.version.is_some() || inv.etcd.image_tag.is_some());

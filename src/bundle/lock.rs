@@ -25,7 +25,6 @@ use super::versions::{ETCD_IMAGE, versions};
 use super::wanted::{FileWant, control_plane_images, wanted};
 use crate::core::error::{Context as _, Error, FailedCommand, Result};
 use crate::core::limits;
-use crate::core::version::KubeVersion;
 use crate::core::{Digest, Outcome, Sink};
 use crate::inventory::{Arch, EtcdMode, Inventory};
 use crate::oci::http::Web;
@@ -242,7 +241,7 @@ async fn available_etcd(
     listed: &[String],
     images: &mut [String],
 ) -> Result<()> {
-    let earlier = versions(inv.cluster.version.parse::<KubeVersion>()?.minor)?.earlier(ETCD_IMAGE);
+    let earlier = versions(inv.cluster.version.parsed()?.minor)?.earlier(ETCD_IMAGE);
     let was_default =
         |image: &&String| is_etcd_image(inv, image) && earlier.iter().any(|tag| image.ends_with(&format!(":{tag}")));
     let Some(own) = listed.iter().find(was_default).filter(|_| inv.etcd.image_tag.is_none()) else { return Ok(()) };

@@ -7,7 +7,7 @@ use super::versions::{Versions, versions};
 use crate::bundle::ArtifactKind;
 use crate::core::error::Result;
 use crate::core::image::full_name;
-use crate::core::version::{KubeVersion, Release};
+use crate::core::version::Release;
 use crate::inventory::{Arch, EndpointMode, EtcdMode, Inventory, RegistryMode};
 
 /// A file to lock and download.
@@ -48,7 +48,7 @@ pub(super) const STATIC_CONTAINERD: &str = "containerd-static-";
 
 /// Determines what the inventory needs.
 pub fn wanted(inv: &Inventory) -> Result<Wanted> {
-    let version: KubeVersion = inv.cluster.version.parse()?;
+    let version = inv.cluster.version.parsed()?;
     let defaults = versions(version.minor)?;
     let pick = |own: &Option<String>, default: &str| own.clone().unwrap_or_else(|| default.to_owned());
     let (s, r) = (&inv.sources, &inv.runtime);
@@ -185,7 +185,7 @@ pub fn own_images(inv: &Inventory) -> Vec<String> {
 /// which no key of its configuration changes (`GetPauseImage` in cmd/kubeadm/app/images/images.go of
 /// kubernetes/kubernetes).
 pub(super) fn control_plane_images(inv: &Inventory, listed: &[String]) -> Result<Vec<String>> {
-    let version: KubeVersion = inv.cluster.version.parse()?;
+    let version = inv.cluster.version.parsed()?;
     let oldest_etcd = versions(version.minor)?.etcd_image.as_deref();
     let skipped = |phase: &str| inv.kubeadm.skip_phases.iter().any(|p| p == phase || p == "addon");
     let mut images = Vec::new();
@@ -234,7 +234,7 @@ mod tests {
     /// `own`.
     fn etcd(minor: u32, listed: &str, own: Option<&str>) -> Release {
         let mut inv = crate::inventory::parse(crate::inventory::SAMPLE).unwrap_or_else(|d| panic!("{d:?}")).inventory;
-        inv.cluster.version = format!("1.{minor}.0");
+        inv.cluster.version = format!("1.{minor}.0").into();
         inv.etcd.image_tag = own.map(str::to_owned);
         let images = control_plane_images(&inv, &[format!("registry.k8s.io/etcd:{listed}")]);
         let images = images.unwrap_or_else(|e| panic!("{e}"));

@@ -6,7 +6,7 @@ use std::path::Path;
 use serde::Serialize;
 
 use crate::core::error::{Context, Error, Result};
-use crate::core::version::{DEFAULT_VERSION, KubeVersion};
+use crate::core::version::DEFAULT_VERSION;
 use crate::inventory::{self, Diagnostic, Inventory, Node, Role, SudoMethod};
 use crate::report::streams;
 
@@ -58,7 +58,7 @@ impl From<&Inventory> for InventoryView {
         Self {
             cluster: ClusterView {
                 name: inventory.cluster.name.clone(),
-                version: inventory.cluster.version.clone(),
+                version: inventory.cluster.version.to_string(),
                 endpoint: inventory.api_endpoint().authority(),
             },
             nodes: inventory.all_machines().into_iter().map(Into::into).collect(),
@@ -141,7 +141,7 @@ fn summary(path: &Path, inventory: &Inventory) -> String {
 fn notes(inventory: &Inventory) -> String {
     let mut notes = never_run(inventory) + &inventory.notes_on_packages();
 
-    if let Ok(version) = inventory.cluster.version.parse::<KubeVersion>() {
+    if let Ok(version) = inventory.cluster.version.parsed() {
         if version.is_past_its_end(&chrono::Utc::now().date_naive().to_string()) {
             notes +=
                 &format!("Note: Kubernetes 1.{} is past its end of life, and gets no security fixes\n", version.minor);

@@ -8,7 +8,7 @@ use super::profile::apply_profile;
 pub(super) fn complete(inv: &mut Inventory) {
     let at = |version: &String| {
         let mut step = inv.clone();
-        step.cluster.version.clone_from(version);
+        step.cluster.version = version.as_str().into();
         apply_profile(&mut step);
         install_platform(&mut step);
         step

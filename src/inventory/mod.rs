@@ -9,6 +9,7 @@ mod certificates;
 mod chain;
 mod charts;
 mod checks;
+mod cluster_version;
 mod component;
 mod component_check;
 mod declared;
@@ -82,6 +83,7 @@ pub use certificates::{Authorities, Certificates, CertificatesMode, KeyAlgorithm
 pub(crate) use charts::is_api_version;
 pub use charts::{Chart, ChartFrom, ChartSource, IgnoredImage, RawManifest, Tools};
 pub use checks::CHECKS;
+pub use cluster_version::ClusterVersion;
 pub use component::{Component, ComponentFile, REPEATED};
 pub use component_check::ComponentCheck;
 pub use declared::{HostNeeds, Leftovers, MetricsPort, NeededApi, NeededPackage, Ready, SecretFiles, VolumeDisk};

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::backup::Backup;
 use super::certificates::Certificates;
 use super::charts::{Chart, RawManifest, Tools};
+use super::cluster_version::ClusterVersion;
 use super::component::Component;
 use super::diagnostic::Diagnostic;
 use super::distribution::Distribution;
@@ -217,7 +218,8 @@ pub struct Cluster {
     /// A DNS label that names the cluster.
     pub name: String,
     /// The Kubernetes version, like "1.36.2".
-    pub version: String,
+    #[schemars(with = "String")]
+    pub version: ClusterVersion,
     /// Allows a minor version that is newer than those that this provision supports, like "1.38". It gets the defaults
     /// and the checks of the newest supported one.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -20,7 +20,6 @@ use super::placeholders::{MOST_REPLICAS, fill, lacks, site};
 use super::platform::{Placed, Platform};
 use super::site_settings::runtime_classes;
 use crate::core::nearest::nearest;
-use crate::core::version::KubeVersion;
 
 /// The keys of [`Common`] that no setting can have as its name.
 pub(super) const COMMON_KEYS: [&str; 9] =
@@ -79,7 +78,7 @@ fn workload_nodes(inv: &Inventory) -> usize {
 fn charts_for(inv: &Inventory, placed: Placed<'_>, nodes: usize) -> Result<Vec<Chart>, Vec<Wrong>> {
     let common = common(&inv.platform, placed.component)?;
     let entry = entry(&inv.platform, placed.layer, &common.name)?;
-    let minor = inv.cluster.version.parse::<KubeVersion>().map_or(u32::MAX, |version| version.minor);
+    let minor = inv.cluster.version.parsed().map_or(u32::MAX, |version| version.minor);
     if minor < entry.kubernetes_from && common.version.is_none() {
         let message = format!("{} {} needs Kubernetes 1.{} or later", entry.name, entry.version, entry.kubernetes_from);
         return Err(Wrong::new(None, message, "set the `version` of a chart that supports this cluster, or remove it"));

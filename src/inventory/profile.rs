@@ -9,7 +9,6 @@ use super::component::{Component, ComponentFile};
 use super::model::Inventory;
 use super::oidc::Oidc;
 use super::security::{ENCRYPTION, KubeletCertificates, Profile, STRONG_CIPHERS, Security};
-use crate::core::version::KubeVersion;
 
 /// The path at which the API server finds the audit policy.
 const AUDIT_POLICY: &str = "/etc/kubernetes/audit-policy.yaml";
@@ -52,7 +51,7 @@ pub(super) fn apply_profile(inv: &mut Inventory) {
     if inv.security.kubelet_certificates == KubeletCertificates::Cluster {
         inv.kubelet.config.insert("serverTLSBootstrap".to_owned(), json!(true));
     }
-    let minor = inv.cluster.version.parse::<KubeVersion>().map_or(0, |v| v.minor);
+    let minor = inv.cluster.version.parsed().map_or(0, |v| v.minor);
     let hardened = inv.security.profile == Profile::Hardened;
     // The API server accepts either the configuration or these arguments.
     let other = |name: &String| name.starts_with("oidc-") || name == "anonymous-auth";

@@ -10,7 +10,6 @@ use crate::cluster::facts::{Facts, observe};
 use crate::cluster::forecast::{Forecast, Rehearsal, Restarts, Scope, removed_apis, removed_apis_probe};
 use crate::cluster::kubeadm::CORDONED_BY;
 use crate::core::error::{Error, Kind, Result};
-use crate::core::version::KubeVersion;
 use crate::inventory::Inventory;
 use crate::plan::{Step, drain_scope};
 
@@ -72,7 +71,7 @@ impl Forecaster<'_> {
     }
 
     async fn add_removed_apis(&self, forecast: &mut Forecast) -> Result<()> {
-        let minor = self.inv.cluster.version.parse::<KubeVersion>()?.minor;
+        let minor = self.inv.cluster.version.parsed()?.minor;
         let planes = self.inv.control_planes().into_iter();
         let probes: BTreeMap<_, _> = planes.map(|node| (node.name, vec![removed_apis_probe(node.address)])).collect();
 

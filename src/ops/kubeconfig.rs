@@ -10,7 +10,6 @@ use super::{Env, Hosts};
 use crate::cluster::facts;
 use crate::cluster::kubeadm::{certificate_credentials, login_credentials, with_user};
 use crate::core::error::{Error, Result};
-use crate::core::version::KubeVersion;
 use crate::inventory::Inventory;
 
 /// The first minor version that limits the lifetime of a client certificate.
@@ -76,7 +75,7 @@ fn may_sign(inv: &Inventory) -> Result<()> {
         return Err(Error::refused("the cluster has external CAs, so it cannot sign certificates for people")
             .hint("sign a client certificate with the CA of the site: CN is the user, O the group"));
     }
-    if inv.cluster.version.parse::<KubeVersion>()?.minor < LIMITED {
+    if inv.cluster.version.parsed()?.minor < LIMITED {
         return Err(Error::refused(format!(
             "Kubernetes {} signs every client certificate for a year",
             inv.cluster.version

@@ -10,7 +10,6 @@ use crate::cluster::release::ReleaseName;
 use crate::cluster::state::release_mark;
 use crate::core::PhaseId;
 use crate::core::error::{Error, Result};
-use crate::core::version::KubeVersion;
 use crate::inventory::{CatalogEntry, Inventory};
 
 /// The first minor version with a reliable server-side apply. Older ones refuse, for example, a port without a protocol
@@ -21,7 +20,7 @@ const SERVER_SIDE_FROM_MINOR: u32 = 22;
 /// the definitions of a chart follows that chart. Each step comes after `after`.
 pub(super) fn addon_steps(input: &Input<'_>, api_host: &str, after: &[StepId]) -> Result<Vec<Desired>> {
     let mut steps = HostSteps::new(api_host);
-    let version: KubeVersion = input.inv.cluster.version.parse()?;
+    let version = input.inv.cluster.version.parsed()?;
     let server_side = version.minor >= SERVER_SIDE_FROM_MINOR;
     let mut add = |what: String, addon: &Addon, definitions: Option<Action>, action: Action, why: String| {
         let id = step_id(api_host, &what);

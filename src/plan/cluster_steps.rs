@@ -14,7 +14,6 @@ use crate::action;
 use crate::action::Action;
 use crate::cluster::state::{Kubelet, Membership};
 use crate::core::PhaseId;
-use crate::core::version::KubeVersion;
 use crate::inventory::{CniPlugin, EtcdMode, Inventory, Node, RUNTIME_LABEL, Role};
 
 /// The taints with which kubeadm keeps workloads off a control plane, the current name first.
@@ -258,7 +257,7 @@ fn health(node: &Node, timeout_s: u64, joined: &BTreeMap<&str, Joined>, lasts: &
 /// Whether kubeadm adds a member to etcd as a voter, and not as a learner first.
 pub(super) fn joins_as_voter(inv: &Inventory) -> bool {
     const ETCD_LEARNERS_SINCE: u32 = 29;
-    inv.cluster.version.parse::<KubeVersion>().is_ok_and(|v| v.minor < ETCD_LEARNERS_SINCE)
+    inv.cluster.version.parsed().is_ok_and(|v| v.minor < ETCD_LEARNERS_SINCE)
 }
 
 /// While the second member joins, etcd has no leader for some seconds, because kubeadm before 1.29 adds it as a voter

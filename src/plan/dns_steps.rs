@@ -13,7 +13,7 @@ use crate::cluster::state::dns::{Author, CoreDns, Resolver, Upstream, corefile};
 use crate::core::PhaseId;
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::RESOLV_CONF;
-use crate::core::version::{KubeVersion, Release};
+use crate::core::version::Release;
 use crate::inventory::{Inventory, MOST_NAME_SERVERS, Node, name_server};
 
 /// From this minor version on, the Corefile of kubeadm turns off the cache for the cluster's domain.
@@ -24,7 +24,7 @@ const DISABLE_SINCE: Release = Release::new(1, 9, 4);
 const PATH_BY_NODE_SINCE: u32 = 31;
 
 fn minor(inv: &Inventory) -> u32 {
-    inv.cluster.version.parse::<KubeVersion>().map_or(0, |v| v.minor)
+    inv.cluster.version.parsed().map_or(0, |v| v.minor)
 }
 
 fn resolver<'a>(input: &Input<'a>, node: &Node) -> Option<&'a Resolver> {

@@ -33,10 +33,10 @@ pub(super) fn repair_steps(input: &Input<'_>, previous: &[StepId]) -> Result<Vec
     let running = running.and_then(|text| plain_version(text).trim_start_matches('v').parse::<KubeVersion>().ok());
     let mut now = inv.clone();
     if let Some(running) = running {
-        now.cluster.version = running.to_string();
+        now.cluster.version = running.to_string().into();
     }
     let config = settings_documents(&now, node, &input.images)?;
-    let writes_all = now.cluster.version.parse::<KubeVersion>()?.minor < PRINTS_SINCE;
+    let writes_all = now.cluster.version.parsed()?.minor < PRINTS_SINCE;
     let mut steps = HostSteps::new(&node.name);
     for addon in KubeadmAddon::installed(inv) {
         let repair = Action::RepairAddon(RepairAddon { addon, config: config.clone(), writes_all });
@@ -68,7 +68,7 @@ pub(super) fn wait_for_addons(inv: &Inventory) -> Option<Action> {
 pub fn refuse_replaced_addons(inv: &Inventory, steps: &[Step], answer: &Answer) -> Result<()> {
     let upgrades =
         steps.iter().any(|step| matches!(&step.action, Action::KubeadmUpgrade(upgrade) if upgrade.control_plane));
-    if !upgrades || inv.cluster.version.parse::<KubeVersion>()?.minor >= SKIPS_ADDONS_SINCE {
+    if !upgrades || inv.cluster.version.parsed()?.minor >= SKIPS_ADDONS_SINCE {
         return Ok(());
     }
     for addon in KubeadmAddon::ALL.into_iter().filter(|addon| addon.is_skipped(inv)) {

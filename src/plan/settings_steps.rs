@@ -21,7 +21,6 @@ use crate::core::PhaseId;
 use crate::core::Reading;
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::{COMPONENT_FILES, CONTROL_PLANE_KEPT, KUBELET_KEPT, PROXY_KEPT, SNAPSHOT_DIR};
-use crate::core::version::KubeVersion;
 use crate::inventory::{ComponentFile, EtcdMode, Inventory, Node};
 
 /// The files of the control plane's components, with the name of the component.
@@ -120,7 +119,7 @@ pub(super) fn settings_steps(input: &Input<'_>, api_host: &str, previous: &[Step
 /// The name of the ConfigMap with the kubelet's configuration. Before 1.24 it contains the minor version.
 fn kubelet_map(inv: &Inventory) -> String {
     const UNVERSIONED_SINCE: u32 = 24;
-    match inv.cluster.version.parse::<KubeVersion>() {
+    match inv.cluster.version.parsed() {
         Ok(version) if version.minor < UNVERSIONED_SINCE => format!("kubelet-config-1.{}", version.minor),
         _ => "kubelet-config".into(),
     }

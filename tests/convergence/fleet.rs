@@ -174,7 +174,7 @@ async fn worker_misses_two_minor_versions_and_is_refused_only_beyond_the_skew() 
             }
         }
     }
-    assert_eq!(inv.cluster.version, "1.35.0");
+    assert_eq!(inv.cluster.version.as_str(), "1.35.0");
     upgrade::has_bundle(&fake, &inv, &bundle(&inv));
     returns(&fake, "w1");
     catches_up(&fake, &inv, &bundle(&inv)).await;

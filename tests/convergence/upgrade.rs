@@ -79,7 +79,7 @@ pub fn has_bundle(fake: &FakeCluster, inv: &Inventory, bundle: &BundleManifest) 
     let version = &inv.cluster.version;
     for name in ["kubeadm", "kubelet", "kubectl"] {
         let digest = Digest::of(format!("{name} {version}").as_bytes());
-        fake.world().versions.insert(digest.hex().to_owned(), version.clone());
+        fake.world().versions.insert(digest.hex().to_owned(), version.to_string());
     }
 }
 

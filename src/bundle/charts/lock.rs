@@ -229,7 +229,7 @@ async fn lock_chart(
         }
     };
     let inputs = addon_inputs(chart, &inv.cluster.version, &apis);
-    let (helm, owned, kubernetes) = (std::sync::Arc::clone(helm), chart.clone(), inv.cluster.version.clone());
+    let (helm, owned, kubernetes) = (std::sync::Arc::clone(helm), chart.clone(), inv.cluster.version.to_string());
     let (path, sha256, shown) = (found.path.clone(), found.sha256.clone(), found.source.clone());
     let rendered = tokio::task::spawn_blocking(move || -> Result<(Meta, Scan)> {
         let packed = Proven::of_cache(&path, &sha256)?;

@@ -14,7 +14,7 @@ use super::wire::{
 use crate::core::Digest;
 use crate::core::error::{Context as _, Result};
 use crate::core::escape::environment_word;
-use crate::core::version::{KubeVersion, KubeadmApi};
+use crate::core::version::KubeadmApi;
 use crate::inventory::{self, CgroupDriver, CniPlugin, EtcdAccess, EtcdMode, Inventory, Node, Role};
 
 /// The argument of the controller manager for the prefix of a node.
@@ -130,7 +130,7 @@ pub fn join_document(inv: &Inventory, node: &Node, control_plane: bool) -> Resul
 }
 
 fn api(inv: &Inventory) -> Result<KubeadmApi> {
-    Ok(inv.cluster.version.parse::<KubeVersion>()?.kubeadm_api())
+    Ok(inv.cluster.version.parsed()?.kubeadm_api())
 }
 
 fn yaml(value: &impl Serialize) -> Result<String> {
@@ -142,7 +142,7 @@ fn local_endpoint(node: &Node) -> LocalApiEndpoint {
 }
 
 fn registration(inv: &Inventory, node: &Node, api: KubeadmApi) -> Result<NodeRegistration> {
-    let version: KubeVersion = inv.cluster.version.parse()?;
+    let version = inv.cluster.version.parsed()?;
     let mut taints = (node.role == Role::Both).then(Vec::new);
     if node.role == Role::Worker && !node.taints.is_empty() {
         // Taints are set at registration, so that no pod is scheduled before the phase `label`.
@@ -172,7 +172,7 @@ fn value_in_variable(value: &str) -> String {
 
 /// Returns the arguments of a node's kubelet, without those that kubeadm sets.
 pub(super) fn kubelet_args(inv: &Inventory, node: &Node) -> Result<BTreeMap<String, String>> {
-    let version: KubeVersion = inv.cluster.version.parse()?;
+    let version = inv.cluster.version.parsed()?;
     let addresses: Vec<String> = node_addresses(inv, node).map(|a| a.to_string()).collect();
     let mut args = BTreeMap::from([("node-ip".to_owned(), addresses.join(","))]);
     if version.minor < 24 {
@@ -209,7 +209,7 @@ pub(super) fn shared_sans(inv: &Inventory) -> BTreeSet<String> {
 /// Returns the arguments of the API server, without those that kubeadm sets.
 pub(super) fn api_server_args(inv: &Inventory) -> BTreeMap<String, String> {
     let mut args = BTreeMap::new();
-    if inv.cluster.version.parse::<KubeVersion>().is_ok_and(|v| v.minor >= RETRY_AFTER) {
+    if inv.cluster.version.parsed().is_ok_and(|v| v.minor >= RETRY_AFTER) {
         // With the flag, an API server that shuts down answers 429, closes its connections and ends after the requests
         // in flight. Without it, connections that clients keep open delay the end by up to 60 s (`ShutdownTimeout` in
         // staging/src/k8s.io/apiserver/pkg/server/genericapiserver.go of kubernetes/kubernetes).
@@ -227,8 +227,8 @@ pub(super) fn controller_manager_args(inv: &Inventory) -> BTreeMap<String, Strin
         // are known before it joins.
         args.insert("allocate-node-cidrs".to_owned(), "false".to_owned());
     } else if !inv.controller_manager.extra_args.keys().any(|name| name.starts_with(MASK)) {
-        let has_families = inv.network.is_dual_stack()
-            || inv.cluster.version.parse::<KubeVersion>().is_ok_and(|v| v.minor >= MASK_BY_FAMILY);
+        let has_families =
+            inv.network.is_dual_stack() || inv.cluster.version.parsed().is_ok_and(|v| v.minor >= MASK_BY_FAMILY);
         for pods in &inv.network.pods {
             let (family, length, default) = match pods {
                 ipnet::IpNet::V4(_) => ("ipv4", inv.network.node_prefix, NodePrefixes::DEFAULT.v4),

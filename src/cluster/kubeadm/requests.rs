@@ -13,7 +13,6 @@ use serde::{Deserialize, Serialize};
 use super::config::{API_PORT, node_addresses, shared_sans};
 use crate::core::error::Result;
 use crate::core::node_paths::{KUBELET_PKI_DIR, KUBERNETES_DIR, PKI_DIR};
-use crate::core::version::KubeVersion;
 use crate::inventory::{EtcdMode, Inventory, Node};
 
 /// The group that has all permissions, whatever the roles of the cluster are.
@@ -248,7 +247,7 @@ pub fn requests(inv: &Inventory, node: &Node) -> Result<Vec<Request>> {
     if !node.role.is_control_plane() {
         return Ok(if node.role.is_worker() { vec![kubelet] } else { Vec::new() });
     }
-    let version: KubeVersion = inv.cluster.version.parse()?;
+    let version = inv.cluster.version.parsed()?;
     let bound = version.minor >= CLUSTER_ADMINS_SINCE;
     let admins = if bound { CLUSTER_ADMINS } else { MASTERS };
     // The controller manager and the scheduler use only the API server of their own host. During an upgrade, those of
@@ -298,8 +297,8 @@ pub(crate) fn held(inv: &Inventory, node: &Node) -> Result<BTreeMap<String, Requ
     let all = requests(inv, node)?;
     // The control plane that ran `kubeadm init` has this certificate, even if the inventory lists another one first
     // now.
-    let any_super_admin = all.iter().any(|r| r.name == "admin")
-        && inv.cluster.version.parse::<KubeVersion>()?.minor >= CLUSTER_ADMINS_SINCE;
+    let any_super_admin =
+        all.iter().any(|r| r.name == "admin") && inv.cluster.version.parsed()?.minor >= CLUSTER_ADMINS_SINCE;
     let endpoint = format!("https://{}", inv.api_endpoint().authority());
     for request in all.into_iter().chain(any_super_admin.then(|| super_admin(&endpoint))) {
         if request.name == KUBELET {

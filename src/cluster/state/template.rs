@@ -189,7 +189,7 @@ pub fn keepalived_pod(inv: &Inventory, node: &Node, image: &str) -> Result<Strin
 /// The static pod of kube-vip. Since Kubernetes 1.29 admin.conf has no rights until kubeadm has bound them. Therefore
 /// kube-vip uses super-admin.conf while init runs on the first control plane (`first`).
 pub fn kube_vip_pod(inv: &Inventory, node: &Node, image: &str, first: bool) -> Result<String> {
-    let version: crate::core::version::KubeVersion = inv.cluster.version.parse()?;
+    let version = inv.cluster.version.parsed()?;
     let super_admin = first && version.minor >= 29;
     let conf = if super_admin { "/etc/kubernetes/super-admin.conf" } else { "/etc/kubernetes/admin.conf" };
     let endpoint = inv.api_endpoint();

@@ -4,7 +4,6 @@
 use super::syntax::{
     is_address, is_argument_name, is_check_name, is_gate_name, is_host_name, is_phase_name, is_repository,
 };
-use crate::core::version::KubeVersion;
 use crate::inventory::REPEATED;
 use crate::inventory::model::Inventory;
 use crate::inventory::redact::shown;
@@ -21,7 +20,7 @@ const REPEATED_FROM: u32 = 32;
 const KEEPS_ORDER: [(u32, u32); 4] = [(32, 12), (33, 8), (34, 4), (35, 1)];
 
 pub(super) fn check_repeated(inventory: &Inventory, json: &serde_json::Value, found: &mut Vec<Finding>) {
-    let Ok(version) = inventory.cluster.version.parse::<KubeVersion>() else { return };
+    let Ok(version) = inventory.cluster.version.parsed() else { return };
     let sorts = KEEPS_ORDER.iter().find(|(minor, patch)| version.minor == *minor && version.patch < *patch);
     for (table, _, component) in inventory.components() {
         for (name, values) in &component.extra_args {

@@ -11,7 +11,7 @@ use crate::inventory::{EtcdMode, Inventory, KeyAlgorithm};
 
 fn check_lifetimes_and_keys(inventory: &Inventory, found: &mut Vec<Finding>) {
     let certificates = &inventory.certificates;
-    let oldest = inventory.upgrade.through.first().unwrap_or(&inventory.cluster.version);
+    let oldest = inventory.upgrade.through.first().map_or(inventory.cluster.version.as_str(), String::as_str);
     let needed = if certificates.key_algorithm == Some(KeyAlgorithm::EcdsaP384) { 34 } else { 31 };
     if !certificates.kubeadm_settings().is_empty()
         && oldest.parse::<KubeVersion>().is_ok_and(|version| version.minor < needed)

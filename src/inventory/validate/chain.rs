@@ -8,7 +8,7 @@ use crate::inventory::tree::{Finding, at, under};
 
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
     // Another rule reports a text that is not a version.
-    let Ok(mut next) = inventory.cluster.version.parse::<KubeVersion>() else { return };
+    let Ok(mut next) = inventory.cluster.version.parsed() else { return };
     for (index, text) in inventory.upgrade.through.iter().enumerate().rev() {
         let step = text.parse::<KubeVersion>().ok().filter(|step| step.major == next.major && step.minor >= OLDEST);
         let Some(step) = step.filter(|step| step.minor.checked_add(1) == Some(next.minor)) else {
@@ -19,7 +19,7 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
             ));
         };
         let mut own = inventory.clone();
-        own.cluster.version.clone_from(text);
+        own.cluster.version = text.as_str().into();
         let mut more = Vec::new();
         let rules = [arguments::check, dns::check, dual_stack::check, kubernetes::check, site::check, tuning::check];
         rules.into_iter().for_each(|rule| rule(&own, &mut more));

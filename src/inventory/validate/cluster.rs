@@ -73,7 +73,7 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
 
 fn versions(inventory: &Inventory, found: &mut Vec<Finding>) {
     let path = || at(["cluster", "version"]);
-    let version = match inventory.cluster.version.parse::<KubeVersion>() {
+    let version = match inventory.cluster.version.parsed() {
         Ok(version) => Some(version),
         Err(_) => {
             found.push(Finding::error(

@@ -1,7 +1,6 @@
 //! Validates `[dns]`.
 
 use super::syntax::{is_dns_name, is_host_name};
-use crate::core::version::KubeVersion;
 use crate::inventory::dns::{MOST_NAME_SERVERS, is_in_zone, name_server};
 use crate::inventory::model::Inventory;
 use crate::inventory::redact::shown;
@@ -75,7 +74,7 @@ fn search(inventory: &Inventory, found: &mut Vec<Finding>) {
     for (index, domain) in domains.iter().enumerate().filter(|(_, domain)| !is_dns_name(domain)) {
         found.push(not_a_name(under(&place, index), domain));
     }
-    let old = inventory.cluster.version.parse::<KubeVersion>().is_ok_and(|v| v.minor < MORE_DOMAINS);
+    let old = inventory.cluster.version.parsed().is_ok_and(|v| v.minor < MORE_DOMAINS);
     let most = if old { 3 } else { 29 };
     if domains.len() > most {
         let message = format!("the kubelet passes {most} search domains at most to a pod");

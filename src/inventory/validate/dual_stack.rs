@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use super::syntax::is_node_address;
-use crate::core::version::KubeVersion;
 use crate::inventory::redact::shown;
 use crate::inventory::tree::{Finding, Path, at, under};
 use crate::inventory::{Host, Inventory, Role};
@@ -104,7 +103,7 @@ fn second_address<'a>(
 
 /// kubeadm refuses networks of both families when the feature gate is off.
 fn gate(inventory: &Inventory, found: &mut Vec<Finding>) {
-    let Ok(version) = inventory.cluster.version.parse::<KubeVersion>() else { return };
+    let Ok(version) = inventory.cluster.version.parsed() else { return };
     let on = inventory.kubeadm.feature_gates.get(GATE).copied().unwrap_or(version.minor >= BETA);
     if version.minor >= STABLE || on {
         return;

@@ -18,7 +18,7 @@ const GATES: &str = "https://kubernetes.io/docs/reference/command-line-tools-ref
 
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
     // Another rule reports a text that is not a version.
-    let Ok(version) = inventory.cluster.version.parse::<KubeVersion>() else { return };
+    let Ok(version) = inventory.cluster.version.parsed() else { return };
     etcd(inventory, version, found);
     crictl(inventory, version, found);
     if let Err(e) = components(inventory, version, found) {

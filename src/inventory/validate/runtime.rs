@@ -3,7 +3,6 @@
 use serde_json::Value;
 
 use crate::core::kubernetes::CONTAINERD_2_DEFAULT_FROM;
-use crate::core::version::KubeVersion;
 use crate::inventory::model::Inventory;
 use crate::inventory::model::Runtime;
 use crate::inventory::redact::shown;
@@ -37,7 +36,7 @@ const SNAPSHOT_KEYS: [&str; 3] = ["snapshotter", "disable_snapshot_annotations",
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
     mirrors(inventory, found);
     let runtime = &inventory.runtime;
-    let Ok(version) = inventory.cluster.version.parse::<KubeVersion>() else { return };
+    let Ok(version) = inventory.cluster.version.parsed() else { return };
     let first = match &runtime.containerd_version {
         Some(own) => own.starts_with("1."),
         None => version.minor < CONTAINERD_2_DEFAULT_FROM,

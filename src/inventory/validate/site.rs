@@ -3,7 +3,6 @@
 use super::site_files::{is_word, known_pools};
 use super::syntax::{is_argument_name, is_dns_label, is_node_path, is_registry, is_ssh_host};
 use crate::core::image::full_name;
-use crate::core::version::KubeVersion;
 use crate::inventory::node_local_dns::cluster_dns;
 use crate::inventory::redact::shown;
 use crate::inventory::tree::{Finding, Path, at, under};
@@ -44,7 +43,7 @@ const OF_ALL_NODES: [&str; 25] = [
 ];
 
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
-    let minor = inventory.cluster.version.parse::<KubeVersion>().map_or(u32::MAX, |version| version.minor);
+    let minor = inventory.cluster.version.parsed().map_or(u32::MAX, |version| version.minor);
     for (name, pool) in &inventory.pools {
         level(pool, &at(["pools", name]), found);
         kubelet(inventory, pool, &at(["pools", name, "kubelet"]), minor, found);

@@ -1,7 +1,6 @@
 //! Validates `tuning` of `[defaults]` and of pools.
 
 use crate::core::kubernetes::is_required_sysctl;
-use crate::core::version::KubeVersion;
 use crate::inventory::redact::shown;
 use crate::inventory::tree::{Finding, Path, at, under};
 use crate::inventory::tuning::reserved_memory;
@@ -35,7 +34,7 @@ fn managers(inventory: &Inventory, own: &Tuning, all: &Tuning, path: &Path, foun
         refuse("cpu_manager", "the static CPU manager needs reserved CPUs".into(), "add reserved_cpus = \"0\"");
     }
     if own.memory_manager.is_some()
-        && inventory.cluster.version.parse::<KubeVersion>().is_ok_and(|version| version.minor < MEMORY_MANAGER_FROM)
+        && inventory.cluster.version.parsed().is_ok_and(|version| version.minor < MEMORY_MANAGER_FROM)
     {
         refuse("memory_manager", format!("the memory manager needs Kubernetes 1.{MEMORY_MANAGER_FROM}"), "remove it");
     } else if own.memory_manager == Some(ManagerPolicy::Static) && reserved_memory(&inventory.kubelet).is_none() {

@@ -277,7 +277,7 @@ async fn as_backup(run: &Run<'_>, recovery: &Recovery) -> Result<RestoreSource> 
     let manifest = BackupManifest {
         format_version: BACKUP_FORMAT,
         cluster: rest.cluster.name.clone(),
-        kubernetes: rest.cluster.version.clone(),
+        kubernetes: rest.cluster.version.to_string(),
         taken_at: planned_at.clone(),
         node: sources.keys.clone(),
         snapshot,
