@@ -10,7 +10,7 @@ use super::finding::Severity;
 use super::model::{CgroupVersion, HostFacts, KERNEL_OPTIONS};
 use super::program_checks::installs_program;
 use crate::core::kubernetes::external_etcd_floor;
-use crate::core::version::{KubeVersion, Release};
+use crate::core::version::Release;
 use crate::inventory::{EtcdMode, Inventory, Node};
 
 /// `ControlPlaneNumCPU` and `ControlPlaneMem` (MiB) in cmd/kubeadm/app/constants/constants.go.
@@ -49,7 +49,7 @@ pub(super) fn kubeadm_checks(
     host: &HostFacts,
     find: &mut impl FnMut(&str, Severity, String, &str),
 ) {
-    let minor = inv.cluster.version.parse::<KubeVersion>().map_or(0, |v| v.minor);
+    let minor = inv.cluster.version.parsed().map_or(0, |v| v.minor);
     if node.role.is_control_plane() {
         let few = (1..CONTROL_PLANE_CPUS).contains(&host.cpus);
         if few && refused_by_kubeadm(inv, "NumCPU") {
@@ -180,8 +180,7 @@ pub(super) fn external_etcd(
             "copy the files of the external etcd to these paths on the host",
         );
     }
-    let Some((version, floor)) =
-        inv.cluster.version.parse::<KubeVersion>().ok().and_then(|v| Some((v, external_etcd_floor(v)?)))
+    let Some((version, floor)) = inv.cluster.version.parsed().ok().and_then(|v| Some((v, external_etcd_floor(v)?)))
     else {
         return;
     };

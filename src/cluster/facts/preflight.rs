@@ -21,7 +21,6 @@ use super::site_checks::{at_boot, fapolicyd};
 use crate::cluster::rotation::{continue_with, unfinished};
 use crate::cluster::state::Membership;
 use crate::core::kubernetes::CGROUP_V2_FROM;
-use crate::core::version::KubeVersion;
 use crate::host::DiskFault;
 use crate::inventory::{CHECKS, CgroupDriver, EndpointMode, Inventory, Node, Role, SelinuxMode};
 
@@ -329,7 +328,7 @@ fn selinux(inv: &Inventory, host: &HostFacts, joins: bool, find: &mut impl FnMut
 
 /// The checks that matter only to the kubelet and to pods.
 fn for_kubernetes(inv: &Inventory, host: &HostFacts, joins: bool, find: &mut impl FnMut(&str, Severity, String, &str)) {
-    let version = inv.cluster.version.parse::<KubeVersion>().map_or(0, |v| v.minor);
+    let version = inv.cluster.version.parsed().map_or(0, |v| v.minor);
     if host.cgroup != CgroupVersion::V2 && version >= CGROUP_V2_FROM {
         let remedy = "boot with systemd.unified_cgroup_hierarchy=1, or set kubelet.config.failCgroupV1 = false and add \
                       \"SystemVerification\" to kubeadm.ignore_preflight_errors";

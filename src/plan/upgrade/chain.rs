@@ -26,7 +26,7 @@ const CRI_V1_SINCE: u32 = 23;
 ///
 /// Errors (`Refused`): the stage is not possible with this bundle, or within `--limit`.
 pub fn stage(mut step: Inventory, bundle: &BundleManifest, facts: &Facts) -> Result<Option<Inventory>> {
-    let target: KubeVersion = step.cluster.version.parse()?;
+    let target: KubeVersion = step.cluster.version.parsed()?;
     let nodes = facts.nodes.require()?;
     if api_servers(&step, facts, nodes).last().is_none_or(|newest| *newest > target) {
         return Ok(None);

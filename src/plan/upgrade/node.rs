@@ -8,7 +8,6 @@ use crate::cluster::kubeadm::{ControlPlaneSettings, ImageNames, settings_documen
 use crate::cluster::state::plain_version;
 use crate::core::PhaseId;
 use crate::core::error::Result;
-use crate::core::version::KubeVersion;
 use crate::inventory::{HookTime, Node};
 use crate::plan::desired::When;
 use crate::plan::host_steps::{containerd_service, kube_installs, kubelet_unit, phase_of, runtime_installs};
@@ -219,7 +218,7 @@ impl<'a> Upgrade<'a> {
     /// The static pods that restart together. That needs a restart of the kubelet before the drain, after which it reports its
     /// pods as not ready for a moment. So a control plane that runs workloads has none.
     fn static_pods(&self, node: &Node) -> Result<Option<Box<action::ControlPlaneSettings>>> {
-        let has_phases = self.input.inv.cluster.version.parse::<KubeVersion>()?.minor >= PHASES_SINCE;
+        let has_phases = self.input.inv.cluster.version.parsed()?.minor >= PHASES_SINCE;
         if !has_phases || node.role.runs_workloads() {
             return Ok(None);
         }

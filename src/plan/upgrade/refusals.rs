@@ -24,7 +24,7 @@ pub(crate) fn refuse_upgrade(inv: &Inventory, bundle: &BundleManifest, facts: &F
     let wanted = inv.version_name();
     let nodes = facts.nodes.require()?;
     let objects: Vec<_> = nodes.present(inv).collect();
-    let target: KubeVersion = inv.cluster.version.parse()?;
+    let target: KubeVersion = inv.cluster.version.parsed()?;
     let running = running(inv, bundle, facts)?;
     if objects.iter().all(|o| plain_version(&o.kubelet_version) == wanted) {
         // Kubernetes stays at its version, or there is no cluster yet. The plan may still install another etcd.
