@@ -80,7 +80,7 @@ pub struct CatalogEntry {
     /// Where the component of `monitoring` reads its metrics.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub metrics: Vec<MetricsPort>,
-    /// The PodDisruptionBudgets in its namespace that it lifts for a cordoned node. A name that ends with `*` is a prefix.
+    /// The PodDisruptionBudgets in its namespace that it relaxes for a cordoned node. A name that ends with `*` is a prefix.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub budgets: Vec<String>,
     /// The keys of the taints that it sets and removes.
