@@ -1,5 +1,5 @@
 //! The parts of a plan that take over the nodes of a kubeadm cluster. The turn of each node is in
-//! [`super::settings_steps`]. Pure.
+//! [`super::settings`]. Pure.
 
 use super::desired::HostSteps;
 use super::input::Input;

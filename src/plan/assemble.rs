@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use super::desired::{Desired, When};
 use super::model::{Step, StepId};
-use super::textdiff::file_diff;
+use super::output::textdiff::file_diff;
 use crate::action::{self, Action};
 use crate::cluster::state::cluster::{answers_by_node, nodes_probe};
 use crate::cluster::state::file::is_file_except_comments;
@@ -244,7 +244,7 @@ fn diff_of(action: &Action, answers: &[Answer]) -> Option<String> {
             let old = answers.first().and_then(content).unwrap_or_default();
             Some(file_diff(path, Some(&old), &crate::cluster::state::with_block(&old, marker, lines)))
         }
-        _ => super::settings_diff::settings_diff(action, answers),
+        _ => super::settings::diff::settings_diff(action, answers),
     }
 }
 

@@ -1,9 +1,12 @@
 //! Drift: differences to the inventory that no step changes, because provision does not manage them. They are only
 //! reported. Pure.
 
+#[cfg(test)]
+mod tests;
+
 use std::collections::BTreeSet;
 
-use super::cluster_steps::CONTROL_PLANE_TAINTS;
+use super::nodes::CONTROL_PLANE_TAINTS;
 use crate::action::same_taint;
 use crate::cluster::facts::{Facts, HostFacts};
 use crate::cluster::kubeadm::{NodeObject, Validity, days_left, validity};

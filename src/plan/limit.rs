@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use super::absent::admits_hosts;
 use super::model::{Plan, Step};
+use super::nodes::absent::admits_hosts;
 use crate::action::Action;
 use crate::cluster::facts::NodeList;
 use crate::core::PhaseId;

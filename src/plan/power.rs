@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::etcd_steps::{client, identity, service};
+use super::etcd::external::{client, identity, service};
 use super::model::{Step, StepId};
-use super::network_steps::effects_of_members;
+use super::network::effects_of_members;
 use super::steps::Steps;
 use crate::action::{self, Action, Pods};
 use crate::cluster::facts::Facts;
@@ -210,7 +210,7 @@ pub fn node_checks(inv: &Inventory, facts: &Facts) -> Vec<Step> {
         Step::new(PhaseId::Resume, &name, "node", check, "the node must work")
     };
     // Pods on skipped nodes are replaced only after some minutes.
-    let addons = facts.api_host.as_ref().zip(super::kubeadm_addon_steps::wait_for_addons(inv));
+    let addons = facts.api_host.as_ref().zip(super::addons::kubeadm_addons::wait_for_addons(inv));
     let addons = addons.filter(|_| inv.selection.skipped().is_empty());
     let addons =
         addons.map(|(host, wait)| Step::new(PhaseId::Resume, host, "addons", wait, "DNS and Services must work"));

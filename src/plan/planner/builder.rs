@@ -8,9 +8,9 @@ use crate::core::PhaseId;
 use crate::core::error::{Error, Result};
 use crate::inventory::Node;
 use crate::plan::desired::{Desired, HostSteps};
-use crate::plan::firewall_steps::in_turn;
 use crate::plan::input::{Input, Joined};
 use crate::plan::model::StepId;
+use crate::plan::network::firewall::in_turn;
 
 /// The stages whose steps are not in the sequence of one node. Within a phase, their steps follow those of the nodes in
 /// this order.

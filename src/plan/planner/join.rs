@@ -8,13 +8,13 @@ use crate::core::escape::plain_word;
 use crate::core::{JOINED_FILE, PhaseId};
 use crate::inventory::{EndpointMode, EtcdMode, HookTime, Node};
 use crate::plan::adoption::adopts;
-use crate::plan::certificates::place;
+use crate::plan::certificates::external::place;
 use crate::plan::desired::{HostSteps, When};
-use crate::plan::dns_steps::with_resolv_conf;
-use crate::plan::endpoint_steps::after_init;
 use crate::plan::input::{Input, Joined, ignored_checks};
 use crate::plan::model::StepId;
-use crate::plan::site_steps::hooks;
+use crate::plan::network::dns::with_resolv_conf;
+use crate::plan::network::endpoint::after_init;
+use crate::plan::site::hooks;
 
 /// The preflight checks of `kubeadm join` that fail because of the files that [`place`] installs before it.
 const PLACED_BEFORE_JOIN: [&str; 2] =

@@ -7,11 +7,11 @@ use super::join::Join;
 use crate::core::PhaseId;
 use crate::core::error::Result;
 use crate::inventory::{EndpointMode, Node};
-use crate::plan::backup_steps::snapshots;
-use crate::plan::cluster_steps::joins_as_voter;
-use crate::plan::dns_steps::first_corefile;
-use crate::plan::metrics_steps::node_metrics;
+use crate::plan::etcd::backup::snapshots;
 use crate::plan::model::StepId;
+use crate::plan::monitoring::node_metrics;
+use crate::plan::network::dns::first_corefile;
+use crate::plan::nodes::joins_as_voter;
 
 /// Adds the steps with which every host joins: first the control plane that runs init or is already a member, then the
 /// other control planes one after the other, then the workers. All of them wait for `needs`. In a new

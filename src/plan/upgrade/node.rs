@@ -10,11 +10,11 @@ use crate::core::PhaseId;
 use crate::core::error::Result;
 use crate::inventory::{HookTime, Node};
 use crate::plan::desired::When;
-use crate::plan::host_steps::{containerd_service, kube_installs, kubelet_unit, phase_of, runtime_installs};
+use crate::plan::drain::turn::{Basis, EtcdWait, Hooks, Part, Release, Turn, etcd_members};
 use crate::plan::input::{Input, control_plane_settings, ignored_checks};
 use crate::plan::model::StepId;
 use crate::plan::steps::Steps;
-use crate::plan::turn::{Basis, EtcdWait, Hooks, Part, Release, Turn, etcd_members};
+use crate::plan::system::{containerd_service, kube_installs, kubelet_unit, phase_of, runtime_installs};
 
 /// The programs that [`runtime_installs`] installs.
 const RUNTIME: [&str; 2] = ["containerd", "runc"];
@@ -274,7 +274,7 @@ impl<'a> Upgrade<'a> {
         // but the phase `images` has imported the others.
         let missing: &[&str] = if skipped {
             &["CoreDNSUnsupportedPlugins", "CoreDNSMigration", "ImagePull"]
-        } else if crate::plan::dns_steps::has_own_corefile(self.input) {
+        } else if crate::plan::network::dns::has_own_corefile(self.input) {
             &["CoreDNSUnsupportedPlugins"]
         } else {
             &[]

@@ -7,11 +7,11 @@ use crate::cluster::state::effects::Effect;
 use crate::core::node_paths::PACKAGE_UPDATE;
 use crate::inventory::{HookTime, Node, PackageReboot};
 use crate::plan::desired::When;
+use crate::plan::drain::turn::{Part, hook_parts, ready_part, works_part};
 use crate::plan::effects_of_members;
-use crate::plan::host_steps::phase_of;
 use crate::plan::input::Input;
 use crate::plan::model::StepId;
-use crate::plan::turn::{Part, hook_parts, ready_part, works_part};
+use crate::plan::system::phase_of;
 
 /// The default of `packages.reboot_timeout_s`.
 const REBOOT_TIMEOUT_S: u32 = 1200;

@@ -14,7 +14,7 @@ use crate::core::error::{Error, Result};
 use crate::core::escape::visible;
 use crate::core::version::{KubeVersion, Release};
 use crate::inventory::{EtcdMode, Inventory};
-use crate::plan::absent::without_proxy;
+use crate::plan::nodes::absent::without_proxy;
 use crate::plan::parts::Parts;
 use crate::plan::upgrade::refusals;
 

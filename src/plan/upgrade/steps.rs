@@ -13,10 +13,10 @@ use crate::cluster::state::{Membership, is_marked, plain_version};
 use crate::core::PhaseId;
 use crate::core::error::Result;
 use crate::inventory::{Inventory, Node};
-use crate::plan::absent::{hold, is_down};
 use crate::plan::desired::{Desired, When};
 use crate::plan::input::Input;
 use crate::plan::model::StepId;
+use crate::plan::nodes::absent::{hold, is_down};
 use crate::plan::steps::Steps;
 
 /// The names of the members that are not completely upgraded to the version of the inventory.

@@ -1,0 +1,8 @@
+//! A plan as text and as a page. Pure.
+
+pub(super) mod description;
+mod groups;
+pub(super) mod page;
+pub(super) mod render;
+mod summary;
+pub(super) mod textdiff;

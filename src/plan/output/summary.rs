@@ -1,0 +1,56 @@
+//! What an approver reads first: versions, skipped hosts, and what is disrupted in which order. Pure.
+
+use std::collections::BTreeSet;
+
+use super::groups::joining;
+use crate::action::{Action, Disruption};
+use crate::core::ranges::compress;
+use crate::core::{Limit, spec};
+use crate::inventory::skipped_lines;
+use crate::plan::model::{Plan, Step, Versions};
+
+/// The heading of the plan with its versions and its skipped hosts, as lines with a name and a value.
+pub(in crate::plan) fn facts(plan: &Plan) -> Vec<(&'static str, String)> {
+    let mut all = plan.heading();
+    all.extend(plan.kubernetes.as_ref().map(|of| ("Kubernetes", versions(of))));
+    all.extend(skipped_lines(&plan.skipped).into_iter().map(|line| ("Skipped", line)));
+    all
+}
+
+fn versions(Versions { running, wanted }: &Versions) -> String {
+    if running.keys().all(|version| version == wanted) {
+        return wanted.clone();
+    }
+    let from: Vec<String> = running.iter().map(|(version, nodes)| format!("{version} on {nodes} nodes")).collect();
+    format!("{wanted}, from {}", from.join(" and "))
+}
+
+/// A sentence for each phase that disrupts something, in their order. The services of a host that joins do not count.
+pub(super) fn disruptions(plan: &Plan) -> Vec<String> {
+    let new = joining(plan.steps.iter().chain(&plan.later));
+    let counts = |step: &&Step| match step.disruption {
+        Disruption::None | Disruption::Quiet => false,
+        Disruption::RestartsService | Disruption::MovesPods => !new.contains(step.host.as_str()),
+        _ => true,
+    };
+    let sentence = |steps: &[Step]| {
+        let (phase, strongest) = steps.iter().filter(counts).map(|step| (step.phase, step.disruption)).max()?;
+        let hosts: BTreeSet<&str> = steps.iter().filter(counts).map(|step| step.host.as_str()).collect();
+        let is_gate = |step: &&Step| matches!(step.action, Action::Gate(_) | Action::WaitGates(_));
+        let waves: Vec<usize> = steps.iter().filter(is_gate).map(|step| step.nodes().len()).collect();
+        let turns = steps.iter().filter(|step| step.id.contains("/wave-")).count();
+        let how = match waves.iter().max() {
+            _ if hosts.len() == 1 => String::new(),
+            _ if spec(phase).concurrency == Limit::InOrder => ", one at a time".into(),
+            Some(most) => format!(", in {} waves of at most {most}", waves.len()),
+            None if turns > 0 => format!(", in {turns} waves"),
+            None => String::new(),
+        };
+        Some(format!("{}: {}{how}: {}", phase.as_str(), compress(hosts), strongest.words()))
+    };
+    [&plan.steps, &plan.later]
+        .into_iter()
+        .flat_map(|all| all.chunk_by(|a, b| a.phase == b.phase))
+        .filter_map(sentence)
+        .collect()
+}
