@@ -228,7 +228,7 @@ fn preflight_does_not_report_the_firewall_rules_of_provision() {
     let inv = inventory(&format!("[endpoint]\nmode = \"haproxy\"\n{RULES}"));
     let rules = firewall_rules(&inv, inv.own_firewall().unwrap(), &inv.nodes()[0]).unwrap();
     let script = |more: &str| {
-        let probe = include_str!("../src/cluster/state/firewall.sh");
+        let probe = include_str!("../src/cluster/state/network/firewall.sh");
         format!("printf %s \"$1\" | nft -f -\n{more}\nset +e\n{probe}")
     };
     assert_eq!(in_namespace(&script(""), &[&rules]), "");

@@ -7,9 +7,9 @@ use std::process::{Command, Stdio};
 use provision::cluster::kubeadm::{
     ClusterImages, Discovery, init_documents, join_document, upload_certs_document, with_discovery,
 };
+use provision::cluster::state::files::template::{self, Mirror};
+use provision::cluster::state::monitoring::node_metrics;
 use provision::cluster::state::network::{before_kubelet, routes_unit};
-use provision::cluster::state::node_metrics;
-use provision::cluster::state::template::{self, Mirror};
 use provision::inventory::{Inventory, Node, parse};
 
 /// The sysctls of a node without IPv6 and without bridges.

@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 use std::sync::LazyLock;
 
 use provision::backup::{DrillRecord, Drilled};
-use provision::cluster::state::node_metrics::metrics_program;
+use provision::cluster::state::monitoring::node_metrics::metrics_program;
 use provision::core::metrics::METRICS;
 use provision::inventory::{DASHBOARDS, RULES, Role};
 use provision::status::{Etcd, Health, HostRow, LastOperation, Status, metrics};

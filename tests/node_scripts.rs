@@ -64,8 +64,8 @@ fn iptables_rules_of_kubernetes_are_removed_without_running_their_comments() {
     assert_eq!(kept.lines().filter(others).count(), 2, "{kept}");
 }
 
-const REACH: &str = include_str!("../src/cluster/state/reach.sh");
-const FIREWALL: &str = include_str!("../src/cluster/state/firewall.sh");
+const REACH: &str = include_str!("../src/cluster/state/network/reach.sh");
+const FIREWALL: &str = include_str!("../src/cluster/state/network/firewall.sh");
 
 /// Runs a script on one of two hosts, each of which is a network namespace. This host is 10.77.0.1, and the other one,
 /// where `there` runs first, is 10.77.0.2. On the other host, a program listens on port 9001, and nothing listens on
@@ -186,7 +186,7 @@ fn etcd_member_change_without_an_answer_succeeds_when_the_member_list_shows_it()
     std::fs::write(&members, "aa, started, w1, https://a:2380, x, false\nbb, started, w2, https://b:2380, y, false\n")
         .unwrap();
     let text =
-        concat!(include_str!("../src/cluster/state/etcd_access.sh"), include_str!("../src/action/etcd/etcd_member.sh"));
+        concat!(include_str!("../src/cluster/state/etcd/access.sh"), include_str!("../src/action/etcd/etcd_member.sh"));
     for args in [&["remove", "bb"][..], &["add", "w3", "--peer-urls=https://c:2380"]] {
         let out = Command::new("timeout")
             .args(["10", "sh", "-ec", text, "etcd-member", "member"])
@@ -234,7 +234,7 @@ fn with_kubectl(text: &str, args: &[&str], dir: &std::path::Path, stdin: &str) -
 
 #[test]
 fn newest_certificate_request_of_each_kubelet_is_found_among_thousands() {
-    const SERVING: &str = include_str!("../src/cluster/state/serving.sh");
+    const SERVING: &str = include_str!("../src/cluster/state/certificates/serving.sh");
     let dir = tempfile::tempdir().unwrap();
     let line = |second: u32, name: &str, decided: &str, user: &str| {
         format!("2026-12-23T08:00:{second:02}Z|{name}|{decided}|{user}\n")
@@ -335,7 +335,7 @@ fn component_restarts_are_counted_from_the_logs_of_its_newest_pod() {
         std::fs::write(dir.path().join("ctr"), ctr).unwrap();
         std::fs::set_permissions(dir.path().join("ctr"), std::fs::Permissions::from_mode(0o755)).unwrap();
         let out = Command::new("sh")
-            .args(["-c", include_str!("../src/cluster/state/starts.sh"), "sh"])
+            .args(["-c", include_str!("../src/cluster/state/control_plane/starts.sh"), "sh"])
             .arg(dir.path())
             .args(["kube-apiserver", "etcd"])
             .env("PATH", format!("{}:/usr/bin:/bin", dir.path().display()))

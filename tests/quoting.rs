@@ -9,7 +9,7 @@ use std::process::Command;
 use proptest::prelude::*;
 use proptest::strategy::ValueTree as _;
 use provision::cluster::kubeadm::{ClusterImages, init_documents, join_document};
-use provision::cluster::state::template::{self, Mirror};
+use provision::cluster::state::files::template::{self, Mirror};
 use provision::core::escape;
 use provision::host::Query;
 use provision::inventory::{Inventory, Node, parse};

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::execute::Context;
 use super::{Notes, Spec, drain};
-use crate::cluster::state::cluster::nodes_probe;
+use crate::cluster::state::control_plane::cluster::nodes_probe;
 use crate::cluster::state::upgrade::is_cordoned;
 use crate::core::error::Result;
 use crate::core::ranges::compress;

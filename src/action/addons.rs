@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 
 use super::execute::{Context, cluster};
 use super::{Notes, Spec};
-use crate::cluster::release::ReleaseName;
 use crate::cluster::state::Workloads;
-use crate::cluster::state::addons::{is_released, manifest_probe, release_probe};
+use crate::cluster::state::addons::releases::{is_released, manifest_probe, release_probe};
+use crate::cluster::state::addons::removal::ReleaseName;
 use crate::core::Digest;
 use crate::core::error::Result;
 use crate::host::{Answer, Probe};

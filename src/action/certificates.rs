@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::execute::{Context, place, share_service_accounts};
 use super::{Notes, Spec};
 use crate::cluster::kubeadm::{Placed, Request, checked_csr};
-use crate::cluster::state::pki::{is_placed, placed_probe};
+use crate::cluster::state::certificates::external::{is_placed, placed_probe};
 use crate::cluster::state::{NodeKeys, node_keys, node_keys_probe};
 use crate::core::error::Result;
 use crate::host::{Answer, Probe};

@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 
 use super::execute::{Context, cluster};
 use super::{Notes, Spec};
-use crate::cluster::state::cluster::{control_plane_health, control_plane_probe};
-use crate::cluster::state::static_pods::{static_pods_probes, unsettled};
+use crate::cluster::state::control_plane::cluster::{control_plane_health, control_plane_probe};
+use crate::cluster::state::control_plane::static_pods::{static_pods_probes, unsettled};
 use crate::core::error::Result;
 use crate::host::{Answer, Probe};
 use crate::inventory::Node;

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::execute::Context;
 use super::{Notes, Spec};
-use crate::cluster::state::cluster::nodes_probe;
-use crate::cluster::state::dns::{
+use crate::cluster::state::control_plane::cluster::nodes_probe;
+use crate::cluster::state::network::dns::{
     Author, CoreDns, Installed, corefile_probe, dns_probe, is_spread, without_credentials,
 };
 use crate::core::error::Result;

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::execute::{Context, cluster};
 use super::{Notes, Spec};
-use crate::cluster::state::effects::{Effect, effects_probe, faults};
+use crate::cluster::state::network::effects::{Effect, effects_probe, faults};
 use crate::core::error::Result;
 use crate::host::{Answer, Probe};
 

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::execute::Context;
 use super::{Notes, Spec, WriteFile};
-use crate::cluster::state::file::{is_file_except_comments, text};
+use crate::cluster::state::files::file::{is_file_except_comments, text};
 use crate::core::Digest;
 use crate::core::error::Result;
 use crate::core::node_paths::MANIFEST_DIR;

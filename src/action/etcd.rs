@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use super::execute::{Context, cluster};
 use super::{Notes, Spec, upgrade};
 use crate::cluster::kubeadm::{Member, Members, etcd_members};
-use crate::cluster::state::cluster::etcd_probe;
-use crate::cluster::state::etcd::{
+use crate::cluster::state::control_plane::cluster::etcd_probe;
+use crate::cluster::state::etcd::external::{
     etcd_client_probe, etcd_host_probe, etcd_identity_probe, is_client_whole, is_entered, is_member_whole,
 };
 use crate::cluster::state::health_of_etcd;

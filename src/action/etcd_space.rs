@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::execute::{Context, cluster};
 use super::{Notes, Spec};
-use crate::cluster::state::etcd_space::EtcdSpace;
+use crate::cluster::state::etcd::space::EtcdSpace;
 use crate::core::error::Result;
 use crate::host::{Answer, Probe};
 

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::execute::Context;
 use super::{Notes, Spec};
-use crate::cluster::state::file::{block_of, is_file, text};
+use crate::cluster::state::files::file::{block_of, is_file, text};
 use crate::core::Digest;
 use crate::core::error::Result;
 use crate::core::node_paths::NODE_BLOB_DIR;

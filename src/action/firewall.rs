@@ -10,10 +10,10 @@ use serde::{Deserialize, Serialize};
 
 use super::execute::Context;
 use super::{Notes, Spec};
-use crate::cluster::state::file::text;
-use crate::cluster::state::firewall::{loaded, loaded_probe, version_of};
-use crate::cluster::state::site_firewall::SiteFirewall;
-use crate::cluster::state::unit::is_as_wanted;
+use crate::cluster::state::files::file::text;
+use crate::cluster::state::network::firewall::{loaded, loaded_probe, version_of};
+use crate::cluster::state::network::site_firewall::SiteFirewall;
+use crate::cluster::state::system::unit::is_as_wanted;
 use crate::core::error::Result;
 use crate::core::node_paths::{FIREWALL_RULES, FIREWALL_UNIT_FILE};
 use crate::core::refusal::listed_up_to;

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::execute::Context;
 use super::{Notes, Spec};
-use crate::cluster::state::cluster::nodes_probe;
+use crate::cluster::state::control_plane::cluster::nodes_probe;
 use crate::cluster::state::upgrade::are_through;
 use crate::core::error::Result;
 use crate::host::{Answer, Probe};

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::execute::Context;
 use super::{Notes, Spec};
-use crate::cluster::state::node_state::{Membership, membership, node_state, node_state_probe};
+use crate::cluster::state::nodes::node_state::{Membership, membership, node_state, node_state_probe};
 use crate::core::error::{Error, Result};
 use crate::host::{Answer, Probe};
 

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::execute::{Context, cluster};
 use super::{Notes, Spec, settings};
-use crate::cluster::state::kubeadm_addons::{AddonObjects, DNS_REPLICAS, KubeadmAddon};
+use crate::cluster::state::addons::kubeadm_addons::{AddonObjects, DNS_REPLICAS, KubeadmAddon};
 use crate::core::error::{Error, Result};
 use crate::host::{Answer, Probe, Script};
 

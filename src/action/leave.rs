@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use super::execute::Context;
 use super::{Notes, Spec};
-use crate::cluster::state::cluster::{etcd_probe, nodes_probe};
-use crate::cluster::state::leave::{has_left_etcd, is_forgotten, kubeadm_status_probe};
+use crate::cluster::state::control_plane::cluster::{etcd_probe, nodes_probe};
+use crate::cluster::state::nodes::leave::{has_left_etcd, is_forgotten, kubeadm_status_probe};
 use crate::cluster::state::upgrade::pods_probe;
 use crate::core::error::Result;
 use crate::host::{Answer, Probe};

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::execute::{Context, cluster};
 use super::{Notes, Spec};
 use crate::cluster::kubeadm::NodeObject;
-use crate::cluster::state::cluster::node_probe;
+use crate::cluster::state::control_plane::cluster::node_probe;
 use crate::cluster::state::node_object;
 use crate::core::error::Result;
 use crate::host::{Answer, Probe};

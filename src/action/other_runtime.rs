@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::execute::Context;
 use super::{Notes, ResetHost, Spec};
-use crate::cluster::state::runtimes::{other_runtimes, runtimes_probe};
+use crate::cluster::state::system::runtimes::{other_runtimes, runtimes_probe};
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::{CLAIM_FILE, CONTAINERD_CONFIG, CONTAINERD_PROGRAM, CONTAINERD_UNIT};
 use crate::host::{Answer, Probe, Script};

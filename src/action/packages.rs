@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::execute::Context;
 use super::{Notes, Spec};
 use crate::bundle::os_packages::compare;
-use crate::cluster::state::packages::{installed, packages_probe};
+use crate::cluster::state::system::packages::{installed, packages_probe};
 use crate::core::Digest;
 use crate::core::error::Result;
 use crate::core::node_paths::PACKAGE_UPDATE;

@@ -10,7 +10,7 @@ use super::execute::Context;
 use super::{Notes, Spec};
 use crate::cluster::api::named_images;
 use crate::cluster::kubeadm::{NodeObject, UPGRADING_TO};
-use crate::cluster::state::stored::{IMPORTED, Stored, Surplus, blob_named};
+use crate::cluster::state::files::stored::{IMPORTED, Stored, Surplus, blob_named};
 use crate::cluster::state::{node_objects, nodes_probe, plain_version};
 use crate::core::error::{Context as _, Result};
 use crate::core::node_paths::NODE_BLOB_DIR;

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::execute::Context;
 use super::{Notes, Spec};
-use crate::cluster::state::file::is_file;
+use crate::cluster::state::files::file::is_file;
 use crate::cluster::state::registry::{is_whole, registry_probe};
 use crate::core::Digest;
 use crate::core::error::Result;

@@ -12,8 +12,8 @@ use super::execute::Context;
 use super::{Notes, Spec, WriteFile, encryption};
 use crate::cluster::kubeadm;
 use crate::cluster::kubeadm::{ClusterSettings, StaticPods, has_all};
-use crate::cluster::state::file::{is_file_except_comments, text};
-use crate::cluster::state::unit::is_as_wanted;
+use crate::cluster::state::files::file::{is_file_except_comments, text};
+use crate::cluster::state::system::unit::is_as_wanted;
 use crate::core::error::Result;
 use crate::core::limits::yaml;
 use crate::core::node_paths::{

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use super::execute::Context;
 use super::{Notes, Spec};
-use crate::cluster::state::file::text;
-use crate::cluster::state::placed::record;
+use crate::cluster::state::files::file::text;
+use crate::cluster::state::files::placed::record;
 use crate::core::Digest;
 use crate::core::error::Result;
 use crate::core::secret::SecretText;

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::execute::Context;
 use super::{Notes, Spec};
-use crate::cluster::state::system::{ModuleState, module_probe, module_state, swap_is_off};
+use crate::cluster::state::system::kernel::{ModuleState, module_probe, module_state, swap_is_off};
 use crate::core::error::Result;
 use crate::host::{Answer, Probe, Query};
 

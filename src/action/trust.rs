@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::execute::Context;
 use super::{Notes, Spec};
-use crate::cluster::state::file::text;
+use crate::cluster::state::files::file::text;
 use crate::core::Digest;
 use crate::core::error::Result;
 use crate::core::node_paths::TRUST_FILE;

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::execute::Context;
 use super::{Notes, Spec};
-use crate::cluster::state::unit::is_as_wanted;
+use crate::cluster::state::system::unit::is_as_wanted;
 use crate::core::error::Result;
 use crate::host::{Answer, Probe};
 

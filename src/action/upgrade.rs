@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::execute::Context;
 use super::{Notes, Spec};
 use crate::cluster::kubeadm::ImageNames;
-use crate::cluster::state::cluster::node_probe;
+use crate::cluster::state::control_plane::cluster::node_probe;
 use crate::cluster::state::upgrade::{is_at_version, is_upgraded, upgrade_probe, upgrade_state};
 use crate::core::error::Result;
 use crate::host::{Answer, Probe};

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use clap::{Args, Subcommand};
 
 use super::shared::{ChangeArgs, ConfirmArg, Global, InventoryArg, load};
-use crate::cluster::release::ReleaseName;
+use crate::cluster::state::addons::removal::ReleaseName;
 use crate::core::error::Result;
 use crate::ops::{self, Outcome, RemoveChart};
 

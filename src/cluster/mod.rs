@@ -2,12 +2,11 @@
 
 pub mod adoption;
 pub mod api;
+pub mod drain;
 pub mod encryption;
 pub mod facts;
-pub mod forecast;
 pub mod kubeadm;
 pub mod ports;
-pub mod release;
 pub mod rotation;
 pub mod state;
 pub mod token_key;

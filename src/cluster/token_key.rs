@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use super::rotation::RotationPhase;
-use super::state::file::text;
+use super::state::files::file::text;
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::{TOKEN_KEY_ROTATION, TOKEN_PUBLIC_KEYS};
 use crate::host::{Answer, Probe};

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::effect::{broken, done, wrong_arguments};
 use super::world::World;
-use crate::cluster::state::stored::{IMPORTED, blob_named};
+use crate::cluster::state::files::stored::{IMPORTED, blob_named};
 use crate::core::node_paths::{NODE_BLOB_DIR, SNAPSHOT_DIR};
 use crate::host::{Answer, Output, Query, Script};
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::effect::{broken, done};
 use super::world::World;
-use crate::cluster::state::kubeadm_addons::KubeadmAddon;
+use crate::cluster::state::addons::kubeadm_addons::KubeadmAddon;
 use crate::core::node_paths::RESOLV_CONF;
 use crate::host::Output;
 

@@ -4,7 +4,7 @@ use super::effect::{broken, done, wrong_arguments};
 use super::machine::Machine;
 use super::world::World;
 use crate::action::FIREWALL_UNIT;
-use crate::cluster::state::firewall::version_of;
+use crate::cluster::state::network::firewall::version_of;
 use crate::core::node_paths::{FIREWALL_RULES, FIREWALL_UNIT_FILE};
 use crate::host::{Output, Script};
 

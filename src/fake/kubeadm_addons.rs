@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::effect::{broken, done};
 use super::world::World;
-use crate::cluster::state::kubeadm_addons::{KubeadmAddon, ObjectName};
+use crate::cluster::state::addons::kubeadm_addons::{KubeadmAddon, ObjectName};
 use crate::host::Output;
 
 /// How the objects differ from those that kubeadm has created.

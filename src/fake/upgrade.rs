@@ -7,7 +7,7 @@ use super::print;
 use super::settings::static_pod;
 use super::world::World;
 use crate::cluster::state::UpgradeState;
-use crate::cluster::state::kubeadm_addons::KubeadmAddon;
+use crate::cluster::state::addons::kubeadm_addons::KubeadmAddon;
 use crate::core::Digest;
 use crate::core::version::KubeVersion;
 use crate::host::{Output, Script};

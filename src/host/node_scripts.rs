@@ -53,8 +53,8 @@ scripts! {
         "action/execute/kubeadm_flushed.sh",
         "action/settings/settings_control_plane.sh";
     CopyEtcdData "copy-etcd-data":
-        "cluster/state/etcd_access.sh",
-        "cluster/state/own_member.sh",
+        "cluster/state/etcd/access.sh",
+        "cluster/state/etcd/own_member.sh",
         "action/execute/etcd_util.sh",
         "action/recovery/copy_data.sh";
     CopyKeys "copy-keys": "action/recovery/copy_keys.sh";
@@ -73,26 +73,26 @@ scripts! {
         "action/addons/render.sh",
         "action/addons/dry_run.sh";
     EncryptedObjects "encrypted-objects":
-        "cluster/state/etcd_access.sh",
-        "cluster/state/api_flags.sh",
+        "cluster/state/etcd/access.sh",
+        "cluster/state/settings/api_flags.sh",
         "action/encryption/execute/objects.sh";
     EtcdDrill "etcd-drill":
         "host/remove.sh",
-        "cluster/state/api_flags.sh",
+        "cluster/state/settings/api_flags.sh",
         "action/execute/etcd_util.sh",
         "action/backup/drill.sh";
     EtcdDrillSpace "etcd-drill-space": "action/backup/drill_space.sh";
-    EtcdMaintain "etcd-maintain": "cluster/state/etcd_access.sh", "action/etcd_space/maintain.sh";
-    EtcdMember "etcd-member": "cluster/state/etcd_access.sh", "action/etcd/etcd_member.sh";
+    EtcdMaintain "etcd-maintain": "cluster/state/etcd/access.sh", "action/etcd_space/maintain.sh";
+    EtcdMember "etcd-member": "cluster/state/etcd/access.sh", "action/etcd/etcd_member.sh";
     EtcdMemberPlace "etcd-member-place": "host/remove.sh", "action/execute/copy_tree.sh", "action/restore/member_place.sh";
     EtcdPlace "etcd-place": "host/remove.sh", "action/execute/copy_tree.sh", "action/restore/etcd_place.sh";
     EtcdSnapshot "etcd-snapshot":
         "host/remove.sh",
-        "cluster/state/etcd_access.sh",
+        "cluster/state/etcd/access.sh",
         "action/execute/etcd_util.sh",
         "action/backup/snapshot.sh";
     EtcdStage "etcd-stage": "host/remove.sh", "action/execute/etcd_util.sh", "action/restore/etcd_stage.sh";
-    EtcdTakeOver "etcd-take-over": "cluster/state/etcd_access.sh", "action/etcd/take_over.sh";
+    EtcdTakeOver "etcd-take-over": "cluster/state/etcd/access.sh", "action/etcd/take_over.sh";
     FirewallConfirm "firewall-confirm": "action/firewall/firewall_previous.sh", "action/firewall/firewall_confirm.sh";
     FirewallRemove "firewall-remove": "action/firewall/firewall_previous.sh", "action/firewall/firewall_remove.sh";
     FirewallTry "firewall-try": "action/firewall/firewall_previous.sh", "action/firewall/firewall_try.sh";
@@ -144,14 +144,14 @@ scripts! {
         "action/packages/packages_pool.sh",
         "action/packages/packages_dnf.sh",
         "action/packages/reboot_due.sh";
-    PlaceCertificates "place-certificates": "cluster/state/place_certificates.sh";
+    PlaceCertificates "place-certificates": "cluster/state/certificates/place_certificates.sh";
     PlaceFile "place-file":
         "host/sha256.sh",
         "action/files/check_blob.sh",
         "action/files/trust.sh",
         "action/site/use.sh",
         "action/site/place.sh";
-    ProxySettings "proxy-settings": "cluster/state/daemon_pods.sh", "action/absent/roll.sh", "action/settings/settings_proxy.sh";
+    ProxySettings "proxy-settings": "cluster/state/addons/daemon_pods.sh", "action/absent/roll.sh", "action/settings/settings_proxy.sh";
     Prune "prune": "action/prune/prune.sh";
     RecordChecks "record-checks": "action/checks/record.sh";
     RelayEnd "relay-end": "action/relay/stop.sh", "action/relay/end.sh";
@@ -176,7 +176,7 @@ scripts! {
     ReplaceEndpointPod "replace-endpoint-pod": "action/endpoint/replace_pod.sh";
     ReplaceTokens "replace-tokens": "action/token_key/replace_tokens.sh";
     RestoreRuntime "restore-runtime": "host/remove.sh", "action/other_runtime/restore.sh";
-    RollOut "roll-out": "cluster/state/daemon_pods.sh", "action/absent/roll.sh", "action/absent/roll_out.sh";
+    RollOut "roll-out": "cluster/state/addons/daemon_pods.sh", "action/absent/roll.sh", "action/absent/roll_out.sh";
     Rollback "rollback": "host/sha256.sh", "action/files/trust.sh", "action/settings/drop_ins.sh", "action/upgrade/rollback.sh";
     RotationKeep "rotation-keep": "action/rotation/execute/keep.sh";
     RotationKubeconfig "rotation-kubeconfig": "action/renewal/kubeconfig.sh";
@@ -184,16 +184,16 @@ scripts! {
     RotationPlaceKey "rotation-place-key": "action/rotation/execute/place_key.sh";
     RotationPublish "rotation-publish": "action/rotation/execute/publish.sh";
     RuntimeSettings "runtime-settings": "host/remove.sh", "action/settings/drop_ins.sh", "action/settings/settings_runtime.sh";
-    SaveRuntime "save-runtime": "host/remove.sh", "cluster/state/other_runtimes.sh", "action/other_runtime/save.sh";
+    SaveRuntime "save-runtime": "host/remove.sh", "cluster/state/system/other_runtimes.sh", "action/other_runtime/save.sh";
     ServedCertificates "served-certificates": "action/renewal/served.sh";
     SetSelinux "set-selinux":
-        "cluster/state/selinux_common.sh",
+        "cluster/state/system/selinux_common.sh",
         "action/selinux/selinux_config.sh",
         "action/selinux/set_selinux.sh";
     SettingsBack "settings-back": "action/settings/static_pod_tasks.sh", "action/settings/settings_back.sh";
     SignCertificates "sign-certificates": "action/execute/program.sh";
-    SiteFirewall "site-firewall": "cluster/state/site_firewall_common.sh", "action/firewall/site_firewall.sh";
-    Snapshot "snapshot": "host/remove.sh", "cluster/state/etcd_access.sh", "action/upgrade/snapshot.sh";
+    SiteFirewall "site-firewall": "cluster/state/network/site_firewall_common.sh", "action/firewall/site_firewall.sh";
+    Snapshot "snapshot": "host/remove.sh", "cluster/state/etcd/access.sh", "action/upgrade/snapshot.sh";
     StaticPodRecreate "static-pod-recreate": "host/remove.sh", "action/renewal/recreate_static_pod.sh";
     StaticPodRestart "static-pod-restart": "action/execute/restart.sh";
     StopContainers "stop-containers": "action/power/select.sh", "action/power/stop.sh";
@@ -208,8 +208,8 @@ scripts! {
         "host/remove.sh",
         "action/reset/data_dirs.sh",
         "action/reset/shared_files.sh",
-        "cluster/state/selinux_common.sh",
-        "cluster/state/site_firewall_common.sh",
+        "cluster/state/system/selinux_common.sh",
+        "cluster/state/network/site_firewall_common.sh",
         "action/reset/iptables.sh",
         "action/reset/network.sh",
         "action/selinux/selinux_config.sh",
@@ -221,7 +221,7 @@ scripts! {
         "action/files/hashed.sh",
         "action/files/trust.sh",
         "action/files/unpack.sh";
-    UpgradeAddons "upgrade-addons": "cluster/state/daemon_pods.sh", "action/absent/roll.sh", "action/upgrade/upgrade_addons.sh";
+    UpgradeAddons "upgrade-addons": "cluster/state/addons/daemon_pods.sh", "action/absent/roll.sh", "action/upgrade/upgrade_addons.sh";
     UploadSettings "upload-settings": "action/settings/settings_upload.sh";
     UseOwnApiServer "use-own-api-server": "action/endpoint/own_api_server.sh";
     StopRelease "stop-release": "action/addons/stop_release.sh";
@@ -236,81 +236,81 @@ scripts! {
     AdoptManifests "adopt-manifests": "cluster/adoption/manifests.sh";
     AdoptNode "adopt-node":
         "cluster/adoption/say.sh",
-        "cluster/state/site_balancer.sh",
+        "cluster/state/files/site_balancer.sh",
         "cluster/adoption/node.sh",
         "cluster/adoption/files.sh",
         "cluster/adoption/etcd.sh";
     Api "api": "cluster/api/request.sh", "cluster/api/get.sh";
-    Audit "audit": "cluster/state/api_flags.sh", "cluster/state/audit.sh";
-    Bounded "bounded": "cluster/state/etcd_access.sh", "ops/support/bounded.sh";
-    Certs "certs": "cluster/state/kubeconfigs.sh", "cluster/state/certs.sh";
-    Checked "checked": "cluster/state/checked.sh";
-    ClusterSettings "cluster-settings": "cluster/state/cluster_settings.sh";
-    ClusterStatus "cluster-status": "cluster/api/request.sh", "cluster/state/etcd_access.sh", "cluster/state/status.sh";
-    Configz "configz": "cluster/api/request.sh", "cluster/state/configz.sh";
+    Audit "audit": "cluster/state/settings/api_flags.sh", "cluster/state/settings/audit.sh";
+    Bounded "bounded": "cluster/state/etcd/access.sh", "ops/support/bounded.sh";
+    Certs "certs": "cluster/state/certificates/kubeconfigs.sh", "cluster/state/certificates/certs.sh";
+    Checked "checked": "cluster/state/addons/checked.sh";
+    ClusterSettings "cluster-settings": "cluster/state/settings/cluster_settings.sh";
+    ClusterStatus "cluster-status": "cluster/api/request.sh", "cluster/state/etcd/access.sh", "cluster/state/control_plane/status.sh";
+    Configz "configz": "cluster/api/request.sh", "cluster/state/settings/configz.sh";
     Containers "containers": "action/power/select.sh", "action/power/containers.sh";
-    ControlPlane "control-plane": "cluster/api/request.sh", "cluster/state/control_plane.sh";
-    Corefile "corefile": "cluster/state/dns/corefile.sh";
-    Dns "dns": "cluster/state/dns.sh";
-    DryRun "dry-run": "cluster/forecast/dry_run.sh";
-    Effects "effects": "cluster/state/effects.sh";
-    Etcd "etcd": "cluster/state/etcd_access.sh", "cluster/state/etcd.sh";
-    EtcdHost "etcd-host": "cluster/state/unit_states.sh", "cluster/state/etcd_host.sh";
-    EtcdQuorum "etcd-quorum": "cluster/state/etcd_access.sh", "cluster/state/etcd_quorum.sh";
-    EtcdSpace "etcd-space": "cluster/state/etcd_access.sh", "cluster/state/etcd_space.sh";
-    ExternalEtcd "external-etcd": "cluster/state/external_etcd.sh";
-    Facts "facts": "cluster/state/module_state.sh", "cluster/state/other_runtimes.sh", "cluster/facts/site.sh", "cluster/facts/facts.sh";
-    Firewall "firewall": "cluster/state/firewall.sh";
-    FirewallTable "firewall-table": "cluster/state/firewall_table.sh";
-    Identity "identity": "cluster/state/identity.sh";
-    KubeadmAddons "kubeadm-addons": "cluster/state/kubeadm_addons.sh";
-    KubeadmStatus "kubeadm-status": "cluster/state/kubeadm_status.sh";
-    Kubelet "kubelet": "cluster/api/request.sh", "cluster/state/kubelet.sh";
-    LeaseObject "lease-object": "cluster/api/request.sh", "cluster/state/lease_object.sh";
-    Manifest "manifest": "cluster/state/manifest.sh";
-    ManifestObjects "manifest-objects": "cluster/state/manifest_objects.sh";
-    Module "module": "cluster/state/module_state.sh", "cluster/state/module.sh";
-    NetworkPrograms "network-programs": "cluster/state/network_programs.sh";
-    NodeKeys "node-keys": "cluster/state/node_keys.sh";
-    NodeState "node-state": "cluster/api/request.sh", "cluster/state/unit_states.sh", "cluster/state/node_state.sh";
-    Nodes "nodes": "cluster/api/request.sh", "cluster/state/nodes.sh";
-    OldPods "old-pods": "cluster/state/daemon_pods.sh", "cluster/state/old_pods.sh";
-    PackagesDeb "packages-deb": "cluster/state/packages_deb.sh";
-    PackagesRpm "packages-rpm": "cluster/state/packages_rpm.sh";
-    PlaceCertificates "place-certificates": "cluster/state/place_certificates.sh";
-    Reach "reach": "cluster/state/reach.sh";
-    Release "release": "cluster/state/release.sh";
-    ReleaseObjects "release-objects": "cluster/state/release_objects.sh";
-    Releases "releases": "cluster/state/releases.sh";
+    ControlPlane "control-plane": "cluster/api/request.sh", "cluster/state/control_plane/control_plane.sh";
+    Corefile "corefile": "cluster/state/network/dns/corefile.sh";
+    Dns "dns": "cluster/state/network/dns.sh";
+    DryRun "dry-run": "cluster/drain/forecast/dry_run.sh";
+    Effects "effects": "cluster/state/network/effects.sh";
+    Etcd "etcd": "cluster/state/etcd/access.sh", "cluster/state/etcd/etcd.sh";
+    EtcdHost "etcd-host": "cluster/state/system/unit_states.sh", "cluster/state/etcd/host.sh";
+    EtcdQuorum "etcd-quorum": "cluster/state/etcd/access.sh", "cluster/state/etcd/quorum.sh";
+    EtcdSpace "etcd-space": "cluster/state/etcd/access.sh", "cluster/state/etcd/space.sh";
+    ExternalEtcd "external-etcd": "cluster/state/etcd/external.sh";
+    Facts "facts": "cluster/state/system/module_state.sh", "cluster/state/system/other_runtimes.sh", "cluster/facts/site.sh", "cluster/facts/facts.sh";
+    Firewall "firewall": "cluster/state/network/firewall.sh";
+    FirewallTable "firewall-table": "cluster/state/network/firewall_table.sh";
+    Identity "identity": "cluster/state/certificates/identity.sh";
+    KubeadmAddons "kubeadm-addons": "cluster/state/addons/kubeadm_addons.sh";
+    KubeadmStatus "kubeadm-status": "cluster/state/control_plane/kubeadm_status.sh";
+    Kubelet "kubelet": "cluster/api/request.sh", "cluster/state/nodes/kubelet.sh";
+    LeaseObject "lease-object": "cluster/api/request.sh", "cluster/state/control_plane/lease_object.sh";
+    Manifest "manifest": "cluster/state/addons/manifest.sh";
+    ManifestObjects "manifest-objects": "cluster/state/addons/manifest_objects.sh";
+    Module "module": "cluster/state/system/module_state.sh", "cluster/state/system/module.sh";
+    NetworkPrograms "network-programs": "cluster/state/network/network_programs.sh";
+    NodeKeys "node-keys": "cluster/state/certificates/node_keys.sh";
+    NodeState "node-state": "cluster/api/request.sh", "cluster/state/system/unit_states.sh", "cluster/state/nodes/node_state.sh";
+    Nodes "nodes": "cluster/api/request.sh", "cluster/state/nodes/nodes.sh";
+    OldPods "old-pods": "cluster/state/addons/daemon_pods.sh", "cluster/state/addons/old_pods.sh";
+    PackagesDeb "packages-deb": "cluster/state/system/packages_deb.sh";
+    PackagesRpm "packages-rpm": "cluster/state/system/packages_rpm.sh";
+    PlaceCertificates "place-certificates": "cluster/state/certificates/place_certificates.sh";
+    Reach "reach": "cluster/state/network/reach.sh";
+    Release "release": "cluster/state/addons/release.sh";
+    ReleaseObjects "release-objects": "cluster/state/addons/release_objects.sh";
+    Releases "releases": "cluster/state/addons/releases.sh";
     Remains "remains":
         "host/remove.sh",
         "action/reset/data_dirs.sh",
         "action/reset/iptables.sh",
         "action/reset/network.sh",
         "action/reset/remains.sh";
-    RemovedApis "removed-apis": "cluster/forecast/removed_apis.sh";
-    Resolver "resolver": "cluster/state/dns/resolver.sh";
-    Rotation "rotation": "cluster/state/kubeconfigs.sh", "cluster/state/rotation.sh";
-    Runtimes "runtimes": "cluster/state/other_runtimes.sh", "cluster/state/runtimes.sh";
-    Selinux "selinux": "cluster/state/selinux_common.sh", "cluster/state/selinux.sh";
-    Serving "serving": "cluster/state/serving.sh";
-    SimulateDeb "simulate-deb": "cluster/state/simulate_deb.sh";
-    SimulateRpm "simulate-rpm": "cluster/state/simulate_rpm.sh";
-    SiteFirewall "site-firewall": "cluster/state/site_firewall_common.sh", "cluster/state/site_firewall.sh";
-    Snapshot "snapshot": "cluster/state/snapshot.sh";
-    Starts "starts": "cluster/state/starts.sh";
-    StaticPods "static-pods": "cluster/api/request.sh", "cluster/state/static_pods.sh";
-    Stored "stored": "cluster/state/stored.sh";
+    RemovedApis "removed-apis": "cluster/drain/forecast/removed_apis.sh";
+    Resolver "resolver": "cluster/state/network/dns/resolver.sh";
+    Rotation "rotation": "cluster/state/certificates/kubeconfigs.sh", "cluster/state/certificates/rotation.sh";
+    Runtimes "runtimes": "cluster/state/system/other_runtimes.sh", "cluster/state/system/runtimes.sh";
+    Selinux "selinux": "cluster/state/system/selinux_common.sh", "cluster/state/system/selinux.sh";
+    Serving "serving": "cluster/state/certificates/serving.sh";
+    SimulateDeb "simulate-deb": "cluster/state/system/simulate_deb.sh";
+    SimulateRpm "simulate-rpm": "cluster/state/system/simulate_rpm.sh";
+    SiteFirewall "site-firewall": "cluster/state/network/site_firewall_common.sh", "cluster/state/network/site_firewall.sh";
+    Snapshot "snapshot": "cluster/state/etcd/snapshot.sh";
+    Starts "starts": "cluster/state/control_plane/starts.sh";
+    StaticPods "static-pods": "cluster/api/request.sh", "cluster/state/control_plane/static_pods.sh";
+    Stored "stored": "cluster/state/files/stored.sh";
     Survivor "survivor":
-        "cluster/state/etcd_access.sh",
-        "cluster/state/own_member.sh",
+        "cluster/state/etcd/access.sh",
+        "cluster/state/etcd/own_member.sh",
         "action/execute/etcd_util.sh",
-        "cluster/state/survivor.sh";
-    Swap "swap": "cluster/state/swap.sh";
-    Unmanaged "unmanaged": "cluster/state/site_balancer.sh", "cluster/state/unmanaged.sh";
-    Upgrade "upgrade": "cluster/state/unit_states.sh", "cluster/state/upgrade.sh";
-    Vitals "vitals": "cluster/state/etcd_access.sh", "cluster/state/own_member.sh", "cluster/state/vitals.sh";
-    Workloads "workloads": "cluster/state/workloads.sh";
+        "cluster/state/etcd/survivor.sh";
+    Swap "swap": "cluster/state/system/swap.sh";
+    Unmanaged "unmanaged": "cluster/state/files/site_balancer.sh", "cluster/state/files/unmanaged.sh";
+    Upgrade "upgrade": "cluster/state/system/unit_states.sh", "cluster/state/upgrade.sh";
+    Vitals "vitals": "cluster/state/etcd/access.sh", "cluster/state/etcd/own_member.sh", "cluster/state/control_plane/vitals.sh";
+    Workloads "workloads": "cluster/state/addons/workloads.sh";
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use async_trait::async_trait;
 
 use super::release::release_removal;
 use super::{Consent, Env, Hosts, Operation, Run, Site};
-use crate::cluster::release::ReleaseName;
+use crate::cluster::state::addons::removal::ReleaseName;
 use crate::core::error::Result;
 use crate::inventory::Inventory;
 use crate::plan::Plan;

@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout_at};
 use super::env::Env;
 use super::survey::Hosts;
 use crate::cluster::facts::{Facts, gather_some, gather_without_api, observe};
-use crate::cluster::state::vitals::{Proof, Vitals};
+use crate::cluster::state::control_plane::vitals::{Proof, Vitals};
 use crate::core::error::{Error, Result};
 use crate::host::{Answer, Host, Probe};
 use crate::inventory::{Inventory, Node};

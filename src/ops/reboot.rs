@@ -9,7 +9,7 @@ use super::exercise::refuse_restoring;
 use super::{Consent, Env, Hosts, Need, Operation, Progress, Run, Site};
 use crate::action::Action;
 use crate::cluster::facts::{Facts, observe};
-use crate::cluster::state::etcd_space::member_hosts;
+use crate::cluster::state::etcd::space::member_hosts;
 use crate::cluster::state::plain_version;
 use crate::core::Reading;
 use crate::core::error::{Error, Result};

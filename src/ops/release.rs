@@ -2,7 +2,7 @@
 
 use crate::action::execute::Context;
 use crate::cluster::facts::Facts;
-use crate::cluster::release::ReleaseName;
+use crate::cluster::state::addons::removal::ReleaseName;
 use crate::core::error::{Error, Result};
 use crate::plan::{Plan, PodNetwork, network_probes, release_removal_plan};
 

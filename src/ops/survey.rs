@@ -12,8 +12,8 @@ use crate::cluster::facts::{
     Between, Facts, Finding, Patience, Severity, by_cause, gather_settled, glibc_findings, observe, observe_answered,
     package_findings, preflight, reach,
 };
-use crate::cluster::release::ReleaseName;
-use crate::cluster::state::kubeadm_addons::AddonObjects;
+use crate::cluster::state::addons::kubeadm_addons::AddonObjects;
+use crate::cluster::state::addons::removal::ReleaseName;
 use crate::cluster::state::{Membership, left_over_releases, plain_version, releases_probe};
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};

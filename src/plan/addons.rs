@@ -10,7 +10,7 @@ use super::model::StepId;
 use crate::action;
 use crate::action::Action;
 use crate::bundle::{Addon, ArtifactKind};
-use crate::cluster::release::ReleaseName;
+use crate::cluster::state::addons::removal::ReleaseName;
 use crate::cluster::state::release_mark;
 use crate::core::PhaseId;
 use crate::core::error::{Error, Result};

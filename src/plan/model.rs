@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 pub use super::step_id::StepId;
 use crate::action::{Action, Disruption, Gate, Impact, WaitGates};
-use crate::cluster::forecast::Forecast;
+use crate::cluster::drain::forecast::Forecast;
 use crate::core::{Digest, Drift, PhaseId, Turns};
 
 /// The version of the plan format that this program writes and reads.

@@ -4,7 +4,7 @@ use super::desired::HostSteps;
 use super::input::Input;
 use crate::action;
 use crate::action::Action;
-use crate::cluster::state::node_metrics::{metrics_program, metrics_service, metrics_timer};
+use crate::cluster::state::monitoring::node_metrics::{metrics_program, metrics_service, metrics_timer};
 use crate::core::PhaseId;
 use crate::core::error::Result;
 use crate::core::node_paths::{METRICS_FILE, METRICS_PROGRAM, METRICS_SERVICE_FILE, METRICS_TIMER_FILE};

@@ -9,7 +9,7 @@ use super::steps::Steps;
 use crate::action::{self, Action, Pods};
 use crate::cluster::facts::Facts;
 use crate::cluster::kubeadm::Expired;
-use crate::cluster::state::etcd_space::{client_url, member_hosts};
+use crate::cluster::state::etcd::space::{client_url, member_hosts};
 use crate::cluster::state::{ETCD_UNIT, Kubelet};
 use crate::core::PhaseId;
 use crate::core::node_paths::{SNAPSHOT_DIR, STOPPED};

@@ -9,7 +9,7 @@ use super::model::StepId;
 use crate::action;
 use crate::action::Action;
 use crate::bundle::{Artifact, ArtifactKind};
-use crate::cluster::state::template::registry_unit;
+use crate::cluster::state::files::template::registry_unit;
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::{PROVISION_PROGRAM, REGISTRY_DIR, SERVED_BUNDLE};
 use crate::core::{Digest, PhaseId};

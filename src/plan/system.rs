@@ -25,8 +25,9 @@ use crate::action;
 use crate::action::{Action, UnpackMember};
 use crate::bundle::{Artifact, ArtifactKind};
 use crate::cluster::facts::{HostFacts, RUNTIME_FILES};
+use crate::cluster::state::Membership;
+use crate::cluster::state::files::template;
 use crate::cluster::state::network::before_kubelet;
-use crate::cluster::state::{Membership, template};
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::{
     BEFORE_KUBELET, CLAIM_FILE, CONTAINERD_CONFIG, CONTAINERD_PROGRAM, CONTAINERD_UNIT, REGISTRY_CA, UNIT_DIR,

@@ -3,8 +3,8 @@
 use super::components::ComponentRow;
 use super::hosts::Health;
 use super::input::StatusInput;
-use crate::cluster::state::kubeadm_addons::{AddonObjects, KUBEADM_CONFIG, KUBELET_CONFIG, KubeadmAddon};
-use crate::cluster::state::manifest_objects::ManifestObjects;
+use crate::cluster::state::addons::kubeadm_addons::{AddonObjects, KUBEADM_CONFIG, KUBELET_CONFIG, KubeadmAddon};
+use crate::cluster::state::addons::manifest_objects::ManifestObjects;
 use crate::core::error::Error;
 use crate::core::version::KubeVersion;
 use crate::host::Probe;

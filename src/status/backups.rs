@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use super::input::StatusInput;
 use crate::backup::{DrillRecord, Drilled, time_of};
-use crate::cluster::state::file::text;
+use crate::cluster::state::files::file::text;
 use crate::core::node_paths::{BACKUP_DIR, DRILL_RESULT, EXPORT_RESULT};
 use crate::host::{Answer, Probe};
 use crate::inventory::Node;

@@ -10,8 +10,8 @@ use super::installed::lacking;
 use super::pod_starts::obstacles;
 use crate::cluster::facts::{Facts, HostFacts};
 use crate::cluster::kubeadm::{NodeObject, UPGRADING_TO, days_left};
-use crate::cluster::state::effects::{effects_probe, faults};
-use crate::cluster::state::etcd_space::EtcdSpace;
+use crate::cluster::state::etcd::space::EtcdSpace;
+use crate::cluster::state::network::effects::{effects_probe, faults};
 use crate::cluster::state::{
     ETCD_UNIT, Kubelet, Membership, Serving, control_plane_health, control_plane_probe, plain_version, serving_probes,
 };

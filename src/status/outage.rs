@@ -8,8 +8,8 @@ use super::input::StatusInput;
 use super::unfinished::is_restoring;
 use crate::cluster::facts::remedy_of_silence;
 use crate::cluster::kubeadm::MemberState;
-use crate::cluster::state::etcd_space::member_hosts;
-use crate::cluster::state::vitals::{Vitals, Voters};
+use crate::cluster::state::control_plane::vitals::{Vitals, Voters};
+use crate::cluster::state::etcd::space::member_hosts;
 
 /// Why the API answers no control plane.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]

@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::input::StatusInput;
 use crate::bundle::human;
 use crate::cluster::facts::Facts;
-use crate::cluster::state::etcd_space::{Alarm, EtcdSpace, MemberSpace, client_url, member_hosts};
+use crate::cluster::state::etcd::space::{Alarm, EtcdSpace, MemberSpace, client_url, member_hosts};
 use crate::inventory::{Inventory, Node};
 
 /// From this share of the quota in percent, the database needs attention.

@@ -1,6 +1,6 @@
 //! What a plan says about the applications that it disturbs.
 
-use provision::cluster::forecast::{Cause, Forecast, Outcome};
+use provision::cluster::drain::forecast::{Cause, Forecast, Outcome};
 use provision::core::Digest;
 use provision::core::error::Kind;
 use provision::fake::{FakeCluster, World};

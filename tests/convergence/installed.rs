@@ -2,7 +2,7 @@
 //! repairs it. What a site changes on purpose stays.
 
 use provision::bundle::BundleManifest;
-use provision::cluster::state::kubeadm_addons::KubeadmAddon;
+use provision::cluster::state::addons::kubeadm_addons::KubeadmAddon;
 use provision::core::error::Kind;
 use provision::core::node_paths::LEASE_DIR;
 use provision::fake::{FakeCluster, World};

@@ -1,7 +1,7 @@
 //! etcd has lost its quorum: what `status` says, and the recovery from a member that is left.
 
 use provision::action::{Action, Replaces};
-use provision::cluster::state::vitals::Proof;
+use provision::cluster::state::control_plane::vitals::Proof;
 use provision::fake::FakeCluster;
 use provision::host::Answer;
 use provision::inventory::Inventory;

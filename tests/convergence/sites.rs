@@ -3,7 +3,7 @@
 use provision::action::Action;
 use provision::bundle::{Addon, ArtifactKind, BundleManifest};
 use provision::cluster::facts::{Facts, Finding, HostFacts, Severity, Site, gather, package_findings, preflight};
-use provision::cluster::state::template::containerd_config;
+use provision::cluster::state::files::template::containerd_config;
 use provision::core::error::Kind;
 use provision::inventory::Inventory;
 use provision::ops::Request;

@@ -72,7 +72,7 @@ request_certificates() {
 approve_certificates() {
     local kubelets
     printf "%s=$(address w1)\n" node-{0..499} | xargs -n 48 | while read -ra kubelets; do
-        in_cp1 sh -s "${kubelets[@]}" <src/cluster/state/serving.sh |
+        in_cp1 sh -s "${kubelets[@]}" <src/cluster/state/certificates/serving.sh |
             jq -Rr 'split(" ") | select(.[0] == "pending") |
                 "\(.[2]) \(.[3] | @base64d | fromjson | .status.conditions = [{type: "Approved", status: "True"}] | @base64)"' |
             in_cp1 sh -c "$(cat src/action/serving/approve_certificates.sh)"

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use provision::cluster::state::template::containerd_config;
+use provision::cluster::state::files::template::containerd_config;
 
 const SCRIPT: &str = include_str!("../../src/action/settings/settings_runtime.sh");
 const STUBS: &str = "put() { cp \"$1\" \"$2\"; }\nsystemctl() { echo \"$*\"; }\n\

@@ -1,6 +1,6 @@
 //! The replacement of haproxy's pod, with the real haproxy and a client that connects all the time.
 
-use provision::cluster::state::template;
+use provision::cluster::state::files::template;
 use provision::host::{Command, Script};
 
 use crate::support::world::inventory;

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 const DRILL: &str = concat!(
     include_str!("../../src/host/remove.sh"),
-    include_str!("../../src/cluster/state/api_flags.sh"),
+    include_str!("../../src/cluster/state/settings/api_flags.sh"),
     include_str!("../../src/action/execute/etcd_util.sh"),
     include_str!("../../src/action/backup/drill.sh")
 );

@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use provision::action::prune::order;
-use provision::cluster::state::stored::Stored;
+use provision::cluster::state::files::stored::Stored;
 use provision::host::{Answer, Query, Script};
 
 /// Imports four versions of an image as `apply` does. The first one is in use, and the second one has a further name.

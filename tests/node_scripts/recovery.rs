@@ -1,6 +1,6 @@
 //! The scripts of a recovery, with the database of a real etcd that was killed.
 
-use provision::cluster::state::survivor::Survivor;
+use provision::cluster::state::etcd::survivor::Survivor;
 use provision::host::{Answer, Query, Script};
 
 use super::scratch_host::{on_scratch_host, text};

@@ -10,7 +10,7 @@ use provision::bundle::Lock;
 use provision::bundle::os_packages::{
     LocalPackage, LockedPackage, PackageIndex, Preference, Request, local_index, read_index, resolve,
 };
-use provision::cluster::state::transaction::Transaction;
+use provision::cluster::state::system::transaction::Transaction;
 use provision::core::Digest;
 use provision::inventory::{Arch, PackageKind};
 

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
 use provision::bundle::os_packages::{LocalPackage, LockedPackage, index_path, local_index, local_release, pool_path};
-use provision::cluster::state::transaction::{Metadata, Obstacle, Transaction};
+use provision::cluster::state::system::transaction::{Metadata, Obstacle, Transaction};
 use provision::core::Digest;
 use provision::host::script;
 use provision::inventory::{Arch, PackageKind};

@@ -14,9 +14,9 @@ use std::time::Instant;
 
 use provision::bundle::{Artifact, ArtifactKind, BUNDLE_FORMAT, BlobRef, BundleManifest, Member, Verified};
 use provision::cluster::api::Api;
+use provision::cluster::drain::forecast::Rehearsal;
 use provision::cluster::facts::NodeList;
 use provision::cluster::facts::{CgroupVersion, Facts, HostFacts};
-use provision::cluster::forecast::Rehearsal;
 use provision::cluster::kubeadm::NodeObject;
 use provision::core::Digest;
 use provision::core::Reading;

@@ -13,7 +13,7 @@ use crate::support::tls::Signed;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use provision::bundle::Bundle;
-use provision::cluster::state::template::{Mirror, hosts_toml};
+use provision::cluster::state::files::template::{Mirror, hosts_toml};
 use provision::core::secret::SecretText;
 use provision::registry::{Fetch, Server, repositories};
 

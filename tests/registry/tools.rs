@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use provision::cluster::state::template::{Mirror, hosts_toml};
+use provision::cluster::state::files::template::{Mirror, hosts_toml};
 use provision::core::Digest;
 
 use super::made::Made;

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 use provision::bundle::{BundleManifest, ByRelease};
+use provision::cluster::drain::forecast::Forecast;
 use provision::cluster::facts::Patience;
-use provision::cluster::forecast::Forecast;
 use provision::core::error::{Error, Result};
 use provision::core::{Blob, Digest, Event, Sink};
 use provision::engine::{Cancel, RetryPolicy};

@@ -6,7 +6,7 @@ use super::execute::{NAMESPACE, available};
 use crate::action::WriteCorefile;
 use crate::action::execute::cluster::kubectl;
 use crate::action::execute::context::Context;
-use crate::cluster::state::dns::{Author, CoreDns, DNS, Installed, ROLLOUT_MARK, corefile_probe};
+use crate::cluster::state::network::dns::{Author, CoreDns, DNS, Installed, ROLLOUT_MARK, corefile_probe};
 use crate::core::error::{Error, Kind, Result};
 use crate::core::{Digest, StepNote};
 

@@ -8,7 +8,7 @@ use crate::action::execute::cluster::kubectl;
 use crate::action::execute::context::Context;
 use crate::action::{Spec as _, SpreadDns};
 use crate::cluster::kubeadm::MARK_PREFIX;
-use crate::cluster::state::dns::{dns_pods, dns_probe};
+use crate::cluster::state::network::dns::{dns_pods, dns_probe};
 use crate::cluster::state::{Crowded, DNS, DNS_MARK, crowded};
 use crate::core::StepNote;
 use crate::core::error::{Error, Result};

@@ -9,10 +9,10 @@ use crate::action::Notes;
 use crate::action::execute::api::Wait;
 use crate::action::execute::context::Context;
 use crate::cluster::api::{Api, Pod};
-use crate::cluster::forecast::{Rehearsal, Scope, is_exempt};
+use crate::cluster::drain::disturbed::{Entry, Record, how_to_forget};
+use crate::cluster::drain::forecast::{Rehearsal, Scope, is_exempt};
 use crate::cluster::kubeadm::{CORDONED_BY, DISTURBED, LEAVING, NodeObject};
-use crate::cluster::state::cluster::{node_objects, node_probe};
-use crate::cluster::state::disturbed::{Entry, Record, how_to_forget};
+use crate::cluster::state::control_plane::cluster::{node_objects, node_probe};
 use crate::core::error::{Error, Kind, Result};
 use crate::core::escape::shell_quote;
 

@@ -5,8 +5,8 @@ use serde_json::{Map, Value};
 
 use crate::action::execute::context::Context;
 use crate::cluster::api::Resource;
+use crate::cluster::drain::disturbed::Record;
 use crate::cluster::kubeadm::{CORDONED_BY, DISTURBED, LEAVING, MARK_PREFIX, UPGRADING_TO};
-use crate::cluster::state::disturbed::Record;
 use crate::core::error::{Error, Result};
 
 /// The parts of a node object that a turn changes.

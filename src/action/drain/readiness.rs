@@ -8,8 +8,8 @@ use serde_json::Value;
 
 use crate::action::execute::context::Context;
 use crate::cluster::api::{Api, ApiPath, Application, Pod, Resource, excerpt, pods_of_node};
+use crate::cluster::drain::disturbed::{Entry, Record};
 use crate::cluster::kubeadm::CORDONED_BY;
-use crate::cluster::state::disturbed::{Entry, Record};
 use crate::cluster::state::{node_objects, nodes_probe};
 use crate::core::error::Result;
 

@@ -7,7 +7,7 @@ use crate::action::DefragmentEtcd;
 use crate::action::execute::Context;
 use crate::bundle::human;
 use crate::cluster::state::ETCD_UNIT;
-use crate::cluster::state::etcd_space::{Alarm, EtcdSpace, MemberSpace, client_url, member_hosts};
+use crate::cluster::state::etcd::space::{Alarm, EtcdSpace, MemberSpace, client_url, member_hosts};
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::{MANIFEST_DIR, UNIT_DIR};
 use crate::host::Script;

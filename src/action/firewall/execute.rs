@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use crate::action::execute::context::Context;
 use crate::action::{LoadFirewall, files};
 use crate::cluster::facts::{filtered_ports, reach_probe};
-use crate::cluster::state::firewall::{loaded, loaded_probe, version_of};
+use crate::cluster::state::network::firewall::{loaded, loaded_probe, version_of};
 use crate::core::StepNote;
 use crate::core::error::{Error, Kind, Result};
 use crate::host::{Query, Script};

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use crate::action::execute::cluster::kubectl;
 use crate::action::execute::context::Context;
 use crate::cluster::api::Api;
-use crate::cluster::forecast::{Verdict, dry_run};
+use crate::cluster::drain::forecast::{Verdict, dry_run};
 use crate::core::error::Result;
 use crate::core::kubernetes::VERIFY_NAMESPACE;
 use crate::inventory::Inventory;

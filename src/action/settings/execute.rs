@@ -15,8 +15,8 @@ use crate::action::{
 };
 use crate::cluster::api::{Pod, items};
 use crate::cluster::kubeadm;
-use crate::cluster::state::cluster::{node_objects, node_probe};
-use crate::cluster::state::starts::{failing, starts, starts_probe};
+use crate::cluster::state::control_plane::cluster::{node_objects, node_probe};
+use crate::cluster::state::control_plane::starts::{failing, starts, starts_probe};
 use crate::cluster::state::upgrade::pods_probe;
 use crate::cluster::state::{etcd_probe, members_of_etcd};
 use crate::core::error::{Error, FailedCommand, Kind, Result};

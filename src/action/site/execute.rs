@@ -6,7 +6,7 @@ use crate::action::drain::availability;
 use crate::action::execute::Context;
 use crate::action::settings::execute::{ready, ready_again};
 use crate::action::{FileContent, Notes, PlaceFile, blob_path};
-use crate::cluster::state::placed::{placed, record};
+use crate::cluster::state::files::placed::{placed, record};
 use crate::core::StepNote;
 use crate::core::error::{Kind, Result};
 use crate::core::node_paths::{SITE_RECORDS, SITE_STAGE};

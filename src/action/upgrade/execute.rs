@@ -15,8 +15,8 @@ use crate::action::{
     KubeadmUpgrade, Notes, Spec as _, UpgradeAddons, WaitNodeVersion, absent, drain, encryption, kept_path, settings,
 };
 use crate::cluster::kubeadm::{Directory, ImageNames, with_image_names};
-use crate::cluster::state::cluster::node_probe;
-use crate::cluster::state::kubeadm_addons::KubeadmAddon;
+use crate::cluster::state::addons::kubeadm_addons::KubeadmAddon;
+use crate::cluster::state::control_plane::cluster::node_probe;
 use crate::cluster::state::{upgrade_probe, upgrade_state};
 use crate::core::StepNote;
 use crate::core::error::{Context as _, Error, FailedCommand, Kind, Result};

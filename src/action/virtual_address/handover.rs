@@ -12,7 +12,7 @@ use crate::action::execute::api::Wait;
 use crate::action::execute::cluster::kubectl;
 use crate::action::execute::context::Context;
 use crate::cluster::api::Resource;
-use crate::cluster::state::static_pods::{static_pods_probes, unsettled};
+use crate::cluster::state::control_plane::static_pods::{static_pods_probes, unsettled};
 use crate::core::StepNote;
 use crate::core::error::{Error, Kind, Result};
 use crate::host::Script;

@@ -8,7 +8,7 @@ use clap::Args;
 use crate::bundle::os_packages::SiteList;
 use crate::cli::shared::{Global, InventoryArg, load, reached};
 use crate::cluster::facts::observe;
-use crate::cluster::state::packages::{installed, packages_probe};
+use crate::cluster::state::system::packages::{installed, packages_probe};
 use crate::core::error::{Context as _, Error, Result};
 use crate::inventory::PackageKind;
 

@@ -10,7 +10,7 @@ use super::tree::text as text_of;
 use crate::cluster::facts::{fingerprint, fingerprint_probes};
 use crate::cluster::kubeadm::{self, ClusterImages, Directory, NodeObject, settings_documents};
 use crate::cluster::state::SiteBalancer;
-use crate::cluster::state::dns::CoreDns;
+use crate::cluster::state::network::dns::CoreDns;
 use crate::core::error::{Error, Result};
 use crate::core::limits::yaml;
 use crate::core::node_paths::{ETCD_DATA_DIR, PKI_DIR};

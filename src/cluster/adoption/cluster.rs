@@ -8,7 +8,7 @@ use super::answers::FoundCluster;
 use super::draft::Draft;
 use super::tree::{Settings, added, differences, keys, release, text};
 use crate::cluster::kubeadm::{ImmutableSettings, NodeObject};
-use crate::cluster::state::dns::CoreDns;
+use crate::cluster::state::network::dns::CoreDns;
 use crate::cluster::state::plain_version;
 
 const REGISTRY: &str = "registry.k8s.io";

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::answers::Nodes;
 use super::draft::Draft;
-use crate::cluster::state::template::{containerd_unit, kubelet_unit};
+use crate::cluster::state::files::template::{containerd_unit, kubelet_unit};
 use crate::core::node_paths::UNIT_DIR;
 
 /// How the keys of `[Service]` begin that limit or place the process and its containers.

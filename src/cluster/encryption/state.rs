@@ -7,7 +7,7 @@ use yaml_serde::Value;
 use super::changes::{KeyState, Keys, Record};
 use super::mark::Mark;
 use crate::cluster::kubeadm::{ClusterImages, ControlPlaneSettings, StaticPods};
-use crate::cluster::state::file::{is_file, text};
+use crate::cluster::state::files::file::{is_file, text};
 use crate::core::Digest;
 use crate::core::error::{Context as _, Result};
 use crate::core::limits::yaml;

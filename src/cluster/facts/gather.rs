@@ -15,7 +15,7 @@ use super::reach::{Between, reach_findings, reach_questions};
 use super::read::{Answers, host_facts};
 use crate::cluster::kubeadm;
 use crate::cluster::kubeadm::NodeObject;
-use crate::cluster::state::dns::{CoreDns, corefile_probe};
+use crate::cluster::state::network::dns::{CoreDns, corefile_probe};
 use crate::cluster::state::{
     Membership, etcd_probe, is_unanswered, local_state_probe, members_of_etcd, node_objects, node_state_probe,
     nodes_probe,

@@ -7,13 +7,13 @@ use serde::{Deserialize, Serialize};
 use super::adoption::{Adoption, adoption_probes};
 use super::finding::Severity;
 use super::nodes::NodeList;
-use super::path_checks::{asks_external_etcd, named_paths};
+use super::preflight::paths::{asks_external_etcd, named_paths};
 use super::site::{Site, directories};
 use crate::cluster::kubeadm::{Certificate, EtcdMember, Members, Stranger};
-use crate::cluster::state::dns::{CoreDns, Resolver, corefile_probe, resolver_probe};
-use crate::cluster::state::etcd_space::member_hosts;
+use crate::cluster::state::etcd::space::member_hosts;
 use crate::cluster::state::network::NetworkPrograms;
-use crate::cluster::state::packages::packages_probe;
+use crate::cluster::state::network::dns::{CoreDns, Resolver, corefile_probe, resolver_probe};
+use crate::cluster::state::system::packages::packages_probe;
 use crate::cluster::state::{
     EtcdHost, Membership, ModuleState, NodeKeys, NodeState, SiteBalancer, Unmanaged, UpgradeState, certs_probe,
     etcd_host_probe, etcd_identity_probe, external_etcd_probe, membership, node_keys_probe, node_state_probe,
@@ -30,7 +30,7 @@ use crate::inventory::{Arch, EndpointMode, Inventory, Node, PackageKind, Selinux
 /// Commands that a host must have before provision changes it.
 pub const NEEDED_COMMANDS: &str =
     "sh gzip awk find stat sha256sum base64 systemctl systemd-run ip iptables mount nsenter modprobe sysctl ss df";
-/// Commands that some versions of kubeadm require: see [`super::kubeadm_checks`].
+/// Commands that some versions of kubeadm require: see [`super::preflight::kubeadm`].
 const KUBEADM_COMMANDS: &str = "conntrack crictl losetup cp";
 /// The minimum values of the `fs.inotify` settings on a host that runs pods. The defaults of the kernel are 128 and
 /// 8192 on a small host, and the kubelet, containerd and the pods need an instance each. Kubespray, kind and k3s set
@@ -186,7 +186,7 @@ pub struct HostFacts {
     pub pod_routes: Vec<(ipnet::IpNet, std::net::IpAddr)>,
     /// The paths of the site's files that provision has placed.
     #[serde(skip)]
-    pub placed: BTreeMap<String, crate::cluster::state::placed::Restarts>,
+    pub placed: BTreeMap<String, crate::cluster::state::files::placed::Restarts>,
     /// Those of [`TIME_UNITS`] that the host has, when the inventory names time servers.
     #[serde(skip)]
     pub time_units: Vec<String>,

@@ -1,28 +1,47 @@
 //! The preflight checks of the facts. Each finding has the name of its check and a remedy. Pure.
 
+pub(super) mod capacity;
+pub(super) mod certificates;
+mod clock;
+pub(super) mod components;
+mod conflicts;
+pub(super) mod disks;
+mod dns;
+mod endpoint;
+mod firewall;
+pub(super) mod glibc;
+pub(super) mod kubeadm;
+mod members;
+mod network;
+pub(super) mod packages;
+pub(super) mod paths;
+pub(super) mod programs;
+mod runtimes;
+mod site;
+
 use std::collections::BTreeMap;
 
 use super::adoption::Adoption;
-use super::certificate_checks::{expired_certificates, remedy_of_silence};
-use super::clock_checks::clocks;
-use super::conflict_checks::{earlier_pod_network, known_conflicts};
-use super::disk_checks::{free_space, mount_options};
-use super::endpoint_checks::{address_in_use, interface};
 use super::finding::{Finding, SLOW_HOST, Severity};
-use super::firewall_checks::{closed_ports, dropped_pods};
 use super::identity::contradictions;
-use super::kubeadm_checks::{etcd_data, external_etcd, kubeadm_checks, refused_by_kubeadm};
-use super::members::{members, shares};
 use super::model::{CgroupVersion, Facts, HostFacts, INOTIFY};
-use super::network_checks::{hidden, macs, mtu, other_subnet};
-use super::program_checks::{modules, programs};
-use super::runtime_checks::other_runtimes;
-use super::site_checks::{at_boot, fapolicyd};
 use crate::cluster::rotation::{continue_with, unfinished};
 use crate::cluster::state::Membership;
 use crate::core::kubernetes::CGROUP_V2_FROM;
 use crate::host::DiskFault;
 use crate::inventory::{CHECKS, CgroupDriver, EndpointMode, Inventory, Node, Role, SelinuxMode};
+use certificates::{expired_certificates, remedy_of_silence};
+use clock::clocks;
+use conflicts::{earlier_pod_network, known_conflicts};
+use disks::{free_space, mount_options};
+use endpoint::{address_in_use, interface};
+use firewall::{closed_ports, dropped_pods};
+use kubeadm::{etcd_data, external_etcd, kubeadm_checks, refused_by_kubeadm};
+use members::{members, shares};
+use network::{hidden, macs, mtu, other_subnet};
+use programs::{modules, programs};
+use runtimes::other_runtimes;
+use site::{at_boot, fapolicyd};
 
 /// Ports that must be free before a host joins.
 fn needed_ports(inv: &Inventory, node: &Node, host: &HostFacts) -> Vec<u16> {
@@ -68,7 +87,7 @@ pub fn preflight(inv: &Inventory, facts: &Facts) -> Vec<Finding> {
     between_hosts(inv, facts, &mut all);
     all.extend(members(inv, facts));
     all.extend(shares(inv, facts));
-    all.extend(super::component_checks::components(inv, facts));
+    all.extend(components::components(inv, facts));
     for finding in &mut all {
         let ignorable = !matches!(finding.check.as_str(), "membership" | "ca" | "rotation" | "restore" | "runtime");
         if ignorable && inv.preflight.ignore.contains(&finding.check) {
@@ -117,8 +136,8 @@ fn one_host(inv: &Inventory, facts: &Facts, node: &Node, host: &HostFacts, all: 
         other_runtimes(inv, node, host, &mut find);
         known_conflicts(inv, node, host, &mut find);
         interface(inv, node, host, new, &mut find);
-        super::dns_checks::name_servers(inv, facts, host, joins, &mut find);
-        super::path_checks::missing_paths(inv, &host.missing_files, joins, &mut find);
+        dns::name_servers(inv, facts, host, joins, &mut find);
+        paths::missing_paths(inv, &host.missing_files, joins, &mut find);
         if joins {
             kubeadm_checks(inv, node, host, &mut find);
         }

@@ -214,11 +214,9 @@ fn programs_and_modules_are_not_missing_when_the_printed_packages_are_listed() {
 fn path_that_an_adopted_cluster_names_must_exist_on_a_node() {
     let mut inv = inventory("1.36.3", "[kubelet.config]\nauthentication = { x509 = { clientCAFile = \"/ssl/ca\" } }\n");
     inv.adopt.insert("cp".into(), String::new());
-    let named = super::super::path_checks::named_paths(&inv, &inv.control_planes()[0]);
+    let named = super::paths::named_paths(&inv, &inv.control_planes()[0]);
     let mut found = Vec::new();
-    super::super::path_checks::missing_paths(&inv, &named, false, &mut |_, severity, what, _| {
-        found.push((severity, what))
-    });
+    super::paths::missing_paths(&inv, &named, false, &mut |_, severity, what, _| found.push((severity, what)));
     assert_eq!(found, [(Severity::Error, "the inventory names paths that the host lacks: /ssl/ca".to_owned())]);
 }
 
@@ -229,7 +227,7 @@ fn name_server_among_the_services_is_the_dns_of_the_cluster_only_on_a_node() {
         let mut host = healthy_host();
         (host.site, host.state.kubelet_conf) = (super::super::Site::read("site.name_server=10.96.0.3\n"), is_node);
         let mut found = 0;
-        super::super::network_checks::hidden(&inv, &host, Severity::Warning, &mut |_, _, _, _| found += 1);
+        super::network::hidden(&inv, &host, Severity::Warning, &mut |_, _, _, _| found += 1);
         assert_eq!(found, usize::from(!is_node));
     }
 }

@@ -7,7 +7,7 @@ use super::model::Facts;
 use crate::cluster::kubeadm::API_PORT;
 use crate::cluster::ports::ports;
 use crate::cluster::state::Membership;
-use crate::cluster::state::site_firewall::SiteFirewall;
+use crate::cluster::state::network::site_firewall::SiteFirewall;
 use crate::core::refusal::listed_up_to;
 use crate::host::{Answer, Probe, Query};
 use crate::inventory::{EndpointMode, Inventory, Node, RegistryMode, Role};

@@ -3,9 +3,9 @@
 use super::model::{CgroupVersion, HostCertificates, HostFacts, RUNTIME_FILES, RUNTIME_UNIT, TIME_UNITS};
 use super::site::Site;
 use crate::cluster::kubeadm::{certificates, strangers};
+use crate::cluster::state::files::placed::placed;
 use crate::cluster::state::network::{NetworkPrograms, pod_routes};
-use crate::cluster::state::packages::packages_probe;
-use crate::cluster::state::placed::placed;
+use crate::cluster::state::system::packages::packages_probe;
 use crate::cluster::state::{
     Resolver, etcd_host, etcd_identity_probe, external_etcd, node_keys, node_state, registry_ca, registry_probe,
     unmanaged, upgrade_state,

@@ -20,22 +20,26 @@ fn case(query: Query) -> (Reader, &'static str) {
         Query::ControlPlane => {
             (|a| control_plane_health(a).is_ok(), "kube-apiserver=ok\nkube-controller-manager=ok\nkube-scheduler=ok")
         }
-        Query::Corefile => (|a| dns::CoreDns::read(a) != dns::CoreDns::Unknown, r#"{"items":[]}"#),
-        Query::Dns => (|a| dns::is_spread(&[Answer::printed(r#"{"items":[]}"#), a.clone()]), r#"{"items":[]}"#),
-        Query::Effects => (|a| effects::faults(&[effects::Effect::Bridge], Some(a)).is_empty(), "bridge"),
+        Query::Corefile => (|a| network::dns::CoreDns::read(a) != network::dns::CoreDns::Unknown, r#"{"items":[]}"#),
+        Query::Dns => {
+            (|a| network::dns::is_spread(&[Answer::printed(r#"{"items":[]}"#), a.clone()]), r#"{"items":[]}"#)
+        }
+        Query::Effects => {
+            (|a| network::effects::faults(&[network::effects::Effect::Bridge], Some(a)).is_empty(), "bridge")
+        }
         Query::Etcd => (|a| health_of_etcd(a).is_ok(), "{\"members\":[]}\n[{\"health\":true}]"),
         Query::EtcdHost => {
             (|a| etcd_host(a, &Answer::printed("now=1")).is_ok(), "data=no\nformed=no\nunit=no\nactive=no")
         }
         Query::EtcdQuorum => (|a| a.output().is_ok_and(|o| member_state(o) != MemberState::Unknown), "running=no"),
-        Query::EtcdSpace => (|a| super::etcd_space::EtcdSpace::read(a).is_ok(), "end=yes"),
-        Query::Stored => (|a| super::stored::Stored::read(a).is_ok(), "end"),
+        Query::EtcdSpace => (|a| super::etcd::space::EtcdSpace::read(a).is_ok(), "end=yes"),
+        Query::Stored => (|a| super::files::stored::Stored::read(a).is_ok(), "end"),
         Query::ExternalEtcd => (|a| external_etcd(a).is_ok(), ""),
-        Query::FirewallTable => (|a| firewall::loaded(a).is_ok(), ""),
+        Query::FirewallTable => (|a| network::firewall::loaded(a).is_ok(), ""),
         Query::Identity => (|a| registry_ca(a).is_ok(), "now=1"),
         Query::KubeadmStatus => (|a| kubeadm_status(a).is_some(), ""),
-        Query::KubeadmAddons => (|a| kubeadm_addons::AddonObjects::read(a).is_ok(), "end"),
-        Query::ManifestObjects => (|a| manifest_objects::ManifestObjects::read(a).is_ok(), "end"),
+        Query::KubeadmAddons => (|a| addons::kubeadm_addons::AddonObjects::read(a).is_ok(), "end"),
+        Query::ManifestObjects => (|a| addons::manifest_objects::ManifestObjects::read(a).is_ok(), "end"),
         Query::Module => (|a| module_state(a).is_ok(), "missing"),
         Query::NetworkPrograms => (
             |a| NetworkPrograms::read(a).is_ok(),
@@ -47,21 +51,23 @@ fn case(query: Query) -> (Reader, &'static str) {
             "kubelet_conf=no\nbootstrap_conf=no\nadmin_conf=no\netcd_data=no\nmanifests=\njoined=no",
         ),
         Query::Nodes => (|a| node_objects(a).is_ok(), r#"{"items":[]}"#),
-        Query::PlaceCertificates => (pki::is_placed, ""),
+        Query::PlaceCertificates => (certificates::external::is_placed, ""),
         Query::Api => (|a| upgrade::movable_pods(a).is_ok(), r#"{"items":[]}"#),
-        Query::Release => (|a| addons::is_released(a, "a"), r#"[{"status":"deployed","description":"a"}]"#),
-        Query::RemovedApis => (|a| crate::cluster::forecast::removed_apis(a, 36).is_some(), "end"),
+        Query::Release => (|a| addons::releases::is_released(a, "a"), r#"[{"status":"deployed","description":"a"}]"#),
+        Query::RemovedApis => (|a| crate::cluster::drain::forecast::removed_apis(a, 36).is_some(), "end"),
         Query::Resolver => (|a| Resolver::read(a).is_ok(), "file=/etc/resolv.conf"),
         Query::Rotation => (|a| is_rotation(&Answer::printed(""), a), NO_ROTATION),
         Query::Certs => (|a| is_rotation(a, &Answer::printed(NO_ROTATION)), ""),
-        Query::Runtimes => (|a| runtimes::other_runtimes(a).is_some(), "end"),
+        Query::Runtimes => (|a| system::runtimes::other_runtimes(a).is_some(), "end"),
         Query::Serving => (|a| Serving::read(std::slice::from_ref(a), &[]).is_some(), ""),
-        Query::SimulateDeb | Query::SimulateRpm => (|a| transaction::Transaction::default().obstacle(a).is_ok(), "end"),
-        Query::Starts => (|a| starts::starts(a).is_some(), ""),
+        Query::SimulateDeb | Query::SimulateRpm => {
+            (|a| system::transaction::Transaction::default().obstacle(a).is_ok(), "end")
+        }
+        Query::Starts => (|a| control_plane::starts::starts(a).is_some(), ""),
         Query::Workloads => (|a| super::Workloads::read(a).is_ok(), "end"),
-        Query::Vitals => (|a| vitals::Vitals::read(a).is_ok(), "api=no\ndata=no\nrunning=no"),
-        Query::Survivor => (|a| survivor::Survivor::read(a).is_ok(), "copied_keys=no\ndata=no"),
-        Query::Swap => (system::swap_is_off, ""),
+        Query::Vitals => (|a| control_plane::vitals::Vitals::read(a).is_ok(), "api=no\ndata=no\nrunning=no"),
+        Query::Survivor => (|a| etcd::survivor::Survivor::read(a).is_ok(), "copied_keys=no\ndata=no"),
+        Query::Swap => (system::kernel::swap_is_off, ""),
         Query::Unmanaged => (|a| unmanaged(a).is_ok(), ""),
         Query::Upgrade => (|a| upgrade_state(a).is_ok(), "mark="),
         // The tests of the audit, of static pods and of the real scripts check these readers.

@@ -1,6 +1,11 @@
 //! The network of a node: the programs that manage it, and the files with which the settings of provision survive them.
 //! Pure.
 
+pub(crate) mod dns;
+pub mod effects;
+pub(crate) mod firewall;
+pub mod site_firewall;
+
 use std::fmt::Write as _;
 use std::net::IpAddr;
 
@@ -8,15 +13,15 @@ use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::render::render;
-use super::site_firewall::SiteFirewall;
+use super::files::render::render;
 use crate::core::error::Result;
 use crate::core::escape::plain_word;
 use crate::core::node_paths::{NETWORK_PROGRAM, SYSCTL_FILE};
 use crate::host::{Answer, Probe, Query};
+use site_firewall::SiteFirewall;
 
 /// The program that keeps what [`Network`] lists.
-pub const KEEP_NETWORK: &str = concat!("#!/bin/sh\n# Written by provision\n", include_str!("keep_network.sh"));
+pub const KEEP_NETWORK: &str = concat!("#!/bin/sh\n# Written by provision\n", include_str!("network/keep_network.sh"));
 /// The drop-in with which NetworkManager ignores the interfaces of pod networks.
 pub const NETWORK_MANAGER_CONF: &str = include_str!("../../../templates/network-manager.conf");
 /// The drop-in with which systemd-networkd keeps the routes of other programs.
@@ -103,7 +108,7 @@ pub fn pod_routes(answer: &Answer) -> Vec<(IpNet, IpAddr)> {
         let (to, via) = line.strip_prefix("route ")?.split_once(" via ")?;
         to.parse().ok().zip(via.parse().ok())
     };
-    super::file::text(answer).unwrap_or_default().lines().filter_map(read).collect()
+    super::files::file::text(answer).unwrap_or_default().lines().filter_map(read).collect()
 }
 
 /// The unit that runs [`KEEP_NETWORK`].

@@ -2,8 +2,8 @@
 
 use serde::de::IgnoredAny;
 
-use super::dns::{CoreDns, has_objects};
-use super::kubeadm_addons::AddonObjects;
+use super::addons::kubeadm_addons::AddonObjects;
+use super::network::dns::{CoreDns, has_objects};
 use super::{node_objects, node_state, upgrade_state};
 use crate::cluster::api::items;
 use crate::core::error::{Error, Result};

@@ -1,6 +1,6 @@
 //! The certificates of the built-in registry. Pure.
 
-use super::identity::{Identity, identity_probe};
+use super::certificates::identity::{Identity, identity_probe};
 use crate::core::Digest;
 use crate::core::error::Result;
 use crate::core::node_paths::REGISTRY_DIR;

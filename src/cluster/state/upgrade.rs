@@ -6,7 +6,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 
-use super::cluster::{COMPONENTS, node_object, node_objects};
+use super::control_plane::cluster::{COMPONENTS, node_object, node_objects};
 use crate::cluster::api::{Pod, items, pods_of_node};
 use crate::cluster::kubeadm::{CORDONED_BY, ImmutableSettings, KeptArguments, NodeObject, UPGRADING_TO};
 use crate::core::error::Result;

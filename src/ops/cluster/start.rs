@@ -7,7 +7,7 @@ use crate::action::{Action, PowerOff};
 use crate::cluster::facts::{Facts, HostFacts};
 use crate::cluster::kubeadm::Expired;
 use crate::cluster::rotation::{continue_with, unfinished};
-use crate::cluster::state::etcd_space::member_hosts;
+use crate::cluster::state::etcd::space::member_hosts;
 use crate::core::PhaseId;
 use crate::core::error::{Error, Kind, Result};
 use crate::inventory::{Inventory, Node};

@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use super::quorum::refuse_foreign;
 use crate::action::Action;
-use crate::cluster::state::etcd_space::{Alarm, EtcdSpace, client_url, member_hosts};
+use crate::cluster::state::etcd::space::{Alarm, EtcdSpace, client_url, member_hosts};
 use crate::core::error::{Error, Result};
 use crate::inventory::Inventory;
 use crate::ops::exercise::refuse_restoring;

@@ -15,7 +15,7 @@ use super::restoration::{Restoration, restoration};
 use crate::action::execute::RestoreSource;
 use crate::cluster::facts::{Contradiction, Facts, Mismatch};
 use crate::cluster::kubeadm::Quorum;
-use crate::cluster::state::etcd_space::member_hosts;
+use crate::cluster::state::etcd::space::member_hosts;
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Kind, Result};
 use crate::inventory::{Inventory, Node};

@@ -1,9 +1,9 @@
 //! Which members of etcd are left, whether they may be replaced, and which of them has the newest data.
 
 use crate::cluster::kubeadm::MemberState;
-use crate::cluster::state::etcd_space::member_hosts;
-use crate::cluster::state::survivor::Survivor;
-use crate::cluster::state::vitals::{Vitals, Voters};
+use crate::cluster::state::control_plane::vitals::{Vitals, Voters};
+use crate::cluster::state::etcd::space::member_hosts;
+use crate::cluster::state::etcd::survivor::Survivor;
 use crate::core::error::{Error, Result};
 use crate::host::Answer;
 use crate::inventory::Node;

@@ -3,7 +3,7 @@
 use super::item::Form::{self, Log, Objects, Text};
 use super::listings::Listing;
 use crate::cluster::api::{ApiPath, Resource};
-use crate::cluster::state::etcd_space::member_hosts;
+use crate::cluster::state::etcd::space::member_hosts;
 use crate::core::node_paths::POD_LOG_DIR;
 use crate::inventory::{Inventory, Node};
 

@@ -3,7 +3,7 @@
 use super::checks::pods_run;
 use crate::action::{Action, RepairAddon, WaitAddons};
 use crate::cluster::kubeadm::settings_documents;
-use crate::cluster::state::kubeadm_addons::{AddonObjects, KubeadmAddon};
+use crate::cluster::state::addons::kubeadm_addons::{AddonObjects, KubeadmAddon};
 use crate::cluster::state::{Membership, plain_version};
 use crate::core::PhaseId;
 use crate::core::error::{Error, Result};

@@ -1,7 +1,7 @@
 //! The plan that removes a Helm release. Pure.
 
 use crate::action::{self, Action};
-use crate::cluster::release::{Objects, ReleaseName};
+use crate::cluster::state::addons::removal::{Objects, ReleaseName};
 use crate::core::PhaseId;
 use crate::core::error::{Error, Result};
 use crate::inventory::{Inventory, NODE_LOCAL_DNS, RUNTIME_CLASSES, catalog};

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use crate::action::{Action, Impact, PublishCas, ReplaceTokens};
-use crate::cluster::forecast::{Restarts, Scope};
+use crate::cluster::drain::forecast::{Restarts, Scope};
 use crate::cluster::rotation::Workloads;
 use crate::core::PhaseId;
 use crate::inventory::Unfinished;

@@ -5,8 +5,8 @@
 
 use crate::action::{self, Action, Disruption, Impact};
 use crate::cluster::facts::Facts;
-use crate::cluster::state::effects::Effect;
-use crate::cluster::state::etcd_space::member_hosts;
+use crate::cluster::state::etcd::space::member_hosts;
+use crate::cluster::state::network::effects::Effect;
 use crate::core::PhaseId;
 use crate::inventory::{EtcdMode, HookTime, Inventory, Node, Unfinished};
 use crate::plan::desired::When;

@@ -9,7 +9,7 @@ use serde_json::json;
 use crate::action;
 use crate::action::Action;
 use crate::backup::ENCRYPTION_CONFIG;
-use crate::cluster::state::template::{snapshot_service, snapshot_timer};
+use crate::cluster::state::files::template::{snapshot_service, snapshot_timer};
 use crate::core::PhaseId;
 use crate::core::error::{Context as _, Result};
 use crate::core::escape::shell_quote;

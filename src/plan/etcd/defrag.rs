@@ -1,7 +1,7 @@
 //! The steps that defragment etcd: one member at a time, the leader last. Pure.
 
 use crate::action::{Action, CompactEtcd, DefragmentEtcd, DisarmEtcd, WaitEtcdQuorum};
-use crate::cluster::state::etcd_space::{client_url, member_hosts};
+use crate::cluster::state::etcd::space::{client_url, member_hosts};
 use crate::core::PhaseId;
 use crate::inventory::{EtcdMode, Inventory};
 use crate::plan::model::Plan;

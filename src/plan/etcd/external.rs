@@ -3,7 +3,8 @@
 
 use crate::action;
 use crate::action::Action;
-use crate::cluster::state::{ETCD_UNIT, EtcdHost, template};
+use crate::cluster::state::files::template;
+use crate::cluster::state::{ETCD_UNIT, EtcdHost};
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::{ETCD_CLIENT_DIR, ETCD_DIR, ETCD_FORMED, ETCD_INITIAL, ETCD_PROGRAM};
 use crate::core::{Digest, PhaseId};

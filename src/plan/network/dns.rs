@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use crate::action::{self, Action, Replaces};
 use crate::cluster::facts::Facts;
 use crate::cluster::state::Membership;
-use crate::cluster::state::dns::{Author, CoreDns, Resolver, Upstream, corefile};
+use crate::cluster::state::network::dns::{Author, CoreDns, Resolver, Upstream, corefile};
 use crate::core::PhaseId;
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::RESOLV_CONF;

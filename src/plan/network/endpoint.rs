@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use crate::action::{Action, RemoveFile, ReplaceEndpointPod, StandbyPod, WriteFile};
-use crate::cluster::state::{Membership, SiteBalancer, template};
+use crate::cluster::state::files::template;
+use crate::cluster::state::{Membership, SiteBalancer};
 use crate::core::PhaseId;
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::MANIFEST_DIR;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::action::{self, Action};
-use crate::cluster::release::ReleaseName;
+use crate::cluster::state::addons::removal::ReleaseName;
 use crate::core::PhaseId;
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::{CNI_CONF, POD_NETWORK_FILE};

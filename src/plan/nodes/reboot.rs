@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use crate::action::{self, Action};
 use crate::cluster::facts::{Facts, NodeList};
-use crate::cluster::state::effects::Effect;
 use crate::cluster::state::is_marked;
+use crate::cluster::state::network::effects::Effect;
 use crate::core::PhaseId;
 use crate::core::node_paths::{REBOOT_DUE, REBOOTING};
 use crate::inventory::{HookTime, Inventory, Node};

@@ -10,7 +10,7 @@ use super::groups::{Group, Line, changed_lines, drift, groups, of_any, warnings}
 use super::summary::{disruptions, facts};
 use super::textdiff::plain_diff;
 use crate::action::Disruption;
-use crate::cluster::forecast::Forecast;
+use crate::cluster::drain::forecast::Forecast;
 use crate::core::Digest;
 use crate::core::error::Result;
 use crate::core::page;

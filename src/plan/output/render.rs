@@ -7,7 +7,7 @@ use super::description::{Description, Field};
 use super::groups::{Line, drift, groups, warnings};
 use super::summary::{disruptions, facts};
 use crate::action::Disruption;
-use crate::cluster::forecast::Forecast;
+use crate::cluster::drain::forecast::Forecast;
 use crate::core::Drift;
 use crate::plan::model::{Plan, Step};
 

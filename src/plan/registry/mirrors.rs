@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
-use crate::cluster::state::template::{Mirror, OTHER_REGISTRIES, hosts_toml};
+use crate::cluster::state::files::template::{Mirror, OTHER_REGISTRIES, hosts_toml};
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::REGISTRY_CA;
 use crate::core::secret::SecretText;

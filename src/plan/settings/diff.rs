@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use crate::action::Action;
-use crate::cluster::state::file::text;
+use crate::cluster::state::files::file::text;
 use crate::core::limits::yaml;
 use crate::host::Answer;
 use crate::plan::output::description::flatten;

@@ -7,7 +7,7 @@ use crate::action::{FileContent, PlaceFile};
 use crate::bundle::ArtifactKind;
 use crate::cluster::facts::{HostFacts, TIME_UNITS};
 use crate::cluster::kubeadm::Directory;
-use crate::cluster::state::template::{renewal_service, renewal_timer};
+use crate::cluster::state::files::template::{renewal_service, renewal_timer};
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::{TIMESYNCD_DROP_IN, UNIT_DIR};
 use crate::host::Script;

@@ -3,7 +3,8 @@
 use super::sysctls::{Sysctl, sysctls};
 use crate::action::{self, Action};
 use crate::cluster::facts::{HostFacts, installs_modules};
-use crate::cluster::state::{ModuleState, template};
+use crate::cluster::state::ModuleState;
+use crate::cluster::state::files::template;
 use crate::core::PhaseId;
 use crate::core::error::Result;
 use crate::core::node_paths::SYSCTL_FILE;

@@ -11,7 +11,7 @@ use crate::bundle::os_packages::{
 };
 use crate::cluster::facts::{HostFacts, lacking_packages};
 use crate::cluster::state::Membership;
-use crate::cluster::state::packages::{held, installed};
+use crate::cluster::state::system::packages::{held, installed};
 use crate::core::PhaseId;
 use crate::core::error::{Error, Result};
 use crate::core::refusal::listed;

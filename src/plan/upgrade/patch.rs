@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::action::{self, Action};
-use crate::cluster::state::effects::Effect;
+use crate::cluster::state::network::effects::Effect;
 use crate::core::node_paths::PACKAGE_UPDATE;
 use crate::inventory::{HookTime, Node, PackageReboot};
 use crate::plan::desired::When;

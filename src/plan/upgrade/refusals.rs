@@ -7,7 +7,7 @@ use super::{InUse, Running, dns_refusal, dropped, etcd_refusals, over_budget};
 use crate::bundle::{ArtifactKind, BundleManifest};
 use crate::cluster::facts::Facts;
 use crate::cluster::kubeadm::CLUSTER_ADMINS_SINCE;
-use crate::cluster::state::dns::{Author, CoreDns};
+use crate::cluster::state::network::dns::{Author, CoreDns};
 use crate::cluster::state::{is_marked, plain_version};
 use crate::core::Refusal;
 use crate::core::error::{Error, Result};

@@ -1,7 +1,7 @@
 //! What is unfinished or unknown, and the addons.
 
 use super::*;
-use crate::cluster::state::kubeadm_addons::KubeadmAddon;
+use crate::cluster::state::addons::kubeadm_addons::KubeadmAddon;
 
 /// The answer of a cluster whose kube-proxy and CoreDNS work.
 pub(super) fn working_addons() -> Answer {

@@ -1,0 +1,198 @@
+//! Finds the reasons for which the preflight checks of `kubeadm init` and `kubeadm join` would refuse a host, as far as
+//! its facts show them. Pure.
+//!
+//! Source: cmd/kubeadm/app/preflight/checks.go and checks_linux.go of Kubernetes 1.35 and 1.36 (`InitNodeChecks`,
+//! `JoinNodeChecks`, `addCommonChecks`), and `DefaultSysSpec` of k8s.io/system-validators. A check that the inventory
+//! skips or ignores is skipped here too. What `provision` itself sets up on a host (programs, sysctls, swap, the
+//! runtime) is not checked, because that is done before kubeadm runs.
+
+use super::programs::installs_program;
+use crate::cluster::facts::finding::Severity;
+use crate::cluster::facts::model::{CgroupVersion, HostFacts, KERNEL_OPTIONS};
+use crate::core::kubernetes::external_etcd_floor;
+use crate::core::version::Release;
+use crate::inventory::{EtcdMode, Inventory, Node};
+
+/// `ControlPlaneNumCPU` and `ControlPlaneMem` (MiB) in cmd/kubeadm/app/constants/constants.go.
+const CONTROL_PLANE_CPUS: u64 = 2;
+const CONTROL_PLANE_MEMORY_MIB: u64 = 1700;
+/// The first minor version of kubeadm with the lists of kernel options, controllers and programs below. For earlier
+/// versions only the checks are made that all versions have in common.
+const LIST_FROM: u32 = 35;
+
+const ONLY_CGROUP_V1: [&str; 3] = ["CGROUP_CPUACCT", "CGROUP_DEVICE", "CGROUP_FREEZER"];
+const ONLY_CGROUP_V2: [&str; 1] = ["CGROUP_BPF"];
+/// One of these two is sufficient.
+const REDIRECT: [&str; 2] = ["NETFILTER_XT_TARGET_REDIRECT", "IP_NF_TARGET_REDIRECT"];
+const CONTROLLERS_V1: [&str; 7] = ["cpu", "cpuacct", "cpuset", "devices", "freezer", "memory", "pids"];
+/// Without `devices` and `freezer`, which every kernel with cgroup v2 has but does not list.
+const CONTROLLERS_V2: [&str; 4] = ["cpu", "cpuset", "memory", "pids"];
+
+/// Programs that kubeadm requires: name, first minor version that requires it, first later one that does not, and
+/// remedy. Sources: pull request 126952 of kubernetes/kubernetes for conntrack; kubeadm before 1.31 runs crictl.
+const PROGRAMS: [(&str, u32, u32, &str); 4] = [
+    ("conntrack", 0, 32, "install the package conntrack (conntrack-tools on RPM systems), or list it in [packages]"),
+    ("crictl", 0, 31, "remove runtime.crictl_version, so that the bundle contains crictl"),
+    ("losetup", LIST_FROM, u32::MAX, "install the package util-linux"),
+    ("cp", LIST_FROM, u32::MAX, "install the package coreutils"),
+];
+
+/// Whether kubeadm makes this preflight check and stops when it fails.
+pub(super) fn refused_by_kubeadm(inv: &Inventory, check: &str) -> bool {
+    !inv.kubeadm.skips_preflight() && !inv.kubeadm.ignores(check)
+}
+
+/// Reports the reasons for which kubeadm would refuse a host that is not in the cluster yet.
+pub(in crate::cluster::facts) fn kubeadm_checks(
+    inv: &Inventory,
+    node: &Node,
+    host: &HostFacts,
+    find: &mut impl FnMut(&str, Severity, String, &str),
+) {
+    let minor = inv.cluster.version.parsed().map_or(0, |v| v.minor);
+    if node.role.is_control_plane() {
+        let few = (1..CONTROL_PLANE_CPUS).contains(&host.cpus);
+        if few && refused_by_kubeadm(inv, "NumCPU") {
+            find(
+                "cpus",
+                Severity::Error,
+                format!("{} CPU, kubeadm requires {CONTROL_PLANE_CPUS} on a control plane (NumCPU)", host.cpus),
+                "add a CPU to the host, or add \"NumCPU\" to kubeadm.ignore_preflight_errors",
+            );
+        }
+        // Another check reports less memory than the inventory's own limit.
+        let little = (inv.preflight.control_plane_memory_mib..CONTROL_PLANE_MEMORY_MIB).contains(&host.memory_mib);
+        if little && refused_by_kubeadm(inv, "Mem") {
+            find(
+                "memory",
+                Severity::Error,
+                format!("{} MiB of memory, kubeadm requires {CONTROL_PLANE_MEMORY_MIB} MiB (Mem)", host.memory_mib),
+                "add memory to the host, or add \"Mem\" to kubeadm.ignore_preflight_errors",
+            );
+        }
+    }
+    for (program, from, before, remedy) in PROGRAMS {
+        let brought = program == "crictl" && inv.runtime.crictl_version.as_deref() != Some("")
+            || installs_program(inv, node, host, program);
+        let wanted =
+            (from..before).contains(&minor) && !brought && host.missing_for_kubeadm.iter().any(|c| c == program);
+        if wanted && refused_by_kubeadm(inv, &format!("FileExisting-{program}")) {
+            let why = format!("kubeadm 1.{minor} requires the program {program} (FileExisting-{program})");
+            find("commands", Severity::Error, why, remedy);
+        }
+    }
+    if minor >= LIST_FROM && refused_by_kubeadm(inv, "SystemVerification") {
+        system_verification(host, find);
+    }
+}
+
+fn system_verification(host: &HostFacts, find: &mut impl FnMut(&str, Severity, String, &str)) {
+    let ignore = "use a kernel that has them, or add \"SystemVerification\" to kubeadm.ignore_preflight_errors";
+    let v2 = host.cgroup == CgroupVersion::V2;
+    let has = |option: &str| host.kernel_options.iter().any(|o| o == option);
+    match host.kernel_config.as_str() {
+        // The host did not report it, or kubeadm can load the module `configs` to read it.
+        "" | "loadable" => {}
+        "none" | "unread" => find(
+            "kernel",
+            Severity::Error,
+            "kubeadm cannot read the kernel's configuration (SystemVerification): neither /proc/config.gz nor \
+             /boot/config-RELEASE nor another file that it looks for can be read, and the module configs is missing"
+                .into(),
+            "copy the configuration of the running kernel to /boot, or add \"SystemVerification\" to \
+             kubeadm.ignore_preflight_errors",
+        ),
+        _ => {
+            let other = if v2 { &ONLY_CGROUP_V1[..] } else { &ONLY_CGROUP_V2[..] };
+            let either = |o: &str| REDIRECT.contains(&o) && REDIRECT.iter().any(|r| has(r));
+            let missing: Vec<&str> =
+                KERNEL_OPTIONS.into_iter().filter(|o| !other.contains(o) && !has(o) && !either(o)).collect();
+            if !missing.is_empty() {
+                let why = format!(
+                    "kubeadm requires kernel options that are not set (SystemVerification): {}",
+                    missing.join(", ")
+                );
+                find("kernel", Severity::Error, why, ignore);
+            }
+        }
+    }
+    let wanted = if v2 { &CONTROLLERS_V2[..] } else { &CONTROLLERS_V1[..] };
+    let missing: Vec<&str> = wanted.iter().copied().filter(|w| !host.controllers.iter().any(|c| c == w)).collect();
+    // An empty list means that the host did not report its controllers.
+    if !host.controllers.is_empty() && !missing.is_empty() {
+        let why = format!(
+            "kubeadm requires cgroup controllers that are not enabled (SystemVerification): {}",
+            missing.join(", ")
+        );
+        find(
+            "cgroup",
+            Severity::Error,
+            why,
+            "enable them on the kernel's command line, or for the container when the host is one",
+        );
+    }
+}
+
+/// Reports a data directory of etcd that is not empty, because kubeadm refuses it. lost+found of a file system that
+/// is mounted there does not count.
+pub(super) fn etcd_data(
+    inv: &Inventory,
+    node: &Node,
+    host: &HostFacts,
+    find: &mut impl FnMut(&str, Severity, String, &str),
+) {
+    let stacked = inv.etcd.mode == EtcdMode::Stacked && node.role.is_control_plane();
+    // A restore and the clean-up after a failed join leave the site's files there, and kubeadm then skips its check.
+    let was_cleared = host.state.claim.is_some() && !host.state.etcd_data;
+    if stacked && !was_cleared && !host.etcd_dir.is_empty() && refused_by_kubeadm(inv, "DirAvailable--var-lib-etcd") {
+        find(
+            "etcd-data",
+            Severity::Error,
+            format!(
+                "/var/lib/etcd is not empty (it has {}), kubeadm refuses it (DirAvailable--var-lib-etcd)",
+                host.etcd_dir
+            ),
+            "empty /var/lib/etcd, or add \"DirAvailable--var-lib-etcd\" to kubeadm.ignore_preflight_errors",
+        );
+    }
+}
+
+/// Checks an external etcd that provision does not build: its files on a control plane, and its version.
+pub(in crate::cluster::facts) fn external_etcd(
+    inv: &Inventory,
+    node: &Node,
+    host: &HostFacts,
+    find: &mut impl FnMut(&str, Severity, String, &str),
+) {
+    if inv.etcd.mode != EtcdMode::External || !inv.etcd.hosts.is_empty() || !node.role.is_control_plane() {
+        return;
+    }
+    // The other control planes get the files from the first one, through the cluster.
+    let first = inv.control_planes().first().is_some_and(|n| n.name == node.name);
+    let mut missing = super::paths::etcd_files(inv, node);
+    missing.retain(|file| host.missing_files.contains(file));
+    missing.sort();
+    if first && !missing.is_empty() && refused_by_kubeadm(inv, "ExternalEtcdClientCertificates") {
+        find(
+            "etcd",
+            Severity::Error,
+            format!("etcd.ca_file, cert_file or key_file is not there: {}", missing.join(", ")),
+            "copy the files of the external etcd to these paths on the host",
+        );
+    }
+    let Some((version, floor)) = inv.cluster.version.parsed().ok().and_then(|v| Some((v, external_etcd_floor(v)?)))
+    else {
+        return;
+    };
+    for (endpoint, has) in &host.external_etcd {
+        let old = has.parse::<Release>().is_ok_and(|r| r < floor);
+        if old && refused_by_kubeadm(inv, "ExternalEtcdVersion") {
+            find(
+                "etcd",
+                Severity::Error,
+                format!("{endpoint} is etcd {has}, kubeadm {version} needs {floor} or newer (ExternalEtcdVersion)"),
+                "upgrade that etcd first, one minor version at a time",
+            );
+        }
+    }
+}

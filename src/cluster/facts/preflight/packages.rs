@@ -1,0 +1,83 @@
+//! Compares the packages of a bundle with the holds and the kernel of each host. Pure.
+
+use super::programs::{MODULE_PACKAGES, listed, missing_modules};
+use crate::bundle::os_packages::{compare, package_name};
+use crate::bundle::{ArtifactKind, BundleManifest};
+use crate::cluster::facts::finding::{Finding, Severity};
+use crate::cluster::facts::model::{Facts, HostFacts};
+use crate::cluster::state::system::packages::{held, installed};
+use crate::core::refusal;
+use crate::inventory::{Inventory, Node, PackageKind};
+
+/// A package of the bundle.
+struct Bundled<'a> {
+    name: &'a str,
+    version: &'a str,
+}
+
+/// Reports updates that a hold prevents, and modules for another kernel than the running one.
+#[must_use]
+pub fn package_findings(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Vec<Finding> {
+    let mut all = Vec::new();
+    for node in inv.nodes().iter().filter(|_| !inv.packages.repository.is_empty()) {
+        let Some((host, kind)) = facts.hosts.get(&node.name).and_then(|host| Some((host, host.package_kind()?))) else {
+            continue;
+        };
+        let prefix = package_name(kind, "");
+        let packages = bundle.artifacts.iter().filter(|a| a.kind == ArtifactKind::Package && a.arch == host.arch());
+        let packages =
+            packages.filter_map(|a| Some(Bundled { name: a.name.strip_prefix(&prefix)?, version: &a.version }));
+        let packages: Vec<Bundled<'_>> = packages.collect();
+        all.extend(holds(node, host, kind, &packages).into_iter().chain(other_kernel(inv, node, host, &packages)));
+    }
+    all
+}
+
+fn holds(node: &Node, host: &HostFacts, kind: PackageKind, packages: &[Bundled<'_>]) -> Option<Finding> {
+    let (held, has) = (held(&host.packages), installed(kind, &host.packages));
+    let is_older = |new: &&Bundled<'_>| has.get(new.name).is_some_and(|own| compare(kind, own, new.version).is_lt());
+    let names: Vec<&str> =
+        packages.iter().filter(|new| held.contains(new.name)).filter(is_older).map(|new| new.name).collect();
+    (!names.is_empty()).then(|| Finding {
+        check: "packages".into(),
+        host: node.name.clone(),
+        severity: Severity::Warning,
+        message: format!(
+            "the host holds {}, so apply does not install the bundle's newer version",
+            refusal::listed(names)
+        ),
+        remedy: "to update a package, run `apt-mark unhold NAME` on the host".into(),
+    })
+}
+
+/// The kernel's release is the end of the name of a deb, and begins with the version of an rpm.
+fn other_kernel(inv: &Inventory, node: &Node, host: &HostFacts, packages: &[Bundled<'_>]) -> Option<Finding> {
+    let has_modules = |name: &str| MODULE_PACKAGES.iter().any(|start| name.starts_with(start));
+    let name = listed(inv, node, host).into_iter().find(|name| has_modules(name))?;
+    // Without modprobe, every module seems to be missing.
+    let has_loader = !host.missing_commands.iter().any(|command| command == "modprobe");
+    let (module, severity) = missing_modules(host).filter(|_| has_loader).max_by_key(|(_, severity)| *severity)?;
+    let (kernel, mut of_kernels) = (&host.kernel, packages.iter().filter(|own| has_modules(own.name)));
+    let fits = |own: &Bundled<'_>| {
+        let version = own.version.rsplit(':').next().unwrap_or_default();
+        own.name.ends_with(kernel.as_str()) || kernel.starts_with(&format!("{version}."))
+    };
+    let bundled = packages.iter().find(|own| own.name == name).filter(|_| !of_kernels.any(fits))?;
+    let fitting = match host.package_kind()? {
+        PackageKind::Deb => format!("the package of Linux {kernel}"),
+        PackageKind::Rpm => format!("\"{name}={}\"", kernel.trim_end_matches(&format!(".{}", host.machine))),
+    };
+    let is_ignored = inv.preflight.ignores("modules");
+    Some(Finding {
+        check: "modules".into(),
+        host: node.name.clone(),
+        severity: if is_ignored { Severity::Warning } else { severity },
+        message: format!(
+            "Linux {kernel} lacks the module {module}, and {name} {} of the bundle is for another kernel",
+            bundled.version
+        ),
+        remedy: format!(
+            "list {fitting} in [packages], then lock and build again; or boot the host with the bundle's kernel"
+        ),
+    })
+}

@@ -1,0 +1,30 @@
+//! Finds container runtimes that provision did not install. Pure.
+
+use crate::cluster::facts::finding::Severity;
+use crate::cluster::facts::model::HostFacts;
+use crate::inventory::{Inventory, Node};
+
+/// Reports each other runtime. It is an error until provision has changed the host, unless the inventory accepts it.
+pub(in crate::cluster::facts) fn other_runtimes(
+    inv: &Inventory,
+    node: &Node,
+    host: &HostFacts,
+    find: &mut impl FnMut(&str, Severity, String, &str),
+) {
+    let (severity, remedy) = match (inv.runtime.allow_other_runtime.is_some(), host.state.claim.is_some()) {
+        (true, true) => return,
+        (true, false) => (
+            Severity::Warning,
+            "apply replaces containerd and its configuration, and restarts it; reset restores them and keeps the data",
+        ),
+        (false, claimed) => (
+            if claimed { Severity::Warning } else { Severity::Error },
+            "uninstall it and move its data away; or set allow_other_runtime = \"I accept that containerd is replaced\" \
+             in [runtime]",
+        ),
+    };
+    let is_adopted = inv.adopt.contains_key(&node.name) && host.state.kubelet_conf;
+    for (name, evidence) in host.other_runtimes.iter().filter(|(name, _)| !is_adopted || *name != "containerd") {
+        find("runtime", severity, format!("it has {name}, which provision did not install: {evidence}"), remedy);
+    }
+}

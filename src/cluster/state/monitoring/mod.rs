@@ -1,0 +1,3 @@
+//! The metrics that hosts write for Prometheus.
+
+pub mod node_metrics;
