@@ -162,7 +162,7 @@ fn pure_modules_use_no_io_and_no_clock() {
         "engine/",
         "fake/",
         "host/",
-        "inventory/parse.rs",
+        "inventory/file/parse.rs",
         "lab/",
         "main.rs",
         "oci/",

@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 
 use super::EndpointMode;
-use super::component::{Component, ComponentFile};
 use super::etcd::EtcdMode;
-use super::firewall::{Firewall, FirewallMode};
-use super::host::Host;
 use super::model::Inventory;
+use super::network::firewall::{Firewall, FirewallMode};
+use super::nodes::host::Host;
 use super::security::ENCRYPTION;
+use super::settings::control_plane::{Component, ComponentFile};
 use crate::core::secret::SecretText;
 
 /// The first and the last port for NodePorts when the API server has no argument for them.

@@ -1,5 +1,7 @@
 //! `[etcd]`: where etcd runs.
 
+pub(super) mod backup;
+
 use std::collections::BTreeMap;
 
 use schemars::JsonSchema;

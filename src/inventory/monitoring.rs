@@ -6,8 +6,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::catalog::CatalogEntry;
-use super::platform::Platform;
+use super::addons::catalog::CatalogEntry;
+use super::addons::platform::Platform;
 
 /// `[monitoring]`: the metrics that control planes write for Prometheus. `[platform] monitoring` installs Prometheus
 /// itself.

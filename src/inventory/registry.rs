@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::sources::RegistryAuth;
+use super::bundle::sources::RegistryAuth;
 use crate::core::secret::SecretText;
 
 /// `[registry]`

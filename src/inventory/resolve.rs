@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::PathBuf;
 
-use super::host::{
+use super::model::{EndpointMode, Inventory, Network};
+use super::nodes::host::{
     Host, HostSettings, Jump, LoginPassword, RACK_LABEL, Role, SshClient, Sudo, SudoMethod, Written, ZONE_LABEL,
 };
-use super::model::{EndpointMode, Inventory, Network};
-use super::runtimes::RUNTIME_LABEL;
-use super::tuning::Tuning;
+use super::system::runtimes::RUNTIME_LABEL;
+use super::system::tuning::Tuning;
 use crate::core::node_paths::ETCD_CLIENT_DIR;
 
 /// One host with all settings resolved. A setting of the host overrides that of its pool, which overrides that of

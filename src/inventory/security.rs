@@ -3,15 +3,20 @@
 //! The profile fills in settings that the inventory does not have, so everything that reads an inventory sees only
 //! usual settings. The inventory's own settings have precedence.
 
+pub(super) mod access;
+pub(super) mod oidc;
+pub(super) mod pod_security;
+pub(super) mod profile;
+
 use std::path::PathBuf;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::access::Access;
-use super::firewall::Firewall;
-use super::oidc::Oidc;
-use super::pod_security::PodSecurity;
+use super::network::firewall::Firewall;
+use access::Access;
+use oidc::Oidc;
+use pod_security::PodSecurity;
 
 /// The argument of the API server that names the file with the keys for objects in etcd.
 pub(super) const ENCRYPTION: &str = "encryption-provider-config";

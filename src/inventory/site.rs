@@ -1,5 +1,7 @@
 //! The site's own settings of hosts: files, hooks, registries, and patches of kubeadm.
 
+pub(super) mod settings;
+
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
@@ -7,8 +9,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::host::Role;
-use super::sources::RegistryAuth;
+use super::bundle::sources::RegistryAuth;
+use super::nodes::host::Role;
 use crate::core::Digest;
 use crate::core::secret::SecretText;
 

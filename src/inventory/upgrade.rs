@@ -1,5 +1,7 @@
 //! `[upgrade]`: waves, drain and gates for the upgrade of a running cluster.
 
+pub(super) mod chain;
+
 use std::fmt;
 use std::str::FromStr;
 

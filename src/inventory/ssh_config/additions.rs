@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::inventory::host::{Jump, SshClient, Written};
+use crate::inventory::nodes::host::{Jump, SshClient, Written};
 
 /// The settings of a host that its configuration supplies.
 #[derive(Debug, Clone, PartialEq, Default)]

@@ -9,10 +9,10 @@ use super::additions::SshFound;
 use super::answer::{Decided, HostSettings, Query, find};
 use super::pattern::with_tokens;
 use super::text::{Config, parse};
-use crate::inventory::host::{Host, Jump, SshClient, Written};
+use crate::inventory::file::redact::shown;
+use crate::inventory::file::tree::{Finding, Path as Place};
 use crate::inventory::model::Inventory;
-use crate::inventory::redact::shown;
-use crate::inventory::tree::{Finding, Path as Place};
+use crate::inventory::nodes::host::{Host, Jump, SshClient, Written};
 use crate::inventory::validate::{is_login, is_ssh_host};
 
 /// How many jump hosts a host may have.

@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
 use super::*;
-use crate::inventory::parse::{Loaded, diagnose_with};
+use crate::inventory::file::parse::{Loaded, diagnose_with};
 use crate::inventory::{Diagnostic, Node, Severity};
 
 /// Files by their paths.

@@ -2,6 +2,7 @@
 
 mod ansible;
 mod groups;
+pub(super) mod sample;
 mod text;
 
 pub use ansible::hosts_of_ansible;

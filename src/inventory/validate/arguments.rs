@@ -5,9 +5,9 @@ use super::syntax::{
     is_address, is_argument_name, is_check_name, is_gate_name, is_host_name, is_phase_name, is_repository,
 };
 use crate::inventory::REPEATED;
+use crate::inventory::file::redact::shown;
+use crate::inventory::file::tree::{Finding, Path, at, under};
 use crate::inventory::model::Inventory;
-use crate::inventory::redact::shown;
-use crate::inventory::tree::{Finding, Path, at, under};
 
 /// The arguments that use all their values when they are repeated. Others take a list with commas, or the last value.
 const REPEATABLE: [&str; 4] = [ISSUER, "service-account-key-file", "tls-sni-cert-key", "oidc-required-claim"];

@@ -2,9 +2,9 @@
 
 use super::calendar;
 use super::trust::check_signers;
-use crate::inventory::redact::shown;
-use crate::inventory::tree::{Finding, at, under};
-use crate::inventory::trust::{PublicKey, Signer};
+use crate::inventory::bundle::trust::{PublicKey, Signer};
+use crate::inventory::file::redact::shown;
+use crate::inventory::file::tree::{Finding, at, under};
 use crate::inventory::{EtcdMode, Inventory, recipient};
 
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {

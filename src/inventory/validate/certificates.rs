@@ -5,8 +5,8 @@ use std::path::Path as FilePath;
 
 use crate::core::version::KubeVersion;
 use crate::inventory::certificates::authority;
-use crate::inventory::redact::shown;
-use crate::inventory::tree::{Finding, at};
+use crate::inventory::file::redact::shown;
+use crate::inventory::file::tree::{Finding, at};
 use crate::inventory::{EtcdMode, Inventory, KeyAlgorithm};
 
 fn check_lifetimes_and_keys(inventory: &Inventory, found: &mut Vec<Finding>) {

@@ -2,9 +2,9 @@
 
 use super::{arguments, dns, dual_stack, kubernetes, site, tuning};
 use crate::core::version::KubeVersion;
+use crate::inventory::file::redact::shown;
+use crate::inventory::file::tree::{Finding, at, under};
 use crate::inventory::model::Inventory;
-use crate::inventory::redact::shown;
-use crate::inventory::tree::{Finding, at, under};
 
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
     // Another rule reports a text that is not a version.

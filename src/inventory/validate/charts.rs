@@ -5,10 +5,10 @@ use std::path::Path as FilePath;
 
 use super::syntax::{is_base_url, is_chart_name, is_dns_label, is_release};
 use crate::core::image::full_name;
+use crate::inventory::addons::objects_chart::KUBE_SYSTEM;
+use crate::inventory::file::redact::shown;
+use crate::inventory::file::tree::{Finding, Path, at, under};
 use crate::inventory::model::Inventory;
-use crate::inventory::objects_chart::KUBE_SYSTEM;
-use crate::inventory::redact::shown;
-use crate::inventory::tree::{Finding, Path, at, under};
 use crate::inventory::{Chart, ChartFrom, IgnoredImage, RawManifest, is_api_version};
 
 /// helm's limit for the name of a release, so that names derived from it fit into 63 characters.

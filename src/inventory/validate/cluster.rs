@@ -5,9 +5,9 @@ use crate::core::kubernetes::CONTAINERD_2_FROM;
 use crate::core::nearest::nearest;
 use crate::core::version::{DEFAULT_VERSION, KubeVersion, NEWEST_MINOR, OLDEST_MINOR};
 use crate::inventory::CHECKS;
+use crate::inventory::file::redact::shown;
+use crate::inventory::file::tree::{Finding, Path, at, under};
 use crate::inventory::model::{CniPlugin, Inventory};
-use crate::inventory::redact::shown;
-use crate::inventory::tree::{Finding, Path, at, under};
 
 /// The first minor version whose kubelet uses CRI v1. Earlier ones use v1alpha2, which containerd 2.0 removed. Source:
 /// the changelog of Kubernetes 1.23, and the list of removed features in containerd's docs/containerd-2.0.md.

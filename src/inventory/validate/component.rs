@@ -9,12 +9,12 @@ use toml::de::DeTable;
 use super::charts::check_chart;
 use super::images;
 use super::syntax::is_dns_label;
-use crate::inventory::diagnostic::{Diagnostic, Severity, check_limits};
-use crate::inventory::objects_chart::objects_chart;
-use crate::inventory::placeholders::FACTS;
-use crate::inventory::platform_charts::COMMON_KEYS;
-use crate::inventory::redact::{is_secret_key, shown};
-use crate::inventory::tree::{Finding, Tree, at, each, under};
+use crate::inventory::addons::objects_chart::objects_chart;
+use crate::inventory::addons::placeholders::FACTS;
+use crate::inventory::addons::platform_charts::COMMON_KEYS;
+use crate::inventory::file::diagnostic::{Diagnostic, Severity, check_limits};
+use crate::inventory::file::redact::{is_secret_key, shown};
+use crate::inventory::file::tree::{Finding, Tree, at, each, under};
 use crate::inventory::{CatalogEntry, Chart, Platform};
 
 /// Reads the text of the file `NAME.toml`.
@@ -27,7 +27,7 @@ pub fn read_component(name: &str, text: &str) -> Result<CatalogEntry, Vec<Diagno
         vec![Diagnostic::new(Severity::Error, text, e.span().unwrap_or(0..0), e.message().trim_end(), help)]
     };
     check_limits(text)?;
-    let texts = &crate::inventory::include::Texts::alone(text);
+    let texts = &crate::inventory::file::include::Texts::alone(text);
     let tree = Tree { texts, root: DeTable::parse(text).map_err(unreadable)?.into_inner() };
     let entry: CatalogEntry = toml::from_str(text).map_err(unreadable)?;
     let mut found = Vec::new();

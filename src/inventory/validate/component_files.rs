@@ -5,8 +5,8 @@ use std::path::Path as FilePath;
 
 use super::syntax::is_node_path;
 use crate::inventory::Inventory;
-use crate::inventory::redact::shown;
-use crate::inventory::tree::{Finding, Path, at, under};
+use crate::inventory::file::redact::shown;
+use crate::inventory::file::tree::{Finding, Path, at, under};
 
 /// Directories that kubeadm mounts into the components read-only, so that nothing can be mounted inside them.
 const MOUNTED: [&str; 6] = [

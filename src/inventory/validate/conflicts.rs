@@ -4,10 +4,10 @@ use serde_json::json;
 
 use crate::core::version::Release;
 use crate::inventory::Chart;
+use crate::inventory::addons::platform_charts::platform_charts;
+use crate::inventory::file::tree::{Finding, at};
 use crate::inventory::model::Inventory;
-use crate::inventory::platform_charts::platform_charts;
 use crate::inventory::security::Profile;
-use crate::inventory::tree::{Finding, at};
 
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
     oidc_arguments(inventory, found);

@@ -1,7 +1,7 @@
 //! Validates what a component declares. Its names reach scripts that run as root on every node.
 
-use crate::inventory::redact::shown;
-use crate::inventory::tree::{Finding, at};
+use crate::inventory::file::redact::shown;
+use crate::inventory::file::tree::{Finding, at};
 use crate::inventory::{CatalogEntry, ComponentCheck};
 
 /// The protocols of the routes that the kernel and the host's own programs create.

@@ -1,10 +1,10 @@
 //! Validates `[dns]`.
 
 use super::syntax::{is_dns_name, is_host_name};
-use crate::inventory::dns::{MOST_NAME_SERVERS, is_in_zone, name_server};
+use crate::inventory::file::redact::shown;
+use crate::inventory::file::tree::{Finding, Path, at, under};
 use crate::inventory::model::Inventory;
-use crate::inventory::redact::shown;
-use crate::inventory::tree::{Finding, Path, at, under};
+use crate::inventory::network::dns::{MOST_NAME_SERVERS, is_in_zone, name_server};
 
 const NAME_HELP: &str = "use lower case, without a wildcard and without a dot at the end, like \"corp.example\"";
 

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use super::syntax::is_node_address;
-use crate::inventory::redact::shown;
-use crate::inventory::tree::{Finding, Path, at, under};
+use crate::inventory::file::redact::shown;
+use crate::inventory::file::tree::{Finding, Path, at, under};
 use crate::inventory::{Host, Inventory, Role};
 
 /// The feature gate for dual stack in Kubernetes before [`STABLE`]: alpha in 1.20, on by default from [`BETA`] on

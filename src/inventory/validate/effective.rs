@@ -10,9 +10,9 @@ use std::path::Path as FilePath;
 use serde_json::Value;
 
 use super::weak::{ACCEPT, RULES, Rule, names, off, old_tls, on};
+use crate::inventory::file::tree::{Finding, Path, at, under};
 use crate::inventory::model::Inventory;
-use crate::inventory::profile::apply_profile;
-use crate::inventory::tree::{Finding, Path, at, under};
+use crate::inventory::security::profile::apply_profile;
 use crate::inventory::{Profile, STRONG_CIPHERS};
 
 /// Returns the text of a file beside the inventory; `None` when files are not read.

@@ -1,9 +1,9 @@
 //! Validates `[etcd]` for its mode.
 
 use super::syntax::{is_base_url, is_node_path};
-use crate::inventory::host::Role;
-use crate::inventory::redact::shown;
-use crate::inventory::tree::{Finding, at, under};
+use crate::inventory::file::redact::shown;
+use crate::inventory::file::tree::{Finding, at, under};
+use crate::inventory::nodes::host::Role;
 use crate::inventory::{EtcdMode, Inventory};
 
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {

@@ -2,8 +2,8 @@
 
 use std::path::Path as FilePath;
 
-use crate::inventory::redact::shown;
-use crate::inventory::tree::{Finding, Path, at, under};
+use crate::inventory::file::redact::shown;
+use crate::inventory::file::tree::{Finding, Path, at, under};
 use crate::inventory::{Inventory, Jumps};
 
 /// Returns a warning for each private key file and each password file for which `there` returns `false`. A missing file

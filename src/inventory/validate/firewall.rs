@@ -3,8 +3,8 @@
 use ipnet::IpNet;
 
 use crate::inventory::EndpointMode;
+use crate::inventory::file::tree::{Finding, Path, at, under};
 use crate::inventory::model::Inventory;
-use crate::inventory::tree::{Finding, Path, at, under};
 
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
     let Some(firewall) = &inventory.security.firewall else { return };

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::charts::{name, twice};
-use crate::inventory::redact::{shown, userinfo};
-use crate::inventory::tree::{Finding, at, under};
+use crate::inventory::file::redact::{shown, userinfo};
+use crate::inventory::file::tree::{Finding, at, under};
 use crate::inventory::{Inventory, is_git_ref, is_git_url};
 
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {

@@ -4,8 +4,8 @@ use serde_json::Value;
 
 use crate::core::escape::is_hidden;
 use crate::inventory::Severity;
-use crate::inventory::redact::shown;
-use crate::inventory::tree::{Finding, Path, each};
+use crate::inventory::file::redact::shown;
+use crate::inventory::file::tree::{Finding, Path, each};
 
 /// Places where a string may have several lines: values that are passed on unchanged, and shell commands. `*` matches
 /// one key or index. Everything below such a place is included.

@@ -9,8 +9,8 @@ use super::syntax::{
     is_dns_name, is_env_name, is_label_key, is_label_value, is_login, is_node_address, is_pool_name, is_ssh_host,
     is_taint,
 };
-use crate::inventory::redact::shown;
-use crate::inventory::tree::{Finding, Path, at, under};
+use crate::inventory::file::redact::shown;
+use crate::inventory::file::tree::{Finding, Path, at, under};
 use crate::inventory::{EtcdMode, Host, Inventory, Jumps, Node, Role, Sudo, SudoMethod};
 
 /// The maximum length of a label's value.

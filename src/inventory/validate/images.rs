@@ -3,9 +3,9 @@
 use std::io;
 
 use crate::core::image::full_name;
+use crate::inventory::file::redact::shown;
+use crate::inventory::file::tree::{Finding, Path, at, under};
 use crate::inventory::model::Inventory;
-use crate::inventory::redact::shown;
-use crate::inventory::tree::{Finding, Path, at, under};
 
 const ARCHIVES: &str = "name a file of `docker save` or an OCI layout in `archives` of [images]";
 

@@ -9,8 +9,8 @@ use crate::core::kubernetes::{
     stacked_etcd_floor, table, unknown_flag,
 };
 use crate::core::version::{KubeVersion, Release};
-use crate::inventory::redact::shown;
-use crate::inventory::tree::{Finding, Path, at};
+use crate::inventory::file::redact::shown;
+use crate::inventory::file::tree::{Finding, Path, at};
 use crate::inventory::{EtcdMode, Inventory};
 
 /// The documentation of feature gates and their stages.

@@ -48,7 +48,7 @@ mod upgrade;
 mod upstream;
 mod weak;
 
-pub(super) use super::redact::is_secret_key;
+pub(super) use super::file::redact::is_secret_key;
 pub(super) use calendar::longest_interval_s;
 pub(super) use certificates::read_authorities;
 pub(super) use charts::missing_files;

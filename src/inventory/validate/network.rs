@@ -5,9 +5,9 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 
 use super::syntax::is_host_name;
+use crate::inventory::file::redact::shown;
+use crate::inventory::file::tree::{Finding, Path, at, under};
 use crate::inventory::model::Inventory;
-use crate::inventory::redact::shown;
-use crate::inventory::tree::{Finding, Path, at, under};
 use crate::inventory::verify::host_and_port;
 
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {

@@ -2,7 +2,7 @@
 
 use super::{network, owned, patches};
 use crate::inventory::Inventory;
-use crate::inventory::tree::Finding;
+use crate::inventory::file::tree::Finding;
 
 pub(in crate::inventory) fn unfit_for_new_cluster(inv: &Inventory) -> Vec<Finding> {
     let all = owned::arguments(inv).into_iter().chain(patches::patches(inv)).chain(network::mtu_of_ipv6(inv));

@@ -3,8 +3,8 @@
 
 use serde_json::Value;
 
-use crate::inventory::redact::shown;
-use crate::inventory::tree::{Finding, Path, at, under};
+use crate::inventory::file::redact::shown;
+use crate::inventory::file::tree::{Finding, Path, at, under};
 use crate::inventory::{CgroupDriver, CniPlugin, EtcdMode, Inventory, Kubelet, REPEATED};
 
 /// Arguments of a component, which of their values fit, and what to use in their place.

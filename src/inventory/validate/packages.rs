@@ -1,10 +1,10 @@
 //! Validates package repositories and the names of packages.
 
 use super::syntax::{is_base_url, is_dns_label};
+use crate::inventory::file::redact::shown;
+use crate::inventory::file::tree::{Finding, Path, at, under};
 use crate::inventory::model::Inventory;
-use crate::inventory::packages::{PackageKind, PackageRepository, Signed};
-use crate::inventory::redact::shown;
-use crate::inventory::tree::{Finding, Path, at, under};
+use crate::inventory::system::packages::{PackageKind, PackageRepository, Signed};
 
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
     let all = &inventory.packages.repository;

@@ -5,8 +5,8 @@ use serde_json::Value;
 use super::owned::{conflict, finding};
 use crate::core::image::full_name;
 use crate::core::nearest::nearest;
-use crate::inventory::redact::shown;
-use crate::inventory::tree::{Finding, Path, at, under};
+use crate::inventory::file::redact::shown;
+use crate::inventory::file::tree::{Finding, Path, at, under};
 use crate::inventory::{Inventory, Patch, PatchTarget, RegistryMode};
 
 const POD: &str = "apiVersion kind metadata spec";

@@ -8,12 +8,12 @@ use super::charts::check_chart;
 use super::images;
 use super::syntax::is_dns_label;
 use super::syntax::{is_label_key, is_label_value};
-use crate::inventory::layers::{class, marked, single};
+use crate::inventory::addons::layers::{class, marked, single};
+use crate::inventory::addons::platform::Placed;
+use crate::inventory::addons::platform_charts::{charts_of, platform_charts};
+use crate::inventory::file::redact::shown;
+use crate::inventory::file::tree::{Finding, Path, at, under};
 use crate::inventory::model::{CniPlugin, Inventory};
-use crate::inventory::platform::Placed;
-use crate::inventory::platform_charts::{charts_of, platform_charts};
-use crate::inventory::redact::shown;
-use crate::inventory::tree::{Finding, Path, at, under};
 
 /// Rules for the components of one layer. Each problem is reported once, at the later component.
 fn check_neighbours(placed: Placed<'_>, path: &Path, found: &mut Vec<Finding>) {

@@ -1,7 +1,7 @@
 //! Validates the sizes of pools and their spare hosts.
 
-use crate::inventory::redact::shown;
-use crate::inventory::tree::{Finding, at, under};
+use crate::inventory::file::redact::shown;
+use crate::inventory::file::tree::{Finding, at, under};
 use crate::inventory::{Host, Inventory};
 
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {

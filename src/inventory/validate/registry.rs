@@ -1,9 +1,9 @@
 //! Validates `[registry]` for its mode.
 
 use super::syntax::{is_base_url, is_path_prefix};
+use crate::inventory::file::redact::shown;
+use crate::inventory::file::tree::{Finding, at, under};
 use crate::inventory::model::Inventory;
-use crate::inventory::redact::shown;
-use crate::inventory::tree::{Finding, at, under};
 use crate::inventory::{Registry, RegistryMode};
 
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {

@@ -5,8 +5,8 @@ use super::{
     hidden, hosts, images, kubernetes, network, owned, packages, platform, pools, registry, runtime, secrets, security,
     site, site_files, sources, spans, spread, trust, tuning, upgrade, upstream, weak,
 };
+use crate::inventory::file::tree::Finding;
 use crate::inventory::model::Inventory;
-use crate::inventory::tree::Finding;
 
 /// Returns every problem of `inventory`, in no particular order. `json` is the same inventory as written, without
 /// defaults, for rules that apply only to what the user wrote.

@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
-use crate::inventory::redact::{is_secret_key, shown, userinfo};
-use crate::inventory::tree::{Finding, Path, each};
+use crate::inventory::file::redact::{is_secret_key, shown, userinfo};
+use crate::inventory::file::tree::{Finding, Path, each};
 
 pub(super) fn check(json: &Value, found: &mut Vec<Finding>) {
     each(json, &mut |path, value| {

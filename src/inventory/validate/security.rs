@@ -7,9 +7,9 @@ use serde_json::Value;
 
 use super::syntax::{is_base_url, is_dns_label, is_env_name};
 use super::trust::check_waiver;
+use crate::inventory::file::redact::shown;
+use crate::inventory::file::tree::{Finding, at, under};
 use crate::inventory::model::Inventory;
-use crate::inventory::redact::shown;
-use crate::inventory::tree::{Finding, at, under};
 use crate::inventory::{Access, AccessRole, KubeletCertificates, Profile, RegistryMode};
 
 /// Validates `[notify]`.

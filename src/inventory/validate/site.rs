@@ -3,9 +3,9 @@
 use super::site_files::{is_word, known_pools};
 use super::syntax::{is_argument_name, is_dns_label, is_node_path, is_registry, is_ssh_host};
 use crate::core::image::full_name;
-use crate::inventory::node_local_dns::cluster_dns;
-use crate::inventory::redact::shown;
-use crate::inventory::tree::{Finding, Path, at, under};
+use crate::inventory::file::redact::shown;
+use crate::inventory::file::tree::{Finding, Path, at, under};
+use crate::inventory::network::node_local_dns::cluster_dns;
 use crate::inventory::{EtcdMode, HostSettings, Inventory, Patch, PatchTarget};
 
 /// From this minor version on, the kubelet reads a directory of configuration files by default.

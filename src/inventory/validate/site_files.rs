@@ -6,8 +6,8 @@ use std::path::Path as FilePath;
 use super::component_files::{is_in, is_plain};
 use super::syntax::{is_base_url, is_dns_label};
 use crate::core::node_paths::{INSTALLED_FILES, MANIFEST_DIR};
-use crate::inventory::redact::shown;
-use crate::inventory::tree::{Finding, Path, at, under};
+use crate::inventory::file::redact::shown;
+use crate::inventory::file::tree::{Finding, Path, at, under};
 use crate::inventory::{Inventory, SiteFile, selects};
 
 /// The longest path, in bytes: it becomes the name of a record on the host.

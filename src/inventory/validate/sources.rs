@@ -3,10 +3,10 @@
 use std::path::Path as FilePath;
 
 use super::syntax::{is_base_url, is_env_name, is_registry};
+use crate::inventory::bundle::sources::RegistryAuth;
+use crate::inventory::file::redact::shown;
+use crate::inventory::file::tree::{Finding, Path, at, under};
 use crate::inventory::model::Inventory;
-use crate::inventory::redact::shown;
-use crate::inventory::sources::RegistryAuth;
-use crate::inventory::tree::{Finding, Path, at, under};
 
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
     let sources = &inventory.sources;

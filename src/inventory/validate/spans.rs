@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::inventory::tree::{Finding, each};
+use crate::inventory::file::tree::{Finding, each};
 
 /// A week, in seconds.
 const LONGEST_S: u64 = 7 * 86_400;

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::inventory::redact::shown;
-use crate::inventory::tree::{Finding, at, under};
+use crate::inventory::file::redact::shown;
+use crate::inventory::file::tree::{Finding, at, under};
 use crate::inventory::{EtcdMode, Inventory, Node, RACK_LABEL, ZONE_LABEL};
 
 /// The names of a node's zone, or of its zone and rack: racks in different zones may have the same name.

@@ -2,10 +2,10 @@
 
 use chrono::NaiveDate;
 
+use crate::inventory::bundle::trust::{PublicKey, Signer, Trust};
+use crate::inventory::file::redact::shown;
+use crate::inventory::file::tree::{Finding, Path, at, under};
 use crate::inventory::model::Inventory;
-use crate::inventory::redact::shown;
-use crate::inventory::tree::{Finding, Path, at, under};
-use crate::inventory::trust::{PublicKey, Signer, Trust};
 
 /// Longer than any public key. A longer text may be a secret key, so it is not printed.
 const LONGEST_SHOWN: usize = 60;

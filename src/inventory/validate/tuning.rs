@@ -1,9 +1,9 @@
 //! Validates `tuning` of `[defaults]` and of pools.
 
 use crate::core::kubernetes::is_required_sysctl;
-use crate::inventory::redact::shown;
-use crate::inventory::tree::{Finding, Path, at, under};
-use crate::inventory::tuning::reserved_memory;
+use crate::inventory::file::redact::shown;
+use crate::inventory::file::tree::{Finding, Path, at, under};
+use crate::inventory::system::tuning::reserved_memory;
 use crate::inventory::{Inventory, ManagerPolicy, Tuning};
 
 /// The first minor version whose kubelet has the memory manager without a feature gate.

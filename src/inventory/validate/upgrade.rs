@@ -1,9 +1,9 @@
 //! Validates `[upgrade]`.
 
 use super::syntax::{is_base_url, is_dns_label};
+use crate::inventory::file::redact::shown;
+use crate::inventory::file::tree::{Finding, Path, at, under};
 use crate::inventory::model::Inventory;
-use crate::inventory::redact::shown;
-use crate::inventory::tree::{Finding, Path, at, under};
 use crate::inventory::{Gate, Unfinished};
 
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {

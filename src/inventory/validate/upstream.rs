@@ -2,9 +2,9 @@
 
 use std::path::Path as FilePath;
 
+use crate::inventory::file::redact::shown;
+use crate::inventory::file::tree::{Finding, Path, at, under};
 use crate::inventory::model::Inventory;
-use crate::inventory::redact::shown;
-use crate::inventory::tree::{Finding, Path, at, under};
 
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
     for (index, signer) in inventory.trust.upstream.iter().enumerate() {

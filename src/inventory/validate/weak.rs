@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use super::syntax::go_bool;
 use crate::inventory::Profile;
+use crate::inventory::file::tree::{Finding, at};
 use crate::inventory::model::Inventory;
-use crate::inventory::tree::{Finding, at};
 
 /// The component, the argument, whether a value is weak, and its effect.
 pub(super) type Rule = (&'static str, &'static str, fn(&str) -> bool, &'static str);

@@ -1,0 +1,28 @@
+//! The packages that components need on the hosts, compared with `[packages]`.
+
+use super::declared::NeededPackage;
+use crate::inventory::model::Inventory;
+use crate::inventory::resolve::Node;
+use crate::inventory::system::packages::PackageKind;
+
+impl Inventory {
+    /// A line for each package that a component needs and that `[packages]` does not list for all workers. Preflight
+    /// finds a worker without it only after the bundle has crossed the air gap.
+    #[must_use]
+    pub fn notes_on_packages(&self) -> String {
+        let nodes = self.nodes();
+        let is_listed = |NeededPackage { deb, rpm, .. }: &NeededPackage| {
+            let has = |node: &Node, kind, name: &str| self.packages.of_pool(kind, node.pool.as_ref()).contains(&name);
+            let mut workers = nodes.iter().filter(|node| node.role.runs_workloads());
+            workers.all(|node| has(node, PackageKind::Deb, deb) || has(node, PackageKind::Rpm, rpm))
+        };
+        let needs = self.platform.entries().flat_map(|entry| entry.hosts.packages.iter().map(|own| (&entry.name, own)));
+        let note = |(name, NeededPackage { deb, rpm, .. }): (&String, &NeededPackage)| {
+            format!(
+                "Note: {name} needs the package {deb} ({rpm} with dnf) on each worker. Unless they have it, add it to \
+                 `names` of a [[packages.repository]] before `provision bundle lock`\n"
+            )
+        };
+        needs.filter(|(_, package)| !is_listed(package)).map(note).collect()
+    }
+}

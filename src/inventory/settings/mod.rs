@@ -1,0 +1,5 @@
+//! The settings of kubeadm, of the control plane and of the kubelets.
+
+pub(super) mod control_plane;
+pub(super) mod kubeadm;
+pub(super) mod kubelet;

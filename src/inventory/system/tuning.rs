@@ -1,0 +1,120 @@
+//! `tuning` of `[defaults]` and of pools: settings of the kernel, and how the kubelet assigns CPUs and memory.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::inventory::settings::kubelet::Kubelet;
+
+/// The memory below which a kubelet without `evictionHard` evicts pods, in bytes.
+const DEFAULT_EVICTION: u64 = 100 << 20;
+
+/// Settings of nodes for databases, network functions and other workloads that need their own CPUs and memory.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct Tuning {
+    /// With "static", a container of a Guaranteed pod that requests whole CPUs has them to itself.
+    pub cpu_manager: Option<ManagerPolicy>,
+    /// The CPUs of the operating system and the kubelet, like "0-1" or "0,16". `cpu_manager = "static"` needs them.
+    pub reserved_cpus: Option<String>,
+    /// With "static", a Guaranteed pod gets its memory from as few NUMA nodes as possible. The memory that
+    /// `[kubelet.config]` reserves is on NUMA node 0.
+    pub memory_manager: Option<ManagerPolicy>,
+    /// Whether the CPUs, the memory and the devices of a container must be on the same NUMA node.
+    pub topology_manager: Option<TopologyPolicy>,
+    /// The number of huge pages of the kernel's default size, which is 2 MiB on amd64.
+    pub huge_pages: Option<u32>,
+    /// Settings of the kernel, like `{ "vm.max_map_count" = "262144" }`. A removed one keeps its value until the host
+    /// reboots.
+    pub sysctls: BTreeMap<String, String>,
+}
+
+/// The policy of the kubelet's CPU manager or memory manager.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum ManagerPolicy {
+    /// All pods share everything.
+    None,
+    /// Guaranteed pods get their own share.
+    Static,
+}
+
+/// The policy of the kubelet's topology manager.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum TopologyPolicy {
+    /// NUMA nodes are ignored.
+    None,
+    /// The kubelet prefers the fewest NUMA nodes.
+    BestEffort,
+    /// The kubelet refuses a pod that needs more NUMA nodes than it would on an empty node.
+    Restricted,
+    /// The kubelet refuses a pod that does not fit into one NUMA node.
+    SingleNumaNode,
+}
+
+impl Tuning {
+    pub(in crate::inventory) fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// These settings, and those of `base` that they do not have.
+    pub(in crate::inventory) fn over(self, base: Self) -> Self {
+        Self {
+            cpu_manager: self.cpu_manager.or(base.cpu_manager),
+            reserved_cpus: self.reserved_cpus.or(base.reserved_cpus),
+            memory_manager: self.memory_manager.or(base.memory_manager),
+            topology_manager: self.topology_manager.or(base.topology_manager),
+            huge_pages: self.huge_pages.or(base.huge_pages),
+            sysctls: base.sysctls.into_iter().chain(self.sysctls).collect(),
+        }
+    }
+
+    /// The arguments of the kubelet, without the leading dashes. All nodes share one configuration file, and arguments
+    /// override it.
+    #[must_use]
+    pub fn kubelet_args(&self, kubelet: &Kubelet) -> BTreeMap<String, String> {
+        let is_static = |policy| policy == ManagerPolicy::Static;
+        let cpu = self.cpu_manager.map(|policy| if is_static(policy) { "static" } else { "none" });
+        let memory = self.memory_manager.map(|policy| if is_static(policy) { "Static" } else { "None" });
+        let topology = self.topology_manager.map(|policy| match policy {
+            TopologyPolicy::None => "none",
+            TopologyPolicy::BestEffort => "best-effort",
+            TopologyPolicy::Restricted => "restricted",
+            TopologyPolicy::SingleNumaNode => "single-numa-node",
+        });
+        let reserved = reserved_memory(kubelet).filter(|_| self.memory_manager.is_some_and(is_static));
+        let reserved = reserved.map(|bytes| format!("0:memory={bytes}"));
+        let all = [
+            ("cpu-manager-policy", cpu),
+            ("reserved-cpus", self.reserved_cpus.as_deref()),
+            ("memory-manager-policy", memory),
+            ("reserved-memory", reserved.as_deref()),
+            ("topology-manager-policy", topology),
+        ];
+        all.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?.to_owned()))).collect()
+    }
+}
+
+/// The bytes that pods cannot use. The static memory manager does not start with another value of `--reserved-memory`
+/// (<https://kubernetes.io/docs/tasks/administer-cluster/memory-manager/#reserved-memory-flag>). `None` when the sum
+/// is 0, or a part is not a number of Ki, Mi or Gi in `[kubelet.config]`.
+pub(in crate::inventory) fn reserved_memory(kubelet: &Kubelet) -> Option<u64> {
+    let bytes = |value: &Value| {
+        let text = value.as_str()?;
+        let of_unit =
+            |(unit, shift): (&str, u32)| text.strip_suffix(unit)?.parse::<u64>().ok()?.checked_mul(1 << shift);
+        [("Ki", 10), ("Mi", 20), ("Gi", 30)].into_iter().find_map(of_unit)
+    };
+    let part = |table: &str, key: &str, without_table: u64| match kubelet.config.get(table) {
+        None => Some(without_table),
+        Some(table) => table.get(key).map_or(Some(0), bytes),
+    };
+    if ["kube-reserved", "system-reserved", "eviction-hard"].iter().any(|name| kubelet.extra_args.contains_key(*name)) {
+        return None;
+    }
+    let reserved = part("kubeReserved", "memory", 0)?.checked_add(part("systemReserved", "memory", 0)?)?;
+    reserved.checked_add(part("evictionHard", "memory.available", DEFAULT_EVICTION)?).filter(|sum| *sum > 0)
+}
