@@ -84,8 +84,8 @@ fn command_line_names_no_lease_journal_or_connector() {
             assert!(!code.contains(word), "{}: {word}", path.display());
         }
     }
-    only_in(&["Journal::create_in"], &["engine/", "ops/recorder.rs", "ops/journal", "report/"]);
-    only_in(&["env.enter("], &["ops/run.rs", "ops/exercise.rs"]);
+    only_in(&["Journal::create_in"], &["engine/", "ops/driver/recorder.rs", "ops/journal", "report/"]);
+    only_in(&["env.enter("], &["ops/driver/run.rs", "ops/driver/exercise.rs"]);
 }
 
 /// The modules from the lowest to the highest. Each may use only those before it, so their graph has no cycle.

@@ -137,7 +137,7 @@ fn recorded_fault_that_was_not_survived_fails_the_table() {
 #[test]
 fn changed_paths_come_first_and_the_rotation_begins_with_every_other_test() {
     let ranked =
-        selection("printf '%s\\n' src/ops/adopt.rs src/plan/adoption.rs tests/lab/care.rs | ranked_lab_tests 7");
+        selection("printf '%s\\n' src/ops/adoption.rs src/plan/adoption.rs tests/lab/care.rs | ranked_lab_tests 7");
     let ranked: Vec<&str> = ranked.lines().collect();
     assert!(ranked[0].starts_with("2 kubeadm_cluster_is_adopted") && ranked[1].starts_with("1 care::"), "{ranked:?}");
     assert!(ranked[2..].iter().all(|row| row.starts_with("0 ")), "{ranked:?}");

@@ -9,7 +9,7 @@ use super::shared::{ChangeArgs, ConfirmArg, Global, InventoryArg, YesArg, load};
 use crate::action::POWER_OFF_DELAY_S;
 use crate::core::error::Result;
 use crate::core::ranges::compress;
-use crate::ops::{self, Outcome, cluster};
+use crate::ops::{self, Outcome, power};
 use crate::plan::Stopping;
 use crate::report::Format;
 
@@ -76,7 +76,7 @@ async fn stop(args: &Stop, global: &Global) -> Result<()> {
     let (request, inv) = (args.change.request(args.confirm.given())?, load(&args.inventory.inventory)?);
     let stopping = Stopping { snapshot: !args.skip_snapshot, grace_s: args.max_grace, power_off: args.power_off };
     let name = &inv.cluster.name;
-    match (ops::run(&global.env(&inv), &inv, &request, cluster::Stop(stopping)).await?, global.format) {
+    match (ops::run(&global.env(&inv), &inv, &request, power::Stop(stopping)).await?, global.format) {
         (Outcome::Planned { .. }, _) => {}
         (_, Format::Json) => println!("{:#}", json!({ "cluster": name, "stopped": true, "power_off": args.power_off })),
         _ if args.power_off => println!("cluster {name} is stopped; its hosts power off in {POWER_OFF_DELAY_S} s"),
@@ -87,7 +87,7 @@ async fn stop(args: &Stop, global: &Global) -> Result<()> {
 
 async fn start(args: &Start, global: &Global) -> Result<()> {
     let (request, inv) = (args.change.request(args.confirm.given())?, load(&args.inventory.inventory)?);
-    let renewed = match ops::run(&global.env(&inv), &inv, &request, cluster::Start).await? {
+    let renewed = match ops::run(&global.env(&inv), &inv, &request, power::Start).await? {
         Outcome::Planned { .. } => return Ok(()),
         Outcome::Unchanged => Vec::new(),
         Outcome::Done(started) => started.renewed,

@@ -1,15 +1,18 @@
 //! Changes the hosts to match the inventory.
 
+mod catch_up;
+pub(super) mod chain;
+mod endpoint_repair;
+pub(super) mod package_simulation;
+pub(super) mod registry_check;
+
 use std::borrow::Cow;
 use std::sync::Arc;
 
 use async_trait::async_trait;
 
-use super::catch_up::catch_up;
-use super::chain::{joined, stages};
-use super::converge::SETTLE;
-use super::endpoint_repair::{endpoint_repair, nothing_is_left};
-use super::release_changes::describe_upgrades;
+use super::addons::changes::describe_upgrades;
+use super::driver::failed_workers::SETTLE;
 use super::{Consent, Content, Env, Hosts, Need, Operation, Run, Site};
 use crate::cluster::facts::{Facts, gather_settled};
 use crate::cluster::state::Membership;
@@ -17,6 +20,9 @@ use crate::core::Reading;
 use crate::core::error::{Error, Result};
 use crate::inventory::{Inventory, Node, OUTSIDE_LIMIT};
 use crate::plan::{Plan, interrupted_takeover_steps, refuse_missing_files};
+use catch_up::catch_up;
+use chain::{joined, stages};
+use endpoint_repair::{endpoint_repair, nothing_is_left};
 
 /// `provision apply` with this bundle, and `provision plan` as its dry run. Its result is the number of steps.
 pub struct Apply(pub Arc<dyn Content>);

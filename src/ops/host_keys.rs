@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use futures::future::join_all;
 
-use super::env::{Console, together};
+use super::driver::env::{Console, together};
 use crate::core::error::{Context as _, Error, Result};
 use crate::host::ssh::{SshConnector, SshOptions, UnknownKey};
 use crate::inventory::{Inventory, Node};

@@ -5,7 +5,7 @@ use std::time::Duration;
 use secrecy::ExposeSecret as _;
 
 use super::access::credentials;
-use super::recorder::Recorder;
+use super::driver::recorder::Recorder;
 use super::{Env, Hosts};
 use crate::cluster::facts;
 use crate::cluster::kubeadm::{certificate_credentials, login_credentials, with_user};

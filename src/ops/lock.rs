@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::recorder::Recorder;
+use super::driver::recorder::Recorder;
 use super::{Consent, Env, Given};
 use crate::core::error::{Context as _, Error, Result};
 use crate::engine::{Holder, LeaseObject, ask_lease};

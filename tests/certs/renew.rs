@@ -7,8 +7,8 @@ use provision::action::execute::Context;
 use provision::core::error::{Kind, Result};
 use provision::core::node_paths::{CLAIM_FILE, CNI_CONF};
 use provision::fake::{FakeCluster, Fault};
-use provision::ops::certs::Renew;
-use provision::ops::renewal::{Renewed, placement};
+use provision::ops::certificates::Renew;
+use provision::ops::certificates::renewal::{Renewed, placement};
 use provision::plan::Plan;
 
 use crate::support::operator::{self, Operator, Shown, last_shown, operate};

@@ -5,7 +5,7 @@ use provision::cluster::rotation::{ClusterCa, RotationPhase, Workloads};
 use provision::core::error::Kind;
 use provision::fake::FakeCluster;
 use provision::inventory::Inventory;
-use provision::ops::rotation::Wish;
+use provision::ops::certificates::rotation::Wish;
 
 use super::rotation::{context, running_cluster};
 use crate::support::operator::{Command, run};

@@ -21,8 +21,8 @@ use provision::core::error::{Kind, Result};
 use provision::engine::{Cancel, Options};
 use provision::fake::FakeCluster;
 use provision::inventory::{CertificatesMode, Inventory, Signer};
-use provision::ops::certs::RotateKey;
-use provision::ops::rotation::Wish;
+use provision::ops::certificates::RotateKey;
+use provision::ops::certificates::rotation::Wish;
 use provision::ops::{Request, SavedPlan, etcd};
 
 use super::{adoption, care, encryption, external, kubespray, nodes, recovery, rotation, settings, token_key, upgrade};

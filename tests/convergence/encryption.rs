@@ -9,7 +9,7 @@ use provision::core::Digest;
 use provision::core::error::{Kind, Result};
 use provision::fake::{FakeCluster, Fault};
 use provision::inventory::Inventory;
-use provision::ops::certs::RotateKey;
+use provision::ops::certificates::RotateKey;
 use provision::ops::encryption_configuration;
 
 use crate::support::operator::{last_shown, operate};

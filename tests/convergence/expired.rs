@@ -9,8 +9,8 @@ use provision::core::error::{Error, Kind};
 use provision::core::node_paths::{KUBELET_CLIENT, KUBELET_CONF};
 use provision::fake::FakeCluster;
 use provision::inventory::{CertificatesMode, Inventory, Node};
-use provision::ops::certs::Renew;
-use provision::ops::renewal::{Renewed, placement};
+use provision::ops::certificates::Renew;
+use provision::ops::certificates::renewal::{Renewed, placement};
 use provision::plan::Plan;
 
 use super::rotation::{context, leaf, running_cluster};

@@ -9,7 +9,7 @@ use provision::core::node_paths::NETWORK_CONF;
 use provision::fake::{FakeCluster, Fault};
 use provision::inventory::{Inventory, Share};
 use provision::ops::Request;
-use provision::ops::rotation::Wish;
+use provision::ops::certificates::rotation::Wish;
 use provision::plan::{Plan, render};
 
 use super::{commands, expired, rotation, upgrade};

@@ -3,7 +3,7 @@
 use provision::cluster::rotation::{ClusterCa, RotationPhase, Workloads};
 use provision::fake::FakeCluster;
 use provision::inventory::Inventory;
-use provision::ops::rotation::Wish;
+use provision::ops::certificates::rotation::Wish;
 
 use super::rotation::running_cluster;
 use crate::support::objects::token_pod;

@@ -7,8 +7,8 @@ use provision::cluster::rotation::{ClusterCa, RotationPhase, Workloads};
 use provision::fake::FakeCluster;
 use provision::inventory::Inventory;
 use provision::ops::Request;
+use provision::ops::certificates::rotation::Wish;
 use provision::ops::etcd::back_up;
-use provision::ops::rotation::Wish;
 use provision::plan::Plan;
 
 use super::identity::assert_refused;

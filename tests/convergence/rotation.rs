@@ -12,8 +12,8 @@ use provision::core::error::{Kind, Result};
 use provision::core::{Blob, Digest, NullSink};
 use provision::fake::{FakeCluster, Fault};
 use provision::inventory::Inventory;
-use provision::ops::certs::RotateCa;
-use provision::ops::rotation::{Done, Wish};
+use provision::ops::certificates::RotateCa;
+use provision::ops::certificates::rotation::{Done, Wish};
 use rcgen::{CertificateParams, DnType, ExtendedKeyUsagePurpose, Issuer, KeyPair};
 
 use crate::support::objects::token_pod;

@@ -2,7 +2,7 @@
 
 use provision::fake::{FakeCluster, Machine, signing_request};
 use provision::inventory::Inventory;
-use provision::ops::certs::Renew;
+use provision::ops::certificates::Renew;
 
 use crate::support::operator::operate;
 use crate::support::sweep::{KILLS, second_apply_converges};

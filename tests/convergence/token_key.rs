@@ -8,7 +8,7 @@ use provision::core::error::{Kind, Result};
 use provision::core::node_paths::{TOKEN_KEY, TOKEN_KEY_ROTATION, TOKEN_PUBLIC_KEYS};
 use provision::fake::{FakeCluster, Watch, World};
 use provision::inventory::Inventory;
-use provision::ops::certs::RotateKey;
+use provision::ops::certificates::RotateKey;
 use rsa::pkcs8::{DecodePrivateKey as _, EncodePublicKey as _, LineEnding};
 
 use crate::support::objects::token_pod;

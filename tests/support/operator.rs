@@ -13,9 +13,9 @@ use provision::core::{Blob, Digest, Event, Sink};
 use provision::engine::{Cancel, RetryPolicy};
 use provision::fake::{FakeCluster, FakeConnector};
 use provision::inventory::Inventory;
-use provision::ops::certs::{Csr, Install, Renew, RotateCa, RotateKey};
+use provision::ops::certificates::rotation::Wish;
+use provision::ops::certificates::{Csr, Install, Renew, RotateCa, RotateKey};
 use provision::ops::etcd::{Opening, Recover, Restore};
-use provision::ops::rotation::Wish;
 use provision::ops::{
     self, Apply, Console, Content, Env, Given, Leave, Operation, Outcome, RemoveChart, Request, Reset,
 };
@@ -244,8 +244,8 @@ impl Operator {
             Command::RemoveChart(release) => run!(RemoveChart(release.parse().unwrap())),
             Command::Reboot(hosts) => run!(ops::Reboot::new(inv, &[hosts.into()], 5)?),
             Command::Defrag => run!(ops::etcd::Defrag::new(inv)?),
-            Command::Stop(stopping) => run!(ops::cluster::Stop(stopping)),
-            Command::Start => run!(ops::cluster::Start),
+            Command::Stop(stopping) => run!(ops::power::Stop(stopping)),
+            Command::Start => run!(ops::power::Start),
             Command::Csr(out) => run!(Csr::new(inv, out)?),
             Command::Install(from) => run!(Install::new(inv, from)?),
             Command::Renew => run!(Renew::new(inv)?),

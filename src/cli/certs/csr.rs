@@ -7,7 +7,7 @@ use serde_json::json;
 
 use crate::cli::shared::{ChangeArgs, Global, InventoryArg, load};
 use crate::core::error::Result;
-use crate::ops::{self, Given, Outcome, certs};
+use crate::ops::{self, Given, Outcome, certificates};
 use crate::report::Format;
 
 /// `provision certs csr`
@@ -26,8 +26,8 @@ pub struct Csr {
 
 pub(super) async fn csr(args: &Csr, global: &Global) -> Result<()> {
     let (request, inv) = (args.change.request(Given::default())?, load(&args.inventory.inventory)?);
-    let outcome = ops::run(&global.env(&inv), &inv, &request, certs::Csr::new(&inv, args.out.clone())?).await?;
-    let Outcome::Done(certs::Requested { requests, keys_made }) = outcome else { return Ok(()) };
+    let outcome = ops::run(&global.env(&inv), &inv, &request, certificates::Csr::new(&inv, args.out.clone())?).await?;
+    let Outcome::Done(certificates::Requested { requests, keys_made }) = outcome else { return Ok(()) };
     let (out, nodes) = (&args.out, inv.nodes().len());
     if global.format == Format::Json {
         println!("{:#}", json!({ "directory": out, "hosts": nodes, "requests": requests, "keys_made": keys_made }));

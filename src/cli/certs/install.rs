@@ -10,8 +10,8 @@ use crate::cli::shared::{ChangeArgs, Global, InventoryArg, YesArg, load};
 use crate::cluster::kubeadm::days_left;
 use crate::core::error::Result;
 use crate::inventory::Inventory;
-use crate::ops::pki::Installed;
-use crate::ops::{self, Outcome, certs};
+use crate::ops::certificates::external::Installed;
+use crate::ops::{self, Outcome, certificates};
 use crate::report::Format;
 
 /// `provision certs install`
@@ -33,7 +33,7 @@ pub struct Install {
 
 pub(super) async fn install(args: &Install, global: &Global) -> Result<()> {
     let (request, inv) = (args.change.request(args.confirm.given())?, load(&args.inventory.inventory)?);
-    let install = certs::Install::new(&inv, args.from.clone())?;
+    let install = certificates::Install::new(&inv, args.from.clone())?;
     if let Outcome::Done((done, living)) = ops::run(&global.env(&inv), &inv, &request, install).await? {
         print_result(&inv, &done, living, global);
     }

@@ -4,7 +4,7 @@ use clap::Args;
 
 use crate::cli::shared::{ChangeArgs, Global, InventoryArg, YesArg, load};
 use crate::core::error::Result;
-use crate::ops::{self, Outcome, certs};
+use crate::ops::{self, Outcome, certificates};
 
 /// `provision certs renew`
 #[derive(Debug, Clone, Args)]
@@ -22,7 +22,8 @@ pub struct Renew {
 
 pub(super) async fn renew(args: &Renew, global: &Global) -> Result<()> {
     let (request, inv) = (args.change.request(args.confirm.given())?, load(&args.inventory.inventory)?);
-    let Outcome::Done(done) = ops::run(&global.env(&inv), &inv, &request, certs::Renew::new(&inv)?).await? else {
+    let Outcome::Done(done) = ops::run(&global.env(&inv), &inv, &request, certificates::Renew::new(&inv)?).await?
+    else {
         return Ok(());
     };
     println!("the certificates of {} control planes are renewed and in use", inv.control_planes().len());

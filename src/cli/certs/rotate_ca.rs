@@ -6,8 +6,8 @@ use crate::cli::shared::{ChangeArgs, ConfirmArg, Global, InventoryArg, load};
 use crate::cluster::rotation::{ClusterCa, RotationPhase, Workloads};
 use crate::core::error::Result;
 use crate::inventory::Inventory;
-use crate::ops::rotation::{Done, Wish};
-use crate::ops::{self, Outcome, certs};
+use crate::ops::certificates::rotation::{Done, Wish};
+use crate::ops::{self, Outcome, certificates};
 use crate::report::Format;
 
 /// `provision certs rotate-ca`
@@ -42,7 +42,7 @@ pub(super) async fn rotate(args: &RotateCa, global: &Global) -> Result<()> {
         workloads: args.workloads,
         concurrency: global.hosts_at_once(&inv),
     };
-    match ops::run(&global.env(&inv), &inv, &request, certs::RotateCa::new(&inv, wish)?).await? {
+    match ops::run(&global.env(&inv), &inv, &request, certificates::RotateCa::new(&inv, wish)?).await? {
         Outcome::Planned { .. } => {}
         Outcome::Unchanged => eprintln!("no changes: the rotation of this plan is complete"),
         Outcome::Done(done) => print_result(&inv, args, &done, global.format),

@@ -5,7 +5,7 @@ use clap::Args;
 use crate::cli::shared::{ChangeArgs, ConfirmArg, Global, InventoryArg, load};
 use crate::cluster::rotation::{RotationPhase, Workloads};
 use crate::core::error::Result;
-use crate::ops::certs::RotateKey;
+use crate::ops::certificates::RotateKey;
 use crate::ops::{self, Outcome};
 
 /// `provision certs rotate-encryption-key`

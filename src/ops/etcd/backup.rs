@@ -1,5 +1,10 @@
 //! Writes a backup to a directory, and removes older ones.
 
+pub(super) mod file;
+pub(super) mod newest;
+pub(super) mod signer;
+pub(super) mod snapshot;
+
 use std::fs::{DirBuilder, File};
 use std::io::{BufReader, BufWriter, Write};
 use std::os::unix::fs::DirBuilderExt as _;
@@ -9,9 +14,8 @@ use std::time::Duration;
 
 use sha2::{Digest as _, Sha256};
 
-use super::backup_file::signature_of;
+use super::drill::command::prove;
 use super::fit::fits;
-use super::proof::prove;
 use super::quorum::refuse_foreign;
 use crate::action::execute::Context;
 use crate::backup::{BackupManifest, Configured, Drilled, Writer, ca_id, ca_of, file_name, surplus};
@@ -23,8 +27,9 @@ use crate::core::node_paths::{CLUSTER_CA, FORMER_CAS};
 use crate::core::{Digest, hash_file};
 use crate::host::{Answer, Host, LocalHost, Probe};
 use crate::inventory::{Inventory, recipient};
-use crate::ops::recorder::Recorder;
+use crate::ops::driver::recorder::Recorder;
 use crate::ops::{Env, Hosts};
+use file::signature_of;
 
 const COMMAND: &str = "etcd snapshot";
 /// The prefix of incomplete backups.

@@ -8,7 +8,7 @@ use crate::action::Action;
 use crate::cluster::state::etcd::space::{Alarm, EtcdSpace, client_url, member_hosts};
 use crate::core::error::{Error, Result};
 use crate::inventory::Inventory;
-use crate::ops::exercise::refuse_restoring;
+use crate::ops::driver::exercise::refuse_restoring;
 use crate::ops::{Consent, Env, Hosts, Operation, Run, Site};
 use crate::plan::{Plan, defrag_plan};
 

@@ -1,5 +1,7 @@
 //! Drills: a node restores a snapshot into an etcd that only the drill uses, and reads that one.
 
+pub(super) mod command;
+
 use std::fs::{File, Permissions};
 use std::io::Write as _;
 use std::os::unix::fs::PermissionsExt as _;

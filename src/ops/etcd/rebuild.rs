@@ -10,7 +10,7 @@ use crate::core::PhaseId;
 use crate::core::error::{Error, Kind, Result};
 use crate::core::node_paths::{BEFORE_RESTORE, RESTORING};
 use crate::inventory::{Inventory, Node};
-use crate::ops::converge::{FAILED, SETTLE};
+use crate::ops::driver::failed_workers::{FAILED, SETTLE};
 use crate::ops::{Env, Hosts, Need, Progress, Run, Site, Triage, refuse};
 use crate::plan::{Plan, Step};
 

@@ -1,17 +1,18 @@
 //! Restores the control planes from a backup.
 
+pub(super) mod plan;
+
 use std::path::Path;
 use std::sync::Arc;
 
 use async_trait::async_trait;
 
-use super::backup_file::{Opening, open};
+use super::backup::file::{Opening, open};
 use super::fit::{cas_of, fits, has_ca_of};
 use super::quorum::{probe_quorum, refuse_foreign};
 use super::rebuild::{
     OF_A_CLUSTER_THAT_IS_DOWN, Restored, aside, closing_plan, gather, has_begun, may_start_over, rebuild, unfit,
 };
-use super::restoration::{Restoration, restoration};
 use crate::action::execute::RestoreSource;
 use crate::cluster::facts::{Contradiction, Facts, Mismatch};
 use crate::cluster::kubeadm::Quorum;
@@ -21,6 +22,7 @@ use crate::core::error::{Context as _, Error, Kind, Result};
 use crate::inventory::{Inventory, Node};
 use crate::ops::{Consent, Content, Env, Hosts, Need, Operation, Run, Site, refuse_other_keys};
 use crate::plan::Plan;
+use plan::{Restoration, restoration};
 
 /// `provision etcd restore`
 pub struct Restore {

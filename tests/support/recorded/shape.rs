@@ -9,7 +9,7 @@ use provision::cluster::state::{cluster_status, control_plane_health, node_state
 use provision::host::Answer;
 use serde_json::{Value, json};
 
-/// The fields that private parsers read: src/cluster/state/control_plane/static_pods.rs, src/cluster/state/network/dns.rs, src/ops/etcd/snapshot.rs.
+/// The fields that private parsers read: src/cluster/state/control_plane/static_pods.rs, src/cluster/state/network/dns.rs, src/ops/etcd/backup/snapshot.rs.
 const NAMED: [&str; 19] = [
     "now",
     "healthz",

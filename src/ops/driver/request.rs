@@ -1,0 +1,28 @@
+//! The options of every command that changes a cluster.
+
+use std::path::PathBuf;
+
+use super::consent::Given;
+use crate::plan::Change;
+
+/// What the user requests.
+#[derive(Debug, Clone, Default)]
+pub struct Request {
+    /// Show the plan, and change nothing.
+    pub dry_run: bool,
+    /// Write the plan to this file, and change nothing.
+    pub save: Option<PathBuf>,
+    /// Carry out the plan in this file.
+    pub saved: Option<PathBuf>,
+    /// The ticket and the window.
+    pub change: Change,
+    pub given: Given,
+    /// The values of `--limit`.
+    pub limit: Vec<String>,
+}
+
+impl Request {
+    pub(in crate::ops) fn changes(&self) -> bool {
+        !self.dry_run && self.save.is_none()
+    }
+}

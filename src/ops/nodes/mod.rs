@@ -1,0 +1,5 @@
+//! Removes, replaces, reboots and resets nodes.
+
+pub(super) mod leave;
+pub(super) mod reboot;
+pub(super) mod reset;
