@@ -1,20 +1,16 @@
 //! What the cluster needs while workers are skipped.
 
-use std::time::Duration;
-
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
 use super::execute::Context;
+use super::execute::daemon_set::rollout;
 use super::{Notes, Spec, drain};
 use crate::cluster::state::control_plane::cluster::nodes_probe;
 use crate::cluster::state::upgrade::is_cordoned;
 use crate::core::error::Result;
 use crate::core::ranges::compress;
-use crate::host::{Answer, Command, Probe, Query, Script};
-
-/// The time limit of a rollout that makes progress.
-pub(crate) const ROLLOUT: Duration = Duration::from_secs(6 * 3600);
+use crate::host::{Answer, Probe, Query};
 
 /// Cordon nodes that miss an upgrade, so that they get no pods when they return without the new images. Their own upgrade
 /// uncordons them. The step runs on a control plane.
@@ -74,14 +70,4 @@ impl Spec for RollOut {
         let hint = "`kubectl -n kube-system get pods -o wide` shows the pod that does not start; then run apply again";
         ctx.must(host, command, &self.title()).await.map(drop).map_err(|e| e.hint(hint))
     }
-}
-
-/// The command that completes the rollout of a DaemonSet.
-pub(crate) fn rollout(namespace: &str, name: &str, skipped: &str, timeout_s: u64) -> Command {
-    Command::script(Script::RollOut, &[namespace, name, skipped, &timeout_s.to_string()]).timeout(ROLLOUT)
-}
-
-/// The names of the skipped hosts, as a script reads them.
-pub(crate) fn skipped(ctx: &Context) -> String {
-    ctx.inventory.selection.skipped().keys().map(String::as_str).collect::<Vec<_>>().join(" ")
 }

@@ -7,7 +7,8 @@ use tokio::time::Instant;
 
 use super::cluster::kubectl;
 use super::context::Context;
-use crate::action::{Notes, absent};
+use super::daemon_set;
+use crate::action::Notes;
 use crate::cluster::api::{Page, Pod, Resource};
 use crate::cluster::rotation::{Behind, Workloads, behind};
 use crate::cluster::state::{node_objects, nodes_probe};
@@ -100,7 +101,7 @@ async fn rollout(ctx: &Context, host: &str, namespace: &str, owner: &str) -> Res
         return Ok(false);
     }
     let status = match owner.strip_prefix("daemonset/") {
-        Some(name) => absent::rollout(namespace, name, &absent::skipped(ctx), timeout_s),
+        Some(name) => daemon_set::rollout(namespace, name, &daemon_set::skipped(ctx), timeout_s),
         None => {
             kubectl(["-n", namespace, "rollout", "status", owner, &format!("--timeout={timeout_s}s")]).timeout(ROLLOUT)
         }

@@ -7,6 +7,7 @@ use tokio::time::Instant;
 
 use crate::action::execute::cluster::UPGRADE_PAUSE;
 use crate::action::execute::context::Context;
+use crate::action::execute::daemon_set;
 use crate::action::execute::left_over::left_over;
 use crate::action::execute::{becomes_healthy, why};
 use crate::action::{
@@ -316,8 +317,8 @@ pub(crate) async fn proxy(ctx: &Context, host: &str, action: &ProxySettings) -> 
     let ProxySettings { config, wanted, timeout_s, .. } = action;
     let path = stage(ctx, host, config).await?;
     let mark = Digest::of(wanted.as_bytes());
-    let limit = crate::action::absent::ROLLOUT;
-    let args = [path.as_str(), mark.short(), &timeout_s.to_string(), &crate::action::absent::skipped(ctx)];
+    let limit = daemon_set::ROLLOUT;
+    let args = [path.as_str(), mark.short(), &timeout_s.to_string(), &daemon_set::skipped(ctx)];
     unit(ctx, host, Script::ProxySettings, &args, limit).await.map_err(|e| {
         e.hint("`kubectl -n kube-system get pods -l k8s-app=kube-proxy` shows the pod that does not start")
     })?;

@@ -8,11 +8,12 @@ use crate::action::drain::availability;
 use crate::action::drain::marks::Marks;
 use crate::action::execute::cluster::{UPGRADE_PAUSE, kubectl};
 use crate::action::execute::context::Context;
+use crate::action::execute::daemon_set;
 use crate::action::execute::left_over::left_over;
 use crate::action::execute::why;
 use crate::action::nodes::execute::node_object;
 use crate::action::{
-    KubeadmUpgrade, Notes, Spec as _, UpgradeAddons, WaitNodeVersion, absent, drain, encryption, kept_path, settings,
+    KubeadmUpgrade, Notes, Spec as _, UpgradeAddons, WaitNodeVersion, drain, encryption, kept_path, settings,
 };
 use crate::cluster::kubeadm::{Directory, ImageNames, with_image_names};
 use crate::cluster::state::addons::kubeadm_addons::KubeadmAddon;
@@ -153,8 +154,8 @@ pub(crate) async fn addons(ctx: &Context, host: &str, action: &UpgradeAddons) ->
     let path = settings::execute::stage(ctx, host, config).await?;
     let word = |wanted: &Option<String>| if wanted.is_some() { "yes" } else { "no" };
     let timeout = timeout_s.to_string();
-    let args = [path.as_str(), word(proxy_tag), word(coredns_tag), timeout.as_str(), &absent::skipped(ctx)];
-    let limit = absent::ROLLOUT;
+    let args = [path.as_str(), word(proxy_tag), word(coredns_tag), timeout.as_str(), &daemon_set::skipped(ctx)];
+    let limit = daemon_set::ROLLOUT;
     let hint = "check with `kubectl -n kube-system get pods` which pod does not start, then run apply again";
     ctx.script(host, Script::UpgradeAddons, &args, limit, "upgrade kube-proxy and CoreDNS")
         .await
