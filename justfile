@@ -33,14 +33,14 @@ faults:
 
 # Installation, a run without changes and an upgrade, against a baseline script, KubeMarine and further peers
 bench *PEERS:
-    tests/lab/bench.sh tests/lab/peers/kubemarine.sh {{PEERS}}
+    tests/bench/cluster.sh tests/bench/peers/kubemarine.sh {{PEERS}}
 
 # The other benchmarks: large fleets, a slow link, small changes, and the bundle against other tools
 bench-more:
-    tests/plan/bench.sh
-    tests/lab/bench_fleet.sh
-    tests/lab/bench_changes.sh
-    tests/bundle/bench.sh
+    tests/bench/plan.sh
+    tests/bench/fleet.sh
+    tests/bench/changes.sh
+    tests/bench/bundle.sh
 
 # The diagrams of the manual; needs Graphviz
 diagram:

@@ -11,7 +11,7 @@ trap 'rm -rf "$work"' EXIT
 fail() { echo "$1" >&2; exit 1; }
 
 (cd "$dist" && sha256sum --check --quiet SHA256SUMS ./*.sha256)
-tests/static.sh "$dist/provision-linux-amd64"
+tests/checks/static.sh "$dist/provision-linux-amd64"
 version=$("$dist/provision-linux-amd64" --version)
 
 for program in "$dist"/provision-linux-{amd,arm}64; do

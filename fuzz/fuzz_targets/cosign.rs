@@ -6,7 +6,7 @@ use libfuzzer_sys::fuzz_target;
 use provision::bundle::{CosignWorth, cosign_keys, cosign_payload, cosign_signatures, cosign_worth};
 use provision::core::Digest;
 
-const KEY: &[u8] = include_bytes!("../../tests/upstream/p256.pub");
+const KEY: &[u8] = include_bytes!("../../tests/data/upstream/p256.pub");
 
 fuzz_target!(|input: &[u8]| {
     let _ = cosign_keys(input, "a.pub");

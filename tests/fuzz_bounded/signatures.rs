@@ -11,9 +11,9 @@ use provision::inventory::PublicKey;
 
 use super::{as_text, mutated};
 
-const COSIGN_KEY: &[u8] = include_bytes!("../upstream/p256.pub");
-const COSIGN_SIGNATURE: &str = include_str!("../upstream/p256.sig");
-const PAYLOAD: &[u8] = include_bytes!("../upstream/payload.json");
+const COSIGN_KEY: &[u8] = include_bytes!("../data/upstream/p256.pub");
+const COSIGN_SIGNATURE: &str = include_str!("../data/upstream/p256.sig");
+const PAYLOAD: &[u8] = include_bytes!("../data/upstream/payload.json");
 const DATA: &[u8] = b"bundle.json";
 
 /// A key and its signature of [`DATA`], created by the crate that `provision` signs with.

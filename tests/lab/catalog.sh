@@ -20,4 +20,4 @@ if [ ! -e "$work/catalog/inventory.toml" ]; then
     newest=$(printf '%s\n' "${PROVISION_LAB_DIST:?needs release binaries}"/v* | sort -V | tail -n 1)
     "$provision" lab up --name catalog --source "dir:$newest" --control-planes 1 --workers 3 --with tests/lab/catalog/inventory.toml
 fi
-python3 -B -u tests/lab/catalog/main.py "$provision" "$(tests/charts/helm.sh)" "$work/catalog" "$charts" "$@"
+python3 -B -u tests/lab/catalog/main.py "$provision" "$(tests/tools/helm.sh)" "$work/catalog" "$charts" "$@"

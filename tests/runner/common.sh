@@ -66,11 +66,11 @@ build() {
     part "build, with clippy"
     prepare_build
     cargo test --locked --no-run --all-targets 2>&1 | tee "$work/build"
-    suite=$(sed -n 's/.*Executable tests\/suite\.rs (\(.*\))$/\1/p' "$work/build")
+    suite=$(sed -n 's/.*Executable tests\/suite\/main\.rs (\(.*\))$/\1/p' "$work/build")
     [ -x "$suite" ] || { echo "the tests were not built" >&2; exit 1; }
     program=${suite%/deps/*}/provision
     program=$(realpath "$program")
     # A lab test that is not in the table would never run. That of kube-vip needs an image that the runner cannot get.
     diff <("$suite" --ignored --list --format terse | sed -n '/^lab::kube_vip::/d; s/^lab::\(.*\): test$/\1/p' | sort) <(lab_test_names | sort) ||
-        { echo "tests/runner/lab_tests.txt does not name the tests of tests/lab.rs" >&2; exit 1; }
+        { echo "tests/runner/lab_tests.txt does not name the tests of tests/suite/lab.rs" >&2; exit 1; }
 }

@@ -33,7 +33,7 @@ ranked_lab_tests() { # TURN
     mapfile -t rows < <(lab_test_rows | grep -vF "$life")
     for ((row = 0; row < ${#rows[@]}; row++)); do
         read -r name minutes pattern <<<"${rows[(row + $1) % ${#rows[@]}]}"
-        echo "$(grep -cE -e "$pattern" -e "^tests/lab/${name%%::*}\.rs" <<<"$paths") $name $minutes"
+        echo "$(grep -cE -e "$pattern" -e "^tests/suite/lab/${name%%::*}\.rs" <<<"$paths") $name $minutes"
     done | sort --stable -k1,1nr
 }
 

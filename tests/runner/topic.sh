@@ -5,9 +5,9 @@
 programs_of_topic() { # TOPIC
     local module=${1%%::*} programs=()
     ! grep -qxF "pub mod $module;" src/lib.rs || programs+=(--lib)
-    ! grep -qxF "mod $module;" tests/suite.rs || programs+=(--test=suite)
+    ! grep -qxF "mod $module;" tests/suite/main.rs || programs+=(--test=suite)
 
-    [ ${#programs[@]} != 0 ] || { echo "neither src/lib.rs nor tests/suite.rs has the module $module" >&2; return 1; }
+    [ ${#programs[@]} != 0 ] || { echo "neither src/lib.rs nor tests/suite/main.rs has the module $module" >&2; return 1; }
     echo "${programs[*]}"
 }
 

@@ -3,12 +3,12 @@
 use super::*;
 
 /// Created by `openssl ecparam -name prime256v1 -genkey` and `openssl genpkey -algorithm ed25519`.
-const P256: &str = include_str!("../../../tests/upstream/p256.pub");
-const ED: &str = include_str!("../../../tests/upstream/ed25519.pub");
-const PAYLOAD_JSON: &str = include_str!("../../../tests/upstream/payload.json");
+const P256: &str = include_str!("../../../tests/data/upstream/p256.pub");
+const ED: &str = include_str!("../../../tests/data/upstream/ed25519.pub");
+const PAYLOAD_JSON: &str = include_str!("../../../tests/data/upstream/payload.json");
 /// Created by `openssl dgst -sha256 -sign` and `openssl pkeyutl -sign -rawin` from the payload, in base64.
-const P256_SIGNATURE: &str = include_str!("../../../tests/upstream/p256.sig");
-const ED_SIGNATURE: &str = include_str!("../../../tests/upstream/ed25519.sig");
+const P256_SIGNATURE: &str = include_str!("../../../tests/data/upstream/p256.sig");
+const ED_SIGNATURE: &str = include_str!("../../../tests/data/upstream/ed25519.sig");
 
 fn manifest(signature: &str, more: &str) -> String {
     let payload = Digest::of(PAYLOAD_JSON.as_bytes());
@@ -59,8 +59,8 @@ fn cosign_signature_is_valid_only_for_its_key_and_digest() {
 #[test]
 fn cosign_3_signature_is_valid_only_for_its_key_and_digest() {
     let (keys3, blob) = (
-        keys(include_str!("../../../tests/upstream/cosign3.pub")),
-        include_str!("../../../tests/upstream/cosign3.sigstore.json"),
+        keys(include_str!("../../../tests/data/upstream/cosign3.pub")),
+        include_str!("../../../tests/data/upstream/cosign3.sigstore.json"),
     );
     let signed: Digest =
         "ffb5bb0d735d795f92c61b747591c0fa4a1a86b9f12f0e16bdac594b8e32735c".parse().unwrap_or_else(|e| panic!("{e}"));

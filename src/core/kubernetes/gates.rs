@@ -246,7 +246,7 @@ mod tests {
     /// Both values of every gate, as tested with a kube-scheduler 1.36.3.
     #[test]
     fn gate_table_matches_recorded_results_of_kube_scheduler_1_36() {
-        let recorded = include_str!("../../../tests/recorded/gates-kube-scheduler-1.36.3.txt");
+        let recorded = include_str!("../../../tests/data/recorded/gates-kube-scheduler-1.36.3.txt");
         let mut lines = 0;
         for line in recorded.lines().filter(|l| !l.starts_with('#')) {
             let words: Vec<&str> = line.split(' ').collect();

@@ -167,7 +167,7 @@ mod tests {
     fn settings_removed_by_new_kubernetes_version_are_reported() {
         let text = format!(
             "{}\n{}",
-            include_str!("../../../tests/inventory/valid/smallest.toml"),
+            include_str!("../../../tests/data/inventory/valid/smallest.toml"),
             r#"
                 [apiserver.extra_args]
                 logtostderr = "true"

@@ -245,7 +245,7 @@ mod tests {
     use super::*;
 
     fn inventory() -> Inventory {
-        let text = include_str!("../../../tests/inventory/valid/smallest.toml");
+        let text = include_str!("../../../tests/data/inventory/valid/smallest.toml");
         toml::from_str(text).unwrap_or_else(|e| panic!("{e}"))
     }
     fn v(text: &str) -> KubeVersion {
