@@ -111,8 +111,9 @@ fn no_output_of_a_command_replaces_its_input() {
             let line = format!("{name}{required} {more} --{} ./inventory.toml", option.get_long().unwrap());
             let out = home.output(&line);
 
+            // `--anonymize` reads its file first, and finds that this is no map.
+            let is_refused = out.status.code() == Some(if option.get_id() == "anonymize" { 3 } else { 5 });
             // The commands that write a bundle find that this is none.
-            let is_refused = out.status.code() == Some(5);
             assert!(is_refused || name.starts_with(" bundle") && !out.status.success(), "{line}: {}", text(&out));
             assert_eq!(home.read("inventory.toml"), inventory, "{line}");
             refusals += usize::from(is_refused);
