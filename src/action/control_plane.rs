@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::execute::{Context, cluster};
 use super::{Notes, Spec};
 use crate::cluster::state::control_plane::cluster::{control_plane_health, control_plane_probe};
-use crate::cluster::state::control_plane::static_pods::{static_pods_probes, unsettled};
+use crate::cluster::state::control_plane::static_pods::{pending_restart, static_pods_probes};
 use crate::core::error::Result;
 use crate::host::{Answer, Probe};
 use crate::inventory::Node;
@@ -55,7 +55,7 @@ impl Spec for WaitControlPlane {
 pub struct WaitStaticPods {
     /// The name of the node object.
     pub node: String,
-    /// How long all static pods must have run without a restart, in seconds.
+    /// How long static pods must have run, in seconds. This omits the components that the kubelet has replaced.
     pub stable_s: u64,
     /// The timeout in seconds.
     pub timeout_s: u64,
@@ -70,10 +70,10 @@ impl Spec for WaitStaticPods {
         static_pods_probes(&self.node)
     }
     fn is_done(&self, _: &Answer, answers: &[Answer]) -> bool {
-        unsettled(answers, self.stable_s).is_none()
+        pending_restart(answers, self.stable_s).is_none()
     }
     fn last_seen(&self, answers: &[Answer]) -> Option<String> {
-        unsettled(answers, self.stable_s)
+        pending_restart(answers, self.stable_s)
     }
     async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
         let what = format!("static pods of {} have not settled", self.node);

@@ -7,12 +7,14 @@ use tokio::time::Instant;
 use super::applications::NodeTurn;
 use super::availability;
 use super::marks::{self, Marks};
+use crate::action::execute::api::Wait;
 use crate::action::execute::cluster::kubectl;
 use crate::action::execute::context::Context;
-use crate::action::{Drain, Evacuate, Notes, Spec as _, WaitStaticPods, network};
+use crate::action::{Drain, Evacuate, Notes, network};
 use crate::cluster::api::{Pod, pods_of_node};
 use crate::cluster::drain::disturbed::Record;
 use crate::cluster::drain::forecast::exhausted_budgets;
+use crate::cluster::state::control_plane::static_pods::{static_pods_probes, unsettled};
 use crate::core::StepNote;
 use crate::core::error::{Error, FailedCommand, Kind, Result};
 use crate::core::kubernetes::VERIFY_NAMESPACE;
@@ -177,8 +179,13 @@ async fn watches_resume(ctx: &Context, through: &str, node: &str, notes: Notes<'
         return Ok(());
     }
     notes(StepNote::Text(format!("waiting until the only API server has run for {WATCHES_RESUME_S} s")));
-    let wait = WaitStaticPods { node: through.to_owned(), stable_s: WATCHES_RESUME_S, timeout_s: WATCHES_RESUME_S };
-    wait.execute(ctx, through, &|_| {}).await.or_else(|e| if e.kind() == Kind::Failed { Ok(()) } else { Err(e) })
+    let waited = Wait::seconds(WATCHES_RESUME_S).until(|| check_uptime(ctx, through)).await;
+    waited.or_else(|e| if e.kind() == Kind::Failed { Ok(()) } else { Err(e) })
+}
+
+async fn check_uptime(ctx: &Context, plane: &str) -> Result<()> {
+    let answers = ctx.host(plane)?.probe(&static_pods_probes(plane)).await?;
+    unsettled(&answers, WATCHES_RESUME_S).map_or(Ok(()), |why| Err(Error::failed(why)))
 }
 
 /// Cordons a node that leaves, and records the applications that must move.

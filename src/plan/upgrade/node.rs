@@ -19,7 +19,7 @@ use crate::plan::system::{containerd_service, kube_installs, kubelet_unit, phase
 /// The programs that [`runtime_installs`] installs.
 const RUNTIME: [&str; 2] = ["containerd", "runc"];
 
-/// How long the static pods of a control plane must have run under a new kubelet before the next step, in seconds.
+/// How long a new kubelet must have left a static pod alone before no restart of it is expected, in seconds.
 const STABLE_S: u64 = 15;
 
 /// The first minor version whose `kubeadm upgrade` can run its preflight checks alone.

@@ -15,6 +15,10 @@ use crate::host::{Answer, Probe, Query};
 /// The annotation with the source of a pod. `file` means a static pod.
 const SOURCE: &str = "kubernetes.io/config.source";
 const MICROS: u64 = 1_000_000;
+/// The containers whose health a turn checks directly. The probe itself passes the load balancer.
+const CHECKED: [&str; 5] = ["etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "haproxy"];
+/// A container whose predecessor still has its port ends within this time, in seconds.
+const BINDS_S: u64 = 5;
 
 /// The probes for the static pods of a node, in the order in which [`unsettled`] reads their answers.
 pub(crate) fn static_pods_probes(node: &str) -> Vec<Probe> {
@@ -80,56 +84,104 @@ struct Running {
     started_at: String,
 }
 
-/// Why the static pods of a control plane may still restart. `None` when the kubelet is healthy, and it and every
-/// static pod have run for `stable_s` seconds.
-pub(crate) fn unsettled(answers: &[Answer], stable_s: u64) -> Option<String> {
-    let unknown = || Some("the host did not report the state of its kubelet".into());
-    let [pods, Answer::Unit(kubelet)] = answers else { return unknown() };
-    let Ok(fields) = pods.fields() else { return unknown() };
-    if kubelet.active != "active" {
-        return Some(format!("the kubelet is {}", kubelet.active));
+impl Container {
+    /// In seconds since the epoch. `None` when it does not run.
+    fn started(&self) -> Option<u64> {
+        let time = DateTime::parse_from_rfc3339(&self.state.running.as_ref()?.started_at).ok()?;
+        u64::try_from(time.timestamp()).ok()
     }
-    let Ok(healthz) = fields.text("healthz") else { return unknown() };
-    if healthz != "ok" {
-        return Some(format!("the kubelet is not healthy: {}", healthz.escape_debug()));
-    }
-    let Ok(now) = fields.parsed::<u64>("now") else { return Some("the host did not report its time".into()) };
-    let Some(list) = fields.text("pods").ok().and_then(|json| serde_json::from_str::<List>(json).ok()) else {
-        return Some("the kubelet does not list its pods".into());
-    };
-    let young = |started: u64| now < started.saturating_add(stable_s);
-    if young(kubelet.started_us / MICROS) {
-        return Some(format!("the kubelet has run for less than {stable_s} s"));
-    }
-    let pods: Vec<&Pod> =
-        list.items.iter().filter(|p| p.metadata.annotations.get(SOURCE).is_some_and(|s| s == "file")).collect();
-    let has = |component: &str| pods.iter().any(|p| p.spec.containers.iter().any(|c| c.name == component));
-    let manifests = fields.prefixed("manifest.");
-    if manifests.is_empty() {
-        return Some("the host has no static pods of a control plane".into());
-    }
-    if let Some(component) = manifests.keys().find(|component| !has(component)) {
-        return Some(format!("the kubelet has no pod of {}", component.escape_debug()));
-    }
-    pods.into_iter().find_map(|pod| {
-        let name = pod.metadata.name.escape_debug();
-        let containers = &pod.status.container_statuses;
-        // A new kubelet has no status of a pod that it has not synced yet.
-        if containers.is_empty() || containers.len() < pod.spec.containers.len() {
-            return Some(format!("the kubelet has not started {name}"));
+}
+
+/// A healthy kubelet that has synced all its static pods. The times are seconds since the epoch on its host.
+struct Synced {
+    now: u64,
+    started: u64,
+    pods: Vec<Pod>,
+}
+
+impl Synced {
+    /// The error says what is missing.
+    fn read(answers: &[Answer]) -> Result<Self, String> {
+        const UNKNOWN: &str = "the host did not report the state of its kubelet";
+        let [pods, Answer::Unit(kubelet)] = answers else { return Err(UNKNOWN.into()) };
+        let fields = pods.fields().map_err(|_| UNKNOWN)?;
+
+        if kubelet.active != "active" {
+            return Err(format!("the kubelet is {}", kubelet.active));
         }
-        containers.iter().find_map(|c| {
-            let started = c.state.running.as_ref().and_then(|r| DateTime::parse_from_rfc3339(&r.started_at).ok());
-            match started.and_then(|t| u64::try_from(t.timestamp()).ok()) {
-                Some(_) if !c.ready => Some(format!("{} of {name} is not ready", c.name.escape_debug())),
-                Some(started) if young(started) => {
-                    Some(format!("{} of {name} was started less than {stable_s} s ago", c.name.escape_debug()))
-                }
-                Some(_) => None,
-                None => Some(format!("{} of {name} does not run", c.name.escape_debug())),
-            }
-        })
-    })
+        let healthz = fields.text("healthz").map_err(|_| UNKNOWN)?;
+        if healthz != "ok" {
+            return Err(format!("the kubelet is not healthy: {}", healthz.escape_debug()));
+        }
+
+        let now = fields.parsed::<u64>("now").map_err(|_| "the host did not report its time")?;
+        let list = fields.text("pods").ok().and_then(|json| serde_json::from_str::<List>(json).ok());
+        let mut pods = list.ok_or("the kubelet does not list its pods")?.items;
+        pods.retain(|pod| pod.metadata.annotations.get(SOURCE).is_some_and(|source| source == "file"));
+
+        let has = |component: &str| pods.iter().any(|p| p.spec.containers.iter().any(|c| c.name == component));
+        let manifests = fields.prefixed("manifest.");
+        if manifests.is_empty() {
+            return Err("the host has no static pods of a control plane".into());
+        }
+        if let Some(component) = manifests.keys().find(|component| !has(component)) {
+            return Err(format!("the kubelet has no pod of {}", component.escape_debug()));
+        }
+
+        // A new kubelet has no status of a pod that it has not synced yet.
+        if let Some(pod) = pods.iter().find(|p| p.status.container_statuses.len() < p.spec.containers.len().max(1)) {
+            return Err(format!("the kubelet has not started {}", pod.metadata.name.escape_debug()));
+        }
+        Ok(Self { now, started: kubelet.started_us / MICROS, pods })
+    }
+
+    fn containers(&self) -> impl Iterator<Item = (&Pod, &Container)> {
+        self.pods.iter().flat_map(|pod| pod.status.container_statuses.iter().map(move |container| (pod, container)))
+    }
+
+    fn has_run(&self, started: u64, seconds: u64) -> bool {
+        self.now >= started.saturating_add(seconds)
+    }
+
+    /// Whether this kubelet has started the container, and so has no reason to replace it.
+    fn has_started(&self, container: &Container) -> bool {
+        container.started().is_some_and(|started| started > self.started && self.has_run(started, BINDS_S))
+    }
+
+    fn why_unstable(&self, pod: &Pod, container: &Container, stable_s: u64) -> Option<String> {
+        if !self.has_run(self.started, stable_s) {
+            return Some(format!("the kubelet has run for less than {stable_s} s"));
+        }
+
+        let name = format!("{} of {}", container.name.escape_debug(), pod.metadata.name.escape_debug());
+        match container.started() {
+            None => Some(format!("{name} does not run")),
+            Some(_) if !container.ready => Some(format!("{name} is not ready")),
+            Some(started) if self.has_run(started, stable_s) => None,
+            Some(_) => Some(format!("{name} was started less than {stable_s} s ago")),
+        }
+    }
+}
+
+/// Why the static pods of a control plane are not stable. `None` when the kubelet is healthy, every static pod is ready,
+/// and all have run for `stable_s` seconds.
+pub(crate) fn unsettled(answers: &[Answer], stable_s: u64) -> Option<String> {
+    match Synced::read(answers) {
+        Ok(kubelet) => kubelet.containers().find_map(|(pod, container)| kubelet.why_unstable(pod, container, stable_s)),
+        Err(why) => Some(why),
+    }
+}
+
+/// Why a new kubelet may still restart static pods. This is [`unsettled`] without the components that it has replaced. The
+/// caller must check their health, which the kubelet probes only every 10 s.
+pub(crate) fn pending_restart(answers: &[Answer], stable_s: u64) -> Option<String> {
+    match Synced::read(answers) {
+        Ok(kubelet) => kubelet
+            .containers()
+            .filter(|(_, container)| !(CHECKED.contains(&container.name.as_str()) && kubelet.has_started(container)))
+            .find_map(|(pod, container)| kubelet.why_unstable(pod, container, stable_s)),
+        Err(why) => Some(why),
+    }
 }
 
 #[cfg(test)]
@@ -196,6 +248,26 @@ mod tests {
             ([probed(&["etcd"], "ok", &etcd), Answer::Absent], "the host did not report the state of its kubelet"),
         ] {
             assert_eq!(unsettled(&answers, 15).as_deref(), Some(why));
+        }
+    }
+
+    #[test]
+    fn only_a_component_that_the_new_kubelet_has_replaced_needs_no_further_wait() {
+        let replaced = container(false, NEW);
+
+        for (statuses, kubelet_started, is_pending) in [
+            (replaced.clone(), 988, false),
+            // The previous kubelet may have started it.
+            (replaced.clone(), 990, true),
+            (container(true, OLD), 988, true),
+            (container(true, OLD), 900, false),
+            // It has run for 2 s.
+            (replaced.replace("16:30", "16:38"), 988, true),
+            (format!("{replaced},{}", replaced.replace("etcd", "of-the-site")), 988, true),
+            (String::new(), 900, true),
+        ] {
+            let answers = [probed(&["etcd"], "ok", &[pod("etcd-cp1", "file", &statuses)]), unit(kubelet_started)];
+            assert_eq!(pending_restart(&answers, 15).is_some(), is_pending, "{statuses} {kubelet_started}");
         }
     }
 
