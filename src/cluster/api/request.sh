@@ -1,11 +1,17 @@
-# api_get KUBECONFIG SECONDS PATH [SERVER]: prints the answer of the API, or fails with the error of kubectl.
+# api_get KUBECONFIG SECONDS PATH [SERVER]: prints the answer of the API, or fails with an error like those of kubectl.
 #
-# A probe tries openssl first, which needs half the processor time of kubectl. kubectl gets every request that has no
-# prompt and complete answer with the status 200. With --raw, it needs no discovery and holds no object in its memory.
+# A probe tries openssl first, which needs half the processor time of kubectl. kubectl repeats a request that has failed, and
+# explains why. With --raw, it needs no discovery and holds no object in its memory.
 api_get() {
-    if [ -n "${API_ANSWER:-}" ] && is_plain "$1" && by_openssl "$1" "$3" "${4:-}" >"$API_ANSWER"; then
-        { skip_head && { cat; return; }; } <"$API_ANSWER"
-    fi 2>/dev/null
+    if [ -n "${API_ANSWER:-}" ] && is_plain "$1" 2>/dev/null; then
+        _ended=0
+        by_openssl "$1" "$3" "${4:-}" "$2" 2>/dev/null >"$API_ANSWER" || _ended=$?
+        case $_ended in
+        0) { skip_head && { cat; return; }; } <"$API_ANSWER" ;;
+        # A second request would add load to a slow API.
+        124 | 143) echo "Unable to connect to the server: no answer within $2 s" >&2 && return 1 ;;
+        esac
+    fi
     kubectl --kubeconfig "$1" --request-timeout="$2s" ${4:+--server "$4"} get --raw "$3"
 }
 
@@ -25,7 +31,8 @@ pem() {
         $1 == key ":" && $2 ~ /^\// { while ((getline line <$2) > 0) print line }' "$1"
 }
 
-# by_openssl KUBECONFIG PATH SERVER: prints the response. With HTTP/1.0, its body has no chunks.
+# by_openssl KUBECONFIG PATH SERVER SECONDS: prints the response. With HTTP/1.0, a long body has neither chunks nor a
+# length, so its parser must notice an early end.
 by_openssl() {
     case $2 in *[!!-~]*) return 1 ;; esac
     _server=${3:-$_server}
@@ -39,7 +46,7 @@ by_openssl() {
     # The key passes only through pipes.
     pem "$1" certificate-authority | { pem "$1" client-certificate | { pem "$1" client-key | {
         printf 'GET %s HTTP/1.0\r\nHost: %s\r\nUser-Agent: provision\r\n\r\n' "$2" "$_server" |
-            timeout 3 openssl s_client -quiet -verify_return_error "$_check" "$_host" -connect "$_server" \
+            timeout "$4" openssl s_client -quiet -verify_return_error "$_check" "$_host" -connect "$_server" \
                 -CAfile /dev/fd/7 -cert /dev/fd/8 -key /dev/fd/9
     } 9<&0; } 8<&0; } 7<&0
 }

@@ -14,25 +14,29 @@ printf 'HTTP/1.0 403 Forbidden\r\n\r\nrefused\n' >forbidden
 printf 'HTTP/1.0 200 OK\r\nA: b\r\n' >short
 timeout 120 openssl s_server -HTTP -accept 6443 -cert own.crt -key own.key -Verify 1 -CAfile own.crt >log 2>&1 &
 trap "kill $!" EXIT
+# The server waits for ever when it opens this file.
+mkfifo slow
 until grep -q ACCEPT log; do kill -0 $!; sleep 0.1; done
 
 kubectl() { echo kubectl; }
 request() { # HOST CA PATH [LINE]
     printf '  %s\n' "server: https://$1:6443" "certificate-authority-data: $(base64 -w0 "$2.crt")" \
         "client-certificate: $PWD/own.crt" "client-key-data: $(base64 -w0 own.key)" "${4:-name: a}" >config
-    API_ANSWER=answer api_get config 5 "$3"
+    API_ANSWER=answer api_get config 5 "$3" 2>&1 || echo failed
 }
 "#;
 
 #[test]
 #[ignore = "needs root or packages: tests/run --cluster"]
-fn kubectl_gets_each_request_without_a_verified_and_successful_answer() {
+fn kubectl_repeats_a_request_that_failed_and_none_that_timed_out() {
     let (functions, _) = Query::Api.text().split_once("export PATH").unwrap();
 
     for (request, printed) in [
         ("127.0.0.1 own /fine", "body\n"),
         ("127.0.0.1 own /forbidden", "kubectl\n"),
         ("127.0.0.1 own /short", "kubectl\n"),
+        ("127.0.0.1 own /slow", "Unable to connect to the server: no answer within 5 s\nfailed\n"),
+        ("127.0.0.1 own /fine 'server: https://127.0.0.1:6443'", "kubectl\n"),
         ("127.0.0.1 own '/fine HTTP/1.0'", "kubectl\n"),
         ("127.0.0.1 other /fine", "kubectl\n"),
         ("127.0.0.2 own /fine", "kubectl\n"),
