@@ -160,3 +160,23 @@ fn failed_listing_of_addresses_or_tables_is_not_taken_for_an_empty_one() {
         assert_eq!(succeeds(format!("nft() {{ {works}; }}\n{tables}\nproxy_tables")), works);
     }
 }
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
+fn only_a_label_gives_a_node_the_role_of_a_control_plane() {
+    let role = r#"{"node-role.kubernetes.io/control-plane":""}"#;
+    let other = r#"{"a":"b"}"#;
+
+    for (labels, annotations, has_role) in [(role, other, true), (other, role, false)] {
+        let node = format!(r#"{{"metadata":{{"labels":{labels},"annotations":{annotations}}}}}"#);
+        let said = on_scratch_host(
+            &[("QUERY", Query::NodeState.text()), ("NODE", &node)],
+            r#"write /etc/kubernetes/kubelet.conf text; write /run/node "$NODE"
+            write /usr/local/bin/kubectl 'cat /run/node'; chmod +x /usr/local/bin/kubectl
+            run "$QUERY" w1"#,
+        );
+
+        assert!(said.contains("node=yes"), "{said}");
+        assert_eq!(said.contains("role=control-plane"), has_role, "{node}");
+    }
+}

@@ -31,8 +31,9 @@ if [ ! -s $certificate ] && grep -qs "client-certificate: *$certificate" /etc/ku
 if [ -n "$1" ] && [ -s /etc/kubernetes/kubelet.conf ] && command -v kubectl >/dev/null; then
     if out=$(api_get /etc/kubernetes/kubelet.conf 20 "/api/v1/nodes/$1" 2>&1); then
         echo node=yes
-        # A label is a key in the JSON, and a taint is a value.
-        case $out in *'"node-role.kubernetes.io/control-plane":'* | *'"node-role.kubernetes.io/master":'*) echo role=control-plane ;; esac
+        # An annotation may have the same key. No label contains a brace.
+        labels=${out#*\"labels\":}
+        case ${labels%%\}*} in *'"node-role.kubernetes.io/control-plane":'* | *'"node-role.kubernetes.io/master":'*) echo role=control-plane ;; esac
     else
         case $out in *NotFound* | *"not found"*) echo node=no ;; *) echo node=unknown ;; esac
     fi
