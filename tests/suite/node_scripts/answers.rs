@@ -180,3 +180,30 @@ fn only_a_label_gives_a_node_the_role_of_a_control_plane() {
         assert_eq!(said.contains("role=control-plane"), has_role, "{node}");
     }
 }
+
+#[test]
+fn rules_of_firewalld_are_read_from_the_bus_and_else_with_its_command() {
+    let functions = include_str!("../../../src/cluster/state/network/site_firewall_common.sh");
+    let bus = r#"case $* in
+        *' getDefaultZone') echo 's "public"' ;;
+        *' getZoneByName s trusted') echo 'o "/org/fedoraproject/FirewallD1/config/zone/8"' ;;
+        *' getZoneByName s public') echo 'o "/org/fedoraproject/FirewallD1/config/zone/7"' ;;
+        */zone/8*' getSources') echo 'as 0' ;;
+        */zone/7*' getPorts') echo 'a(ss) 1 "22" "tcp"' ;;
+        *' getSources s trusted') echo 'as 2 "10.244.0.0/16" "192.0.2.1"' ;;
+        *' getPorts s ') echo 'aas 2 2 "6443" "tcp" 2 "30000-32767" "udp"' ;;
+        *) return 1 ;;
+    esac"#;
+
+    for (busctl, option, rules) in [
+        (bus, "", "source=10.244.0.0/16\nsource=192.0.2.1\nport=6443/tcp\nport=30000-32767/udp\n"),
+        (bus, "--permanent", "port=22/tcp\n"),
+        ("false", "", "source=command\nport=command\n"),
+    ] {
+        let programs = format!("busctl() {{ {busctl}; }}; firewall-cmd() {{ echo command; }}");
+        let text = format!("{programs}\n{functions}rules_of firewalld {option}");
+        let output = std::process::Command::new("bash").args(["-c", &text]).output().unwrap();
+
+        assert_eq!(String::from_utf8_lossy(&output.stdout), rules);
+    }
+}
