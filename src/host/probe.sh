@@ -109,5 +109,5 @@ shell() {
     if [ -e /sys/fs/selinux/enforce ]; then timeout 60 sh -c "$piped" sh "$2"; else timeout 60 sh -c "$2"; fi >"$t/o" 2>"$t/e" </dev/null
     c=$? e=
     [ ! -s "$t/e" ] || e=$(tail -c 4096 "$t/e" | b64)
-    printf %s "$1 shell $c +"; b64 <"$t/o"; echo " +$e"
+    printf %s "$1 shell $c +"; [ ! -s "$t/o" ] || b64 <"$t/o"; echo " +$e"
 }

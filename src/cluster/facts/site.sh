@@ -1,6 +1,6 @@
 # site DIRECTORY...: prints how the site has set up the host, as `site.KEY=VALUE` lines. A key may be repeated.
 site() {
-    for dir; do place "$dir" || echo "site.unmeasured=$dir"; done
+    places "$@"
     ip -o addr show scope global 2>/dev/null | head -n 200 | while read -r _ link _ address _; do
         echo "site.address=$address $link $(cat "/sys/class/net/$link/address" 2>/dev/null)"
         echo "site.mtu=$link $(cat "/sys/class/net/$link/mtu" 2>/dev/null)"
@@ -40,17 +40,50 @@ site() {
     if starts nm-cloud-setup.timer || starts nm-cloud-setup; then echo site.cloud_setup=yes; fi
 }
 starts() { { [ "$may_run" != no ] && systemctl -q is-active "$1" 2>/dev/null; } || is_enabled "$1"; }
-# place DIRECTORY: the file system that has the directory, or will have it: device, free MiB, options and mount point.
-place() {
-    at=$1
-    until [ -d "$at" ]; do at=${at%/*} && at=${at:-/}; done
-    at=$(cd -P -- "$at" && pwd) || return
-    mount=$(at=$at/ awk '{ p = $5; gsub(/\\040/, " ", p); q = p == "/" ? p : p "/" }
-        index(ENVIRON["at"], q) == 1 && length(q) >= n { n = length(q); found = $6 " " p } END { print found }' /proc/self/mountinfo)
-    [ -w "$at" ] || mount=ro,$mount
-    sizes=$(stat -fc '%a * %S,%b * %S' "$at") || return
-    echo "site.place=$1	$(stat -c %d "$at") $(((${sizes%,*}) / 1048576)) $mount"
-    echo "site.size=$1	$(((${sizes#*,}) / 1048576))"
+# places DIRECTORY...: the file system that has each directory, or will have it: device, free MiB, options and mount point.
+places() {
+    measure "$@" 2>/dev/null | awk -F'\t' '
+        function mount_of(at,  file, line, word, below, longest, found) {
+            file = "/proc/self/mountinfo"
+            while ((getline line <file) > 0) {
+                split(line, word, " ")
+                gsub(/\\040/, " ", word[5])
+                below = word[5] == "/" ? "/" : word[5] "/"
+                if (index(at "/", below) != 1 || length(below) < longest + 0) continue
+                longest = length(below)
+                found = word[6] " " word[5]
+            }
+            close(file)
+            return found
+        }
+        function mib(bytes) { return sprintf("%.0f", int(bytes / 1048576)) }
+
+        $1 == "directory" { count++; place[count] = $2; name[count] = $3; options[count] = $4 }
+        $1 == "device" { device[$2] = $3 }
+        $1 == "blocks" { free[$2] = mib($3 * $5); size[$2] = mib($4 * $5) }
+        END {
+            for (i = 1; i <= count; i++) {
+                path = place[i]
+                if (!(path in free) || !(path in device)) { print "site.unmeasured=" name[i]; continue }
+                print "site.place=" name[i] "\t" device[path], free[path], options[i] mount_of(path)
+                print "site.size=" name[i] "\t" size[path]
+            }
+        }' || printf 'site.unmeasured=%s\n' "$@"
+}
+# measure DIRECTORY...: prints the input of `places`. The second field is the nearest directory that exists, without links.
+measure() {
+    for dir; do
+        at=$dir options=''
+        until [ -d "$at" ]; do at=${at%/*} && at=${at:-/}; done
+        if cd -P -- "$at"; then at=$PWD; else at=''; fi
+        [ -w "$at" ] || options=ro,
+        printf 'directory\t%s\t%s\t%s\n' "$at" "$dir" "$options"
+
+        shift
+        set -- "$@" "$at"
+    done
+    stat -c 'device	%n	%d' "$@"
+    stat -fc 'blocks	%n	%a	%b	%S' "$@"
 }
 # The settings of the files that systemd-sysctl reads after that of provision, in its order: by name, where a file in
 # /etc hides one of the same name elsewhere. `sysctl --system` reads /etc/sysctl.conf last.

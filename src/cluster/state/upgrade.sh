@@ -5,7 +5,7 @@ echo "mark=$(cat /var/lib/provision/upgrade/kubeadm 2>/dev/null)"
 if is_in 'active activating' provision-kubeadm-upgrade.service; then echo running=yes; fi
 for c in etcd kube-apiserver kube-controller-manager kube-scheduler; do
     [ -e "/etc/kubernetes/manifests/$c.yaml" ] || continue
-    i=$(sed -n 's/^ *image: *//p' "/etc/kubernetes/manifests/$c.yaml" 2>/dev/null | head -n 1)
+    i=$(sed -n '/^ *image: */{s///p;q;}' "/etc/kubernetes/manifests/$c.yaml" 2>/dev/null)
     [ -z "$i" ] || echo "$c=${i##*:}"
 done
 [ "$1" != own ] && [ ! -e "${API_FAILED:-}" ] && [ -s /etc/kubernetes/admin.conf ] && command -v kubectl >/dev/null || exit 0

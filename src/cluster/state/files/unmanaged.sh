@@ -2,7 +2,7 @@
 # The kubelet reads every manifest whose name does not begin with a dot.
 for f in /etc/kubernetes/manifests/*; do
     [ -f "$f" ] || continue
-    i=$(sed -n 's/^[- ]*"\{0,1\}image"\{0,1\}: *"\{0,1\}\([^", ]*\).*/\1/p' "$f" | head -n 1)
+    i=$(sed -n '/^[- ]*"\{0,1\}image"\{0,1\}: *"\{0,1\}/{s///;s/[", ].*//;p;q;}' "$f")
     printf 'pod %s %s\n' "$f" "$i"
 done
 f=/etc/kubernetes/manifests/haproxy.yaml
