@@ -6,8 +6,8 @@ mode=$1 kept=$2 config=/etc/containerd/config.toml unit=/etc/systemd/system/cont
 umask 077
 # containerd answers, and its CRI plugin accepted the configuration.
 up() {
+    systemctl -q enable --no-reload containerd
     systemctl daemon-reload || return 1
-    systemctl -q enable containerd
     systemctl reset-failed containerd 2>/dev/null
     systemctl restart containerd || return 1
     n=0

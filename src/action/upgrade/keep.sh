@@ -10,7 +10,8 @@ runtime=
 for f in $runtime /usr/local/bin/kubeadm /usr/local/bin/kubelet /usr/local/bin/kubectl /var/lib/kubelet/config.yaml /var/lib/kubelet/kubeadm-flags.env; do
     [ -f "$f" ] || continue
     h=$(sha256 "$f") || exit 1
-    if [ "$(sha256 "$1/$h" 2>/dev/null)" != "$h" ]; then
+    # A comparison is several times faster than a second digest, but a minimal system has no cmp.
+    if ! cmp -s "$f" "$1/$h" 2>/dev/null && [ "$(sha256 "$1/$h" 2>/dev/null)" != "$h" ]; then
         put "$f" "$1/$h" 600 || exit 1
     fi
     echo "$h $(stat -c %a "$f") $f" >>"$list"
