@@ -15,6 +15,12 @@ rm -f /run/provision/provision-kubeadm-*
 # The static pods of provision stay on disk, but must not start before kubeadm starts the kubelet again.
 # Not `ctr version`: it fails when a power loss has emptied the file with the id of containerd.
 if command -v ctr >/dev/null 2>&1 && timeout 10 ctr -n k8s.io namespaces ls >/dev/null 2>&1; then
+    # A start of ctr for each container is slow on a full node. The loops below handle only what these two leave.
+    # shellcheck disable=SC2046 # Lists of ids.
+    {
+        timeout 30 ctr -n k8s.io tasks rm -f $(ctr -n k8s.io tasks ls -q)
+        timeout 30 ctr -n k8s.io containers rm $(ctr -n k8s.io containers ls -q)
+    } >/dev/null 2>&1
     for i in 1 2 3; do
         tasks=$(ctr -n k8s.io tasks ls -q 2>/dev/null)
         [ -z "$tasks" ] && break
