@@ -268,7 +268,7 @@ impl ChartSource {
 pub struct RawManifest {
     /// The manifest's name in plans and messages.
     pub name: String,
-    /// The file, relative to the inventory.
+    /// The file, or a directory of files, relative to the inventory.
     #[serde(default)]
     pub path: Option<PathBuf>,
     /// The URL of the file.
