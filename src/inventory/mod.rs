@@ -61,6 +61,7 @@ pub use network::dns::{Dns, MOST_NAME_SERVERS, is_in_zone, name_server};
 pub use network::firewall::{Allow, Firewall, FirewallMode};
 pub use network::node_local_dns::NODE_LOCAL_DNS;
 pub use nodes::host::*;
+pub use nodes::name::HostName;
 pub use nodes::selection::HostSelection;
 pub use nodes::skipped::{OUTSIDE_LIMIT, UNREACHABLE, skipped_lines};
 pub use notify::Notify;

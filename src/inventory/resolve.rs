@@ -248,7 +248,7 @@ impl Inventory {
             }
         }
         let mut ssh = self.written(host);
-        if let Some(found) = self.ssh.get(&host.name) {
+        if let Some(found) = self.ssh.get(host.name.as_str()) {
             found.fill(&mut ssh);
         }
         let user = ssh.user.unwrap_or_else(|| "root".into());
@@ -259,7 +259,7 @@ impl Inventory {
         });
         sudo.file = sudo.file.map(|file| self.anchored(&file));
         Node {
-            name: host.name.clone(),
+            name: host.name.to_string(),
             address: host.address,
             second_address: host.second_address,
             role: host.role,

@@ -94,7 +94,7 @@ fn pods_that_watch_the_api_are_restarted_when_etcd_grows_without_learners() -> R
         inv.cluster.version = version.into();
         let mut facts = bare(&inv);
         for host in inv.hosts.iter().take(members) {
-            if let Some(found) = facts.hosts.get_mut(&host.name) {
+            if let Some(found) = facts.hosts.get_mut(host.name.as_str()) {
                 member(found, true);
             }
         }

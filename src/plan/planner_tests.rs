@@ -87,7 +87,7 @@ pub(super) fn bare(inv: &Inventory) -> Facts {
         modules: [("overlay", "present"), ("br_netfilter", "loadable")].map(|(k, v)| (k.into(), v.into())).into(),
         ..HostFacts::default()
     };
-    Facts::without_cluster(inv.hosts.iter().map(|h| (h.name.clone(), host())).collect())
+    Facts::without_cluster(inv.hosts.iter().map(|h| (h.name.to_string(), host())).collect())
 }
 
 /// Sets the state that the node-state probe returns on a member of cluster `t`.
@@ -154,7 +154,7 @@ fn etcd_version_incompatible_with_kubeadm_or_existing_data_is_refused() -> Resul
 fn running(inv: &Inventory, version: &str) -> Result<Facts> {
     let mut facts = bare(inv);
     for host in &inv.hosts {
-        if let Some(found) = facts.hosts.get_mut(&host.name) {
+        if let Some(found) = facts.hosts.get_mut(host.name.as_str()) {
             member(found, host.role.is_control_plane());
         }
     }
@@ -170,7 +170,7 @@ fn running(inv: &Inventory, version: &str) -> Result<Facts> {
         .collect();
     facts.nodes =
         Reading::Known(NodeList(crate::cluster::kubeadm::nodes(&serde_json::json!({ "items": items }).to_string())?));
-    facts.api_host = inv.hosts.first().map(|h| h.name.clone());
+    facts.api_host = inv.hosts.first().map(|h| h.name.to_string());
     facts.etcd = Reading::Known(Vec::new());
     Ok(facts)
 }
@@ -335,7 +335,7 @@ proptest! {
         let inv = inventory(planes, workers);
         let mut facts = bare(&inv);
         for (n, host) in inv.hosts.iter().enumerate() {
-            if let (true, Some(found)) = (joined[n], facts.hosts.get_mut(&host.name)) {
+            if let (true, Some(found)) = (joined[n], facts.hosts.get_mut(host.name.as_str())) {
                 member(found, host.role.is_control_plane());
             }
         }
@@ -378,7 +378,7 @@ proptest! {
         let mut inv = inventory(1, hosts);
         let mut facts = bare(&inv);
         for (n, host) in inv.hosts.iter().enumerate() {
-            if let (Some(third), Some(found)) = (kept[n % 30], facts.hosts.get_mut(&host.name)) {
+            if let (Some(third), Some(found)) = (kept[n % 30], facts.hosts.get_mut(host.name.as_str())) {
                 found.pod_cidrs = vec![format!("10.244.{third}.0/24")];
             }
         }

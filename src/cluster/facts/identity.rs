@@ -62,7 +62,7 @@ impl Facts {
     #[must_use]
     pub fn cluster_cas(&self, inv: &Inventory) -> &[Digest] {
         let planes = inv.hosts.iter().filter(|host| host.role.is_control_plane());
-        let planes = planes.filter_map(|host| self.hosts.get(&host.name));
+        let planes = planes.filter_map(|host| self.hosts.get(host.name.as_str()));
         let joined: Vec<&HostFacts> = planes.filter(|host| host.has_joined(inv)).collect();
 
         let votes = |host: &&&HostFacts| joined.iter().filter(|other| other.trusts(&host.state.ca)).count();

@@ -13,7 +13,7 @@ fn inventory(endpoint: &str, more: &str) -> Inventory {
 }
 
 fn bare(inv: &Inventory) -> Facts {
-    let hosts = inv.hosts.iter().map(|h| (h.name.clone(), HostFacts::default()));
+    let hosts = inv.hosts.iter().map(|h| (h.name.to_string(), HostFacts::default()));
     Facts::without_cluster(hosts.collect())
 }
 

@@ -43,7 +43,8 @@ impl Inventory {
     }
 
     pub(in crate::inventory) fn skip_maintenance(&mut self) {
-        let reason = |host: &Host| Some((host.name.clone(), format!("maintenance: {}", host.maintenance.as_ref()?)));
+        let reason =
+            |host: &Host| Some((host.name.to_string(), format!("maintenance: {}", host.maintenance.as_ref()?)));
         self.selection = HostSelection::skipping(self.hosts.iter().filter_map(reason).collect());
     }
 
@@ -68,7 +69,7 @@ impl Inventory {
                     "worker" => self.may_skip(&host.name),
                     _ => false,
                 };
-                let found: Vec<String> = self.hosts.iter().filter(is_meant).map(|host| host.name.clone()).collect();
+                let found: Vec<String> = self.hosts.iter().filter(is_meant).map(|host| host.name.to_string()).collect();
                 if found.is_empty() {
                     return Err(wrong(format!("\"{}\" selects no host of the inventory", shown(&name))));
                 }
@@ -85,7 +86,7 @@ impl Inventory {
     pub fn limit(&mut self, words: &[String]) -> Result<()> {
         let chosen = self.select(words)?;
         let (inside, outside): (Vec<String>, Vec<String>) =
-            self.hosts.iter().map(|host| host.name.clone()).partition(|name| chosen.contains(name));
+            self.hosts.iter().map(|host| host.name.to_string()).partition(|name| chosen.contains(name));
         let core = |names: &[String]| compress(names.iter().map(String::as_str).filter(|name| !self.may_skip(name)));
         let (with, without) = (core(&inside), core(&outside));
         if !with.is_empty() && !without.is_empty() {

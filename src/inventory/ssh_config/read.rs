@@ -80,7 +80,7 @@ pub(crate) fn read(inventory: &Inventory, files: &dyn Files) -> (BTreeMap<String
                 SshFound { unusable: wrong.first().cloned(), ..SshFound::default() }
             }
         };
-        all.insert(host.name.clone(), found);
+        all.insert(host.name.to_string(), found);
     }
     // Several hosts can have the same problem in the same line.
     let mut seen = BTreeSet::new();
@@ -134,7 +134,7 @@ impl Lookup<'_> {
 
     /// Looks up the name that a user would pass to ssh: `ssh_address`, or the host's name when that is not set.
     fn host(&mut self, host: &Host, written: &Written) -> SshFound {
-        let name = written.address.clone().unwrap_or_else(|| host.name.clone());
+        let name = written.address.clone().unwrap_or_else(|| host.name.to_string());
         let decided = Decided {
             address: name.parse::<IpAddr>().is_ok(),
             port: written.port.is_some(),

@@ -80,7 +80,7 @@ pub(super) fn within_share(inv: &Inventory, errors: &[Error], need: Need) -> Res
 
 /// Skips those of the workers that are not connected, unless the command is not about them.
 pub fn skip_absent(inv: &mut Inventory, hosts: &Hosts, need: impl Fn(&str) -> Need) {
-    let names = inv.hosts.iter().map(|host| host.name.clone());
+    let names = inv.hosts.iter().map(|host| host.name.to_string());
     let absent: Vec<String> = names.filter(|name| !hosts.contains_key(name) && need(name) != Need::Untouched).collect();
     let (outside, others): (Vec<&String>, Vec<&String>) = absent.iter().partition(|name| inv.is_outside(name));
     inv.skip(outside, crate::inventory::OUTSIDE_LIMIT);

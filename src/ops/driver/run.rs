@@ -209,7 +209,8 @@ async fn lint(site: &Site<'_>, operation: &impl Operation, plan: &mut Plan) -> R
 fn with_frame(mut plan: Plan, mut frame: Plan, inv: &Inventory, operation: &impl Operation) -> Plan {
     frame.inputs.hosts = std::mem::take(&mut plan.inputs.hosts);
 
-    let outside = inv.hosts.iter().filter(|h| inv.is_outside(&h.name)).map(|h| (h.name.clone(), OUTSIDE_LIMIT.into()));
+    let outside =
+        inv.hosts.iter().filter(|h| inv.is_outside(&h.name)).map(|h| (h.name.to_string(), OUTSIDE_LIMIT.into()));
     let skipped = outside
         .chain(inv.selection.skipped().clone())
         .filter(|(name, _)| operation.need(name) != Need::Untouched)
@@ -302,7 +303,7 @@ fn remind(env: &Env, skipped: &BTreeMap<String, String>) {
 fn with_hosts(subject: Subject, inv: &Inventory, facts: &Facts) -> Subject {
     let machine = |name: &String| facts.hosts.get(name).map(identity);
     let hosts =
-        inv.hosts.iter().map(|h| (h.name.clone(), PlannedHost { address: h.address, machine: machine(&h.name) }));
+        inv.hosts.iter().map(|h| (h.name.to_string(), PlannedHost { address: h.address, machine: machine(&h.name) }));
     let mut nodes = inv.control_planes().into_iter().chain(inv.workers());
     let ca = nodes.find_map(|node| facts.hosts.get(&node.name)?.state.ca.first().cloned());
     Subject { ca, hosts: hosts.collect(), ..subject }

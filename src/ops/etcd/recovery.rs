@@ -195,7 +195,7 @@ impl Operation for Recover {
 
 /// The control planes and the hosts of etcd that do not answer.
 fn lost(site: &Site<'_>) -> Vec<String> {
-    let names = site.inv.hosts.iter().map(|host| host.name.clone());
+    let names = site.inv.hosts.iter().map(|host| host.name.to_string());
     names.filter(|name| !site.inv.may_skip(name) && !site.hosts.contains_key(name)).collect()
 }
 

@@ -28,7 +28,7 @@ impl Reset {
     /// Errors (`Usage`): the inventory does not have one of them.
     pub fn new(inv: &Inventory, names: Option<&[String]>) -> Result<Self> {
         let mut chosen: Vec<String> = Vec::new();
-        for name in names.map_or_else(|| inv.hosts.iter().map(|h| h.name.clone()).collect(), <[String]>::to_vec) {
+        for name in names.map_or_else(|| inv.hosts.iter().map(|h| h.name.to_string()).collect(), <[String]>::to_vec) {
             if !inv.hosts.iter().any(|h| h.name == name) {
                 return Err(Error::new(Kind::Usage, format!("host {name} is not in the inventory")));
             }
@@ -146,7 +146,7 @@ impl Operation for Reset {
         let (mut inv, names) = (run.site.inv.clone(), self.present(run.site.inv));
         // With `--all` no control plane stays that could remove the nodes from the cluster, so the steps see none.
         if self.all {
-            inv.hosts.retain(|h| names.first() == Some(&h.name));
+            inv.hosts.retain(|h| names.first() == Some(&*h.name));
         }
         run.execute_in(run.context(&inv), plan).await.map(|()| names)
     }

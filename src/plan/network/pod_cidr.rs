@@ -74,7 +74,7 @@ pub fn allot(inv: &Inventory, facts: &Facts) -> Result<BTreeMap<String, Vec<IpNe
 
 /// The subnets in the routes to nodes that the inventory does not list. Such a node may be down only for a while.
 fn of_unlisted_nodes<'a>(inv: &Inventory, facts: &Facts, objects: &'a NodeList) -> Vec<(IpNet, &'a str)> {
-    let listed: BTreeSet<&String> = inv.hosts.iter().map(|host| &host.name).collect();
+    let listed: BTreeSet<&String> = inv.hosts.iter().map(|host| &*host.name).collect();
     let mut all = Vec::new();
     for object in objects.iter().filter(|object| !listed.contains(&object.name) && !object.marks.contains_key(LEAVING))
     {
@@ -90,7 +90,8 @@ fn subnets(inv: &Inventory, facts: &Facts, node: &Node) -> Vec<IpNet> {
     if let Some(host) = facts.hosts.get(&node.name) {
         return host.pod_cidrs.iter().filter_map(|net| net.parse().ok()).collect();
     }
-    let planes = inv.hosts.iter().filter(|h| h.role.is_control_plane()).filter_map(|h| facts.hosts.get(&h.name));
+    let planes =
+        inv.hosts.iter().filter(|h| h.role.is_control_plane()).filter_map(|h| facts.hosts.get(h.name.as_str()));
     let routes = planes.chain(facts.hosts.values()).flat_map(|host| &host.pod_routes);
     let own = routes.filter(|(_, via)| node.addresses().any(|address| address == *via));
     own.map(|(net, _)| *net).take(inv.network.pods.len()).collect()

@@ -197,7 +197,7 @@ mod tests {
         inv.registry.urls = ["https://a.example", "https://b.example"].map(str::to_owned).into();
         inv.registry.login = Some(Ok(SecretText::from("Basic aHVudGVyMg==".to_owned())));
         let registries: BTreeSet<String> = ["docker.io".to_owned()].into();
-        let first = inv.hosts[0].name.clone();
+        let first = inv.hosts[0].name.to_string();
         let files = hosts_files(&inv, &registries, &first).unwrap_or_default();
         assert!(!format!("{files:?} {inv:?}").contains("aHVudGVyMg"), "{files:?}");
         let Some(HostsFile::Secret(file)) = files.get("docker.io") else { panic!("{files:?}") };
@@ -217,7 +217,7 @@ mod tests {
     #[test]
     fn each_bundled_registry_is_pulled_only_from_external_registry_or_mirror() {
         let mut inv = parse(SAMPLE).unwrap_or_else(|d| panic!("{d:?}")).inventory;
-        let first = inv.hosts[0].name.clone();
+        let first = inv.hosts[0].name.to_string();
         let registries: BTreeSet<String> = ["registry.k8s.io", "docker.io"].map(str::to_owned).into();
         assert_eq!(texts(&inv, &registries, &first), BTreeMap::new());
         inv.registry.mode = RegistryMode::External;
@@ -257,9 +257,9 @@ mod tests {
     fn hosts_of_builtin_registry_are_configured_as_mirrors() {
         let mut inv = parse(SAMPLE).unwrap_or_else(|d| panic!("{d:?}")).inventory;
         inv.registry.mode = RegistryMode::Builtin;
-        inv.registry.hosts = inv.hosts.iter().skip(1).take(2).map(|h| h.name.clone()).collect();
+        inv.registry.hosts = inv.hosts.iter().skip(1).take(2).map(|h| h.name.to_string()).collect();
         let registries: BTreeSet<String> = ["docker.io".to_owned()].into();
-        let first = inv.hosts[0].name.clone();
+        let first = inv.hosts[0].name.to_string();
         let file = texts(&inv, &registries, &first).remove("docker.io").unwrap_or_default();
         for host in &inv.hosts[1..3] {
             let url = format!("\"https://{}:5443/v2/docker.io\"", host.address);

@@ -47,8 +47,8 @@ fn main() -> Result<()> {
 
     let running = Running {
         api_servers: inv.control_planes().into_iter().map(|n| (n.name, from)).collect(),
-        kubelets: inv.hosts.iter().map(|h| (h.name.clone(), from)).collect(),
-        cgroups: inv.hosts.iter().map(|h| (h.name.clone(), Default::default())).collect(),
+        kubelets: inv.hosts.iter().map(|h| (h.name.to_string(), from)).collect(),
+        cgroups: inv.hosts.iter().map(|h| (h.name.to_string(), Default::default())).collect(),
         ..Running::default()
     };
     let refused = timed("what forbids it", || {
@@ -139,7 +139,7 @@ fn facts(inv: &Inventory) -> Facts {
         modules: [("overlay", "present"), ("br_netfilter", "present")].map(|(k, v)| (k.into(), v.into())).into(),
         ..HostFacts::default()
     };
-    let hosts: BTreeMap<String, HostFacts> = inv.hosts.iter().map(|h| (h.name.clone(), host.clone())).collect();
+    let hosts: BTreeMap<String, HostFacts> = inv.hosts.iter().map(|h| (h.name.to_string(), host.clone())).collect();
     Facts::without_cluster(hosts)
 }
 

@@ -308,7 +308,7 @@ async fn plans_that_install_and_upgrade_200_hosts_fit_in_150_lines() {
     assert!(render(&plan.only(|step| step.host == "w1"), true).contains("+SystemdCgroup"));
     // The workers are copies of one, because an installation of all takes a minute.
     let mut few = old.clone();
-    few.skip(&old.hosts.iter().skip(6).map(|host| host.name.clone()).collect::<Vec<_>>(), "later");
+    few.skip(&old.hosts.iter().skip(6).map(|host| host.name.to_string()).collect::<Vec<_>>(), "later");
     let (fake, _) = upgrade::to_be_upgraded(&few, &few, &[]).await;
     for node in old.nodes().into_iter().skip(6) {
         let mut world = fake.world();

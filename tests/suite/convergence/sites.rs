@@ -19,7 +19,9 @@ fn with(tables: &str) -> Inventory {
 /// The facts of empty hosts, each changed by `change`.
 async fn facts(inv: &Inventory, change: impl Fn(&mut HostFacts, String)) -> Facts {
     let mut facts = gather(inv, &connect(&fresh(inv, &bundle(inv)), inv).await.unwrap(), 5).await.unwrap();
-    inv.hosts.iter().for_each(|host| change(facts.hosts.get_mut(&host.name).unwrap(), host.address.to_string()));
+    inv.hosts
+        .iter()
+        .for_each(|host| change(facts.hosts.get_mut(host.name.as_str()).unwrap(), host.address.to_string()));
     facts
 }
 

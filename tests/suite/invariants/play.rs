@@ -145,7 +145,7 @@ impl Play {
             world.control_planes = self.shape.planes.len();
             for host in &inv.hosts {
                 let machine = || Machine::bare(&host.name, &host.address.to_string());
-                world.machines.entry(host.name.clone()).or_insert_with(machine);
+                world.machines.entry(host.name.to_string()).or_insert_with(machine);
             }
         }
         need(&self.fake, &inv, &bundle(&inv));

@@ -60,7 +60,7 @@ impl Root {
 
     /// Plans for a host with this root and without Kubernetes, executes the steps for packages, and returns their ids.
     pub async fn apply(&self, inv: &Inventory, bundle: &Bundle, os: &str) -> Result<Vec<String>> {
-        let name = inv.hosts[0].name.clone();
+        let name = inv.hosts[0].name.to_string();
         let host: Arc<dyn Host> = Arc::new(Inside(Arc::clone(&self.dir)));
         let hosts: BTreeMap<String, Arc<dyn Host>> = [(name.clone(), host)].into();
         let found = HostFacts { machine: "x86_64".into(), os_id: os.into(), ..HostFacts::default() };

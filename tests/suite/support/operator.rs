@@ -234,7 +234,7 @@ impl Operator {
             Command::Reset(names) => {
                 fake.world()
                     .may_go
-                    .extend(names.clone().unwrap_or_else(|| inv.hosts.iter().map(|h| h.name.clone()).collect()));
+                    .extend(names.clone().unwrap_or_else(|| inv.hosts.iter().map(|h| h.name.to_string()).collect()));
                 run!(Reset::new(inv, names.as_deref())?)
             }
             Command::Leave(names, joins, bundle) => {

@@ -73,7 +73,7 @@ pub(super) fn shares(inv: &Inventory, facts: &Facts) -> Vec<Finding> {
         return all;
     }
     let mut holders: BTreeMap<&str, &str> = BTreeMap::new();
-    for (name, host) in inv.hosts.iter().filter_map(|h| facts.hosts.get_key_value(&h.name)) {
+    for (name, host) in inv.hosts.iter().filter_map(|h| facts.hosts.get_key_value(h.name.as_str())) {
         for share in &host.pod_cidrs {
             let first = *holders.entry(share).or_insert(name);
             if first != name {

@@ -22,7 +22,7 @@ pub(super) async fn check(site: &Site<'_>, names: &[String], accepts_loss: bool)
             return Err(Error::refused(
                 "the host has a member of etcd, and the inventory has none on it; nothing was changed",
             )
-            .on(&host.name)
+            .on(host.name.as_str())
             .hint("correct [etcd] in the inventory"));
         }
         if !members.without(member.id).has_quorum() {

@@ -118,7 +118,7 @@ fn probe_results_that_a_reset_invalidates_are_dropped() {
 fn leading_control_plane_is_moved_to_the_front_of_the_inventory() {
     let inv = inventory(3, 1);
     let led = led_by(&inv, "cp2");
-    let names = |inv: &crate::inventory::Inventory| inv.hosts.iter().map(|h| h.name.clone()).collect::<Vec<_>>();
+    let names = |inv: &crate::inventory::Inventory| inv.hosts.iter().map(|h| h.name.to_string()).collect::<Vec<_>>();
     assert_eq!(names(&led), ["cp2", "cp0", "cp1", "w0"]);
     assert_eq!(led_by(&led, "cp0").hosts.len(), inv.hosts.len());
     assert_eq!(names(&led_by(&inv, "cp0")), names(&inv));

@@ -46,7 +46,7 @@ fn cluster(inv: &Inventory, dead: &BTreeSet<String>) -> ClusterState {
         healthy: alive(&n.name),
         name: n.name,
     };
-    let all: BTreeSet<String> = inv.hosts.iter().map(|h| h.name.clone()).filter(alive).collect();
+    let all: BTreeSet<String> = inv.hosts.iter().map(|h| h.name.to_string()).filter(alive).collect();
     ClusterState {
         api_host: "cp1".into(),
         nodes: inv.nodes().iter().map(object).collect(),
@@ -264,7 +264,7 @@ proptest! {
     ) {
         let inv = inventory(planes, workers);
         let pick = |bits: u16| -> Vec<String> {
-            inv.hosts.iter().enumerate().filter(|(n, _)| bits >> n & 1 == 1).map(|(_, h)| h.name.clone()).collect()
+            inv.hosts.iter().enumerate().filter(|(n, _)| bits >> n & 1 == 1).map(|(_, h)| h.name.to_string()).collect()
         };
         let dead: BTreeSet<String> = pick(dead).into_iter().collect();
         let names = pick(leaving);

@@ -16,7 +16,7 @@ use crate::support::world::{connect, snapshot};
 async fn needs_an_approval_and_the_lease(case: &mut Case) {
     let (operator, other) = (Operator::default(), Operator::default());
     let mut reached = case.inv.clone();
-    reached.hosts.retain(|host| !case.fake.world().machines[&host.name].dead);
+    reached.hosts.retain(|host| !case.fake.world().machines[host.name.as_str()].dead);
     let mut lease = Lease::acquire_in(other.dir.path(), "lab", "certs renew").unwrap();
     lease.enter(&case.inv, &connect(&case.fake, &reached).await.unwrap()).await.unwrap();
     case.assert_refused("is locked by `provision certs renew`", operator.run(&case.fake, &case.inv, &case.command))
