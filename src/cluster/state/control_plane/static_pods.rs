@@ -145,7 +145,9 @@ impl Synced {
 
     /// Whether this kubelet has started the container, and so has no reason to replace it.
     fn has_started(&self, container: &Container) -> bool {
-        container.started().is_some_and(|started| started > self.started && self.has_run(started, BINDS_S))
+        // The start of the kubelet is 0 when systemd does not report it.
+        self.started > 0
+            && container.started().is_some_and(|started| started > self.started && self.has_run(started, BINDS_S))
     }
 
     fn why_unstable(&self, pod: &Pod, container: &Container, stable_s: u64) -> Option<String> {
@@ -261,6 +263,7 @@ mod tests {
             (replaced.clone(), 990, true),
             (container(true, OLD), 988, true),
             (container(true, OLD), 900, false),
+            (container(false, OLD), 0, true),
             // It has run for 2 s.
             (replaced.replace("16:30", "16:38"), 988, true),
             (format!("{replaced},{}", replaced.replace("etcd", "of-the-site")), 988, true),
