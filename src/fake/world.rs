@@ -279,7 +279,9 @@ impl World {
                 m.runs("kubelet.service")
                     && m.runs("containerd.service")
                     && m.has("/etc/kubernetes/kubelet.conf")
-                    && (m.has(crate::core::node_paths::CNI_CONF) || self.releases.contains_key("kube-system/cilium"))
+                    && (m.has(crate::core::node_paths::CNI_CONF)
+                        || self.releases.contains_key("kube-system/cilium")
+                        || self.releases.contains_key("tigera-operator/calico"))
                     && !self.runtime_is_broken(node)
                     && !m
                         .kubelet

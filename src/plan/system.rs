@@ -271,7 +271,7 @@ fn installs<'a>(input: &Input<'a>, node: &Node, arch: Arch) -> Result<Vec<(&'a A
     all.push(unpacked(input.parts.get(ArtifactKind::Archive, "containerd", arch)?, "/usr/local/bin", &[]));
     // The pod network of an adopted node owns its plugins.
     if !input.inv.adopt.contains_key(&node.name) || input.facts.membership(input.inv, node) != Membership::Member {
-        all.push(unpacked(input.parts.get(ArtifactKind::Archive, "cni-plugins", arch)?, "/opt/cni/bin", &[]));
+        all.push(cni_plugins(input, arch)?);
     }
     all.extend(etcd_installs(input, node, arch)?);
     if node.role.is_control_plane() && !input.inv.charts.is_empty() {
@@ -281,6 +281,19 @@ fn installs<'a>(input: &Input<'a>, node: &Node, arch: Arch) -> Result<Vec<(&'a A
         all.push(unpacked(crictl, "/usr/local/bin", &["crictl"]));
     }
     Ok(all)
+}
+
+/// The CNI plugins, without those that a component replaces whenever its pod starts.
+fn cni_plugins<'a>(input: &Input<'a>, arch: Arch) -> Result<(&'a Artifact, Action)> {
+    const DIR: &str = "/opt/cni/bin";
+    let names = input.inv.platform.entries().flat_map(|entry| &entry.cni_plugins);
+    let replaced: Vec<String> = names.map(|name| format!("{DIR}/{name}")).collect();
+
+    let (archive, mut action) = unpacked(input.parts.get(ArtifactKind::Archive, "cni-plugins", arch)?, DIR, &[]);
+    if let Action::UnpackBlob(unpack) = &mut action {
+        unpack.members.retain(|member| !replaced.contains(&member.path));
+    }
+    Ok((archive, action))
 }
 
 /// The tools of etcd on a control plane, and etcd itself where it runs as a unit or proves backups.

@@ -39,6 +39,9 @@ pub struct CatalogEntry {
     /// Whether this pod network enforces network policies. `apply` tests that it does.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub network_policies: bool,
+    /// The standard CNI plugins that its pods write to every node. They are not installed from the bundle.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub cni_plugins: Vec<String>,
     /// The port at which it serves images on every node. containerd tries it first for content by digest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mirror_port: Option<u16>,

@@ -75,6 +75,17 @@ async fn volume_that_the_disks_of_the_storage_cannot_hold_is_refused() {
     assert_eq!(plan_ids(&fake, &inv, &bundle).await.unwrap(), [""; 0]);
 }
 
+#[tokio::test(start_paused = true)]
+async fn plugin_that_the_pod_network_replaces_is_no_drift() {
+    let (fake, inv, bundle) = installed(INVENTORY, "cni = \"calico\"").await;
+
+    for (plugin, is_drift) in [("/opt/cni/bin/portmap", false), ("/opt/cni/bin/bridge", true)] {
+        fake.world().machines.get_mut("w1").unwrap().write(plugin, b"another build", 0o755, 1);
+        let ids = plan_ids(&fake, &inv, &bundle).await.unwrap();
+        assert_eq!(ids.iter().any(|id| id.ends_with("cni-plugins")), is_drift, "{plugin}: {ids:?}");
+    }
+}
+
 #[test]
 fn volumes_have_a_copy_on_each_of_up_to_three_workers_and_are_never_rolled_back() {
     for (inv, copies) in [(with(INVENTORY, LONGHORN).0, 2), (parse(&production_sample()).unwrap().inventory, 3)] {
