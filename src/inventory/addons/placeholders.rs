@@ -13,7 +13,7 @@ use crate::inventory::security::KubeletCertificates;
 pub(super) const MOST_REPLICAS: usize = 3;
 
 /// The placeholders that every component can use: see [`site`].
-pub(in crate::inventory) const FACTS: [&str; 25] = [
+pub(in crate::inventory) const FACTS: [&str; 26] = [
     "cluster",
     "domain",
     "dual-stack",
@@ -28,6 +28,7 @@ pub(in crate::inventory) const FACTS: [&str; 25] = [
     "no-kube-proxy",
     "port-plugin",
     "snapshots",
+    "local-volume-type",
     "no-mesh",
     "replicas",
     "votes",
@@ -69,6 +70,8 @@ pub(in crate::inventory) fn site(inv: &Inventory, default: bool, nodes: usize) -
         ("no-kube-proxy", json!(inv.kubeadm.skips_kube_proxy())),
         ("port-plugin", json!((!inv.kubeadm.skips_kube_proxy()).then_some("portmap"))),
         ("snapshots", json!(inv.platform.snapshots.is_some())),
+        // Velero skips a volume of the other type, `hostPath`, and still reports the backup as completed.
+        ("local-volume-type", json!(inv.platform.backup.as_ref().map(|_| "local"))),
         ("no-mesh", json!(inv.platform.mesh.is_none())),
         // Replicas of a component that tolerates the loss of a node, and of one that votes.
         ("replicas", json!(nodes.clamp(1, 2))),
