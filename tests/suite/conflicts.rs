@@ -88,3 +88,36 @@ fn own_address_detection_of_calico_replaces_the_default() {
     assert!(values.contains("bond0") && values.contains("VXLAN"), "{values}");
     assert!(!values.contains("NodeInternalIP"), "{values}");
 }
+
+const VELERO: &str = "platform.backup = { name = 'velero', url = 'https://s3.test' }";
+
+#[test]
+fn policy_that_prevents_a_restore_is_a_warning_until_its_hint_is_followed() {
+    for (settings, is_prevented) in [
+        ("baseline = 'Enforce'", false),
+        ("allowed_images = 'r.test/*'", true),
+        ("allowed_images = 'docker.io/velero/velero-plugin-for-aws:*'", true),
+        ("allowed_images = 'r.test/* | docker.io/velero/velero:*'", false),
+        ("allowed_images = 'docker.io/velero/velero:v1.18.1'", false),
+        ("allowed_images = 'docker.io/*'", false),
+        ("signer = 'KEY'", true),
+        ("signer = 'KEY', signed_images = ['r.test/*', 'docker.io/*']", true),
+        ("signer = 'KEY', signed_images = ['r.test/*']", false),
+    ] {
+        let policy = format!("platform.policy = {{ name = 'kyverno', {settings} }}");
+        let warnings = format!("{:?}", loaded(&format!("{policy}\n{VELERO}")).warnings);
+
+        assert_eq!(warnings.contains("cannot restore volumes"), is_prevented, "{settings}: {warnings}");
+        assert!(!format!("{:?}", loaded(&policy).warnings).contains("Velero"));
+    }
+}
+
+#[test]
+fn local_volumes_get_the_type_that_velero_reads_only_with_backups() {
+    for (backup, has_type) in [(VELERO, true), ("", false)] {
+        let charts = loaded(&format!("platform.storage = 'local-path'\n{backup}")).inventory.charts;
+        let storage = charts.iter().find(|chart| chart.name == "local-path").unwrap();
+
+        assert_eq!(storage.values_texts().concat().contains("defaultVolumeType"), has_type);
+    }
+}

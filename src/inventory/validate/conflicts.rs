@@ -1,6 +1,6 @@
 //! Warns of settings that are valid alone, and known not to work together.
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::core::version::Release;
 use crate::inventory::Chart;
@@ -8,6 +8,10 @@ use crate::inventory::addons::platform_charts::platform_charts;
 use crate::inventory::file::tree::{Finding, at};
 use crate::inventory::model::Inventory;
 use crate::inventory::security::Profile;
+use crate::inventory::ssh_config::matches;
+
+/// The default of Velero's chart.
+const VELERO_REPOSITORY: &str = "docker.io/velero/velero";
 
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
     oidc_arguments(inventory, found);
@@ -17,6 +21,7 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
             // Files of values are not read yet, and may have the remedy.
             "calico" if chart.values_files.is_empty() => calico(inventory, &chart, found),
             "kyverno" => kyverno(&chart, found),
+            "velero" => restore_under_policies(inventory, &chart, found),
             _ => {}
         }
     }
@@ -80,4 +85,39 @@ fn kyverno(chart: &Chart, found: &mut Vec<Finding>) {
             "use a chart before 3.10.0, or install Kyverno with [[charts]] and your own policies",
         ));
     }
+}
+
+/// Velero adds a container with its own image to each pod whose volumes it restores. Backups succeed without that.
+fn restore_under_policies(inventory: &Inventory, velero: &Chart, found: &mut Vec<Finding>) {
+    let Some(kyverno) = inventory.platform.components().find(|placed| placed.component.name() == "kyverno") else {
+        return;
+    };
+    let settings = json!(kyverno.component);
+    let values = json!(velero.values);
+    let repository = values["image"]["repository"].as_str().unwrap_or(VELERO_REPOSITORY);
+
+    if settings["allowed_images"].as_str().is_some_and(|patterns| !covers(patterns.split('|'), repository)) {
+        found.push(Finding::warning(
+            at(["platform", "policy"]),
+            format!("Velero cannot restore volumes: `allowed_images` refuses its helper, {repository}"),
+            format!("add \" | {repository}:*\" to `allowed_images`"),
+        ));
+    }
+
+    // The site can sign its own copy of the image.
+    let is_unsigned = settings["signer"].is_string() && repository == VELERO_REPOSITORY;
+    let signed = settings["signed_images"].as_array();
+    if is_unsigned && signed.is_none_or(|patterns| covers(patterns.iter().filter_map(Value::as_str), repository)) {
+        found.push(Finding::warning(
+            at(["platform", "policy"]),
+            format!("Velero cannot restore volumes: `signer` refuses its helper, {repository}"),
+            "list only the registries of the site in `signed_images`, and refuse other images with `allowed_images`",
+        ));
+    }
+}
+
+/// Whether one of Kyverno's patterns matches tags of the repository. Only the chart knows the tag that runs.
+fn covers<'a>(patterns: impl Iterator<Item = &'a str>, repository: &str) -> bool {
+    let before_tag = format!("{repository}:");
+    patterns.map(str::trim).any(|pattern| pattern.starts_with(&before_tag) || matches(pattern, &before_tag))
 }
