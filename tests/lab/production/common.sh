@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2034 # the scripts use these variables
-# What production.sh and services.sh share. `name` is the name of the script and of its lab, and `steps` has all its steps.
+# What production.sh, services.sh and delivery.sh share. `name` is the name of the script and of its lab, and `steps` has all its steps.
 : "${name:?}"
 dir=$(realpath "${1:?usage: $name.sh DIR [STEP...]}")
 shift
