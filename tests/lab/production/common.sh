@@ -59,6 +59,7 @@ serve_helm() { # Starts the download site of helm, and adds it to with.toml.
     local archive=helm-v4.2.3-linux-amd64.tar.gz port
     mkdir -p www/linux-amd64 && cp "$("$root/tests/tools/helm.sh")" www/linux-amd64/
     (cd www && tar -c linux-amd64 | gzip -1 >$archive && sha256sum $archive >$archive.sha256sum)
+    rm -f www.log
     python3 -u -m http.server --bind 127.0.0.1 --directory www 0 >www.log 2>&1 &
     servers+=($!)
     must "helm is served" grep -q ' port ' www.log
