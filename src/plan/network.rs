@@ -42,10 +42,17 @@ fn in_family(node: &Node, net: &IpNet) -> Option<IpAddr> {
     node.addresses().find(|address| address.is_ipv4() == net.addr().is_ipv4())
 }
 
+/// The gateway that the pod network declares, with the address of the node.
+fn pod_gateway(inv: &Inventory, node: &Node) -> Option<(IpAddr, IpAddr)> {
+    let gateway = IpAddr::from(inv.platform.entries().find_map(|entry| entry.pod_gateway)?);
+    Some((gateway, in_family(node, &gateway.into())?))
+}
+
 fn network(inv: &Inventory, nodes: &[Node], node: &Node, subnets: &Subnets) -> Network {
     let mut network = Network {
         forwarding: forwarding(inv),
         services: inv.network.services.iter().filter_map(|net| Some((*net, in_family(node, net)?))).collect(),
+        gateway: pod_gateway(inv, node),
         endpoint: inv.endpoint.mode.is_on_every_node().then(|| inv.api_endpoint().host),
         ..Network::default()
     };
@@ -109,7 +116,7 @@ pub(super) fn cni(input: &Input<'_>, nodes: &[Node], node: &Node, steps: &mut Ho
 }
 
 fn effects(inv: &Inventory, facts: &Facts, nodes: &[Node], node: &Node, subnets: &Subnets) -> Vec<Effect> {
-    let Network { forwarding, pods, services, masquerade, endpoint, .. } = network(inv, nodes, node, subnets);
+    let Network { forwarding, pods, services, gateway, masquerade, endpoint, .. } = network(inv, nodes, node, subnets);
     let bridge = inv.cni.plugin == CniPlugin::Bridge;
     let can_filter = |host: &HostFacts| host.bridge_nf || host.module("br_netfilter") == ModuleState::Loadable;
     let filters = bridge && facts.hosts.get(&node.name).is_some_and(can_filter);
@@ -117,6 +124,7 @@ fn effects(inv: &Inventory, facts: &Facts, nodes: &[Node], node: &Node, subnets:
     // With neither, the user installs the program that implements Services, at any time.
     let service = inv.api_service().filter(|_| !inv.kubeadm.skips_kube_proxy() || inv.platform.pod_network().is_some());
     let routes = pods.into_iter().map(|(to, via)| Effect::PodRoute(to, via));
+    let routes = routes.chain(gateway.map(|(to, _)| Effect::GatewayRoute(to)));
     let disks = ["/var/lib/containerd", "/var/lib/kubelet"].map(|dir| Effect::Writable(dir.into()));
     let all: [(NodeCheck, Vec<Effect>); 7] = [
         (NodeCheck::Routes, routes.chain(services.into_iter().map(|(to, _)| Effect::ServiceRoute(to))).collect()),

@@ -72,6 +72,8 @@ pub struct Network {
     pub pods: Vec<(IpNet, IpAddr)>,
     /// The networks of Services, each with the address of this node in its family.
     pub services: Vec<(IpNet, IpAddr)>,
+    /// The gateway of the pods that needs a route, with the address of this node.
+    pub gateway: Option<(IpAddr, IpAddr)>,
     /// The pod subnets of this node, whose packets leave the cluster with the address of the node.
     pub masquerade: Vec<IpNet>,
     /// The destinations that are part of the cluster.
@@ -93,6 +95,10 @@ impl Network {
             line(format!("endpoint {}", plain_word(name)?));
         }
         self.services.iter().for_each(|(to, from)| line(format!("route {to} from {from}")));
+        // Without a prefix length, as `ip route` prints it. Otherwise the program would delete it as a route of the past.
+        if let Some((to, from)) = self.gateway {
+            line(format!("route {to} from {from}"));
+        }
         self.pods.iter().for_each(|(to, via)| line(format!("route {to} via {via}")));
         self.masquerade.iter().for_each(|pods| line(format!("masquerade {pods}")));
         let masquerades = |to: &&IpNet| self.masquerade.iter().any(|own| own.addr().is_ipv4() == to.addr().is_ipv4());

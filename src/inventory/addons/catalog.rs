@@ -1,6 +1,7 @@
 //! The catalogue: one file of `bundles/catalog` for each component of a production cluster that `[platform]` can name.
 
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 use std::sync::LazyLock;
 
 use serde::{Deserialize, Serialize};
@@ -42,6 +43,9 @@ pub struct CatalogEntry {
     /// The standard CNI plugins that its pods write to every node. They are not installed from the bundle.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub cni_plugins: Vec<String>,
+    /// The gateway of its pods, if nodes answer for it with proxy ARP. Linux does that only with a route to it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pod_gateway: Option<Ipv4Addr>,
     /// The port at which it serves images on every node. containerd tries it first for content by digest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mirror_port: Option<u16>,

@@ -86,6 +86,16 @@ async fn plugin_that_the_pod_network_replaces_is_no_drift() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn nodes_keep_a_route_to_the_gateway_that_the_pod_network_declares() {
+    for (platform, has_route) in [("cni = \"calico\"", true), ("cni = \"cilium\"", false)] {
+        let (fake, ..) = installed(INVENTORY, platform).await;
+
+        let kept = fake.world().machines["w1"].text("/etc/provision/network.conf");
+        assert_eq!(kept.contains("\nroute 169.254.1.1 from "), has_route, "{kept}");
+    }
+}
+
 #[test]
 fn volumes_have_a_copy_on_each_of_up_to_three_workers_and_are_never_rolled_back() {
     for (inv, copies) in [(with(INVENTORY, LONGHORN).0, 2), (parse(&production_sample()).unwrap().inventory, 3)] {

@@ -19,6 +19,8 @@ pub enum Effect {
     PodRoute(IpNet, IpAddr),
     /// The kernel has a route to this network of Services.
     ServiceRoute(IpNet),
+    /// The kernel has a route to this gateway of the pods.
+    GatewayRoute(IpAddr),
     /// This kernel setting is 1.
     Sysctl(String),
     /// Packets of this pod subnet leave the cluster with the address of the node.
@@ -45,6 +47,7 @@ impl Effect {
         match self {
             Self::PodRoute(to, via) => format!("route {} {via}", to.addr()),
             Self::ServiceRoute(to) => format!("reachable {}", to.addr()),
+            Self::GatewayRoute(to) => format!("reachable {to}"),
             Self::Sysctl(key) => format!("sysctl {}", key.replace('.', "/")),
             Self::Masquerade(pods) => format!("masquerade {pods}"),
             Self::Endpoint(name) => format!("endpoint {name}"),
@@ -61,6 +64,7 @@ impl Effect {
         match self {
             Self::PodRoute(to, _) => to.to_string(),
             Self::ServiceRoute(to) => format!("no route to the Services in {to}"),
+            Self::GatewayRoute(to) => format!("no route to {to}, the gateway of the pods"),
             Self::Sysctl(key) => format!("{key} is not 1"),
             Self::Masquerade(pods) => format!("the pods in {pods} are not masqueraded"),
             Self::Endpoint(name) => format!("{name} does not resolve to 127.0.0.1"),
