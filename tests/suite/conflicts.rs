@@ -89,6 +89,22 @@ fn own_address_detection_of_calico_replaces_the_default() {
     assert!(!values.contains("NodeInternalIP"), "{values}");
 }
 
+#[test]
+fn signer_that_other_images_avoid_is_a_warning() {
+    for (settings, is_avoided) in [
+        ("baseline = 'Enforce'", false),
+        ("signed_images = ['*']", false),
+        ("signed_images = ['r.test/*']", true),
+        ("signed_images = ['r.test/*'], allowed_images = 'r.test/*'", false),
+        ("signed_images = [], allowed_images = 'r.test/*'", true),
+    ] {
+        let policy = format!("platform.policy = {{ name = 'kyverno', signer = 'KEY', {settings} }}");
+        let warnings = format!("{:?}", loaded(&policy).warnings);
+
+        assert_eq!(warnings.contains("run without a signature"), is_avoided, "{settings}: {warnings}");
+    }
+}
+
 const VELERO: &str = "platform.backup = { name = 'velero', url = 'https://s3.test' }";
 
 #[test]

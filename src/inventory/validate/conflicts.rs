@@ -16,6 +16,7 @@ const VELERO_REPOSITORY: &str = "docker.io/velero/velero";
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
     oidc_arguments(inventory, found);
     tokens_with_mirror_of_nodes(inventory, found);
+    unsigned_images(inventory, found);
     for chart in platform_charts(inventory) {
         match chart.name.as_str() {
             // Files of values are not read yet, and may have the remedy.
@@ -87,12 +88,37 @@ fn kyverno(chart: &Chart, found: &mut Vec<Finding>) {
     }
 }
 
-/// Velero adds a container with its own image to each pod whose volumes it restores. Backups succeed without that.
-fn restore_under_policies(inventory: &Inventory, velero: &Chart, found: &mut Vec<Finding>) {
-    let Some(kyverno) = inventory.platform.components().find(|placed| placed.component.name() == "kyverno") else {
+/// The table of Kyverno in `[platform]`, or null without that component.
+fn kyverno_settings(inventory: &Inventory) -> Value {
+    let kyverno = inventory.platform.components().find(|placed| placed.component.name() == "kyverno");
+    json!(kyverno.map(|placed| placed.component))
+}
+
+/// Kyverno admits an image that no pattern of `signed_images` matches.
+fn unsigned_images(inventory: &Inventory, found: &mut Vec<Finding>) {
+    let settings = kyverno_settings(inventory);
+    let Some(signed) = settings["signed_images"].as_array().filter(|_| settings["signer"].is_string()) else {
         return;
     };
-    let settings = json!(kyverno.component);
+
+    if signed.is_empty() {
+        found.push(Finding::warning(
+            at(["platform", "policy"]),
+            "`signed_images` is empty, so all images run without a signature",
+            "list the registries of the site, or remove the setting",
+        ));
+    } else if !signed.contains(&json!("*")) && settings["allowed_images"].is_null() {
+        found.push(Finding::warning(
+            at(["platform", "policy"]),
+            "images that `signed_images` does not match run without a signature",
+            "refuse them with `allowed_images`",
+        ));
+    }
+}
+
+/// Velero adds a container with its own image to each pod whose volumes it restores. Backups succeed without that.
+fn restore_under_policies(inventory: &Inventory, velero: &Chart, found: &mut Vec<Finding>) {
+    let settings = kyverno_settings(inventory);
     let values = json!(velero.values);
     let repository = values["image"]["repository"].as_str().unwrap_or(VELERO_REPOSITORY);
 
