@@ -1,12 +1,15 @@
 # shellcheck shell=bash disable=SC2154 # delivery.sh sets these variables
 # A part of delivery.sh: Velero.
 
-velero() { k -n velero exec deployment/velero -c velero -- /velero "$@"; }
-in_ledger() { k -n ledger exec -i ledger -c main -- sh -c "$1"; }
+# The selector of the Deployment also matches the pods of the agent.
+velero() { k -n velero exec service/velero -c velero -- /velero "$@"; }
+in_ledger() { k -n ledger exec ledger -c main -- sh -c "$1"; }
 
 # The exit code of velero does not show a failed backup or restore.
 completes() { # backup|restore OPTION...
     local id=ledger-$EPOCHSECONDS
+    # The store runs only while this script does, and Velero checks it once a minute.
+    k -n velero wait backupstoragelocation/default --for 'jsonpath={.status.phase}=Available' --timeout 3m
     velero "$1" create "$id" --wait "${@:2}"
     [ "$(k -n velero get "$1" "$id" -o 'jsonpath={.status.phase}')" = Completed ] || fail "$(velero "$1" describe "$id")"
     echo "$id" >"$1.id"
@@ -25,8 +28,7 @@ create_ledger() {
     }' | k -n ledger create -f -
     k -n ledger wait pod/ledger --for condition=Ready --timeout 5m
 
-    head -c 4M /dev/urandom >entries
-    in_ledger 'cat >/data/entries' <entries
+    in_ledger 'head -c 4000000 /dev/urandom >/data/entries && sha256sum /data/entries' >entries.sha256
 }
 
 delete_ledger() {
@@ -37,7 +39,7 @@ delete_ledger() {
 ledger_returns() {
     completes restore --from-backup "$(cat backup.id)"
     k -n ledger wait pod/ledger --for condition=Ready --timeout 5m
-    says "$(sha256sum <entries)" in_ledger 'sha256sum </data/entries' || fail "the volume has other data"
+    in_ledger 'sha256sum /data/entries' | cmp - entries.sha256 || fail "the volume has other data"
     say "the deleted namespace has returned with the data of its volume"
 
     completes backup --include-namespaces ledger

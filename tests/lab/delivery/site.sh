@@ -38,7 +38,7 @@ END
 
 serve_git() {
     git init -q --bare -b main git/shop.git 2>/dev/null
-    "$(git --exec-path)/git-daemon" --listen="$site" --reuseaddr --base-path="$work/git" --export-all --enable=receive-pack >git.log 2>&1 &
+    "$(git --exec-path)/git-daemon" --listen="$site" --reuseaddr --base-path="$work/git" --export-all >git.log 2>&1 &
     servers+=($!)
     must "the git server answers" git ls-remote "git://$site/shop.git"
 }
@@ -52,7 +52,7 @@ serve_store() {
         -s3 -s3.ip.bind "$site" -s3.config s3.json -s3.cert.file server.crt -s3.key.file server.key >s3.log 2>&1 &
     servers+=($!)
     must "the store refuses a stranger" says AccessDenied curl -sS --noproxy '*' --cacert ca.crt "https://$site:8333/velero"
-    "$weed" shell -master 127.0.0.1:9333 <<<'s3.bucket.create -name velero' >>s3.log 2>&1
+    timeout 60 "$weed" shell -master 127.0.0.1:9333 <<<'s3.bucket.create -name velero' >>s3.log 2>&1
 }
 
 # Sets `site` to the address of this machine, and `registry`.
@@ -80,5 +80,5 @@ publish() {
     sign site.key signed
     sign other.key foreign
 
-    "$provision" bundle push-git shop "git://$site/shop.git" -b bundle -i inventory.toml
+    "$provision" bundle push-git shop "file://$work/git/shop.git" -b bundle -i inventory.toml
 }

@@ -17,7 +17,7 @@ else
 fi
 servers=()
 end() {
-    [ ${#servers[@]} = 0 ] || kill "${servers[@]}"
+    [ ${#servers[@]} = 0 ] || { kill "${servers[@]}"; wait "${servers[@]}"; } || true
     [ -z "${is_temporary:-}" ] || { "$provision" lab down --name "$name" >/dev/null 2>&1; rm -rf "$work"; }
 }
 trap end EXIT
