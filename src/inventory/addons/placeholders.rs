@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
+use super::catalog::CatalogEntry;
 use super::objects_chart::KUBE_SYSTEM;
 use crate::core::kubernetes::VERIFY_NAMESPACE;
 use crate::inventory::model::Inventory;
@@ -13,7 +14,7 @@ use crate::inventory::security::KubeletCertificates;
 pub(super) const MOST_REPLICAS: usize = 3;
 
 /// The placeholders that every component can use: see [`site`].
-pub(in crate::inventory) const FACTS: [&str; 26] = [
+pub(in crate::inventory) const FACTS: [&str; 27] = [
     "cluster",
     "domain",
     "dual-stack",
@@ -37,6 +38,7 @@ pub(in crate::inventory) const FACTS: [&str; 26] = [
     "service-type",
     "platform-namespaces",
     "platform-pattern",
+    "network-namespaces",
     "monitored",
     "default",
     "default-text",
@@ -48,13 +50,8 @@ pub(in crate::inventory) fn site(inv: &Inventory, default: bool, nodes: usize) -
     // The operator of Calico stores its default, `firstFound`, and refuses a second method beside it.
     let node_address = json!({ "kubernetes": "NodeInternalIP", "firstFound": false });
     let service = if inv.platform.load_balancer.is_some() { "LoadBalancer" } else { "NodePort" };
-    let namespaces: BTreeSet<&str> = inv
-        .platform
-        .entries()
-        .flat_map(|e| e.other_namespaces.iter().chain([&e.namespace]))
-        .map(String::as_str)
-        .chain([KUBE_SYSTEM, VERIFY_NAMESPACE])
-        .collect();
+    let mut namespaces = namespaces_of(inv.platform.entries());
+    namespaces.insert(VERIFY_NAMESPACE);
     BTreeMap::from([
         ("cluster", json!(inv.cluster.name)),
         ("domain", json!(inv.network.domain)),
@@ -81,11 +78,18 @@ pub(in crate::inventory) fn site(inv: &Inventory, default: bool, nodes: usize) -
         ("service-type", json!(service)),
         ("platform-namespaces", json!(namespaces)),
         ("platform-pattern", json!(Vec::from_iter(namespaces).join("|"))),
+        ("network-namespaces", json!(namespaces_of(inv.platform.pod_network()))),
         ("monitored", json!(inv.platform.monitoring.is_some())),
         ("default", json!(default)),
         // The values of annotations are texts.
         ("default-text", json!(default.to_string())),
     ])
+}
+
+/// The namespaces of these components, and kube-system.
+fn namespaces_of<'a>(entries: impl IntoIterator<Item = &'a CatalogEntry>) -> BTreeSet<&'a str> {
+    let own = entries.into_iter().flat_map(|entry| entry.other_namespaces.iter().chain([&entry.namespace]));
+    own.map(String::as_str).chain([KUBE_SYSTEM]).collect()
 }
 
 /// Replaces `@NAME@` in the texts of a value by the known values. A text that consists only of `@NAME@` becomes the

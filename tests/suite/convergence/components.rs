@@ -431,6 +431,20 @@ fn policies_of_kyverno_leave_out_the_pods_of_the_platform() {
 }
 
 #[test]
+fn webhooks_of_kyverno_leave_out_only_the_pod_network() {
+    for (network, namespaces) in [
+        ("cni = \"calico\"", vec!["calico-system", "kube-system", "tigera-operator"]),
+        ("cni = \"flannel\"", vec!["kube-flannel", "kube-system"]),
+        ("storage = \"local-path\"", vec!["kube-system"]),
+    ] {
+        let values = values(INVENTORY, &format!("{network}\npolicy = \"kyverno\""), "kyverno");
+
+        let selector = &values["config"]["webhooks"]["namespaceSelector"]["matchExpressions"][0];
+        assert_eq!(selector["values"], serde_json::json!(namespaces));
+    }
+}
+
+#[test]
 fn metrics_server_verifies_the_certificates_that_the_cluster_signs() {
     let mut inv = production_sample();
     for (line, insecure) in [("[security]\n", true), ("[security]\nkubelet_certificates = \"cluster\"\n", false)] {
