@@ -68,7 +68,7 @@ reboot() {
 remove() {
     local left
     "$provision" node remove w2 --confirm w2
-    left=$(on w2 'ip -o link && iptables-save && find /etc/cni /opt/cni /run /var/lib -maxdepth 2 2>&1 | cat')
+    left=$(on w2 'ip -o link && iptables-save && nft list tables && find /etc/cni /opt/cni /run /var/lib -maxdepth 2 2>&1 | cat')
     ! grep cali <<<"$left" || fail "w2 has parts of Calico"
     must "the application answers" page
 }

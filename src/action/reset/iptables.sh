@@ -36,26 +36,30 @@ remove_chains() (
     exit 1
 )
 # NodeLocal DNS adds its rules to the built-in chains, and removes them only when it ends in order.
-# dns_cache_rules: prints each of them as "PROGRAM TABLE CHAIN ARGUMENT...".
-dns_cache_rules() (
+dns_cache_comment='NodeLocal DNS Cache: '
+# commented_rules PREFIX: prints each rule with a comment that starts so, as "PROGRAM TABLE CHAIN ARGUMENT...".
+commented_rules() (
     for v in iptables iptables-legacy ip6tables ip6tables-legacy; do
-        "$v-save" 2>/dev/null | LC_ALL=C awk -v program=$v '/^\*/ { table = substr($0, 2) }
-            $1 == "-A" && /--comment "NodeLocal DNS Cache: / { print program, table, substr($0, 4) }'
+        "$v-save" 2>/dev/null | LC_ALL=C awk -v program=$v -v prefix="$1" '/^\*/ { table = substr($0, 2) }
+            $1 == "-A" && index($0, "--comment \"" prefix) { print program, table, substr($0, 4) }'
     done
 )
-remove_dns_cache_rules() (
-    dns_cache_rules | while read -r v table rule; do
+remove_commented_rules() ( # PREFIX
+    commented_rules "$1" | while read -r v table rule; do
         printf '*%s\n-D %s\nCOMMIT\n' "$table" "$rule" | "$v-restore" -w -n 2>/dev/null
     done
-    [ -z "$(dns_cache_rules)" ] || { echo 'failed to remove the rules of NodeLocal DNS: reboot the host' >&2; exit 1; }
+    [ -z "$(commented_rules "$1")" ] || { echo "failed to remove the rules with the comment \"$1\": reboot the host" >&2; exit 1; }
 )
-# proxy_tables: prints the tables of a kube-proxy in the mode nftables, as "table FAMILY NAME".
+# nft_tables_named NAME: prints the tables of nftables with this name, as "table FAMILY NAME".
 # A host without nft, or a kernel without nf_tables, has none.
-proxy_tables() (
+nft_tables_named() (
     command -v nft >/dev/null 2>&1 || exit 0
     tables=$(LC_ALL=C nft list tables 2>&1) || case $tables in
     *'not supported'* | *'Invalid argument'*) ;;
     *) echo 'failed to list the tables of nftables: see nft list tables' >&2; exit 1 ;;
     esac
-    printf '%s\n' "$tables" | sed -n '/^table ip6\{0,1\} kube-proxy$/p'
+    printf '%s\n' "$tables" | sed -n "/^table [a-z6]* $1\$/p"
+)
+remove_nft_tables() ( # NAME
+    nft_tables_named "$1" | while read -r _ family name; do nft delete table "$family" "$name" || exit 1; done
 )

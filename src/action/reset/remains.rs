@@ -23,10 +23,11 @@ pub(super) fn probe(reset: &ResetHost) -> Probe {
 }
 
 /// The arguments of `leftovers.sh`.
-pub(super) fn leftover_arguments(leftovers: &Leftovers) -> [String; 6] {
-    let Leftovers { links, chains, route_tables, route_protocols, mounts, paths } = leftovers;
+pub(super) fn leftover_arguments(leftovers: &Leftovers) -> [String; 8] {
+    let Leftovers { links, chains, rule_comments, nft_tables, route_tables, route_protocols, mounts, paths } =
+        leftovers;
     let tables: Vec<String> = route_tables.iter().map(u32::to_string).collect();
-    [links, chains, &tables, route_protocols, mounts, paths].map(|names| names.join(" "))
+    [links, chains, &tables, route_protocols, mounts, paths, rule_comments, nft_tables].map(|names| names.join(" "))
 }
 
 /// Reads the answer to [`probe`]. `None` when it is incomplete or has an unknown line.

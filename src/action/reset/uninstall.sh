@@ -14,8 +14,8 @@ case " $3 " in *' /var/lib/containerd '*) shared= ;; *) shared=yes ;; esac
 # Another runtime may create chains with these prefixes at any time.
 remove_chains "$own_chains" || [ -n "$shared" ] || exit 1
 remove_routes '' $own_protocol || exit 1
-remove_dns_cache_rules || exit 1
-proxy_tables | while read -r _ family name; do nft delete table "$family" "$name" || exit 1; done || exit 1
+remove_commented_rules "$dns_cache_comment" || exit 1
+remove_nft_tables kube-proxy || exit 1
 # containerd's shims outlive it by design.
 [ -n "$shared" ] || for p in $(ps -eo pid=,comm= | grep ' containerd-shim' | sed 's/^ *//' | cut -d' ' -f1); do kill -9 "$p" 2>/dev/null; done
 sleep 0.3

@@ -107,7 +107,10 @@ fn declared(entry: &CatalogEntry) -> [(&'static str, String); 7] {
         ("`verify` checks that", entry.checks.iter().map(ComponentCheck::what).collect::<Vec<_>>().join("; ")),
         ("PodDisruptionBudgets it manages", list(&entry.budgets)),
         ("Rollback", if entry.never_roll_back { "none: a failed change stays in place" } else { "" }.into()),
-        ("`reset` removes", list(&[&leaves.links[..], &leaves.chains, &leaves.mounts, &leaves.paths].concat())),
+        (
+            "`reset` removes",
+            list(&[&leaves.links[..], &leaves.chains, &leaves.nft_tables, &leaves.mounts, &leaves.paths].concat()),
+        ),
     ]
 }
 

@@ -57,6 +57,12 @@ pub struct Leftovers {
     pub links: Vec<String>,
     /// Prefixes of the names of its chains in iptables.
     pub chains: Vec<String>,
+    /// How the comments of its rules in other chains begin, up to a colon.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub rule_comments: Vec<String>,
+    /// The names of its tables in nftables, in any family.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub nft_tables: Vec<String>,
     /// The numbers of its routing tables. Their routes and the rules that select them are removed.
     pub route_tables: Vec<u32>,
     /// The protocols of its routes in the main table, like "bird" or "80".

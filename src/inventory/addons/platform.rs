@@ -110,6 +110,8 @@ impl Platform {
         for own in self.entries().map(|entry| entry.leaves.clone()) {
             all.links.extend(own.links);
             all.chains.extend(own.chains);
+            all.rule_comments.extend(own.rule_comments);
+            all.nft_tables.extend(own.nft_tables);
             all.route_tables.extend(own.route_tables);
             all.route_protocols.extend(own.route_protocols);
             all.mounts.extend(own.mounts);

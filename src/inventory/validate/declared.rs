@@ -15,6 +15,8 @@ const NUMBERED_HOST_LINKS: [&str; 4] = ["br", "em", "ib", "p"];
 /// The built-in chains of iptables, and how the chains of the host's own programs begin.
 const HOST_CHAINS: [&str; 9] =
     ["INPUT", "OUTPUT", "FORWARD", "PREROUTING", "POSTROUTING", "DOCKER", "LIBVIRT_", "f2b-", "ufw"];
+/// The tables of iptables and of the host's firewalls in nftables.
+const HOST_NFT_TABLES: [&str; 7] = ["filter", "mangle", "nat", "raw", "security", "firewalld", "provision"];
 /// Directories that a component may have files in, and that are not its own.
 const SHARED: &[&str] = &[
     "/etc/cni/net.d",
@@ -70,6 +72,14 @@ const FOREIGN: &[&str] = &[
 fn is_word(text: &str, more: &str) -> bool {
     text.starts_with(|c: char| c.is_ascii_alphanumeric())
         && text.chars().all(|c| c.is_ascii_alphanumeric() || more.contains(c))
+}
+
+fn is_own_nft_table(name: &str) -> bool {
+    is_word(name, "-_") && !HOST_NFT_TABLES.contains(&name)
+}
+
+fn is_rule_comment(prefix: &str) -> bool {
+    prefix.strip_suffix(':').is_some_and(|word| is_word(word, "-_"))
 }
 
 /// A shorter prefix would match what belongs to others.
@@ -134,6 +144,8 @@ pub(super) fn check(entry: &CatalogEntry, found: &mut Vec<Finding>) {
     each(["leaves", "route_tables"], &tables, &|table| !["0", "253", "254", "255"].contains(&table), own);
     let is_protocol = |name: &str| is_word(name, "-") && !name.starts_with('0') && !HOST_PROTOCOLS.contains(&name);
     each(["leaves", "route_protocols"], &leaves.route_protocols, &is_protocol, own);
+    each(["leaves", "nft_tables"], &leaves.nft_tables, &is_own_nft_table, own);
+    each(["leaves", "rule_comments"], &leaves.rule_comments, &is_rule_comment, "use a word and a colon");
     let deep =
         "use an absolute path of the component's own, of at least three parts or two below /run, without white space";
     each(["leaves", "mounts"], &leaves.mounts, &|path| is_own_path(path) && !path.ends_with('*'), deep);

@@ -306,6 +306,9 @@ fn declaration_that_could_remove_what_belongs_to_others_is_refused() {
         "links = [\"em1\"]",
         "chains = [\"INPUT\"]",
         "chains = [\"FOR\"]",
+        "rule_comments = [\"\"]",
+        "nft_tables = [\"filter\"]",
+        "nft_tables = [\".*\"]",
         "route_tables = [254]",
         "route_protocols = [\"kernel\"]",
     ];

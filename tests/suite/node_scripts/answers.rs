@@ -157,7 +157,7 @@ fn failed_listing_of_addresses_or_tables_is_not_taken_for_an_empty_one() {
 
     for works in [true, false] {
         assert_eq!(succeeds(format!("ip() {{ {works}; }}; set -- 192.0.2.1\n{release}")), works);
-        assert_eq!(succeeds(format!("nft() {{ {works}; }}\n{tables}\nproxy_tables")), works);
+        assert_eq!(succeeds(format!("nft() {{ {works}; }}\n{tables}\nnft_tables_named kube-proxy")), works);
     }
 }
 

@@ -302,3 +302,19 @@ fn rules_of_the_dns_cache_and_the_tables_of_kube_proxy_are_removed() {
         is "$(nft list tables | grep -e site -e kube)" 'table ip site'"#,
     );
 }
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
+fn rules_of_a_component_in_other_chains_and_its_tables_are_removed() {
+    on_node(
+        r#"iptables-legacy -A FORWARD -m comment --comment own:S93h -m comment --comment 'It was accepted.' -j ACCEPT
+        iptables-legacy -A FORWARD -m comment --comment not-own:1 -j DROP
+        nft add table arp own; nft add table ip6 own; nft add table ip own-site
+        left() { run remains '' '' '' '' '' '' '' '' '' own: own; }
+        is "$(left | grep -c '^leftover')" 3
+        run remove-leftovers '' '' '' '' '' '' own: own
+        is "$(left)" end
+        is "$(iptables-legacy-save | grep '^-A')" '-A FORWARD -m comment --comment "not-own:1" -j DROP'
+        is "$(nft list tables | grep own)" 'table ip own-site'"#,
+    );
+}
