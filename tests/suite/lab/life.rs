@@ -54,6 +54,8 @@ fn inspected(lab: &Lab, _: &Keys) {
         &|| drop(lab.json("audit", &["-i", &lab.inventory()], &[0, 2])),
         &|| etcd::certificates_are_checked(lab),
     ]);
+    // On this host it is a disk of its own.
+    lab.must("cp1", "stat -c %a /var/lib/etcd | grep -x 700");
     etcd::secrets_are_encrypted(lab);
     addons::are_missed_and_repaired(lab);
 }

@@ -318,3 +318,15 @@ fn rules_of_a_component_in_other_chains_and_its_tables_are_removed() {
         is "$(nft list tables | grep own)" 'table ip own-site'"#,
     );
 }
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
+fn disk_of_etcd_gets_its_mode_unless_it_has_files_of_the_site() {
+    on_node(
+        r#"disk /var/lib/etcd; mkdir -p /var/lib/etcd/member /etc/kubernetes/manifests
+        mode_after() { chmod 755 /var/lib/etcd; run kubeadm "$1" >/dev/null </dev/null; stat -c %a /var/lib/etcd; }
+        rm -f /etc/kubernetes/manifests/etcd.yaml; is "$(mode_after join)" 755
+        touch /etc/kubernetes/manifests/etcd.yaml; is "$(mode_after init) $(mode_after join)" '700 700'
+        touch /var/lib/etcd/notes; is "$(mode_after join)" 755"#,
+    );
+}
