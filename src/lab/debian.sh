@@ -3,8 +3,9 @@
 # from binary packages, laid out as the upstream sites lay them out, and images as one OCI layout.
 # Usage: debian.sh CACHE RECIPE VERSION [DIST]   (CACHE is ours alone; RECIPE names this script's own version; VERSION is
 # the stamp, like 1.20.2; DIST is a directory with the seven Kubernetes binaries, and perhaps etcd, etcdctl, etcdutl,
-# containerd, ctr, containerd-shim-runc-v2, coredns, crictl and pause, that are taken in place of Debian's or beside them. The
-# directories of several versions, like v1.34.3, may share one coredns in the directory above them)
+# containerd, ctr, containerd-shim-runc-v2, runc, coredns, crictl, pause and the directory cni, that are taken in place of
+# Debian's or beside them. The directories of several versions, like v1.34.3, may share one coredns in the directory
+# above them)
 # Each part is renamed when it is complete, so an interrupted run can continue.
 set -eu
 cache=$1 recipe=$2 version=$3 dist=${4:-}
@@ -13,7 +14,7 @@ base=$cache/debian-$recipe lock=$cache/.lock
 shared=
 case ${dist##*/} in v[0-9]*) [ -e "$dist/coredns" ] || [ ! -f "${dist%/*}/coredns" ] || shared=${dist%/*}/coredns ;; esac
 # What is in DIST names its cache: other binaries at the same path are other parts.
-[ -z "$dist" ] || cache=$cache/dist-$(stat -Lc '%n %s %Y' "$dist"/* ${shared:+"$shared"} | sha256sum | cut -c1-12)
+[ -z "$dist" ] || cache=$cache/dist-$(find -L "$dist" ${shared:+"$shared"} -maxdepth 2 -type f -printf '%p %s %Ts\n' | LC_ALL=C sort | sha256sum | cut -c1-12)
 mkdir -p "$cache"
 export LC_ALL=C DEBIAN_FRONTEND=noninteractive
 suite=bookworm
@@ -85,17 +86,28 @@ if [ ! -e "$parts/.ready" ]; then
     for b in etcd etcdctl etcdutl containerd ctr containerd-shim-runc-v2 coredns crictl pause; do
         if [ -n "$dist" ] && [ -e "$dist/$b" ]; then install -m 755 "$dist/$b" "$parts/usr/bin/$b"; fi
     done
+    if [ -n "$dist" ] && [ -e "$dist/runc" ]; then install -m 755 "$dist/runc" "$parts/usr/sbin/runc"; fi
+    if [ -n "$dist" ] && [ -d "$dist/cni" ]; then
+        rm -f "$parts"/usr/lib/cni/*
+        install -m 755 "$dist"/cni/* "$parts/usr/lib/cni/"
+    fi
     [ -z "$shared" ] || install -m 755 "$shared" "$parts/usr/bin/coredns"
     touch "$parts/.ready"
 fi
 upstream_version() { chroot "$parts" dpkg-query -W -f '${Version}' "$1" | sed 's/^[0-9]*://; s/[~+-].*//'; }
-runc_v=$(upstream_version runc) cni_v=$(upstream_version containernetworking-plugins)
-# These may be DIST's: the programs themselves know.
+cni_v=$(upstream_version containernetworking-plugins)
+# These may be DIST's: the programs themselves know. Debian's CNI plugins do not.
+if [ -n "$dist" ] && [ -d "$dist/cni" ]; then
+    cni_v=$(chroot "$parts" /usr/lib/cni/bridge 2>&1 </dev/null | sed -n 's/^CNI bridge plugin v\([0-9]\)/\1/p')
+fi
+runc_v=$(chroot "$parts" /usr/sbin/runc --version | sed -n 's/^runc version \([0-9.]*\).*/\1/p')
 containerd_v=$(chroot "$parts" containerd --version | sed 's/^[^ ]* [^ ]* v\{0,1\}//; s/[~+ -].*//')
 etcd_v=$(chroot "$parts" etcd --version | sed -n 's/^etcd Version: //p')
 crictl_v=
 [ ! -e "$parts/usr/bin/crictl" ] || crictl_v=$(chroot "$parts" crictl --version | sed 's/^[^ ]* [^ ]* v\{0,1\}//; s/[+ ].*//')
 lacks() { echo "lab: $dist has no $1: $2" >&2; exit 1; }
+[ -n "$runc_v" ] || lacks "runc that reports its version" "take runc.amd64 of a release"
+[ -n "$cni_v" ] || lacks "cni/bridge that reports its version" "unpack a release of the CNI plugins into cni"
 [ -e "$parts/usr/bin/etcdctl" ] || lacks etcdctl "etcd and etcdctl of one release belong together"
 etcd_minor=${etcd_v#3.} && etcd_minor=${etcd_minor%%.*}
 [ "$etcd_minor" -lt 6 ] || [ -e "$parts/usr/bin/etcdutl" ] ||

@@ -117,7 +117,8 @@ impl Lab {
         let (planes, workers) = (control_planes.to_string(), workers.to_string());
         let args = ["lab", "up", "--name", name, "--control-planes", &planes, "--workers", &workers, "--no-apply"];
         let source = if more.contains(&"--also") { Vec::new() } else { super::release::source_args() };
-        let status = lab.command(&args).args(more).args(source).status().unwrap();
+        let images = if more.contains(&"--images") { Vec::new() } else { super::release::image_args() };
+        let status = lab.command(&args).args(more).args(source).args(images).status().unwrap();
         assert!(status.success(), "lab up failed");
         lab
     }

@@ -36,6 +36,11 @@ pub fn source_args() -> Vec<String> {
     source.flat_map(|source| ["--source".into(), source]).collect()
 }
 
+/// The arguments of `lab up` for `PROVISION_LAB_IMAGES`, an OCI layout. Its images replace the lab's own of the same name.
+pub fn image_args() -> Vec<String> {
+    std::env::var("PROVISION_LAB_IMAGES").map_or(Vec::new(), |layout| vec!["--images".into(), layout])
+}
+
 /// The versions whose subdirectory of `dir` contains kubeadm, the oldest first.
 fn versions(dir: &Path) -> Vec<KubeVersion> {
     let names = std::fs::read_dir(dir).unwrap().map(|e| e.unwrap());
