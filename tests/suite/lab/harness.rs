@@ -355,8 +355,10 @@ impl Lab {
 
     /// Runs a shell line on a node without the use of `provision`. Returns whether it succeeded, and its output.
     pub fn exec(&self, node: &str, line: &str) -> (bool, String) {
+        // ctr would add a warning about cgroup v1, with the time, to what the tests compare. provision still gets it.
+        let quiet = "--env=CONTAINERD_SUPPRESS_DEPRECATION_WARNINGS=true";
         // kubectl starts sooner when it collects less garbage.
-        let out = podman(&["exec", "--env=GOGC=400", &self.container(node), "sh", "-c", line]);
+        let out = podman(&["exec", "--env=GOGC=400", quiet, &self.container(node), "sh", "-c", line]);
         (out.status.success(), stdout(&out) + &stderr(&out))
     }
 
