@@ -16,6 +16,8 @@ export PROVISION_LAB_DIR=$work PROVISION_STATE=$work/state
 trap '"$provision" lab down --name conformance; rm -rf "$work"' EXIT
 grep -o '"org.opencontainers.image.ref.name": *"[^"]*' "$dir/images/index.json" | cut -d'"' -f4 >"$work/images.txt"
 printf '[images]\nfiles = ["%s"]\n' "$work/images.txt" >"$work/with.toml"
+# A test of image volumes always pulls its image.
+printf '[registry]\nmode = "builtin"\nhosts = ["w1"]\n' >>"$work/with.toml"
 "$provision" lab up --name conformance --source "dir:$source" --control-planes 1 --workers 2 --with "$work/with.toml" --images "$dir/images"
 lab=$work/conformance
 run() { # NAME FILTER [OPTION...]
