@@ -84,14 +84,15 @@ pub(super) fn cni(input: &Input<'_>, nodes: &[Node], node: &Node, steps: &mut Ho
     if inv.cni.plugin == CniPlugin::Bridge {
         let own = input.pod_cidrs.get(&node.name).map(Vec::as_slice).unwrap_or_default();
         let mode = if inv.security.profile == Profile::Hardened { 0o600 } else { 0o644 };
-        let link = input.facts.hosts.get(&node.name).and_then(|host| host.site.link_of(node.address));
-        write(
-            "conflist",
-            CNI_CONF,
-            template::cni_conflist(inv, own, link.map(|(_, mtu)| mtu))?,
-            mode,
-            "pod subnet of this node",
-        );
+        let host = input.facts.hosts.get(&node.name);
+        let link = host.and_then(|host| host.site.link_of(node.address));
+        let conflist = template::cni_conflist(inv, own, link.map(|(_, mtu)| mtu))?;
+
+        // Until a mesh has added its plugin to a new file, pods start outside the mesh.
+        let meshed = host.and_then(|host| host.meshed_conflist.as_ref());
+        if !meshed.is_some_and(|meshed| meshed.extends(&conflist)) {
+            write("conflist", CNI_CONF, conflist, mode, "pod subnet of this node");
+        }
     }
     let programs = input.facts.hosts.get(&node.name).map(|host| host.network.clone()).unwrap_or_default();
     if programs.networkd {

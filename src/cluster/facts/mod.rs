@@ -3,6 +3,7 @@
 mod adoption;
 mod certificates;
 mod cluster_state;
+mod conflist;
 mod finding;
 mod gather;
 mod identity;
@@ -19,6 +20,7 @@ mod takeover;
 pub use adoption::{ADOPTING_FILE, Adoption, fingerprint, fingerprint_probes};
 pub use certificates::gather_certificates;
 pub use cluster_state::{ClusterState, cluster_state};
+pub use conflist::MeshedConflist;
 pub use finding::{Finding, Severity, by_cause};
 pub use gather::{Patience, gather, gather_settled, gather_some, gather_without_api, observe, observe_answered, reach};
 pub use identity::{Contradiction, Mismatch, contradictions};

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::adoption::{Adoption, adoption_probes};
+use super::conflist::MeshedConflist;
 use super::finding::Severity;
 use super::nodes::NodeList;
 use super::preflight::paths::{asks_external_etcd, named_paths};
@@ -181,6 +182,9 @@ pub struct HostFacts {
     pub network: NetworkPrograms,
     /// The pod subnets in the CNI configuration that provision wrote on the host.
     pub pod_cidrs: Vec<String>,
+    /// That configuration, if a service mesh has added its plugin to it.
+    #[serde(skip)]
+    pub meshed_conflist: Option<MeshedConflist>,
     /// The pod subnets of other nodes that provision wrote on the host, each with the address of its node.
     #[serde(skip)]
     pub pod_routes: Vec<(ipnet::IpNet, std::net::IpAddr)>,

@@ -1,5 +1,6 @@
 //! Reads the facts of one host from its answers. Pure.
 
+use super::conflist::{self, MeshedConflist};
 use super::model::{CgroupVersion, HostCertificates, HostFacts, RUNTIME_FILES, RUNTIME_UNIT, TIME_UNITS};
 use super::site::Site;
 use crate::cluster::kubeadm::{certificates, strangers};
@@ -88,7 +89,8 @@ pub(super) fn host_facts(all: &Answers, sent_ms: i64, received_ms: i64) -> Resul
         snapshot_timer: exists(SNAPSHOT_TIMER_FILE),
         metrics_timer: exists(METRICS_TIMER_FILE),
         own_firewall: exists(FIREWALL_UNIT_FILE),
-        pod_cidrs: conflist_cidrs(all.to(&Probe::Content(CNI_CONF.into()))),
+        pod_cidrs: conflist::pod_cidrs(all.to(&Probe::Content(CNI_CONF.into()))),
+        meshed_conflist: MeshedConflist::read(all.to(&Probe::Content(CNI_CONF.into()))),
         pod_routes: pod_routes(all.to(&Probe::Content(NETWORK_CONF.into()))),
         runs_containers: matches!(all.to(&Probe::Unit(RUNTIME_UNIT.into())), Answer::Unit(u) if u.active == "active"),
         runtime: RUNTIME_FILES.iter().filter_map(|path| digest_of(path, file(path))).collect(),
@@ -199,18 +201,4 @@ fn digest_of(path: &str, answer: &Answer) -> Option<(String, Digest)> {
         Answer::File(file) => Some((path.to_owned(), file.digest.clone()?)),
         _ => None,
     }
-}
-
-/// Returns the subnets of the plugin host-local in a CNI configuration of provision. They are normalized, so that equal
-/// subnets compare as equal.
-fn conflist_cidrs(answer: &Answer) -> Vec<String> {
-    let Answer::File(file) = answer else {
-        return Vec::new();
-    };
-    let Some(json) = file.content.as_ref().and_then(|c| serde_json::from_slice::<serde_json::Value>(c).ok()) else {
-        return Vec::new();
-    };
-    let ranges = json.pointer("/plugins/0/ipam/ranges").and_then(|r| r.as_array()).cloned().unwrap_or_default();
-    let subnet = |set: &serde_json::Value| set.pointer("/0/subnet")?.as_str()?.parse::<ipnet::IpNet>().ok();
-    ranges.iter().filter_map(subnet).map(|net| net.trunc().to_string()).collect()
 }

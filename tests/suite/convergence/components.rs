@@ -5,9 +5,11 @@ use std::collections::BTreeMap;
 use provision::action::Action;
 use provision::bundle::{Addon, BundleManifest};
 use provision::core::error::Kind;
+use provision::core::node_paths::CNI_CONF;
 use provision::fake::FakeCluster;
 use provision::inventory::{Inventory, parse, production_sample, read_component};
 use provision::status::{Health, html, text};
+use serde_json::{Value, json};
 
 use super::drift::status;
 use crate::support::operator::Operator;
@@ -455,5 +457,28 @@ fn metrics_server_verifies_the_certificates_that_the_cluster_signs() {
         let charts = parse(&inv).unwrap().inventory.charts;
         let values = charts.iter().find(|chart| chart.name == "metrics-server").unwrap().values_texts().concat();
         assert!(values.contains(&format!("--kubelet-insecure-tls={insecure}")), "{values}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn plugin_of_a_mesh_in_the_cni_configuration_is_no_drift() {
+    let (fake, inv, bundle) = installed(INVENTORY, "").await;
+    let own: Value = serde_json::from_str(&fake.world().machines["w1"].text(CNI_CONF)).unwrap();
+
+    for (plugin, bridge, is_drift) in [
+        ("istio-cni", "cni0", false),
+        ("linkerd-cni", "cni0", false),
+        ("other", "cni0", true),
+        ("istio-cni", "br9", true),
+    ] {
+        let mut edited = own.clone();
+        edited["plugins"][0]["bridge"] = json!(bridge);
+        edited["plugins"].as_array_mut().unwrap().push(json!({ "type": plugin }));
+        edited.sort_all_objects();
+        fake.world().machines.get_mut("w1").unwrap().write(CNI_CONF, edited.to_string().as_bytes(), 0o600, 1);
+
+        let ids = plan_ids(&fake, &inv, &bundle).await.unwrap();
+        assert_eq!(ids.contains(&"cni/w1/conflist".into()), is_drift, "{plugin}, {bridge}: {ids:?}");
+        assert_eq!(ids.is_empty(), !is_drift, "{ids:?}");
     }
 }
