@@ -96,6 +96,7 @@ fn signer_that_other_images_avoid_is_a_warning() {
         ("signed_images = ['*']", false),
         ("signed_images = ['r.test/*']", true),
         ("signed_images = ['r.test/*'], allowed_images = 'r.test/*'", false),
+        ("signed_images = ['r.test/*'], allowed_images = 'r.test/* | *'", true),
         ("signed_images = [], allowed_images = 'r.test/*'", true),
     ] {
         let policy = format!("platform.policy = {{ name = 'kyverno', signer = 'KEY', {settings} }}");

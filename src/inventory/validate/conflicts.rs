@@ -100,6 +100,8 @@ fn unsigned_images(inventory: &Inventory, found: &mut Vec<Finding>) {
     let Some(signed) = settings["signed_images"].as_array().filter(|_| settings["signer"].is_string()) else {
         return;
     };
+    let allowed = settings["allowed_images"].as_str().unwrap_or("*");
+    let allows_all = allowed.split('|').any(|pattern| pattern.trim() == "*");
 
     if signed.is_empty() {
         found.push(Finding::warning(
@@ -107,7 +109,7 @@ fn unsigned_images(inventory: &Inventory, found: &mut Vec<Finding>) {
             "`signed_images` is empty, so all images run without a signature",
             "list the registries of the site, or remove the setting",
         ));
-    } else if !signed.contains(&json!("*")) && settings["allowed_images"].is_null() {
+    } else if !signed.contains(&json!("*")) && allows_all {
         found.push(Finding::warning(
             at(["platform", "policy"]),
             "images that `signed_images` does not match run without a signature",
