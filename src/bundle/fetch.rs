@@ -186,10 +186,14 @@ impl Partial {
         Ok(Self { place: place.to_owned(), file, hasher: Sha256::new(), have: 0, resumed: false })
     }
 
-    async fn add(&mut self, piece: &[u8], total: u64) -> Result<()> {
-        self.file.write_all(piece).await.writing(&self.place, Some(total))?;
-        self.hasher.update(piece);
-        self.have += piece.len() as u64;
+    async fn add(&mut self, piece: impl AsRef<[u8]> + Send + 'static, total: u64) -> Result<()> {
+        self.file.write_all(piece.as_ref()).await.writing(&self.place, Some(total))?;
+        self.have += piece.as_ref().len() as u64;
+
+        // All downloads share one task, which would hash them on one processor.
+        let hasher = self.hasher.clone();
+        let hashed = tokio::task::spawn_blocking(move || hasher.chain_update(piece));
+        self.hasher = hashed.await.context(|| format!("failed to hash {}", self.place.display()))?;
         Ok(())
     }
 
@@ -239,7 +243,7 @@ async fn once(ask: &WebRequest<'_>, partial: &mut Partial, progress: &Progress<'
                     let _ = tokio::fs::remove_file(&partial.place).await;
                     return Err(error.into());
                 }
-                partial.add(&piece, total).await?;
+                partial.add(piece, total).await?;
             }
             Err(e) => {
                 // Keep the received bytes for the next attempt.
