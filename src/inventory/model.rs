@@ -383,6 +383,12 @@ pub struct Runtime {
 }
 
 impl Runtime {
+    /// The directory of containerd's data, if the inventory moves it.
+    #[must_use]
+    pub fn containerd_root(&self) -> Option<&str> {
+        self.containerd_config.get("root")?.as_str().filter(|root| root.starts_with('/'))
+    }
+
     /// The version of config.toml for a release of containerd 2. From 2.3 on, containerd refuses to start with a drop-in of
     /// a higher version than this one, and tools like the GPU operator write version 4.
     #[must_use]

@@ -90,6 +90,15 @@ fn own_address_detection_of_calico_replaces_the_default() {
 }
 
 #[test]
+fn spegel_reads_the_content_where_containerd_keeps_it() {
+    let values =
+        |more| loaded(&format!("platform.registry = 'spegel'\n{more}")).inventory.charts[0].values_texts().concat();
+
+    assert!(values("runtime.containerd_config.root = '/data'").contains("/data/io.containerd.content.v1.content"));
+    assert!(!values("").contains("containerdContentPath"));
+}
+
+#[test]
 fn signer_that_other_images_avoid_is_a_warning() {
     for (settings, is_avoided) in [
         ("baseline = 'Enforce'", false),

@@ -95,8 +95,7 @@ pub struct Route {
 /// The directory of containerd's images and containers.
 #[must_use]
 pub fn containerd_dir(inv: &Inventory) -> &str {
-    let root = inv.runtime.containerd_config.get("root").and_then(|root| root.as_str());
-    root.filter(|root| root.starts_with('/')).unwrap_or("/var/lib/containerd")
+    inv.runtime.containerd_root().unwrap_or("/var/lib/containerd")
 }
 
 /// The directory of the data of etcd, on a host that runs it.

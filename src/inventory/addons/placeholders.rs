@@ -14,7 +14,7 @@ use crate::inventory::security::KubeletCertificates;
 pub(super) const MOST_REPLICAS: usize = 3;
 
 /// The placeholders that every component can use: see [`site`].
-pub(in crate::inventory) const FACTS: [&str; 27] = [
+pub(in crate::inventory) const FACTS: [&str; 28] = [
     "cluster",
     "domain",
     "dual-stack",
@@ -31,6 +31,7 @@ pub(in crate::inventory) const FACTS: [&str; 27] = [
     "snapshots",
     "local-volume-type",
     "no-mesh",
+    "containerd-root",
     "replicas",
     "votes",
     "copies",
@@ -70,6 +71,7 @@ pub(in crate::inventory) fn site(inv: &Inventory, default: bool, nodes: usize) -
         // Velero skips a volume of the other type, `hostPath`, and still reports the backup as completed.
         ("local-volume-type", json!(inv.platform.backup.as_ref().map(|_| "local"))),
         ("no-mesh", json!(inv.platform.mesh.is_none())),
+        ("containerd-root", json!(inv.runtime.containerd_root())),
         // Replicas of a component that tolerates the loss of a node, and of one that votes.
         ("replicas", json!(nodes.clamp(1, 2))),
         ("votes", json!(if nodes < 3 { 1 } else { 3 })),
