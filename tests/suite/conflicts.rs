@@ -68,6 +68,17 @@ fn conflict_between_settings_is_a_warning() {
 }
 
 #[test]
+fn registry_beside_preloaded_images_is_a_warning_until_its_hint_is_followed() {
+    let warns = |more: &str| format!("{:?}", loaded(more).warnings).contains("cannot start a preloaded image");
+    let registry = "runtime.mirrors.'quay.io' = ['https://r.test']";
+
+    assert!(!warns(""));
+    assert!(warns(registry));
+    assert!(!warns(&format!("{registry}\nkubelet.config.imagePullCredentialsVerificationPolicy = 'NeverVerify'")));
+    assert!(!warns(&format!("{registry}\nregistry = {{ mode = 'builtin', hosts = ['a'] }}")));
+}
+
+#[test]
 fn components_get_the_settings_of_the_site() {
     let more = "network.domain = 'site.test'\n[platform]\ncni = 'calico'\nmesh = 'istio'\n\
                 backup = { name = 'velero', url = 'https://s3.test', ca = 'Q0E=' }";
@@ -80,6 +91,15 @@ fn components_get_the_settings_of_the_site() {
 }
 
 #[test]
+fn spegel_reads_the_content_where_containerd_keeps_it() {
+    let values =
+        |more| loaded(&format!("platform.registry = 'spegel'\n{more}")).inventory.charts[0].values_texts().concat();
+
+    assert!(values("runtime.containerd_config.root = '/data'").contains("/data/io.containerd.content.v1.content"));
+    assert!(!values("").contains("containerdContentPath"));
+}
+
+#[test]
 fn own_address_detection_of_calico_replaces_the_default() {
     let own = "values.installation.calicoNetwork.nodeAddressAutodetectionV4.interface = 'bond0'";
     let charts = loaded(&format!("platform.cni = {{ name = 'calico', {own} }}")).inventory.charts;
@@ -87,15 +107,6 @@ fn own_address_detection_of_calico_replaces_the_default() {
 
     assert!(values.contains("bond0") && values.contains("VXLAN"), "{values}");
     assert!(!values.contains("NodeInternalIP"), "{values}");
-}
-
-#[test]
-fn spegel_reads_the_content_where_containerd_keeps_it() {
-    let values =
-        |more| loaded(&format!("platform.registry = 'spegel'\n{more}")).inventory.charts[0].values_texts().concat();
-
-    assert!(values("runtime.containerd_config.root = '/data'").contains("/data/io.containerd.content.v1.content"));
-    assert!(!values("").contains("containerdContentPath"));
 }
 
 #[test]

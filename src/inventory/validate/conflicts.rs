@@ -3,19 +3,23 @@
 use serde_json::{Value, json};
 
 use crate::core::version::Release;
-use crate::inventory::Chart;
 use crate::inventory::addons::platform_charts::platform_charts;
 use crate::inventory::file::tree::{Finding, at};
 use crate::inventory::model::Inventory;
 use crate::inventory::security::Profile;
 use crate::inventory::ssh_config::matches;
+use crate::inventory::{Chart, RegistryMode};
 
 /// The default of Velero's chart.
 const VELERO_REPOSITORY: &str = "docker.io/velero/velero";
 
+/// The setting of the kubelet that says which images on its node it pulls again, to check the login of a pod.
+const PULL_VERIFICATION: &str = "imagePullCredentialsVerificationPolicy";
+
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
     oidc_arguments(inventory, found);
     tokens_with_mirror_of_nodes(inventory, found);
+    preloaded_beside_registry(inventory, found);
     unsigned_images(inventory, found);
     for chart in platform_charts(inventory) {
         match chart.name.as_str() {
@@ -50,6 +54,29 @@ fn tokens_with_mirror_of_nodes(inventory: &Inventory, found: &mut Vec<Finding>) 
             at(["registry", "tokens"]),
             format!("containerd sends the login of the registry to {} too, if that mirror requests one", mirror.name),
             "use an account that can only pull, or remove the component",
+        ));
+    }
+}
+
+/// The kubelet records a pull by the id of the image. It then pulls that image under each other name too, which fails
+/// for a name of upstream.
+fn preloaded_beside_registry(inventory: &Inventory, found: &mut Vec<Finding>) {
+    let kubelet = json!(inventory.kubelet.config);
+    let is_decided =
+        !kubelet[PULL_VERIFICATION].is_null() || kubelet["featureGates"]["KubeletEnsureSecretPulledImages"] == false;
+    let records_pulls = inventory.cluster.version.parsed().is_ok_and(|version| version.minor >= 35);
+    let has_registry = !inventory.runtime.registries.is_empty()
+        || !inventory.runtime.mirrors.is_empty()
+        || inventory.platform.entries().any(|entry| entry.name == "harbor");
+
+    if records_pulls && has_registry && !is_decided && inventory.registry.mode == RegistryMode::Preload {
+        found.push(Finding::warning(
+            at(["cluster", "version"]),
+            "a node cannot start a preloaded image after a pod has pulled the same image by another name",
+            format!(
+                "once all nodes run 1.35 or later, set {PULL_VERIFICATION} = \"NeverVerify\" in [kubelet.config]; \
+                 every pod can then use the private images on its node"
+            ),
         ));
     }
 }
