@@ -11,6 +11,8 @@ set -euo pipefail
 name=delivery steps=(hosts install publish admission gitops network backup admission_outage upgrade reboot remove)
 # shellcheck source=tests/lab/production/common.sh
 . "$(dirname "$0")/production/common.sh"
+# shellcheck source=tests/lab/production/clients.sh
+. "$root/tests/lab/production/clients.sh"
 # shellcheck source=tests/lab/delivery/site.sh
 . "$root/tests/lab/delivery/site.sh"
 # shellcheck source=tests/lab/delivery/admission.sh

@@ -25,16 +25,13 @@ steps+=(logs initialise secrets scaling upgrade reboot power)
 . "$root/tests/lab/services/scaling.sh"
 
 busybox=docker.io/library/busybox:1.37.0
-restricted='securityContext: {runAsNonRoot: true, runAsUser: 100, allowPrivilegeEscalation: false, capabilities: {drop: [ALL]},
-    seccompProfile: {type: RuntimeDefault}}'
 rm -rf catalog && cp -r "$root/bundles/catalog" catalog
 [ ! -e "$dir/catalog" ] || cp "$dir"/catalog/*.toml catalog/
 
 verified() { must "all checks pass" "$provision" verify; settled; }
 
 hosts() {
-    openssl req -x509 -newkey rsa:2048 -nodes -days 2 -subj /CN=openbao -keyout bao.key -out bao.crt 2>/dev/null \
-        -addext 'subjectAltName=DNS:openbao.openbao.svc,DNS:*.openbao-internal,DNS:*.openbao-internal.openbao.svc,IP:127.0.0.1'
+    create_bao_certificate
     openssl req -x509 -newkey rsa:2048 -nodes -days 2 -subj /CN=site -keyout ca.key -out ca.crt 2>/dev/null
     sed "s|CHARTS|$dir/charts|; s|WORK|$work|g" "$root/tests/lab/services/inventory.toml" >with.toml
     serve_helm
@@ -74,7 +71,7 @@ still_serves() {
 
 upgrade() {
     use "$lab/$to"
-    "$provision" apply -y
+    waits_for_unseal "$provision" apply -y
     [ "$(k get nodes | grep -c " Ready .* v$to")" = 4 ] || fail "$(k get nodes)"
     still_serves
 }
@@ -84,7 +81,7 @@ reboot() {
     node=$(k -n loki get pod loki-0 -o 'jsonpath={.spec.nodeName}')
     # A container that reboots only stops.
     { podman --runtime runc wait "provision-$name-$node" && podman --runtime runc start "provision-$name-$node"; } >/dev/null &
-    "$provision" node reboot "$node" --yes
+    waits_for_unseal "$provision" node reboot "$node" --yes
     still_serves
 }
 

@@ -1,29 +1,6 @@
 # shellcheck shell=bash disable=SC2154 # delivery.sh sets these variables
 # A part of delivery.sh: Kyverno.
 
-# Prints a pod that satisfies Pod Security and all policies, after a filter of jq has changed it.
-pod() { # NAME SCRIPT [FILTER]
-    jq -n --arg name "$1" --arg script "$2" --arg image "$registry/signed:1" '{
-        apiVersion: "v1",
-        kind: "Pod",
-        metadata: {name: $name, labels: {app: $name, owner: "shop", team: "shop"}},
-        spec: {
-            terminationGracePeriodSeconds: 1,
-            securityContext: {runAsNonRoot: true, runAsUser: 100, seccompProfile: {type: "RuntimeDefault"}},
-            containers: [{
-                name: "main",
-                image: $image,
-                command: ["sh", "-c", $script],
-                resources: {requests: {cpu: "10m", memory: "8Mi"}, limits: {memory: "64Mi"}},
-                securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: ["ALL"]}}
-            }]
-        }
-    }'" | ${3:-.}"
-}
-
-as_daemon_set='{apiVersion: "apps/v1", kind: "DaemonSet", metadata,
-    spec: {selector: {matchLabels: .metadata.labels}, template: {metadata, spec}}}'
-
 offer() { pod trial true "$1" | k -n "${2:-trials}" create --dry-run=server -f -; } # FILTER [NAMESPACE]
 
 is_refused() { # WHAT MESSAGE FILTER

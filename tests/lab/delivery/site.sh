@@ -55,10 +55,12 @@ serve_store() {
     timeout 60 "$weed" shell -master 127.0.0.1:9333 <<<'s3.bucket.create -name velero' >>s3.log 2>&1
 }
 
-# Sets `site` to the address of this machine, and `registry`.
+# Sets `site` to the address of this machine, `registry`, and `busybox`.
 serve_site() {
     site=$(sed -n 's/^address = "\(.*\)\.11"$/\1.1/p' inventory.toml)
     registry=$site:5443
+    # shellcheck disable=SC2034 # clients.sh uses it
+    busybox=$registry/signed:1
     openssl req -x509 -CA ca.crt -CAkey ca.key -newkey rsa:2048 -nodes -days 2 -subj /CN=server -keyout server.key -out server.crt \
         -addext "subjectAltName=IP:$site" -addext basicConstraints=CA:FALSE 2>/dev/null
 

@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2034 # the scripts use these variables
-# What production.sh, services.sh and delivery.sh share. `name` is the name of the script and of its lab, and `steps` has all its steps.
+# What the scripts with real components share. `name` is the name of the script and of its lab, and `steps` has all its steps.
 : "${name:?}"
 dir=$(realpath "${1:?usage: $name.sh DIR [STEP...]}")
 shift
@@ -24,6 +24,9 @@ trap end EXIT
 root=$PWD lab=$work/$name
 export PROVISION_LAB_DIR=$work PROVISION_STATE=$work/state PROVISION_INVENTORY=$work/inventory.toml PROVISION_BUNDLE=$work/bundle
 cd "$work" || exit
+
+restricted='securityContext: {runAsNonRoot: true, runAsUser: 100, allowPrivilegeEscalation: false, capabilities: {drop: [ALL]},
+    seccompProfile: {type: RuntimeDefault}}'
 
 say() { printf '%5d s  %s\n' $SECONDS "$*"; }
 fail() { echo "failed: $*" >&2; exit 1; }

@@ -1,5 +1,10 @@
 # shellcheck shell=bash disable=SC2154 # services.sh sets these variables
-# A part of services.sh: OpenBao and cert-manager.
+# A part of services.sh and shared.sh: OpenBao and cert-manager.
+
+create_bao_certificate() {
+    openssl req -x509 -newkey rsa:2048 -nodes -days 2 -subj /CN=openbao -keyout bao.key -out bao.crt 2>/dev/null \
+        -addext 'subjectAltName=DNS:openbao.openbao.svc,DNS:*.openbao-internal,DNS:*.openbao-internal.openbao.svc,IP:127.0.0.1'
+}
 
 bao() { k -n openbao exec -i "openbao-$1" -- "${@:2}"; } # NUMBER COMMAND...
 unseal_one() { jq -j '.unseal_keys_b64[0]' bao.json | bao "$1" bao write sys/unseal key=- && bao "$1" bao status; }
@@ -20,6 +25,25 @@ secret_is_read() {
     unseal
     must "a pod reads the secret with its service account" says open-sesame read_as shop
     k delete pod reader
+}
+
+# Like a holder of the key, who needs a while.
+unseal_late() {
+    local pod
+    while sleep 5; do
+        for pod in $(k -n openbao get pods -l openbao-sealed=true -o name); do
+            sleep 40
+            unseal_one "${pod##*-}" || true
+        done
+    done >/dev/null 2>&1
+}
+waits_for_unseal() { # COMMAND...
+    unseal_late &
+    servers+=($!)
+    "$@"
+    kill "${servers[-1]}"
+    unset 'servers[-1]'
+    for n in 0 1 2; do bao $n bao status </dev/null >/dev/null || fail "the command has ended while openbao-$n is sealed"; done
 }
 
 is_signed_by_site() { k get secret web-tls -o 'jsonpath={.data.tls\.crt}' | base64 -d | openssl verify -CAfile ca.crt -verify_hostname web.example.internal; }
