@@ -37,6 +37,18 @@ plans() { # TOOL PROGRAM: records a plan without changes, and its processor time
     sleep 0.5
     for host in cp1 cp2 w1; do record "$1" "$(($(ticks $host) - before[$host]))e-2" "plan-$host"; done
 }
+# The processor seconds of all processes of a host since its boot, with cgroup v1 or v2.
+used() { # HOST
+    podman --runtime runc exec "provision-$name-$1" sh -c 'cd /sys/fs/cgroup; cat cpuacct/cpuacct.usage 2>/dev/null || grep usage_usec cpu.stat' |
+        awk '{ print NF == 1 ? $1 / 1e9 : $2 / 1e6 }'
+}
+installs() { # TOOL COMMAND...: runs an installation, and records its processor time on three hosts
+    local host
+    local -A before
+    for host in cp1 cp2 w1; do before[$host]=$(used $host); done
+    "${@:2}" || return
+    for host in cp1 cp2 w1; do record "$1" "$(jq -n "$(used $host) - ${before[$host]}")" "install-$host"; done
+}
 # The seconds that the last `applied` ran after it had seen all nodes Ready.
 after_ready() {
     cat "$PROVISION_STATE/journal/$name"/*.jsonl | jq -s 'def seconds: (.at[:19] + "Z" | fromdate) + (.at[19:-1] | "0" + . | tonumber);
@@ -48,7 +60,7 @@ with_provision() {
     local took
     new_hosts provision
     "$provision" plan -i "$lab/inventory.toml" -b "$lab/bundle" --out "$work/plan.json" >/dev/null 2>&1
-    took=$(applied "$lab")
+    took=$(installs provision applied "$lab")
     record provision "$took" install
     record provision "$(awk -v all="$took" -v rest="$(after_ready)" 'BEGIN { print all - rest }')" ready
     profile
@@ -68,14 +80,14 @@ with_provision() {
     unload
 }
 
-floor() {
+floor() { # [WRAPPER...]
     quietly "$provision" plan -i "$lab/inventory.toml" -b "$lab/bundle" --out "$work/baseline.json"
-    whole tests/bench/floor.sh "$lab" "$work/baseline.json" "$work/files"
+    "$@" whole tests/bench/floor.sh "$lab" "$work/baseline.json" "$work/files"
 }
 with_baseline() {
     local took
     new_hosts baseline
-    took=$(floor) && record baseline "$took" install ready
+    took=$(floor installs baseline) && record baseline "$took" install ready
     upgrades || return 0
     load
     took=$(whole tests/bench/floor_upgrade.sh "$lab" "$newest") && record baseline "$took" upgrade
@@ -86,7 +98,7 @@ with_peer() { # SCRIPT
     local tool took
     tool=$(basename "$1" .sh)
     new_hosts "$tool"
-    if quietly "$1" "$lab" prepare && took=$(whole "$1" "$lab" install); then
+    if quietly "$1" "$lab" prepare && took=$(installs "$tool" whole "$1" "$lab" install); then
         record "$tool" "$took" install ready
         is_last && took=$(whole "$1" "$lab" again) && record "$tool" "$took" again
         # Without the load: a peer has another endpoint and other rules for pods. That saves it the drains.
@@ -137,6 +149,8 @@ table() {
         END { n = split(tools, tool); printf "%-44s", ""; for (i = 1; i <= n; i++) printf " %15s", tool[i]; print ""
             row("installation, with verify", "install"); row("installation, until all nodes are Ready", "ready")
             row("installation, with " delay " ms to the hosts", "distant"); row("run without changes", "again")
+            row("processor time of installation: first plane", "install-cp1")
+            row("processor time of installation: other plane", "install-cp2"); row("processor time of installation: worker", "install-w1")
             row("minor upgrade under load", "upgrade"); row("processor time of plan: first control plane", "plan-cp1")
             row("processor time of plan: other control plane", "plan-cp2"); row("processor time of plan: worker", "plan-w1") }'
     awk '$2 == "install" { all[$1] = all[$1] sprintf(" %.1f", $3) } END { for (tool in all) print "installations of " tool ":" all[tool] }' "$work/figures"
