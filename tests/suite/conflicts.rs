@@ -70,7 +70,7 @@ fn conflict_between_settings_is_a_warning() {
 #[test]
 fn registry_beside_preloaded_images_is_a_warning_until_its_hint_is_followed() {
     let warns = |more: &str| format!("{:?}", loaded(more).warnings).contains("cannot start a preloaded image");
-    let registry = "runtime.mirrors.'quay.io' = ['https://r.test']";
+    let registry = "runtime.registries.'r.test'.ca_file = 'ca.pem'";
 
     assert!(!warns(""));
     assert!(warns(registry));

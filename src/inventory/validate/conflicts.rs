@@ -65,9 +65,8 @@ fn preloaded_beside_registry(inventory: &Inventory, found: &mut Vec<Finding>) {
     let is_decided =
         !kubelet[PULL_VERIFICATION].is_null() || kubelet["featureGates"]["KubeletEnsureSecretPulledImages"] == false;
     let records_pulls = inventory.cluster.version.parsed().is_ok_and(|version| version.minor >= 35);
-    let has_registry = !inventory.runtime.registries.is_empty()
-        || !inventory.runtime.mirrors.is_empty()
-        || inventory.platform.entries().any(|entry| entry.name == "harbor");
+    let has_registry =
+        !inventory.runtime.registries.is_empty() || inventory.platform.entries().any(|entry| entry.name == "harbor");
 
     if records_pulls && has_registry && !is_decided && inventory.registry.mode == RegistryMode::Preload {
         found.push(Finding::warning(
