@@ -1,7 +1,8 @@
 //! Compresses uploads while the link to the hosts is slower than this machine compresses.
 
 use std::io;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use flate2::Compression;
@@ -13,6 +14,8 @@ use crate::core::Blob;
 pub(super) const LARGE: u64 = 1 << 20;
 /// How long blobs must have been sent before their rate counts. The first megabytes only fill buffers.
 const MEASURED_AFTER: Duration = Duration::from_secs(2);
+/// So many bytes fit into the buffers of a connection. A smaller upload crosses the link after its last bytes were sent.
+const BUFFERED: u64 = 4 << 20;
 
 /// The rate of all large uploads together.
 #[derive(Debug, Default)]
@@ -21,27 +24,26 @@ pub(super) struct Link(Mutex<Meter>);
 #[derive(Debug, Default)]
 struct Meter {
     bytes: u64,
-    /// The time in which at least one upload ran, until `counted`.
+    /// The time in which at least one upload was between its first and its last bytes, until `counted`. Before them, the
+    /// host starts the command, and after them it hashes the blob. Compression shortens neither.
     busy: Duration,
     counted: Option<Instant>,
-    uploads: usize,
 }
 
 /// An upload that runs.
-pub(super) struct Upload<'a>(&'a Link);
+pub(super) struct Upload<'a> {
+    link: &'a Link,
+    first_bytes: OnceLock<Instant>,
+    bytes: AtomicU64,
+}
 
 impl Link {
     fn meter(&self) -> MutexGuard<'_, Meter> {
-        let (mut meter, now) = (self.0.lock().unwrap_or_else(PoisonError::into_inner), Instant::now());
-        if let Some(counted) = meter.counted.replace(now).filter(|_| meter.uploads > 0) {
-            meter.busy += now - counted;
-        }
-        meter
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn upload(&self) -> Upload<'_> {
-        self.meter().uploads += 1;
-        Upload(self)
+        Upload { link: self, first_bytes: OnceLock::new(), bytes: AtomicU64::new(0) }
     }
 
     /// Whether this blob arrives sooner with gzip.
@@ -75,19 +77,47 @@ pub(super) fn gzip(blob: &Blob) -> impl io::Read + Send + use<> {
 
 impl Upload<'_> {
     pub(super) fn sent(&self, bytes: u64) {
-        self.0.meter().bytes += bytes;
+        self.sent_at(bytes, Instant::now());
+    }
+
+    fn sent_at(&self, bytes: u64, now: Instant) {
+        let begun = *self.first_bytes.get_or_init(|| now);
+        let mut meter = self.link.meter();
+        let since = meter.counted.map_or(begun, |counted| counted.max(begun));
+
+        self.bytes.fetch_add(bytes, Ordering::Relaxed);
+        meter.bytes += bytes;
+        if now > since {
+            meter.busy += now - since;
+            meter.counted = Some(now);
+        }
     }
 }
 
 impl Drop for Upload<'_> {
     fn drop(&mut self) {
-        self.0.meter().uploads -= 1;
+        if *self.bytes.get_mut() <= BUFFERED {
+            self.sent(0);
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn link_is_busy_only_between_the_first_and_the_last_bytes_of_uploads() {
+        let (link, start) = (Link::default(), Instant::now());
+        let [first, beside, later] = [link.upload(), link.upload(), link.upload()];
+
+        for (upload, second) in [(&first, 1), (&beside, 2), (&first, 3), (&beside, 4), (&later, 10), (&later, 11)] {
+            upload.sent_at(100, start + Duration::from_secs(second));
+        }
+
+        let meter = link.meter();
+        assert_eq!((meter.bytes, meter.busy), (600, Duration::from_secs(4)));
+    }
 
     #[test]
     fn only_content_that_shrinks_is_compressed_and_only_for_a_slow_link() {
