@@ -118,7 +118,8 @@ pub fn version_warnings(inv: &Inventory, lock: &Lock) -> Result<Vec<String>> {
         let (name, default) = (want.name.as_str(), &want.version);
         let Some(locked) = file(lock, name) else { continue };
         if locked.version != *default && want.earlier.contains(&locked.version) {
-            let fixes = if has_security_fixes(name, default) { ", which has security fixes" } else { "" };
+            let fixes =
+                if has_security_fixes(name, default, &locked.version) { ", which has security fixes" } else { "" };
             all.push(format!(
                 "{name} is {}, for the cluster of the previous lock, and the default is {default}{fixes}: once that cluster runs this \
                  bundle, `provision bundle lock --update {name}` changes it",

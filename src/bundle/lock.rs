@@ -233,8 +233,8 @@ async fn published(web: &Web<'_>, url: &str, sums: &str) -> Result<Option<Pin>> 
     Ok(Some((sum, Some(sums.to_owned()))))
 }
 
-/// Replaces the default image of etcd by the one that kubeadm lists, when that one was the default before and the
-/// registry does not have the new one. A mirror may have only the images of kubeadm's list.
+/// Replaces a default image of etcd that the registry lacks by the newest earlier default that it has, down to the one
+/// that kubeadm lists. A mirror may have only the images of kubeadm's list.
 async fn available_etcd(
     inv: &Inventory,
     registries: &Registries<'_>,
@@ -246,14 +246,13 @@ async fn available_etcd(
         |image: &&String| is_etcd_image(inv, image) && earlier.iter().any(|tag| image.ends_with(&format!(":{tag}")));
     let Some(own) = listed.iter().find(was_default).filter(|_| inv.etcd.image_tag.is_none()) else { return Ok(()) };
     for image in images.iter_mut().filter(|image| is_etcd_image(inv, image) && *image != own) {
-        let name = ImageName::parse(image)?;
-        if registries
-            .manifest_if_any(&name, &name.tag)
-            .await
-            .context(|| format!("failed to resolve {image}"))?
-            .is_none()
-        {
-            image.clone_from(own);
+        for tag in earlier {
+            let name = ImageName::parse(image)?;
+            let found = registries.manifest_if_any(&name, &name.tag).await;
+            if found.context(|| format!("failed to resolve {image}"))?.is_some() || image == own {
+                break;
+            }
+            *image = format!("{}/etcd:{tag}", inv.kubeadm.repository());
         }
     }
     Ok(())

@@ -6,6 +6,7 @@ use std::sync::LazyLock;
 use serde::Deserialize;
 
 use crate::core::error::{Error, Result};
+use crate::core::version::Release;
 
 /// The default versions of components, which apply when the inventory specifies none.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -44,9 +45,12 @@ struct Table {
 static TABLE: LazyLock<std::result::Result<Table, toml::de::Error>> =
     LazyLock::new(|| toml::from_str(include_str!("../../bundles/versions.toml")));
 
-/// Whether this default has security fixes that the earlier defaults lack.
-pub(super) fn has_security_fixes(name: &str, version: &str) -> bool {
-    TABLE.as_ref().is_ok_and(|table| table.security_fixes.get(name).into_iter().flatten().any(|own| own == version))
+/// Whether the default has security fixes that the locked version lacks.
+pub(super) fn has_security_fixes(name: &str, default: &str, locked: &str) -> bool {
+    let (Ok(default), Ok(locked)) = (default.parse::<Release>(), locked.parse::<Release>()) else { return false };
+    let fixes = TABLE.iter().filter_map(|table| table.security_fixes.get(name)).flatten();
+
+    fixes.filter_map(|fix| fix.parse::<Release>().ok()).any(|fix| locked < fix && fix <= default)
 }
 
 /// The defaults for a minor version. A minor version older than all entries uses the oldest entry.
@@ -65,7 +69,7 @@ pub(super) fn versions(minor: u32) -> Result<&'static Versions> {
 mod tests {
     use super::*;
     use crate::core::kubernetes::{CONTAINERD_2_DEFAULT_FROM, external_etcd_floor, floor_before, stacked_etcd_floor};
-    use crate::core::version::{KubeVersion, NEWEST_MINOR, OLDEST_MINOR, Release};
+    use crate::core::version::{KubeVersion, NEWEST_MINOR, OLDEST_MINOR};
 
     #[test]
     fn version_table_is_valid_and_sorted_by_minor_version() {
@@ -85,14 +89,14 @@ mod tests {
     #[test]
     fn default_component_versions_match_each_kubernetes_minor_version() {
         let containerd = |minor| versions(minor).map(|v| v.containerd.clone()).unwrap_or_else(|e| panic!("{e}"));
-        assert_eq!(containerd(99), "2.3.6");
-        assert_eq!(containerd(CONTAINERD_2_DEFAULT_FROM), "2.3.6");
+        assert_eq!(containerd(99), "2.3.7");
+        assert_eq!(containerd(CONTAINERD_2_DEFAULT_FROM), "2.3.7");
         assert_eq!(containerd(CONTAINERD_2_DEFAULT_FROM - 1), "1.7.36");
         assert_eq!(containerd(1), "1.6.38");
         // The etcd versions of kubeadm, by minor version.
         let etcd = |minor| versions(minor).map(|v| v.etcd.clone()).unwrap_or_else(|e| panic!("{e}"));
         for (minor, line) in
-            [(21, "3.4."), (22, "3.5.26"), (33, "3.5.26"), (34, "3.6."), (35, "3.6.6"), (36, "3.6.11"), (37, "3.7.")]
+            [(21, "3.4."), (22, "3.5.26"), (33, "3.5.26"), (34, "3.6."), (35, "3.6.6"), (36, "3.6.16"), (37, "3.7.")]
         {
             assert!(etcd(minor).starts_with(line), "{minor}: {}", etcd(minor));
         }

@@ -47,7 +47,7 @@ archive_of() { # MEMBER...
 
 # Every bundle has Kubernetes. With these placeholders, it is as large as the archives of the other tools.
 publish_placeholders() { # REGISTRY
-    local image images=(kube-{apiserver,controller-manager,scheduler,proxy}:v1.36.3 coredns/coredns:v1.14.2 pause:3.10.2 etcd:3.6.11-0)
+    local image images=(kube-{apiserver,controller-manager,scheduler,proxy}:v1.36.3 coredns/coredns:v1.14.2 pause:3.10.2 etcd:3.6.16-0)
     for image in "${images[@]}" library/busybox:1.36; do publish_image "$1/$image" 100; done
 
     { echo '#!/bin/sh'; printf 'echo registry.k8s.io/%s\n' "${images[@]}"; } | publish_file v1.36.3/bin/linux/amd64/kubeadm
@@ -56,7 +56,7 @@ publish_placeholders() { # REGISTRY
     publish_file v1.4.3/runc.amd64 runc.sha256sum <<<runc
     archive_of bin/containerd | publish_file v2.3.6/containerd-static-2.3.6-linux-amd64.tar.gz containerd-static-2.3.6-linux-amd64.tar.gz.sha256sum
     archive_of bridge | publish_file v1.9.1/cni-plugins-linux-amd64-v1.9.1.tgz
-    archive_of etcd-v3.6.11-linux-amd64/etcd{ctl,utl} | publish_file v3.6.11/etcd-v3.6.11-linux-amd64.tar.gz SHA256SUMS
+    archive_of etcd-v3.6.16-linux-amd64/etcd{ctl,utl} | publish_file v3.6.16/etcd-v3.6.16-linux-amd64.tar.gz SHA256SUMS
 }
 
 # Writes images.txt and inventory.toml.
@@ -75,7 +75,7 @@ endpoint.mode = "first-node"
 hosts = [{ name = "a", address = "192.0.2.1", role = "both" }]
 images.files = ["images.txt"]
 runtime = { containerd_version = "2.3.6", runc_version = "1.4.3", cni_plugins_version = "1.9.1", crictl_version = "" }
-etcd.version = "3.6.11"
+etcd.version = "3.6.16"
 
 [sources]
 $(printf "%s = \"http://$served\"\n" kubernetes containerd runc cni_plugins etcd)

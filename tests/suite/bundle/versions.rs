@@ -137,12 +137,12 @@ fn lock_of_an_unchanged_inventory_keeps_earlier_defaults_until_they_are_updated(
     assert!(said.contains("--update containerd") && said.contains("--update etcd"), "{said}");
     assert_eq!(
         said.split_whitespace().collect::<Vec<_>>().join(" ").matches("has security fixes").count(),
-        1,
+        2,
         "{said}"
     );
     let said = lock(&site, &["--update", "containerd", "--update", "etcd"]);
-    assert_eq!(locked(&site), ["2.3.6", "3.6.11", "3.6.11"]);
-    assert!(!said.contains("warning: ") && read().contains("/containerd-static-2.3.6-"), "{said}");
+    assert_eq!(locked(&site), ["2.3.7", "3.6.16", "3.6.16"]);
+    assert!(!said.contains("warning: ") && read().contains("/containerd-static-2.3.7-"), "{said}");
     builds(&site);
 }
 
@@ -150,23 +150,57 @@ fn lock_of_an_unchanged_inventory_keeps_earlier_defaults_until_they_are_updated(
 fn etcd_that_is_too_old_for_the_next_default_is_upgraded_in_two_steps() {
     let site = site_with_earlier_lock();
     release(&site, 37);
+    etcd(&site, "3.6.11");
     for _ in 0..2 {
         assert!(lock(&site, &[]).contains("--update etcd"));
-        assert_eq!(locked(&site), ["2.3.6", "3.6.11", "3.6.11"]);
+        assert_eq!(locked(&site), ["2.3.7", "3.6.11", "3.6.11"]);
     }
     builds(&site);
     lock(&site, &["--update", "etcd"]);
-    assert_eq!(locked(&site), ["2.3.6", "3.7.1", "3.7.0"]);
+    assert_eq!(locked(&site), ["2.3.7", "3.7.2", "3.7.0"]);
     builds(&site);
+}
+
+#[test]
+fn lock_with_the_defaults_of_the_last_release_stays() {
+    let site = site();
+    release(&site, 36);
+    containerd(&site, "containerd-static", "2.3.6");
+    etcd(&site, "3.6.11");
+    let pins = [
+        ("[runtime]\n", "containerd_version = '2.3.6'\n"),
+        ("[etcd]\n", "version = '3.6.11'\nimage_tag = '3.6.11-0'\n"),
+    ];
+    pins.iter().for_each(|(table, pin)| site.edit(table, &format!("{table}{pin}")));
+    lock(&site, &[]);
+    pins.iter().for_each(|(_, pin)| site.edit(pin, ""));
+
+    builds(&site);
+    let said = lock(&site, &[]).split_whitespace().collect::<Vec<_>>().join(" ");
+
+    assert_eq!(locked(&site), ["2.3.6", "3.6.11", "3.6.11"]);
+    assert!(said.contains("is 2.3.7: ") && said.contains("is 3.6.16, which has security fixes"), "{said}");
+}
+
+#[test]
+fn registry_without_the_default_etcd_gives_the_newest_earlier_default() {
+    let site = site();
+    release(&site, 36);
+    etcd(&site, "3.6.11");
+    site.upstream.fail("/v2/etcd/manifests/3.6.16-0", &[Fault::Status(404)]);
+
+    lock(&site, &[]);
+
+    assert_eq!(locked(&site)[2], "3.6.11");
 }
 
 #[test]
 fn registry_that_refuses_the_default_etcd_does_not_cause_a_lock_of_an_older_one() {
     let site = site();
     release(&site, 36);
-    site.upstream.fail("/v2/etcd/manifests/3.6.11-0", &[Fault::Status(403)]);
+    site.upstream.fail("/v2/etcd/manifests/3.6.16-0", &[Fault::Status(403)]);
     let said = site.fails(1, "c", &["lock"]);
-    assert!(said.contains("etcd:3.6.11-0") && said.contains("403"), "{said}");
+    assert!(said.contains("etcd:3.6.16-0") && said.contains("403"), "{said}");
     assert!(!site.path("bundle.lock.toml").exists());
 }
 
