@@ -10,6 +10,7 @@ use serde_json::Value;
 use super::charts::{ChartSource, IgnoredImage};
 use super::checks::ComponentCheck;
 use super::declared::{HostNeeds, Leftovers, MetricsPort, NeededApi, Ready, SecretFiles};
+use super::variant::Variant;
 use crate::inventory::security::pod_security::PodSecurity;
 
 /// A component: a chart with values for a cluster without internet access.
@@ -253,6 +254,9 @@ pub struct CatalogSetting {
     /// The API that the cluster must have when the value is `true`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub needs_api: Option<NeededApi>,
+    /// What the component is when the value is `true`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub variant: Option<Variant>,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {

@@ -13,3 +13,4 @@ pub(super) mod placeholders;
 pub(super) mod platform;
 pub(super) mod platform_charts;
 mod secret_files;
+mod variant;

@@ -91,6 +91,7 @@ fn charts_for(inv: &Inventory, placed: Placed<'_>, nodes: usize) -> Result<Vec<C
     let secrets = declared(inv, placed)?.secrets;
     let mut known = site(inv, is_default(placed.components, placed.index), nodes);
     known.extend(settings(entry, &common.settings)?);
+    let entry = &selected_variant(entry, &common, &mut known)?;
     let source = common.source.clone().unwrap_or_else(|| entry.source.clone());
     let version = common.version.clone().or_else(|| Some(entry.version.clone()).filter(|v| !v.is_empty()));
     let chart = |name: &str, source: ChartSource| Chart {
@@ -173,7 +174,7 @@ fn declared(inv: &Inventory, placed: Placed<'_>) -> Result<CatalogEntry, Vec<Wro
             return Err(Wrong::new(None, message, format!("set all of {}", names.join(", "))));
         }
     }
-    let mut entry = entry.clone();
+    let mut entry = selected_variant(entry, &common, &mut known)?;
     entry.hosts.disk = entry.hosts.disk.filter(|_| is_default(placed.components, placed.index));
     let mut all = json!(entry);
     for key in ["hosts", "volumes", "ready", "checks", "secrets"] {
@@ -185,6 +186,24 @@ fn declared(inv: &Inventory, placed: Placed<'_>) -> Result<CatalogEntry, Vec<Wro
         let message = format!("what {} declares is not valid with these settings: {e}", entry.name);
         Wrong::new(None, message, "give each placeholder in its file a setting of the right type, with a default")
     })
+}
+
+/// The component in the variant that the `known` settings select, if any. They get the spellings of that variant.
+fn selected_variant(
+    entry: &CatalogEntry,
+    common: &Common,
+    known: &mut BTreeMap<&str, Value>,
+) -> Result<CatalogEntry, Vec<Wrong>> {
+    let selected = entry.variants().find(|(setting, _)| known.get(setting) == Some(&Value::Bool(true)));
+    let Some((setting, variant)) = selected else { return Ok(entry.clone()) };
+
+    if common.version.as_ref().is_some_and(|version| variant.is_newer_than(version)) {
+        let message = format!("`{setting}` needs the chart {} or a later one", variant.version);
+        return Err(Wrong::new(Some("version"), message, format!("remove `version` or `{setting}`")));
+    }
+
+    variant.respell(known);
+    Ok(variant.of(entry))
 }
 
 fn unknown_parts(entry: &CatalogEntry, common: &Common) -> Result<(), Vec<Wrong>> {

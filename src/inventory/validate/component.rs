@@ -39,6 +39,7 @@ pub fn read_component(name: &str, text: &str) -> Result<CatalogEntry, Vec<Diagno
     charts(&entry, &mut found);
     settings(&entry, &mut found);
     super::declared::check(&entry, &mut found);
+    variants(&entry, &mut found);
     if found.is_empty() { Ok(entry) } else { Err(tree.place(found)) }
 }
 
@@ -83,11 +84,33 @@ fn charts(entry: &CatalogEntry, found: &mut Vec<Finding>) {
     }
 }
 
+/// A variant has the rules of its component.
+fn variants(entry: &CatalogEntry, found: &mut Vec<Finding>) {
+    // It would repeat the problems of the component.
+    if !found.is_empty() {
+        return;
+    }
+
+    for (index, (setting, variant)) in entry.variants().enumerate() {
+        let path = at(["settings", setting, "variant"]);
+        if index > 0 || !entry.settings.get(setting).is_some_and(|setting| setting.example.is_boolean()) {
+            let help = "give a variant to only one setting, which is true or false";
+            found.push(Finding::error(path.clone(), format!("`{}` cannot have a variant", shown(setting)), help));
+        }
+
+        let mut own = Vec::new();
+        charts(&variant.of(entry), &mut own);
+        super::declared::check(&variant.of(entry), &mut own);
+        found.extend(own.into_iter().map(|finding| Finding { path: path.clone(), ..finding }));
+    }
+}
+
 fn settings(entry: &CatalogEntry, found: &mut Vec<Finding>) {
     let mut used = Vec::new();
+    let variants: Value = entry.variants().map(|(setting, variant)| (setting, json!({ "variant": variant }))).collect();
     let parts: Vec<Value> = entry.parts.iter().map(|part| json!({ "values": part.values })).collect();
     let all = json!({
-        "values": entry.values, "objects": entry.objects, "parts": parts,
+        "values": entry.values, "objects": entry.objects, "parts": parts, "settings": variants,
         "hosts": entry.hosts, "volumes": entry.volumes, "ready": entry.ready, "checks": entry.checks, "secrets": entry.secrets,
     });
     each(&all, &mut |path, value| {
@@ -102,7 +125,7 @@ fn settings(entry: &CatalogEntry, found: &mut Vec<Finding>) {
             ("is the name of a secret, which no inventory may contain", "set it in a file of `values_files`".to_owned())
         } else if setting.default.as_ref().is_some_and(other_type) {
             ("has a default and an example of different types", "use the same type for both".to_owned())
-        } else if !used.iter().any(|(_, placeholder)| placeholder == name) {
+        } else if setting.variant.is_none() && !used.iter().any(|(_, placeholder)| placeholder == name) {
             ("has no effect", format!("write \"@{}@\" in `values` or `objects`, or remove the setting", shown(name)))
         } else {
             continue;
