@@ -404,6 +404,7 @@ mod tests {
                 "policy = { name = \"kyverno\", baseline = \"on\" }",
                 "unknown value: use one of [\"Audit\", \"Enforce\"]",
             ),
+            ("policy = { name = \"kyverno\", cel = true, version = \"3.8.2\" }", "`cel` needs the chart 3.9.0"),
             ("ingres = \"traefik\"", "did you mean `ingress`?"),
             ("isolated_namespaces = [\"shop\"]", "the pod network \"bridge\" does not enforce network policies"),
             (

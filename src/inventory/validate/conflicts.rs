@@ -25,7 +25,7 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
         match chart.name.as_str() {
             // Files of values are not read yet, and may have the remedy.
             "calico" if chart.values_files.is_empty() => calico(inventory, &chart, found),
-            "kyverno" => kyverno(&chart, found),
+            "kyverno" if kyverno_settings(inventory)["cel"] != true => kyverno(&chart, found),
             "velero" => restore_under_policies(inventory, &chart, found),
             _ => {}
         }
@@ -109,7 +109,7 @@ fn kyverno(chart: &Chart, found: &mut Vec<Finding>) {
         found.push(Finding::warning(
             at(["platform", "policy"]),
             "this version of Kyverno does not run the policies of the component, which are of kyverno.io/v1",
-            "use a chart before 3.10.0, or install Kyverno with [[charts]] and your own policies",
+            "set cel = true, or use a chart before 3.10.0",
         ));
     }
 }

@@ -23,7 +23,7 @@ admission() {
     is_refused "a DaemonSet with an unsigned image" "signed-images" "$image = \"$registry/unsigned:1\" | $as_daemon_set"
     is_refused "an image of another registry" "allowed-images" "$image = \"other.example.internal/shop:1\""
 
-    is_refused "a pod that may run as root" "non-root" 'del(.spec.securityContext)'
+    is_refused "a pod that may run as root" "runAsNonRoot" 'del(.spec.securityContext)'
     is_refused "a pod without a limit" "set requests" 'del(.spec.containers[0].resources.limits)'
     is_refused "a pod without an owner" "set the labels" 'del(.metadata.labels.owner)'
 }

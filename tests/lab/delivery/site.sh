@@ -56,31 +56,39 @@ serve_store() {
 }
 
 # Sets `site` to the address of this machine, `registry`, and `busybox`.
-serve_site() {
+find_site() {
     site=$(sed -n 's/^address = "\(.*\)\.11"$/\1.1/p' inventory.toml)
     registry=$site:5443
     # shellcheck disable=SC2034 # clients.sh uses it
     busybox=$registry/signed:1
     openssl req -x509 -CA ca.crt -CAkey ca.key -newkey rsa:2048 -nodes -days 2 -subj /CN=server -keyout server.key -out server.crt \
         -addext "subjectAltName=IP:$site" -addext basicConstraints=CA:FALSE 2>/dev/null
+}
 
+serve_site() {
+    find_site
     serve_registry
     serve_git
     serve_store
 }
 
 # The options are those of the component's page.
-sign() { # KEY REPOSITORY
-    cosign sign --key "$1" --new-bundle-format=false --use-signing-config=false --tlog-upload=false "$registry/$2@$(cat digest)"
+sign() { # KEY REPOSITORY [OPTION]
+    cosign sign --key "$1" "${@:3}" --use-signing-config=false --tlog-upload=false "$registry/$2@$(cat digest)"
+}
+
+publish_images() {
+    local repository
+    for repository in signed unsigned foreign signed-bundle foreign-bundle; do
+        SSL_CERT_FILE=ca.crt skopeo copy -q --digestfile digest "oci:$dir/images:docker.io/library/busybox:1.37.0" "docker://$registry/$repository:1"
+    done
+    sign site.key signed --new-bundle-format=false
+    sign other.key foreign --new-bundle-format=false
+    sign site.key signed-bundle
+    sign other.key foreign-bundle
 }
 
 publish() {
-    local repository
-    for repository in signed unsigned foreign; do
-        SSL_CERT_FILE=ca.crt skopeo copy -q --digestfile digest "oci:$dir/images:docker.io/library/busybox:1.37.0" "docker://$registry/$repository:1"
-    done
-    sign site.key signed
-    sign other.key foreign
-
+    publish_images
     "$provision" bundle push-git shop "file://$work/git/shop.git" -b bundle -i inventory.toml
 }
