@@ -26,7 +26,7 @@ fn conflict_with_a_host_is_reported_until_its_remedy_is_followed() {
             two_links,
             "use eth0",
         ),
-        ("platform.cni = 'cilium'", "platform.cni = { name = 'cilium', version = '1.19.12' }", "", "does not start"),
+        ("platform.cni = 'cilium'", "platform.cni = { name = 'cilium', version = '1.19.10' }", "", "does not start"),
         (
             "platform.cni = 'flannel'",
             "platform.cni = 'calico'",
@@ -65,6 +65,37 @@ fn conflict_between_settings_is_a_warning() {
         assert!(!format!("{:?}", loaded(first).warnings).contains(warning));
         assert!(format!("{:?}", loaded(&format!("{first}\n{second}")).warnings).contains(warning), "{warning}");
     }
+}
+
+#[test]
+fn production_profile_has_a_pod_network_that_starts_on_new_kernels() {
+    let platform = provision::inventory::production_platform();
+    let network = platform.lines().find(|line| line.starts_with("cni = ")).unwrap();
+
+    assert!(!findings(&format!("platform.{network}"), "7.2.1-3", "").contains("does not start"));
+}
+
+#[test]
+fn cel_selects_policies_that_new_versions_of_kyverno_run() {
+    let with = |more: &str| {
+        let settings = "name = 'kyverno', signer = 'KEY', allowed_images = 'a/*', baseline = 'Enforce'";
+        loaded(&format!("platform.policy = {{ {settings}{more} }}"))
+    };
+
+    for (more, version, api, resource, action) in [
+        ("", "3.8.2", "kyverno.io/v1", "clusterpolicies.kyverno.io", "Enforce"),
+        (", cel = true", "3.9.0", "policies.kyverno.io/v1", "validatingpolicies.policies.kyverno.io", "Deny"),
+    ] {
+        let inventory = with(more).inventory;
+        let objects = inventory.charts[1].values["objects"].as_array().unwrap();
+        let policies: Vec<_> = objects.iter().filter(|object| object["kind"] != "ClusterRole").collect();
+
+        assert_eq!(inventory.charts[0].version.as_deref(), Some(version));
+        assert_eq!(policies.iter().map(|policy| &policy["apiVersion"]).collect::<Vec<_>>(), [api; 3]);
+        assert!(policies[1].to_string().contains(action));
+        assert_eq!(inventory.declared_components()[0].ready[0].resource, resource);
+    }
+    assert!(!format!("{:?}", with(", cel = true, version = '3.10.0'").warnings).contains("kyverno.io/v1"));
 }
 
 #[test]

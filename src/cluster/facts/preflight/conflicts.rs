@@ -37,7 +37,7 @@ pub(super) fn known_conflicts(inv: &Inventory, node: &Node, host: &HostFacts, fi
     let cilium = release(inv, "cilium").and_then(|chart| chart.version.as_ref()?.parse::<Release>().ok());
     let broken = Release::new(1, 19, 0)..Release::new(1, 19, 8);
     if let Some(version) = cilium.filter(|version| broken.contains(version) && kernel >= Some(Release::new(7, 2, 0))) {
-        let remedy = "set cni = { name = \"cilium\", version = \"1.19.12\" } in [platform], and build a new bundle";
+        let remedy = "set cni = { name = \"cilium\", version = \"1.19.10\" } in [platform], and build a new bundle";
         find("kernel", Severity::Warning, format!("Cilium {version} does not start on Linux {}", host.kernel), remedy);
     }
 
