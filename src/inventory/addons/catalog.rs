@@ -135,6 +135,17 @@ impl CatalogEntry {
         format!("{}-objects", self.name)
     }
 
+    /// Its variants, each with the name of the setting that selects it.
+    pub(in crate::inventory) fn variants(&self) -> impl Iterator<Item = (&str, &Variant)> {
+        self.settings.iter().filter_map(|(name, setting)| Some((name.as_str(), setting.variant.as_ref()?)))
+    }
+
+    /// The component in this variant.
+    pub(in crate::inventory) fn in_variant(&self, variant: &Variant) -> Self {
+        let Variant { version, ready, checks, objects, .. } = variant.clone();
+        Self { version, ready, checks, objects, ..self.clone() }
+    }
+
     /// Whether the component may have this release.
     #[must_use]
     pub fn has_release(&self, namespace: &str, name: &str) -> bool {

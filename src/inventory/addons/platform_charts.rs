@@ -203,7 +203,7 @@ fn selected_variant(
     }
 
     variant.respell(known);
-    Ok(variant.of(entry))
+    Ok(entry.in_variant(variant))
 }
 
 fn unknown_parts(entry: &CatalogEntry, common: &Common) -> Result<(), Vec<Wrong>> {

@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::catalog::CatalogEntry;
 use super::checks::ComponentCheck;
 use super::declared::Ready;
 use crate::core::version::Release;
@@ -29,12 +28,6 @@ pub struct Variant {
 }
 
 impl Variant {
-    /// The component in this variant.
-    pub(in crate::inventory) fn of(&self, entry: &CatalogEntry) -> CatalogEntry {
-        let Self { version, ready, checks, objects, .. } = self.clone();
-        CatalogEntry { version, ready, checks, objects, ..entry.clone() }
-    }
-
     /// Whether it needs a newer chart than this one.
     pub(super) fn is_newer_than(&self, version: &str) -> bool {
         matches!((self.version.parse::<Release>(), version.parse::<Release>()), (Ok(own), Ok(other)) if own > other)
@@ -47,12 +40,5 @@ impl Variant {
                 *value = spelling.as_str().into();
             }
         }
-    }
-}
-
-impl CatalogEntry {
-    /// Its variants, each with the name of the setting that selects it.
-    pub(in crate::inventory) fn variants(&self) -> impl Iterator<Item = (&str, &Variant)> {
-        self.settings.iter().filter_map(|(name, setting)| Some((name.as_str(), setting.variant.as_ref()?)))
     }
 }

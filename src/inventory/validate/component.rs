@@ -99,8 +99,8 @@ fn variants(entry: &CatalogEntry, found: &mut Vec<Finding>) {
         }
 
         let mut own = Vec::new();
-        charts(&variant.of(entry), &mut own);
-        super::declared::check(&variant.of(entry), &mut own);
+        charts(&entry.in_variant(variant), &mut own);
+        super::declared::check(&entry.in_variant(variant), &mut own);
         found.extend(own.into_iter().map(|finding| Finding { path: path.clone(), ..finding }));
     }
 }
