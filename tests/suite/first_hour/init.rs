@@ -103,7 +103,7 @@ fn bad_input_writes_no_inventory() {
         (64, "init 192.0.2.11", "--hosts 192.0.2.11"),
         (64, "init --user ops", "--hosts"),
         (3, "init --hosts 192.0.2.300", "192.0.2.300"),
-        (3, "init --hosts 192.0.2.1 --version 1.36", "1.36.3"),
+        (3, "init --hosts 192.0.2.1 --version 1.36", "1.36.6"),
         (3, "init --from-ansible template", "ansible_port of node2 is a template"),
         (3, "init --from-ansible empty", "has no host"),
     ] {
