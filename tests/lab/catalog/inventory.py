@@ -55,6 +55,12 @@ def components_of(platform):
     return {table.pop("name"): table for table in tables}
 
 
+def without_variant(name, settings):
+    """A trial has only the pinned chart of a component, and a variant needs another one."""
+    declared = CATALOG[name].get("settings", {})
+    return {key: value for key, value in settings.items() if "variant" not in declared.get(key, {})}
+
+
 def inventory(lab, chosen, charts, upstream, helm_version):
     """The inventory of the lab with these components."""
     table, platform = read(lab / "inventory.toml"), {"catalog": "catalog"}
@@ -62,7 +68,7 @@ def inventory(lab, chosen, charts, upstream, helm_version):
         source = CATALOG[name]["source"]
         chart = source.get("chart") or source["oci"].rpartition("/")[2]
         own = {"name": name, "source": {"path": str(charts / chart)}, "timeout_s": TIMEOUT_S}
-        platform.setdefault(layer(name), []).append(settings | own | SITE.get(name, {}).get("settings", {}))
+        platform.setdefault(layer(name), []).append(without_variant(name, settings) | own | SITE.get(name, {}).get("settings", {}))
     registries = re.findall(r"^\| `([^/`]+)/", (ROOT / "docs/src/reference/images.md").read_text(), re.MULTILINE)
     table["sources"] |= {"helm": upstream, "registries": {registry: upstream for registry in registries if "." in registry}}
     return table | {"platform": platform, "tools": {"helm_version": helm_version}}
