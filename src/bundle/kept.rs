@@ -134,6 +134,7 @@ pub fn version_warnings(inv: &Inventory, lock: &Lock) -> Result<Vec<String>> {
         }
     }
     let Some(server) = etcd_server(inv, lock) else { return Ok(all) };
+    all.extend(unfixed_etcd_image(inv, lock, server)?);
     let next = inv.cluster.version.parsed()?.minor.saturating_add(1);
     let floor = floor_before(versions(next)?.etcd.parse()?);
     // An adoption must keep the release that runs, which `provision adopt` pins.
@@ -151,4 +152,23 @@ pub fn version_warnings(inv: &Inventory, lock: &Lock) -> Result<Vec<String>> {
         ));
     }
     Ok(all)
+}
+
+/// The warning for an image of etcd that lacks security fixes of the default, when the version of its tools does not
+/// show that.
+fn unfixed_etcd_image(inv: &Inventory, lock: &Lock, server: Release) -> Result<Option<String>> {
+    let defaults = versions(inv.cluster.version.parsed()?.minor)?;
+    let Some(tag) = defaults.etcd_image.as_ref().filter(|_| inv.etcd.image_tag.is_none()) else { return Ok(None) };
+
+    let is_unfixed = has_security_fixes("etcd", &defaults.etcd, &server.to_string());
+    let tools_show_it =
+        file(lock, "etcd").is_some_and(|tools| has_security_fixes("etcd", &defaults.etcd, &tools.version));
+
+    Ok((is_unfixed && !tools_show_it).then(|| {
+        format!(
+            "the image of etcd {server} lacks the security fixes of {}: `provision bundle lock --update etcd` locks that \
+             release, when the registry has etcd:{tag}",
+            defaults.etcd
+        )
+    }))
 }

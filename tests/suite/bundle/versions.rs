@@ -157,7 +157,7 @@ fn etcd_that_is_too_old_for_the_next_default_is_upgraded_in_two_steps() {
     }
     builds(&site);
     lock(&site, &["--update", "etcd"]);
-    assert_eq!(locked(&site), ["2.3.7", "3.7.2", "3.7.0"]);
+    assert_eq!(locked(&site), ["2.3.7", "3.7.2", "3.7.2"]);
     builds(&site);
 }
 
@@ -192,6 +192,33 @@ fn registry_without_the_default_etcd_gives_the_newest_earlier_default() {
     lock(&site, &[]);
 
     assert_eq!(locked(&site)[2], "3.6.11");
+}
+
+/// Whether `bundle lock` warns about the security fixes of etcd's image.
+fn warns_of_etcd_image(site: &Site) -> bool {
+    let said = lock(site, &[]).split_whitespace().collect::<Vec<_>>().join(" ");
+    said.contains("lacks the security fixes") && said.contains("--update etcd")
+}
+
+#[test]
+fn fallback_to_an_etcd_without_security_fixes_is_a_warning_until_its_hint_is_followed() {
+    for (minor, default, fallback) in [(36, "3.6.16", "3.6.11"), (37, "3.7.2", "3.7.0")] {
+        let site = site();
+        release(&site, minor);
+        etcd(&site, "3.6.11");
+        site.upstream.fail(&format!("/v2/etcd/manifests/{default}-0"), &[Fault::Status(404)]);
+
+        // The second lock keeps the image of the first one, although the registry now has the default.
+        for _ in 0..2 {
+            assert!(warns_of_etcd_image(&site), "1.{minor}");
+            assert_eq!(locked(&site)[2], fallback);
+        }
+        builds(&site);
+
+        lock(&site, &["--update", "etcd"]);
+        assert!(!warns_of_etcd_image(&site), "1.{minor}");
+        assert_eq!(locked(&site)[2], default);
+    }
 }
 
 #[test]
