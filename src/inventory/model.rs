@@ -6,7 +6,6 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use ipnet::IpNet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -19,11 +18,13 @@ use super::bundle::sources::Sources;
 use super::bundle::trust::Trust;
 use super::certificates::Certificates;
 use super::cluster_version::ClusterVersion;
+use super::endpoint::Endpoint;
 use super::etcd::Etcd;
 use super::etcd::backup::Backup;
 use super::file::diagnostic::Diagnostic;
 use super::monitoring::Monitoring;
 use super::network::dns::Dns;
+use super::network::pod_network::{Cni, KubeProxy, Network};
 use super::nodes::host::{Host, HostSettings};
 use super::nodes::selection::HostSelection;
 use super::notify::Notify;
@@ -32,13 +33,13 @@ use super::security::Security;
 use super::settings::control_plane::Component;
 use super::settings::kubeadm::Kubeadm;
 use super::settings::kubelet::Kubelet;
-use super::site::{Hook, SiteFile, SiteRegistry};
+use super::site::{Hook, SiteFile};
 use super::ssh_config::SshFound;
+use super::system::containerd::Runtime;
 use super::system::packages::Packages;
 use super::upgrade::{Share, Upgrade};
 use super::verify::Verify;
 use crate::core::secret::SecretText;
-use crate::core::version::Release;
 
 /// An inventory file.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -261,207 +262,6 @@ impl Arch {
 
 fn default_arch() -> Vec<Arch> {
     vec![Arch::Amd64]
-}
-
-/// `[network]`
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields, default)]
-pub struct Network {
-    /// Pod networks: one, or one IPv4 and one IPv6 for dual stack.
-    #[schemars(with = "Vec<super::formats::CidrText>")]
-    pub pods: Vec<IpNet>,
-    /// Service networks: one, or one IPv4 and one IPv6 for dual stack.
-    #[schemars(with = "Vec<super::formats::CidrText>")]
-    pub services: Vec<IpNet>,
-    /// The prefix length of each node's share of the (IPv4) pod network.
-    pub node_prefix: u8,
-    /// The prefix length of each node's share of the IPv6 pod network.
-    pub node_prefix_v6: u8,
-    /// The cluster's DNS domain.
-    pub domain: String,
-}
-
-impl Default for Network {
-    fn default() -> Self {
-        Self {
-            pods: vec![IpNet::V4(ipnet::Ipv4Net::new_assert([10, 244, 0, 0].into(), 16))],
-            services: vec![IpNet::V4(ipnet::Ipv4Net::new_assert([10, 96, 0, 0].into(), 16))],
-            node_prefix: 24,
-            node_prefix_v6: 64,
-            domain: "cluster.local".into(),
-        }
-    }
-}
-
-/// `[endpoint]`
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct Endpoint {
-    /// How clients and nodes reach the API.
-    pub mode: EndpointMode,
-    /// The name (or, for a VIP and `external`, the address) of the endpoint, as written into kubeconfigs and
-    /// certificates. With `haproxy` and `local`, every node resolves this name to itself through /etc/hosts. Default
-    /// with `first-node`: the address of the first control plane.
-    #[serde(default)]
-    pub host: Option<String>,
-    /// The endpoint's port. Default: 6443, or 8443 with the haproxy modes (the API servers use 6443).
-    #[serde(default)]
-    pub port: Option<u16>,
-    /// The network interface that carries a virtual address (keepalived-haproxy, kube-vip). Default: on each control
-    /// plane, the interface that has its `address`.
-    #[serde(default)]
-    pub interface: Option<String>,
-    /// The virtual router id of keepalived, 1 to 255.
-    #[serde(default)]
-    pub virtual_router_id: Option<u8>,
-    /// The image of the balancer's static pod. The default depends on the mode.
-    #[serde(default)]
-    pub image: Option<String>,
-    /// The image of keepalived in mode keepalived-haproxy, when it is not the default.
-    #[serde(default)]
-    pub keepalived_image: Option<String>,
-    /// With `local`: replace the balancers of Kubespray or KubeKey by the haproxy of `provision`, in the waves of an upgrade.
-    /// Without it, a worker keeps its balancer as long as that lists exactly the control planes, and until an upgrade.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub replace_balancers: bool,
-}
-
-/// How clients and nodes reach the API.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "kebab-case")]
-pub enum EndpointMode {
-    /// The address of the first control plane. The endpoint is lost with that host.
-    FirstNode,
-    /// A load balancer that other people operate.
-    External,
-    /// A local TCP balancer on every node, as a static pod.
-    Haproxy,
-    /// A virtual address held by keepalived in front of haproxy on the control planes.
-    KeepalivedHaproxy,
-    /// A virtual address held by kube-vip on the control planes.
-    KubeVip,
-    /// Port 6443 of every node: the API server on a control plane, and a TCP balancer on a worker, as with Kubespray.
-    Local,
-}
-
-impl EndpointMode {
-    /// Whether every node resolves the name of the endpoint to itself, so that only nodes can use it.
-    #[must_use]
-    pub fn is_on_every_node(self) -> bool {
-        matches!(self, Self::Haproxy | Self::Local)
-    }
-}
-
-/// `[runtime]`
-#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields, default)]
-pub struct Runtime {
-    /// containerd's version, like "2.1.4". The default fits the Kubernetes version.
-    pub containerd_version: Option<String>,
-    /// runc's version, like "1.3.0".
-    pub runc_version: Option<String>,
-    /// The CNI plugins' version, like "1.7.1".
-    pub cni_plugins_version: Option<String>,
-    /// crictl's version. An empty string omits crictl.
-    pub crictl_version: Option<String>,
-    /// The cgroup driver of kubelet and containerd.
-    pub cgroup_driver: CgroupDriver,
-    /// The setting of the same name in containerd's CRI plugin (needed in nested containers).
-    pub restrict_oom_score_adj: bool,
-    /// Additional settings for containerd's config.toml, like those of plugins. They override the settings of
-    /// `provision`.
-    pub containerd_config: BTreeMap<String, serde_json::Value>,
-    /// Registry mirrors: registry host to mirror URLs, tried in order.
-    pub mirrors: BTreeMap<String, Vec<String>>,
-    /// The CAs and logins of further registries and of mirrors, by their host, like "harbor.example:8443".
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub registries: BTreeMap<String, SiteRegistry>,
-    /// Allows hosts with a container runtime that `provision` did not install, like Docker. `apply` replaces containerd
-    /// and its configuration. `reset` restores them, and keeps the data of containerd.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub allow_other_runtime: Option<OtherRuntime>,
-}
-
-impl Runtime {
-    /// The directory of containerd's data, if the inventory moves it.
-    #[must_use]
-    pub fn containerd_root(&self) -> Option<&str> {
-        self.containerd_config.get("root")?.as_str().filter(|root| root.starts_with('/'))
-    }
-
-    /// The version of config.toml for a release of containerd 2. From 2.3 on, containerd refuses to start with a drop-in of
-    /// a higher version than this one, and tools like the GPU operator write version 4.
-    #[must_use]
-    pub fn config_version(&self, containerd: &str) -> u32 {
-        let has_4 = containerd.parse::<Release>().is_ok_and(|release| (release.major(), release.minor()) >= (2, 3));
-        if has_4 && self.table_of_version_3().is_none() { 4 } else { 3 }
-    }
-
-    /// A table of `containerd_config` that version 4 has moved to a plugin. containerd converts it only in version 3.
-    pub(super) fn table_of_version_3(&self) -> Option<&'static str> {
-        let has_level_only = |table: &serde_json::Value| {
-            table.as_object().is_some_and(|keys| keys.keys().all(|key| key == "level" || key == "format"))
-        };
-        let is_set = |name: &&str| self.containerd_config.get(*name).is_some_and(|table| !has_level_only(table));
-        ["grpc", "ttrpc", "debug", "metrics"].into_iter().find(is_set)
-    }
-}
-
-/// The exact text that allows hosts with another container runtime.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub enum OtherRuntime {
-    /// The only accepted value.
-    #[serde(rename = "I accept that containerd is replaced")]
-    Accepted,
-}
-
-/// The cgroup driver of kubelet and containerd.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "lowercase")]
-pub enum CgroupDriver {
-    /// systemd's (the default of kubeadm).
-    #[default]
-    Systemd,
-    /// Direct use of cgroupfs.
-    Cgroupfs,
-}
-
-/// `[cni]`
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields, default)]
-pub struct Cni {
-    /// The pod network plugin.
-    pub plugin: CniPlugin,
-    /// With "bridge": the MTU of pod interfaces. Default: 1500, or the lower MTU of the node's own interface.
-    pub mtu: Option<u32>,
-    /// With "bridge": whether packets of pods leave the cluster with the address of their node. Default: true. Set it to
-    /// false where the routers of the site have routes to the pods.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub masquerade: Option<bool>,
-}
-
-impl Default for Cni {
-    fn default() -> Self {
-        Self { plugin: CniPlugin::Bridge, mtu: None, masquerade: None }
-    }
-}
-
-/// A pod network plugin.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "lowercase")]
-pub enum CniPlugin {
-    /// bridge + host-local with static routes between the nodes: for nodes on one flat L2 network.
-    Bridge,
-    /// No plugin: install one yourself. Until then nodes may stay NotReady, and `verify` does not wait for them.
-    None,
-}
-
-/// `[kube_proxy]`
-#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields, default)]
-pub struct KubeProxy {
-    /// Merged into the KubeProxyConfiguration.
-    pub config: BTreeMap<String, serde_json::Value>,
 }
 
 /// `[preflight]`

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::PathBuf;
 
-use super::model::{EndpointMode, Inventory, Network};
+use super::endpoint::EndpointMode;
+use super::model::Inventory;
+use super::network::pod_network::Network;
 use super::nodes::host::{
     Host, HostSettings, Jump, LoginPassword, RACK_LABEL, Role, SshClient, Sudo, SudoMethod, Written, ZONE_LABEL,
 };

@@ -14,10 +14,11 @@ use super::objects_chart::{KUBE_SYSTEM, objects_chart};
 use super::placeholders::{MOST_REPLICAS, fill, lacks, site};
 use super::platform::{Placed, Platform};
 use crate::core::nearest::nearest;
-use crate::inventory::model::{CniPlugin, Inventory};
+use crate::inventory::model::Inventory;
 use crate::inventory::monitoring::{prometheus_objects, victoria_values};
 use crate::inventory::network::isolation::isolation;
 use crate::inventory::network::node_local_dns::node_local_dns;
+use crate::inventory::network::pod_network::CniPlugin;
 use crate::inventory::security::access::access_charts;
 use crate::inventory::site::settings::runtime_classes;
 

@@ -7,7 +7,8 @@ use crate::core::version::{DEFAULT_VERSION, KubeVersion, NEWEST_MINOR, OLDEST_MI
 use crate::inventory::CHECKS;
 use crate::inventory::file::redact::shown;
 use crate::inventory::file::tree::{Finding, Path, at, under};
-use crate::inventory::model::{CniPlugin, Inventory};
+use crate::inventory::model::Inventory;
+use crate::inventory::network::pod_network::CniPlugin;
 
 /// The first minor version whose kubelet uses CRI v1. Earlier ones use v1alpha2, which containerd 2.0 removed. Source:
 /// the changelog of Kubernetes 1.23, and the list of removed features in containerd's docs/containerd-2.0.md.

@@ -3,9 +3,10 @@
 use std::net::IpAddr;
 
 use super::syntax::{is_host_name, is_interface};
+use crate::inventory::endpoint::EndpointMode;
 use crate::inventory::file::redact::shown;
 use crate::inventory::file::tree::{Finding, Path, at, under};
-use crate::inventory::model::{EndpointMode, Inventory};
+use crate::inventory::model::Inventory;
 use crate::inventory::nodes::host::Host;
 
 /// The port of the API servers themselves.

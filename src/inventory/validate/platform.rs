@@ -13,7 +13,8 @@ use crate::inventory::addons::platform::Placed;
 use crate::inventory::addons::platform_charts::{charts_of, platform_charts};
 use crate::inventory::file::redact::shown;
 use crate::inventory::file::tree::{Finding, Path, at, under};
-use crate::inventory::model::{CniPlugin, Inventory};
+use crate::inventory::model::Inventory;
+use crate::inventory::network::pod_network::CniPlugin;
 
 /// Rules for the components of one layer. Each problem is reported once, at the later component.
 fn check_neighbours(placed: Placed<'_>, path: &Path, found: &mut Vec<Finding>) {

@@ -6,7 +6,7 @@ use crate::core::kubernetes::CONTAINERD_2_DEFAULT_FROM;
 use crate::inventory::file::redact::shown;
 use crate::inventory::file::tree::{Finding, Path, at, under};
 use crate::inventory::model::Inventory;
-use crate::inventory::model::Runtime;
+use crate::inventory::system::containerd::Runtime;
 
 /// The table of containerd 1 with all settings of CRI. In containerd 2 it has only [`SERVER_KEYS`].
 const CRI: &str = "io.containerd.grpc.v1.cri";
