@@ -1,12 +1,16 @@
 //! Hosts and settings that are known not to work together are named before the first change.
 
 use provision::cluster::facts::{Facts, HostFacts, Site, preflight};
-use provision::inventory::{Loaded, parse};
+use provision::inventory::{Diagnostic, Loaded, parse};
 
-fn loaded(more: &str) -> Loaded {
+fn read(more: &str) -> Result<Loaded, Vec<Diagnostic>> {
     let base = "cluster = { name = 't', version = '1.36.2' }\nendpoint.mode = 'first-node'\n\
                 hosts = [{ name = 'a', address = '192.0.2.1', role = 'both' }]\n";
-    parse(&format!("{base}{more}")).unwrap()
+    parse(&format!("{base}{more}"))
+}
+
+fn loaded(more: &str) -> Loaded {
+    read(more).unwrap()
 }
 
 fn findings(more: &str, kernel: &str, site: &str) -> String {
@@ -96,6 +100,28 @@ fn cel_selects_policies_that_new_versions_of_kyverno_run() {
         assert_eq!(inventory.declared_components()[0].ready[0].resource, resource);
     }
     assert!(!format!("{:?}", with(", cel = true, version = '3.10.0'").warnings).contains("kyverno.io/v1"));
+}
+
+#[test]
+fn pattern_that_matches_no_image_is_refused_with_cel_and_a_warning_without_it() {
+    let finding = "is not a pattern of images";
+
+    for (settings, is_refused, is_warning) in [
+        ("allowed_images = 'r.test:5000/a_b-c/* | [fd00::1]/a?:V1@sha256:*'", false, false),
+        ("signed_images = ['r.test/*', '[fd00::1]:5000/*']", false, false),
+        ("allowed_images = 'r.test/* & !*:latest'", true, false),
+        ("allowed_images = \"r.test/'''\"", true, false),
+        ("signed_images = ['r.test/* | s.test/*']", true, true),
+        ("signed_images = ['r.test/(a)']", true, true),
+        ("signed_images = ['https://r.test/*']", true, true),
+        ("signed_images = ['']", true, true),
+        ("signed_images = [1]", true, true),
+    ] {
+        let policy = |cel| format!("platform.policy = {{ name = 'kyverno', signer = 'KEY', cel = {cel}, {settings} }}");
+
+        assert_eq!(format!("{:?}", read(&policy(true)).err()).contains(finding), is_refused, "{settings}");
+        assert_eq!(format!("{:?}", loaded(&policy(false)).warnings).contains(finding), is_warning, "{settings}");
+    }
 }
 
 #[test]

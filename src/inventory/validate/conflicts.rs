@@ -115,7 +115,7 @@ fn kyverno(chart: &Chart, found: &mut Vec<Finding>) {
 }
 
 /// The table of Kyverno in `[platform]`, or null without that component.
-fn kyverno_settings(inventory: &Inventory) -> Value {
+pub(super) fn kyverno_settings(inventory: &Inventory) -> Value {
     let kyverno = inventory.platform.components().find(|placed| placed.component.name() == "kyverno");
     json!(kyverno.map(|placed| placed.component))
 }

@@ -22,6 +22,7 @@ mod firewall;
 mod git;
 mod hidden;
 mod hosts;
+mod image_patterns;
 mod images;
 mod kubernetes;
 mod network;

@@ -56,6 +56,7 @@ fn check_needs(inventory: &Inventory, placed: Placed<'_>, path: &Path, found: &m
 pub(super) fn check(inventory: &Inventory, json: &Value, found: &mut Vec<Finding>) {
     let platform = &inventory.platform;
     super::conflicts::check(inventory, found);
+    super::image_patterns::check(inventory, found);
     let mut releases = BTreeMap::new();
     for placed in platform.components() {
         let Placed { layer, index, .. } = placed;
