@@ -148,7 +148,7 @@ impl Spec for WaitComponent {
         Workloads::read(answers.first()?).ok().map(|state| state.unready.join("\n"))
     }
     async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
-        let resources: Vec<&str> = self.ready.iter().map(|ready| ready.resource.as_str()).collect();
+        let resources = Ready::resources(&self.ready);
         let what = format!("{} is not ready ({})", self.name, resources.join(", "));
         let hint = format!("`kubectl -n {} describe {}` shows why", self.namespace, resources.join(","));
         cluster::wait(ctx, host, self, &what, self.timeout_s, notes).await.map_err(|e| e.hint(hint))

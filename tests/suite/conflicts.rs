@@ -103,6 +103,22 @@ fn cel_selects_policies_that_new_versions_of_kyverno_run() {
 }
 
 #[test]
+fn apply_waits_for_exactly_the_policies_that_it_installs() {
+    for (settings, policies) in [
+        ("", &["baseline"][..]),
+        (", allowed_images = 'a/*'", &["baseline", "allowed-images"]),
+        (", signer = 'KEY'", &["baseline", "signed-images"]),
+    ] {
+        for cel in [false, true] {
+            let policy = format!("platform.policy = {{ name = 'kyverno', cel = {cel}{settings} }}");
+            let kyverno = loaded(&policy).inventory.declared_components().remove(0);
+
+            assert_eq!(kyverno.ready.into_iter().filter_map(|ready| ready.name).collect::<Vec<_>>(), policies);
+        }
+    }
+}
+
+#[test]
 fn pattern_that_matches_no_image_is_refused_with_cel_and_a_warning_without_it() {
     let finding = "is not a pattern of images";
 

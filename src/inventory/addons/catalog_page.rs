@@ -5,6 +5,7 @@ use serde_json::Value;
 use super::catalog::{CatalogEntry, CatalogSetting};
 use super::charts::ChartFrom;
 use super::checks::ComponentCheck;
+use super::declared::Ready;
 
 /// The line of `[platform]` that selects the component, with its required settings.
 #[must_use]
@@ -103,7 +104,7 @@ fn declared(entry: &CatalogEntry) -> [(&'static str, String); 7] {
     [
         ("Packages on workers", packages.join("; ")),
         ("Units and modules", list(&[&entry.hosts.units[..], &entry.hosts.modules].concat())),
-        ("`apply` waits for", list(&entry.ready.iter().map(|ready| ready.resource.clone()).collect::<Vec<_>>())),
+        ("`apply` waits for", list(&Ready::resources(&entry.ready))),
         ("`verify` checks that", entry.checks.iter().map(ComponentCheck::what).collect::<Vec<_>>().join("; ")),
         ("PodDisruptionBudgets it manages", list(&entry.budgets)),
         ("Rollback", if entry.never_roll_back { "none: a failed change stays in place" } else { "" }.into()),

@@ -105,9 +105,24 @@ pub struct Ready {
     /// The values of `field` that mean ready.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub values: Vec<String>,
+    /// A setting without whose value the object does not exist, so that nothing waits for it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub only_with: Option<String>,
 }
 
 impl Ready {
+    /// The resources of these states, each once.
+    #[must_use]
+    pub fn resources(states: &[Self]) -> Vec<String> {
+        let mut resources = Vec::new();
+        for state in states {
+            if !resources.contains(&state.resource) {
+                resources.push(state.resource.clone());
+            }
+        }
+        resources
+    }
+
     /// The arguments for a script: the resource, the name or nothing, a JSONPath, and its values, separated by `|`.
     #[must_use]
     pub fn arguments(&self) -> [String; 4] {

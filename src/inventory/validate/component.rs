@@ -221,6 +221,9 @@ mod tests {
             ("@host@", "@hots@", "`host` has no effect"),
             ("@replicas@", "@replica@", "12:7 @replica@ is not a setting"),
             ("[values]", "[values", "11:8"),
+            ("source", "ready = [{ resource = 'a', condition = 'B', only_with = 'c' }]\nsource", "is not a setting"),
+            ("help", "variant.version = '2.0.0'\nhelp", "`host` cannot have a variant"),
+            ("help", "variant = { version = '2.0.0', ready = [{ resource = 'a' }] }\nhelp", "\"a\" is not valid"),
         ] {
             let all = read_component("shop", &SHOP.replace(old, new)).err().unwrap_or_default();
             let said: String = all.iter().map(|d| format!("{}:{} {}\n", d.line, d.column, d.message)).collect();

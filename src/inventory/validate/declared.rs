@@ -182,5 +182,9 @@ pub(super) fn check(entry: &CatalogEntry, found: &mut Vec<Finding>) {
             let message = format!("the state of \"{}\" is not valid", shown(&ready.resource));
             found.push(Finding::error(at(["ready"]), message, "set `condition`, or `field` with `values`"));
         }
+        if let Some(name) = ready.only_with.as_ref().filter(|name| !entry.settings.contains_key(*name)) {
+            let message = format!("\"{}\" in `only_with` is not a setting", shown(name));
+            found.push(Finding::error(at(["ready"]), message, "name a table of [settings], or remove the key"));
+        }
     }
 }
