@@ -31,8 +31,8 @@ name = "kyverno"
 source.path = "$dir/charts/kyverno"
 cel = true
 baseline = "Enforce"
-allowed_images = "192.0.2.1:5443/* | free.example/a?:*"
-signed_images = ["192.0.2.1:5443/*"]
+allowed_images = "192.0.2.1:5443/* | free.example/a?:* | [::1]:5443/*"
+signed_images = ["192.0.2.1:5443/*", "[::1]:5443/signed/*"]
 signer = $(jq -Rs . site.pub)
 registry_ca = $(jq -Rs . ca.crt)
 END
@@ -59,6 +59,8 @@ guards() {
     is_refused "that format with another key" "signed-images" "$image = \"$registry/foreign-bundle:1\""
     must "an allowed image outside signed_images is admitted" offer "$image = \"free.example/a1:1\""
     is_refused "a name that differs in a dot" "allowed-images" "$image = \"free-example/a1:1\""
+    must "an image of an IPv6 registry is admitted" offer "$image = \"[::1]:5443/free/a:1\""
+    is_refused "such an image without its signature" "signed-images" "$image = \"[::1]:5443/signed/a:1\""
 
     must "a good CronJob is admitted" offer "$as_cron_job"
     is_refused "a CronJob with an unsigned image" "signed-images" "$image = \"$registry/unsigned:1\" | $as_cron_job"
@@ -91,9 +93,10 @@ updates() {
 migration() {
     local violation="del(.metadata.labels) | .metadata.finalizers = [\"example.com/hold\"] | .spec.nodeSelector.none = \"\" |
         .spec.containers |= [.[0] + {image: \"$registry/unsigned:1\"}, .[0] + {name: \"other\", image: \"other.example/a:1\"}]"
-    sed -i -E '/^(cel|baseline|allowed_images) = /d; s/^signed_images = .*/signed_images = ["none.example\/*"]/' inventory.toml
+    sed -i -E '/^(cel|baseline) = /d; s/^allowed_images = .*/allowed_images = "*"/
+        s/^signed_images = .*/signed_images = ["none.example\/*"]/' inventory.toml
     "$provision" apply -y
-    k get clusterpolicy baseline
+    k get clusterpolicy allowed-images baseline signed-images
     pod old true "$violation" | k -n trials create -f -
 
     use "$lab"
