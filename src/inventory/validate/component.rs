@@ -222,6 +222,12 @@ mod tests {
             ("@replicas@", "@replica@", "12:7 @replica@ is not a setting"),
             ("[values]", "[values", "11:8"),
             ("source", "ready = [{ resource = 'a', condition = 'B', only_with = 'c' }]\nsource", "is not a setting"),
+            (
+                "[values]",
+                "[[checks]]\nkind = 'reconciled'\nwhat = 'a'\nobjects = []\n\
+                 ready = { resource = 'a', condition = 'B', only_with = 'host' }\n[values]",
+                "`only_with` has no effect in a check",
+            ),
             ("help", "variant.version = '2.0.0'\nhelp", "`host` cannot have a variant"),
             ("help", "variant = { version = '2.0.0', ready = [{ resource = 'a' }] }\nhelp", "\"a\" is not valid"),
         ] {

@@ -172,6 +172,10 @@ pub(super) fn check(entry: &CatalogEntry, found: &mut Vec<Finding>) {
         ComponentCheck::Reconciled { ready, .. } => Some(ready),
         _ => None,
     });
+    if of_checks.clone().any(|ready| ready.only_with.is_some()) {
+        let help = "remove it: a check is omitted when one of its placeholders has no value";
+        found.push(Finding::error(at(["checks"]), "`only_with` has no effect in a check", help));
+    }
     for ready in entry.ready.iter().chain(of_checks) {
         let is_valid = match (&ready.condition, &ready.field) {
             (Some(condition), None) => is_word(condition, "./-") && ready.values.is_empty(),
