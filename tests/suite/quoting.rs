@@ -1,7 +1,7 @@
 //! Hostile values in everything that is written to nodes, read back by a real parser. The value must be unchanged, and
 //! the document must have no more keys, lines or words than with a harmless value.
 
-mod readers;
+pub mod readers;
 
 use std::collections::BTreeSet;
 use std::process::Command;

@@ -124,9 +124,8 @@ pub fn routes_unit() -> Result<String> {
 
 /// The drop-in that restores the settings of the host before each start of the kubelet, and names its node.
 pub fn before_kubelet(node: &str, swap_off: bool) -> Result<String> {
-    let variable = format!("KUBELET_CONFIG_ARGS=--config=/var/lib/kubelet/config.yaml --hostname-override={node}");
     render(
         "20-provision.conf",
-        json!({ "program": NETWORK_PROGRAM, "sysctls": SYSCTL_FILE, "swap_off": swap_off, "variable": variable }),
+        json!({ "program": NETWORK_PROGRAM, "sysctls": SYSCTL_FILE, "swap_off": swap_off, "node": node }),
     )
 }

@@ -68,3 +68,17 @@ pub fn stig_passes(lab: &Lab) {
     lab.must("cp2", "cd /etc/kubernetes; rm pki/a.key manifests/gates.txt");
     kubectl(lab, "delete clusterrolebinding/other pod/one pod/two");
 }
+
+/// The node of a renamed host keeps its name, and fails one item of the STIG until the remedy is followed.
+pub fn renamed_host_is_reported(lab: &Lab) {
+    println!("-- audit of a renamed host");
+    for (name, fails) in [("renamed", true), ("W1", false)] {
+        lab.must("w1", &format!("hostname {name} && systemctl restart kubelet"));
+        kubectl(lab, "-n kube-node-lease delete lease w1");
+
+        let lease = "kubectl --kubeconfig /etc/kubernetes/admin.conf -n kube-node-lease get lease w1";
+        lab.until("cp1", "a heartbeat of w1", 90, lease);
+        assert_eq!(failed(lab, "stig").contains("V-242404"), fails, "{name}");
+    }
+    lab.must("w1", "hostname w1");
+}

@@ -33,6 +33,7 @@ fn no_secret_appears_in_output_or_logs() {
     lab.done(&["apply", "-y", "-v", "-i", &lab.inventory(), "-b", &lab.bundle()]);
     journal_is_evidence(&lab);
     audit::stig_passes(&lab);
+    audit::renamed_host_is_reported(&lab);
     let mut secrets = tokens::key_is_rotated(&lab);
     lab.done(&["kubeconfig", "-i", &lab.inventory(), "-o", &lab.file("admin.conf")]);
     let recorded = std::fs::read_to_string(lab.journals().pop().unwrap()).unwrap();
