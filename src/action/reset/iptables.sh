@@ -38,17 +38,24 @@ remove_chains() (
 # NodeLocal DNS adds its rules to the built-in chains, and removes them only when it ends in order.
 dns_cache_comment='NodeLocal DNS Cache: '
 # commented_rules PREFIX: prints each rule with a comment that starts so, as "PROGRAM TABLE CHAIN ARGUMENT...".
+# Fails like chains_named.
 commented_rules() (
+    listed=''
     for v in iptables iptables-legacy ip6tables ip6tables-legacy; do
-        "$v-save" 2>/dev/null | LC_ALL=C awk -v program=$v -v prefix="$1" '/^\*/ { table = substr($0, 2) }
+        command -v "$v-save" >/dev/null 2>&1 || continue
+        saved=$("$v-save" 2>/dev/null) || { listed=${listed:-no}; continue; }
+        listed=yes
+        printf '%s\n' "$saved" | LC_ALL=C awk -v program=$v -v prefix="$1" '/^\*/ { table = substr($0, 2) }
             $1 == "-A" && index($0, "--comment \"" prefix) { print program, table, substr($0, 4) }'
     done
+    [ "$listed" != no ] || { echo 'failed to list the rules of iptables: see iptables-save' >&2; exit 1; }
 )
 remove_commented_rules() ( # PREFIX
-    commented_rules "$1" | while read -r v table rule; do
+    commented_rules "$1" 2>/dev/null | while read -r v table rule; do
         printf '*%s\n-D %s\nCOMMIT\n' "$table" "$rule" | "$v-restore" -w -n 2>/dev/null
     done
-    [ -z "$(commented_rules "$1")" ] || { echo "failed to remove the rules with the comment \"$1\": reboot the host" >&2; exit 1; }
+    left=$(commented_rules "$1") || exit 1
+    [ -z "$left" ] || { echo "failed to remove the rules with the comment \"$1\": reboot the host" >&2; exit 1; }
 )
 # nft_tables_named NAME: prints the tables of nftables with this name, as "table FAMILY NAME".
 # A host without nft, or a kernel without nf_tables, has none.
@@ -61,5 +68,7 @@ nft_tables_named() (
     printf '%s\n' "$tables" | sed -n "/^table [a-z6]* $1\$/p"
 )
 remove_nft_tables() ( # NAME
-    nft_tables_named "$1" | while read -r _ family name; do nft delete table "$family" "$name" || exit 1; done
+    tables=$(nft_tables_named "$1") || exit 1
+    [ -n "$tables" ] || exit 0
+    printf '%s\n' "$tables" | while read -r _ family name; do nft delete table "$family" "$name" || exit 1; done
 )

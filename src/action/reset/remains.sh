@@ -13,7 +13,7 @@ leftovers=$(
     for prefix in $5; do chains_named "$prefix" || exit 1; done
     for mount in $8; do [ ! -e "$mount" ] || mounts_in "$mount" || exit 1; done
     for path in $9; do ! is_present "$path" || echo "$path"; done
-    for prefix in ${10}; do commented_rules "$prefix"; done
+    for prefix in ${10}; do commented_rules "$prefix" || exit 1; done
     for table in ${11}; do nft_tables_named "$table" || exit 1; done
 ) || exit 1
 [ -z "$leftovers" ] || printf '%s\n' "$leftovers" | sed 's/^/leftover /'

@@ -158,6 +158,14 @@ fn failed_listing_of_addresses_or_tables_is_not_taken_for_an_empty_one() {
     for works in [true, false] {
         assert_eq!(succeeds(format!("ip() {{ {works}; }}; set -- 192.0.2.1\n{release}")), works);
         assert_eq!(succeeds(format!("nft() {{ {works}; }}\n{tables}\nnft_tables_named kube-proxy")), works);
+        assert_eq!(succeeds(format!("nft() {{ {works}; }}\n{tables}\nremove_nft_tables kube-proxy")), works);
+
+        let dir = tempfile::tempdir().unwrap();
+        for variant in ["iptables", "iptables-legacy", "ip6tables", "ip6tables-legacy"] {
+            std::os::unix::fs::symlink(format!("/bin/{works}"), dir.path().join(format!("{variant}-save"))).unwrap();
+        }
+        let path = format!("PATH={}:$PATH", dir.path().display());
+        assert_eq!(succeeds(format!("{path}\n{tables}\nremove_commented_rules own:")), works);
     }
 }
 
