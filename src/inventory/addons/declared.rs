@@ -105,7 +105,7 @@ pub struct Ready {
     /// The values of `field` that mean ready.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub values: Vec<String>,
-    /// A setting without whose value the object does not exist, so that nothing waits for it.
+    /// A setting that creates the object. Nothing waits for it while the setting is unset or false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub only_with: Option<String>,
 }

@@ -177,7 +177,10 @@ fn declared(inv: &Inventory, placed: Placed<'_>) -> Result<CatalogEntry, Vec<Wro
     }
     let mut entry = selected_variant(entry, &common, &mut known)?;
     entry.hosts.disk = entry.hosts.disk.filter(|_| is_default(placed.components, placed.index));
-    entry.ready.retain(|ready| ready.only_with.as_deref().and_then(|name| known.get(name)) != Some(&Value::Null));
+    entry.ready.retain(|ready| {
+        let setting = ready.only_with.as_deref().and_then(|name| known.get(name));
+        !matches!(setting, Some(Value::Null | Value::Bool(false)))
+    });
     let mut all = json!(entry);
     for key in ["hosts", "volumes", "ready", "checks", "secrets"] {
         if let Some(value) = all.get_mut(key) {

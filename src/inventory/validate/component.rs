@@ -205,6 +205,24 @@ mod tests {
         example = \"shop.example\"\n[values]\nurl = \"mail@@host@ @@replicas@\"\n";
 
     #[test]
+    fn nothing_waits_for_an_object_that_a_setting_switches_off() {
+        let shop = format!(
+            "{SHOP}cache = '@cache@'\n[settings.cache]\nhelp = 'a'\nexample = true\n\
+             [[ready]]\nresource = 'caches'\ncondition = 'Ready'\nonly_with = 'cache'\n"
+        );
+        let text = "cluster = { name = 't', version = '1.36.2' }\nendpoint.mode = 'first-node'\n\
+                    hosts = [{ name = 'a', address = '192.0.2.1', role = 'both' }]\n";
+        let mut inv = crate::inventory::parse(text).unwrap_or_else(|e| panic!("{e:?}")).inventory;
+
+        for (setting, waits) in [("", 0), (", cache = false", 0), (", cache = true", 1)] {
+            inv.platform =
+                toml::from_str(&format!("other = {{ name = 'shop'{setting} }}")).unwrap_or_else(|e| panic!("{e:?}"));
+            inv.platform.own.insert("shop".into(), read_component("shop", &shop).unwrap_or_else(|e| panic!("{e:?}")));
+            assert_eq!(inv.declared_components()[0].ready.len(), waits, "{setting}");
+        }
+    }
+
+    #[test]
     fn problems_of_a_component_are_reported_with_their_position() {
         assert!(read_component("shop", SHOP).is_ok());
         for (old, new, wanted) in [
