@@ -1,14 +1,20 @@
-# chains_named PREFIXES: prints the chains of iptables with one of these prefixes, separated by `|`. A built-in chain has a
-# policy, and never counts. Fails when the host has iptables and no variant of it lists its rules.
-chains_named() (
+# saved_rules: prints what each variant of iptables saves, after a line "variant PROGRAM". A variant fails where the kernel
+# lacks its modules, so this fails only when the host has iptables and no variant of it lists its rules.
+saved_rules() (
     listed=''
     for v in iptables iptables-legacy ip6tables ip6tables-legacy; do
         command -v "$v-save" >/dev/null 2>&1 || continue
         saved=$("$v-save" 2>/dev/null) || { listed=${listed:-no}; continue; }
         listed=yes
-        printf '%s\n' "$saved" | sed -nE "s/^:(($1)[^ ]*) - .*/\1/p"
+        printf 'variant %s\n%s\n' "$v" "$saved"
     done
-    [ "$listed" != no ] || { echo 'failed to list the chains of iptables: see iptables-save' >&2; exit 1; }
+    [ "$listed" != no ] || { echo 'failed to list the rules of iptables: see iptables-save' >&2; exit 1; }
+)
+# chains_named PREFIXES: prints the chains of iptables with one of these prefixes, separated by `|`. A built-in chain has a
+# policy, and never counts.
+chains_named() (
+    saved=$(saved_rules) || exit 1
+    printf '%s\n' "$saved" | sed -nE "s/^:(($1)[^ ]*) - .*/\1/p"
 )
 # remove_chains PREFIXES: removes the chains of chains_named, and the rules that jump to them. Fails, and names them, when
 # some remain. A rule is data of the node: iptables-restore reads it, the shell never does.
@@ -38,17 +44,12 @@ remove_chains() (
 # NodeLocal DNS adds its rules to the built-in chains, and removes them only when it ends in order.
 dns_cache_comment='NodeLocal DNS Cache: '
 # commented_rules PREFIX: prints each rule with a comment that starts so, as "PROGRAM TABLE CHAIN ARGUMENT...".
-# Fails like chains_named.
 commented_rules() (
-    listed=''
-    for v in iptables iptables-legacy ip6tables ip6tables-legacy; do
-        command -v "$v-save" >/dev/null 2>&1 || continue
-        saved=$("$v-save" 2>/dev/null) || { listed=${listed:-no}; continue; }
-        listed=yes
-        printf '%s\n' "$saved" | LC_ALL=C awk -v program=$v -v prefix="$1" '/^\*/ { table = substr($0, 2) }
-            $1 == "-A" && index($0, "--comment \"" prefix) { print program, table, substr($0, 4) }'
-    done
-    [ "$listed" != no ] || { echo 'failed to list the rules of iptables: see iptables-save' >&2; exit 1; }
+    saved=$(saved_rules) || exit 1
+    printf '%s\n' "$saved" | LC_ALL=C awk -v prefix="$1" '
+        /^variant ip6?tables(-legacy)?$/ { program = $2 }
+        /^\*/ { table = substr($0, 2) }
+        $1 == "-A" && index($0, "--comment \"" prefix) { print program, table, substr($0, 4) }'
 )
 remove_commented_rules() ( # PREFIX
     commented_rules "$1" 2>/dev/null | while read -r v table rule; do
