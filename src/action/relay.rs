@@ -8,6 +8,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use crate::core::Digest;
 
+/// The least number of hosts for relays.
+pub(crate) const FEWEST_HOSTS: usize = 3;
 /// How many hosts of a rack serve a blob.
 const SERVERS: usize = 8;
 /// How many servers a host tries for one blob.

@@ -16,7 +16,7 @@ use super::desired::{HostSteps, When};
 use super::etcd::backup::drills;
 use super::input::{Input, has_kubelet_turn, has_runtime_turn};
 use super::model::StepId;
-use super::network::firewall::firewall;
+use super::network::firewall::{firewall, open_for_relays};
 use super::registry;
 use super::registry::mirrors::HostsFile;
 use super::serial::record;
@@ -68,7 +68,7 @@ pub(super) fn etcd_alone<'a>(input: &Input<'_>, node: &'a Node) -> Result<HostSt
     let claim = file(CLAIM_FILE, format!("{}\n", input.inv.cluster.name));
     steps.add(PhaseId::Prepare, "claim", claim, "records which cluster the host belongs to");
     let installs = etcd_installs(input, node, arch_of(input, node)?)?;
-    distribute(&mut steps, &node.name, &installs, &[], &[], |a| step_id(PhaseId::Runtime, node, &a.name));
+    distribute(input, node, &mut steps, &installs, &[], &[], |a| step_id(PhaseId::Runtime, node, &a.name));
     site::blobs(input, node, &mut steps);
     site::at_once(input, node, &mut steps);
     firewall(input, node, &mut steps)?;
@@ -133,7 +133,7 @@ pub(super) fn before_join(input: &Input<'_>, node: &Node, steps: &mut HostSteps<
         (_, true) => step_id(phase_of(node), node, &a.name),
         _ => step_id(PhaseId::Runtime, node, &a.name),
     };
-    distribute(steps, &node.name, &installs, &images, &served, installer);
+    distribute(input, node, steps, &installs, &images, &served, installer);
     site::blobs(input, node, steps);
     packages(input, node, arch, steps)?;
     kernel(inv, node, facts, PhaseId::Packages, steps)?;
@@ -149,13 +149,16 @@ pub(super) fn before_join(input: &Input<'_>, node: &Node, steps: &mut HostSteps<
 
 /// A blob is copied only if a step on the host uses it. The blobs that a host of the registry serves are always copied.
 fn distribute(
+    input: &Input<'_>,
+    node: &Node,
     steps: &mut HostSteps<'_>,
-    host: &str,
     installs: &[(&Artifact, Action)],
     images: &[&Artifact],
     served: &[&Artifact],
     installer: impl Fn(&Artifact) -> StepId,
 ) {
+    open_for_relays(input, node, installs.iter().map(|(artifact, _)| installer(artifact)).collect(), steps);
+
     let mut wanted: BTreeMap<Digest, (u64, String, Vec<StepId>)> = BTreeMap::new();
     for (artifact, _) in installs {
         let id = installer(artifact);
@@ -163,7 +166,7 @@ fn distribute(
         wanted.entry(artifact.digest.clone()).or_insert((artifact.size, title, Vec::new())).2.push(id);
     }
     for image in images {
-        let id = StepId::new(PhaseId::Images, host, &image.name);
+        let id = step_id(PhaseId::Images, node, &image.name);
         for blob in image.imported() {
             wanted.entry(blob.digest.clone()).or_insert((blob.size, image.name.clone(), Vec::new())).2.push(id.clone());
         }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use tokio::sync::{Notify, OnceCell};
 
-use super::{Source, Sources, Want};
+use super::{FEWEST_HOSTS, Source, Sources, Want};
 use crate::action::execute::{Context, Program};
 use crate::action::files::execute::upload;
 use crate::action::{Notes, PutBlob, blob_path};
@@ -26,8 +26,6 @@ use crate::registry::{Fetch, Relay, Server};
 
 /// Smaller blobs go over SSH: the command that fetches a blob has some kilobytes itself.
 const SMALLEST: u64 = 32 << 10;
-/// The least number of hosts for relays.
-const FEWEST_HOSTS: usize = 3;
 /// The least number of bytes that relays must save, because the operator has to send the program too.
 const LEAST_SAVING: u64 = 128 << 20;
 /// The operator sends the program to at most this many hosts while no relay has served anything.

@@ -5,13 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::action;
 use crate::action::Action;
+use crate::action::relay::FEWEST_HOSTS;
 use crate::cluster::facts::needed;
 use crate::cluster::state::{Membership, firewall_rules, firewall_unit};
 use crate::core::PhaseId;
 use crate::core::error::Result;
 use crate::core::node_paths::FIREWALL_UNIT_FILE;
 use crate::inventory::{Inventory, Node};
-use crate::plan::desired::HostSteps;
+use crate::plan::desired::{HostSteps, When};
 use crate::plan::input::Input;
 use crate::plan::model::StepId;
 
@@ -61,6 +62,25 @@ pub(in crate::plan) fn firewall(input: &Input<'_>, node: &Node, steps: &mut Host
     Ok(())
 }
 
+/// Adds the rules for firewalld or ufw before the distribution, because no other host reaches the relay without them.
+/// That is a step only together with one of `installers`, the steps that need large blobs.
+pub(in crate::plan) fn open_for_relays(
+    input: &Input<'_>,
+    node: &Node,
+    installers: Vec<StepId>,
+    steps: &mut HostSteps<'_>,
+) {
+    let inv = input.inv;
+    if !inv.opens_host_firewall() || !inv.distribution.relay || inv.hosts.len() < FEWEST_HOSTS {
+        return;
+    }
+    let Some(firewall) = input.facts.hosts.get(&node.name).and_then(|host| host.network.firewall) else { return };
+
+    let open = action::OpenFirewall { firewall: Some(firewall), rules: firewall.rules(inv, node) };
+    steps.add(PhaseId::Prepare, "firewall", Action::OpenFirewall(open), "other hosts may fetch blobs from the host");
+    steps.when(When::OnlyWith(installers));
+}
+
 /// Adds the step for firewalld or ufw. It closes nothing that the inventory needs, so the hosts do not take turns.
 fn site_firewall(input: &Input<'_>, node: &Node, steps: &mut HostSteps<'_>) {
     let Some(programs) = input.facts.hosts.get(&node.name).map(|host| &host.network) else { return };
@@ -78,4 +98,50 @@ fn tests(inv: &Inventory, to: &Node) -> BTreeMap<String, BTreeSet<u16>> {
     let others = planes.into_iter().chain(others).filter(|from| from.name != to.name);
     let ports = others.map(|from| (needed(inv, &from, to), from.name)).filter(|(ports, _)| !ports.is_empty());
     ports.take(MAX_TESTERS).map(|(ports, name)| (name, ports)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::state::network::site_firewall::SiteFirewall;
+    use crate::plan::Step;
+    use crate::plan::planner_tests::{bare, inventory, steps};
+
+    fn with_mode(mode: &str, workers: usize) -> Inventory {
+        let mut inv = inventory(1, workers);
+        inv.security.firewall = Some(toml::from_str(&format!("mode = '{mode}'")).unwrap_or_else(|e| panic!("{e}")));
+        inv
+    }
+
+    /// The steps of `w0` in an installation on hosts with ufw, up to its first blob.
+    fn before_blobs(inv: &Inventory) -> Result<Vec<Step>> {
+        let mut facts = bare(inv);
+        for host in facts.hosts.values_mut() {
+            host.network.firewall = Some(SiteFirewall::Ufw);
+        }
+
+        let own = steps(inv, &facts)?.into_iter().filter(|step| step.host == "w0");
+        Ok(own.take_while(|step| !step.action.is_upload()).collect())
+    }
+
+    fn opens(step: &Step) -> bool {
+        matches!(step.action, Action::OpenFirewall(_))
+    }
+
+    #[test]
+    fn firewall_of_the_site_accepts_the_other_hosts_before_a_relay_starts() -> Result<()> {
+        assert!(before_blobs(&with_mode("host", 2))?.iter().any(opens));
+        Ok(())
+    }
+
+    #[test]
+    fn firewall_is_not_opened_early_without_relays_or_without_permission() -> Result<()> {
+        let mut over_ssh = with_mode("host", 2);
+        over_ssh.distribution.relay = false;
+
+        for inv in [over_ssh, with_mode("host", 1), with_mode("off", 2)] {
+            assert!(!before_blobs(&inv)?.iter().any(opens));
+        }
+        Ok(())
+    }
 }

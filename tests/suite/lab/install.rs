@@ -10,6 +10,7 @@ pub fn survives_faults(lab: &Lab) {
     lab.json("preflight", &["-i", &lab.inventory()], &[0]);
     bad_input_changes_nothing(lab);
     full_disk(lab);
+    blobs_passed_a_firewall(lab);
     killed_in_four_places(lab);
     whole(lab);
 }
@@ -105,6 +106,22 @@ fn full_disk(lab: &Lab) {
     lab.must("cp3", "umount /var/lib/provision");
 }
 
+/// Hosts have fetched blobs from a host with firewalld or ufw, which each one except cp3 has.
+fn blobs_passed_a_firewall(lab: &Lab) {
+    let journals: String = lab.journals().iter().map(|path| std::fs::read_to_string(path).unwrap()).collect();
+    let of_relays: Vec<&str> = journals.lines().filter(|line| line.contains("\"relay-")).collect();
+
+    let fetched = of_relays.iter().filter(|line| line.contains("\"exit 0\""));
+    let arguments = fetched.filter_map(|line| line.split_once("\"relay-fetch ")?.1.split('"').next());
+    let sources: Vec<&str> = arguments.filter_map(|arguments| arguments.split(' ').nth(1)).collect();
+    println!("   sources of blobs: {}", sources.join(" "));
+    assert!(
+        sources.iter().any(|source| ["cp1", "cp2", "w1", "w2"].contains(source)),
+        "no host fetched a blob through a firewall:\n{}",
+        of_relays.join("\n")
+    );
+}
+
 /// `kill -9` during distribute, init and join, and at a place that the commit selects: the next run continues every time.
 fn killed_in_four_places(lab: &Lab) {
     println!("-- killed in distribute, init and join");
@@ -126,9 +143,6 @@ fn whole(lab: &Lab) {
     let status = lab.json("status", &["-i", &lab.inventory()], &[0]);
     let hosts = status["hosts"].as_array().unwrap();
     assert_eq!(hosts.len(), 5);
-    let journals: String = lab.journals().iter().map(|path| std::fs::read_to_string(path).unwrap()).collect();
-    let fetched = |line: &str| line.contains("\"relay-fetch ") && line.contains("\"exit 0\"");
-    assert!(journals.lines().any(fetched), "no host fetched a blob from another one");
     assert!(hosts.iter().all(|h| h["ready"] == true), "{status:#}");
     assert_eq!(hosts.iter().filter(|h| h["etcd"] == "member").count(), 3, "{status:#}");
     let out = lab.apply();
