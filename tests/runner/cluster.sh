@@ -26,7 +26,8 @@ These tests change this machine, so run them as root on a Debian 12 that you can
   - install Debian packages, without starting their services: ${missing[*]:-none is missing};
   - download Kubernetes and test tools from conda-forge, Debian 13, PyPI and npm into ${kept%/*};
   - create and remove users with sudo rules, mounts, loop devices, cgroups and network namespaces;
-  - run servers on loopback, and privileged containers with networks of their own, and raise the limits of inotify.
+  - run servers on loopback, and privileged containers with networks of their own, and raise the limits of inotify;
+  - replace the lab that tests/run --scenario keeps, when they install a new one.
 END
     [ "$(id -u)" = 0 ] || { echo "tests/run $mode needs root; nothing was changed" >&2; exit 1; }
     command -v micromamba >/dev/null || {
@@ -48,6 +49,10 @@ install_packages() {
         apt-get -qq update
         DEBIAN_FRONTEND=noninteractive apt-get -qq -o Dpkg::Use-Pty=0 install -y --no-install-recommends --no-remove "${missing[@]}" >/dev/null
     ) fi
+    select_kubernetes
+}
+
+select_kubernetes() {
     if [ "$version" = --old ]; then
         unset PROVISION_LAB_DIST
     elif [ -z "${PROVISION_LAB_DIST:-}" ]; then
@@ -105,15 +110,28 @@ lab_tests() { # NAMES, separated by white space
             closing+="Not run, because it needs Kubernetes 1.31 or later: $name"$'\n'
             continue
         fi
-        part "$name"
-        if ! prepare_lab_test "$name" || ! with_fewer_wakeups "$work/suite" --ignored --exact "lab::$name" --nocapture </dev/null 2>&1 | tee "$work/lab"; then
-            broken=1 part_name+=" FAILED; its evidence is in lab-evidence/"
+        if ! has_lab_for "$name"; then
+            broken=1 closing+="Not run, because the installation of the kept lab failed: $name"$'\n'
+            [ "$name" != life::reset ] || remove_kept_lab
+            continue
         fi
+
+        part "$name"
+        if ! prepare_lab_test "$name" || ! run_lab_test "$name" 2>&1 | tee "$work/lab"; then
+            broken=1 part_name+=" FAILED; its evidence is in lab-evidence/"
+            ! uses_kept_lab "$name" || name_evidence "$name"
+        fi
+        [ "$name" != life::reset ] || remove_kept_lab
         part
         [ ! -e "$work/lab" ] || sed -n 's/^== \([0-9]*\) s: /\1 /p' "$work/lab" |
             while read -r seconds what; do printf '%10d s  %s\n' "$seconds" "$what"; done >>"$table"
         rm -f "$work/lab"
     done
+}
+
+# The nodes outlive the test, and must not inherit the lock of the labs.
+run_lab_test() { # NAME
+    with_fewer_wakeups "$work/suite" --ignored --exact "lab::$1" --nocapture </dev/null 9>&-
 }
 
 # The daemons of all nodes share the processors of this machine, and spend a quarter of their time on switches between
@@ -125,21 +143,8 @@ with_fewer_wakeups() ( # COMMAND...
 
 prepare_lab_test() { # NAME
     case $1 in
+        life::install) remove_kept_lab ;;
         platform::*) tests/lab/platform/images.sh ;;
         cluster_of_a_release_*) tests/lab/released.sh "$release" "$PROVISION_LAB_RELEASED" ;;
     esac
-}
-
-# Runs the lab tests that the recent commits select, and then the others in rotation, as far as the time allows.
-lab_tests_in_time() {
-    local ranked matches name minutes omitted=''
-    ranked=$(recent_paths | ranked_lab_tests "$(git rev-list --count HEAD 2>/dev/null || echo 0)")
-    while read -r matches name minutes; do
-        if fits "$matches" "$minutes" $(($(date +%s) - run_begun)); then
-            lab_tests "$name"
-        else
-            omitted+=$'\n'"  $name$([ "$matches" = 0 ] || echo ' (the recent commits select it)')"
-        fi
-    done <<<"$ranked"
-    [ -z "$omitted" ] || closing+="There was no time for these lab tests. tests/run --long NAME runs one:$omitted"
 }

@@ -62,10 +62,10 @@ prepare_build() {
 
 # One build for lints, tests and the lab: clippy compiles the code, and the result is static like a release. It sets
 # $suite and $program.
-build() {
+build() { # TARGETS, as an argument of Cargo
     part "build, with clippy"
     prepare_build
-    cargo test --locked --no-run --all-targets 2>&1 | tee "$work/build"
+    cargo test --locked --no-run "$1" 2>&1 | tee "$work/build"
     suite=$(sed -n 's/.*Executable tests\/suite\/main\.rs (\(.*\))$/\1/p' "$work/build")
     [ -x "$suite" ] || { echo "the tests were not built" >&2; exit 1; }
     program=${suite%/deps/*}/provision

@@ -1,18 +1,39 @@
-# shellcheck shell=bash
+# shellcheck shell=bash disable=SC2154 # the other parts of tests/run set these variables
 # A part of tests/run: which lab tests run, and in which order.
 
-life=life::cluster_is_installed_upgraded_restored_and_reset
+# A run of CI is planned to end by the first of these minutes, and by the second on a machine that needs half as long again.
+budget_minutes=65
+slow_budget_minutes=75
 
 lab_test_rows() { grep -v '^#' tests/runner/lab_tests.txt; }
 lab_test_names() { lab_test_rows | cut -d' ' -f1; }
+minutes_of() { lab_test_rows | awk -v name="$1" '$1 == name { print $2 }'; }
 
-known_lab_tests() { # WORD...: prints the one lab test whose name contains each word
-    local word
-    for word; do
-        [ "$(lab_test_names | grep -cF -- "$word")" = 1 ] ||
-            { printf '%s is not a part of exactly one of these names:\n%s\n' "$word" "$(lab_test_names)" >&2; return 1; }
-        lab_test_names | grep -F -- "$word"
+uses_kept_lab() { [[ $1 = life::* || $1 = scenario::* ]]; }
+whole_life() { lab_test_names | grep -E '^(life|scenario)::'; }
+
+known_scenarios() { # NAME...: prints the full name of each
+    local name
+    for name; do
+        whole_life | grep -xF -e "life::$name" -e "scenario::$name" ||
+            { printf '%s is none of these scenarios:\n%s\n' "$name" "$(whole_life | cut -d: -f3)" >&2; return 1; }
     done
+}
+
+known_lab_tests() { # WORD...: prints the one test with its own lab whose name contains each word; `life` is the whole life
+    local word names
+    names=$(lab_test_names | grep -vxF "$(whole_life)")
+    for word; do
+        [ "$word" != life ] || { whole_life; continue; }
+        [ "$(grep -cF -- "$word" <<<"$names")" = 1 ] ||
+            { printf '%s is not a part of exactly one of these names:\n%s\n' "$word" "$names" >&2; return 1; }
+        grep -F -- "$word" <<<"$names"
+    done
+}
+
+# Prints those paths on standard input that select no lab test, and that other_paths.txt does not list.
+unlisted_paths() {
+    grep -vE -f <(lab_test_rows | awk '$3 != "-" { print $3 }'; grep -v -e '^#' -e '^$' tests/runner/other_paths.txt) || [ $? = 1 ]
 }
 
 # Prints the paths that the recent commits changed: those after $PROVISION_TEST_SINCE, or those of the last commit's day.
@@ -25,20 +46,63 @@ recent_paths() {
     fi
 }
 
-# Prints "MATCHES NAME MINUTES" for each test but the life, given paths on standard input. Tests that match more paths
-# come first. Among equals, the order of the table is rotated by TURN.
+# Prints "MATCHES NAME MINUTES" for each test but those of every run, given paths on standard input. Tests that match
+# more paths come first. Among equals, the order of the table is rotated by TURN.
 ranked_lab_tests() { # TURN
     local paths rows name minutes pattern row
     paths=$(cat)
-    mapfile -t rows < <(lab_test_rows | grep -vF "$life")
+    mapfile -t rows < <(lab_test_rows | grep -v '^life::')
     for ((row = 0; row < ${#rows[@]}; row++)); do
         read -r name minutes pattern <<<"${rows[(row + $1) % ${#rows[@]}]}"
         echo "$(grep -cE -e "$pattern" -e "^tests/suite/lab/${name%%::*}\.rs" <<<"$paths") $name $minutes"
     done | sort --stable -k1,1nr
 }
 
-# Whether a test may begin. Machines vary by half, and even on a slow one it must end by minute 75 of the run. A test
-# that no change selects must also be expected to end by minute 60.
-fits() { # MATCHES MINUTES ELAPSED_SECONDS
-    [ $(($3 + $2 * 90)) -le $((75 * 60)) ] && { [ "$1" -gt 0 ] || [ $(($3 + $2 * 60)) -le $((60 * 60)) ]; }
+seconds_of_run() { echo $(($(date +%s) - run_begun)); }
+
+# Whether there is time for so many more minutes of lab tests.
+fits() { # MINUTES
+    local elapsed
+    elapsed=$(seconds_of_run)
+    ((elapsed + $1 * 60 <= budget_minutes * 60 && elapsed + $1 * 90 <= slow_budget_minutes * 60))
+}
+
+# Prints the ranked rows on standard input that fit one after the other, after these minutes.
+planned_lab_tests() { # RESERVED_MINUTES
+    local planned=$1 name minutes
+    while read -r _ name minutes; do
+        fits $((planned + minutes)) || continue
+        planned=$((planned + minutes))
+        echo "$name"
+    done
+}
+
+# Runs the reset of the kept lab, and the ranked tests as far as the time allows. Two labs cannot share a machine, so the
+# scenarios come before the reset, and leave the time for the tests of a higher rank that come after it.
+lab_tests_in_time() { # RANKED_ROWS
+    local reset_minutes matches name minutes ran='' omitted=''
+    reset_minutes=$(minutes_of life::reset)
+
+    for name in $(planned_lab_tests "$reset_minutes" <<<"$1"); do
+        if uses_kept_lab "$name" && fits $(($(minutes_of "$name") + reset_minutes)); then
+            lab_tests "$name"
+            ran+=" $name "
+        fi
+    done
+    lab_tests life::reset
+
+    while read -r matches name minutes; do
+        if [[ $ran = *" $name "* ]]; then
+            continue
+        elif ! uses_kept_lab "$name" && fits "$minutes"; then
+            lab_tests "$name"
+        else
+            omitted+=$'\n'"  $(command_of "$name")$([ "$matches" = 0 ] || echo '  # the recent commits select it')"
+        fi
+    done <<<"$1"
+    [ -z "$omitted" ] || closing+="There was no time for these lab tests:$omitted"
+}
+
+command_of() { # NAME
+    if uses_kept_lab "$1"; then echo "tests/run --scenario ${1#*::}"; else echo "tests/run --long $1"; fi
 }

@@ -1,5 +1,5 @@
 //! End-to-end tests in the lab, with real components: sshd, systemd, containerd, kubeadm, etcd, a registry, an HTTP
-//! server. The parts of a test share one cluster and run in order.
+//! server. The tests of `life` and `scenario` share the kept lab. Each other test has its own cluster.
 //!
 //! The lab needs root and podman's packages; `tests/run --cluster` runs it. It never skips a test: what cannot run fails.
 
@@ -25,6 +25,7 @@ mod gateway;
 mod harness;
 mod install;
 mod journals;
+mod kept;
 mod kills;
 mod kube_vip;
 mod kubespray;
@@ -44,6 +45,7 @@ mod recovery;
 mod registry;
 mod release;
 mod rotation;
+mod scenario;
 mod secrets;
 mod serving;
 mod settings;

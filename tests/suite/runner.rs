@@ -147,11 +147,58 @@ fn changed_paths_come_first_and_the_rotation_begins_with_every_other_test() {
 }
 
 #[test]
-fn no_lab_test_begins_that_a_slow_machine_would_not_end_by_minute_75() {
-    let begins = |matches: u32, at_minute: u32| {
-        selection(&format!("if fits {matches} 10 {}; then echo yes; fi", at_minute * 60)) == "yes\n"
+fn every_file_of_the_source_selects_a_lab_test_or_is_listed() {
+    assert_eq!(selection("find src -type f | unlisted_paths"), "", "add them to a file of tests/runner");
+
+    let new_files = "printf '%s\\n' src/action/novel.rs src/action/drain/novel.rs src/novel/a-b.rs";
+    assert_eq!(selection(&format!("{new_files} | unlisted_paths")), "src/action/novel.rs\nsrc/novel/a-b.rs\n");
+}
+
+#[test]
+fn no_lab_test_begins_that_would_end_after_minute_65_or_on_a_slow_machine_after_minute_75() {
+    let begins = |minutes: u32, at_minute: u32| {
+        let clock = format!("seconds_of_run() {{ echo {}; }}", at_minute * 60);
+        selection(&format!("{clock}; if fits {minutes}; then echo yes; fi")) == "yes\n"
     };
-    assert_eq!([begins(1, 60), begins(1, 61), begins(0, 50), begins(0, 51)], [true, false, true, false]);
+    assert_eq!([begins(10, 55), begins(10, 56), begins(30, 30), begins(30, 31)], [true, false, true, false]);
+}
+
+/// What a run does from minute 45 on, when the reset is expected to take 4 minutes, `long` 10, and each other test 5.
+fn rest_of_run(ranked: &str, seconds_per_minute: u32) -> String {
+    selection(&format!(
+        r#"now=$((45 * 60)) closing=''
+        seconds_of_run() {{ echo $now; }}
+        minutes_of() {{ case $1 in life::reset) echo 4 ;; long) echo 10 ;; *) echo 5 ;; esac; }}
+        lab_tests() {{ echo "$1"; now=$((now + $(minutes_of "$1") * {seconds_per_minute})); }}
+        lab_tests_in_time '{ranked}'; echo "$closing""#
+    ))
+}
+
+#[test]
+fn scenarios_leave_time_for_the_reset_and_for_a_selected_test_with_its_own_lab() {
+    let run = rest_of_run("2 long 10\n1 scenario::a 5\n1 scenario::b 5\n0 short 5", 60);
+
+    let omitted = "  tests/run --scenario b  # the recent commits select it\n  tests/run --long short\n";
+    assert_eq!(run, format!("scenario::a\nlife::reset\nlong\nThere was no time for these lab tests:\n{omitted}"));
+}
+
+#[test]
+fn planned_scenario_is_omitted_when_the_one_before_was_slow() {
+    let ranked = "0 scenario::a 5\n0 scenario::b 5";
+    assert_eq!(rest_of_run(ranked, 60), "scenario::a\nscenario::b\nlife::reset\n\n");
+
+    let slow = rest_of_run(ranked, 150);
+    assert!(slow.starts_with("scenario::a\nlife::reset\n") && slow.ends_with("tests/run --scenario b\n"), "{slow}");
+}
+
+#[test]
+fn all_lab_tests_begin_with_the_whole_life_in_its_order() {
+    let life = selection("known_lab_tests life");
+
+    assert!(life.starts_with("life::install\n") && life.ends_with("life::reset\n"), "{life}");
+    assert!(selection("lab_test_names").starts_with(&life));
+    assert_eq!(selection("known_scenarios restore upgrade"), "scenario::restore\nlife::upgrade\n");
+    assert_eq!(selection("known_scenarios rest 2>/dev/null || echo refused"), "refused\n");
 }
 
 /// `! ls A B` succeeds when only one of the paths is missing. `Lab::lacks` checks each.

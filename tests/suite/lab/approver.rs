@@ -5,10 +5,16 @@ use std::process::Output;
 use provision::bundle::SigningKey;
 
 use super::harness::{Lab, stderr, stdout};
+use super::network::change;
+
+/// The key of this person. The first call creates it.
+pub fn key(lab: &Lab) -> SigningKey {
+    SigningKey::of_machine(lab.file("ann.key").as_ref()).unwrap()
+}
 
 /// Makes an inventory require the approval of this person.
 pub fn require(lab: &Lab, inventory: &str) {
-    let key = SigningKey::of_machine(lab.file("ann.key").as_ref()).unwrap();
+    let key = key(lab);
     let mut all: toml::Table = std::fs::read_to_string(inventory).unwrap().parse().unwrap();
     let rule = format!("approvals = 1\napprovers = [{{ name = \"ann\", key = \"{}\" }}]", key.public());
     all["trust"].as_table_mut().unwrap().extend(rule.parse::<toml::Table>().unwrap());
@@ -22,6 +28,18 @@ pub fn approved(lab: &Lab, command: &[&str], name: &str) -> String {
     assert_refused(&lab.provision(&[command, &["--plan", &plan]].concat()), "has 0 of 1 approvals");
     lab.done(&["plan", "approve", &plan, "--key", &lab.file("ann.key")]);
     plan
+}
+
+/// Applies the lab's inventory with an approved plan, which is saved under this name.
+pub fn apply(lab: &Lab, name: &str) {
+    let apply = ["apply", "-i", &lab.inventory(), "-b", &lab.bundle()];
+    lab.done(&[&apply[..], &["--plan", &approved(lab, &apply, name)]].concat());
+}
+
+/// Applies the lab's inventory without the rule of [`require`]. That needs a last approval.
+pub fn apply_and_end_rule(lab: &Lab) {
+    change(lab, |all| all["trust"].as_table_mut().unwrap().retain(|key, _| !["approvals", "approvers"].contains(&key)));
+    apply(lab, "end-of-approvals.json");
 }
 
 pub fn assert_refused(out: &Output, why: &str) {

@@ -17,6 +17,7 @@ fn is_installed(lab: &Lab) -> bool {
 fn in_pod(lab: &Lab, line: &str) -> String {
     let image = "--image=docker.io/library/busybox:1.36 --image-pull-policy=Never --restart=Never";
     let ended = format!("{KUBECTL} get pod lookup -o 'jsonpath={{.status.phase}}' | grep -E 'Succeeded|Failed'");
+    lab.must("cp1", &format!("{KUBECTL} delete pod lookup --ignore-not-found"));
     lab.must("cp1", &format!("{KUBECTL} run lookup {image} --command -- sh -c '{line}'"));
     lab.until("cp1", "the pod to end", 90, &ended);
     lab.until("cp1", "its output", 30, &format!("{KUBECTL} logs lookup && {KUBECTL} delete pod lookup"))

@@ -1,10 +1,12 @@
 //! etcd loses its majority on a real cluster, and is restored from a backup that the real age can read.
 
 use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::harness::{Lab, concurrently, stderr, stdout};
-use super::release;
+use super::load::kubectl;
+use super::network::change;
 use super::watch::Watch;
 
 /// The key with which the API servers encrypt Secrets, in base64.
@@ -34,18 +36,28 @@ rules:
 
 /// A key pair of the real age.
 pub struct Keys {
-    dir: tempfile::TempDir,
+    dir: PathBuf,
+    _temporary: Option<tempfile::TempDir>,
 }
 
 impl Keys {
     pub fn make() -> Self {
-        let this = Self { dir: tempfile::tempdir().unwrap() };
+        let temporary = tempfile::tempdir().unwrap();
+        Self { dir: Self::create_in(temporary.path()).dir, _temporary: Some(temporary) }
+    }
+
+    /// The keys that [`Self::create_in`] wrote into a directory.
+    pub fn kept_in(dir: &Path) -> Self {
+        Self { dir: dir.to_owned(), _temporary: None }
+    }
+
+    pub fn create_in(dir: &Path) -> Self {
+        let this = Self::kept_in(dir);
         assert!(Command::new("age-keygen").args(["-o", &this.secret()]).output().unwrap().status.success());
         let recipient = stdout(&Command::new("age-keygen").args(["-y", &this.secret()]).output().unwrap());
         // On this date, the timer disturbs no test.
         let text =
             format!("[backup]\nrecipients = [\"{}\"]\nkeep = 1\nschedule = \"*-02-29 04:00 UTC\"\n", recipient.trim());
-        let dir = this.dir.path();
         std::fs::write(this.inventory(), text + &API_SERVER.replace("DIR", &dir.to_string_lossy())).unwrap();
         let encryption = format!(
             "apiVersion: apiserver.config.k8s.io/v1\nkind: EncryptionConfiguration\nresources:\n- resources: [secrets]\n  \
@@ -57,12 +69,12 @@ impl Keys {
     }
 
     pub fn secret(&self) -> String {
-        self.dir.path().join("backup.key").to_string_lossy().into_owned()
+        self.dir.join("backup.key").to_string_lossy().into_owned()
     }
 
     /// The file with the `[backup]` table for a lab's inventory.
     pub fn inventory(&self) -> String {
-        self.dir.path().join("backup.toml").to_string_lossy().into_owned()
+        self.dir.join("backup.toml").to_string_lossy().into_owned()
     }
 
     /// The entries of a backup, listed by the real age and tar.
@@ -88,15 +100,17 @@ impl Keys {
 /// A new Secret is encrypted in etcd, and the audit log of an API server names it.
 pub fn secrets_are_encrypted(lab: &Lab) {
     println!("-- Secrets are encrypted");
-    lab.must(
-        "cp1",
-        "kubectl --kubeconfig /etc/kubernetes/admin.conf create secret generic hidden --from-literal=word=visible",
+    // The audit logs have the names of earlier runs too.
+    let name = format!("hidden-{}", std::time::UNIX_EPOCH.elapsed().unwrap().as_secs());
+    kubectl(lab, &format!("create secret generic {name} --from-literal=word=visible"));
+    let line = format!(
+        "p=/etc/kubernetes/pki/etcd; ETCDCTL_API=3 etcdctl --endpoints https://127.0.0.1:2379 --cacert $p/ca.crt \
+         --cert $p/healthcheck-client.crt --key $p/healthcheck-client.key get /registry/secrets/default/{name} | tr -c '[:print:]' ' '"
     );
-    let line = "p=/etc/kubernetes/pki/etcd; ETCDCTL_API=3 etcdctl --endpoints https://127.0.0.1:2379 --cacert $p/ca.crt \
-                --cert $p/healthcheck-client.crt --key $p/healthcheck-client.key get /registry/secrets/default/hidden | tr -c '[:print:]' ' '";
-    let (ok, stored) = lab.exec("cp1", line);
+    let (ok, stored) = lab.exec("cp1", &line);
     assert!(ok && stored.contains("k8s:enc:secretbox:v1:lab:") && !stored.contains("visible"), "{stored}");
-    let logged = |node: &&str| lab.exec(node, "grep -q '\"name\":\"hidden\"' /var/log/kubernetes/audit.log").0;
+    let logged =
+        |node: &&str| lab.exec(node, &format!("grep -q '\"name\":\"{name}\"' /var/log/kubernetes/audit.log")).0;
     assert!(["cp1", "cp2", "cp3"].iter().any(logged), "no audit log names the Secret");
 }
 
@@ -108,11 +122,23 @@ pub fn certificates_are_checked(lab: &Lab) {
     let found = report["certificates"].as_array().unwrap();
     let on = |host: &str| found.iter().filter(|c| c["host"] == host).count();
     // 8 leaf certificates of kubeadm, 3 CAs, 3 kubeconfigs, and the kubelet's client and serving certificates with its
-    // CA. The host of `kubeadm init` may have the kubeconfig of another administrator too.
-    let first = if release::has_super_admin(release::minor(lab)) { 17 } else { 16 };
-    assert_eq!((on("cp1"), on("cp2"), on("w1")), (first, 16, 4), "{report:#}");
+    // CA. The host of `kubeadm init`, which a restore changes, may have the kubeconfig of another administrator too.
+    let expected = |host: &str| 16 + usize::from(lab.exec(host, "test -e /etc/kubernetes/super-admin.conf").0);
+    assert_eq!((on("cp1"), on("cp2"), on("w1")), (expected("cp1"), expected("cp2"), 4), "{report:#}");
     assert!(!report.to_string().contains("PRIVATE"));
     check("400", 2);
+}
+
+/// Creates what a restore must return, and removes the traces of an earlier restore, which would satisfy its checks.
+pub fn prepare_restore(lab: &Lab) {
+    change(lab, |all| drop(all["backup"].as_table_mut().unwrap().remove("signers")));
+    for node in ["cp1", "cp2", "cp3"] {
+        lab.must(node, "cd /var/lib/provision && rm -rf before-restore-* etcd-drill.json");
+    }
+
+    kubectl(lab, "delete --ignore-not-found configmap/before configmap/after secret/hidden");
+    kubectl(lab, "create configmap before");
+    kubectl(lab, "create secret generic hidden --from-literal=word=visible");
 }
 
 /// Creates a backup twice. Each is encrypted, private and readable with the real age, and only the newest one is kept.
@@ -130,7 +156,7 @@ pub fn backed_up(lab: &Lab, keys: &Keys) {
     lab.done(&["bundle", "keygen", "-o", &signing, "--password-file", &password]);
     let key = ["--key", &format!("{signing}.key"), "--password-file", &password];
     let steps = lab.done(&["etcd", "snapshot", "-i", &lab.inventory(), "-o", &dir, "--dry-run"]);
-    assert!(steps.contains("copy the snapshot off the node") && !std::path::Path::new(&dir).exists(), "{steps}");
+    assert!(steps.contains("copy the snapshot off the node") && !Path::new(&dir).exists(), "{steps}");
     lab.done(&[&["etcd", "snapshot", "-i", &lab.inventory(), "-o", &dir][..], &key].concat());
     lab.json("etcd snapshot", &[&["-i", &lab.inventory(), "-o", &dir][..], &key].concat(), &[0]);
     let mut files: Vec<_> = std::fs::read_dir(&dir).unwrap().map(|e| e.unwrap().path()).collect();
@@ -349,11 +375,11 @@ pub fn backup_of(lab: &Lab, keys: &Keys, inventory: &str) -> String {
 pub fn restored_with_external_cas(lab: &Lab, bank: &super::pki::Bank, inventory: &str, bundle: &str) {
     println!("-- etcd restore with external CAs");
     let keys = Keys::make();
-    super::load::kubectl(lab, "create configmap saved");
+    kubectl(lab, "create configmap saved");
     let backup = backup_of(lab, &keys, inventory);
     let listed = keys.list(&backup);
     assert!(listed.contains("pki/sa.key") && !listed.contains("ca.key"), "{listed}");
-    super::load::kubectl(lab, "delete configmap saved");
+    kubectl(lab, "delete configmap saved");
     let token_key = || lab.exec("cp1", "cat /etc/kubernetes/pki/sa.pub");
     let before = token_key();
     lab.must("cp1", "systemctl stop kubelet; pkill -KILL -x etcd; rm -r /var/lib/etcd/member /var/lib/provision/pki");
@@ -365,6 +391,6 @@ pub fn restored_with_external_cas(lab: &Lab, bank: &super::pki::Bank, inventory:
     bank.sign(&dir);
     lab.done(&["certs", "install", "-y", "-i", inventory, "--from", &dir]);
     lab.done(&restore);
-    super::load::kubectl(lab, "get configmap saved");
+    kubectl(lab, "get configmap saved");
     assert_eq!(token_key(), before);
 }

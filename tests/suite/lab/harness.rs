@@ -1,6 +1,7 @@
-//! A lab for tests: created by the program's own command, and removed at the end. When a test fails, its evidence is
-//! kept.
+//! A lab for tests: created by the program's own command, and removed at the end unless it is the kept lab. When a test
+//! fails, its evidence is kept.
 
+mod evidence;
 mod machines;
 
 use std::io::{BufRead as _, BufReader};
@@ -17,7 +18,10 @@ use crate::released::fields::Report;
 pub struct Lab {
     name: &'static str,
     dir: PathBuf,
-    state: tempfile::TempDir,
+    /// The directory that contains `dir` and the state of the program.
+    home: PathBuf,
+    /// The same directory, for a lab that is removed at the end of its test.
+    temporary: Option<tempfile::TempDir>,
     os: Os,
     reports: Mutex<Vec<Report>>,
     /// The environment variables of every command.
@@ -108,19 +112,31 @@ impl Lab {
 
     /// The same with more arguments for `lab up`.
     pub fn prepare_from(name: &'static str, control_planes: u8, workers: u8, more: &[&str]) -> Self {
-        let state = tempfile::tempdir().unwrap();
+        let temporary = tempfile::tempdir().unwrap();
         let os = if more.contains(&"site") { Os::Site } else { Os::default() };
-        let dir = state.path().join("labs").join(name);
-        let lab = Self { name, dir, state, os, reports: Mutex::default(), env: Vec::new() };
-        let _ = std::fs::remove_file(lab.transcript());
-        lab.command(&["lab", "down", "--name", name]).output().unwrap();
+        let mut lab = Self::kept_in(temporary.path(), name, os);
+        lab.temporary = Some(temporary);
+        lab.create(control_planes, workers, more);
+        lab
+    }
+
+    /// A lab whose hosts and files outlive the test. It need not exist yet.
+    pub fn kept_in(home: &Path, name: &'static str, os: Os) -> Self {
+        let dir = home.join("labs").join(name);
+        Self { name, dir, home: home.to_owned(), temporary: None, os, reports: Mutex::default(), env: Vec::new() }
+    }
+
+    /// Runs `lab up` with these further arguments. It replaces a lab of the same name.
+    pub fn create(&self, control_planes: u8, workers: u8, more: &[&str]) {
+        let _ = std::fs::remove_file(self.transcript());
+        self.command(&["lab", "down", "--name", self.name]).output().unwrap();
+
         let (planes, workers) = (control_planes.to_string(), workers.to_string());
-        let args = ["lab", "up", "--name", name, "--control-planes", &planes, "--workers", &workers, "--no-apply"];
+        let args = ["lab", "up", "--name", self.name, "--control-planes", &planes, "--workers", &workers, "--no-apply"];
         let source = if more.contains(&"--also") { Vec::new() } else { super::release::source_args() };
         let images = if more.contains(&"--images") { Vec::new() } else { super::release::image_args() };
-        let status = lab.command(&args).args(more).args(source).args(images).status().unwrap();
+        let status = self.command(&args).args(more).args(source).args(images).status().unwrap();
         assert!(status.success(), "lab up failed");
-        lab
     }
 
     /// Checks that the upstream of the bundle does not answer any more, and that no node can resolve external names.
@@ -143,8 +159,8 @@ impl Lab {
         let mut command = Command::new(program);
         command
             .args(args)
-            .env("PROVISION_LAB_DIR", self.state.path().join("labs"))
-            .env("PROVISION_STATE", self.state.path().join("state"))
+            .env("PROVISION_LAB_DIR", self.home.join("labs"))
+            .env("PROVISION_STATE", self.home.join("state"))
             .envs(self.env.clone())
             .stdin(Stdio::null());
         command
@@ -441,37 +457,10 @@ cat /proc/sys/net/ipv4/ip_forward /proc/sys/net/bridge/bridge-nf-call-iptables
     }
 
     pub fn journals(&self) -> Vec<PathBuf> {
-        let dir = self.state.path().join("state/journal").join(self.name);
+        let dir = self.home.join("state/journal").join(self.name);
         let mut all: Vec<PathBuf> = std::fs::read_dir(dir).unwrap().map(|e| e.unwrap().path()).collect();
         all.sort();
         all
-    }
-
-    fn keep_evidence(&self) {
-        let to = Path::new("lab-evidence").join(self.name);
-        let _ = std::fs::remove_dir_all(&to);
-        std::fs::create_dir_all(&to).unwrap();
-        let keep = |name: String, text: String| std::fs::write(to.join(name), text).unwrap();
-        for node in self.nodes() {
-            for (what, line) in [
-                ("journal", "journalctl --no-pager -n 400"),
-                ("units", "systemctl --failed --no-pager; systemctl status --no-pager kubelet containerd"),
-                (
-                    "pods",
-                    "tail -n 30 /var/log/pods/*/*/*.log; ls -la /etc/kubernetes /etc/kubernetes/manifests /etc/provision /run/provision",
-                ),
-            ] {
-                keep(format!("{node}.{what}"), self.exec(&node, line).1);
-            }
-        }
-        keep("status".into(), stdout(&self.provision(&["status", "-i", &self.inventory()])));
-        keep("transcript".into(), std::fs::read_to_string(self.transcript()).unwrap_or_default());
-        for path in
-            std::fs::read_dir(self.state.path().join("state/journal").join(self.name)).into_iter().flatten().flatten()
-        {
-            let _ = std::fs::copy(path.path(), to.join(path.file_name()));
-        }
-        println!("evidence: {}", to.display());
     }
 }
 
@@ -480,7 +469,9 @@ impl Drop for Lab {
         if std::thread::panicking() && Path::new(&self.inventory()).exists() {
             self.keep_evidence();
         }
-        let _ = self.command(&["lab", "down", "--name", self.name]).output();
+        if self.temporary.is_some() {
+            let _ = self.command(&["lab", "down", "--name", self.name]).output();
+        }
     }
 }
 

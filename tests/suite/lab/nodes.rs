@@ -154,23 +154,33 @@ fn a_worker_goes(lab: &Lab, inventory: &str) {
     reader.had_no_failure();
 }
 
-/// A new host replaces a worker that serves, and the workload answers all the time.
-pub fn worker_is_replaced(lab: &Lab) {
-    println!("-- a worker is replaced");
-    let address = format!("{}.103", lab.address("cp1").rsplit_once('.').unwrap().0);
-    let doors = deploy(lab, 1).into_iter().filter(|door| door.ip().to_string() != lab.address("w2")).collect();
-    let host_key = lab.start("w3", &address, provision::lab::Os::Site);
-    let host = table(&format!("name = 'w3'\nrole = 'worker'\naddress = '{address}'\nhost_key = '{host_key}'"));
-    change(lab, |all| all["hosts"].as_array_mut().unwrap().push(host.clone().into()));
-    lab.answers("w3");
+/// A new host with this last byte of its address replaces the second worker, and the workload answers all the time.
+pub fn worker_is_replaced(lab: &Lab, old: &str, new: &str, last: u8) {
+    println!("-- {new} replaces {old}");
+    kubectl(lab, "cp1", "delete configmap before --ignore-not-found");
+    kubectl(lab, "cp1", "create configmap before");
+    let doors = deploy(lab, 1).into_iter().filter(|door| door.ip().to_string() != lab.address(old)).collect();
+
+    let address = format!("{}.{last}", lab.address("cp1").rsplit_once('.').unwrap().0);
+    let host_key = lab.start(new, &address, provision::lab::Os::Site);
+    let is_old = |host: &toml::Value| host["name"].as_str() == Some(old);
+    change(lab, |all| {
+        let hosts = all["hosts"].as_array_mut().unwrap();
+        let mut host = hosts.iter().find(|host| is_old(host)).unwrap().as_table().unwrap().clone();
+        host.extend(table(&format!("name = '{new}'\naddress = '{address}'\nhost_key = '{host_key}'")));
+        hosts.push(host.into());
+    });
+    lab.answers(new);
+
     let reader = Reader::start(doors);
-    let replace = ["w2", "w3", "--confirm", "w2", "-i", &lab.inventory(), "-b", &lab.bundle()];
+    let replace = [old, new, "--confirm", old, "-i", &lab.inventory(), "-b", &lab.bundle()];
     let report = lab.json("node replace", &replace, &[0]);
-    assert!(report["joined"] == "w3" && report["removed"][0]["host"] == "reset", "{report:#}");
-    lab.lacks("w2", "/etc/kubernetes /var/lib/kubelet/*.yaml /etc/provision /usr/local/bin/kubelet");
-    change(lab, |all| all["hosts"].as_array_mut().unwrap().retain(|host| host["name"].as_str() != Some("w2")));
-    lab.destroy("w2");
-    is_settled(lab, &lab.inventory(), "cp1", &["cp1", "cp2", "cp3", "w1", "w3"]);
+    assert!(report["joined"] == new && report["removed"][0]["host"] == "reset", "{report:#}");
+    lab.lacks(old, "/etc/kubernetes /var/lib/kubelet/*.yaml /etc/provision /usr/local/bin/kubelet");
+
+    change(lab, |all| all["hosts"].as_array_mut().unwrap().retain(|host| !is_old(host)));
+    lab.destroy(old);
+    is_settled(lab, &lab.inventory(), "cp1", &["cp1", "cp2", "cp3", "w1", new]);
     kubectl(lab, "cp1", "rollout status deploy/web --timeout=300s");
     reader.had_no_failure();
 }

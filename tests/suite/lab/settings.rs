@@ -1,6 +1,6 @@
 //! Other settings for a running cluster.
 
-use super::approver::approved;
+use super::approver;
 use super::harness::{Lab, stderr, stdout};
 use super::load::{Load, kubectl};
 use super::network::{change, table};
@@ -9,30 +9,40 @@ use super::network::{change, table};
 /// the rule that plans need approvals.
 pub fn are_rolled_under_load(lab: &Lab) {
     println!("-- settings under load");
+    approver::require(lab, &lab.inventory());
+    approver::apply(lab, "approvals.json");
     let load = Load::start(lab);
+
+    // Each run needs other values than the one before.
+    let max_pods = if allocatable_pods(lab)[0] == 97 { 96 } else { 97 };
+    let name = format!("api{max_pods}.other.example");
+    let inflight = max_pods + 114;
     change(lab, |all| {
         let api = all["apiserver"].as_table_mut().unwrap();
-        api.extend(table("cert_sans = [\"api.other.example\"]"));
-        api["extra_args"].as_table_mut().unwrap().extend(table("max-mutating-requests-inflight = \"211\""));
-        all["kubelet"]["config"].as_table_mut().unwrap().extend(table("maxPods = 97"));
-        all["trust"].as_table_mut().unwrap().retain(|key, _| !["approvals", "approvers"].contains(&key));
+        api.extend(table(&format!("cert_sans = ['{name}']")));
+        let arguments = api["extra_args"].as_table_mut().unwrap();
+        arguments.extend(table(&format!("max-mutating-requests-inflight = '{inflight}'")));
+        all["kubelet"]["config"].as_table_mut().unwrap().extend(table(&format!("maxPods = {max_pods}")));
     });
-    let apply = ["apply", "-i", &lab.inventory(), "-b", &lab.bundle()];
-    lab.done(&[&apply[..], &["--plan", &approved(lab, &apply, "settings.json")]].concat());
+    approver::apply_and_end_rule(lab);
+
     for node in lab.nodes().iter().filter(|n| n.starts_with("cp")) {
         let running = "tr '\\0' ' ' </proc/$(pgrep -x kube-apiserver)/cmdline";
         let (_, line) = lab.exec(node, running);
-        assert!(line.contains("--max-mutating-requests-inflight=211"), "{node}: {line}");
-        let ask =
-            "kubectl --kubeconfig /etc/kubernetes/admin.conf --tls-server-name api.other.example --server https://";
+        assert!(line.contains(&format!("--max-mutating-requests-inflight={inflight}")), "{node}: {line}");
+        let ask = format!("kubectl --kubeconfig /etc/kubernetes/admin.conf --tls-server-name {name} --server https://");
         let (ok, said) = lab.exec(node, &format!("{ask}{}:6443 get --raw /readyz", lab.address(node)));
         assert!(ok && said.trim() == "ok", "{node}: {said}");
     }
-    let path = "'jsonpath={range .items[*]}{.status.allocatable.pods} {end}'";
-    let pods = kubectl(lab, &format!("get nodes -o {path}"));
-    assert!(pods.split_whitespace().all(|n| n == "97"), "{pods}");
+    assert_eq!(allocatable_pods(lab), [max_pods; 5]);
     assert!(lab.applied().ends_with("no changes\n"));
     load.end();
+}
+
+/// For each node, the number of pods that it accepts.
+fn allocatable_pods(lab: &Lab) -> Vec<u32> {
+    let numbers = kubectl(lab, "get nodes -o 'jsonpath={.items[*].status.allocatable.pods}'");
+    numbers.split_whitespace().map(|number| number.parse().unwrap()).collect()
 }
 
 /// An audit policy that the API server refuses. No other API server answers meanwhile. The rollback begins when the API

@@ -6,21 +6,12 @@ use serde_json::Value;
 
 use super::{json_of, read, releases};
 
-/// These need a cluster. The lab test of a cluster's life runs each of them.
-const NEED_A_CLUSTER: [&str; 12] = [
-    "audit",
-    "certs check",
-    "certs csr",
-    "certs install",
-    "certs rotate-ca",
-    "etcd drill",
-    "etcd signers",
-    "etcd snapshot",
-    "lock show",
-    "node remove",
-    "preflight",
-    "status",
-];
+// The commands that need a cluster, by the lab test that compares their reports.
+pub const OF_INSTALL: &[&str] = &["lock show", "preflight"];
+pub const OF_INSPECTION: &[&str] = &["audit", "certs check"];
+pub const OF_RESTORE: &[&str] = &["etcd drill", "etcd signers", "etcd snapshot", "status"];
+pub const OF_REPLACEMENT: &[&str] = &["node remove"];
+pub const OF_RESET: &[&str] = &["certs csr", "certs install", "certs rotate-ca"];
 
 /// What a command printed with `--format json`.
 #[derive(Clone)]
@@ -56,15 +47,17 @@ fn check(outputs: impl Fn(&Path, &str) -> Option<Vec<Value>>) {
 
 #[test]
 fn commands_without_hosts_print_every_released_field() {
+    let need_a_cluster = [OF_INSTALL, OF_INSPECTION, OF_RESTORE, OF_REPLACEMENT, OF_RESET].concat();
     check(|release, command| {
-        (!NEED_A_CLUSTER.contains(&command)).then(|| vec![json_of(release, &command.split(' ').collect::<Vec<_>>())])
+        (!need_a_cluster.contains(&command)).then(|| vec![json_of(release, &command.split(' ').collect::<Vec<_>>())])
     });
 }
 
-pub fn are_in_the_reports_of_a_cluster(reports: &[Report]) {
+/// Checks the fields of these commands. A command without a report lacks all of them.
+pub fn are_in_reports(commands: &[&str], reports: &[Report]) {
     check(|_, command| {
         // `node replace` prints the report of `node remove`.
         let of_command = reports.iter().filter(|report| report.command.replace("replace", "remove") == command);
-        NEED_A_CLUSTER.contains(&command).then(|| of_command.map(|report| report.value.clone()).collect())
+        commands.contains(&command).then(|| of_command.map(|report| report.value.clone()).collect())
     });
 }

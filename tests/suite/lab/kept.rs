@@ -1,0 +1,145 @@
+//! The kept lab: three control planes and two workers on hosts as sites have them, with tenants. It outlives each test,
+//! in the directory `PROVISION_LAB_KEPT`.
+
+use std::path::PathBuf;
+use std::time::Instant;
+
+use provision::lab::Os;
+use toml::{Table, Value};
+
+use super::etcd::{self, Keys};
+use super::harness::{Lab, concurrently, stderr, stdout, wait_for};
+use super::network::table;
+use super::{approver, dns, release, site, tenants};
+
+/// tests/runner/kept.sh has these two names too.
+const NAME: &str = "life";
+/// It exists when the installation has ended, and lists the files that the lab had then.
+const INSTALLED: &str = "installed";
+
+/// Copies of the inventories of both versions, as they were after the installation.
+const FIRST_INVENTORY: &str = "first.toml";
+const NEXT_INVENTORY: &str = "next.toml";
+
+fn home() -> PathBuf {
+    std::env::var_os("PROVISION_LAB_KEPT").expect("PROVISION_LAB_KEPT is not set: use tests/run --scenario").into()
+}
+
+fn read(name: &str) -> String {
+    std::fs::read_to_string(home().join(name)).unwrap_or_else(|error| panic!("{name} of the kept lab: {error}"))
+}
+
+/// The keys of the lab's backups.
+pub fn keys() -> Keys {
+    Keys::kept_in(&home())
+}
+
+/// Creates the hosts, and the bundles of both versions.
+pub fn create() -> Lab {
+    std::fs::create_dir_all(home()).unwrap();
+    let backups = Keys::create_in(&home()).inventory();
+    let upgrade = release::upgrade_args();
+    let more: Vec<&str> = upgrade.iter().map(String::as_str).chain(site::HOSTS).chain(["--with", &backups]).collect();
+
+    let lab = Lab::kept_in(&home(), NAME, Os::Site);
+    lab.create(3, 2, &more);
+    // A cluster that requires approvals must not lose this key with the files of a scenario.
+    approver::key(&lab);
+    lab
+}
+
+/// From now on, scenarios can use the lab.
+pub fn mark_as_installed(lab: &Lab) {
+    std::fs::copy(lab.inventory(), home().join(FIRST_INVENTORY)).unwrap();
+    std::fs::copy(next_inventory(lab), home().join(NEXT_INVENTORY)).unwrap();
+    std::fs::write(home().join(INSTALLED), files(lab).join("\n")).unwrap();
+}
+
+/// Runs a scenario, which finds a healthy cluster and must leave one with the same hosts. Of the files that it writes
+/// into the lab's directory, only its changes of the inventory last.
+pub fn scenario(run: impl FnOnce(&Lab)) {
+    let lab = open();
+    run(&lab);
+
+    println!("-- the cluster is healthy again");
+    tenants::serve(&lab);
+    concurrently(&[&|| is_healthy(&lab), &|| lab.settled(), &|| dns::has_entry(&lab)]);
+    etcd::no_secret_was_recorded(&lab);
+}
+
+/// The lab with a healthy cluster that matches its inventory and this build.
+pub fn open() -> Lab {
+    let begun = Instant::now();
+    let installed = read(INSTALLED);
+    let lab = Lab::kept_in(&home(), NAME, Os::Site);
+
+    // A scenario that failed may have left its clients.
+    lab.exec("w1", "systemctl stop lab-writer lab-watcher; systemctl reset-failed lab-writer lab-watcher");
+    let (code, steps) = lab.plan();
+    if code != 0 {
+        println!("-- this build or the last scenario requires changes: {:?}", lab.changes(&steps));
+        lab.applied();
+    }
+    concurrently(&[&|| is_healthy(&lab), &|| tenants::serve(&lab)]);
+
+    for name in files(&lab).iter().filter(|name| !installed.lines().any(|kept| kept == *name)) {
+        let path = lab.file(name);
+        std::fs::remove_file(&path).or_else(|_| std::fs::remove_dir_all(&path)).unwrap();
+    }
+    println!("== {} s: checks of the kept lab, at Kubernetes 1.{}", begun.elapsed().as_secs(), release::minor(&lab));
+    lab
+}
+
+fn is_healthy(lab: &Lab) {
+    wait_for("a healthy cluster (tests/run --remove-lab removes a broken one)", 60, || {
+        let out = lab.provision(&["status", "-i", &lab.inventory()]);
+        if out.status.success() { Ok(()) } else { Err(stdout(&out) + &stderr(&out)) }
+    });
+}
+
+fn files(lab: &Lab) -> Vec<String> {
+    let entries = std::fs::read_dir(lab.file("")).unwrap();
+    entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect()
+}
+
+/// The path of the inventory for the upgrade.
+pub fn next_inventory(lab: &Lab) -> String {
+    let [_, next] = release::upgrade();
+    lab.file(&format!("{next}/inventory.toml"))
+}
+
+/// Writes the inventory for the upgrade, with what scenarios have changed since the installation, such as host keys.
+pub fn update_next_inventory(lab: &Lab) {
+    let path = next_inventory(lab);
+    assert!(std::fs::exists(&path).unwrap(), "the kept lab is upgraded already: tests/run --remove-lab removes it");
+
+    let current = table(&std::fs::read_to_string(lab.inventory()).unwrap());
+    let mut next = table(&read(NEXT_INVENTORY));
+    copy_changes(&table(&read(FIRST_INVENTORY)), &current, &mut next);
+    std::fs::write(path, next.to_string()).unwrap();
+}
+
+fn copy_changes(before: &Table, after: &Table, target: &mut Table) {
+    target.retain(|key, _| after.contains_key(key) || !before.contains_key(key));
+
+    for (key, value) in after.iter().filter(|(key, value)| before.get(*key) != Some(value)) {
+        if let (Some(Value::Table(before)), Value::Table(after), Some(Value::Table(target))) =
+            (before.get(key), value, target.get_mut(key))
+        {
+            copy_changes(before, after, target);
+        } else {
+            target.insert(key.clone(), value.clone());
+        }
+    }
+}
+
+#[test]
+fn next_inventory_gets_the_changes_of_scenarios_and_keeps_its_own() {
+    let first = table("hosts = ['w2']\ngone = 1\nkubelet = { version = 33, old = 1 }");
+    let current = table("hosts = ['w3']\nkubelet = { version = 33, old = 1, pods = 97 }");
+    let mut next = table("hosts = ['w2']\ngone = 1\nkubelet = { version = 34, new = 1 }");
+
+    copy_changes(&first, &current, &mut next);
+
+    assert_eq!(next, table("hosts = ['w3']\nkubelet = { version = 34, new = 1, pods = 97 }"));
+}
