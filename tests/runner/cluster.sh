@@ -2,7 +2,7 @@
 # A part of tests/run: the tests that need root, packages or a lab.
 
 # The last release, whose cluster a lab test takes over.
-release=b1935eadb4a7f82c5153a1d2b0b19663ea19b6c9
+release=e9d001eea9e46836db386ec5419e58957b04baf1
 kept=${XDG_CACHE_HOME:-$HOME/.cache}/provision/tests
 # .ci/run sets it, so that the limits of time include the tests before this command.
 run_begun=${PROVISION_TEST_BEGUN:-$(date +%s)}
