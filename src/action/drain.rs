@@ -2,9 +2,17 @@
 
 pub(super) mod applications;
 pub(super) mod availability;
+mod conditions;
+mod eviction;
 pub(super) mod execute;
 pub(super) mod marks;
-mod readiness;
+pub(super) mod outages;
+mod progress;
+pub(super) mod readiness;
+mod reading;
+mod remaining;
+mod requests;
+mod surge;
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
@@ -49,11 +57,11 @@ impl Spec for Cordon {
         Some(&self.through)
     }
     async fn execute(&self, ctx: &Context, _: &str, notes: Notes<'_>) -> Result<()> {
-        availability::cordon(NodeTurn { ctx, through: &self.through, node: &self.node, notes }, &self.version).await
+        execute::begin_turn(NodeTurn { ctx, through: &self.through, node: &self.node, notes }, &self.version).await
     }
 }
 
-/// Drain a node through the eviction API, which respects the disruption budgets of its pods.
+/// Drain a node through the eviction API, as far as the budgets and the floors of its applications allow.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Drain {
@@ -61,7 +69,7 @@ pub struct Drain {
     pub node: String,
     /// The control plane that sends the requests.
     pub through: String,
-    /// The timeout in seconds.
+    /// How long the drain may make no progress, in seconds.
     pub timeout_s: u64,
     /// How long each pod may take to end, in seconds. `None` uses the grace period of the pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -138,7 +146,7 @@ impl Spec for Uncordon {
 pub struct Evacuate {
     /// The name of the node object.
     pub node: String,
-    /// The timeout in seconds.
+    /// How long the drain may make no progress, in seconds.
     pub timeout_s: u64,
     /// How long each pod may take to end, in seconds. `None` uses the grace period of the pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]

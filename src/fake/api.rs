@@ -18,7 +18,7 @@ pub(super) struct Request<'a> {
     /// Empty for the discovery of a group.
     pub(super) plural: &'a str,
     /// A subresource answers like its object.
-    name: Option<&'a str>,
+    pub(super) name: Option<&'a str>,
     parameters: BTreeMap<String, String>,
 }
 
@@ -70,12 +70,23 @@ impl World {
         Ok(json!({ "metadata": { "continue": next }, "items": items }).to_string())
     }
 
+    /// Imitates the query `names` on the machine `name`.
+    pub(super) fn names(&self, name: &str, plural: &str) -> Result<String, String> {
+        self.through_admin(name)?;
+        let line = |object: &Value| {
+            let metadata = &object["metadata"];
+            Some(format!("{}/{}\n", metadata["namespace"].as_str()?, metadata["name"].as_str()?))
+        };
+        Ok(self.objects.get(plural).into_iter().flatten().filter_map(line).collect::<String>() + "end\n")
+    }
+
     /// The objects that follow from other parts of the world.
     fn derived_objects(&self, request: &Request<'_>) -> Vec<Value> {
         match request.plural {
             "nodes" => self.node_items(request.name.unwrap_or_default()),
             "pods" => self.pod_items(),
-            "replicasets" | "deployments" => self.controller_items(request.plural),
+            "replicasets" | "deployments" | "statefulsets" | "jobs" => self.controller_items(request.plural),
+            "poddisruptionbudgets" => self.budget_items(),
             "namespaces" if self.test_namespace => vec![json!({ "metadata": { "name": VERIFY_NAMESPACE } })],
             "serviceaccounts" if self.test_namespace => {
                 vec![json!({ "metadata": { "namespace": VERIFY_NAMESPACE, "name": "default" } })]
@@ -93,6 +104,9 @@ impl World {
         match Request::of(url) {
             Request { plural: "nodes", name: Some(node), .. } => {
                 self.replace_node(node, &serde_json::from_slice(body).unwrap_or_default())
+            }
+            Request { plural: "pods", name: Some(pod), .. } => {
+                self.put_pod(pod, &serde_json::from_slice(body).unwrap_or_default())
             }
             Request { plural: "namespaces", .. } if self.objects.remove("namespaces").is_some() => done(""),
             _ => broken(1, NOT_FOUND),

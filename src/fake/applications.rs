@@ -1,18 +1,36 @@
 //! The objects of [`World::pods`], their controllers and their scheduler. The pod `web-1` is a replica of the Deployment
-//! `default/web`.
+//! `default/web`, unless [`Applications::owners`] names another kind.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
 use super::world::World;
+use crate::cluster::api::{RELEASED, TEMPLATE_HASH};
 
 /// How the applications differ from ones that run anywhere.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Applications {
-    /// Fields of the specification of pods, by Deployment. The scheduler reads only the host name in `nodeSelector`, and
-    /// whether such a pod tolerates everything.
+    /// Fields of the specification of pods, by pod or by application. The scheduler reads only the host name in
+    /// `nodeSelector`, and whether such a pod tolerates everything.
     pub specs: BTreeMap<String, Value>,
+    /// Fields of the status of pods, by pod.
+    pub statuses: BTreeMap<String, Value>,
+    /// The controllers that are no Deployment, like `apps/v1/StatefulSet`, by application.
+    pub owners: BTreeMap<String, String>,
+    /// Fields of the specification of controllers, by application.
+    pub workloads: BTreeMap<String, Value>,
+    /// The `minAvailable` of the applications that have a budget.
+    pub min_available: BTreeMap<String, usize>,
+    /// The error for the eviction of a pod of [`World::stuck`], instead of that of a budget.
+    pub denial: Option<String>,
+    /// How long a new pod is not ready, in seconds of the world.
+    pub start_s: u64,
+    pub(super) ready_at: BTreeMap<String, u64>,
+    /// The pods that are released from their ReplicaSet. Their successors have the same names.
+    pub released: BTreeMap<String, Released>,
+    /// The fewest ready pods that each application had after an eviction.
+    pub fewest_ready: BTreeMap<String, usize>,
     /// How often each pod was evicted.
     pub evictions: BTreeMap<String, u32>,
     /// The pods that are not ready.
@@ -27,63 +45,138 @@ pub struct Applications {
     pub deprecated_apis: String,
 }
 
-fn deployment_of(pod: &str) -> &str {
-    pod.rsplit_once('-').map_or(pod, |(deployment, _)| deployment)
+#[derive(Debug, Clone, PartialEq)]
+pub struct Released {
+    pub node: String,
+    pub uid: String,
+}
+
+pub(super) fn application_of(pod: &str) -> &str {
+    pod.rsplit_once('-').map_or(pod, |(application, _)| application)
+}
+
+fn with_fields(mut object: Value, fields: Option<&Value>) -> Value {
+    for (key, value) in fields.and_then(Value::as_object).into_iter().flatten() {
+        object[key] = value.clone();
+    }
+    object
+}
+
+impl Applications {
+    fn spec_of(&self, pod: &str) -> Option<&Value> {
+        self.specs.get(pod).or_else(|| self.specs.get(application_of(pod)))
+    }
+}
+
+fn pod_spec(fields: Option<&Value>) -> Value {
+    with_fields(json!({ "containers": [], "tolerations": [{ "key": "dedicated", "operator": "Exists" }] }), fields)
 }
 
 impl World {
-    fn pod_spec(&self, deployment: &str) -> Value {
-        let mut spec = json!({ "containers": [], "tolerations": [{ "key": "dedicated", "operator": "Exists" }] });
-        for (key, value) in self.applications.specs.get(deployment).and_then(Value::as_object).into_iter().flatten() {
-            spec[key] = value.clone();
-        }
-        spec
+    pub(super) fn pod_uid(&self, pod: &str) -> String {
+        format!("{pod}-{}", self.applications.evictions.get(pod).unwrap_or(&0))
+    }
+
+    pub(super) fn is_ready_on(&self, pod: &str, node: &str) -> bool {
+        let Applications { unready, failing_kubelet, ready_at, .. } = &self.applications;
+        let fails = failing_kubelet.as_ref().is_some_and(|version| *version == self.kubelet_version(node));
+        let starts = ready_at.get(pod).is_some_and(|second| self.seconds < *second);
+        !(node.is_empty() || unready.contains(pod) || fails || starts)
+    }
+
+    pub(super) fn ready_pods(&self, application: &str) -> usize {
+        let own = self.pods.iter().filter(|(pod, _)| application_of(pod) == application);
+        let released = self.applications.released.keys().filter(|pod| application_of(pod) == application);
+        own.filter(|(pod, node)| self.is_ready_on(pod, node)).count() + released.count()
     }
 
     pub(super) fn pod_items(&self) -> Vec<Value> {
+        let released = self.applications.released.iter().map(|(name, pod)| self.released_item(name, pod));
         let created = self.pods.iter().filter(|(_, node)| !node.is_empty() || self.applications.refusal.is_none());
-        created.map(|(name, node)| self.pod_item(name, node)).collect()
+        released.chain(created.map(|(name, node)| self.pod_item(name, node))).collect()
     }
 
     fn pod_item(&self, name: &str, node: &str) -> Value {
-        let mut spec = self.pod_spec(deployment_of(name));
+        let application = application_of(name);
+        let mut spec = pod_spec(self.applications.spec_of(name));
         spec["nodeName"] = node.into();
         if self.local_data.contains(name) {
             spec["volumes"] = json!([{ "emptyDir": {} }]);
         }
 
-        let Applications { unready, failing_kubelet, .. } = &self.applications;
-        let fails = failing_kubelet.as_ref().is_some_and(|version| *version == self.kubelet_version(node));
-        let ready = if node.is_empty() || unready.contains(name) || fails { "False" } else { "True" };
-        let generation = self.applications.evictions.get(name).unwrap_or(&0);
-        let owner = json!({
-            "apiVersion": "apps/v1", "kind": "ReplicaSet", "name": format!("{}-h", deployment_of(name)),
-            "controller": !self.bare.contains(name),
-        });
+        let condition = match node {
+            "" => json!({ "type": "PodScheduled", "status": "False", "message": "no node is available" }),
+            _ => json!({ "type": "Ready", "status": if self.is_ready_on(name, node) { "True" } else { "False" } }),
+        };
+        let mut owner = match self.applications.owners.get(application).and_then(|owner| owner.rsplit_once('/')) {
+            Some((api_version, kind)) => json!({ "apiVersion": api_version, "kind": kind, "name": application }),
+            None => json!({ "apiVersion": "apps/v1", "kind": "ReplicaSet", "name": format!("{application}-h") }),
+        };
+        owner["controller"] = (!self.bare.contains(name)).into();
+
         json!({
             "metadata": {
-                "namespace": "default", "name": name, "uid": format!("{name}-{generation}"), "ownerReferences": [owner],
-                "labels": { "app": deployment_of(name), "pod-template-hash": "h" },
+                "namespace": "default", "name": name, "uid": self.pod_uid(name), "ownerReferences": [owner],
+                "labels": { "app": application, TEMPLATE_HASH: "h" },
             },
             "spec": spec,
-            "status": { "conditions": [{ "type": "Ready", "status": ready }] },
+            "status": with_fields(json!({ "conditions": [condition] }), self.applications.statuses.get(name)),
         })
     }
 
-    pub(super) fn controller_items(&self, plural: &str) -> Vec<Value> {
-        let mut replicas: BTreeMap<&str, usize> = BTreeMap::new();
+    fn released_item(&self, name: &str, released: &Released) -> Value {
+        let mut item = self.pod_item(name, &released.node);
+        item["metadata"]["uid"] = released.uid.as_str().into();
+        item["metadata"]["labels"] = json!({ "app": application_of(name), RELEASED: "h" });
+        item["metadata"]["ownerReferences"][0]["controller"] = false.into();
+        item["status"] = json!({ "conditions": [{ "type": "Ready", "status": "True" }] });
+        item
+    }
+
+    fn replicas(&self) -> BTreeMap<&str, usize> {
+        let mut replicas = BTreeMap::new();
         for pod in self.pods.keys() {
-            *replicas.entry(deployment_of(pod)).or_default() += 1;
+            *replicas.entry(application_of(pod)).or_default() += 1;
         }
+        replicas
+    }
+
+    pub(super) fn controller_items(&self, plural: &str) -> Vec<Value> {
+        let Applications { specs, owners, workloads, .. } = &self.applications;
+        let has_plural = |(name, _): &(&str, usize)| match owners.get(*name).and_then(|owner| owner.rsplit('/').next())
+        {
+            Some(kind) => format!("{}s", kind.to_lowercase()) == plural,
+            None => matches!(plural, "replicasets" | "deployments"),
+        };
 
         let hash = if plural == "replicasets" { "-h" } else { "" };
         let item = |(name, count): (&str, usize)| {
+            let mut spec =
+                json!({ "replicas": count, "template": { "metadata": {}, "spec": pod_spec(specs.get(name)) } });
+            if plural == "deployments" {
+                spec["strategy"] = json!({ "rollingUpdate": { "maxSurge": "25%", "maxUnavailable": "25%" } });
+            }
             json!({
                 "metadata": { "namespace": "default", "name": format!("{name}{hash}") },
-                "spec": { "replicas": count, "template": { "metadata": {}, "spec": self.pod_spec(name) } },
+                "spec": with_fields(spec, workloads.get(name)),
             })
         };
-        replicas.into_iter().map(item).collect()
+        self.replicas().into_iter().filter(has_plural).map(item).collect()
+    }
+
+    pub(super) fn budget_items(&self) -> Vec<Value> {
+        let item = |(name, needed): (&String, &usize)| {
+            let healthy = self.ready_pods(name);
+            json!({
+                "metadata": { "namespace": "default", "name": name },
+                "spec": { "minAvailable": needed, "selector": { "matchLabels": { "app": name } } },
+                "status": {
+                    "expectedPods": self.replicas().get(name.as_str()).unwrap_or(&0), "currentHealthy": healthy,
+                    "disruptionsAllowed": healthy.saturating_sub(*needed),
+                },
+            })
+        };
+        self.applications.min_available.iter().map(item).collect()
     }
 
     /// Imitates the query `dry-run`.
@@ -113,7 +206,7 @@ impl World {
         let open: Vec<&String> =
             workers.filter(|(name, node)| !node.unschedulable && self.ready(name)).map(|(name, _)| name).collect();
         for (number, (pod, node)) in self.pods.iter_mut().filter(|(_, node)| node.is_empty()).enumerate() {
-            let spec = self.applications.specs.get(deployment_of(pod));
+            let spec = self.applications.spec_of(pod);
             let only = spec.and_then(|spec| spec["nodeSelector"]["kubernetes.io/hostname"].as_str());
             if let Some(only) =
                 only.filter(|_| spec.is_some_and(|spec| spec["tolerations"] == json!([{ "operator": "Exists" }])))
@@ -124,6 +217,9 @@ impl World {
             let allowed = open.iter().filter(|name| only.is_none_or(|only| only == **name));
             if let Some(name) = allowed.cycle().nth(number) {
                 node.clone_from(name);
+                if self.applications.start_s > 0 {
+                    self.applications.ready_at.insert(pod.clone(), self.seconds + self.applications.start_s);
+                }
             }
         }
     }

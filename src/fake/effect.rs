@@ -20,11 +20,12 @@ pub(super) fn wrong_arguments(script: Script, args: &[&str]) -> Output {
 }
 
 /// Scripts that write nothing to the disk of their machine.
-const WITHOUT_DISK: [Script; 15] = [
+const WITHOUT_DISK: [Script; 16] = [
     Script::RollOut,
     Script::ApiAnswers,
     Script::CheckComponent,
     Script::Definitions,
+    Script::Drain,
     Script::DryRun,
     Script::RecordChecks,
     Script::ClusterInfo,
@@ -112,6 +113,7 @@ impl World {
         use Script as S;
         let output = match script {
             S::ApiPut => self.api_put(name, args.first().unwrap_or(&""), stdin),
+            S::Drain => self.drain(name, args, stdin),
             S::ReadPiece => self.read_piece(name, args),
             S::Append => self.append(name, args, stdin, now),
             S::KubeletRestart

@@ -78,8 +78,6 @@ impl World {
                 let taken = self.nodes.get_mut(*node).is_some_and(|record| record.taints.remove(gone));
                 if taken { done("") } else { broken(1, "taint not found") }
             }
-            ["drain", node, flags @ ..] => self.drain(node, flags),
-
             ["apply", .., "-f", "-"] | ["-n", VERIFY_NAMESPACE, "delete", "pods", "--all", ..] => done(""),
             ["create", .., "-f", "-"] => {
                 self.test_namespace = true;

@@ -13,6 +13,7 @@ mod encryption;
 mod endpoint;
 mod etcd;
 mod etcd_units;
+mod eviction;
 mod faults;
 mod firewall;
 mod host;

@@ -87,6 +87,7 @@ impl World {
             Query::SimulateDeb | Query::SimulateRpm => {
                 Ok(self.machines.get(name).map(|m| super::packages::simulate(m, &args[2..])).unwrap_or_default())
             }
+            Query::Names => self.names(name, arg),
             Query::DryRun => self.dry_run(name, args),
             Query::RemovedApis => {
                 self.through_admin(name).map(|()| self.applications.deprecated_apis.clone() + "end\n")

@@ -1,7 +1,5 @@
 //! The effects of an upgrade on machines and on the cluster.
 
-use std::collections::BTreeSet;
-
 use super::effect::{broken, done, wrong_arguments};
 use super::print;
 use super::settings::static_pod;
@@ -225,44 +223,6 @@ impl World {
         }
         m.start("kubelet.service", now);
         done(self.kubelet_version(name))
-    }
-
-    /// Imitates `kubectl drain`.
-    pub(super) fn drain(&mut self, node: &str, flags: &[&str]) -> Output {
-        if !self.nodes.get(node).is_some_and(|n| n.unschedulable) {
-            self.violations.push(format!("{node} was drained before it was cordoned"));
-        }
-        if let Some(fewer) = self.cut_drains.checked_sub(1) {
-            self.cut_drains = fewer;
-            return broken(1, "cannot delete Get \"https://api/daemonsets/kube-proxy\": EOF");
-        }
-        let restarted =
-            |plane: &String| plane != node && self.resyncs.get(plane).is_some_and(|(_, to)| self.seconds < to + 60);
-        if self.etcd.len() == 1 && self.etcd.keys().any(restarted) {
-            self.violations.push(format!("{node} was drained before the clients of the only API server watched again"));
-        }
-        self.dns.leave(node);
-        let here = |pods: &BTreeSet<String>| pods.iter().any(|p| self.pods.get(p).is_some_and(|on| on == node));
-        // kubectl reports this before it evicts the first pod.
-        if here(&self.bare) && !flags.contains(&"--force") {
-            return broken(1, "cannot delete Pods that declare no controller (use --force to override)");
-        }
-        if here(&self.local_data) && !flags.contains(&"--delete-emptydir-data") {
-            return broken(1, "cannot delete Pods with local storage (use --delete-emptydir-data to override)");
-        }
-        let bare = self.bare.clone();
-        self.pods.retain(|pod, on| on != node || !bare.contains(pod));
-        let stuck = if flags.contains(&"--disable-eviction") { BTreeSet::new() } else { self.stuck.clone() };
-        let mut left = false;
-        for (pod, on) in self.pods.iter_mut().filter(|(_, on)| *on == node) {
-            if stuck.contains(pod) {
-                left = true;
-            } else {
-                on.clear();
-                *self.applications.evictions.entry(pod.clone()).or_default() += 1;
-            }
-        }
-        if left { broken(1, "Cannot evict pod as it would violate the pod's disruption budget.") } else { done("") }
     }
 
     /// Whether the machine is a control plane.

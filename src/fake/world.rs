@@ -142,7 +142,7 @@ pub struct World {
     pub releases: BTreeMap<String, String>,
     /// The records of passed checks, by `namespace/release`.
     pub checked: BTreeMap<String, String>,
-    /// How many of the next drains end at a request without an answer.
+    /// How many of the next commands of drains get no answer from the API.
     pub cut_drains: u32,
     /// The kinds of the checks of components that fail.
     pub failing_checks: BTreeSet<String>,

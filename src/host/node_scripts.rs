@@ -65,6 +65,7 @@ scripts! {
         "action/addons/values.sh",
         "action/addons/render.sh",
         "action/addons/definitions.sh";
+    Drain "drain": "action/drain/drain.sh";
     DryRun "dry-run":
         "host/remove.sh",
         "host/sha256.sh",
@@ -270,6 +271,7 @@ scripts! {
     Manifest "manifest": "cluster/state/addons/manifest.sh";
     ManifestObjects "manifest-objects": "cluster/state/addons/manifest_objects.sh";
     Module "module": "cluster/state/system/module_state.sh", "cluster/state/system/module.sh";
+    Names "names": "cluster/api/names.sh";
     NetworkPrograms "network-programs": "cluster/state/network/network_programs.sh";
     NodeKeys "node-keys": "cluster/state/certificates/node_keys.sh";
     NodeState "node-state": "cluster/api/request.sh", "cluster/state/system/unit_states.sh", "cluster/state/nodes/node_state.sh";

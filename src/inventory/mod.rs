@@ -88,6 +88,8 @@ pub use system::containerd::{CgroupDriver, OtherRuntime, Runtime};
 pub use system::packages::{PackageKind, PackageReboot, PackageRepository, Packages, Signed};
 pub use system::runtimes::{ContainerRuntime, RUNTIME_CLASSES, RUNTIME_LABEL};
 pub use system::tuning::{ManagerPolicy, TopologyPolicy, Tuning};
+pub use upgrade::condition::TurnCondition;
+pub use upgrade::pods::{Fate, PodRule, built_in_pod_rules, matches_pattern};
 pub use upgrade::{Drain, Gate, GateCheck, LostPods, Share, Unfinished, Upgrade};
 pub use validate::read_component;
 pub(crate) use validate::syntax::{is_dns_label, is_dns_name};

@@ -1,12 +1,17 @@
 //! `[upgrade]`: waves, drain and gates for the upgrade of a running cluster.
 
 pub(super) mod chain;
+pub(super) mod condition;
+pub(super) mod pods;
 
 use std::fmt;
 use std::str::FromStr;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+
+use self::condition::TurnCondition;
+use self::pods::{PodRule, matches_pattern};
 
 /// `[upgrade]`
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -20,7 +25,8 @@ pub struct Upgrade {
     pub max_unavailable: Share,
     /// How long a cluster has to stay healthy after a wave before the next one, in seconds.
     pub soak_s: u64,
-    /// How long nodes may take to become healthy and gates to pass after a wave, in seconds.
+    /// How long nodes may take to become healthy and gates to pass after a wave, in seconds. The wait for applications
+    /// ends after this time without progress, plus the start period that their pods declare.
     pub gate_timeout_s: u64,
     /// How workers are drained.
     pub drain: Drain,
@@ -34,16 +40,19 @@ pub struct Upgrade {
     /// is refused because of them, and no turn waits for them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub exempt: Vec<String>,
+    /// Rules that override what a drain does with some pods.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub pods: Vec<PodRule>,
+    /// What must hold before a node is drained, in addition to what the components of the platform declare.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub conditions: Vec<TurnCondition>,
 }
 
 impl Upgrade {
     /// Whether `exempt` has the application of this name.
     #[must_use]
     pub fn exempts(&self, application: &str) -> bool {
-        self.exempt.iter().any(|entry| match entry.strip_suffix('*') {
-            Some(prefix) => application.starts_with(prefix),
-            None => entry == application,
-        })
+        self.exempt.iter().any(|pattern| matches_pattern(pattern, application))
     }
 }
 
@@ -58,6 +67,8 @@ impl Default for Upgrade {
             gates: Vec::new(),
             through: Vec::new(),
             exempt: Vec::new(),
+            pods: Vec::new(),
+            conditions: Vec::new(),
         }
     }
 }
@@ -141,7 +152,7 @@ impl From<Share> for Written {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Drain {
-    /// How long the drain of a node may take, in seconds.
+    /// How long a drain may make no progress, in seconds. The start and grace periods that pods declare are added.
     pub timeout_s: u64,
     /// How long a pod may take to terminate, in seconds. Default: the grace period of the pod itself.
     pub grace_s: Option<u32>,
@@ -149,8 +160,29 @@ pub struct Drain {
     pub unfinished: Unfinished,
     /// What to do with pods without a controller, which are not created again after the drain deletes them.
     pub bare_pods: LostPods,
-    /// What to do with pods that have data in an emptyDir volume, which is lost when the pod is deleted.
+    /// What to do with pods that have data in an emptyDir volume on disk or in an ephemeral volume, which is lost when the
+    /// pod is deleted.
     pub local_data: LostPods,
+    /// How long a drain waits for Jobs and builds to finish, in seconds. Default: 900.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub finish_s: Option<u64>,
+    /// Whether a Deployment with one replica gets its new pod before the old one is evicted. Default: true.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub surge: Option<bool>,
+}
+
+impl Drain {
+    /// `finish_s`, or its default.
+    #[must_use]
+    pub fn finish_limit_s(&self) -> u64 {
+        self.finish_s.unwrap_or(900)
+    }
+
+    /// `surge`, or its default.
+    #[must_use]
+    pub fn allows_surge(&self) -> bool {
+        self.surge.unwrap_or(true)
+    }
 }
 
 impl Default for Drain {
@@ -161,6 +193,8 @@ impl Default for Drain {
             unfinished: Unfinished::default(),
             bare_pods: LostPods::Refuse,
             local_data: LostPods::Delete,
+            finish_s: None,
+            surge: None,
         }
     }
 }

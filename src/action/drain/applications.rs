@@ -1,23 +1,20 @@
 //! What served before a turn serves after it: the waits that end a turn, and the checks before the next one.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::collections::BTreeMap;
 
 use super::marks;
+use super::progress::Progress;
 use super::readiness::{Shortfall, last_event, measure, shortfall};
 use crate::action::Notes;
-use crate::action::execute::api::Wait;
 use crate::action::execute::context::Context;
 use crate::cluster::api::{Api, Pod};
 use crate::cluster::drain::disturbed::{Entry, Record, how_to_forget};
-use crate::cluster::drain::forecast::{Rehearsal, Scope, is_exempt};
+use crate::cluster::drain::forecast::{Rehearsal, Scope};
+use crate::cluster::drain::rules::is_exempt;
+use crate::cluster::drain::targets::Targets;
 use crate::cluster::kubeadm::{CORDONED_BY, DISTURBED, LEAVING, NodeObject};
 use crate::cluster::state::control_plane::cluster::{node_objects, node_probe};
 use crate::core::error::{Error, Kind, Result};
-use crate::core::escape::shell_quote;
-
-/// Any change of a workload ends the back-off of its controller.
-const RETRY: &str = "annotate --overwrite deployments,statefulsets --all retried=$(date +%s)";
 
 /// The turn of one node.
 #[derive(Clone, Copy)]
@@ -37,7 +34,7 @@ impl<'a> NodeTurn<'a> {
     /// How ready the applications of the node are now.
     pub(super) async fn measure(self) -> Result<Record> {
         let api = self.api()?;
-        self.ctx.patiently().until(|| measure(api, self.node)).await
+        self.ctx.patiently().until(|| measure(api, &self.ctx.inventory, self.node)).await
     }
 
     /// The record of this run, or else the one that an earlier run left on the node.
@@ -51,20 +48,17 @@ impl<'a> NodeTurn<'a> {
         objects.first().map_or(Ok(Record::default()), Record::of)
     }
 
-    /// Rehearses the drain of these pods again, because the cluster may have changed since the plan. A webhook whose own
-    /// pod has just moved gets some time.
-    pub(super) async fn rehearse(self, pods: &[Pod], leaves: bool) -> Result<()> {
+    /// Rehearses the drain of these pods. A webhook whose own pod has just moved gets some time.
+    pub(super) async fn rehearse(self, pods: &[Pod], scope: &Scope, targets: &Targets) -> Result<()> {
         let Self { ctx, node, .. } = self;
-        let leaving = BTreeSet::from_iter(leaves.then(|| node.to_owned()));
-        let scope = Scope { waves: [(node.to_owned(), 0)].into(), leaving, ..Scope::default() };
-        let rehearsal = &Rehearsal { inv: &ctx.inventory, api: self.api()?, hosts: &ctx.hosts, scope: &scope };
+        let rehearsal = &Rehearsal { inv: &ctx.inventory, api: self.api()?, hosts: &ctx.hosts, scope };
 
         let attempt = || async move {
-            let refusal =
-                rehearsal.of_node(pods).await?.refusal(&format!("{node} is not drained, because of applications"));
+            let forecast = rehearsal.of_node(pods, targets).await?;
+            let refusal = forecast.refusal(&format!("{node} is not drained, because of applications"));
             refusal.map_or(Ok(()), |error| Err(error.with_kind(Kind::Failed)))
         };
-        ctx.patiently().noting(self.notes).until(attempt).await
+        ctx.patiently().after_first_failure().noting(self.notes).until(attempt).await
     }
 
     /// Waits for the applications of the turns that an earlier run did not end.
@@ -94,7 +88,7 @@ impl<'a> NodeTurn<'a> {
 
     /// Waits until the applications are back.
     ///
-    /// Errors: one is not back after `upgrade.gate_timeout_s`.
+    /// Errors: one has made no progress for `upgrade.gate_timeout_s` and the start period of its pods.
     pub(super) async fn require_return(self, record: &Record) -> Result<()> {
         match self.missing_after(self.ctx.inventory.upgrade.gate_timeout_s, record).await? {
             Some(shortfall) => Err(self.not_back(&shortfall).await),
@@ -102,7 +96,8 @@ impl<'a> NodeTurn<'a> {
         }
     }
 
-    /// The first application that is not back within this time.
+    /// The first application that makes no progress for this time and the start period of its pods. With 0, the first one
+    /// that is not back now.
     pub(crate) async fn missing_after(self, limit_s: u64, record: &Record) -> Result<Option<Shortfall>> {
         let mut by_namespace: BTreeMap<&str, Vec<&Entry>> = BTreeMap::new();
         for entry in
@@ -111,19 +106,23 @@ impl<'a> NodeTurn<'a> {
             by_namespace.entry(&entry.application.namespace).or_default().push(entry);
         }
 
-        let first = AtomicUsize::new(0);
-        let attempt = || async {
-            let missing = self.missing_now(&by_namespace, &first).await?;
-            missing.map_or(Ok(()), |shortfall| Err(Error::failed(shortfall.summary())))
-        };
-        // The last error may be that of the API, and not that of an application.
-        if let Err(error) = Wait::seconds(limit_s).noting(self.notes).until(attempt).await {
-            if error.kind() != Kind::Failed {
-                return Err(error);
-            }
-            if let Some(missing) = self.missing_now(&by_namespace, &first).await? {
-                return Ok(Some(missing));
-            }
+        let mut progress = Progress::new(limit_s);
+        let mut first = 0;
+        loop {
+            let reason = match self.missing_now(&by_namespace, &mut first).await {
+                Ok(None) => break,
+                Ok(Some(shortfall)) => {
+                    progress.reach(shortfall.summary());
+                    progress.allow(shortfall.declared_s);
+                    if limit_s == 0 || progress.is_over() {
+                        return Ok(Some(shortfall));
+                    }
+                    shortfall.summary()
+                }
+                Err(error) if error.kind() == Kind::Failed && !progress.is_over() => error.to_string(),
+                Err(error) => return Err(error),
+            };
+            progress.pause(progress.limit_s(), reason, self.notes).await;
         }
 
         let moved = by_namespace.values().flatten().filter(|entry| !entry.is_daemon());
@@ -136,28 +135,33 @@ impl<'a> NodeTurn<'a> {
     async fn missing_now(
         self,
         by_namespace: &BTreeMap<&str, Vec<&Entry>>,
-        first: &AtomicUsize,
+        first: &mut usize,
     ) -> Result<Option<Shortfall>> {
         let mut round: Vec<_> = by_namespace.iter().enumerate().collect();
-        round.rotate_left(first.load(Ordering::Relaxed));
+        round.rotate_left(*first);
 
         for (index, (namespace, entries)) in round {
             if let Some(missing) = shortfall(self.ctx, self.api()?, self.node, namespace, entries).await? {
-                first.store(index, Ordering::Relaxed);
+                *first = index;
                 return Ok(Some(missing));
             }
         }
         Ok(None)
     }
 
-    /// The error for an application that did not return.
-    pub(crate) async fn not_back(self, shortfall: &Shortfall) -> Error {
-        let (node, application) = (self.node, &shortfall.application);
+    /// The last warning about an application, or why there is none.
+    pub(super) async fn last_event(self, shortfall: &Shortfall) -> String {
         let event = match self.api() {
             Ok(api) => last_event(api, shortfall).await,
             Err(error) => Err(error),
         };
-        let event = event.map_or("unknown".to_owned(), |event| event.unwrap_or_else(|| "none".to_owned()));
+        event.map_or("unknown".to_owned(), |event| event.unwrap_or_else(|| "none".to_owned()))
+    }
+
+    /// The error for an application that did not return.
+    pub(crate) async fn not_back(self, shortfall: &Shortfall) -> Error {
+        let (node, application) = (self.node, &shortfall.application);
+        let event = self.last_event(shortfall).await;
 
         let mut message = format!("{} after the turn of {node}; no further node was changed", shortfall.summary());
         if let Some(pod) = shortfall.waiting.first() {
@@ -168,8 +172,7 @@ impl<'a> NodeTurn<'a> {
             "repair the application, then run the same command again: it waits for the application, and continues",
         );
         if shortfall.waiting.is_empty() {
-            let namespace = shell_quote(&application.namespace);
-            error = error.hint(format!("controllers retry a refused pod after up to 17 minutes, or at once after `kubectl -n {namespace} {RETRY}`"));
+            error = error.hint(shortfall.how_to_retry());
         }
         error.hint(format!("{}, or add \"{application}\" to upgrade.exempt", how_to_forget(node)))
     }

@@ -1,34 +1,33 @@
 //! Cordons, drains and uncordons nodes.
 
-use std::time::Duration;
-
-use tokio::time::Instant;
+use std::collections::BTreeSet;
 
 use super::applications::NodeTurn;
-use super::availability;
+use super::eviction::{self, Limits};
 use super::marks::{self, Marks};
+use super::{availability, conditions, surge};
 use crate::action::execute::api::Wait;
-use crate::action::execute::cluster::kubectl;
 use crate::action::execute::context::Context;
 use crate::action::{Drain, Evacuate, Notes, network};
 use crate::cluster::api::{Pod, pods_of_node};
 use crate::cluster::drain::disturbed::Record;
-use crate::cluster::drain::forecast::exhausted_budgets;
+use crate::cluster::drain::forecast::Scope;
+use crate::cluster::drain::targets::Targets;
 use crate::cluster::state::control_plane::static_pods::{static_pods_probes, unsettled};
 use crate::core::StepNote;
-use crate::core::error::{Error, FailedCommand, Kind, Result};
+use crate::core::error::{Error, Kind, Result};
 use crate::core::kubernetes::VERIFY_NAMESPACE;
-use crate::inventory::{LostPods, Unfinished};
+use crate::core::refusal::listed;
+use crate::inventory::Unfinished;
 
 /// How long the only API server must have run before a drain, in seconds.
 const WATCHES_RESUME_S: u64 = 90;
-/// How kubectl reports a request that the API did not answer.
-const NO_ANSWER: [&str; 6] =
-    [": EOF", "connection refused", "connection reset", "handshake timeout", "connection lost", "request timed out"];
-/// The pause before the drain after such a request.
-const AGAIN: Duration = Duration::from_secs(3);
-/// The time that kubectl may take in addition to the timeout of its drain.
-const SLACK: Duration = Duration::from_secs(60);
+
+/// Begins the turn of a node, as soon as the storage and the other nodes allow it.
+pub(crate) async fn begin_turn(turn: NodeTurn<'_>, version: &str) -> Result<()> {
+    conditions::wait(turn).await?;
+    availability::cordon(turn, version).await
+}
 
 /// Cordons a node and marks it as being upgraded. If someone else cordoned the node, it
 /// stays cordoned after the upgrade.
@@ -42,6 +41,10 @@ pub(crate) async fn uncordon(turn: NodeTurn<'_>, ends: bool) -> Result<()> {
     let NodeTurn { ctx, through, node, .. } = turn;
     let record = if ends { turn.record().await? } else { Record::default() };
 
+    // A drain that was killed may have released a pod, and this run may not need to drain the node.
+    if !ctx.turns().records.contains_key(node) {
+        surge::return_released(turn).await?;
+    }
     marks::edit(ctx, through, node, &format!("uncordon {node}"), &Marks::uncordon).await?;
     if !ends {
         return Ok(());
@@ -64,6 +67,8 @@ pub(crate) async fn end_turn(ctx: &Context, through: &str, node: &str) -> Result
 /// and the next turn waits for them.
 pub(crate) async fn cancel(ctx: &Context, through: &str, node: &str, undo: fn(&mut Marks)) -> Result<()> {
     let turn = NodeTurn { ctx, through, node, notes: &|_| {} };
+    surge::return_released(turn).await?;
+
     let are_back = match turn.record().await {
         Ok(record) => matches!(turn.missing_after(0, &record).await, Ok(None)),
         Err(_) => false,
@@ -79,7 +84,7 @@ pub(crate) async fn cancel(ctx: &Context, through: &str, node: &str, undo: fn(&m
     marks::edit(ctx, through, node, &format!("uncordon {node}"), &change).await
 }
 
-/// Evicts the pods of the node as their disruption budgets allow, for at most `timeout_s` seconds of the action.
+/// Evicts the pods of the node as their budgets and floors allow.
 ///
 /// Errors: pods are left, and `unfinished` does not force their deletion. Then the cordon of `provision` is removed.
 pub(crate) async fn drain(ctx: &Context, action: &Drain, notes: Notes<'_>) -> Result<()> {
@@ -92,17 +97,18 @@ pub(crate) async fn drain(ctx: &Context, action: &Drain, notes: Notes<'_>) -> Re
     }
 
     let pods = to_evict(turn).await?;
-    if let Err(error) = turn.rehearse(&pods, false).await {
+    let targets = match rehearse(turn, &pods, false).await {
+        Ok(targets) => targets,
         // After a lost connection the engine repeats this step, which needs the cordon.
-        if error.kind() != Kind::Failed {
-            return Err(error);
+        Err(error) if error.kind() != Kind::Failed => return Err(error),
+        Err(error) => {
+            cancel(ctx, through, node, Marks::end_turn).await?;
+            return Err(error.hint(format!("{node} is schedulable again; run the same command again after the repair")));
         }
-        cancel(ctx, through, node, Marks::end_turn).await?;
-        return Err(error.hint(format!("{node} is schedulable again; run the same command again after the repair")));
-    }
+    };
 
-    let force = *unfinished == Unfinished::Force;
-    let Some(error) = empty(turn, &pods, *timeout_s, *grace_s, force).await? else { return Ok(()) };
+    let limits = Limits { timeout_s: *timeout_s, grace_s: *grace_s, is_forced: *unfinished == Unfinished::Force };
+    let Some(error) = empty(turn, &pods, &targets, &turn.record().await?, limits).await? else { return Ok(()) };
     // Nothing that runs on the node was changed yet, so the node can serve until the cause is removed.
     cancel(ctx, through, node, Marks::end_turn).await.map_err(|e| {
         Error::unreachable("the API does not answer").source(e).hint(format!(
@@ -112,9 +118,7 @@ pub(crate) async fn drain(ctx: &Context, action: &Drain, notes: Notes<'_>) -> Re
     if *unfinished == Unfinished::Skip {
         return Err(error.hint(format!("upgrade.drain.unfinished is `skip`: {node} is schedulable again and stays at its version; run apply again to upgrade it")));
     }
-    Err(error
-        .hint(format!("the change pauses here: {node} is schedulable again, and nothing that runs on it was changed; run the same command again when the pods can be evicted"))
-        .hint("run more replicas, allow one disruption in the budget, or reschedule pods without a controller yourself; or set upgrade.drain.unfinished = \"skip\" or \"force\""))
+    Err(error.hint(format!("the change pauses here: {node} is schedulable again, and its host was not changed")))
 }
 
 /// Records the applications of a node that an earlier run has cordoned. The step may also be repeated after it has
@@ -141,12 +145,12 @@ pub(crate) async fn evacuate(ctx: &Context, through: &str, action: &Evacuate, no
     let record = begin_removal(turn).await?;
     watches_resume(ctx, through, node, notes).await?;
 
-    let force = *unfinished == Unfinished::Force;
+    let limits = Limits { timeout_s: *timeout_s, grace_s: *grace_s, is_forced: *unfinished == Unfinished::Force };
     let moved = async {
         let pods = to_evict(turn).await?;
-        turn.rehearse(&pods, true).await?;
-        match empty(turn, &pods, *timeout_s, *grace_s, force).await? {
-            None => turn.require_return(&record).await.map(|()| None),
+        let targets = rehearse(turn, &pods, true).await?;
+        match empty(turn, &pods, &targets, &record, limits).await? {
+            None => wait_for_successors(turn, &record).await.map(|()| None),
             blocked => Ok(blocked),
         }
     };
@@ -167,8 +171,32 @@ pub(crate) async fn evacuate(ctx: &Context, through: &str, action: &Evacuate, no
         .await
         .map_err(|e| Error::unreachable("the API does not answer").source(e))?;
     Err(error
-        .hint(format!("{node} stays in the cluster and is schedulable again; the evicted pods run on other nodes"))
-        .hint("run more replicas, allow one disruption in the budget, or reschedule pods without a controller yourself, then run the command again; or set upgrade.drain.unfinished = \"force\""))
+        .hint(format!("{node} stays in the cluster and is schedulable again; the evicted pods run on other nodes")))
+}
+
+/// Waits until the applications of a leaving node are back. A successor that has returned to it ends with the node, so
+/// its application counts as down unless it has another pod.
+async fn wait_for_successors(turn: NodeTurn<'_>, record: &Record) -> Result<()> {
+    turn.require_return(record).await?;
+
+    let returned = turn.measure().await?;
+    let ending: Vec<_> = returned.0.iter().filter(|entry| !entry.is_daemon() && entry.here > 0).collect();
+    if ending.is_empty() {
+        return Ok(());
+    }
+
+    let names: Vec<String> = ending.iter().map(|entry| entry.application.to_string()).collect();
+    let names = listed(names.iter().map(String::as_str));
+    (turn.notes)(StepNote::Text(format!("Warning: pods of {names} have returned to {}, and end with it", turn.node)));
+
+    let mut turns = turn.ctx.turns();
+    for entry in ending {
+        turns.moved.remove(&entry.application);
+        if entry.ready == entry.here {
+            turns.outages.observe(&entry.application, &[]);
+        }
+    }
+    Ok(())
 }
 
 /// Waits after a restart of the only API server. Its clients resume their watches up to a minute after it answers again,
@@ -191,6 +219,7 @@ async fn check_uptime(ctx: &Context, plane: &str) -> Result<()> {
 /// Cordons a node that leaves, and records the applications that must move.
 async fn begin_removal(turn: NodeTurn<'_>) -> Result<Record> {
     let NodeTurn { ctx, through, node, .. } = turn;
+    conditions::wait(turn).await?;
     turn.wait_for_earlier_turns(&availability::list(ctx, through, node).await?).await?;
 
     let mut record = turn.measure().await?;
@@ -205,64 +234,34 @@ async fn begin_removal(turn: NodeTurn<'_>) -> Result<Record> {
     Ok(record)
 }
 
-/// Drains the node. `Some` is the error when pods are left: it lists these pods, and the
-/// budgets that allow no disruption.
+/// Rehearses the drain of these pods again, because the cluster may have changed since the plan. Returns the nodes and
+/// the volumes that it has read.
+async fn rehearse(turn: NodeTurn<'_>, pods: &[Pod], leaves: bool) -> Result<Targets> {
+    let NodeTurn { ctx, through, node, .. } = turn;
+    let leaving = BTreeSet::from_iter(leaves.then(|| node.to_owned()));
+    let scope = Scope { waves: [(node.to_owned(), 0)].into(), leaving, ..Scope::default() };
+
+    let api = ctx.api(through)?;
+    let evicted = Vec::from_iter(pods);
+    let targets = ctx.patiently().until(|| Targets::read(api, &ctx.inventory, &scope.leaving, &evicted)).await?;
+
+    turn.rehearse(pods, &scope, &targets).await?;
+    Ok(targets)
+}
+
+/// Drains the node. `Some` is the error when pods are left.
 async fn empty(
     turn: NodeTurn<'_>,
     pods: &[Pod],
-    timeout_s: u64,
-    grace_s: Option<u32>,
-    force: bool,
+    targets: &Targets,
+    record: &Record,
+    limits: Limits,
 ) -> Result<Option<Error>> {
-    let NodeTurn { ctx, through, node, .. } = turn;
     // Test pods that an earlier run kept for inspection have no controller, so they would block the drain.
     if pods.iter().any(|pod| pod.namespace == VERIFY_NAMESPACE) {
-        network::namespace::remove(ctx, through).await?;
+        network::namespace::remove(turn.ctx, turn.through).await?;
     }
-    let grace = grace_s.map(|s| format!("--grace-period={s}"));
-    let policy = &ctx.inventory.upgrade.drain;
-    let mut words = vec!["drain", node, "--ignore-daemonsets"];
-    words.extend(grace.as_deref());
-    if policy.local_data == LostPods::Delete {
-        words.push("--delete-emptydir-data");
-    }
-    // Here `--force` only allows the eviction of pods without a controller. Disruption budgets still apply.
-    let bare = (policy.bare_pods == LostPods::Delete).then_some("--force");
-    let limit = Duration::from_secs(timeout_s) + SLACK;
-    let begun = Instant::now();
-    let with = |seconds: u64, more: &[&str]| {
-        let timeout = format!("--timeout={seconds}s");
-        kubectl(words.iter().chain(more).copied().chain([timeout.as_str()])).timeout(limit)
-    };
-    let mut command = with(timeout_s, bare.as_slice());
-    let (output, left, is_cut) = loop {
-        let output = ctx.run(through, &command).await?;
-
-        let left = left(turn, pods, output.ok()).await?;
-        if left.is_empty() {
-            return Ok(None);
-        }
-        // kubectl ends at a request that gets no answer. That says nothing about the pods, and must not force them out.
-        let is_cut = NO_ANSWER.iter().any(|text| String::from_utf8_lossy(&output.stderr).contains(text));
-        let seconds = timeout_s.saturating_sub(begun.elapsed().as_secs() + AGAIN.as_secs());
-        if !is_cut || seconds == 0 {
-            break (output, left, is_cut);
-        }
-        tokio::time::sleep(AGAIN).await;
-        command = with(seconds, bare.as_slice());
-    };
-    if force && !is_cut {
-        let command = with(timeout_s, &["--force", "--disable-eviction"]);
-        let attempted = format!("delete the pods that are left on {node}: {}", left.join(", "));
-        return ctx.must(through, command, &attempted).await.map(|_| None);
-    }
-    let budgets = exhausted_budgets(ctx.api(through)?).await.unwrap_or_default().join("\n");
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    // kubectl refuses some pods at once, and others only after its timeout.
-    let after = begun.elapsed().as_secs();
-    let error = Error::failed(format!("{node} is not empty after {after} s: {} left", left.join(", ")))
-        .command(FailedCommand::new(command.line(), output.exit.to_string(), &format!("{said}{budgets}")));
-    Ok(Some(error))
+    eviction::empty(turn, pods, targets, record, limits).await
 }
 
 /// The pods that a drain of the node ends.
@@ -270,14 +269,4 @@ async fn to_evict(turn: NodeTurn<'_>) -> Result<Vec<Pod>> {
     let (api, path) = (turn.ctx.api(turn.through)?, pods_of_node(turn.node));
     let pods: Vec<Pod> = turn.ctx.patiently().until(|| api.list(&path)).await?;
     Ok(pods.into_iter().filter(Pod::is_evicted).collect())
-}
-
-/// The names of the pods that the drain of `evicted` has left. A new pod is not one of them when it ignores the cordon, or
-/// when it came after a complete drain.
-async fn left(turn: NodeTurn<'_>, evicted: &[Pod], is_complete: bool) -> Result<Vec<String>> {
-    let mut pods = to_evict(turn).await?;
-    pods.retain(|pod| {
-        evicted.iter().any(|old| old.uid == pod.uid) || !(is_complete || pod.placement.tolerates_cordon())
-    });
-    Ok(pods.iter().map(Pod::full_name).collect())
 }

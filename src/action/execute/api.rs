@@ -38,14 +38,20 @@ impl Context {
 /// A time limit, which several conditions may share.
 #[derive(Clone, Copy)]
 pub(crate) struct Wait<'a> {
-    begun: Instant,
+    /// `None`: the time counts from the first failure.
+    begun: Option<Instant>,
     limit: Duration,
     notes: Option<Notes<'a>>,
 }
 
 impl<'a> Wait<'a> {
     pub(crate) fn seconds(limit_s: u64) -> Self {
-        Self { begun: Instant::now(), limit: Duration::from_secs(limit_s), notes: None }
+        Self { begun: Some(Instant::now()), limit: Duration::from_secs(limit_s), notes: None }
+    }
+
+    /// The time counts from the first failure, so that an attempt which takes longer than the limit is repeated too.
+    pub(crate) fn after_first_failure(self) -> Self {
+        Self { begun: None, ..self }
     }
 
     /// The wait reports each new reason for which it continues.
@@ -56,11 +62,13 @@ impl<'a> Wait<'a> {
     /// Repeats `attempt` until it succeeds.
     ///
     /// Errors: the last one at the time limit. A lost connection or lease ends the wait at once.
-    pub(crate) async fn until<T, F: Future<Output = Result<T>>>(self, mut attempt: impl FnMut() -> F) -> Result<T> {
+    pub(crate) async fn until<T, F: Future<Output = Result<T>>>(mut self, mut attempt: impl FnMut() -> F) -> Result<T> {
         let mut reported = String::new();
         loop {
-            let reason = match attempt().await {
-                Err(error) if error.kind() == Kind::Failed && self.begun.elapsed() < self.limit => error.to_string(),
+            let result = attempt().await;
+            let has_time = self.begun.get_or_insert_with(Instant::now).elapsed() < self.limit;
+            let reason = match result {
+                Err(error) if error.kind() == Kind::Failed && has_time => error.to_string(),
                 ended => return ended,
             };
 

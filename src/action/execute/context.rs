@@ -9,9 +9,12 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::backup_data::BackupData;
+use crate::action::drain::outages::Outages;
 use crate::backup::Backup;
 use crate::cluster::api::Application;
 use crate::cluster::drain::disturbed::Record;
+use crate::cluster::drain::floor::Ledger;
+use crate::cluster::drain::forecast::Announced;
 use crate::cluster::kubeadm::NodeObject;
 use crate::core::error::{Error, Kind, Result};
 use crate::core::{Blob, Digest, Event, NullSink, Sink};
@@ -60,6 +63,25 @@ pub(crate) struct Turns {
     pub records: BTreeMap<String, Record>,
     /// The applications that were evicted, and are back.
     pub moved: BTreeSet<Application>,
+    /// The pauses that the plan has shown.
+    pub announced: Announced,
+    pub ledger: Ledger,
+    /// How many pods the drains have evicted.
+    pub evictions: u64,
+    pub outages: Outages,
+}
+
+impl Turns {
+    /// The last line of a run that has succeeded. `None` when it has moved no application.
+    pub(crate) fn summary(&self) -> Option<String> {
+        let moved = match self.moved.len() {
+            0 => return self.outages.summary(),
+            1 => "1 application moved, and it is back".to_owned(),
+            count => format!("{count} applications moved, and all are back"),
+        };
+        let outages = self.outages.summary().unwrap_or_else(|| "none was seen without a ready pod".to_owned());
+        Some(format!("{moved}; {outages}"))
+    }
 }
 
 /// Certificates in PEM, by host and file.

@@ -7,12 +7,13 @@ use futures::future::join_all;
 use tokio::time::Instant;
 
 use crate::action::drain::applications::NodeTurn;
+use crate::action::drain::readiness::declared_s;
 use crate::action::execute::cluster::UPGRADE_PAUSE;
 use crate::action::execute::context::Context;
 use crate::action::{Gate, Notes, WaitGates, drain, kept_path, upgrade};
 use crate::cluster::api::{Pod, Resource};
 use crate::cluster::drain::disturbed::Record;
-use crate::cluster::drain::forecast::is_exempt;
+use crate::cluster::drain::rules::is_exempt;
 use crate::cluster::kubeadm::{DISTURBED, NodeObject, UPGRADING_TO};
 use crate::cluster::state::{node_objects, nodes_probe, plain_version};
 use crate::core::StepNote;
@@ -92,7 +93,12 @@ pub(super) async fn soak(
         match check(ctx, host, wait, version).await {
             Ok(()) if healthy_since.get_or_insert_with(Instant::now).elapsed() >= soak => return Ok(()),
             Ok(()) => {}
-            Err(error) if begun.elapsed() >= limit => return Err(error),
+            Err(error)
+                if begun.elapsed() >= limit
+                    && begun.elapsed() >= limit.saturating_add(slow_start(ctx, host, wait).await) =>
+            {
+                return Err(error);
+            }
             Err(error) => {
                 healthy_since = None;
                 let why = error.to_string();
@@ -104,6 +110,21 @@ pub(super) async fn soak(
         }
         tokio::time::sleep(UPGRADE_PAUSE).await;
     }
+}
+
+/// The longest start period among the system pods that start on the nodes, like a driver of GPUs.
+async fn slow_start(ctx: &Context, host: &str, wave: &WaitGates) -> Duration {
+    let mut longest_s = 0;
+    for node in &wave.nodes {
+        let pods = pods_of_system(ctx, host, node).await.unwrap_or_default();
+        let starting: Vec<&Pod> = pods.iter().filter(|pod| !pod.is_ready && !pod.has_ended && !pod.is_static).collect();
+        longest_s = longest_s.max(declared_s(&starting, 0));
+    }
+    Duration::from_secs(longest_s)
+}
+
+async fn pods_of_system(ctx: &Context, host: &str, node: &str) -> Result<Vec<Pod>> {
+    ctx.api(host)?.list(&Resource::PODS.within("kube-system").fields(&format!("spec.nodeName={node}"))).await
 }
 
 async fn all_back(ctx: &Context, host: &str, nodes: &[&str], wave: &Gate, mut error: Error) -> Error {
@@ -153,8 +174,7 @@ async fn system_pods(ctx: &Context, host: &str, object: &NodeObject) -> Result<(
             && (record.as_ref().is_some_and(was_broken) || is_exempt(&ctx.inventory, &application))
     };
 
-    let path = Resource::PODS.within("kube-system").fields(&format!("spec.nodeName={node}"));
-    let mut pods: Vec<Pod> = ctx.api(host)?.list(&path).await?;
+    let mut pods = pods_of_system(ctx, host, node).await?;
     pods.retain(|pod| !pod.is_ready && !pod.has_ended && !is_excused(pod));
     if pods.is_empty() {
         return Ok(());

@@ -1,9 +1,11 @@
 //! Reads objects through a control plane.
 
+use std::collections::BTreeSet;
+
 use serde::de::DeserializeOwned;
 
-use super::path::ApiPath;
-use super::response::{Failure, Page, parse};
+use super::path::{ApiPath, Resource};
+use super::response::{Failure, Page, parse, parse_page};
 use crate::core::error::{Error, Result};
 use crate::host::{Answer, Host, Probe};
 
@@ -11,6 +13,8 @@ use crate::host::{Answer, Host, Probe};
 const PAGE_SIZE: &str = "500";
 /// Several times the pages of the largest cluster that Kubernetes supports. A node must not keep a list open for ever.
 const MOST_PAGES: usize = 2000;
+/// For more namespaces than these, one list of the cluster needs fewer requests.
+pub(super) const FEW_NAMESPACES: usize = 2;
 
 /// The API as one control plane reaches it.
 ///
@@ -40,10 +44,26 @@ impl Api<'_> {
         Ok(all)
     }
 
+    /// Passes pages with all objects of these namespaces to `read`. They may have objects of other namespaces too.
+    pub async fn pages_within<T: DeserializeOwned>(
+        self,
+        resource: Resource<'_>,
+        namespaces: &BTreeSet<&str>,
+        mut read: impl FnMut(Page<T>) + Send,
+    ) -> Result<()> {
+        if namespaces.len() > FEW_NAMESPACES {
+            return self.pages(&resource.all(), read).await;
+        }
+        for namespace in namespaces {
+            self.pages(&resource.within(namespace), &mut read).await?;
+        }
+        Ok(())
+    }
+
     /// Passes each page of a list to `read`, which keeps what it needs.
     pub async fn pages<T: DeserializeOwned>(self, path: &ApiPath, mut read: impl FnMut(Page<T>) + Send) -> Result<()> {
         let mut read_page = |answer: &Answer| {
-            let page: Page<T> = parse(answer)?;
+            let page: Page<T> = parse_page(answer)?;
             let next = page.next();
             read(page);
             Ok(next)

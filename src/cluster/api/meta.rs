@@ -33,6 +33,21 @@ pub struct Owner {
     pub controller: bool,
 }
 
+impl Owner {
+    /// The API group, which is empty for the core group.
+    #[must_use]
+    pub fn group(&self) -> &str {
+        self.api_version.split_once('/').map_or("", |(group, _)| group)
+    }
+
+    /// Whether it has the kind and the group of a text like `Job.batch`.
+    #[must_use]
+    pub fn is(&self, kind_and_group: &str) -> bool {
+        let (kind, group) = kind_and_group.split_once('.').unwrap_or((kind_and_group, ""));
+        self.kind == kind && self.group() == group
+    }
+}
+
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Condition {

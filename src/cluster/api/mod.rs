@@ -3,20 +3,27 @@
 //! A control plane sends each request (`request.sh`), so the credentials stay there. Reads are probes. Writes are commands,
 //! which pass the lease and the journal: see `action::execute::api`.
 
+mod amount;
 mod client;
 mod extensions;
 mod images;
 mod meta;
+mod names;
 mod path;
 mod placement;
 mod pod;
 mod response;
 
+pub use amount::{Amount, WrittenAmount};
 pub use client::Api;
 pub use extensions::{dead_api_services, dead_webhooks};
 pub use images::{full_name, named_images};
 pub use meta::{Condition, Labels, Metadata, Owner, Selector};
+pub use names::names;
 pub use path::{ApiPath, Resource};
 pub use placement::{NodeSelector, Placement, Taint};
-pub use pod::{Application, ImageSource, Pod, PodImage, Requests, pods_of_node};
+pub use pod::{
+    Application, ImageSource, Pod, PodImage, RELEASED, Reference, Requests, TEMPLATE_HASH, pods_of_namespace,
+    pods_of_node,
+};
 pub use response::{Failure, Page, excerpt, items};

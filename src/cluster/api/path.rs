@@ -25,6 +25,7 @@ impl Resource<'_> {
         Self { api_version: "admissionregistration.k8s.io/v1", plural: "mutatingwebhookconfigurations" };
     pub const NAMESPACES: Self = Self { api_version: "v1", plural: "namespaces" };
     pub const NODES: Self = Self { api_version: "v1", plural: "nodes" };
+    pub const PERSISTENT_VOLUME_CLAIMS: Self = Self { api_version: "v1", plural: "persistentvolumeclaims" };
     pub const PERSISTENT_VOLUMES: Self = Self { api_version: "v1", plural: "persistentvolumes" };
     pub const POD_DISRUPTION_BUDGETS: Self = Self { api_version: "policy/v1", plural: "poddisruptionbudgets" };
     pub const PODS: Self = Self { api_version: "v1", plural: "pods" };
@@ -65,6 +66,12 @@ impl ApiPath {
             Some((group, version)) => root.join("apis").join(group).join(version),
             None => root.join("api").join(api_version),
         }
+    }
+
+    /// The path that lists the versions of a group like `apps`.
+    #[must_use]
+    pub fn of_versions(group: &str) -> Self {
+        Self { path: "/apis".to_owned(), parameters: String::new() }.join(group)
     }
 
     /// The path with one more segment. Names come from nodes and tenants, and kubectl decodes escapes. So a name that

@@ -6,6 +6,8 @@ use super::meta::{Expression, Labels, Metadata, has_all};
 
 /// The taint of a cordoned node.
 const CORDON: &str = "node.kubernetes.io/unschedulable";
+/// How the taints begin that Kubernetes sets for the state of a node.
+const OF_CONDITIONS: &str = "node.kubernetes.io/";
 
 /// The rules of a pod that depend on a node alone, and not on other pods.
 #[derive(Debug)]
@@ -19,7 +21,17 @@ impl Placement {
     /// Whether the pod may run on a node when that is not cordoned.
     #[must_use]
     pub fn allows(&self, node: &Metadata, taints: &[Taint]) -> bool {
-        let mut binding = taints.iter().filter(|taint| taint.key != CORDON && taint.effect != "PreferNoSchedule");
+        self.allows_with(node, taints.iter().filter(|taint| taint.key != CORDON))
+    }
+
+    /// Whether the pod may run on a node when that is healthy and not cordoned.
+    #[must_use]
+    pub fn allows_when_healthy(&self, node: &Metadata, taints: &[Taint]) -> bool {
+        self.allows_with(node, taints.iter().filter(|taint| !taint.key.starts_with(OF_CONDITIONS)))
+    }
+
+    fn allows_with<'a>(&self, node: &Metadata, taints: impl Iterator<Item = &'a Taint>) -> bool {
+        let mut binding = taints.filter(|taint| taint.effect != "PreferNoSchedule");
 
         has_all(&node.labels, &self.node_selector)
             && self.affinity.as_ref().is_none_or(|affinity| affinity.matches(node))

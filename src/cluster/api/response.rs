@@ -2,16 +2,18 @@
 
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 
 use crate::core::error::{Error, Result};
 use crate::core::escape::comment;
 use crate::host::Answer;
 
 /// The status codes of the reasons in `k8s.io/apimachinery/pkg/apis/meta/v1`. kubectl prints only the reason.
-const CODES: [(&str, u16); 10] = [
+const CODES: [(&str, u16); 11] = [
     ("BadRequest", 400),
     ("Forbidden", 403),
     ("NotFound", 404),
+    ("AlreadyExists", 409),
     ("Conflict", 409),
     ("Expired", 410),
     ("Invalid", 422),
@@ -98,6 +100,22 @@ pub(super) fn parse<T: DeserializeOwned>(answer: &Answer) -> Result<T> {
             error.column()
         ))
     })
+}
+
+/// Reads a page. The error names the first object that is unreadable.
+pub(super) fn parse_page<T: DeserializeOwned>(answer: &Answer) -> Result<Page<T>> {
+    parse(answer).map_err(|error| match first_unreadable(answer, |item| T::deserialize(item).is_ok()) {
+        Some(name) => Error::failed(format!("the object {name} is unreadable")).source(error),
+        None => error,
+    })
+}
+
+fn first_unreadable(answer: &Answer, is_readable: fn(&Value) -> bool) -> Option<String> {
+    let page: Page<Value> = parse(answer).ok()?;
+    let metadata = &page.items.iter().find(|item| !is_readable(item))?["metadata"];
+
+    let name = metadata["name"].as_str()?;
+    Some(excerpt(&metadata["namespace"].as_str().map_or(name.to_owned(), |namespace| format!("{namespace}/{name}"))))
 }
 
 /// Reads a list that was requested without pages.

@@ -20,13 +20,23 @@ pub struct Entry {
     pub ready: usize,
     /// Those of them on this node.
     pub here: usize,
+    /// The `minReadySeconds` of its workload.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub min_ready_s: u64,
+    /// Whether its pods are never restarted and had a budget. Its operator may delete that budget after the cordon.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_guarded: bool,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 impl Entry {
     /// Whether its pod stays on the node.
     #[must_use]
     pub fn is_daemon(&self) -> bool {
-        self.application.kind == "DaemonSet"
+        self.application.is("DaemonSet")
     }
 
     /// Whether the pod counts for this entry of the record of `node`.
@@ -62,6 +72,11 @@ impl Record {
     pub fn include(&mut self, earlier: Self, is_of_same_node: bool) {
         for old in earlier.0.into_iter().filter(|old| is_of_same_node || !old.is_daemon()) {
             match self.0.iter_mut().find(|entry| entry.application == old.application) {
+                Some(entry) if is_of_same_node => {
+                    entry.ready = entry.ready.max(old.ready);
+                    entry.here = entry.here.max(old.here);
+                    entry.is_guarded |= old.is_guarded;
+                }
                 Some(entry) => entry.ready = entry.ready.max(old.ready),
                 None if is_of_same_node => self.0.push(old),
                 None => {}

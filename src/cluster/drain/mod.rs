@@ -1,4 +1,12 @@
-//! Checks a drain, with a forecast before it and a record of the applications that it disturbs.
+//! Checks a drain: what happens to each pod, when it may be evicted, and the forecast for a whole plan.
 
+pub(crate) mod budgets;
+pub(crate) mod conditions;
 pub(crate) mod disturbed;
+pub(crate) mod fate;
+pub(crate) mod floor;
 pub mod forecast;
+pub(crate) mod related;
+pub(crate) mod rules;
+pub(crate) mod targets;
+pub(crate) mod workloads;

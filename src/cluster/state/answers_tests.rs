@@ -81,6 +81,7 @@ fn case(query: Query) -> (Reader, &'static str) {
         | Query::Kubelet
         | Query::LeaseObject
         | Query::Manifest
+        | Query::Names
         | Query::OldPods
         | Query::Bounded
         | Query::PackagesDeb

@@ -12,6 +12,8 @@ use super::checks::ComponentCheck;
 use super::declared::{HostNeeds, Leftovers, MetricsPort, NeededApi, Ready, SecretFiles};
 use super::variant::Variant;
 use crate::inventory::security::pod_security::PodSecurity;
+use crate::inventory::upgrade::condition::TurnCondition;
+use crate::inventory::upgrade::pods::{PodRule, matches_pattern};
 
 /// A component: a chart with values for a cluster without internet access.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -91,6 +93,12 @@ pub struct CatalogEntry {
     /// The PodDisruptionBudgets in its namespace that it relaxes for a cordoned node. A name that ends with `*` is a prefix.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub budgets: Vec<String>,
+    /// What a drain does with the pods in its namespaces, as in `[[upgrade.pods]]`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pods: Vec<PodRule>,
+    /// What must hold before a node is drained, as in `[[upgrade.conditions]]`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub conditions: Vec<TurnCondition>,
     /// The keys of the taints that it sets and removes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub taints: Vec<String>,
@@ -155,8 +163,7 @@ impl CatalogEntry {
     /// Whether this is one of its `budgets`.
     #[must_use]
     pub fn lifts_budget(&self, namespace: &str, name: &str) -> bool {
-        let is = |own: &String| own.strip_suffix('*').map_or(own == name, |prefix| name.starts_with(prefix));
-        self.namespace == namespace && self.budgets.iter().any(is)
+        self.namespace == namespace && self.budgets.iter().any(|pattern| matches_pattern(pattern, name))
     }
 
     /// The names of all releases that the component may have.

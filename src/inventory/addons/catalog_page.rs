@@ -96,17 +96,19 @@ fn facts(entry: &CatalogEntry, others: &[&CatalogEntry]) -> Vec<(&'static str, S
 }
 
 /// What the component declares. A row is empty when it declares nothing of that kind.
-fn declared(entry: &CatalogEntry) -> [(&'static str, String); 7] {
+fn declared(entry: &CatalogEntry) -> [(&'static str, String); 8] {
     let list = |names: &[String]| names.iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ");
     let packages: Vec<String> =
         entry.hosts.packages.iter().map(|p| format!("`{}` (deb), `{}` (rpm)", p.deb, p.rpm)).collect();
     let leaves = &entry.leaves;
+    let conditions: Vec<String> = entry.conditions.iter().map(|condition| condition.resource.clone()).collect();
     [
         ("Packages on workers", packages.join("; ")),
         ("Units and modules", list(&[&entry.hosts.units[..], &entry.hosts.modules].concat())),
         ("`apply` waits for", list(&Ready::resources(&entry.ready))),
         ("`verify` checks that", entry.checks.iter().map(ComponentCheck::what).collect::<Vec<_>>().join("; ")),
         ("PodDisruptionBudgets it manages", list(&entry.budgets)),
+        ("Each drain waits for healthy", list(&conditions)),
         ("Rollback", if entry.never_roll_back { "none: a failed change stays in place" } else { "" }.into()),
         (
             "`reset` removes",

@@ -39,6 +39,7 @@ pub fn read_component(name: &str, text: &str) -> Result<CatalogEntry, Vec<Diagno
     charts(&entry, &mut found);
     settings(&entry, &mut found);
     super::declared::check(&entry, &mut found);
+    super::drain::check(&Vec::new(), &entry.pods, &entry.conditions, &mut found);
     variants(&entry, &mut found);
     if found.is_empty() { Ok(entry) } else { Err(tree.place(found)) }
 }

@@ -13,6 +13,7 @@ mod component_files;
 mod conflicts;
 mod declared;
 mod dns;
+mod drain;
 mod dual_stack;
 mod effective;
 mod endpoint;

@@ -1,5 +1,6 @@
 //! Validates `[upgrade]`.
 
+use super::drain;
 use super::syntax::{is_base_url, is_dns_label};
 use crate::inventory::file::redact::shown;
 use crate::inventory::file::tree::{Finding, Path, at, under};
@@ -35,13 +36,10 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
             found.push(Finding::error(path, needed, "allow some seconds; 300 is the default"));
         }
     }
-    for (index, entry) in upgrade.exempt.iter().enumerate().filter(|(_, entry)| !names_applications(entry)) {
-        found.push(Finding::error(
-            under(&at(["upgrade", "exempt"]), index),
-            format!("\"{}\" matches no application", shown(entry)),
-            "write NAMESPACE/KIND/NAME in lower case, like \"shop/deployment/web\", or a beginning like \"shop/*\"",
-        ));
+    for (index, pattern) in upgrade.exempt.iter().enumerate() {
+        found.extend(drain::of_application(pattern, under(&at(["upgrade", "exempt"]), index)));
     }
+    drain::check(&at(["upgrade"]), &upgrade.pods, &upgrade.conditions, found);
     if upgrade.drain.unfinished == Unfinished::Force {
         found.push(Finding::warning(
             at(["upgrade", "drain", "unfinished"]),
@@ -49,17 +47,6 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
             "\"pause\" stops and lists them instead",
         ));
     }
-}
-
-fn names_applications(entry: &str) -> bool {
-    let is_plain = |text: &str| text.chars().all(|c| matches!(c, 'a'..='z' | '0'..='9' | '-' | '.' | '/'));
-    let parts = entry.split('/').count();
-
-    !entry.split('/').any(str::is_empty)
-        && match entry.strip_suffix('*') {
-            Some(prefix) => is_plain(prefix) && parts <= 3,
-            None => is_plain(entry) && parts == 3,
-        }
 }
 
 fn check_gate(gate: &Gate, path: &Path, found: &mut Vec<Finding>) {

@@ -50,7 +50,10 @@ impl Forecaster<'_> {
     async fn rehearse(&self, api: Option<Api<'_>>, scope: &Scope) -> Result<Forecast> {
         let api = api.ok_or_else(|| Error::failed("no control plane answers"))?;
         let rehearsal = Rehearsal { inv: self.inv, api, hosts: self.hosts, scope };
-        Wait::seconds(self.probing.patience.answer.as_secs()).until(|| rehearsal.of_cluster()).await
+        Wait::seconds(self.probing.patience.answer.as_secs())
+            .after_first_failure()
+            .until(|| rehearsal.of_cluster())
+            .await
     }
 
     /// An interrupted turn may be the cause of a risk, like that of the only node of a webhook. So it may end, and the

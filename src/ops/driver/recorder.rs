@@ -14,6 +14,7 @@ use super::env::Env;
 use super::notify::Webhook;
 use crate::action::UNCHECKED;
 use crate::action::execute::{Context, Turns};
+use crate::cluster::drain::forecast::Forecast;
 use crate::core::error::{Error, Kind, Result};
 use crate::core::state::user_and_host;
 use crate::core::{Approval, Event, Outcome, Sink, new_operation_id};
@@ -97,6 +98,15 @@ impl<'a> Recorder<'a> {
         self.skipped.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
+    fn turns(&self) -> MutexGuard<'_, Turns> {
+        self.turns.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Passes the pauses that the plan has shown to its drains.
+    pub(in crate::ops) fn announces(&self, plan: &Plan) {
+        self.turns().announced = plan.forecast.as_ref().map(Forecast::announced).unwrap_or_default();
+    }
+
     /// What the steps have reported since the last call.
     pub(in crate::ops) fn outcomes(&self) -> Outcomes {
         std::mem::take(&mut self.sinks.outcomes())
@@ -152,6 +162,11 @@ impl<'a> Recorder<'a> {
 
     /// Writes the outcome of `result` to the journal, closes it, and returns `result`.
     pub(in crate::ops) async fn end<T>(self, result: Result<T>) -> Result<T> {
+        let applications = if result.is_ok() { self.turns().summary() } else { self.turns().outages.summary() };
+        if let Some(text) = &applications {
+            self.sinks.journal.event(&Event::Note { step: self.command.into(), text: text.clone() });
+        }
+
         let error = result.as_ref().err().map(ToString::to_string);
         let ended =
             Event::Ended { ok: result.is_ok(), error: error.clone(), seconds: self.begun.elapsed().as_secs_f64() };
@@ -161,6 +176,9 @@ impl<'a> Recorder<'a> {
         if let Err(error) = self.notice.end(error).await {
             self.env.warn(error.in_short());
         }
+        if let Some(text) = applications.as_ref().filter(|_| result.is_err()) {
+            self.env.console.message(text);
+        }
         let done = match result {
             // The journal stopped the operation.
             Err(error) if error.kind() == Kind::Interrupted => return kept.and(Err(error)),
@@ -168,10 +186,8 @@ impl<'a> Recorder<'a> {
         };
         kept?;
         self.env.console.message(&format!("journal: {}", self.sinks.journal.path().display()));
-        match self.turns.lock().unwrap_or_else(PoisonError::into_inner).moved.len() {
-            0 => {}
-            1 => self.env.console.message("1 application moved, and it is back"),
-            count => self.env.console.message(&format!("{count} applications moved, and all are back")),
+        if let Some(text) = &applications {
+            self.env.console.message(text);
         }
         Ok(done)
     }

@@ -261,6 +261,7 @@ async fn execute<O: Operation>(
     let recorder = Recorder::begin(env, inv, operation.command(), permit.approval())?;
     permit.notes().into_iter().for_each(|note| recorder.note(note));
     recorder.skips(&plan.skipped);
+    recorder.announces(plan);
 
     let run = Run { site, recorder: &recorder, permit, bundle: operation.bundle(), has_stages: operation.has_stages() };
     let work = async {

@@ -55,7 +55,7 @@ pub fn html(plan: &Plan, digest: &Digest, approvals: &[String]) -> Result<String
 fn forecast(forecast: &Forecast) -> serde_json::Value {
     let risks: Vec<_> =
         forecast.risks.iter().map(|risk| json!({ "text": risk.to_string(), "remedy": risk.remedy })).collect();
-    json!({ "summary": forecast.summary(), "risks": risks, "warnings": forecast.warnings, "unevaluated": forecast.unevaluated })
+    json!({ "summary": forecast.summary(), "fates": forecast.pods_by_fate(), "risks": risks, "warnings": forecast.warnings, "unevaluated": forecast.unevaluated })
 }
 
 /// The fields that some hosts of a line have.

@@ -7,7 +7,7 @@ use super::description::{Description, Field};
 use super::groups::{Line, drift, groups, warnings};
 use super::summary::{disruptions, facts};
 use crate::action::Disruption;
-use crate::cluster::drain::forecast::Forecast;
+use crate::cluster::drain::forecast::{Forecast, PodFate};
 use crate::core::Drift;
 use crate::plan::model::{Plan, Step};
 
@@ -91,6 +91,10 @@ fn all_fields(line: &Line<'_>) -> String {
 /// The forecast as text. Risks with the same remedy share a hint.
 fn render_forecast(forecast: &Forecast, all: bool) -> String {
     let mut out = format!("Forecast: {}\n", forecast.summary());
+    out.extend(forecast.pods_by_fate().map(|counts| format!("  Pods by fate: {counts}\n")));
+    for PodFate { application, fate, pods } in forecast.fates.iter().filter(|_| all) {
+        let _ = writeln!(out, "    {application}: {fate} {pods}");
+    }
 
     let (shown, others) = forecast.risks.split_at(forecast.risks.len().min(if all { usize::MAX } else { RISKS }));
     for (at, risk) in shown.iter().enumerate() {

@@ -76,8 +76,11 @@ async fn settings_reboots_and_removals_stop_at_a_missing_application_and_so_does
         let fake = copy(&start);
         for command in [command, Command::Reboot("w2")] {
             let error = run(&fake, own, &command).await.unwrap_err();
-            assert!(error.kind() == Kind::Failed && error.report().contains("web has 1 of 3"), "{}", error.report());
-            assert_eq!(evicted(&fake), ["web-1", "web-2"]);
+            let report = error.report();
+            let names_it =
+                report.contains("web needs 2 other ready pods, and has 1") || report.contains("web has 2 of 3");
+            assert!(error.kind() == Kind::Failed && names_it && report.contains("last event"), "{report}");
+            assert_eq!(evicted(&fake), ["web-1"]);
             assert!(!fake.world().nodes["w1"].unschedulable);
         }
     }
@@ -88,6 +91,7 @@ async fn application_that_is_scaled_deleted_exempt_or_forgotten_blocks_nothing()
     let (start, inv) = with_web().await;
     start.world().pods.insert("web-3".into(), "w2".into());
     refuse_unforeseen(&start);
+    start.world().applications.min_available.insert("web".into(), 0);
     run(&start, &inv, &Command::Reboot("w1")).await.unwrap_err();
 
     for way in ["scaled", "deleted", "exempt", "forgotten"] {
@@ -104,11 +108,15 @@ async fn application_that_is_scaled_deleted_exempt_or_forgotten_blocks_nothing()
 }
 
 #[tokio::test(start_paused = true)]
-async fn jobs_and_what_was_broken_before_block_nothing() {
+async fn jobs_and_applications_that_were_broken_before_block_nothing() {
     let (fake, inv) = with_web().await;
     {
         let mut world = fake.world();
         set_spec(&mut world, json!({ "restartPolicy": "Never" }));
+        world.applications.owners.insert("web".into(), "batch/v1/Job".into());
+        world.applications.workloads.insert("web".into(), json!({ "backoffLimit": 6 }));
+        let unpulled = json!({ "containerStatuses": [{ "state": { "waiting": { "reason": "ImagePullBackOff" } } }] });
+        world.applications.statuses.extend(["web-1", "web-2"].map(|pod| (pod.into(), unpulled.clone())));
         world.pods.insert("broken-1".into(), "w1".into());
         world.applications.unready.insert("broken-1".into());
         world.applications.refusal = Some(DEAD_WEBHOOK.into());
@@ -146,12 +154,13 @@ async fn pod_that_tolerates_the_cordon_does_not_fail_the_drain() {
 async fn killed_run_does_not_forget_the_applications_of_its_turn() {
     let (start, inv) = with_web().await;
     start.world().pods.insert("web-3".into(), "w2".into());
+    start.world().applications.min_available.insert("web".into(), 1);
     let reboot = async |fake: &FakeCluster| run(fake, &inv, &Command::Reboot("worker")).await;
     let sweep = Sweep::new("reboot with applications", &start, &[Fault::KillAfterEffect], &reboot).await;
 
     let log = sweep.reference.world().log.clone();
     let at = |words: &str| log.iter().position(|line| line.contains(words)).unwrap();
-    let turn = at("kubectl drain w1")..at("end the turn of w1");
+    let turn = at("drain w1 evict")..at("end the turn of w1");
     let mut sweep = sweep.only(|call| turn.contains(&call.logged)).unsampled();
     while let Some(Faulted { fake, what, .. }) = sweep.next_fault().await {
         fake.world().applications.unready.insert("web-1".into());
@@ -166,6 +175,7 @@ async fn killed_run_does_not_forget_the_applications_of_its_turn() {
 async fn annotations_of_another_node_do_not_excuse_missing_pods() {
     let (fake, inv) = with_web().await;
     refuse_unforeseen(&fake);
+    fake.world().applications.min_available.insert("web".into(), 0);
     let application = json!({ "namespace": "default", "kind": "Deployment", "name": "web", "api_version": "apps/v1" });
     let record = json!([{ "application": application, "ready": 2, "here": 2 }]).to_string();
     fake.world().nodes.get_mut("w2").unwrap().marks =
@@ -181,7 +191,7 @@ async fn connection_that_is_lost_during_the_forecast_of_a_drain_keeps_the_cordon
     let reboot = async |fake: &FakeCluster| run(fake, &inv, &Command::Reboot("w1")).await;
     let sweep = Sweep::new("forecast of a drain", &start, &[Fault::DropBefore], reboot).await;
 
-    let drain = sweep.reference.world().log.iter().position(|line| line.contains("kubectl drain w1"));
+    let drain = sweep.reference.world().log.iter().position(|line| line.contains("drain w1 evict"));
     let mut sweep = sweep.only(|call| Some(call.logged) == drain).unsampled();
     while let Some(Faulted { fake, what, .. }) = sweep.next_fault().await {
         assert_sound(&fake, &what);

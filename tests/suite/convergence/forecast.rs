@@ -56,8 +56,7 @@ fn with_requests(world: &mut World, cpu: &str) {
 #[tokio::test(start_paused = true)]
 async fn pod_without_another_node_pauses_in_a_reboot_and_stays_down_in_a_removal() {
     type Setup = fn(&mut World);
-    let cases: [(Setup, Cause, Outcome); 6] = [
-        (|_| {}, Cause::OneWave, Outcome::Pauses),
+    let cases: [(Setup, Cause, Outcome); 5] = [
         (|world| world.nodes.get_mut("w2").unwrap().unschedulable = true, Cause::Placement, Outcome::StaysDown),
         (|world| set_spec(world, json!({ "tolerations": [] })), Cause::Placement, Outcome::StaysDown),
         (|world| set_spec(world, json!({ "nodeSelector": { "disk": "ssd" } })), Cause::Placement, Outcome::StaysDown),
@@ -66,6 +65,8 @@ async fn pod_without_another_node_pauses_in_a_reboot_and_stays_down_in_a_removal
     ];
     let (start, inv) = with_web().await;
     let removal = Command::Leave(vec!["w1".into()], None, bundle(&inv));
+
+    assert_eq!(forecast(&start, &inv, &removal).await.risks, []);
 
     for (number, (setup, cause, in_removal)) in cases.into_iter().enumerate() {
         let fake = copy(&start);
@@ -108,9 +109,15 @@ async fn refusal_of_the_api_is_a_risk_unless_the_old_pod_frees_the_quota() {
     ] {
         fake.world().applications.refusal = Some(refusal.clone());
         let forecast = forecast(&fake, &inv, &Command::Reboot("w1")).await;
-        assert_eq!(forecast.risks[0].cause == Cause::Admission, is_refused, "{refusal}");
+        assert_eq!(forecast.risks.iter().any(|risk| risk.cause == Cause::Admission), is_refused, "{refusal}");
         assert_eq!(forecast.unevaluated[0].contains("deployment/web"), refusal.contains("dry run"), "{refusal}");
     }
+
+    // The only replica cannot get its successor first.
+    fake.world().pods.remove("web-2");
+    fake.world().applications.refusal = Some(format!("{quota}, used: cpu=1,pods=1, limited: cpu=2,pods=1"));
+    let risk = forecast(&fake, &inv, &Command::Reboot("w1")).await.risks.remove(0);
+    assert!(risk.outcome == Outcome::Pauses && risk.reason.contains("its quota allows no second pod"), "{risk}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -124,7 +131,7 @@ async fn image_that_other_nodes_lack_is_refused_until_one_has_it() {
     assert!(forecast(&fake, &inv, &Command::Reboot("w1")).await.unevaluated[0].contains("have the images of default/"));
 
     fake.world().machines.get_mut("w2").unwrap().images.insert("docker.io/shop/web:1".into(), String::new());
-    assert_eq!(forecast(&fake, &inv, &Command::Reboot("worker")).await.risks[0].cause, Cause::OneWave);
+    assert_eq!(forecast(&fake, &inv, &Command::Reboot("worker")).await.risks, []);
 }
 
 #[tokio::test(start_paused = true)]
@@ -147,10 +154,11 @@ async fn dead_webhook_refuses_an_upgrade_without_showing_a_secret_until_the_appl
 }
 
 #[tokio::test(start_paused = true)]
-async fn text_json_and_page_name_the_replicas_of_one_wave_and_the_removed_apis() {
+async fn text_json_and_page_name_the_pauses_the_fates_and_the_removed_apis() {
     let (fake, inv, bundle) = before().await;
-    // The waves are w1, then w2 with w3, then w4. The last of these pods are on the second page of the list.
-    let pods = [("y-1", "w1"), ("y-2", "w2"), ("z-1", "w2"), ("z-2", "w3")];
+    // The last of these pods are on the second page of the list.
+    let pods = [("y-1", "w2"), ("y-2", "w3"), ("z-1", "w2")];
+    fake.world().applications.workloads.insert("z".into(), json!({ "strategy": { "type": "Recreate" } }));
     fake.world().pods.extend(pods.map(|(pod, node)| (pod.into(), node.into())));
     fake.world().pods.extend((0..500).map(|number| (format!("a-{number}"), "other".into())));
     let metric =
@@ -161,9 +169,8 @@ async fn text_json_and_page_name_the_replicas_of_one_wave_and_the_removed_apis()
     let risks = &plan.forecast.as_ref().unwrap().risks;
     assert_eq!(risks.iter().map(|risk| &risk.application).collect::<Vec<_>>(), ["default/deployment/z"]);
     for shown in [render(&plan, false), json!(plan).to_string(), html(&plan, &Digest::of(b""), &[]).unwrap()] {
-        assert!(
-            shown.contains("all its 2 replicas are evicted in one wave") && shown.contains("at least two replicas")
-        );
+        assert!(shown.contains("its strategy allows no second pod") && shown.contains("at least two replicas"));
+        assert!(shown.contains("Pods by fate: moves 8") || shown.contains(r#""fate":"moves","pods":5"#), "{shown}");
         assert!(shown.contains("clients use r36") && !shown.contains("r37"));
     }
 }
@@ -178,5 +185,6 @@ async fn other_pods_do_not_make_a_saved_plan_stale() {
     fake.world().pods.insert("cache-1".into(), "w1".into());
     fake.world().local_data.insert("cache-1".into());
     operator.request(&fake, &inv, &reboot, &Request { saved: file, ..Request::default() }).await.unwrap();
-    assert!(operator.text().ends_with("2 applications moved, and all are back\n"), "{}", operator.text());
+    let last_line = "2 applications moved, and all are back; none was seen without a ready pod\n";
+    assert!(operator.text().ends_with(last_line), "{}", operator.text());
 }

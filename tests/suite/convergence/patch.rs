@@ -50,7 +50,10 @@ fn changes(fake: &FakeCluster) -> Vec<String> {
             _ => words.windows(2).find(|pair| pair[0] == "drain").map(|pair| format!("{} drain", pair[1])),
         }
     };
-    fake.world().log.iter().filter_map(of).collect()
+    // A drain may need several commands.
+    let mut changes: Vec<String> = fake.world().log.iter().filter_map(of).collect();
+    changes.dedup_by(|next, last| next == last && next.ends_with(" drain"));
+    changes
 }
 
 fn count(fake: &FakeCluster, change: &str) -> usize {

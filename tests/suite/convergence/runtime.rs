@@ -90,7 +90,7 @@ async fn new_containerd_and_runc_are_installed_on_one_drained_node_at_a_time() {
     }
     // The control planes have no pods to evict.
     for host in ["w1", "w2", "w3"] {
-        let drain = at(&format!("cp1: kubectl drain {host}"));
+        let drain = at(&format!("cp1: drain {host}"));
         assert!(cordon(host) < drain && drain < restart(host), "{host}");
     }
     for pair in ["cp1", "cp2", "cp3", "w1", "w2", "w3"].windows(2) {
@@ -197,7 +197,7 @@ async fn containerd_and_kubelet_settings_change_together_on_a_drained_node() {
     let at = |what: String| world.log.iter().position(|l| l.starts_with(&what)).unwrap_or_else(|| panic!("{what}"));
     for name in ["w1", "w2", "w3"] {
         let turn = [
-            at(format!("cp1: kubectl drain {name}")),
+            at(format!("cp1: drain {name}")),
             at(format!("{name}: runtime-settings try")),
             at(format!("{name}: kubelet-settings")),
             at(format!("cp1: uncordon {name}")),

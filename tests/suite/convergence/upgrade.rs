@@ -295,7 +295,7 @@ async fn drain_that_the_api_cuts_off_is_repeated_and_forces_no_pod_out() {
     assert_upgraded(&fake, "drains that were cut off");
     let world = fake.world();
     assert!(
-        world.cut_drains == 0 && !world.log.iter().any(|line| line.contains("--disable-eviction")),
+        world.cut_drains == 0 && !world.log.iter().any(|line| line.contains(" delete default/")),
         "{:#?}",
         world.log
     );

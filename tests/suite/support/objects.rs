@@ -7,8 +7,10 @@ pub fn token_pod(application: &str, created: &str) -> Value {
     let [namespace, kind, name] = application.split('/').collect::<Vec<_>>()[..] else { panic!("{application}") };
     let owners = match kind {
         "Pod" => json!([]),
-        "Deployment" => json!([{ "kind": "ReplicaSet", "name": format!("{name}-h"), "controller": true }]),
-        _ => json!([{ "kind": kind, "name": name, "controller": true }]),
+        "Deployment" => {
+            json!([{ "apiVersion": "apps/v1", "kind": "ReplicaSet", "name": format!("{name}-h"), "controller": true }])
+        }
+        _ => json!([{ "apiVersion": "apps/v1", "kind": kind, "name": name, "controller": true }]),
     };
     let mount = json!({ "mountPath": "/var/run/secrets/kubernetes.io/serviceaccount" });
 

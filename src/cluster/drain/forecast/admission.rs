@@ -5,15 +5,13 @@ use std::time::Duration;
 
 use super::model::{Cause, Forecast, Outcome};
 use super::scope::Disturbed;
-use super::templates::{NewPod, new_pods};
+use super::templates::{Successor, Successors};
 use crate::bundle::thousandths;
 use crate::cluster::api::{Api, Application, Failure, Resource, excerpt};
 use crate::core::error::{Error, Result};
 use crate::core::refusal::listed;
 use crate::host::{Query, timed};
 
-/// Policies often exempt administrators, so the requests are those of a controller.
-const CONTROLLER: &str = "system:serviceaccount:kube-system:replicaset-controller";
 /// How many pods one start of kubectl sends.
 const BATCH: usize = 200;
 /// A dead webhook may cost each request ten seconds, and the plan is refused anyway.
@@ -27,6 +25,8 @@ const REMEDY: &str =
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
     Admitted,
+    /// A quota admits the pod only after the old one has ended.
+    AdmittedAlone,
     Refused(String),
     /// A webhook has side effects, so the API does not call it in a dry run.
     Unknown,
@@ -45,7 +45,9 @@ pub async fn dry_run(api: Api<'_>, namespace: &str, pod: &str, user: &str) -> Re
     let Failure { code, message } = Failure::read(answer.transcript().1);
     match code {
         Some(400) if message.contains("does not support dry run") => Ok(Verdict::Unknown),
-        Some(403) if is_freed_by_old_pod(&message) => Ok(Verdict::Admitted),
+        // The API finds the running member of this name only after the admission.
+        Some(409) if message.contains("already exists") => Ok(Verdict::Admitted),
+        Some(403) if is_freed_by_old_pod(&message) => Ok(Verdict::AdmittedAlone),
         Some(400 | 403 | 422) => Ok(Verdict::Refused(excerpt(&message))),
         Some(_) if message.contains("webhook") => Ok(Verdict::Refused(excerpt(&message))),
         _ => Err(Error::failed(format!("failed to try a new pod in the namespace {namespace}: {}", excerpt(&message)))
@@ -67,35 +69,57 @@ fn is_freed_by_old_pod(message: &str) -> bool {
     message.contains("exceeded quota") && used.iter().all(|(name, amount)| limits.get(name) >= Some(amount))
 }
 
-/// Adds the applications whose new pods the API refuses.
-pub(super) async fn evaluate(api: Api<'_>, all: &[Disturbed<'_>], forecast: &mut Forecast) -> Result<()> {
-    let pods = new_pods(api, all).await?;
+/// An application and its next pod.
+struct Trial<'a> {
+    disturbed: &'a Disturbed<'a>,
+    successor: &'a Successor,
+}
+
+/// Adds the applications whose new pods the API refuses. Returns those whose quota has no space for a further pod.
+pub(super) async fn evaluate(
+    api: Api<'_>,
+    all: &[Disturbed<'_>],
+    successors: &Successors,
+    forecast: &mut Forecast,
+) -> Result<BTreeSet<Application>> {
+    let mut by_creator: BTreeMap<&str, Vec<Trial<'_>>> = BTreeMap::new();
+    for disturbed in all {
+        if let Some(successor) = successors.get(&disturbed.application) {
+            by_creator.entry(&successor.creator).or_default().push(Trial { disturbed, successor });
+        }
+    }
+
     let mut unknown: BTreeSet<&Application> = all.iter().map(|disturbed| &disturbed.application).collect();
+    let mut at_quota = BTreeSet::new();
     let mut refusals = 0;
     let mut spent = Duration::ZERO;
 
-    'batches: for batch in pods.chunks(BATCH) {
-        let admitted = admitted(api, batch).await?;
-        for NewPod { disturbed, name, json } in batch {
-            if refusals == MOST_REFUSALS || spent > TIME_FOR_SINGLES {
-                break 'batches;
-            }
+    'trials: for (creator, trials) in &by_creator {
+        for batch in trials.chunks(BATCH) {
+            let admitted = admitted(api, creator, batch).await?;
+            for Trial { disturbed, successor } in batch {
+                if refusals == MOST_REFUSALS || spent > TIME_FOR_SINGLES {
+                    break 'trials;
+                }
 
-            if !admitted.contains(name) {
-                let (verdict, took) = timed(dry_run(api, &disturbed.application.namespace, json, CONTROLLER)).await;
-                spent += took;
+                let application = &disturbed.application;
+                if !admitted.contains(&successor.name) {
+                    let (verdict, took) = timed(dry_run(api, &application.namespace, &successor.json, creator)).await;
+                    spent += took;
 
-                match verdict? {
-                    Verdict::Admitted => {}
-                    Verdict::Unknown => continue,
-                    Verdict::Refused(why) => {
-                        let reason = format!("the API refuses its new pods: {why}");
-                        forecast.risks.push(disturbed.risk(Outcome::StaysDown, Cause::Admission, reason, REMEDY));
-                        refusals += 1;
+                    match verdict? {
+                        Verdict::Admitted => {}
+                        Verdict::AdmittedAlone => _ = at_quota.insert(application.clone()),
+                        Verdict::Unknown => continue,
+                        Verdict::Refused(why) => {
+                            let reason = format!("the API refuses its new pods: {why}");
+                            forecast.risks.push(disturbed.risk(Outcome::StaysDown, Cause::Admission, reason, REMEDY));
+                            refusals += 1;
+                        }
                     }
                 }
+                unknown.remove(application);
             }
-            unknown.remove(&disturbed.application);
         }
     }
 
@@ -104,14 +128,23 @@ pub(super) async fn evaluate(api: Api<'_>, all: &[Disturbed<'_>], forecast: &mut
         let names = listed(names.iter().map(String::as_str));
         forecast.unevaluated.push(format!("whether the API admits the new pods of {names}"));
     }
-    Ok(())
+    Ok(at_quota)
 }
 
-/// The names of the pods that the API admits. kubectl does not name the pod of an error, so the others are sent again.
-async fn admitted(api: Api<'_>, pods: &[NewPod<'_>]) -> Result<BTreeSet<String>> {
-    let input: String = pods.iter().flat_map(|pod| [&pod.json, "\n"]).collect();
-    let answer = api.probe(Query::DryRun.probe(&[&input, CONTROLLER, ""])).await?;
+/// The names whose pods the API admits in all namespaces that have one. kubectl does not name the pod of an error, so the
+/// others are sent again.
+async fn admitted(api: Api<'_>, creator: &str, trials: &[Trial<'_>]) -> Result<BTreeSet<String>> {
+    let input: String = trials.iter().flat_map(|trial| [&trial.successor.json, "\n"]).collect();
+    let answer = api.probe(Query::DryRun.probe(&[&input, creator, ""])).await?;
     let output =
         answer.output().map_err(|cause| Error::failed("failed to try the new pods").on(api.0.name()).source(cause))?;
-    Ok(output.lines().filter_map(|line| line.strip_prefix("pod/")).map(str::to_owned).collect())
+
+    let mut open: BTreeMap<&str, usize> = BTreeMap::new();
+    for trial in trials {
+        *open.entry(&trial.successor.name).or_default() += 1;
+    }
+    for name in output.lines().filter_map(|line| line.strip_prefix("pod/")) {
+        open.entry(name).and_modify(|count| *count = count.saturating_sub(1));
+    }
+    Ok(open.into_iter().filter(|(_, count)| *count == 0).map(|(name, _)| name.to_owned()).collect())
 }

@@ -1,203 +1,127 @@
-//! PodDisruptionBudgets that do not allow a drain.
-//!
-//! The calculation is that of the disruption controller, pkg/controller/disruption in kubernetes/kubernetes:
-//! percentages are rounded up, for `maxUnavailable` as well as for `minAvailable`.
+//! PodDisruptionBudgets that do not allow a drain. Pure.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use serde::Deserialize;
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use super::model::{Cause, Outcome, Risk};
-use crate::cluster::api::{Api, Metadata, Page, Pod, Resource, Selector};
-use crate::core::error::Result;
+use super::scope::Scope;
+use crate::cluster::drain::budgets::Budget;
+use crate::core::escape::comment;
 use crate::core::refusal::listed;
 
-/// A PodDisruptionBudget with those of its pods that a drain would evict.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Budget {
-    /// The namespace.
-    pub namespace: String,
-    /// The name.
-    pub name: String,
-    /// `spec.minAvailable`: how many pods must stay healthy.
-    pub min_available: Option<Amount>,
-    /// `spec.maxUnavailable`: how many pods may be unavailable.
-    pub max_unavailable: Option<Amount>,
-    /// `status.expectedPods`: how many pods the budget counts.
-    pub expected: u64,
-    /// `status.currentHealthy`: how many of them are healthy.
-    pub healthy: u64,
-    /// `status.disruptionsAllowed`: how many may be evicted now.
-    pub allowed: u64,
-    /// Whether an operator manages it, and may lift it after a cordon. Only the drain shows whether it does.
-    pub managed: bool,
-    /// The names of the pods, each with its node.
-    pub pods: BTreeMap<String, String>,
+/// What is known about the pods of budgets. Each set has full names.
+pub(super) struct Blocking<'a> {
+    pub scope: &'a Scope,
+    /// Their successors cannot start while their node is away.
+    pub waiting: &'a HashSet<String>,
+    /// They get their successors first.
+    pub surging: &'a HashSet<String>,
+    pub exempt: &'a HashSet<String>,
 }
 
-/// A number of pods, or a percentage of them.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Amount {
-    /// A number of pods.
-    Count(u64),
-    /// A percentage of the pods.
-    Percent(u64),
-}
+impl Blocking<'_> {
+    /// The budgets that never allow a drain, and those that do not allow it now.
+    pub(super) fn risks(&self, budgets: &[Budget]) -> Vec<Risk> {
+        let drained: BTreeSet<String> = self.scope.waves.keys().cloned().collect();
 
-impl Amount {
-    fn of(self, total: u64) -> u64 {
-        match self {
-            Self::Count(count) => count,
-            Self::Percent(percent) => percent.saturating_mul(total).div_ceil(100),
+        let mut risks = overlapping(budgets, &drained);
+        for risk in &mut risks {
+            risk.refused = self.scope.is_upgrade;
         }
-    }
-}
 
-impl Budget {
-    /// How many pods must stay healthy.
-    pub(super) fn needed(&self) -> u64 {
-        match (self.max_unavailable, self.min_available) {
-            (Some(away), _) => self.expected.saturating_sub(away.of(self.expected)),
-            (None, Some(stay)) => stay.of(self.expected),
-            (None, None) => 0,
+        for budget in budgets.iter().filter(|budget| !budget.is_declared) {
+            let pods: Vec<(String, &String)> = budget
+                .pods
+                .iter()
+                .filter(|(_, node)| drained.contains(*node))
+                .map(|(pod, node)| (comment(&format!("{}/{pod}", budget.namespace)), node))
+                .collect();
+            let all_are = |set: &HashSet<String>| pods.iter().all(|(pod, _)| set.contains(pod));
+
+            if !budget.never_allows() {
+                risks.extend(self.exhausted(budget, &pods));
+            } else if !(all_are(self.surging) && budget.needed() == budget.expected) {
+                let is_certain = self.scope.is_upgrade && !budget.managed && !all_are(self.exempt);
+                risks.extend(closed(budget, &drained).map(|risk| Risk { refused: is_certain, ..risk }));
+            }
         }
+        risks
     }
 
-    /// The risk that it blocks the drain of these nodes.
-    pub(super) fn risk(&self, nodes: BTreeSet<String>, reason: String, remedy: &str) -> Risk {
-        Risk {
-            application: format!("{}/poddisruptionbudget/{}", self.namespace, self.name),
-            nodes,
-            outcome: Outcome::BlocksDrain,
-            cause: Cause::Budget,
-            reason,
-            remedy: remedy.to_owned(),
-            refused: false,
+    fn exhausted(&self, budget: &Budget, pods: &[(String, &String)]) -> Option<Risk> {
+        let mut waiting_on: BTreeMap<&String, u64> = BTreeMap::new();
+        for (pod, node) in pods {
+            *waiting_on.entry(node).or_default() += u64::from(self.waiting.contains(pod));
         }
-    }
+        waiting_on.retain(|_, count| budget.is_unreadable || budget.allowed < (*count).max(1));
 
-    /// Whether no pod may be evicted even when all are healthy.
-    #[must_use]
-    pub fn never_allows(&self) -> bool {
-        self.expected > 0 && self.needed() >= self.expected
-    }
-}
-
-#[derive(Deserialize)]
-pub(super) struct Object {
-    metadata: Metadata,
-    #[serde(default)]
-    spec: BudgetSpec,
-    #[serde(default)]
-    status: BudgetStatus,
-}
-
-#[derive(Deserialize, Default)]
-#[serde(rename_all = "camelCase", default)]
-struct BudgetSpec {
-    min_available: Option<Written>,
-    max_unavailable: Option<Written>,
-    selector: Option<Selector>,
-}
-
-#[derive(Deserialize)]
-#[serde(untagged)]
-enum Written {
-    Count(u64),
-    Text(String),
-}
-
-impl Written {
-    fn amount(&self) -> Option<Amount> {
-        match self {
-            Self::Count(count) => Some(Amount::Count(*count)),
-            Self::Text(text) => text.strip_suffix('%')?.parse().ok().map(Amount::Percent),
-        }
+        let Budget { allowed, healthy, expected, .. } = budget;
+        let reason = match budget.is_unreadable {
+            true => "its limit is neither a number nor a percentage".to_owned(),
+            false => format!("it allows {allowed} evictions, with {healthy} of {expected} pods ready"),
+        };
+        let remedy = "repair the pods that are not ready, give new pods a node, or relax the budget";
+        let nodes: BTreeSet<String> = waiting_on.into_keys().cloned().collect();
+        (!nodes.is_empty()).then(|| Risk { outcome: Outcome::MayBlockDrain, ..risk(budget, nodes, reason, remedy) })
     }
 }
 
-#[derive(Deserialize, Default)]
-#[serde(rename_all = "camelCase", default)]
-struct BudgetStatus {
-    expected_pods: u64,
-    current_healthy: u64,
-    disruptions_allowed: u64,
+/// The risk that the budget blocks the drain of these nodes.
+fn risk(budget: &Budget, nodes: BTreeSet<String>, reason: String, remedy: &str) -> Risk {
+    Risk {
+        application: comment(&format!("{}/poddisruptionbudget/{}", budget.namespace, budget.name)),
+        nodes,
+        outcome: Outcome::BlocksDrain,
+        cause: Cause::Budget,
+        reason,
+        remedy: remedy.to_owned(),
+        refused: false,
+    }
 }
 
-/// Reads a page of budgets of `policy/v1` or `policy/v1beta1`. Pods that no drain evicts are not included.
-pub(super) fn budgets(page: &Page<Object>, pods: &[Pod]) -> Vec<Budget> {
-    let mut evicted: BTreeMap<&str, Vec<&Pod>> = BTreeMap::new();
-    for pod in pods.iter().filter(|pod| pod.is_evicted()) {
-        evicted.entry(&pod.namespace).or_default().push(pod);
+/// The risk of a budget that never allows an eviction, and has a pod on one of the nodes in `drained`.
+fn closed(budget: &Budget, drained: &BTreeSet<String>) -> Option<Risk> {
+    let nodes: BTreeSet<String> = budget.pods.values().filter(|node| drained.contains(*node)).cloned().collect();
+    if nodes.is_empty() || !budget.never_allows() {
+        return None;
     }
-    let read = |object: &Object| {
-        let (spec, status) = (&object.spec, &object.status);
-        // An empty selector selects every pod in policy/v1, and none in v1beta1.
-        let every = page.api_version != "policy/v1beta1";
-        let selects = |labels| spec.selector.as_ref().is_some_and(|s| (every || !s.is_empty()) && s.matches(labels));
-        let near = evicted.get(object.metadata.namespace.as_str()).into_iter().flatten();
-        Budget {
-            namespace: object.metadata.namespace.clone(),
-            name: object.metadata.name.clone(),
-            min_available: spec.min_available.as_ref().and_then(Written::amount),
-            max_unavailable: spec.max_unavailable.as_ref().and_then(Written::amount),
-            expected: status.expected_pods,
-            healthy: status.current_healthy,
-            allowed: status.disruptions_allowed,
-            managed: !object.metadata.owner_references.is_empty(),
-            pods: near.filter(|p| selects(&p.labels)).map(|p| (p.name.clone(), p.node.clone())).collect(),
-        }
-    };
-    page.items.iter().map(read).collect()
+
+    let pods = if budget.expected == 1 { "its one pod".into() } else { format!("one of its {} pods", budget.expected) };
+    let Budget { namespace, name, .. } = budget;
+    let reason =
+        format!("{namespace}/{name} never allows the eviction of {pods}, because {} must stay", budget.needed());
+
+    if budget.managed {
+        let reason = format!("{reason}, unless its operator opens it after the cordon");
+        let remedy = "check that the operator can move the pod, which usually needs a second instance";
+        return Some(Risk { outcome: Outcome::MayBlockDrain, ..risk(budget, nodes, reason, remedy) });
+    }
+    Some(risk(budget, nodes, reason, "run one more pod or set maxUnavailable: 1, at least during the change"))
 }
 
-/// The reasons why the nodes in `drained` can never be drained: budgets that never allow an eviction, and pods with
-/// several budgets, which the API server never evicts.
-#[must_use]
-pub fn never(budgets: &[Budget], drained: &BTreeSet<String>) -> Vec<Risk> {
-    let mut found = Vec::new();
-    for budget in budgets.iter().filter(|b| b.never_allows() && !b.managed) {
-        let nodes: BTreeSet<String> = budget.pods.values().filter(|n| drained.contains(*n)).cloned().collect();
-        if nodes.is_empty() {
-            continue;
-        }
-        let pods =
-            if budget.expected == 1 { "its one pod".into() } else { format!("one of its {} pods", budget.expected) };
-        let (Budget { namespace, name, .. }, needed) = (budget, budget.needed());
-        let reason = format!("{namespace}/{name} never allows the eviction of {pods}, because {needed} must stay");
-        found.push(budget.risk(nodes, reason, "run one more pod or set maxUnavailable: 1, at least during the change"));
-    }
+/// The risks of pods with several budgets, which the API server never evicts.
+fn overlapping(budgets: &[Budget], drained: &BTreeSet<String>) -> Vec<Risk> {
     let mut owners: BTreeMap<(&str, &str), Vec<&Budget>> = BTreeMap::new();
     for budget in budgets {
         for (pod, _) in budget.pods.iter().filter(|(_, node)| drained.contains(*node)) {
             owners.entry((&budget.namespace, pod)).or_default().push(budget);
         }
     }
+
     let mut shared: BTreeMap<(&str, Vec<&str>), Vec<&str>> = BTreeMap::new();
     for ((namespace, pod), several) in owners.into_iter().filter(|(_, several)| several.len() > 1) {
         shared.entry((namespace, several.iter().map(|b| b.name.as_str()).collect())).or_default().push(pod);
     }
+
+    let mut risks = Vec::new();
     for ((namespace, names), pods) in shared {
         let is_first = |budget: &&Budget| budget.namespace == namespace && names.first() == Some(&budget.name.as_str());
         let Some(first) = budgets.iter().find(is_first) else { continue };
         let nodes = pods.iter().filter_map(|pod| first.pods.get(*pod)).cloned().collect();
         let reason =
             format!("a pod with several budgets is never evicted, and {} select {}", listed(names), listed(pods));
-        found.push(first.risk(nodes, reason, "change the selectors so that only one budget selects each pod"));
+        risks.push(risk(first, nodes, reason, "change the selectors so that only one budget selects each pod"));
     }
-    found
-}
-
-/// A line for each budget that allows no eviction now.
-pub async fn exhausted_budgets(api: Api<'_>) -> Result<Vec<String>> {
-    let mut all = Vec::new();
-    api.pages(&Resource::POD_DISRUPTION_BUDGETS.all(), |page| all.extend(budgets(&page, &[]))).await?;
-
-    let line = |budget: &Budget| {
-        let Budget { namespace, name, healthy, .. } = budget;
-        format!("budget {namespace}/{name} allows no disruption: {healthy} healthy, {} wanted", budget.needed())
-    };
-    Ok(all.iter().filter(|budget| budget.allowed == 0 && budget.expected > 0).map(line).collect())
+    risks
 }
 
 #[cfg(test)]
@@ -205,6 +129,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::cluster::api::{Amount, Page, Pod};
+    use crate::cluster::drain::budgets::budgets;
 
     fn budget(min: Option<Amount>, max: Option<Amount>, expected: u64) -> Budget {
         Budget { min_available: min, max_unavailable: max, expected, ..Budget::default() }
@@ -281,7 +207,7 @@ mod tests {
                     "web",
                     "agent",
                     "n2",
-                    r#","labels":{"app":"web"},"ownerReferences":[{"kind":"DaemonSet","controller":true}]"#,
+                    r#","labels":{"app":"web"},"ownerReferences":[{"apiVersion":"apps/v1","kind":"DaemonSet","controller":true}]"#,
                 ),
                 pod(
                     "web",
@@ -315,8 +241,10 @@ mod tests {
                 pod("web", "web-0", "n2", r#","labels":{"app":"web"}"#),
             ],
         );
-        let reasons =
-            |nodes: &[&str]| -> Vec<String> { never(&read, &drained(nodes)).into_iter().map(|r| r.reason).collect() };
+        let reasons = |nodes: &[&str]| -> Vec<String> {
+            let never = read.iter().filter_map(|budget| closed(budget, &drained(nodes)));
+            never.chain(overlapping(&read, &drained(nodes))).map(|risk| risk.reason).collect()
+        };
         assert_eq!(reasons(&["n1"]), ["db/one never allows the eviction of its one pod, because 1 must stay"]);
         assert_eq!(
             reasons(&["n2", "n3"]),

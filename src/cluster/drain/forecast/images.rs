@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 use super::model::{Cause, Forecast, Outcome, Risk};
-use super::nodes::Targets;
 use super::scope::{Disturbed, Scope};
+use super::templates::Successors;
 use crate::cluster::api::{ImageSource, PodImage, excerpt, full_name};
+use crate::cluster::drain::targets::Targets;
 use crate::core::refusal::listed;
 use crate::host::{Answer, Host, Probe};
 use crate::inventory::{Inventory, RegistryMode};
@@ -47,13 +48,11 @@ impl<'a> Images<'a> {
     }
 
     /// Adds the applications with an image that other nodes lack, and that no node has pulled.
-    pub(super) async fn evaluate(&mut self, all: &[Disturbed<'_>], forecast: &mut Forecast) {
+    pub(super) async fn evaluate(&mut self, all: &[&Disturbed<'_>], successors: &Successors, forecast: &mut Forecast) {
         let mut unknown = Vec::new();
         for disturbed in all {
-            let pod = disturbed.newest;
-            let local: Vec<&PodImage> = pod.images.iter().filter(|image| image.source != ImageSource::Pulled).collect();
-            for image in local {
-                let Some(supply) = self.supply(disturbed, &full_name(&image.reference)).await else {
+            for (image, is_new) in local_images(disturbed, successors) {
+                let Some(supply) = self.supply(disturbed, &full_name(&image.reference), is_new).await else {
                     unknown.push(disturbed.application.to_string());
                     break;
                 };
@@ -70,8 +69,9 @@ impl<'a> Images<'a> {
         }
     }
 
-    /// `None` when no node is known to lack the image, and some are not known to have it.
-    async fn supply(&mut self, disturbed: &Disturbed<'_>, image: &str) -> Option<Supply<'a>> {
+    /// `None` when no node is known to lack the image, and some are not known to have it. `is_new`: the running pod
+    /// does not have the image, so its own node may lack it too.
+    async fn supply(&mut self, disturbed: &Disturbed<'_>, image: &str, is_new: bool) -> Option<Supply<'a>> {
         let (targets, pod) = (self.targets, disturbed.newest);
         let is_allowed = targets.allowed_for(pod);
 
@@ -79,7 +79,7 @@ impl<'a> Images<'a> {
         let mut is_known = true;
         for node in &targets.nodes {
             let name = node.metadata.name.as_str();
-            if name == pod.node || !is_allowed(node) {
+            if name == pod.node && !is_new || !is_allowed(node) {
                 continue;
             }
             match self.has(name, image).await {
@@ -131,6 +131,14 @@ impl<'a> Images<'a> {
             || runtime.registries.contains_key(registry)
             || platform.entries().any(|entry| entry.mirror_port.is_some())
     }
+}
+
+/// The images that no registry is known to serve, each with whether only the successor has it.
+fn local_images<'a>(disturbed: &Disturbed<'a>, successors: &'a Successors) -> Vec<(&'a PodImage, bool)> {
+    let new = successors.get(&disturbed.application).into_iter().flat_map(|successor| &successor.new_images);
+    let running = disturbed.newest.images.iter().map(|image| (image, false));
+
+    new.map(|image| (image, true)).chain(running).filter(|(image, _)| image.source != ImageSource::Pulled).collect()
 }
 
 /// Where an image is, among the other nodes on which its pod may run.

@@ -2,10 +2,11 @@
 
 mod admission;
 mod budgets;
-mod evictions;
+mod fates;
 mod images;
 mod model;
-mod nodes;
+mod pauses;
+mod references;
 mod rehearsal;
 mod removed_apis;
 mod scheduling;
@@ -13,8 +14,7 @@ mod scope;
 mod templates;
 
 pub use admission::{Verdict, dry_run};
-pub use budgets::exhausted_budgets;
-pub use model::{Cause, Forecast, Outcome, Risk};
+pub use model::{Announced, Cause, Forecast, Outcome, PodFate, Risk};
 pub use rehearsal::Rehearsal;
 pub use removed_apis::{removed_apis, removed_apis_probe};
-pub use scope::{Restarts, Scope, is_exempt};
+pub use scope::{Restarts, Scope};

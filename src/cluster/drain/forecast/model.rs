@@ -1,6 +1,6 @@
 //! The result of a rehearsal, as plans have it. Pure.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::core::error::Error;
 use crate::core::ranges::compress;
 use crate::core::refusal::lines_up_to;
+use crate::inventory::Fate;
 
 /// How many risks an error lists.
 const LISTED: usize = 20;
@@ -25,6 +26,27 @@ pub struct Forecast {
     pub warnings: Vec<String>,
     /// What the forecast does not know.
     pub unevaluated: Vec<String>,
+    /// What happens to the pods of the drained nodes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub fates: Vec<PodFate>,
+}
+
+/// The pods of an application that have one fate.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct PodFate {
+    pub application: String,
+    pub fate: Fate,
+    pub pods: usize,
+}
+
+/// The pauses that a plan has shown, by the name of the application. A drain causes no other one where it has a choice.
+#[derive(Debug, Clone, Default)]
+pub struct Announced {
+    /// Their successors wait for the drained node.
+    pub waiting: BTreeSet<String>,
+    /// Their quota admits the successor only after the old pod has ended.
+    pub at_quota: BTreeSet<String>,
 }
 
 /// One reason why an application will or may be down.
@@ -55,6 +77,8 @@ pub enum Outcome {
     /// Some of its pods wait for their node, and others serve.
     Shrinks,
     LosesData,
+    /// The drain waits until it ends.
+    Awaited,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -70,6 +94,10 @@ pub enum Cause {
     Budget,
     NoController,
     LocalData,
+    Reference,
+    Floor,
+    NotRestarted,
+    Job,
 }
 
 impl Cause {
@@ -90,6 +118,7 @@ impl fmt::Display for Risk {
             Outcome::Pauses => "pauses",
             Outcome::Shrinks => "runs with fewer pods",
             Outcome::LosesData => "loses data",
+            Outcome::Awaited => "is awaited",
         };
         let nodes = compress(self.nodes.iter().map(String::as_str));
         write!(f, "{} on {nodes} {outcome}: {}", self.application, self.reason)
@@ -109,6 +138,39 @@ impl Forecast {
         let remedies: BTreeSet<&str> = refused.iter().map(|risk| risk.remedy.as_str()).collect();
         let exemption = refused.iter().any(|risk| !risk.cause.is_of_eviction()).then_some(EXEMPT);
         Some(remedies.into_iter().chain(exemption).fold(Error::refused(format!("{heading}:\n  {lines}")), Error::hint))
+    }
+
+    pub(super) fn refused_applications(&self) -> BTreeSet<String> {
+        self.risks.iter().filter(|risk| risk.refused).map(|risk| risk.application.clone()).collect()
+    }
+
+    /// The pauses among its risks.
+    #[must_use]
+    pub fn announced(&self) -> Announced {
+        let mut announced = Announced::default();
+        for risk in self.risks.iter().filter(|risk| matches!(risk.outcome, Outcome::Pauses | Outcome::Shrinks)) {
+            match risk.cause {
+                Cause::Placement | Cause::Volume | Cause::Capacity => {
+                    announced.waiting.insert(risk.application.clone())
+                }
+                Cause::Admission => announced.at_quota.insert(risk.application.clone()),
+                _ => continue,
+            };
+        }
+        announced
+    }
+
+    /// A line like `moves 12, returns 1`. `None` when no pod is evicted.
+    #[must_use]
+    pub fn pods_by_fate(&self) -> Option<String> {
+        let mut counts: BTreeMap<Fate, usize> = BTreeMap::new();
+        for PodFate { fate, pods, .. } in &self.fates {
+            let count = counts.entry(*fate).or_default();
+            *count = count.saturating_add(*pods);
+        }
+
+        let parts: Vec<String> = counts.iter().map(|(fate, pods)| format!("{fate} {pods}")).collect();
+        (!parts.is_empty()).then(|| parts.join(", "))
     }
 
     /// The first line of the forecast.

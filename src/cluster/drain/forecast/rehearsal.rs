@@ -1,18 +1,23 @@
 //! Reads the cluster once, and evaluates each cause.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
-use super::budgets::{Budget, budgets};
+use super::budgets::Blocking;
 use super::images::Images;
-use super::model::{Forecast, Outcome, Risk};
-use super::nodes::Targets;
-use super::scheduling::{Scheduling, UNEVALUATED, pause};
-use super::scope::{Disturbed, Scope, is_exempt};
-use super::{admission, evictions};
-use crate::cluster::api::{Api, Pod, Resource};
+use super::model::{Forecast, Outcome};
+use super::pauses::Pauses;
+use super::scheduling::{Scheduling, UNEVALUATED, Unplaced};
+use super::scope::{Disturbed, Scope};
+use super::{admission, fates, references, templates};
+use crate::cluster::api::{Api, Application, Pod, Resource};
+use crate::cluster::drain::conditions::{conditions, violations};
+use crate::cluster::drain::fate::Fates;
+use crate::cluster::drain::related::Related;
+use crate::cluster::drain::rules::{Rules, is_exempt};
+use crate::cluster::drain::targets::Targets;
 use crate::core::error::Result;
-use crate::core::refusal::listed;
+use crate::core::refusal::{listed, listed_up_to};
 use crate::host::Host;
 use crate::inventory::{Inventory, Unfinished};
 
@@ -27,27 +32,47 @@ pub struct Rehearsal<'a> {
     pub scope: &'a Scope,
 }
 
+/// What is known about the successors of the disturbed pods.
+struct Starts {
+    /// The applications whose quota has no space for a further pod.
+    at_quota: BTreeSet<Application>,
+    unplaced: BTreeMap<Application, Unplaced>,
+}
+
 impl Rehearsal<'_> {
     /// The forecast for a plan.
     pub async fn of_cluster(&self) -> Result<Forecast> {
         let pods: Vec<Pod> = self.api.list(&Resource::PODS.all().fields(BOUND)).await?;
-        let budgets = self.budgets(&pods).await?;
+        let evicted: Vec<&Pod> = pods.iter().filter(|pod| self.scope.evicts(pod)).collect();
+        let targets = Targets::read(self.api, self.inv, &self.scope.leaving, &evicted).await?;
 
-        let mut forecast = self.evaluate(&pods, &budgets).await?;
-        forecast.risks.extend(evictions::losses(&self.inv.upgrade.drain, self.scope, &pods));
+        let mut forecast = Forecast::default();
+        let disturbed = self.disturbed(&pods, &mut forecast);
+        let starts = self.starts(&disturbed, &targets, &pods, &mut forecast).await?;
+
+        let rules = Rules::of(self.inv);
+        let related = Related::read(self.api, &rules, &pods, &evicted).await?;
+        let fates = Fates { rules: &rules, targets: &targets, related: &related };
+        self.add_evictions(&fates, &disturbed, &evicted, &starts, &mut forecast);
+
+        self.add_conditions(&mut forecast).await?;
         forecast.risks.sort_by_key(|risk| (!risk.refused, risk.outcome));
         Ok(forecast)
     }
 
-    /// The forecast right before the drain of a node with these pods. It lacks the requests on other nodes and the budgets,
-    /// so only its refusals count.
-    pub async fn of_node(&self, pods: &[Pod]) -> Result<Forecast> {
-        self.evaluate(pods, &[]).await
+    /// The forecast right before the drain of a node with these pods. It lacks the requests on other nodes and the
+    /// evictions, so only its refusals count.
+    pub(crate) async fn of_node(&self, pods: &[Pod], targets: &Targets) -> Result<Forecast> {
+        let mut forecast = Forecast::default();
+        let disturbed = self.disturbed(pods, &mut forecast);
+        self.starts(&disturbed, targets, pods, &mut forecast).await?;
+        Ok(forecast)
     }
 
-    async fn evaluate(&self, pods: &[Pod], budgets: &[Budget]) -> Result<Forecast> {
+    /// The applications that get new pods, and are not exempt.
+    fn disturbed<'p>(&self, pods: &'p [Pod], forecast: &mut Forecast) -> Vec<Disturbed<'p>> {
         let mut disturbed = self.scope.disturbed(pods);
-        let mut forecast = Forecast { applications: disturbed.len(), ..Forecast::default() };
+        forecast.applications = disturbed.len();
 
         let exempt: Vec<String> = disturbed
             .extract_if(.., |one| is_exempt(self.inv, &one.application))
@@ -56,66 +81,87 @@ impl Rehearsal<'_> {
         if !exempt.is_empty() {
             forecast.unevaluated.push(format!("the exempt {}", listed(exempt.iter().map(String::as_str))));
         }
+        disturbed
+    }
 
-        admission::evaluate(self.api, &disturbed, &mut forecast).await?;
+    /// Adds the applications whose new pods do not start, or wait for a node.
+    async fn starts(
+        &self,
+        all: &[Disturbed<'_>],
+        targets: &Targets,
+        pods: &[Pod],
+        forecast: &mut Forecast,
+    ) -> Result<Starts> {
+        let successors = templates::successors(self.api, all).await?;
+        let at_quota = admission::evaluate(self.api, all, &successors, forecast).await?;
+        forecast.risks.extend(references::missing(self.api, all, &successors).await?);
 
-        disturbed.retain(|one| !one.newest.belongs_to_node());
-        let mut waiting = HashSet::new();
-        if !disturbed.is_empty() {
-            let targets = Targets::read(self.api, self.inv, self.scope, pods).await?;
-            Images::new(self.inv, self.hosts, self.scope, &targets).evaluate(&disturbed, &mut forecast).await;
-
-            let scheduling = Scheduling::new(self.scope, &targets, pods);
-            waiting = self.schedule(scheduling, &disturbed, budgets, &mut forecast.risks);
+        let mut movable: Vec<&Disturbed<'_>> = all.iter().filter(|one| !one.newest.belongs_to_node()).collect();
+        if !movable.is_empty() {
+            Images::new(self.inv, self.hosts, self.scope, targets).evaluate(&movable, &successors, forecast).await;
             forecast.unevaluated.push(UNEVALUATED.to_owned());
         }
 
-        forecast.risks.extend(evictions::blocking(self.scope, budgets, &waiting));
-        Ok(forecast)
+        let refused = forecast.refused_applications();
+        movable.retain(|one| !refused.contains(&one.application.to_string()));
+        let unplaced = Scheduling::new(self.scope, targets, pods).unplaced(&movable);
+        forecast.risks.extend(unplaced.values().flat_map(|one| one.risks.iter().cloned()));
+
+        Ok(Starts { at_quota, unplaced })
     }
 
-    /// Adds the applications that pause or find no node. Returns the full names of the pods whose successors wait.
-    fn schedule(
+    /// Adds what the evictions themselves cause, and what keeps them from happening.
+    fn add_evictions(
         &self,
-        mut scheduling: Scheduling<'_>,
-        all: &[Disturbed<'_>],
-        budgets: &[Budget],
-        risks: &mut Vec<Risk>,
-    ) -> HashSet<String> {
-        let mut protected = HashSet::new();
-        for budget in budgets.iter().filter(|budget| budget.needed() > 0) {
-            protected.extend(budget.pods.keys().map(|pod| (&budget.namespace, pod)));
-        }
-        let refused: HashSet<String> =
-            risks.iter().filter(|risk| risk.refused).map(|risk| risk.application.clone()).collect();
+        fates: &Fates<'_>,
+        disturbed: &[Disturbed<'_>],
+        evicted: &[&Pod],
+        starts: &Starts,
+        forecast: &mut Forecast,
+    ) {
+        let pauses = Pauses { fates, scope: self.scope, at_quota: &starts.at_quota };
+        let refused = forecast.refused_applications();
+        let is_forced = self.inv.upgrade.drain.unfinished == Unfinished::Force;
 
-        let mut waiting = HashSet::new();
-        for disturbed in all.iter().filter(|one| !refused.contains(&one.application.to_string())) {
-            let unplaced = scheduling.risks(disturbed);
-            if unplaced.iter().all(|risk| risk.outcome == Outcome::Shrinks) {
-                let has_budget = protected.contains(&(&disturbed.newest.namespace, &disturbed.newest.name));
-                risks.extend(pause(self.scope, disturbed, has_budget));
+        let mut surging = HashSet::new();
+        for one in disturbed.iter().filter(|one| !one.newest.belongs_to_node()) {
+            let unplaced = starts.unplaced.get(&one.application);
+            if unplaced.is_none() && pauses.surges(one) {
+                surging.insert(one.newest.full_name());
+            }
+            if refused.contains(&one.application.to_string()) {
+                continue;
             }
 
-            let waits = |pod: &&&Pod| unplaced.iter().any(|risk| risk.nodes.contains(&pod.node));
-            waiting.extend(disturbed.pods.iter().filter(waits).map(|pod| pod.full_name()));
-            risks.extend(unplaced);
+            forecast.risks.extend(pauses.at_floor(one).filter(|_| !is_forced));
+            if unplaced.iter().flat_map(|one| &one.risks).all(|risk| risk.outcome == Outcome::Shrinks) {
+                forecast.risks.extend(pauses.pause(one));
+            }
         }
-        waiting
+
+        let waiting: HashSet<String> = starts.unplaced.values().flat_map(|one| one.pods.iter().cloned()).collect();
+        fates::evaluate(fates, self.scope, evicted, &waiting, forecast);
+
+        // With `force`, the drain deletes the remaining pods in spite of their budgets.
+        if !is_forced {
+            let exempt = evicted.iter().filter(|pod| is_exempt(self.inv, &pod.application()));
+            let exempt = exempt.map(|pod| pod.full_name()).collect();
+            let blocking = Blocking { scope: self.scope, waiting: &waiting, surging: &surging, exempt: &exempt };
+            forecast.risks.extend(blocking.risks(&fates.related.budgets.all));
+        }
     }
 
-    /// With `force`, the drain deletes the remaining pods in spite of their budgets.
-    async fn budgets(&self, pods: &[Pod]) -> Result<Vec<Budget>> {
-        let mut all = Vec::new();
-        if self.scope.waves.is_empty() || self.inv.upgrade.drain.unfinished == Unfinished::Force {
-            return Ok(all);
+    /// A condition may hold again by the time of the first turn, so it only warns.
+    async fn add_conditions(&self, forecast: &mut Forecast) -> Result<()> {
+        if self.scope.waves.is_empty() {
+            return Ok(());
         }
-
-        self.api.pages(&Resource::POD_DISRUPTION_BUDGETS.all(), |page| all.extend(budgets(&page, pods))).await?;
-        for budget in &mut all {
-            budget.managed |=
-                self.inv.platform.entries().any(|entry| entry.lifts_budget(&budget.namespace, &budget.name));
+        for condition in conditions(self.inv) {
+            let violations = violations(self.api, condition).await?;
+            if !violations.is_empty() {
+                forecast.warnings.push(format!("no node is drained while {}", listed_up_to(3, violations)));
+            }
         }
-        Ok(all)
+        Ok(())
     }
 }

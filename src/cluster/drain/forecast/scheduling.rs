@@ -1,102 +1,193 @@
-//! Whether another node can take each evicted pod. This is no scheduler: see [`UNEVALUATED`]. Pure.
+//! Whether another node can take each evicted pod, wave after wave. This is no scheduler: see [`UNEVALUATED`]. Pure.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use super::model::{Cause, Outcome, Risk};
-use super::nodes::{Node, Targets};
 use super::scope::{Disturbed, Scope};
-use crate::cluster::api::{Pod, Requests};
+use crate::cluster::api::{Application, Pod, Requests};
+use crate::cluster::drain::targets::{Node, Targets};
 
 pub(super) const UNEVALUATED: &str =
-    "affinity between pods, topology spread, host ports, preemption, and limits of volumes";
+    "most affinity between pods, topology spread, host ports, preemption, claims of devices, and limits of volumes";
 
 /// Why a pod has to wait.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Obstacle {
     Placement,
     Volume,
+    /// It must not share a node with another replica.
+    Replica,
     /// It fits on no other node.
     Size,
-    /// It fits on none after the other pods of its wave. The scheduler may find a better order.
+    /// It fits on none after the pods that have moved before it. The scheduler may find a better order.
     Crowd,
 }
 
-/// The capacity that is left on each node.
+/// The pods of an application whose successors find no node.
+#[derive(Default)]
+pub(super) struct Unplaced {
+    pub risks: Vec<Risk>,
+    /// Their full names.
+    pub pods: Vec<String>,
+}
+
+/// A pod on the node that it has reached when that node is drained.
+#[derive(Clone, Copy)]
+struct Placed<'a> {
+    /// The index of its application.
+    application: usize,
+    pod: &'a Pod,
+    node: &'a str,
+}
+
+/// A node that accepts pods.
+struct Target<'a> {
+    node: &'a Node,
+    wave: Option<usize>,
+    /// What is not requested before the change.
+    free_before: Requests,
+    free: Requests,
+}
+
 pub(super) struct Scheduling<'a> {
     scope: &'a Scope,
     targets: &'a Targets,
-    /// By the name of the node, what is not requested yet.
-    free: HashMap<&'a str, Requests>,
-    /// By wave, the same for the nodes that got pods of that wave.
-    free_in_wave: HashMap<usize, HashMap<&'a str, Requests>>,
+    /// In the order of their waves.
+    nodes: Vec<Target<'a>>,
+    index_of: HashMap<&'a str, usize>,
+    /// Where the search for a node begins.
+    cursor: usize,
+    /// The nodes of the applications whose replicas avoid each other.
+    occupied: HashSet<(usize, &'a str)>,
 }
 
 impl<'a> Scheduling<'a> {
     pub(super) fn new(scope: &'a Scope, targets: &'a Targets, pods: &[Pod]) -> Self {
-        let mut free: HashMap<&str, Requests> =
-            targets.nodes.iter().map(|node| (node.metadata.name.as_str(), node.allocatable())).collect();
+        let target = |node: &'a Node| Target {
+            node,
+            wave: scope.waves.get(&node.metadata.name).copied(),
+            free_before: node.allocatable(),
+            free: Requests::new(),
+        };
+        let mut nodes: Vec<Target<'a>> = targets.nodes.iter().map(target).collect();
+        nodes.sort_by_key(|target| target.wave);
+        let index_of: HashMap<&str, usize> =
+            nodes.iter().enumerate().map(|(index, target)| (target.node.metadata.name.as_str(), index)).collect();
+
         for pod in pods {
-            if let Some(free) = free.get_mut(pod.node.as_str()) {
-                subtract(free, pod);
+            if let Some(target) = index_of.get(pod.node.as_str()).and_then(|index| nodes.get_mut(*index)) {
+                subtract(&mut target.free_before, pod);
             }
         }
-        Self { scope, targets, free, free_in_wave: HashMap::new() }
+        for target in &mut nodes {
+            target.free.clone_from(&target.free_before);
+        }
+        Self { scope, targets, nodes, index_of, cursor: 0, occupied: HashSet::new() }
     }
 
-    /// Places the evicted pods of an application, and returns the risks of those that have to wait.
-    pub(super) fn risks(&mut self, disturbed: &Disturbed<'_>) -> Vec<Risk> {
-        let mut waiting: BTreeMap<(Outcome, Obstacle), Vec<&Pod>> = BTreeMap::new();
-        for pod in disturbed.pods.iter().filter(|pod| self.scope.evicts(pod)) {
-            if let Some(obstacle) = self.place(pod) {
-                waiting.entry((self.outcome(pod, obstacle), obstacle)).or_default().push(pod);
+    /// Moves the evicted pods, and returns those that have to wait. A pod that reaches a node of a later wave moves again.
+    pub(super) fn unplaced(mut self, all: &[&Disturbed<'a>]) -> BTreeMap<Application, Unplaced> {
+        let mut by_wave = self.first_places(all);
+        let mut waiting: BTreeMap<(usize, Outcome, Obstacle), Vec<Placed<'a>>> = BTreeMap::new();
+
+        while let Some((wave, pods)) = by_wave.pop_first() {
+            // Like the scheduler, prefer the nodes that the last wave has emptied.
+            self.cursor = self.nodes.partition_point(|target| target.wave < wave.checked_sub(1));
+
+            for placed in pods {
+                match self.place(placed, wave) {
+                    Ok(node) => {
+                        if let Some(later) = self.scope.waves.get(node).filter(|later| **later > wave) {
+                            by_wave.entry(*later).or_default().push(Placed { node, ..placed });
+                        }
+                    }
+                    Err(obstacle) => {
+                        let outcome = self.outcome(placed, wave, obstacle);
+                        waiting.entry((placed.application, outcome, obstacle)).or_default().push(placed);
+                    }
+                }
             }
         }
 
-        waiting
-            .into_iter()
-            .map(|((outcome, obstacle), pods)| describe(self.scope, disturbed, outcome, obstacle, &pods))
-            .collect()
-    }
-
-    fn place(&mut self, pod: &Pod) -> Option<Obstacle> {
-        let (scope, targets) = (self.scope, self.targets);
-        let wave = scope.waves.get(&pod.node)?;
-        let others = targets.nodes.iter().filter(|node| scope.waves.get(&node.metadata.name) != Some(wave));
-        let is_allowed = targets.allowed_for(pod);
-        let free_in_wave = self.free_in_wave.entry(*wave).or_default();
-
-        let mut obstacle = None;
-        for name in others.clone().filter(|node| is_allowed(node)).map(|node| node.metadata.name.as_str()) {
-            let Some(free) = self.free.get(name).filter(|free| fits(free, pod)) else {
-                obstacle = obstacle.or(Some(Obstacle::Size));
-                continue;
-            };
-
-            let free = free_in_wave.entry(name).or_insert_with(|| free.clone());
-            if fits(free, pod) {
-                subtract(free, pod);
-                return None;
-            }
-            obstacle = Some(Obstacle::Crowd);
+        let mut unplaced: BTreeMap<Application, Unplaced> = BTreeMap::new();
+        for ((index, outcome, obstacle), pods) in waiting {
+            let Some(disturbed) = all.get(index) else { continue };
+            let own = unplaced.entry(disturbed.application.clone()).or_default();
+            own.risks.push(describe(self.scope, disturbed, outcome, obstacle, &pods));
+            own.pods.extend(pods.iter().map(|placed| placed.pod.full_name()));
         }
-
-        let matches_another = others.clone().any(|node| node.matches(pod));
-        obstacle.or(Some(if matches_another { Obstacle::Volume } else { Obstacle::Placement }))
+        unplaced
     }
 
-    fn outcome(&self, pod: &Pod, obstacle: Obstacle) -> Outcome {
+    /// The evicted pods by the wave of their present node.
+    fn first_places(&mut self, all: &[&Disturbed<'a>]) -> BTreeMap<usize, Vec<Placed<'a>>> {
+        let mut by_wave: BTreeMap<usize, Vec<Placed<'a>>> = BTreeMap::new();
+        for (application, disturbed) in all.iter().enumerate() {
+            for &pod in disturbed.replicas.iter().filter(|pod| pod.avoids_replicas) {
+                self.occupied.insert((application, &pod.node));
+            }
+            for &pod in disturbed.pods.iter().filter(|pod| self.scope.evicts(pod)) {
+                let wave = self.scope.waves.get(&pod.node).copied().unwrap_or(0);
+                by_wave.entry(wave).or_default().push(Placed { application, pod, node: &pod.node });
+            }
+        }
+        by_wave
+    }
+
+    /// Moves a pod to a node outside its wave, and returns that node.
+    fn place(&mut self, placed: Placed<'a>, wave: usize) -> Result<&'a str, Obstacle> {
+        let Placed { application, pod, node } = placed;
+        let index = self.find_node(placed, wave)?;
+        self.cursor = index;
+
+        if let Some(source) = self.index_of.get(node).and_then(|index| self.nodes.get_mut(*index)) {
+            add(&mut source.free, pod);
+        }
+        let target = self.nodes.get_mut(index).ok_or(Obstacle::Placement)?;
+        subtract(&mut target.free, pod);
+
+        let name = target.node.metadata.name.as_str();
+        if self.occupied.remove(&(application, node)) {
+            self.occupied.insert((application, name));
+        }
+        Ok(name)
+    }
+
+    fn find_node(&self, Placed { application, pod, .. }: Placed<'a>, wave: usize) -> Result<usize, Obstacle> {
         let is_allowed = self.targets.allowed_for(pod);
-        let wave = self.scope.waves.get(&pod.node);
-        let returns = |node: &Node| self.scope.waves.get(&node.metadata.name) == wave && is_allowed(node);
-        let ignores_cordon = pod.placement.tolerates_cordon() && !self.scope.leaving.contains(&pod.node);
+        let from_cursor =
+            self.nodes.iter().enumerate().skip(self.cursor).chain(self.nodes.iter().enumerate().take(self.cursor));
+
+        let mut obstacle = Obstacle::Placement;
+        for (index, target) in from_cursor.filter(|(_, target)| target.wave != Some(wave) && target.node.matches(pod)) {
+            obstacle = obstacle.max(if !is_allowed(target.node) {
+                Obstacle::Volume
+            } else if pod.avoids_replicas && self.occupied.contains(&(application, target.node.metadata.name.as_str()))
+            {
+                Obstacle::Replica
+            } else if fits(&target.free, pod) {
+                return Ok(index);
+            } else if fits(&target.free_before, pod) {
+                Obstacle::Crowd
+            } else {
+                Obstacle::Size
+            });
+        }
+        Err(obstacle)
+    }
+
+    fn outcome(&self, Placed { pod, node, .. }: Placed<'a>, wave: usize, obstacle: Obstacle) -> Outcome {
+        let is_allowed = self.targets.allowed_for(pod);
+        let returns = |target: &Target<'_>| target.wave == Some(wave) && is_allowed(target.node);
+        let ignores_cordon = pod.placement.tolerates_cordon() && !self.scope.leaving.contains(node);
 
         match obstacle {
-            _ if ignores_cordon || self.targets.nodes.iter().any(returns) => Outcome::Pauses,
+            _ if ignores_cordon || self.nodes.iter().any(returns) => Outcome::Pauses,
             Obstacle::Volume => Outcome::StaysDown,
             _ if self.scope.adds_node => Outcome::MayStayDown,
             Obstacle::Crowd => Outcome::MayStayDown,
             Obstacle::Size if pod.has_priority => Outcome::MayStayDown,
-            Obstacle::Size | Obstacle::Placement => Outcome::StaysDown,
+            Obstacle::Size | Obstacle::Placement | Obstacle::Replica => Outcome::StaysDown,
         }
     }
 }
@@ -111,12 +202,29 @@ fn subtract(free: &mut Requests, pod: &Pod) {
     }
 }
 
-fn describe(scope: &Scope, disturbed: &Disturbed<'_>, outcome: Outcome, obstacle: Obstacle, pods: &[&Pod]) -> Risk {
+fn add(free: &mut Requests, pod: &Pod) {
+    for (name, amount) in free {
+        *amount = amount.saturating_add(pod.requests.get(name).copied().unwrap_or(0));
+    }
+}
+
+fn describe(
+    scope: &Scope,
+    disturbed: &Disturbed<'_>,
+    outcome: Outcome,
+    obstacle: Obstacle,
+    pods: &[Placed<'_>],
+) -> Risk {
     let (cause, why, remedy) = match obstacle {
         Obstacle::Placement => (
             Cause::Placement,
             "no other schedulable node matches the selectors and tolerations",
             "uncordon or add a node that the pods may use, or widen their selectors",
+        ),
+        Obstacle::Replica => (
+            Cause::Placement,
+            "each other node that the pods may use has a replica already",
+            "add a node, or make the anti-affinity of the pods a preference",
         ),
         Obstacle::Volume => (
             Cause::Volume,
@@ -131,38 +239,18 @@ fn describe(scope: &Scope, disturbed: &Disturbed<'_>, outcome: Outcome, obstacle
     };
 
     let mut in_wave: BTreeMap<Option<&usize>, usize> = BTreeMap::new();
-    for pod in pods {
-        *in_wave.entry(scope.waves.get(&pod.node)).or_default() += 1;
+    for placed in pods {
+        *in_wave.entry(scope.waves.get(placed.node)).or_default() += 1;
     }
     let at_once = in_wave.into_values().max().unwrap_or(0);
 
-    let serving = disturbed.serving;
+    let serving = disturbed.replicas.len();
     let (outcome, reason) = match outcome {
         Outcome::Pauses if at_once < serving => {
             (Outcome::Shrinks, format!("{why} ({at_once} of {serving} pods at a time)"))
         }
         _ => (outcome, format!("{why} ({} of {serving} pods)", pods.len())),
     };
-    Risk { nodes: pods.iter().map(|pod| pod.node.clone()).collect(), ..disturbed.risk(outcome, cause, reason, remedy) }
-}
-
-/// The pause of an application that can move. `has_budget`: a budget makes its pods leave one after the other.
-pub(super) fn pause(scope: &Scope, disturbed: &Disturbed<'_>, has_budget: bool) -> Option<Risk> {
-    let waves: Vec<&usize> = disturbed.pods.iter().filter_map(|pod| scope.waves.get(&pod.node)).collect();
-    if waves.len() < disturbed.serving || BTreeSet::from_iter(waves).len() != 1 {
-        return None;
-    }
-
-    if disturbed.newest.placement.tolerates_cordon() {
-        let reason = "its pods tolerate the cordon, so they may return to the drained node".to_owned();
-        let remedy = "run a replica on another node, or narrow the tolerations";
-        return Some(disturbed.risk(Outcome::Pauses, Cause::ToleratesCordon, reason, remedy));
-    }
-
-    let reason = match disturbed.serving {
-        1 => "it has one replica".to_owned(),
-        count => format!("all its {count} replicas are evicted in one wave"),
-    };
-    let remedy = "run at least two replicas with a PodDisruptionBudget";
-    (!has_budget).then(|| disturbed.risk(Outcome::Pauses, Cause::OneWave, reason, remedy))
+    let nodes = pods.iter().map(|placed| placed.node.to_owned()).collect();
+    Risk { nodes, ..disturbed.risk(outcome, cause, reason, remedy) }
 }

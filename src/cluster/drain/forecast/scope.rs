@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::model::{Cause, Outcome, Risk};
 use crate::cluster::api::{Application, Pod};
 use crate::core::kubernetes::VERIFY_NAMESPACE;
-use crate::inventory::Inventory;
 
 /// What a change does to the nodes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -47,17 +46,20 @@ impl Scope {
 
     /// The applications that serve now, and get new pods.
     pub(super) fn disturbed<'a>(&self, pods: &'a [Pod]) -> Vec<Disturbed<'a>> {
-        let mut replicas: BTreeMap<Application, Vec<&Pod>> = BTreeMap::new();
-        for pod in pods.iter().filter(|pod| pod.serves() && pod.controller.is_some()) {
-            replicas.entry(pod.application()).or_default().push(pod);
+        let mut by_application: BTreeMap<Application, Vec<&Pod>> = BTreeMap::new();
+        for pod in pods.iter().filter(|pod| pod.is_permanent && pod.controller.is_some()) {
+            by_application.entry(pod.application()).or_default().push(pod);
         }
 
         let mut all = Vec::new();
-        for (application, mut pods) in replicas {
-            let serving = pods.len();
-            pods.retain(|pod| self.evicts(pod) || self.restarts(pod));
+        for (application, mut replicas) in by_application {
+            let has_failing_pod = replicas.iter().any(|pod| pod.is_failing && !pod.is_ready);
+            replicas.retain(|pod| pod.serves());
+
+            let pods: Vec<&Pod> =
+                replicas.iter().copied().filter(|pod| self.evicts(pod) || self.restarts(pod)).collect();
             if let Some(&newest) = pods.iter().max_by_key(|pod| &pod.created) {
-                all.push(Disturbed { application, serving, newest, pods });
+                all.push(Disturbed { application, replicas, has_failing_pod, pods, newest });
             }
         }
         all
@@ -67,9 +69,11 @@ impl Scope {
 /// An application whose pods are replaced.
 pub(super) struct Disturbed<'a> {
     pub application: Application,
-    /// The number of its ready pods on all nodes.
-    pub serving: usize,
-    /// Those of them that are replaced.
+    /// Its ready pods on all nodes.
+    pub replicas: Vec<&'a Pod>,
+    /// Whether another pod of it crashes or cannot start.
+    pub has_failing_pod: bool,
+    /// The ready pods that are replaced.
     pub pods: Vec<&'a Pod>,
     /// The one that represents them where they are alike.
     pub newest: &'a Pod,
@@ -88,12 +92,4 @@ impl Disturbed<'_> {
             refused: outcome == Outcome::StaysDown,
         }
     }
-}
-
-/// Whether the site accepts an outage of the application. A component of the platform that manages a budget for it, like
-/// Longhorn for each node, decides itself whether it returns.
-#[must_use]
-pub fn is_exempt(inv: &Inventory, application: &Application) -> bool {
-    inv.upgrade.exempts(&application.to_string())
-        || inv.platform.entries().any(|entry| entry.lifts_budget(&application.namespace, &application.name))
 }

@@ -84,7 +84,7 @@ fn refusals(lab: &Lab) {
     // Jobs have a deadline, so this quota is full with the seven other pods.
     kubectl(lab, "-n shop create quota full --hard=pods=7 --scopes=NotTerminating");
     lab.until("cp1", "the quota", 30, &format!("{KUBECTL} -n shop get quota | grep 7/7"));
-    expect(lab, "plan", &next(lab), 0, &["all its 2 replicas are evicted in one wave", "reaches the volumes"]);
+    expect(lab, "plan", &next(lab), 0, &["Pods by fate: moves", "reaches the volumes"]);
     kubectl(lab, "-n shop delete quota full");
 }
 
@@ -109,6 +109,8 @@ fn stopped_by(lab: &Lab, webhook: &str, step: &str) -> String {
 
 fn stop_after_the_canary(lab: &Lab) {
     println!("-- a webhook that no dry run shows dies after the plan");
+    // Its floor would stop the drain, and this is about the wait after the turn.
+    kubectl(lab, "-n shop scale deployment/rare --replicas=0");
     let hidden = format!("{DEAD_WEBHOOK}  matchConditions: [{{name: stored, expression: '!request.dryRun'}}]");
     let printed = stopped_by(lab, &hidden, "upgrade-worker/w1/keep");
     assert!(printed.contains("shop/deployment/operator has 0 of 1 pods ready after the turn of w1"), "{printed}");
@@ -117,6 +119,7 @@ fn stop_after_the_canary(lab: &Lab) {
     let retry = printed.split("at once after `kubectl ").nth(1).and_then(|rest| rest.split('`').next());
     kubectl(lab, retry.expect(&printed));
     serve(lab);
+    kubectl(lab, "-n shop scale deployment/rare --replicas=2");
     kubectl(lab, "-n shop rollout status deployment/rare --timeout=200s");
 }
 

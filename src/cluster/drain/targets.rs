@@ -1,0 +1,173 @@
+//! The nodes on which evicted pods could start.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use serde::Deserialize;
+
+use crate::bundle::thousandths;
+use crate::cluster::api::{Api, Condition, Metadata, NodeSelector, Pod, Requests, Resource, Taint};
+use crate::cluster::kubeadm::{CORDONED_BY, MARK_PREFIX};
+use crate::core::error::Result;
+use crate::inventory::Inventory;
+
+/// The default of `nodeStatusMaxImages`: a kubelet reports only its largest images.
+const REPORTED_IMAGES: usize = 50;
+
+#[derive(Deserialize)]
+pub struct Node {
+    pub metadata: Metadata,
+    #[serde(default)]
+    spec: NodeSpec,
+    #[serde(default)]
+    status: NodeStatus,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct NodeSpec {
+    unschedulable: bool,
+    taints: Vec<Taint>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct NodeStatus {
+    conditions: Vec<Condition>,
+    allocatable: BTreeMap<String, String>,
+    images: Vec<NodeImage>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct NodeImage {
+    names: Option<Vec<String>>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct Volume {
+    spec: VolumeSpec,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct VolumeSpec {
+    claim_ref: Option<Claim>,
+    node_affinity: VolumeAffinity,
+    host_path: Option<HostPath>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct HostPath {
+    path: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct VolumeAffinity {
+    required: Option<NodeSelector>,
+}
+
+#[derive(Default, PartialEq, Eq, Hash, Deserialize)]
+#[serde(default)]
+struct Claim {
+    namespace: String,
+    name: String,
+}
+
+impl Node {
+    /// A cordon of provision ends with the turn of the node.
+    fn accepts_pods(&self) -> bool {
+        let is_in_turn = self.metadata.annotations.contains_key(&format!("{MARK_PREFIX}{CORDONED_BY}"));
+        let is_ready = self.status.conditions.iter().any(|condition| condition.is("Ready", "True"));
+        is_ready && (!self.spec.unschedulable || is_in_turn)
+    }
+
+    pub fn matches(&self, pod: &Pod) -> bool {
+        pod.placement.allows(&self.metadata, &self.spec.taints)
+    }
+
+    pub fn allocatable(&self) -> Requests {
+        self.status.allocatable.iter().filter_map(|(name, amount)| Some((name.clone(), thousandths(amount)?))).collect()
+    }
+
+    pub fn images(&self) -> impl Iterator<Item = &String> {
+        self.status.images.iter().flat_map(|image| &image.names).flatten()
+    }
+
+    pub fn reports_all_images(&self) -> bool {
+        (1..REPORTED_IMAGES).contains(&self.status.images.len())
+    }
+}
+
+/// The nodes of the cluster, and the volumes that only some nodes reach.
+pub struct Targets {
+    /// Those that accept pods after the change.
+    pub nodes: Vec<Node>,
+    others: Vec<Node>,
+    volumes: HashMap<Claim, NodeSelector>,
+    /// The volumes that are a directory of whichever node their pod has.
+    host_paths: HashMap<Claim, String>,
+}
+
+impl Targets {
+    /// Reads the nodes, and the volumes if one of the pods `evicted` has a claim.
+    pub async fn read(api: Api<'_>, inv: &Inventory, leaving: &BTreeSet<String>, evicted: &[&Pod]) -> Result<Self> {
+        let all: Vec<Node> = api.list(&Resource::NODES.all()).await?;
+        let (nodes, others) = all.into_iter().partition(|node: &Node| {
+            let name = &node.metadata.name;
+            let is_held = node.spec.unschedulable && inv.skips(name);
+            node.accepts_pods() && !is_held && !leaving.contains(name)
+        });
+
+        let mut targets = Self { nodes, others, volumes: HashMap::new(), host_paths: HashMap::new() };
+        if evicted.iter().any(|pod| !pod.claims.is_empty()) {
+            for Volume { spec } in api.list(&Resource::PERSISTENT_VOLUMES.all()).await? {
+                match (spec.claim_ref, spec.node_affinity.required, spec.host_path) {
+                    (Some(claim), Some(nodes), _) => _ = targets.volumes.insert(claim, nodes),
+                    (Some(claim), None, Some(HostPath { path })) => _ = targets.host_paths.insert(claim, path),
+                    _ => {}
+                }
+            }
+        }
+        Ok(targets)
+    }
+
+    /// The test whether the selectors, the tolerations and the volumes of the pod allow a node.
+    pub fn allowed_for<'a>(&'a self, pod: &'a Pod) -> impl Fn(&Node) -> bool + 'a {
+        let ties = self.ties(pod);
+        move |node| node.matches(pod) && ties.iter().all(|tie| tie.matches(&node.metadata))
+    }
+
+    /// Whether the pod may run on no other node, even if all nodes were healthy and schedulable.
+    pub fn is_tied(&self, pod: &Pod) -> bool {
+        self.ever_allowed(pod).all(|node| node.metadata.name == pod.node)
+    }
+
+    /// Whether the pod may run on this node when that is healthy and schedulable.
+    pub fn suits(&self, node: &str, pod: &Pod) -> bool {
+        self.ever_allowed(pod).any(|allowed| allowed.metadata.name == node)
+    }
+
+    /// The paths of the pod's volumes that do not follow it to another node.
+    pub fn host_paths_of_claims<'a>(&'a self, pod: &'a Pod) -> impl Iterator<Item = &'a String> {
+        claims(pod).filter_map(|claim| self.host_paths.get(&claim))
+    }
+
+    fn ever_allowed<'a>(&'a self, pod: &'a Pod) -> impl Iterator<Item = &'a Node> {
+        let ties = self.ties(pod);
+        self.nodes.iter().chain(&self.others).filter(move |node| {
+            pod.placement.allows_when_healthy(&node.metadata, &node.spec.taints)
+                && ties.iter().all(|tie| tie.matches(&node.metadata))
+        })
+    }
+
+    fn ties(&self, pod: &Pod) -> Vec<&NodeSelector> {
+        claims(pod).filter_map(|claim| self.volumes.get(&claim)).collect()
+    }
+}
+
+fn claims(pod: &Pod) -> impl Iterator<Item = Claim> {
+    pod.claims.iter().map(|name| Claim { namespace: pod.namespace.clone(), name: name.clone() })
+}
