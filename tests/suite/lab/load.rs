@@ -11,6 +11,8 @@ use super::release;
 
 const WORKLOAD: &str = include_str!("../../lab/web.yaml");
 
+const ANSWER: Duration = Duration::from_secs(5);
+
 const WRITER: &str = include_str!("../../lab/writer.sh");
 
 /// A workload of two replicas behind a Service, and a disruption budget that keeps this number of them, as objects for
@@ -34,6 +36,15 @@ impl Reader {
 
     /// The same like a load balancer that omits nodes while they are out of service.
     pub fn through(nodes: Vec<SocketAddr>, serves: impl Fn(&SocketAddr) -> bool + Send + 'static) -> Self {
+        Self::waiting(ANSWER, nodes, serves)
+    }
+
+    /// The same with another time limit for each request.
+    pub fn waiting(
+        limit: Duration,
+        nodes: Vec<SocketAddr>,
+        serves: impl Fn(&SocketAddr) -> bool + Send + 'static,
+    ) -> Self {
         let this = Self { stop: Arc::default(), succeeded: Arc::default(), failed: Arc::default() };
         let (stop, succeeded, failed) = (Arc::clone(&this.stop), Arc::clone(&this.succeeded), Arc::clone(&this.failed));
         std::thread::spawn(move || {
@@ -44,7 +55,7 @@ impl Reader {
                 if !serves(node) {
                     continue;
                 }
-                match ask(*node) {
+                match ask_within(*node, limit) {
                     Ok(()) => succeeded.fetch_add(1, Ordering::Relaxed),
                     Err(e) => {
                         println!("   {node} did not answer: {e}");
@@ -71,7 +82,10 @@ impl Drop for Reader {
 }
 
 pub fn ask(node: SocketAddr) -> std::io::Result<()> {
-    let limit = Duration::from_secs(5);
+    ask_within(node, ANSWER)
+}
+
+fn ask_within(node: SocketAddr, limit: Duration) -> std::io::Result<()> {
     let mut stream = TcpStream::connect_timeout(&node, limit)?;
     stream.set_read_timeout(Some(limit))?;
     stream.write_all(b"GET /hostname HTTP/1.0\r\nHost: web\r\n\r\n")?;

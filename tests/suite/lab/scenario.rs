@@ -3,7 +3,7 @@
 
 use super::harness::concurrently;
 use super::load::kubectl;
-use super::{addons, etcd, kept, nodes, settings};
+use super::{addons, etcd, kept, nodes, settings, tenants};
 use crate::released::fields;
 
 /// The commands that only read, encrypted Secrets, and the repair of addons.
@@ -66,4 +66,11 @@ fn renewal() {
         etcd::certificates_are_renewed(lab);
         assert!(lab.applied().ends_with("no changes\n"));
     });
+}
+
+/// What a drain refuses to lose, what it waits for, and storage that is not healthy.
+#[test]
+#[ignore = "needs a lab: tests/run --cluster"]
+fn drains() {
+    kept::scenario(tenants::fates::are_kept);
 }

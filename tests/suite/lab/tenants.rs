@@ -1,6 +1,8 @@
 //! The applications and extensions that other teams put into a cluster.
 
+pub mod fates;
 mod harm;
+pub mod unguarded;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;

@@ -3,6 +3,7 @@
 use super::approver::{self, approved, assert_refused};
 use super::harness::{Lab, patience, stderr, stdout};
 use super::load::{Load, deploy, kubectl};
+use super::tenants::unguarded::Unguarded;
 use super::{dns, record, release};
 
 /// The name and the kubelet version of every node, and whether it is schedulable.
@@ -53,11 +54,13 @@ pub fn lives(lab: &Lab) {
     let both = ["-i", &inventory, "-b", &bundle];
 
     // The disruption budget requires all replicas, so no drain can succeed, and nothing is started.
+    Unguarded::create(lab);
     deploy(lab, 2);
     let out = lab.provision(&[&["plan"][..], &both].concat());
     assert_eq!(out.status.code(), Some(5), "{}{}", stdout(&out), stderr(&out));
     assert!(stderr(&out).contains("default/web"), "{}", stderr(&out));
     let load = Load::start(lab);
+    let unguarded = Unguarded::request(lab);
     let plan = approved(lab, &[&["apply"][..], &both].concat(), "upgrade.json");
     let old = ["apply", "-i", &lab.inventory(), "-b", &lab.bundle()];
     assert_refused(&lab.provision(&[&old[..], &["--plan", &plan]].concat()), "the plan is stale");
@@ -95,6 +98,7 @@ pub fn lives(lab: &Lab) {
     let out = apply_on("second");
     assert!(out.status.success(), "{}{}", stdout(&out), stderr(&out));
     assert!(stderr(&out).contains("applications moved, and all are back"), "{}", stderr(&out));
+    unguarded.served_all_the_time(&stderr(&out));
     for (name, version, takes_pods) in versions(lab) {
         assert!(version == format!("v{to}") && takes_pods, "{name} is at {version}, takes pods: {takes_pods}");
     }
