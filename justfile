@@ -40,6 +40,7 @@ bench-more:
     tests/bench/plan.sh
     tests/bench/fleet.sh
     tests/bench/changes.sh
+    tests/bench/drain.sh
     tests/bench/bundle.sh
 
 # The diagrams of the manual; needs Graphviz

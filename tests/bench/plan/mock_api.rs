@@ -54,6 +54,10 @@ impl MockApi {
                     (0..50).map(|n| json!({ "names": [format!("registry.example/image-{n}:1")] })).collect();
                 (json!({ "name": format!("n{number}") }), json!({}))
             }
+            "deployments" if number < pods / REPLICAS => (
+                metadata(number, format!("a{number}")),
+                json!({ "template": { "spec": spec() }, "replicas": REPLICAS }),
+            ),
             "replicasets" | "poddisruptionbudgets" if number < pods / REPLICAS => {
                 let selector = json!({ "matchLabels": { "app": format!("a{number}") } });
                 let spec = json!({ "template": { "spec": spec() }, "selector": selector, "maxUnavailable": 1 });
