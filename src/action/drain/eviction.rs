@@ -135,7 +135,10 @@ impl Emptying<'_> {
 
         // A replica may wait for another node of the wave, which returns only after its whole turn.
         if remaining.waits_for_replicas && self.progress.is_over() {
-            let others = availability::list(ctx, through, node).await?;
+            let others = match availability::list(ctx, through, node).await {
+                Err(error) if error.kind() == Kind::Failed => Vec::new(),
+                other => other?,
+            };
             let mut others = others.iter().filter(|other| other.name != node && !ctx.inventory.skips(&other.name));
             if others.any(|other| other.marks.contains_key(CORDONED_BY)) {
                 self.progress.allow(ctx.inventory.upgrade.gate_timeout_s.saturating_mul(2));
