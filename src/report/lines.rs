@@ -116,7 +116,7 @@ impl Lines {
                 if [PhaseId::Addons, PhaseId::Verify].map(PhaseId::as_str).contains(&phase(step))
                     && self.hosts.len() <= FEW_HOSTS
                     || [PhaseId::Addons, PhaseId::Stop].map(PhaseId::as_str).contains(&phase(step))
-                    || what(step) == "drain" =>
+                    || waits_for_applications(step) =>
             {
                 vec![self.aside(step, text)]
             }
@@ -251,6 +251,11 @@ fn phase_and_host(step: &str) -> String {
     step.splitn(3, '/').take(2).collect::<Vec<_>>().join("  ")
 }
 
+/// Whether the step waits for storage, for evictions or for the successors of pods.
+fn waits_for_applications(step: &str) -> bool {
+    matches!(what(step), "cordon" | "drain" | "uncordon") || what(step).starts_with("evacuate-")
+}
+
 /// The part of a step's id after its phase and host.
 fn what(step: &str) -> &str {
     step.splitn(3, '/').last().unwrap_or(step)
@@ -260,4 +265,16 @@ fn what(step: &str) -> &str {
 pub(super) fn one_line(text: &str) -> String {
     let words: Vec<&str> = text.split(|c: char| c.is_control()).filter(|part| !part.is_empty()).collect();
     visible(&words.join(" ")).into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reason_of_a_wait_for_applications_is_shown_without_verbose() {
+        let lines = |step: &str| Lines::new(false).take(&Event::Note { step: step.into(), text: "why".into() }).len();
+        assert_eq!(["reboot/w1/cordon", "reboot/w1/uncordon", "leave/cp1/evacuate-w1"].map(lines), [1; 3]);
+        assert_eq!(lines("reboot/w1/ready"), 0);
+    }
 }
