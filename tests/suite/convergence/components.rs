@@ -244,6 +244,17 @@ async fn budget_that_an_operator_manages_does_not_refuse_an_upgrade() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn budget_of_a_component_exempts_no_application_of_the_same_name() {
+    let (fake, inv, _) = installed(INVENTORY, LONGHORN).await;
+    let mut pod = crate::support::objects::token_pod("longhorn-system/Deployment/instance-manager-1a", "");
+    pod["status"] = json!({ "conditions": [{ "type": "Ready", "status": "True" }] });
+    fake.world().objects.insert("pods", vec![pod]);
+
+    let forecast = super::forecast::forecast(&fake, &inv, &crate::support::operator::Command::Reboot("w1")).await;
+    assert!(forecast.risks[0].application.ends_with("/instance-manager-1a"), "{forecast:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn control_plane_that_runs_workloads_announces_addresses() {
     let label = "node.kubernetes.io/exclude-from-external-load-balancers";
     let (fake, inv, bundle) = installed(&INVENTORY.replacen("control-plane", "both", 1), "").await;

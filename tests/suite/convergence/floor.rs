@@ -139,7 +139,8 @@ async fn pod_that_a_killed_run_has_released_is_cleaned_up_by_the_next_command() 
 
     for command in [Command::Reboot("w1"), Command::Apply(bundle(&inv))] {
         let sweep = Sweep::new("new pod first", &start, &[Fault::KillAfterEffect], &reboot).await;
-        let release = sweep.reference.world().log.iter().position(|line| line.contains("release default/web-1")).unwrap();
+        let release =
+            sweep.reference.world().log.iter().position(|line| line.contains("release default/web-1")).unwrap();
         let mut sweep = sweep.only(|call| (release..=release + 1).contains(&call.logged)).unsampled();
 
         let mut left_released = 0;
