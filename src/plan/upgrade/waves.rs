@@ -47,8 +47,9 @@ pub struct Wave {
 /// upgraded, because `max_unavailable` is a share of the whole pool: an interrupted run must continue with the same
 /// limit. The caller removes the upgraded ones afterwards. Workers that have not joined yet do not count.
 ///
-/// Workers that an interrupted upgrade made unavailable come first, because the pool lacks them already. Workers that
-/// are unavailable for another reason reduce the limit.
+/// Workers that an interrupted upgrade made unavailable come first, because the pool lacks them already. They stay
+/// together, also if they are more than the canaries: the drain of one may wait for a pod that can only run on another.
+/// Workers that are unavailable for another reason reduce the limit.
 ///
 /// The pools come in the order of their first workers in the inventory. Each pool starts with its own canaries, because
 /// pools differ in hardware and load, and a change that works in one may fail in another. No wave, also no wave of
@@ -62,6 +63,7 @@ pub fn waves(workers: &[Worker<'_>], policy: &Upgrade) -> Vec<Wave> {
         let most = budget(&members, policy).saturating_sub(away).max(1);
         let members = members.into_iter().filter(|w| !matches!(w.presence, Presence::Skipped { .. }));
         let (begun, others): (Vec<_>, Vec<_>) = members.partition(|w| w.presence == Presence::Begun);
+        let canaries = if canaries == 0 { 0 } else { canaries.max(begun.len()) };
         let names: Vec<&str> = begun.into_iter().chain(others).map(|w| w.name).collect();
         let (first, rest) = names.split_at(canaries.min(names.len()));
         let of = |canary: bool| {
@@ -164,6 +166,13 @@ mod tests {
             ["web*: w1 w2", "web*: w3", "web: w4 w5", "-*: x1", "db*: d1 d2"]
         );
         assert_eq!(waves(&[], &Upgrade::default()), []);
+    }
+
+    #[test]
+    fn workers_of_an_interrupted_wave_are_not_split_by_the_canary() {
+        let worker = |name, presence| Worker { name, pool: None, presence, limit: None };
+        let workers = [worker("w1", Presence::Serves), worker("w2", Presence::Begun), worker("w3", Presence::Begun)];
+        assert_eq!(shown(&waves(&workers, &policy(1, Share::Count(3)))), ["-*: w2 w3", "-: w1"]);
     }
 
     #[test]
