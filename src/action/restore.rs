@@ -1,6 +1,7 @@
 //! The restore of etcd from a backup. The backup itself is in the [`Context`], because a plan contains no secrets.
 
 pub(super) mod execute;
+pub(super) mod stage;
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
@@ -14,7 +15,8 @@ use crate::core::error::Result;
 pub const MISSED_RESTORE: &str = "provision.dev/missed-restore";
 
 /// Send the snapshot to the host of a member, and create etcd's data from it there. Nothing that runs is changed, so a
-/// snapshot that cannot be restored is detected before the old state is removed.
+/// snapshot that cannot be restored is detected before the old state is removed. On the first host, a temporary etcd proves
+/// that the snapshot has a cluster and accepts a write.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct StageSnapshot {
@@ -44,7 +46,7 @@ impl Spec for StageSnapshot {
         "create etcd's data from the snapshot".to_owned()
     }
     async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
-        execute::stage(ctx, host, self, notes).await
+        stage::stage(ctx, host, self, notes).await
     }
 }
 
@@ -54,12 +56,16 @@ impl Spec for StageSnapshot {
 pub struct ClearControlPlane {
     /// The directory that keeps the data and the keys.
     pub aside: String,
+    /// Whether the other pods of the host continue to run, with their volumes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_pods: bool,
 }
 
 #[async_trait]
 impl Spec for ClearControlPlane {
     fn title(&self) -> String {
-        "back up and clear the old control plane".to_owned()
+        let pods = if self.keeps_pods { "; other pods keep running" } else { "" };
+        format!("back up and clear the old control plane{pods}")
     }
     async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
         execute::clear_plane(ctx, host, self, notes).await
@@ -81,7 +87,7 @@ impl Spec for PlaceBackup {
         "put the data and the CAs into place".to_owned()
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
-        execute::place(ctx, host, self).await
+        execute::place(ctx, host).await
     }
 }
 

@@ -78,6 +78,9 @@ fn ignore_secrets(path: &Path) -> std::io::Result<()> {
 
 fn print_next(args: &Init, inv: &Inventory) {
     print!("{}", inv.notes_on_packages());
+    if inv.backup.schedule.is_none() {
+        println!("Note: this inventory schedules no backups; set `recipients` and `schedule` in [backup]");
+    }
     if args.from_ansible.is_some() {
         println!(
             "Note: group_vars and host_vars were not read. For a cluster that runs, use `provision adopt` instead"

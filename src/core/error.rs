@@ -76,6 +76,7 @@ struct Inner {
     host: Option<String>,
     command: Option<FailedCommand>,
     hints: Vec<String>,
+    is_refused_login: bool,
     /// Rendered diagnostics (file, line, caret). [`Error::report`] prints them before the message.
     diagnostics: Option<String>,
     source: Option<Box<dyn std::error::Error + Send + Sync>>,
@@ -94,6 +95,7 @@ impl Error {
             host: None,
             command: None,
             hints: Vec::new(),
+            is_refused_login: false,
             diagnostics: None,
             source: None,
         }))
@@ -161,6 +163,31 @@ impl Error {
     #[must_use]
     pub fn with_kind(mut self, kind: Kind) -> Self {
         self.0.kind = kind;
+        self
+    }
+
+    /// Records that the host has proved its identity, and only the login failed.
+    #[must_use]
+    pub fn of_login(mut self) -> Self {
+        self.0.is_refused_login = true;
+        self
+    }
+    /// Whether the host runs, although it cannot be used.
+    #[must_use]
+    pub fn is_refused_login(&self) -> bool {
+        self.0.is_refused_login
+    }
+
+    /// The error of a run in which `count` steps have changed hosts. A check does not know what ran before it, so its claim
+    /// that nothing was changed is corrected, in the causes too.
+    #[must_use]
+    pub fn after_changes(mut self, count: usize) -> Self {
+        self.0.attempted = after_changes(&self.0.attempted, count);
+        self.0.hints.iter_mut().for_each(|hint| *hint = after_changes(hint, count));
+        self.0.source = self.0.source.take().map(|source| match source.downcast::<Self>() {
+            Ok(cause) => Box::new(cause.after_changes(count)) as Box<dyn std::error::Error + Send + Sync>,
+            Err(other) => other,
+        });
         self
     }
 
@@ -275,6 +302,17 @@ impl Error {
         }
         out
     }
+}
+
+/// A message as it is true after `count` steps have changed hosts.
+#[must_use]
+pub fn after_changes(message: &str, count: usize) -> String {
+    let truth = match count {
+        0 => return message.to_owned(),
+        1 => "1 earlier step has changed a host".to_owned(),
+        _ => format!("{count} earlier steps have changed hosts"),
+    };
+    message.replace("nothing was changed", &truth).replace("no host was changed", &truth)
 }
 
 impl fmt::Display for Error {

@@ -159,7 +159,7 @@ impl World {
             S::EtcdMember => self.change_members(args),
             S::EtcdDrillSpace | S::TrustPrograms | S::StopRelease | S::RemoveLeftovers | S::UseOwnApiServer => done(""),
             S::Systemctl => self.systemctl(name, args, now),
-            S::Clear | S::ApiAnswers | S::RollOut | S::TestPolicies | S::TestPodNetwork => {
+            S::Clear | S::ClearPlane | S::ApiAnswers | S::RollOut | S::TestPolicies | S::TestPodNetwork => {
                 self.cluster_script(name, script, args, now)
             }
             S::StaticPodRestart | S::StaticPodRecreate | S::ServedCertificates | S::PlaceCertificates => {
@@ -168,7 +168,7 @@ impl World {
             S::ReplaceTokens | S::ClusterInfo | S::StoredResources | S::EncryptedObjects => {
                 self.cluster_script(name, script, args, now)
             }
-            S::EtcdStage | S::EtcdPlace | S::EtcdSnapshot | S::EtcdDrill => {
+            S::EtcdProve | S::EtcdStage | S::EtcdPlace | S::EtcdSnapshot | S::EtcdDrill => {
                 self.cluster_script(name, script, args, now)
             }
             S::Install | S::Unpack | S::Import | S::RemoveTree | S::Uninstall | S::PackagesDeb | S::Sysctl => {
@@ -204,6 +204,10 @@ impl World {
     fn cluster_script(&mut self, name: &str, script: Script, args: &[&str], now: u64) -> Output {
         match (script, args) {
             (Script::Clear, [dir, keeps]) => self.sparing(name, keeps, |world| world.clear(name, dir, now)),
+            (Script::ClearPlane, [dir, keeps]) => {
+                self.sparing(name, &format!("{keeps} /var/lib/kubelet/pods"), |world| world.clear(name, dir, now))
+            }
+            (Script::EtcdProve, [dir, hex, _, _]) => self.prove(name, dir, hex, now),
             (Script::ApiAnswers | Script::RollOut | Script::TestPolicies, _) => {
                 if self.api_answers(name) {
                     done("")
@@ -227,7 +231,7 @@ impl World {
             (Script::EtcdStage, [dir, member, _, hex, ..]) => self.stage(name, dir, member, hex, now),
             (Script::EtcdPlace, [dir]) => self.place_etcd(name, dir, now),
             (Script::EtcdSnapshot, [dir]) => self.snapshot(name, dir, now),
-            (Script::EtcdDrill, [_, path, hex]) => self.drill(name, path, hex),
+            (Script::EtcdDrill, [_, path, hex, _]) => self.drill(name, path, hex),
             (Script::Systemctl, [ETCD_UNIT, _, "run"]) => {
                 let Some(m) = self.machines.get_mut(name) else { return broken(255, "no machine") };
                 m.reloaded = now;

@@ -1,12 +1,16 @@
 //! Snapshots and the restore of etcd.
 
 use super::effect::{broken, done};
+use super::recovery::{EMPTY_DATABASE, REBUILT};
 use super::world::World;
 use crate::core::Digest;
 use crate::host::{ExitState, Output};
 
 /// More than one piece of a transfer, and not a multiple of its size.
 const SNAPSHOT_SIZE: usize = (16 << 20) + 4711;
+
+/// The end of data that has the alarm NOSPACE.
+pub const WITH_ALARM: &[u8] = b" NOSPACE";
 
 impl World {
     /// Imitates the script that creates a snapshot.
@@ -45,6 +49,23 @@ impl World {
         done("")
     }
 
+    /// Imitates the script that proves a snapshot. Data that ends with [`WITH_ALARM`] fills the quota.
+    pub(super) fn prove(&mut self, name: &str, dir: &str, hex: &str, now: u64) -> Output {
+        let (path, Some(m)) = (format!("{dir}/snapshot.db"), self.machines.get_mut(name)) else {
+            return broken(255, "no machine");
+        };
+        let Some(file) = m.files.get(&path).filter(|file| file.digest.hex() == hex) else {
+            return broken(65, "the snapshot changed during the transfer");
+        };
+        if file.content == EMPTY_DATABASE {
+            return broken(1, "etcd has no namespaces after the restore");
+        }
+
+        let Some(freed) = file.content.strip_suffix(WITH_ALARM).map(<[u8]>::to_vec) else { return done("keys=1\n") };
+        m.write(&path, &freed, 0o600, now);
+        done(format!("keys=1\nsize={}\nsha256={}\n", freed.len(), Digest::of(&freed).hex()))
+    }
+
     /// Imitates the script that creates the data of etcd from a snapshot.
     pub(super) fn stage(&mut self, name: &str, dir: &str, member: &str, hex: &str, now: u64) -> Output {
         let Some(m) = self.machines.get_mut(name) else { return broken(255, "no machine") };
@@ -52,6 +73,7 @@ impl World {
             Some(file) if file.digest.hex() == hex => {
                 let content = file.content.clone();
                 m.write(&format!("{dir}/data/member"), &[member.as_bytes(), b"\n", &content].concat(), 0o600, now);
+                m.write(REBUILT, b"", 0o600, now);
                 done("")
             }
             _ => broken(65, "the snapshot changed during the transfer"),

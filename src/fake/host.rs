@@ -57,6 +57,9 @@ impl Connector for FakeConnector {
         if dead {
             return Err(Error::unreachable("no route to host").on(&node.name));
         }
+        if self.0.world().machines.get(&name).is_some_and(|machine| machine.denies_login) {
+            return Err(Error::unreachable("the login was denied").on(&node.name).of_login());
+        }
         let cluster = self.0.clone();
         Ok(Arc::new(FakeHost {
             machine: name,

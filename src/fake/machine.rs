@@ -72,6 +72,8 @@ pub struct Machine {
     pub clock_ahead_s: i64,
     /// The machine does not answer, and nothing runs on it.
     pub dead: bool,
+    /// Its sshd answers, and denies the login.
+    pub denies_login: bool,
     /// More lines of the facts, as `site.sh` prints them.
     pub site: String,
     /// The copies of the files of another container runtime.

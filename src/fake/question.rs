@@ -115,6 +115,8 @@ impl World {
             Query::Identity => Ok(self.identity(name, arg, &words.collect::<Vec<_>>())),
             Query::Vitals => Ok(self.vitals(name)),
             Query::Survivor => Ok(self.survivor(name)),
+            Query::EtcdCluster => Ok(self.etcd_cluster(name)),
+            Query::KubeletVersion => Ok(format!("Kubernetes {}\n", self.kubelet_version(name))),
             Query::EtcdHost => Ok(self.etcd_host(name)),
             Query::ClusterStatus => Ok(self.cluster_status(name)),
             Query::AdoptCluster | Query::AdoptManifests | Query::AdoptNode => Err("the fake has no kubeadm".into()),
@@ -254,7 +256,8 @@ impl World {
                 .keys()
                 .find_map(|path| path.strip_prefix(ROTATIONS)?.split('/').next())
                 .map(str::to_owned),
-            restoring: m.has("/etc/provision/restoring"),
+            restoring: m.is_restoring(),
+            recovering: m.is_recovering(),
             renewing: m.has(RENEWING),
             stopped: m.has(STOPPED),
             lost_certificate: self.has_lost_certificate(name),

@@ -126,6 +126,8 @@ pub struct World {
     pub nodes: BTreeMap<String, NodeRecord>,
     /// The ids of the members of etcd, by name.
     pub etcd: BTreeMap<String, u64>,
+    /// The machines whose member is still in the etcd from before a recovery, each with the members that it lists.
+    pub former_etcd: BTreeMap<String, Vec<String>>,
     /// The addresses in the peer URLs of the members whose machine has another one by now.
     pub former_addresses: BTreeMap<String, String>,
     pub database: super::care::Database,

@@ -45,7 +45,15 @@ scripts! {
         "host/remove.sh",
         "action/execute/copy_tree.sh",
         "action/reset/data_dirs.sh",
+        "action/reset/set_aside.sh",
         "action/reset/reset.sh";
+    ClearPlane "clear-plane":
+        "host/remove.sh",
+        "action/execute/copy_tree.sh",
+        "action/reset/data_dirs.sh",
+        "action/reset/set_aside.sh",
+        "action/power/select.sh",
+        "action/restore/clear_plane.sh";
     ClusterInfo "cluster-info": "action/restore/cluster_info.sh";
     ControlPlaneSettings "control-plane-settings":
         "host/remove.sh",
@@ -81,12 +89,14 @@ scripts! {
         "host/remove.sh",
         "cluster/state/settings/api_flags.sh",
         "action/execute/etcd_util.sh",
+        "action/backup/trial.sh",
         "action/backup/drill.sh";
     EtcdDrillSpace "etcd-drill-space": "action/backup/drill_space.sh";
     EtcdMaintain "etcd-maintain": "cluster/state/etcd/access.sh", "action/etcd_space/maintain.sh";
     EtcdMember "etcd-member": "cluster/state/etcd/access.sh", "action/etcd/etcd_member.sh";
     EtcdMemberPlace "etcd-member-place": "host/remove.sh", "action/execute/copy_tree.sh", "action/restore/member_place.sh";
     EtcdPlace "etcd-place": "host/remove.sh", "action/execute/copy_tree.sh", "action/restore/etcd_place.sh";
+    EtcdProve "etcd-prove": "host/remove.sh", "action/execute/etcd_util.sh", "action/backup/trial.sh", "action/restore/prove.sh";
     EtcdSnapshot "etcd-snapshot":
         "host/remove.sh",
         "cluster/state/etcd/access.sh",
@@ -256,6 +266,7 @@ scripts! {
     DryRun "dry-run": "cluster/drain/forecast/dry_run.sh";
     Effects "effects": "cluster/state/network/effects.sh";
     Etcd "etcd": "cluster/state/etcd/access.sh", "cluster/state/etcd/etcd.sh";
+    EtcdCluster "etcd-cluster": "cluster/state/etcd/access.sh", "cluster/state/etcd/own_member.sh", "cluster/state/etcd/cluster_id.sh";
     EtcdHost "etcd-host": "cluster/state/system/unit_states.sh", "cluster/state/etcd/host.sh";
     EtcdQuorum "etcd-quorum": "cluster/state/etcd/access.sh", "cluster/state/etcd/quorum.sh";
     EtcdSpace "etcd-space": "cluster/state/etcd/access.sh", "cluster/state/etcd/space.sh";
@@ -267,6 +278,7 @@ scripts! {
     KubeadmAddons "kubeadm-addons": "cluster/state/addons/kubeadm_addons.sh";
     KubeadmStatus "kubeadm-status": "cluster/state/control_plane/kubeadm_status.sh";
     Kubelet "kubelet": "cluster/api/request.sh", "cluster/state/nodes/kubelet.sh";
+    KubeletVersion "kubelet-version": "cluster/state/nodes/kubelet_version.sh";
     LeaseObject "lease-object": "cluster/api/request.sh", "cluster/state/control_plane/lease_object.sh";
     Manifest "manifest": "cluster/state/addons/manifest.sh";
     ManifestObjects "manifest-objects": "cluster/state/addons/manifest_objects.sh";

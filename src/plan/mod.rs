@@ -68,7 +68,7 @@ pub use nodes::leave::refusals::{api_unreachable, beyond, loses_quorum, may_repl
 pub use nodes::leave::{Order, Stage, has_joined, order, removal};
 pub use nodes::reboot::{Reboots, reboot_steps};
 pub use nodes::reset::reset_plan;
-pub use nodes::unlisted::{Unlisted, refuse_losses, unlisted};
+pub use nodes::unlisted::{Unlisted, refuse_losses, unlisted, unlisted_and_down};
 pub use output::description::Description;
 pub use output::page::html;
 pub use output::render::render;

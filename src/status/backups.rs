@@ -12,6 +12,9 @@ use crate::inventory::Node;
 /// A backup without a drill for this time was not tested: its drill was killed.
 const DRILL_ENDS_S: i64 = 3600;
 
+/// The clock of a host is read at most this long before its backups are listed, in seconds.
+const CLOCK_READ_S: i64 = 600;
+
 /// The scheduled backups of a control plane.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Backups {
@@ -58,7 +61,9 @@ pub(super) fn backups(seen: &StatusInput<'_>, node: &Node) -> Option<Backups> {
         _ => &[],
     };
     let cluster = &seen.inv.cluster.name;
-    let newest = names.iter().filter_map(|name| Some((time_of(cluster, name)?, name))).max();
+    let all = names.iter().filter_map(|name| Some((time_of(cluster, name)?, name)));
+    // A backup from a clock that was ahead would count as new until its time has passed.
+    let newest = all.filter(|(at, _)| at.and_utc().timestamp() <= now.saturating_add(CLOCK_READ_S)).max();
     let record = match record? {
         Answer::File(file) if settings.drills() => file.content.as_deref().and_then(DrillRecord::parse),
         _ => None,

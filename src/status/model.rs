@@ -8,7 +8,7 @@ use super::hosts::{Health, HostRow, row, with_faults, with_serving};
 use super::input::{LastOperation, StatusInput};
 use super::outage::{Outage, outage};
 use super::space::{Space, space};
-use super::unfinished::{is_restoring, unfinished};
+use super::unfinished::unfinished;
 use crate::cluster::kubeadm::days_left;
 use crate::cluster::state::{cluster_status, cluster_status_probe};
 use crate::core::Drift;
@@ -149,7 +149,8 @@ impl Status {
         let no_alarm = etcd_space.as_ref().map_or(etcd_space_unknown.is_empty(), |space| space.alarms.is_empty());
         let accepts_writes = !stopped && no_alarm;
         let is_known = seen.errors.is_empty() && facts.api_host.is_some() && endpoint_health.is_some();
-        let healthy = is_known && works && accepts_writes && !is_restoring(&seen);
+        let is_whole = facts.rebuild(inv).is_none() && facts.split(inv).is_none();
+        let healthy = is_known && works && accepts_writes && is_whole;
         let unfinished = unfinished(&seen);
         Self {
             cluster: inv.cluster.name.clone(),

@@ -5,13 +5,12 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use super::input::StatusInput;
-use super::unfinished::is_restoring;
 use crate::cluster::facts::remedy_of_silence;
 use crate::cluster::kubeadm::MemberState;
 use crate::cluster::state::control_plane::vitals::{Vitals, Voters};
 use crate::cluster::state::etcd::space::member_hosts;
 
-/// Why the API answers no control plane.
+/// Why the API answers no control plane, or not all with the same data.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Outage {
     pub cause: String,
@@ -25,19 +24,28 @@ impl Outage {
     }
 }
 
-/// `None` when the API answers, and for a cluster that is stopped or not installed.
+/// `None` when the API of one cluster answers, and for a cluster that is stopped or not installed.
 pub(super) fn outage(seen: &StatusInput<'_>) -> Option<Outage> {
     let StatusInput { inv, facts, .. } = *seen;
+    if let Some(split) = facts.split(inv) {
+        return Some(Outage::new(split.cause(), split.remedy()));
+    }
     if facts.api_host.is_some() || facts.stopped(inv).is_some() {
         return None;
+    }
+
+    let answers_only_ssh = |name: &&String| !facts.hosts.contains_key(*name) && !inv.may_skip(name);
+    if let Some(name) = seen.answers.keys().find(answers_only_ssh) {
+        let cause = format!("{name} runs and cannot be probed, so the state of etcd is unknown");
+        return Some(Outage::new(cause, format!("repair the login to {name}, and run `provision status` again")));
     }
 
     if inv.control_planes().iter().all(|node| !facts.hosts.contains_key(&node.name)) {
         let next = "check their power and your network; if all are lost, list new hosts, and run `provision etcd restore BACKUP`";
         return Some(Outage::new("no control plane answers over SSH", next));
     }
-    if is_restoring(seen) {
-        return Some(Outage::new("a restore or a recovery of etcd was interrupted", "run its command again"));
+    if let Some(rebuild) = facts.rebuild(inv) {
+        return Some(Outage::new(rebuild.unfinished(), rebuild.remedy()));
     }
     if !facts.hosts.values().any(|host| host.has_joined(inv)) {
         return None;
@@ -82,7 +90,7 @@ fn of_etcd(seen: &StatusInput<'_>) -> Option<Outage> {
         return Some(Outage::new(cause, "check their disks, and the network between them at TCP port 2380"));
     }
 
-    let command = match vitals.values().any(|host| host.has_data) {
+    let command = match vitals.values().any(|host| host.has_data && !host.is_empty) {
         true if absent.is_empty() => "provision etcd recover".into(),
         true => format!("provision etcd recover --gone {}", absent.join(",")),
         false => "provision etcd restore BACKUP".into(),

@@ -12,14 +12,9 @@ fn states<'a>(seen: &'a StatusInput<'_>) -> impl Iterator<Item = &'a NodeState> 
     seen.facts.hosts.iter().filter(move |(name, _)| speaks(name)).map(|(_, host)| &host.state)
 }
 
-pub(super) fn is_restoring(seen: &StatusInput<'_>) -> bool {
-    states(seen).any(|state| state.restoring)
-}
-
 /// A sentence for each operation, with the command that continues it.
 pub(super) fn unfinished(seen: &StatusInput<'_>) -> Vec<String> {
-    let restore = is_restoring(seen)
-        .then(|| "a restore of etcd has not ended: run `provision etcd restore` again, or `etcd recover`".into());
+    let restore = seen.facts.rebuild(seen.inv).map(|rebuild| format!("{}: {}", rebuild.unfinished(), rebuild.remedy()));
     let renewal = states(seen).any(|state| state.renewing);
     let renewal = renewal.then(|| "a renewal of certificates has not ended: run `provision certs renew`".into());
     let names: BTreeSet<&str> = states(seen).filter_map(|state| state.rotation.as_deref()).collect();

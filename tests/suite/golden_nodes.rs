@@ -148,7 +148,7 @@ fn systemd_units_and_small_files_match_their_snapshots() {
     let members = [("a", "https://192.0.2.1:2380"), ("b", "https://[2001:db8::1]:2380")];
     let members = members.map(|(name, url)| (name.to_owned(), url.to_owned()));
     insta::assert_snapshot!("etcd-initial", template::etcd_initial("lab", &members, "existing"));
-    insta::assert_snapshot!("etcd-snapshot-service", template::snapshot_service("cp-1", None).unwrap());
+    insta::assert_snapshot!("etcd-snapshot-service", template::snapshot_service("cp-1", None, true).unwrap());
     insta::assert_snapshot!("etcd-snapshot-timer", template::snapshot_timer("*-*-* 02:30").unwrap());
     insta::assert_snapshot!("node-metrics-service", node_metrics::metrics_service().unwrap());
     insta::assert_snapshot!("node-metrics-timer", node_metrics::metrics_timer().unwrap());

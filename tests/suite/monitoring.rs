@@ -158,6 +158,7 @@ fn node_metrics_report_certificates_versions_etcd_and_backups() {
         "prod-20261121T163759Z.tar.age",
         "prod-20261121T163759Z.tar.age.minisig",
         "prod-20261120T163759Z.tar",
+        "prod-29991120T163759Z.tar",
         "prod-2-20261221T163759Z.tar",
     ] {
         std::fs::write(backups.join(name), "").unwrap();

@@ -15,6 +15,7 @@ mod prune;
 mod recovery;
 mod removals;
 mod reset;
+mod restore;
 mod rollback;
 mod scratch_host;
 mod selinux;

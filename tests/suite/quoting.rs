@@ -158,9 +158,9 @@ proptest! {
         prop_assert_eq!(command.len(), unit_commands(&unit(HARMLESS), "ExecStart")[0].len());
         prop_assert_eq!(unit_keys(&unit(&value)), unit_keys(&unit(HARMLESS)));
 
-        let text = template::snapshot_service(&value, None).unwrap();
+        let text = template::snapshot_service(&value, None, true).unwrap();
         prop_assert_eq!(&unit_commands(&text, "ExecStart")[0][4], &value);
-        prop_assert_eq!(unit_keys(&text), unit_keys(&template::snapshot_service(HARMLESS, None).unwrap()));
+        prop_assert_eq!(unit_keys(&text), unit_keys(&template::snapshot_service(HARMLESS, None, true).unwrap()));
 
         if let Ok(text) = template::snapshot_timer(&value) {
             prop_assert_eq!(unit_keys(&text), unit_keys(&template::snapshot_timer(HARMLESS).unwrap()));

@@ -11,6 +11,7 @@ use crate::action::Notes;
 use crate::action::execute::backup_data::Part;
 use crate::action::execute::{Context, fetch, kubectl, send, snapshot_script};
 use crate::backup::{Configured, Drilled, PKI_FILES, Snapshot, pki_files_of_host};
+use crate::cluster::state::etcd::space::quota;
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::{ETCD_DRILL_DIR, ETCD_MANIFEST, ETCD_SNAPSHOT_DIR};
 use crate::core::{Digest, StepNote};
@@ -83,7 +84,7 @@ pub(super) async fn upload(ctx: &Context, host: &str, action: &SendSnapshot, not
 }
 
 pub(super) async fn drill(ctx: &Context, host: &str, action: &DrillSnapshot) -> Result<()> {
-    let args = [ETCD_DRILL_DIR, &action.path, action.digest.hex()];
+    let args = [ETCD_DRILL_DIR, &action.path, action.digest.hex(), &quota(&ctx.inventory).to_string()];
     let attempted = "restore the snapshot into an etcd of its own";
     let output = snapshot_script(ctx, host, Script::EtcdDrill, &args, DRILL_TIMEOUT, attempted).await?;
     let drilled = Drilled::of_script(&output.text())

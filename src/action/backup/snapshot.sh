@@ -13,6 +13,10 @@ for one in $(printf %s "$all" | tr , ' '); do
     etcdctl --endpoints "$one" "$@" get health >/dev/null && from=$one && break
 done
 [ -n "$from" ] || exit 1
+# Members that were lost in a recovery and started again still list the recovered one, which has another id.
+ids=$(etcdctl --endpoints "$from" "$@" --command-timeout=4s endpoint status --cluster -w json 2>/dev/null |
+    grep -o '"cluster_id":[0-9]*' | sort -u | wc -l)
+[ "$ids" -le 1 ] || { echo "this etcd has the data from before a recovery: one of its members is in another cluster" >&2; exit 1; }
 needed=$(etcdctl --endpoints "$from" "$@" endpoint status -w json | sed -n 's/.*"dbSize":\([0-9]\{1,15\}\).*/\1/p')
 [ -n "$needed" ] || exit 1
 free=$(($(df -Pk -- "$d" | tail -n 1 | tr -s ' ' | cut -d' ' -f4) * 1024))

@@ -1,4 +1,4 @@
-//! The data that the steps of a backup or a drill exchange with their operation.
+//! The data that the steps of a backup, a drill or a restore exchange.
 
 use std::fs::File;
 use std::sync::OnceLock;
@@ -6,6 +6,7 @@ use std::sync::OnceLock;
 use tokio::sync::mpsc::Sender;
 
 use crate::backup::{Drilled, Snapshot};
+use crate::core::Digest;
 use crate::core::version::KubeVersion;
 
 /// A part of a backup. The head comes first.
@@ -32,4 +33,17 @@ pub(crate) struct BackupData {
     pub(crate) to_drill: Option<File>,
     /// The result of the drill.
     pub(crate) drilled: OnceLock<Drilled>,
+}
+
+/// What the first member of a restore has decided. All members must start from the same data, with the same revision.
+pub(crate) struct Proved {
+    /// The snapshot without its history and the alarm NOSPACE, when it filled the quota.
+    pub(crate) freed: Option<Freed>,
+    /// The revision with which etcd starts. It follows the clock, so it is later than that of each earlier restore.
+    pub(crate) revision: i64,
+}
+
+pub(crate) struct Freed {
+    pub(crate) file: File,
+    pub(crate) digest: Digest,
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::backup_data::BackupData;
+use super::backup_data::{BackupData, Proved};
 use crate::action::drain::outages::Outages;
 use crate::backup::Backup;
 use crate::cluster::api::Application;
@@ -38,6 +38,8 @@ pub struct Context {
     pub program: Option<PathBuf>,
     /// The backup that the steps of a restore use.
     pub restore: Option<RestoreSource>,
+    /// The result of the test of its snapshot.
+    pub(in crate::action) proved: tokio::sync::OnceCell<Proved>,
     /// The control planes of a backup whose machines the restore has not cleared.
     pub(crate) replaced: Arc<OnceLock<Vec<String>>>,
     /// The data of the steps of a backup or a drill.
@@ -103,6 +105,7 @@ impl Context {
             sink,
             program: None,
             restore: None,
+            proved: Default::default(),
             replaced: Arc::default(),
             backup: Arc::default(),
             cordoning: Default::default(),

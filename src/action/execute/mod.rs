@@ -31,4 +31,4 @@ pub use context::{Context, RestoreSource};
 pub(crate) use etcd_util::snapshot_script;
 pub use program::Program;
 pub use sign::{Leaf, SignOrder, Signatures, sign, sign_with};
-pub(crate) use transfer::{fetch, send};
+pub(crate) use transfer::{fetch, fetch_to_file, send};

@@ -2,7 +2,7 @@
 //! neither shown nor recorded.
 
 use std::fs::File;
-use std::io::{Read, Seek as _, SeekFrom};
+use std::io::{Read, Seek as _, SeekFrom, Write as _};
 use std::time::Duration;
 
 use super::context::Context;
@@ -36,6 +36,14 @@ pub(crate) async fn fetch<F: Future<Output = Result<()>>>(
         take(piece).await?;
     }
     Ok(())
+}
+
+/// Reads `size` bytes of a file on the host into an unnamed temporary file.
+pub(crate) async fn fetch_to_file(ctx: &Context, host: &str, path: &str, size: u64) -> Result<File> {
+    let attempted = || format!("failed to write {path} of {host} to a temporary file");
+    let mut file = tempfile::tempfile().context(attempted)?;
+    fetch(ctx, host, path, size, |piece| std::future::ready(file.write_all(&piece).context(attempted))).await?;
+    Ok(file)
 }
 
 /// Writes the content of `from` to a file on the host that only root can read. The caller verifies its digest there.

@@ -1,4 +1,5 @@
 # running GROUP [NAMESPACE...]: prints the ids of the running containers of a group (see `Pods` in power.rs).
+# The group `control-plane` has the static pods of kubeadm and of the endpoint.
 export PATH=$PATH:/usr/local/bin
 of_pods='labels."io.cri-containerd.kind"==container' namespace='labels."io.kubernetes.pod.namespace"'
 listed() { timeout 20 ctr -n k8s.io containers ls -q "$@"; }
@@ -12,6 +13,7 @@ running() (
     shift
     case $group in
     controllers) all=$(named kube-controller-manager kube-scheduler) ;;
+    control-plane) all=$(named etcd kube-apiserver kube-controller-manager kube-scheduler haproxy keepalived kube-vip) ;;
     workloads) for name; do filter="$filter,$namespace!=\"$name\""; done && all=$(listed "$filter") ;;
     system) all=$(listed "$filter") && later=$(named etcd kube-apiserver haproxy keepalived kube-vip) ;;
     api) all=$(listed "$filter") && later=$(named etcd) ;;

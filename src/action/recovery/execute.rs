@@ -1,13 +1,12 @@
 //! Reads the copies of a recovery from their hosts.
 
 use std::fs::File;
-use std::io::Write as _;
 
 use crate::action::backup::execute::{files, status};
 use crate::action::backup::running::Mounted;
-use crate::action::execute::{Context, content, fetch};
+use crate::action::execute::{Context, content, fetch_to_file};
 use crate::backup::{Snapshot, pki_files};
-use crate::core::error::{Context as _, Result};
+use crate::core::error::Result;
 use crate::core::node_paths::{KUBERNETES_DIR, RECOVERY_DIR};
 
 /// Transfers the copy of [`super::CopyEtcdData`] to an unnamed file. The host that restores it verifies its digest.
@@ -15,10 +14,7 @@ pub(crate) async fn fetch_data(ctx: &Context, host: &str) -> Result<(Snapshot, F
     let printed = content(ctx, host, &format!("{RECOVERY_DIR}/status")).await?.unwrap_or_default();
     let snapshot = status(&printed).map_err(|error| error.on(host))?;
 
-    let attempted = || "failed to write the data of etcd to a temporary file".to_owned();
-    let mut file = tempfile::tempfile().context(attempted)?;
-    let write = |piece: Vec<u8>| std::future::ready(file.write_all(&piece).context(attempted));
-    fetch(ctx, host, &format!("{RECOVERY_DIR}/snapshot.db"), snapshot.size, write).await?;
+    let file = fetch_to_file(ctx, host, &format!("{RECOVERY_DIR}/snapshot.db"), snapshot.size).await?;
     Ok((snapshot, file))
 }
 

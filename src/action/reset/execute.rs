@@ -40,7 +40,7 @@ pub(crate) async fn partial(ctx: &Context, host: &str, action: &ResetPartial, no
     };
     let name = if joins { OF_JOIN } else { "before-clear-" };
     let aside = format!("{STATE_DIR}/{name}{}", chrono::Utc::now().format("%Y%m%dT%H%M%SZ"));
-    clear(ctx, host, &aside, keeps, "clean up after a failed join", notes).await?;
+    clear_with(ctx, host, Script::Clear, &aside, keeps, "clean up after a failed join", notes).await?;
     if joins { forget_older_joins(ctx, host).await } else { Ok(()) }
 }
 
@@ -59,17 +59,18 @@ async fn forget_older_joins(ctx: &Context, host: &str) -> Result<()> {
     ctx.must(host, remove, "remove the files kept of earlier joins").await.map(drop)
 }
 
-/// Removes what kubeadm created on a node. If `aside` is not empty, etcd's data and the certificates
+/// Removes what kubeadm created on a node, with this script. If `aside` is not empty, etcd's data and the certificates
 /// are moved to this directory. The paths in `keeps` stay.
-pub(crate) async fn clear(
+pub(crate) async fn clear_with(
     ctx: &Context,
     host: &str,
+    script: Script,
     aside: &str,
     keeps: &[String],
     attempted: &str,
     notes: &(dyn Fn(StepNote) + Send + Sync),
 ) -> Result<()> {
-    let output = ctx.script(host, Script::Clear, &[aside, &keeps.join(" ")], TIMEOUT, attempted).await?;
+    let output = ctx.script(host, script, &[aside, &keeps.join(" ")], TIMEOUT, attempted).await?;
     if output.text().lines().any(|line| line == "kept") {
         notes(StepNote::Text(format!("the data of etcd that was on {host} is kept in {aside}/etcd")));
     }
@@ -90,7 +91,7 @@ pub(crate) async fn host(ctx: &Context, host: &str, action: &ResetHost, notes: N
         .on(host)
         .hint("run the same command again when `provision status` shows that the API answers"));
     }
-    clear(ctx, host, "", keeps, "clear the node", &|_| {}).await?;
+    clear_with(ctx, host, Script::Clear, "", keeps, "clear the node", &|_| {}).await?;
     crate::action::site::execute::remove_all(ctx, host, notes).await?;
     if !leftovers.is_empty() {
         remove_leftovers(ctx, host, leftovers).await?;

@@ -47,22 +47,7 @@ grep -o ' /run/netns/cni-[^ ]*' /proc/mounts | sort -r | while read -r m; do
     rm -f "$m"
 done
 with_own remove_tree /etc/kubernetes/manifests || exit 1
-# keep FROM TO: what an earlier run has kept is not overwritten.
-keep() {
-    to=$2
-    while [ -e "$to" ]; do to=$to.next; done
-    copy_tree "$1" "$to"
-}
-if [ -n "$aside" ]; then
-    umask 077
-    if [ -e /var/lib/etcd/member ] && ! is_of_site /var/lib/etcd; then
-        keep /var/lib/etcd/member "$aside/etcd/member" || exit 1
-        echo kept
-    fi
-    if [ -e /etc/kubernetes/pki ]; then keep /etc/kubernetes/pki "$aside/pki" || exit 1; fi
-fi
-# The certificate of the CA is removed last: after an interruption, it shows the next run that something is left.
-all_but_ca() { for entry; do [ "$entry" = /etc/kubernetes/pki/ca.crt ] || remove_tree "$entry" || return 1; done; }
+[ -z "$aside" ] || set_aside "$aside" || exit 1
 with_own all_but_ca "$@" || exit 1
 rm -f /etc/provision/joined
 # The interface of a pod that is no port of this bridge disappears with the pod's namespace.

@@ -8,54 +8,34 @@ use std::time::Duration;
 
 use crate::action::execute::cluster::kubectl;
 use crate::action::execute::context::{Context, RestoreSource};
-use crate::action::execute::etcd_util::snapshot_script;
 use crate::action::execute::older_pods::{older_pods, restart_owners};
-use crate::action::execute::transfer::send;
-use crate::action::files::execute::write;
 use crate::action::leave::execute::forget;
-use crate::action::reset::execute::clear;
+use crate::action::reset::execute::clear_with;
 use crate::action::{
-    ClearControlPlane, ForgetLostNodes, Notes, PlaceBackup, PlaceMember, PublishEndpoint, RestartOlderPods, Spec as _,
-    StageSnapshot,
+    ClearControlPlane, ForgetLostNodes, Notes, PlaceMember, PublishEndpoint, RestartOlderPods, Spec as _,
 };
-use crate::backup::{ENCRYPTION_CONFIG, is_key};
+use crate::backup::is_key;
 use crate::cluster::kubeadm::NodeObject;
 use crate::cluster::rotation::Behind;
 use crate::cluster::state::SERVICE_ACCOUNTS;
 use crate::core::StepNote;
 use crate::core::error::{Error, Result};
-use crate::core::node_paths::{ETCD_RESTORE_DIR, NODE_KEYS, RESTORING, TOKEN_KEY, TOKEN_PUBLIC_KEYS};
-use crate::host::{Command, Script};
+use crate::core::node_paths::{ETCD_RESTORE_DIR, NODE_KEYS, TOKEN_KEY, TOKEN_PUBLIC_KEYS};
+use crate::host::Script;
 use crate::inventory::EtcdMode;
 
 const TIMEOUT: Duration = Duration::from_secs(600);
 
-fn source(ctx: &Context) -> Result<&RestoreSource> {
+pub(super) fn source(ctx: &Context) -> Result<&RestoreSource> {
     ctx.restore.as_ref().ok_or_else(|| Error::failed("the step needs a backup, and none was opened"))
 }
 
-pub(crate) async fn stage(ctx: &Context, host: &str, action: &StageSnapshot, notes: Notes<'_>) -> Result<()> {
-    let RestoreSource { backup, snapshot } = source(ctx)?;
-    let encryption = ctx.inventory.apiserver.extra_args.get(ENCRYPTION_CONFIG);
-    backup.manifest.holds_only_known_files(encryption.map(String::as_str))?;
-    let make = Command::new(["mkdir", "-p", "-m", "0700", "--", ETCD_RESTORE_DIR]);
-    ctx.must(host, make, "create a directory for the snapshot").await?;
-    let path = format!("{ETCD_RESTORE_DIR}/snapshot.db");
-    send(ctx, host, &path, snapshot, notes).await?;
-    let cluster = action.cluster.as_ref().map(|cluster| [cluster.members.join(","), cluster.token.clone()]);
-    let digest = action.snapshot.as_ref().unwrap_or(&backup.manifest.snapshot.digest);
-    let mut args = vec![ETCD_RESTORE_DIR, host, &action.peer, digest.hex()];
-    args.extend(cluster.iter().flatten().map(String::as_str));
-    snapshot_script(ctx, host, Script::EtcdStage, &args, TIMEOUT, "restore the snapshot").await.map(drop)
-}
-
 pub(crate) async fn clear_plane(ctx: &Context, host: &str, action: &ClearControlPlane, notes: Notes<'_>) -> Result<()> {
-    clear(ctx, host, &action.aside, &ctx.inventory.etcd.site_paths(true), &action.title(), notes).await
+    let script = if action.keeps_pods { Script::ClearPlane } else { Script::Clear };
+    clear_with(ctx, host, script, &action.aside, &ctx.inventory.etcd.site_paths(true), &action.title(), notes).await
 }
 
-pub(crate) async fn place(ctx: &Context, host: &str, action: &PlaceBackup) -> Result<()> {
-    // The file stops `apply` from installing a control plane until the restore has ended: there is no cluster to join yet.
-    write(ctx, host, RESTORING, &format!("{}\n", action.taken_at), 0o644).await?;
+pub(crate) async fn place(ctx: &Context, host: &str) -> Result<()> {
     for (path, content) in &source(ctx)?.backup.files {
         if is_key(path) {
             ctx.write_secret(host, path, content, 0o600).await?;

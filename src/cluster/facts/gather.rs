@@ -15,6 +15,7 @@ use super::reach::{Between, reach_findings, reach_questions};
 use super::read::{Answers, host_facts};
 use crate::cluster::kubeadm;
 use crate::cluster::kubeadm::NodeObject;
+use crate::cluster::state::control_plane::vitals::Vitals;
 use crate::cluster::state::network::dns::{CoreDns, corefile_probe};
 use crate::cluster::state::{
     Membership, etcd_probe, is_unanswered, local_state_probe, members_of_etcd, node_objects, node_state_probe,
@@ -61,7 +62,25 @@ pub async fn gather_some(
     if found.facts.api_host.is_none() && has_no_cluster(inv, &found.facts) {
         found.facts = Facts::without_cluster(found.facts.hosts);
     }
-    (found.facts, found.errors)
+    (with_sides(inv, hosts, found.facts).await, found.errors)
+}
+
+/// When etcd forms two clusters, adds the lists of members that show the recovered one. Only that one reports the state of
+/// the cluster then.
+async fn with_sides(inv: &Inventory, hosts: &BTreeMap<String, Arc<dyn Host>>, mut facts: Facts) -> Facts {
+    let Some(split) = facts.split(inv) else { return facts };
+    let read = async |name: String| {
+        let answers = hosts.get(&name)?.probe(&[Vitals::probe()]).await.ok()?;
+        Some((name, Vitals::read(answers.first()?).ok()?.voters))
+    };
+    let lists = futures::future::join_all(split.others.concat().into_iter().map(read)).await;
+    for (name, voters) in lists.into_iter().flatten() {
+        facts.hosts.entry(name).and_modify(|host| host.etcd_voters = voters.into_keys().collect());
+    }
+
+    let recovered = facts.split(inv).map(|split| split.recovered).unwrap_or_default();
+    let is_of_recovered = facts.api_host.as_ref().is_some_and(|name| recovered.contains(name));
+    if is_of_recovered { facts } else { Facts::without_api(facts.hosts) }
 }
 
 /// As [`gather_some`], when the API is known to be down: each request to it would wait for its time limit.
@@ -81,7 +100,7 @@ pub async fn gather_without_api(
 
     let mut found = Found { facts: Facts::without_api(BTreeMap::new()), errors: Vec::new() };
     found.add(inv, futures::stream::iter(asked).buffer_unordered(concurrency.max(1)).collect().await);
-    (Facts::without_api(found.facts.hosts), found.errors)
+    (with_sides(inv, hosts, Facts::without_api(found.facts.hosts)).await, found.errors)
 }
 
 async fn of_host(
@@ -188,7 +207,8 @@ pub async fn gather_settled(
         let version = inv.version_name();
         let is_behind = |o: &NodeObject| o.kubelet_version.split(['+', '-']).next() != version.split(['+', '-']).next();
         let is_upgrade = matches!(&facts.nodes, Reading::Known(nodes) if nodes.iter().any(is_behind));
-        if answers && !(is_upgrade && inv.etcd.is_ours() && !facts.etcd.is_known()) || facts.stopped(inv).is_some() {
+        let is_lasting = facts.stopped(inv).is_some() || facts.split(inv).is_some();
+        if answers && !(is_upgrade && inv.etcd.is_ours() && !facts.etcd.is_known()) || is_lasting {
             return Ok(facts);
         }
         let upgrading = facts.hosts.iter().find(|(_, host)| host.state.upgrading).map(|(name, _)| name);

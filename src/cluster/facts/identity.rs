@@ -8,6 +8,7 @@ use std::net::IpAddr;
 use super::adoption::Adoption;
 use super::finding::{Finding, Severity};
 use super::model::{Facts, HostFacts};
+use super::split::Split;
 use crate::cluster::kubeadm::{Member, NodeObject};
 use crate::core::node_paths::{KUBELET_CLIENT, KUBELET_CONF};
 use crate::core::{Digest, Reading};
@@ -33,6 +34,8 @@ pub enum Mismatch {
     Role,
     /// It is a control plane or a member of etcd, and the cluster has another address for it.
     Address,
+    /// Its member of etcd is in another cluster than other members.
+    Etcd,
 }
 
 /// A host about which the inventory and the cluster disagree.
@@ -53,7 +56,20 @@ pub fn contradictions(inv: &Inventory, facts: &Facts) -> Vec<Contradiction> {
         let machine = Machine { inv, cluster: &cluster, node, facts: facts.hosts.get(&node.name)? };
         machine.contradiction()
     };
-    inv.machines().iter().filter_map(of_node).collect()
+    let mut all = facts.split(inv).map(|split| of_split(&split)).unwrap_or_default();
+    let mut machines = inv.machines();
+    machines.retain(|node| all.iter().all(|one| one.finding.host != node.name));
+    all.extend(machines.iter().filter_map(of_node));
+    all
+}
+
+fn of_split(split: &Split) -> Vec<Contradiction> {
+    let of_host = |host: String| {
+        let (check, message, remedy) = ("membership".into(), split.cause(), split.remedy());
+        let finding = Finding { check, host, severity: Severity::Error, message, remedy };
+        Contradiction { kind: Mismatch::Etcd, is_worker: false, finding }
+    };
+    split.others.concat().into_iter().map(of_host).collect()
 }
 
 impl Facts {

@@ -13,7 +13,9 @@ mod nodes;
 mod preflight;
 mod reach;
 mod read;
+mod rebuild;
 mod site;
+mod split;
 mod stopped;
 mod takeover;
 
@@ -37,4 +39,6 @@ pub use preflight::preflight;
 pub use preflight::programs::installs_modules;
 pub use reach::{Between, Firewall, needed, reach_findings, reach_questions};
 pub(crate) use reach::{filtered_ports, reach_probe};
+pub use rebuild::Rebuild;
 pub use site::{Site, containerd_dir};
+pub use split::Split;

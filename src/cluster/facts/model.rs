@@ -11,6 +11,7 @@ use super::nodes::NodeList;
 use super::preflight::paths::{asks_external_etcd, named_paths};
 use super::site::{Site, directories};
 use crate::cluster::kubeadm::{Certificate, EtcdMember, Members, Stranger};
+use crate::cluster::state::etcd::cluster_id::EtcdCluster;
 use crate::cluster::state::etcd::space::member_hosts;
 use crate::cluster::state::network::NetworkPrograms;
 use crate::cluster::state::network::dns::{CoreDns, Resolver, corefile_probe, resolver_probe};
@@ -168,6 +169,12 @@ pub struct HostFacts {
     /// The state of a member of an external etcd, on a host that the inventory names in `etcd.hosts`.
     #[serde(default)]
     pub etcd: Option<EtcdHost>,
+    /// The cluster of its member of etcd. `None` when it has none, or the id cannot be read.
+    #[serde(skip)]
+    pub etcd_cluster: Option<EtcdCluster>,
+    /// The addresses of the voters that its member lists. They are read only when the members have different clusters.
+    #[serde(skip)]
+    pub etcd_voters: Vec<std::net::IpAddr>,
     /// Whether backups are scheduled on the host.
     #[serde(default)]
     pub snapshot_timer: bool,
@@ -413,6 +420,11 @@ pub fn fact_probes(inv: &Inventory, node: &Node, of_cluster: bool) -> Vec<Probe>
     }
     if inv.etcd.runs_on(&node.name) {
         probes.extend([etcd_host_probe(), etcd_identity_probe()]);
+    }
+    if inv.etcd.runs_on(&node.name)
+        || inv.etcd.mode == crate::inventory::EtcdMode::Stacked && node.role.is_control_plane()
+    {
+        probes.push(EtcdCluster::probe(inv));
     }
     let has_repository = |kind: &PackageKind| inv.packages.repository.iter().any(|r| r.kind == *kind);
     for kind in PackageKind::ALL.into_iter().filter(has_repository) {

@@ -460,12 +460,8 @@ fn authorities(inv: &Inventory, facts: &Facts, all: &mut Vec<Finding>) {
             );
         }
         if state.restoring && node.role.is_control_plane() {
-            let message = "a restore of etcd on this host has not ended".into();
-            find(
-                "restore",
-                message,
-                "run `provision etcd restore` again with the same backup and the same --on, or `provision etcd recover` if that began it",
-            );
+            let rebuild = facts.rebuild(inv).unwrap_or(super::Rebuild::Restore);
+            find("restore", rebuild.unfinished(), rebuild.remedy());
         }
         if let Some(name) = &state.rotation {
             let remedy = format!("run `{}`: it continues; then run this command again", continue_with(name));

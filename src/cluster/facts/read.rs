@@ -4,6 +4,7 @@ use super::conflist::{self, MeshedConflist};
 use super::model::{CgroupVersion, HostCertificates, HostFacts, RUNTIME_FILES, RUNTIME_UNIT, TIME_UNITS};
 use super::site::Site;
 use crate::cluster::kubeadm::{certificates, strangers};
+use crate::cluster::state::etcd::cluster_id::EtcdCluster;
 use crate::cluster::state::files::placed::placed;
 use crate::cluster::state::network::{NetworkPrograms, pod_routes};
 use crate::cluster::state::system::packages::packages_probe;
@@ -68,6 +69,7 @@ pub(super) fn host_facts(all: &Answers, sent_ms: i64, received_ms: i64) -> Resul
         state: all.required(Query::NodeState, node_state)?,
         upgrade: all.required(Query::Upgrade, upgrade_state)?,
         etcd: all.read(Query::EtcdHost, |host| etcd_host(host, all.to(&etcd_identity_probe())))?,
+        etcd_cluster: all.read(Query::EtcdCluster, |answer| Ok(EtcdCluster::read(answer)))?.flatten(),
         keys: all.read(Query::NodeKeys, node_keys)?.unwrap_or_default(),
         registry_ca: registry.transpose().context(|| failed(Query::Identity))?.flatten(),
         resolver: all.read(Query::Resolver, Resolver::read).map_err(&mut note).ok().flatten(),

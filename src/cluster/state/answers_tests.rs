@@ -28,6 +28,9 @@ fn case(query: Query) -> (Reader, &'static str) {
             (|a| network::effects::faults(&[network::effects::Effect::Bridge], Some(a)).is_empty(), "bridge")
         }
         Query::Etcd => (|a| health_of_etcd(a).is_ok(), "{\"members\":[]}\n[{\"health\":true}]"),
+        Query::EtcdCluster => {
+            (|a| etcd::cluster_id::EtcdCluster::read(a).is_some(), r#"status=[{"Status":{"header":{"cluster_id":7}}}]"#)
+        }
         Query::EtcdHost => {
             (|a| etcd_host(a, &Answer::printed("now=1")).is_ok(), "data=no\nformed=no\nunit=no\nactive=no")
         }
@@ -79,6 +82,7 @@ fn case(query: Query) -> (Reader, &'static str) {
         | Query::Containers
         | Query::Firewall
         | Query::Kubelet
+        | Query::KubeletVersion
         | Query::LeaseObject
         | Query::Manifest
         | Query::Names

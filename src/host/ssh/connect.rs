@@ -207,7 +207,9 @@ impl SshConnector {
         let trust = self.trust(end)?;
         tracing::debug!(host = end.node, end.address, end.port, end.user, "ssh connection");
         let (mut handle, guard, proxy) = self.exchange_keys(hop, end, trust.clone(), deadline).await?;
-        login(&mut handle, &credentials, deadline).await?;
+        // The name of a jump host is not that of its machine, and its answer says nothing about the node.
+        let is_node = end.node == end.machine;
+        login(&mut handle, &credentials, deadline).await.map_err(|e| if is_node { e.of_login() } else { e })?;
         // From here on the connection ends when its handle is dropped, or when keepalives remain unanswered.
         guard.disarm();
         let (key, host_key) = (credentials.accepted.into_inner(), trust.accepted.get().cloned());

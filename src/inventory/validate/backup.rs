@@ -5,7 +5,7 @@ use super::trust::check_signers;
 use crate::inventory::bundle::trust::{PublicKey, Signer};
 use crate::inventory::file::redact::shown;
 use crate::inventory::file::tree::{Finding, at, under};
-use crate::inventory::{EtcdMode, Inventory, recipient};
+use crate::inventory::{Inventory, recipient};
 
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
     let backup = &inventory.backup;
@@ -54,10 +54,10 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
             "write 1 or more",
         ));
     }
-    if backup.drill == Some(true) && inventory.etcd.mode == EtcdMode::External {
+    if backup.drill == Some(true) && !inventory.etcd.is_ours() {
         found.push(Finding::error(
             at(["backup", "drill"]),
-            "provision restores no snapshots of an etcd outside of Kubernetes",
+            "provision restores no snapshots of an etcd that other people operate",
             "remove this line; test the restore where this etcd runs",
         ));
     }
@@ -76,16 +76,11 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
         let message = format!("this is not a calendar expression that provision supports: {why}");
         wrong(&message, "write \"daily\", or like \"02:30\", \"Mon..Fri 22:00\" or \"*-*-01 04:00 UTC\"");
     }
-    if inventory.etcd.mode == EtcdMode::External {
-        if inventory.etcd.hosts.is_empty() {
-            wrong(
-                "provision has no schedule for an etcd that other people operate",
-                "remove this line; its owner creates the backups",
-            );
-        } else {
-            let help = "remove this line, and run `provision etcd snapshot` from a timer on the operator's machine";
-            wrong("provision has no schedule for an etcd outside of Kubernetes", help);
-        }
+    if !inventory.etcd.is_ours() {
+        wrong(
+            "provision has no schedule for an etcd that other people operate",
+            "remove this line; its owner creates the backups",
+        );
     }
     if backup.recipients.is_empty() && backup.allow_unencrypted.is_none() {
         wrong(

@@ -49,6 +49,7 @@ pub async fn verify(env: &Env, inv: &Inventory, names: &[String], report: impl F
     errors.iter().for_each(|error| env.warn(error.in_short()));
     let facts = env.gather(inv, &hosts).await?;
     facts.refuse_stopped(inv)?;
+    facts.refuse_split(inv)?;
     hosts.retain(|name, _| facts.is_claimed(inv, name));
     let Some(host) = facts.api_host.as_ref().filter(|host| hosts.contains_key(*host)) else {
         let message = format!("no control plane of cluster {} answers; nothing was checked", inv.cluster.name);

@@ -1,7 +1,7 @@
 //! The sequence of commands that only test a cluster: lease and journal, and no plan to approve.
 
 use super::recorder::Recorder;
-use crate::cluster::facts::Facts;
+use crate::cluster::facts::{Facts, Rebuild};
 use crate::core::error::{Error, Result};
 use crate::engine::Lease;
 use crate::inventory::Inventory;
@@ -26,11 +26,11 @@ pub(in crate::ops) async fn exercise<T>(
     result
 }
 
-/// Errors (`Refused`): a restore has started and not ended.
+/// Errors (`Refused`): a restore or a recovery has started and not ended.
 pub(in crate::ops) fn refuse_restoring(facts: &Facts) -> Result<()> {
-    facts.hosts.iter().find(|(_, host)| host.state.restoring).map_or(Ok(()), |(name, _)| {
-        Err(Error::refused("a restore of etcd has not ended")
-            .on(name)
-            .hint("run `provision etcd restore` to its end, then run this command again"))
+    let marked = facts.hosts.iter().filter(|(_, host)| host.state.restoring);
+    marked.max_by_key(|(_, host)| host.state.recovering).map_or(Ok(()), |(name, host)| {
+        let rebuild = if host.state.recovering { Rebuild::Recovery } else { Rebuild::Restore };
+        Err(Error::refused(rebuild.unfinished()).on(name).hint(rebuild.remedy()))
     })
 }

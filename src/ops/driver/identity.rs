@@ -13,7 +13,7 @@ use crate::core::node_paths::NETWORK_CONF;
 use crate::host::{Probe, Query};
 use crate::inventory::{Inventory, Node};
 use crate::ops::survey::refuse;
-use crate::plan::{Plan, Unlisted, refuse_losses, unlisted};
+use crate::plan::{Plan, Unlisted, refuse_losses, unlisted, unlisted_and_down};
 
 /// The port on which a kubelet serves.
 const KUBELET_PORT: u16 = 10250;
@@ -43,6 +43,7 @@ pub(super) fn unmatched(operation: &impl Operation, inv: &Inventory, facts: &Fac
 /// Errors (`Refused`): the plan harms a member that the inventory does not list, other than those in `leaving`.
 pub(super) async fn protect_unlisted(site: &Site<'_>, plan: &Plan, leaving: &[String]) -> Result<()> {
     let mut members = if site.facts.api_host.is_some() { unlisted(site.inv, site.facts) } else { routed(site).await? };
+    members.extend(unlisted_and_down(site.inv, site.facts));
     members.retain(|member| member.name.as_ref().is_none_or(|name| !leaving.contains(name)));
     refuse_losses(site.inv, plan, &members)
 }

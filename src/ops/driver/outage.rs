@@ -60,7 +60,13 @@ impl Triage {
                     triage.hosts.insert(node.name.clone(), host);
                     triage.vitals.extend(vitals.map(|answer| (node.name.clone(), answer)));
                 }
-                Err(error) => triage.errors.push(error),
+                Err(error) => {
+                    // Its member may run, so an unreadable answer keeps the others from proving a lost quorum.
+                    if error.is_refused_login() && !inv.may_skip(&node.name) {
+                        triage.vitals.insert(node.name.clone(), Answer::Absent);
+                    }
+                    triage.errors.push(error);
+                }
             }
         }
 

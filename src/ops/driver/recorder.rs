@@ -1,7 +1,7 @@
 //! The record of an operation on hosts: its journal, its progress report, and the messages to the webhook.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
@@ -15,7 +15,7 @@ use super::notify::Webhook;
 use crate::action::UNCHECKED;
 use crate::action::execute::{Context, Turns};
 use crate::cluster::drain::forecast::Forecast;
-use crate::core::error::{Error, Kind, Result};
+use crate::core::error::{Error, Kind, Result, after_changes};
 use crate::core::state::user_and_host;
 use crate::core::{Approval, Event, Outcome, Sink, new_operation_id};
 use crate::engine::{Cancel, Journal, Options, execute};
@@ -58,7 +58,8 @@ impl<'a> Recorder<'a> {
         let cancel = Cancel::new();
         env.console.stops(&cancel)?;
         journal.stops(cancel.clone());
-        let sinks = Arc::new(Sinks { shown: env.console.progress(), journal, outcomes: Mutex::default() });
+        let (outcomes, changes) = Default::default();
+        let sinks = Arc::new(Sinks { shown: env.console.progress(), journal, outcomes, changes });
         if let Some(approval) = approval.or(env.without_approval.clone().map(|reason| Approval::Without { reason })) {
             sinks.event(&Event::Approved(approval));
         }
@@ -167,6 +168,7 @@ impl<'a> Recorder<'a> {
             self.sinks.journal.event(&Event::Note { step: self.command.into(), text: text.clone() });
         }
 
+        let result = result.map_err(|error| error.after_changes(self.sinks.changes.load(Ordering::Relaxed)));
         let error = result.as_ref().err().map(ToString::to_string);
         let ended =
             Event::Ended { ok: result.is_ok(), error: error.clone(), seconds: self.begun.elapsed().as_secs_f64() };
@@ -198,6 +200,8 @@ struct Sinks {
     shown: Arc<dyn Sink>,
     journal: Journal,
     outcomes: Mutex<Outcomes>,
+    /// How many steps of all plans have changed their host.
+    changes: AtomicUsize,
 }
 
 /// What steps have reported besides the error of their plan.
@@ -219,19 +223,22 @@ impl Sinks {
 
 impl Sink for Sinks {
     fn event(&self, event: &Event) {
-        match event {
-            Event::StepEnded { step, outcome: Outcome::Failed { .. }, .. } => {
-                _ = self.outcomes().failed.insert(step.clone())
+        let mut event = event.clone();
+        match &mut event {
+            Event::StepEnded { step, outcome: Outcome::Failed { error }, .. } => {
+                self.outcomes().failed.insert(step.clone());
+                *error = after_changes(error, self.changes.load(Ordering::Relaxed));
             }
             Event::StepEnded { step, outcome: Outcome::Changed, .. } => {
-                _ = self.outcomes().changed.insert(step.clone())
+                self.outcomes().changed.insert(step.clone());
+                self.changes.fetch_add(1, Ordering::Relaxed);
             }
             Event::Note { text, .. } if text.starts_with(UNCHECKED) => self.outcomes().unchecked.push(text.clone()),
             _ => {}
         }
         if !matches!(event, Event::Ended { .. }) {
-            self.shown.event(event);
-            self.journal.event(event);
+            self.shown.event(&event);
+            self.journal.event(&event);
         }
     }
 }

@@ -18,7 +18,7 @@ use super::drill::command::prove;
 use super::fit::fits;
 use super::quorum::refuse_foreign;
 use crate::action::execute::Context;
-use crate::backup::{BackupManifest, Configured, Drilled, Writer, ca_id, ca_of, file_name, surplus};
+use crate::backup::{BackupManifest, Configured, Drilled, Writer, ca_id, ca_of, file_name, surplus, time_of};
 use crate::bundle::{SIGNATURE_SUFFIX, SigningKey, write_new};
 use crate::cluster::facts::Facts;
 use crate::cluster::state::{local_state_probe, node_state};
@@ -75,6 +75,13 @@ pub async fn back_up(
     facts.refuse_stopped(inv)?;
     let cas = facts.cluster_cas(inv);
     hosts.retain(|name, _| facts.hosts.get(name).is_some_and(|host| host.has_name_of(inv) && !host.has_other_ca(cas)));
+    if let Some(split) = facts.split(inv) {
+        hosts.retain(|name, _| split.recovered.contains(name));
+        if hosts.is_empty() {
+            return Err(split.refusal());
+        }
+        env.warn(format!("{}; {}", split.cause(), split.remedy()));
+    }
     if dry_run {
         let ctx = Context::for_probes(&hosts, inv);
         let plan = super::snapshot_plan(&ctx, &source(env, &ctx).await?).await?;
@@ -104,13 +111,17 @@ pub async fn back_up(
         env.warn(format!("a restore needs the inventory that the cluster runs, and refuses this one: {error}"));
     }
     // Old backups are removed only after the new one was verified, and never the newest one that was proved.
-    let removed = remove_surplus(
-        out,
-        &inv.cluster.name,
-        &own_cas,
-        inv.backup.keep,
-        drill.as_ref().and_then(|d| d.last_proved.as_deref()),
-    )?;
+    let mut names = backups_in(out, &own_cas)?;
+    let time = |name: &str| time_of(&inv.cluster.name, name.trim_end_matches(SIGNATURE_SUFFIX));
+    let (written, all) = (time(&file.file_name().unwrap_or_default().to_string_lossy()), names.len());
+    // Either clock may be the wrong one, so these are not removed, and take no place of the others.
+    names.retain(|name| time(name) <= written);
+    if names.len() < all {
+        let directory = out.display();
+        env.warn(format!("{directory} has backups with a later time than the new one, which stay: check the clock"));
+    }
+    let proved = drill.as_ref().and_then(|d| d.last_proved.as_deref());
+    let removed = remove_surplus(out, &names, &inv.cluster.name, inv.backup.keep, proved)?;
 
     Ok(Some(Written { file, size, manifest, key, removed, drilled: drill.map(|drill| drill.drilled) }))
 }
@@ -231,16 +242,22 @@ fn remove_partial(dir: &Path) -> std::io::Result<()> {
     Ok(())
 }
 
-/// Removes all backups of `cluster` except the newest `keep` and `proved`, and signatures without a backup. Returns the
-/// names of the removed files. A backup whose name has none of `cas` may be that of another cluster, and stays.
-fn remove_surplus(dir: &Path, cluster: &str, cas: &[String], keep: u32, proved: Option<&str>) -> Result<Vec<String>> {
-    let attempted = || format!("failed to remove old backups from {}", dir.display());
+/// The names of the backups and their signatures. One whose name has none of `cas` may be that of another cluster.
+fn backups_in(dir: &Path, cas: &[String]) -> Result<Vec<String>> {
+    let attempted = || format!("failed to list the backups in {}", dir.display());
     let mut names = Vec::new();
     for entry in std::fs::read_dir(dir).context(attempted)? {
         names.push(entry.context(attempted)?.file_name().to_string_lossy().into_owned());
     }
     names.retain(|name| ca_of(name.trim_end_matches(SIGNATURE_SUFFIX)).is_some_and(|id| cas.iter().any(|ca| ca == id)));
-    let mut removed = surplus(&names, cluster, keep);
+    Ok(names)
+}
+
+/// Removes the backups of `cluster` among `names` except the newest `keep` and `proved`, and signatures without a backup.
+/// Returns the names of the removed files.
+fn remove_surplus(dir: &Path, names: &[String], cluster: &str, keep: u32, proved: Option<&str>) -> Result<Vec<String>> {
+    let attempted = || format!("failed to remove old backups from {}", dir.display());
+    let mut removed = surplus(names, cluster, keep);
     removed.retain(|name| Some(name.as_str()) != proved);
     for name in &removed {
         let file = dir.join(name);
@@ -322,11 +339,14 @@ mod tests {
         for name in kept.into_iter().chain([alone]) {
             std::fs::write(dir.path().join(name), "").context(|| "no file".into())?;
         }
-        assert_eq!(remove_surplus(dir.path(), "lab", &["5f3a9c01".into()], 7, None)?, [alone]);
+        let remove = |keep, proved| {
+            remove_surplus(dir.path(), &backups_in(dir.path(), &["5f3a9c01".into()])?, "lab", keep, proved)
+        };
+        assert_eq!(remove(7, None)?, [alone]);
         assert!(kept.iter().all(|name| dir.path().join(name).exists()) && !dir.path().join(alone).exists());
         // The newest backup that was proved stays in addition to those to keep.
-        assert_eq!(remove_surplus(dir.path(), "lab", &["5f3a9c01".into()], 1, Some(kept[0]))?, Vec::<String>::new());
-        assert_eq!(remove_surplus(dir.path(), "lab", &["5f3a9c01".into()], 1, Some(kept[2]))?, kept[..1]);
+        assert_eq!(remove(1, Some(kept[0]))?, Vec::<String>::new());
+        assert_eq!(remove(1, Some(kept[2]))?, kept[..1]);
         Ok(())
     }
 }

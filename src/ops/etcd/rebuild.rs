@@ -9,7 +9,7 @@ use crate::cluster::state::Membership;
 use crate::core::PhaseId;
 use crate::core::error::{Error, Kind, Result};
 use crate::core::node_paths::{BEFORE_RESTORE, RESTORING};
-use crate::inventory::{Inventory, Node};
+use crate::inventory::{EtcdMode, Inventory, Node};
 use crate::ops::driver::failed_workers::{FAILED, SETTLE};
 use crate::ops::{Env, Hosts, Need, Progress, Run, Site, Triage, refuse};
 use crate::plan::{Plan, Step};
@@ -69,12 +69,11 @@ pub(super) async fn rebuild(
     Ok(Restored { taken_at, aside, older, replaced: replaced.get().cloned().unwrap_or_default() })
 }
 
-/// Whether a restore or a recovery has begun. etcd may have a quorum because of it.
-pub(super) fn has_begun(site: &Site<'_>) -> bool {
-    site.inv
-        .control_planes()
-        .iter()
-        .any(|node| site.facts.hosts.get(&node.name).is_some_and(|host| host.state.restoring))
+/// The members whose quorum cannot be the work of the restore or the recovery that has begun. On hosts of etcd, each can.
+pub(super) fn untouched_members(site: &Site<'_>) -> Vec<Node> {
+    let is_untouched = |node: &Node| site.facts.hosts.get(&node.name).is_some_and(|host| !host.state.restoring);
+    let planes = site.inv.control_planes().into_iter().filter(|_| site.inv.etcd.mode == EtcdMode::Stacked);
+    planes.filter(is_untouched).collect()
 }
 
 /// What is left of a saved plan whose data is in place. The cluster may have newer data already, which must stay.

@@ -1,5 +1,6 @@
 //! Rebuilds a cluster that has lost its quorum from the data of a surviving member of etcd.
 
+mod age;
 mod survivors;
 
 use std::sync::Arc;
@@ -10,8 +11,8 @@ use chrono::{NaiveDateTime, SecondsFormat};
 use super::fit::lacks_encryption;
 use super::quorum::refuse_foreign;
 use super::rebuild::{
-    ASIDE_TIME, OF_A_CLUSTER_THAT_IS_DOWN, Restored, aside, closing_plan, gather, has_begun, may_start_over, rebuild,
-    unfit,
+    ASIDE_TIME, OF_A_CLUSTER_THAT_IS_DOWN, Restored, aside, closing_plan, gather, may_start_over, rebuild, unfit,
+    untouched_members,
 };
 use super::restore::plan::{Restoration, restoration};
 use crate::action::backup::execute::files;
@@ -19,7 +20,7 @@ use crate::action::backup::running::ApiServer;
 use crate::action::execute::RestoreSource;
 use crate::action::recovery::execute::{fetch_data, fetch_keys};
 use crate::backup::{BACKUP_FORMAT, Backup, BackupManifest, Configured, ENCRYPTION_CONFIG, release};
-use crate::cluster::facts::{Contradiction, Facts, Mismatch};
+use crate::cluster::facts::{Contradiction, Facts, Mismatch, Rebuild};
 use crate::cluster::rotation::unfinished;
 use crate::core::PhaseId;
 use crate::core::error::{Error, Result};
@@ -112,7 +113,16 @@ impl Operation for Recover {
         refuse_foreign(inv)?;
         let (workers, others): (Vec<Node>, Vec<Node>) =
             inv.machines().into_iter().partition(|node| inv.may_skip(&node.name));
-        let mut hosts = env.connect_any(&others).await?;
+        let (mut hosts, mut errors) = env.connect_some(&others).await;
+        if let Some(at) = errors.iter().position(Error::is_refused_login) {
+            let hint = "the host runs, so its member of etcd is not lost: repair the login, or switch the host off";
+            return Err(errors.swap_remove(at).hint(hint));
+        }
+        if hosts.is_empty() && !errors.is_empty() {
+            return Err(errors.remove(0));
+        }
+
+        errors.iter().for_each(|error| env.warn(error.in_short()));
         hosts.extend(env.connect_fleet(inv, &workers, Need::Optional).await?);
         Ok(hosts)
     }
@@ -135,13 +145,17 @@ impl Operation for Recover {
 
     async fn plan(&self, site: &Site<'_>) -> Result<(Plan, Option<Recovery>)> {
         let survivors = Survivors::probe(site).await?;
-        for host in survivors.with_data() {
-            let revision = host.data.revision.map_or("unknown".into(), |revision| revision.to_string());
-            site.env.console.message(&format!("{} has data of etcd, revision {revision}", host.node.name));
+        for host in survivors.0.iter().filter(|host| host.has_database()) {
+            site.env.console.message(&age::describe(site, host));
         }
         let (source, closing) = (self.source(&survivors)?, closing_plan(site));
-        if closing.is_none() && !has_begun(site) {
-            survivors.refuse_quorum(site, source, &self.gone)?;
+        match site.facts.rebuild(site.inv) {
+            _ if closing.is_some() => {}
+            Some(Rebuild::Recovery) => survivors.refuse_leader_of(&untouched_members(site))?,
+            Some(Rebuild::Restore) | None => survivors.refuse_quorum(site, source, &self.gone)?,
+        }
+        if closing.is_none() && self.from.is_none() {
+            age::refuse_newer_backup(site, &survivors, source)?;
         }
 
         let (rest, keys) = (without_lost(site)?, holder_of_keys(site, &survivors, source)?);
@@ -165,8 +179,9 @@ impl Operation for Recover {
             concurrency: site.env.probing.concurrency,
         };
         let mut plan = restoration(rest, self.bundle.manifest(), site.hosts, site.facts, wish).await?;
-        plan.steps = recovery_steps(rest, sources, plan.steps);
+        plan.steps = recovery_steps(sources, plan.steps);
         plan.warnings.push(self.what_may_be_missing(&sources.data));
+        plan.warnings.extend(age::warning(site, source).filter(|_| self.snapshot.is_none()));
         plan.warnings.extend(lost(site).iter().map(|name| format!("{name} does not answer, and leaves the cluster")));
         Ok((plan, Some(recovery)))
     }

@@ -1,6 +1,8 @@
 //! Restores the control planes from a backup.
 
+mod later;
 pub(super) mod plan;
+mod pods;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -11,10 +13,10 @@ use super::backup::file::{Opening, open};
 use super::fit::{cas_of, fits, has_ca_of};
 use super::quorum::{probe_quorum, refuse_foreign};
 use super::rebuild::{
-    OF_A_CLUSTER_THAT_IS_DOWN, Restored, aside, closing_plan, gather, has_begun, may_start_over, rebuild, unfit,
+    OF_A_CLUSTER_THAT_IS_DOWN, Restored, aside, closing_plan, gather, may_start_over, rebuild, unfit, untouched_members,
 };
 use crate::action::execute::RestoreSource;
-use crate::cluster::facts::{Contradiction, Facts, Mismatch};
+use crate::cluster::facts::{Contradiction, Facts, Mismatch, Rebuild};
 use crate::cluster::kubeadm::Quorum;
 use crate::cluster::state::etcd::space::member_hosts;
 use crate::core::Digest;
@@ -120,9 +122,11 @@ impl Operation for Restore {
         all
     }
 
-    /// The CA that counts is that of the backup, and the control planes get new certificates.
+    /// The CA that counts is that of the backup, and the control planes get new certificates. Of two clusters of etcd,
+    /// both lose their data.
     fn accepts(&self, contradiction: &Contradiction) -> bool {
         matches!(contradiction.kind, Mismatch::Ca | Mismatch::Address)
+            || contradiction.kind == Mismatch::Etcd && self.force_data_loss
     }
 
     async fn plan(&self, site: &Site<'_>) -> Result<(Plan, Option<()>)> {
@@ -131,8 +135,8 @@ impl Operation for Restore {
         if let Some(plan) = closing_plan(site) {
             return Ok((plan, Some(())));
         }
-        if !self.force_data_loss && !has_begun(site) {
-            may_discard(&probe_quorum(&site.probes(), &member_hosts(inv)).await?, &backup.taken_at)?;
+        if !self.force_data_loss {
+            refuse_newer_data(site, &backup.taken_at).await?;
         }
 
         let wish = Restoration {
@@ -143,7 +147,7 @@ impl Operation for Restore {
             concurrency: site.env.probing.concurrency,
         };
         let mut plan = restoration(inv, self.bundle.manifest(), site.hosts, facts, wish).await?;
-        plan.warnings.extend(newer_data(inv, facts).filter(|_| !has_begun(site)));
+        plan.warnings.extend(newer_data(inv, facts).filter(|_| facts.rebuild(inv) != Some(Rebuild::Restore)));
         Ok((plan, Some(())))
     }
 
@@ -173,6 +177,23 @@ fn newer_data(inv: &Inventory, facts: &Facts) -> Option<String> {
     let remedy = "without a quorum, `provision etcd recover` rebuilds the cluster from that data";
     (!names.is_empty())
         .then(|| format!("the data of etcd on {} is probably newer than the backup; {remedy}", names.join(", ")))
+}
+
+/// Errors (`Refused`): etcd may have a quorum that this restore has not created, or a recovery has begun.
+async fn refuse_newer_data(site: &Site<'_>, taken_at: &str) -> Result<()> {
+    match site.facts.rebuild(site.inv) {
+        None => may_discard(&probe_quorum(&site.probes(), &member_hosts(site.inv)).await?, taken_at),
+        Some(Rebuild::Restore) => match probe_quorum(&site.probes(), &untouched_members(site)).await? {
+            quorum @ Quorum::There(_) => may_discard(&quorum, taken_at),
+            Quorum::Lost | Quorum::Unknown(_) => Ok(()),
+        },
+        Some(recovery) => {
+            let discards = format!("a restore would discard every change since {taken_at}");
+            Err(Error::refused(format!("{}, and {discards}; nothing was changed", recovery.unfinished()))
+                .hint(recovery.remedy())
+                .hint("to discard the newer data, pass --force-data-loss"))
+        }
+    }
 }
 
 /// Refuses the restore unless it is proved that etcd has lost its quorum.

@@ -49,7 +49,8 @@ impl Reset {
 
 #[async_trait(?Send)]
 impl Operation for Reset {
-    type Planned = ();
+    /// The hosts of a second cluster of etcd, which ends with the reset.
+    type Planned = Vec<String>;
     type Done = Vec<String>;
 
     fn command(&self) -> &'static str {
@@ -102,30 +103,38 @@ impl Operation for Reset {
 
     fn accepts(&self, contradiction: &Contradiction) -> bool {
         match contradiction.kind {
-            Mismatch::Address | Mismatch::Leftover => true,
+            // The plan checks on which side of a split the hosts are.
+            Mismatch::Address | Mismatch::Leftover | Mismatch::Etcd => true,
             Mismatch::Name | Mismatch::Role => self.all,
             Mismatch::Ca => self.allow_other_ca && self.names.contains(&contradiction.finding.host),
             Mismatch::Elsewhere => false,
         }
     }
 
-    async fn plan(&self, site: &Site<'_>) -> Result<(Plan, Option<()>)> {
+    async fn plan(&self, site: &Site<'_>) -> Result<(Plan, Option<Vec<String>>)> {
         refuse_foreign(site.inv, site.facts, &self.nodes(site.inv))?;
         refuse_host_links(site.inv, site.facts, &self.nodes(site.inv))?;
 
         let names = self.present(site.inv);
         let ends_cluster = self.names.len() == site.inv.hosts.len();
         let mut plan = reset_plan(site.inv, &names);
+        let abandoned = quorum::abandoned_side(site, &names, self.force_data_loss)?;
+        let members: Vec<String> = names.iter().filter(|name| !abandoned.contains(name)).cloned().collect();
         if ends_cluster {
             plan.warnings.extend(quorum::unlisted_members(site, self.force_data_loss)?);
         } else {
-            quorum::check(site, &names, self.force_data_loss).await?;
+            quorum::refuse_during_restore(site, &members, self.force_data_loss)?;
+            quorum::check(site, &members, &[names.clone(), abandoned.clone()].concat(), self.force_data_loss).await?;
+        }
+        if !abandoned.is_empty() {
+            plan.warnings.push(format!("what was written only to the etcd on {} is lost", abandoned.join(", ")));
         }
         for step in &mut plan.steps {
             if let Action::ResetHost(reset) = &mut step.action {
                 let has_member =
                     site.inv.hosts.iter().any(|host| host.name == reset.node && site.inv.has_member_on(host));
-                reset.leaves_etcd_first = has_member && !ends_cluster && !self.force_data_loss;
+                let stays = !ends_cluster && !abandoned.contains(&reset.node);
+                reset.leaves_etcd_first = has_member && stays && !self.force_data_loss;
             }
         }
 
@@ -135,18 +144,21 @@ impl Operation for Reset {
                 plan.warnings.push(format!("{name} keeps what provision did not install, with its data: {others}"));
             }
         }
-        Ok((plan, Some(())))
+        Ok((plan, Some(abandoned)))
     }
 
-    fn question(&self, site: &Site<'_>, _: &Plan, (): &()) -> Option<String> {
+    fn question(&self, site: &Site<'_>, _: &Plan, _: &Vec<String>) -> Option<String> {
         Some(format!("This removes Kubernetes and everything of provision from {}.", self.present(site.inv).join(", ")))
     }
 
-    async fn execute(self, run: &Run<'_>, plan: &Plan, (): ()) -> Result<Vec<String>> {
+    async fn execute(self, run: &Run<'_>, plan: &Plan, abandoned: Vec<String>) -> Result<Vec<String>> {
         let (mut inv, names) = (run.site.inv.clone(), self.present(run.site.inv));
         // With `--all` no control plane stays that could remove the nodes from the cluster, so the steps see none.
         if self.all {
             inv.hosts.retain(|h| names.first() == Some(&*h.name));
+        } else {
+            // The steps must neither use the API of these hosts, nor keep their quorum.
+            inv.hosts.retain(|host| !abandoned.contains(&host.name));
         }
         run.execute_in(run.context(&inv), plan).await.map(|()| names)
     }

@@ -9,6 +9,7 @@ use serde_json::json;
 use crate::action;
 use crate::action::Action;
 use crate::backup::ENCRYPTION_CONFIG;
+use crate::cluster::state::etcd::space::QUOTA;
 use crate::cluster::state::files::template::{snapshot_service, snapshot_timer};
 use crate::core::PhaseId;
 use crate::core::error::{Context as _, Result};
@@ -33,7 +34,7 @@ pub(in crate::plan) fn takes_backups(inv: &Inventory, node: &Node) -> bool {
 
 /// Whether this host restores snapshots into an etcd of its own, and therefore needs its program.
 pub(in crate::plan) fn drills(inv: &Inventory, node: &Node) -> bool {
-    inv.backup.drills() && node.role.is_control_plane() && inv.etcd.mode == EtcdMode::Stacked
+    inv.backup.drills() && node.role.is_control_plane() && inv.etcd.is_ours()
 }
 
 /// The steps of one host, in the phase of its join. They come after `after`, the last step of an upgrade, so that a
@@ -56,7 +57,7 @@ pub(in crate::plan) fn snapshots(
     let why = "settings of the scheduled backups";
     steps.add(phase, "backup-settings", file(SNAPSHOT_SETTINGS, settings(input.inv, node)?), why);
     steps.after(after);
-    let export = input.inv.backup.export.as_ref();
+    let (export, is_stacked) = (input.inv.backup.export.as_ref(), input.inv.etcd.mode == EtcdMode::Stacked);
     if let Some(command) = export {
         let script = file(EXPORT_SCRIPT, export_script(input.inv, command));
         steps.add(phase, "backup-export", script, format!("runs after each backup: {command:?}"));
@@ -64,7 +65,7 @@ pub(in crate::plan) fn snapshots(
     steps.add(
         phase,
         "backup-service",
-        file(SNAPSHOT_SERVICE_FILE, snapshot_service(&node.name, export.map(|_| EXPORT_SCRIPT))?),
+        file(SNAPSHOT_SERVICE_FILE, snapshot_service(&node.name, export.map(|_| EXPORT_SCRIPT), is_stacked)?),
         "unit that creates a backup",
     );
     steps.add(phase, "backup-timer", file(SNAPSHOT_TIMER_FILE, snapshot_timer(schedule)?), "schedule of the backups");
@@ -108,7 +109,7 @@ fn unscheduled(phase: PhaseId, steps: &mut HostSteps<'_>) {
     }
 }
 
-/// An inventory of this host with only the settings that a backup needs, so that the file changes only when they do. It
+/// An inventory of this host and the hosts of etcd with only the settings that a backup needs, so that the file changes only when they do. It
 /// has only the networks of the host's IP family, because an inventory is invalid when its networks do not fit the
 /// address of the host.
 fn settings(inv: &Inventory, node: &Node) -> Result<String> {
@@ -116,6 +117,11 @@ fn settings(inv: &Inventory, node: &Node) -> Result<String> {
         let family = nets.iter().filter(|net| net.addr().is_ipv4() == node.address.is_ipv4());
         family.map(ToString::to_string).collect()
     };
+    let host = |node: &Node, role: &str| json!({ "name": node.name, "address": node.address, "role": role });
+    let members = inv.etcd_nodes();
+    let others = members.iter().filter(|member| member.name != node.name).map(|member| host(member, "etcd"));
+    let hosts: Vec<_> = std::iter::once(host(node, "control-plane")).chain(others).collect();
+
     let mut settings = json!({
         "cluster": { "name": inv.cluster.name, "version": inv.cluster.version },
         "network": {
@@ -126,8 +132,14 @@ fn settings(inv: &Inventory, node: &Node) -> Result<String> {
         },
         "endpoint": { "mode": "first-node" },
         "backup": { "recipients": inv.backup.recipients, "keep": inv.backup.keep, "drill": inv.backup.drills() },
-        "hosts": [{ "name": node.name, "address": node.address, "role": "control-plane" }],
+        "hosts": hosts,
     });
+    if !members.is_empty() {
+        settings["etcd"] = json!({ "mode": "external", "hosts": inv.etcd.hosts });
+    }
+    if let Some(bytes) = inv.etcd.extra_args.get(QUOTA) {
+        settings["etcd"]["extra_args"] = json!({ QUOTA: bytes });
+    }
     if let Some(words) = &inv.backup.allow_unencrypted {
         settings["backup"]["allow_unencrypted"] = json!(words);
     }

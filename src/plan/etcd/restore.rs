@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::external::peer_url;
 use crate::action;
 use crate::action::Action;
-use crate::cluster::facts::{ADOPTING_FILE, Facts};
+use crate::cluster::facts::{ADOPTING_FILE, Facts, Rebuild};
 use crate::cluster::state::NodeState;
-use crate::core::node_paths::RESTORING;
+use crate::core::node_paths::{RECOVERY_PENDING, RESTORING};
 use crate::core::{Digest, JOINED_FILE, PhaseId};
 use crate::host::{Answer, Probe};
 use crate::inventory::{Inventory, Node};
@@ -92,6 +92,19 @@ pub struct Restore<'a> {
     pub remaining: &'a [String],
 }
 
+impl Restore<'_> {
+    fn rebuild(&self) -> Rebuild {
+        if self.snapshot.is_some() { Rebuild::Restore } else { Rebuild::Recovery }
+    }
+
+    /// Whether the applications of this control plane continue to run. That needs the node object that it has now, and the
+    /// other control planes join as new nodes.
+    #[must_use]
+    pub fn keeps_pods(&self, node: &Node) -> bool {
+        self.rebuild() == Rebuild::Recovery && node.name == self.chosen.name && node.role.runs_workloads()
+    }
+}
+
 /// The steps that restore one control plane from a backup, and connect the workers to it. `before` are the steps of an
 /// installation that the host and the hosts of etcd need first, `init` those that run kubeadm. Those of `before` that set
 /// up etcd run when its data is in place.
@@ -106,9 +119,13 @@ pub fn restore_steps(restore: &Restore<'_>, before: Vec<Step>, init: Vec<Step>) 
     let phase = PhaseId::Restore;
     steps.stage(restore);
     // The chosen host is the last one: if another control plane fails, it is still unchanged.
-    let others = planes.iter().filter(|n| n.name != name);
-    for node in others.chain([*chosen]) {
-        let clear = action::ClearControlPlane { aside: restore.aside.to_owned() };
+    let in_order: Vec<&Node> = planes.iter().filter(|n| n.name != name).chain([*chosen]).collect();
+    for node in &in_order {
+        let content = format!("{}\n{}\n", restore.taken_at, restore.rebuild().name());
+        let mark = Action::WriteFile(action::WriteFile { path: RESTORING.into(), content, mode: 0o644 });
+        steps.add(phase, &node.name, "begun", mark, "no other command may take the cleared host for a new one");
+
+        let clear = action::ClearControlPlane { aside: restore.aside.to_owned(), keeps_pods: restore.keeps_pods(node) };
         let why = format!("its data is not that of the backup; it is kept in {}", restore.aside);
         steps.add(phase, &node.name, "old-data", Action::ClearControlPlane(clear), &why);
         if inv.adopt.contains_key(&node.name) {
@@ -145,8 +162,13 @@ pub fn restore_steps(restore: &Restore<'_>, before: Vec<Step>, init: Vec<Step>) 
     }
     steps.previous = ids;
     steps.reconnect(restore);
-    // This must be the last step. Without the file that it removes, a second run would be refused because etcd has a quorum.
-    for node in &planes {
+    // An interrupted recovery may have left its copies on any of them.
+    for host in inv.hosts.iter().filter(|host| !inv.may_skip(&host.name)) {
+        let mark = Action::RemoveFile(action::RemoveFile { path: RECOVERY_PENDING.into() });
+        steps.add(PhaseId::Reconnect, &host.name, "recovered", mark, "no later recovery may use older copies");
+    }
+    // These must be the last steps. Without the mark of the chosen host, a second run is refused because etcd has a quorum.
+    for node in in_order {
         let mark = Action::RemoveFile(action::RemoveFile { path: RESTORING.into() });
         steps.add(PhaseId::Reconnect, &node.name, "ended", mark, "the control plane is restored");
     }
@@ -180,7 +202,7 @@ impl Steps {
         let url = format!("https://{}", restore.inv.api_endpoint().authority());
         let why = "the snapshot contains the endpoint of its time";
         self.add(phase, name, "endpoint", Action::PublishEndpoint(action::PublishEndpoint { url }), why);
-        if restore.remaining.is_empty() {
+        if restore.remaining.is_empty() && !restore.keeps_pods(restore.chosen) {
             return;
         }
         self.side_by_side(restore.remaining, |steps, host| {

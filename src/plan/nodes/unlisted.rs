@@ -54,6 +54,26 @@ pub fn unlisted(inv: &Inventory, facts: &Facts) -> Vec<Unlisted> {
     all
 }
 
+/// The workers that the inventory does not list and that are not Ready, while other nodes have routes to their pods. Such a
+/// worker may only be rebooting.
+#[must_use]
+pub fn unlisted_and_down(inv: &Inventory, facts: &Facts) -> Vec<Unlisted> {
+    let Reading::Known(objects) = &facts.nodes else { return Vec::new() };
+    let routes = facts.hosts.values().flat_map(|host| &host.pod_routes);
+    let mut routed: HashSet<String> = routes.map(|(_, via)| via.to_string()).collect();
+    for host in &inv.hosts {
+        routed.remove(&host.address.to_string());
+    }
+
+    let is_listed = |name: &str| inv.hosts.iter().any(|host| host.name == name);
+    let down = objects.iter().filter(|object| !object.ready && !object.is_control_plane() && !is_listed(&object.name));
+    down.filter_map(|object| {
+        let address = object.address.clone().filter(|address| routed.contains(address))?;
+        Some(Unlisted { name: Some(object.name.clone()), address, controls: false })
+    })
+    .collect()
+}
+
 /// What the step would take from the member. The content of these steps follows from the hosts of the inventory.
 fn loss(inv: &Inventory, step: &Step, member: &Unlisted) -> Option<&'static str> {
     match &step.action {
@@ -81,9 +101,8 @@ pub fn refuse_losses(inv: &Inventory, plan: &Plan, members: &[Unlisted]) -> Resu
             Some(name) => format!("to remove it from the cluster, run `provision node remove {name}` first"),
             None => "if it is not needed any more, switch it off first".into(),
         };
-        let message = format!(
-            "the inventory does not list {member}{more}, which serves and would lose {loss}; nothing was changed"
-        );
+        let message =
+            format!("the inventory does not list {member}{more}, which would lose {loss}; nothing was changed");
         return Err(Error::refused(message)
             .hint("use the current inventory, or add the host to this one")
             .hint(remove));

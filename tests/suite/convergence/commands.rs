@@ -5,10 +5,12 @@ mod continued;
 mod failed_reads;
 mod fields;
 mod harm;
+mod interrupted;
 mod list;
 mod mistakes;
 mod safeguards;
 mod shown;
+mod split;
 mod turns;
 mod unknown;
 
@@ -220,6 +222,37 @@ impl Case {
             other => panic!("there is no case {other}"),
         };
         Self { fake, inv, command, dir: encryption::directory() }
+    }
+
+    /// A command of each kind for the cluster of this case, with the words that a user types. None has `--force-data-loss`.
+    async fn every_command(&self) -> Vec<(&'static str, Command)> {
+        let (parts, backup) = (bundle(&self.inv), self.dir.path().join("older.tar"));
+        write_backup(&backup, &self.inv).await;
+        let (until, workloads) = (RotationPhase::Drop, Workloads::Restart);
+        let wish = Wish { cluster_ca: ClusterCa::Kubernetes, until, workloads, concurrency: 3 };
+
+        let all = vec![
+            ("apply", Command::Apply(parts.clone())),
+            ("reset --host cp1", Command::Reset(Some(names(&["cp1"])))),
+            ("reset --host cp2", Command::Reset(Some(names(&["cp2"])))),
+            ("node remove cp2", Command::Leave(names(&["cp2"]), None, parts.clone())),
+            ("node replace cp2 cp3", Command::Leave(names(&["cp2"]), Some("cp3".into()), parts.clone())),
+            ("node reboot", Command::Reboot("control-plane,worker")),
+            ("etcd defrag", Command::Defrag),
+            ("etcd restore", Command::Restore(backup, false, parts.clone())),
+            ("etcd recover", Command::Recover(&["cp1", "cp3"], parts)),
+            ("cluster stop", care::STOP),
+            ("cluster start", Command::Start),
+            ("chart remove", Command::RemoveChart("shop/gone")),
+            ("certs csr", Command::Csr(self.dir.path().join("requests"))),
+            ("certs renew", Command::Renew),
+            ("certs rotate-ca", Command::RotateCa(wish)),
+            ("certs rotate-encryption-key", Command::RotateKey(RotateKey::Encryption)),
+            ("certs rotate-service-account-key", Command::RotateKey(RotateKey::ServiceAccounts { until, workloads })),
+        ];
+        let is_listed = |command: &str| all.iter().any(|(words, _)| words.starts_with(command));
+        assert!(list::all_cases().map(list::command_of).all(is_listed));
+        all
     }
 
     /// Runs a command, and undoes what it did to the file of the encryption key.

@@ -13,7 +13,7 @@ use crate::support::world::{apply_once, assert_sound, bundle, connect, converge,
 const UNIT: &str = "provision-etcd.service";
 
 /// A small cluster. What it has in common with other clusters is tested with those.
-const INVENTORY: &str = r#"
+pub const INVENTORY: &str = r#"
 [cluster]
 name = "lab"
 version = "1.36.2"

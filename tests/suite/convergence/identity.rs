@@ -103,3 +103,13 @@ async fn cause_that_all_hosts_have_is_printed_once() {
     let report = apply_once(&fake, &inv, &bundle(&inv)).await.unwrap_err().report();
     assert_eq!(report.matches("no route to host").count(), 1, "{report}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn node_that_the_inventory_lacks_keeps_its_routes_while_it_reboots() {
+    let (fake, mut inv) = (cluster().await, inventory());
+    inv.hosts.retain(|host| host.name != "w2");
+    fake.world().die("w2");
+
+    let words = ["w2 at 192.168.10.22", "the routes to its pods", "provision node remove w2"];
+    assert_refused(&fake, &inv, &Command::Apply(bundle(&inv)), &words).await;
+}

@@ -2,20 +2,21 @@
 
 use provision::action::{Action, Replaces};
 use provision::cluster::state::control_plane::vitals::Proof;
-use provision::fake::FakeCluster;
+use provision::fake::{EMPTY_DATABASE, FakeCluster, WITH_ALARM};
 use provision::host::Answer;
-use provision::inventory::Inventory;
+use provision::inventory::{Inventory, Role};
+use provision::ops::etcd::Recover;
 use provision::ops::{Request, Triage};
 use provision::plan::without;
 use provision::status::{Status, StatusInput, questions, text};
 
 use super::identity::assert_refused;
 use super::{external, unfinished_adoption};
-use crate::support::operator::{Command, Operator, run};
+use crate::support::operator::{Command, Operator, content, dry_run, last_shown, operate, run};
 use crate::support::running_cluster::add_keys;
 use crate::support::world::{INVENTORY, bundle, converge, inventory, plan_ids, read, undisturbed};
 
-const STACKED: &str = "/var/lib/etcd/member";
+pub const STACKED: &str = "/var/lib/etcd/member";
 const OF_UNIT: &str = "/var/lib/provision-etcd/member";
 
 /// Destroys machines, and gives the newest data to the member of another one. Longer data is newer.
@@ -46,13 +47,12 @@ async fn recover(fake: &FakeCluster, inv: &Inventory, command: &Command, host: &
     assert_eq!(world.machines[host].text(path), format!("{host}\nthe newest objects"));
 }
 
-#[tokio::test(start_paused = true)]
-async fn status_begins_with_the_lost_quorum_and_the_next_command() {
-    let (fake, inv) = (with_one_survivor().await, &inventory());
-    let triage = Triage::connect(&Operator::default().env(&fake), inv).await;
+/// The status as the command creates it.
+pub async fn status(fake: &FakeCluster, inv: &Inventory) -> Status {
+    let triage = Triage::connect(&Operator::default().env(fake), inv).await;
     let facts = &triage.gather(inv, 5).await.0;
     let answers = &triage.observe(questions(inv, facts), 5).await.unwrap();
-    let status = Status::new(StatusInput {
+    Status::new(StatusInput {
         inv,
         facts,
         answers,
@@ -60,7 +60,12 @@ async fn status_begins_with_the_lost_quorum_and_the_next_command() {
         inventory: String::new(),
         last: None,
         checked_at: String::new(),
-    });
+    })
+}
+
+#[tokio::test(start_paused = true)]
+async fn status_begins_with_the_lost_quorum_and_the_next_command() {
+    let status = status(&with_one_survivor().await, &inventory()).await;
 
     let printed = text(&status, false);
     let lines: Vec<&str> = printed.lines().collect();
@@ -144,4 +149,89 @@ async fn recovery_replaces_no_corefile_of_the_site() {
 
     let step = plan.steps.iter().find(|step| step.id.as_str() == "init/cp2/corefile").unwrap();
     assert!(matches!(&step.action, Action::WriteCorefile(write) if write.replaces == Replaces::Edited));
+}
+
+#[tokio::test(start_paused = true)]
+async fn empty_database_is_neither_recommended_nor_recovered() {
+    let (fake, inv) = (with_one_survivor().await, inventory());
+    fake.world().machines.get_mut("cp2").unwrap().write(STACKED, EMPTY_DATABASE, 0o600, 1);
+
+    let next = status(&fake, &inv).await.outage.unwrap().next;
+    assert!(next.contains("provision etcd restore"), "{next}");
+    assert_refused(&fake, &inv, &Command::Recover(&["cp1", "cp3"], bundle(&inv)), &["provision etcd restore"]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn data_that_is_older_than_a_backup_is_recovered_only_when_it_is_named() {
+    const NOVEMBER_21: u64 = 1_795_219_200;
+    const BACKUP: &str = "/var/lib/provision-backups/lab-20261205T023000Z.5f3a9c01.tar.age";
+    let (fake, inv) = (with_one_survivor().await, inventory());
+    fake.world().now_s = NOVEMBER_21.cast_signed() + 15 * 86_400;
+    fake.world().machines.get_mut("cp2").unwrap().write(STACKED, b"old objects", 0o600, NOVEMBER_21);
+
+    let command = Command::Recover(&["cp1", "cp3"], bundle(&inv));
+    let plan = dry_run(&fake, &inv, &command).await;
+    let shown = last_shown(&plan);
+    assert!(shown.contains("last changed at 2026-11-21T00:00:00Z (15 days and 0 h ago)"), "{shown}");
+    assert!(shown.contains("the data on cp2 is older than a day"), "{shown}");
+
+    fake.world().machines.get_mut("cp2").unwrap().write(BACKUP, b"", 0o600, 1);
+    assert_refused(&fake, &inv, &command, &[BACKUP, "--from cp2"]).await;
+    let (gone, from) = (vec!["cp1".into(), "cp3".into()], Some("cp2".into()));
+    operate(&fake, &inv, Recover { gone, from, snapshot: None, bundle: content(bundle(&inv)) }).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn all_members_start_from_the_data_without_its_alarm() {
+    let inv = external::inventory();
+    let parts = external::parts(&inv);
+    let fake = external::installed_cluster(&inv, &parts).await;
+    lose(&fake, &["e1"], "e3", OF_UNIT);
+    let full = [&b"the newest objects"[..], WITH_ALARM].concat();
+    fake.world().machines.get_mut("e3").unwrap().write(OF_UNIT, &full, 0o600, 1);
+    fake.world().machines.get_mut("e2").unwrap().units.get_mut("provision-etcd.service").unwrap().active = false;
+
+    recover(&fake, &inv, &Command::Recover(&[], parts), "e3", OF_UNIT).await;
+    let world = fake.world();
+    assert_eq!(world.machines["e2"].text(OF_UNIT), "e2\nthe newest objects");
+    assert_eq!(world.log.iter().filter(|line| line.contains(": etcd-prove ")).count(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn applications_of_the_first_control_plane_stay_and_those_of_the_others_are_named() {
+    const VOLUME: &str = "/var/lib/kubelet/pods/1/volumes/kubernetes.io~empty-dir/cache/file";
+    let mut inv = inventory();
+    inv.hosts.retain(|host| host.role.is_control_plane());
+    inv.hosts.iter_mut().for_each(|host| host.role = Role::Both);
+    let fake = undisturbed(&inv, &bundle(&inv)).await;
+    lose(&fake, &["cp1"], "cp2", STACKED);
+    fake.world().machines.get_mut("cp3").unwrap().files.remove("/etc/kubernetes/manifests/etcd.yaml");
+    for (name, machine) in &mut fake.world().machines {
+        for path in [VOLUME, &format!("/var/log/pods/shop_web-{name}_1/log"), "/var/log/pods/kube-system_dns_2/log"] {
+            machine.write(path, b"", 0o600, 1);
+        }
+    }
+
+    let command = Command::Recover(&[], bundle(&inv));
+    let mut warnings = dry_run(&fake, &inv, &command).await.unwrap().warnings;
+    warnings.retain(|warning| warning.contains("pods"));
+    assert_eq!(warnings, ["cp3: its pods stop, and lose their emptyDir volumes: shop/web-cp3"]);
+
+    recover(&fake, &inv, &command, "cp2", STACKED).await;
+    assert_eq!(["cp2", "cp3"].map(|name| fake.world().machines[name].has(VOLUME)), [true, false]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn host_that_denies_the_login_is_no_lost_member() {
+    let (fake, inv) = (with_one_survivor().await, inventory());
+    for name in ["cp1", "cp3"] {
+        let mut world = fake.world();
+        let machine = world.machines.get_mut(name).unwrap();
+        (machine.dead, machine.denies_login) = (false, true);
+    }
+
+    let next = status(&fake, &inv).await.outage.unwrap().next;
+    assert!(next.contains("repair the login to cp1") && !next.contains("--gone"), "{next}");
+    let report = run(&fake, &inv, &Command::Recover(&["cp1", "cp3"], bundle(&inv))).await.unwrap_err().report();
+    assert!(report.contains("its member of etcd is not lost"), "{report}");
 }

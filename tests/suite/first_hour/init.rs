@@ -111,3 +111,9 @@ fn bad_input_writes_no_inventory() {
         assert_eq!(home.read("inventory.toml"), "");
     }
 }
+
+#[test]
+fn inventory_without_a_schedule_for_backups_is_announced() {
+    let printed = Home::new().run(0, "init --hosts 192.0.2.1");
+    assert_eq!(printed.matches("schedules no backups").count(), 1, "{printed}");
+}

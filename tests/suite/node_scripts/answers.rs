@@ -49,6 +49,7 @@ async fn facts(inv: &Inventory, commands: String) -> HostFacts {
 const CLAIMED: &str = "/etc/provision/cluster /etc/kubernetes/pki/ca.crt /etc/kubernetes/bootstrap-kubelet.conf";
 const JOINED: &str = "/etc/provision/cluster /etc/provision/joined /etc/kubernetes/kubelet.conf \
                       /etc/kubernetes/admin.conf /usr/local/bin/kubectl";
+const COPIES: &str = "/var/lib/provision/recovery/pending /var/lib/provision/recovery/pki/ca.crt";
 const INTERRUPTED: &str = "/etc/provision/renewing /etc/provision/restoring /etc/provision/firewall-added \
                            /etc/kubernetes/pki/rotation-ca/old.crt /var/lib/provision/upgrade/kubeadm";
 
@@ -60,6 +61,8 @@ async fn real_scripts_and_hosts_in_memory_report_the_same_state() {
         (String::new(), ""),
         (CLAIMED.to_owned(), "provision-kubeadm-join"),
         (CLAIMED.to_owned(), "provision-kubeadm-init NetworkManager"),
+        (format!("{CLAIMED} {COPIES}"), ""),
+        (format!("{JOINED} {COPIES}"), ""),
         (format!("{JOINED} {INTERRUPTED}"), "provision-kubeadm-upgrade systemd-networkd"),
     ] {
         // As a program, each file is a kubectl whose API is down.

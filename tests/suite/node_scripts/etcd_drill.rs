@@ -10,6 +10,7 @@ const DRILL: &str = concat!(
     include_str!("../../../src/host/remove.sh"),
     include_str!("../../../src/cluster/state/settings/api_flags.sh"),
     include_str!("../../../src/action/execute/etcd_util.sh"),
+    include_str!("../../../src/action/backup/trial.sh"),
     include_str!("../../../src/action/backup/drill.sh")
 );
 
@@ -85,6 +86,7 @@ impl Host {
             .args(["-c", DRILL, "sh"])
             .args([self.path("drill"), snapshot])
             .arg(&*String::from_utf8_lossy(&digest[..64]))
+            .arg("2147483648")
             .env("PATH", format!("{}:/usr/sbin:/usr/bin:/sbin:/bin", self.programs.display()))
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
@@ -147,6 +149,14 @@ fn drill_fails_when_the_restored_etcd_lacks_data_of_the_snapshot() {
     host.program("etcd", "echo 'panic: page 7 is damaged'; exit 2");
     let (ok, said) = host.drill("snapshot.db");
     assert!(!ok && said.contains("page 7 is damaged") && said.contains("did not start"), "{said}");
+}
+
+#[test]
+fn drill_fails_when_the_restored_etcd_accepts_no_write() {
+    let host = Host::fake();
+    host.program("etcdctl", &format!("case \"$*\" in *' put '*) exit 1 ;; esac\n{ETCDCTL}"));
+    let (ok, said) = host.drill("snapshot.db");
+    assert!(!ok && said.contains("accepts no write"), "{said}");
 }
 
 #[test]

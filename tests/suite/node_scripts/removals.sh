@@ -139,6 +139,9 @@ covers etcd-snapshot $state/etcd-snapshot
 covers copy-etcd-data $state/recovery "$(blob)"
 covers etcd-drill $state/etcd-drill "$(blob)" "$hex"
 write $state/etcd-restore/snapshot.db
+write $state/etcd-restore/scratch/log
+stub etcd ''
+covers etcd-prove $state/etcd-restore "$hex" /registry 1000
 covers etcd-stage $state/etcd-restore cp1 https://192.0.2.1:2380 "$hex"
 write $state/etcd-restore/data/member/db /var/lib/private/provision-etcd/member/db
 covers etcd-member-place $state/etcd-restore $state/before-restore-1
@@ -154,6 +157,10 @@ write /run/flannel/subnet.env /opt/cni/bin/flannel
 covers remove-leftovers 'flannel.1 site_*' 'FLANNEL- INP ACC' 2005 80 /run/calico/cgroup '/run/flannel /opt/cni/bin/flannel'
 
 ip link add cni0 type bridge && iptables-legacy -N KUBE-A && iptables-legacy -A INPUT -j KUBE-A
+stub ctr ''
+covers clear-plane $state/before-restore-1 "$KEEPS"
+rm /usr/local/sbin/ctr /usr/local/sbin/etcd
+write /etc/kubernetes/admin.conf $pki/ca.crt $pki/ca.key /var/lib/kubelet/pki/kubelet.crt
 covers clear $state/before-restore-1 "$KEEPS"
 if [ -z "$SITE_ETCD" ]; then
     write $state/etcd-restore/data/member/db

@@ -22,6 +22,8 @@ pub struct Vitals {
     pub member: MemberState,
     /// Whether the host has a database of etcd.
     pub has_data: bool,
+    /// Whether that database has no objects of Kubernetes.
+    pub is_empty: bool,
     /// The list of its member. Empty when that does not answer.
     pub voters: Voters,
 }
@@ -40,6 +42,7 @@ impl Vitals {
             is_late: fields.has("late", "yes"),
             member: member_state(answer.output()?),
             has_data: fields.flag("data")?,
+            is_empty: fields.has("empty", "yes"),
             voters: read_voters(&fields.optional("members").unwrap_or_default()),
         })
     }

@@ -9,7 +9,13 @@ api() {
     fi
 }
 api &
-if database >/dev/null; then echo data=yes; else echo data=no; fi
+if db=$(database); then
+    echo data=yes
+    # A member that starts on a new disk creates a database too.
+    { timeout 4 grep -qF /namespaces/ "$db"; [ $? != 1 ] || echo empty=yes; } &
+else
+    echo data=no
+fi
 if member_runs; then
     echo running=yes
     { list=$(own_list) && echo "members=$list"; } &

@@ -74,6 +74,19 @@ pub fn member_hosts(inv: &Inventory) -> Vec<Node> {
     }
 }
 
+/// The argument of etcd that sets its quota.
+pub const QUOTA: &str = "quota-backend-bytes";
+
+/// The quota in bytes that the inventory gives to the members. A negative argument turns it off.
+#[must_use]
+pub fn quota(inv: &Inventory) -> i64 {
+    match inv.etcd.extra_args.get(QUOTA).and_then(|bytes| bytes.parse::<i64>().ok()) {
+        None | Some(0) => DEFAULT_QUOTA.cast_signed(),
+        Some(..0) => i64::MAX,
+        Some(bytes) => bytes,
+    }
+}
+
 /// The URL at which the member on this host serves clients.
 #[must_use]
 pub fn client_url(node: &Node) -> String {

@@ -17,6 +17,14 @@ else
 fi
 [ -z "$revision" ] || echo "revision=$revision"
 
+echo "written=$(stat -c %Y -- "$db")"
+# A member writes its database also when it only starts. The last renewal of a Lease object in its log shows until when it
+# followed the cluster. These are the bytes of `renewTime` in protobuf, and the five in the middle are its seconds.
+renewal=$(printf '"[\013\014]\010[\200-\377]\{4\}[\006-\011]\020')
+for log in $(ls -d "${db%/snap/db}"/wal/*.wal 2>/dev/null | tail -n 2); do
+    tr -d '\000' <"$log" | LC_ALL=C grep -ao "$renewal" | tail -n 1
+done | tail -n 1 | base64 -w0 | sed -n 's/^./renewed=&/p' | grep .
+
 # The database has the members as text, and may also have some that were removed.
 list=$(own_list) ||
     list="[$(tr -c '[:print:]' '\n' <"$db" | grep -o '{"id":[0-9]*,"peerURLs":\["[^}\]*}' | sort -u | head -n 100 | tr '\n' , | sed 's/,$//')]"

@@ -271,8 +271,9 @@ pub fn etcd_initial(cluster: &str, members: &[(String, String)], state: &str) ->
 }
 
 /// The unit that creates a backup on the control plane of this name.
-pub fn snapshot_service(node: &str, export: Option<&str>) -> Result<String> {
-    render("provision-etcd-snapshot.service", json!({ "node": node, "export": export }))
+pub fn snapshot_service(node: &str, export: Option<&str>, is_stacked: bool) -> Result<String> {
+    let pod = if is_stacked { "etcd" } else { "kube-apiserver" };
+    render("provision-etcd-snapshot.service", json!({ "node": node, "export": export, "pod": pod }))
 }
 
 /// The timer of the scheduled backups. `schedule` is a value for `OnCalendar=`.

@@ -35,10 +35,12 @@ ends() {
         esac
     done
 }
-# The time of the newest backup of this cluster, which is in its name.
+# The time of the newest backup of this cluster, which is in its name. A time in the future is that of a wrong clock.
 newest() {
-    d='[0-9][0-9]' new=''
-    for f in /var/lib/provision-backups/"$cluster"-$d$d$d${d}T$d$d${d}Z.*tar*; do [ ! -e "$f" ] || new=${f##*-}; done
+    d='[0-9][0-9]' new='' now=$(date -u +%Y%m%d%H%M%S)
+    for f in /var/lib/provision-backups/"$cluster"-$d$d$d${d}T$d$d${d}Z.*tar*; do
+        [ -e "$f" ] && time=${f##*-} && [ "$(echo "${time%%.*}" | tr -d TZ)" -le "$now" ] && new=$time
+    done
     [ -n "$new" ] && epoch "$(echo "${new%%.*}" | tr -d TZ)"
 }
 e() { timeout 12 etcdctl $a --command-timeout=5s "$@" 2>/dev/null; }

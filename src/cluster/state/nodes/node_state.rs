@@ -30,6 +30,9 @@ pub struct NodeState {
     /// A restore of etcd has started here and not ended.
     #[serde(default)]
     pub restoring: bool,
+    /// That restore is a part of `etcd recover`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub recovering: bool,
     /// The renewal of expired certificates has started here, and not all components of the node use the new ones yet.
     #[serde(default)]
     pub renewing: bool,
@@ -81,6 +84,7 @@ pub fn node_state(answer: &Answer) -> Result<NodeState> {
         ca: fields.optional("ca").map_or_else(Vec::new, |text| authorities(&text)),
         rotation: fields.optional("rotation"),
         restoring: fields.has("restoring", "yes"),
+        recovering: fields.has("recovering", "yes"),
         renewing: fields.has("renewing", "yes"),
         stopped: fields.has("stopped", "yes"),
         lost_certificate: fields.has("lost_certificate", "yes"),

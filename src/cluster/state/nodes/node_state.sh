@@ -15,7 +15,12 @@ if [ -s /etc/kubernetes/pki/ca.crt ]; then echo "ca=$(base64 -w0 </etc/kubernete
 for d in /etc/kubernetes/pki/rotation-*; do
     if [ -d "$d" ]; then echo "rotation=${d##*/rotation-}"; fi
 done
-if [ -e /etc/provision/restoring ]; then echo restoring=yes; fi
+mark=/etc/provision/restoring copies=/var/lib/provision/recovery
+# Earlier releases wrote the mark after the clearing, and without the name of the command.
+if [ -e $mark ] || { [ -e $copies/pending ] && [ -s $copies/pki/ca.crt ] && [ ! -s /etc/kubernetes/kubelet.conf ]; }; then
+    echo restoring=yes
+    if grep -qsx recovery $mark || { [ -e $copies/pending ] && ! grep -qsx restore $mark; }; then echo recovering=yes; fi
+fi
 if [ -e /etc/provision/renewing ]; then echo renewing=yes; fi
 if [ -e /etc/provision/stopped ]; then echo stopped=yes; fi
 [ -s /etc/provision/cluster ] && echo "claim=$(cat /etc/provision/cluster)"

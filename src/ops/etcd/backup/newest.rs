@@ -4,6 +4,8 @@ use std::fs::File;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
+use chrono::{TimeDelta, Utc};
+
 use crate::action::execute::{Context, fetch};
 use crate::backup::time_of;
 use crate::bundle::{MAX_SIGNATURE, SIGNATURE_SUFFIX};
@@ -27,7 +29,9 @@ pub async fn fetch_newest(ctx: &Context, to: &Path, readable: bool) -> Result<Pa
             found.extend(names.into_iter().filter_map(|name| Some((time_of(cluster, &name)?, name, host))));
         }
     }
-    let Some((_, name, host)) = found.into_iter().max() else {
+    // A time in the future is that of a clock that was wrong.
+    let latest = (Utc::now() + TimeDelta::hours(1)).naive_utc();
+    let Some((_, name, host)) = found.into_iter().max_by_key(|(time, ..)| (*time <= latest, *time)) else {
         return Err(Error::refused(format!("no control plane has a scheduled backup of cluster {cluster}"))
             .hint("name the file of a backup: `provision etcd drill FILE`")
             .hint("set [backup] schedule, and run `provision apply`"));

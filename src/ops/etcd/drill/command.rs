@@ -13,11 +13,12 @@ use crate::cluster::state::{cluster_status, cluster_status_probe};
 use crate::core::error::{Context as _, Error, Kind, Result};
 use crate::core::node_paths::{DRILL_RESULT, ETCD_SNAPSHOT_DIR, METRICS_DIR};
 use crate::engine::Cancel;
-use crate::inventory::{EtcdMode, Inventory, Node};
+use crate::inventory::{Inventory, Node};
 use crate::ops::driver::exercise::{exercise, refuse_restoring};
 use crate::ops::driver::recorder::Recorder;
 use crate::ops::etcd::backup::file::{Opening, open};
 use crate::ops::etcd::fit::{cas_of, has_ca_of, has_files_of, has_version_of};
+use crate::ops::etcd::quorum::refuse_foreign;
 use crate::ops::{Env, Hosts, refuse_other_keys};
 
 const COMMAND: &str = "etcd drill";
@@ -72,12 +73,9 @@ pub async fn drill_backup(
     Ok(Some((manifest, proved)))
 }
 
-/// Errors (`Refused`): etcd does not run on the control planes, or they lack its program.
+/// Errors (`Refused`): provision did not build etcd, or the control planes lack its program.
 fn may_drill(inv: &Inventory) -> Result<()> {
-    if inv.etcd.mode == EtcdMode::External {
-        return Err(Error::refused("etcd does not run on this cluster's control planes, so they cannot test a backup")
-            .hint("test it with `provision etcd restore` on spare hosts"));
-    }
+    refuse_foreign(inv)?;
     if !inv.backup.drills() {
         return Err(Error::refused("the control planes have no program to start an etcd for a drill")
             .hint("set `drill = true` in [backup] of the inventory, and run `provision apply`"));
@@ -88,6 +86,7 @@ fn may_drill(inv: &Inventory) -> Result<()> {
 /// Errors (`Refused`): a restore or an upgrade has started and not ended.
 fn may_start(inv: &Inventory, facts: &Facts) -> Result<()> {
     facts.refuse_stopped(inv)?;
+    facts.refuse_split(inv)?;
     refuse_restoring(facts)?;
     if let Some(node) = facts.nodes.require()?.present(inv).find(|node| node.marks.contains_key(UPGRADING_TO)) {
         return Err(Error::refused("an upgrade of this node has not ended")

@@ -5,7 +5,8 @@ use crate::cluster::state::control_plane::vitals::{Vitals, Voters};
 use crate::cluster::state::etcd::space::member_hosts;
 use crate::cluster::state::etcd::survivor::Survivor;
 use crate::core::error::{Error, Result};
-use crate::host::Answer;
+use crate::core::node_paths::BACKUP_DIR;
+use crate::host::{Answer, Probe};
 use crate::inventory::Node;
 use crate::ops::Site;
 
@@ -16,6 +17,14 @@ pub(in crate::ops::etcd) struct Remaining {
     is_member: bool,
     vitals: Vitals,
     pub(in crate::ops::etcd) data: Survivor,
+    /// The names of the files in its directory of scheduled backups.
+    pub(super) backups: Vec<String>,
+}
+
+impl Remaining {
+    pub(super) fn has_database(&self) -> bool {
+        self.is_member && self.data.has_data
+    }
 }
 
 /// All of them, in the order of the inventory.
@@ -26,13 +35,16 @@ impl Survivors {
     pub(in crate::ops::etcd) async fn probe(site: &Site<'_>) -> Result<Self> {
         let members = member_hosts(site.inv);
         let read = async |node: Node| {
-            let mut answers = site.hosts[&node.name].probe(&[Vitals::probe(), Survivor::probe()]).await?.into_iter();
+            let probes = [Vitals::probe(), Survivor::probe(), Probe::Dir(BACKUP_DIR.into())];
+            let mut answers = site.hosts[&node.name].probe(&probes).await?.into_iter();
             let failed = |error| {
                 Error::failed("failed to read the state of etcd; nothing was changed").on(&node.name).source(error)
             };
             let vitals = Vitals::read(&answers.next().unwrap_or(Answer::Absent)).map_err(failed)?;
             let data = Survivor::read(&answers.next().unwrap_or(Answer::Absent)).map_err(failed)?;
-            Ok(Remaining { is_member: members.iter().any(|member| member.name == node.name), node, vitals, data })
+            let backups = if let Some(Answer::Dir(names)) = answers.next() { names } else { Vec::new() };
+            let is_member = members.iter().any(|member| member.name == node.name);
+            Ok(Remaining { is_member, node, vitals, data, backups })
         };
 
         let answers = |node: &Node| !site.inv.may_skip(&node.name) && site.hosts.contains_key(&node.name);
@@ -41,7 +53,7 @@ impl Survivors {
 
     /// The members that have data.
     pub(super) fn with_data(&self) -> impl DoubleEndedIterator<Item = &Remaining> {
-        self.0.iter().filter(|host| host.is_member && host.data.has_data)
+        self.0.iter().filter(|host| host.has_database() && !host.data.is_empty())
     }
 
     /// The member with the highest revision, and of equal ones the first.
@@ -71,15 +83,25 @@ impl Survivors {
             host.vitals.api == Some(true) || host.is_member && host.vitals.member == MemberState::Led
         };
         if let Some(name) = self.0.iter().find(is_led).map(|host| &host.node.name).or(site.facts.api_host.as_ref()) {
-            return Err(Error::refused(format!("etcd has a quorum, which serves {name}; nothing was changed")).hint(
-                "remove each lost control plane with `provision node remove NAME`; `provision apply` joins the others",
-            ));
+            return Err(has_quorum(name));
         }
 
         let listed: Voters = member_hosts(site.inv).into_iter().map(|node| (node.address, node.name)).collect();
         // The list of a member that stopped long ago may be as wrong as the inventory.
         self.refuse_majority(&source.data.voters, &listed, gone)?;
         if source.vitals.voters.is_empty() { self.refuse_majority(&listed, &listed, gone) } else { Ok(()) }
+    }
+
+    /// Errors (`Refused`): one of these members has a leader.
+    pub(super) fn refuse_leader_of(&self, members: &[Node]) -> Result<()> {
+        let is_led = |host: &&Remaining| {
+            host.vitals.member == MemberState::Led && members.iter().any(|member| member.name == host.node.name)
+        };
+        self.0.iter().find(is_led).map_or(Ok(()), |host| {
+            let hint = "the lost members have returned: run `provision reset --host NAME` for each control plane that the \
+                        recovery has cleared";
+            Err(has_quorum(&host.node.name).hint(hint))
+        })
     }
 
     /// Errors (`Refused`): most of these voters run, or do not answer. `listed` has their names in the inventory.
@@ -110,4 +132,9 @@ impl Survivors {
         }
         Ok(())
     }
+}
+
+fn has_quorum(name: &str) -> Error {
+    Error::refused(format!("etcd has a quorum, which serves {name}; nothing was changed"))
+        .hint("remove each lost control plane with `provision node remove NAME`; `provision apply` joins the others")
 }

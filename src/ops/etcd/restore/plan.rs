@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::later::{refuse_kubelets, refuse_later_stage};
+use super::pods::stopped_pods;
 use crate::action::Action;
 use crate::bundle::BundleManifest;
 use crate::cluster::facts::{Adoption, Facts, observe};
@@ -33,7 +35,7 @@ pub(in crate::ops::etcd) struct Restoration<'a> {
 
 /// Plans the restore of one control plane. The later steps join the others, like those of `apply`.
 ///
-/// Errors: the bundle lacks a part (`Invalid`), or a host does not answer.
+/// Errors: the bundle lacks a part (`Invalid`), a host does not answer, or the later steps would be refused.
 pub(in crate::ops::etcd) async fn restoration(
     inv: &Inventory,
     bundle: &BundleManifest,
@@ -67,7 +69,10 @@ pub(in crate::ops::etcd) async fn restoration(
     for host in later.hosts.values_mut().filter(|host| host.keys.service_accounts.is_some()) {
         host.keys.service_accounts.clone_from(&token_key);
     }
-    let (own, leading) = (desired(inv, bundle, &later)?, desired(&led_by(inv, name), bundle, &later)?);
+    // The temporary etcd that proves the snapshot needs the program of the drills.
+    let mut with_etcd = inv.clone();
+    with_etcd.backup.drill = Some(true);
+    let (own, leading) = (desired(&with_etcd, bundle, &later)?, desired(&led_by(inv, name), bundle, &later)?);
     let answers = observe(hosts, &without_api(&[&own[..], &leading].concat()), concurrency).await?;
     let prepares = |step: &Step| step.phase < PhaseId::Init && (step.host == name || inv.etcd.runs_on(&step.host));
     let before = Plan::of("", assemble(&own, &answers)).only(|step| prepares(step) && step.phase != PhaseId::Etcd);
@@ -78,10 +83,14 @@ pub(in crate::ops::etcd) async fn restoration(
     let Restoration { chosen, taken_at, snapshot, aside, .. } = wish;
     let restore = Restore { inv, chosen, taken_at, snapshot, aside, bare: &names(bare), remaining: &remaining };
     let all = Plan::of(&inv.cluster.name, assemble(&leading, &answers));
+    refuse_later_stage(inv, bundle, facts, &all.steps)?;
+    refuse_kubelets(inv, hosts, &remaining, concurrency).await?;
+
+    let warnings = stopped_pods(&restore, hosts).await;
     let later = all
         .only(|step| step.phase > PhaseId::Init || step.host != name && !prepares(step) && step.phase != PhaseId::Etcd)
         .steps;
-    Ok(Plan { later, ..Plan::of(&inv.cluster.name, restore_steps(&restore, before, init)) })
+    Ok(Plan { later, warnings, ..Plan::of(&inv.cluster.name, restore_steps(&restore, before, init)) })
 }
 
 /// The probes that do not use the API. Each of the others would wait for its time limit, and say nothing about the data of

@@ -8,10 +8,40 @@ use crate::inventory::{EtcdMode, Inventory};
 use crate::ops::Site;
 use crate::plan::{loses_quorum, unlisted};
 
-/// Checks the reset of some hosts, in the order of `names`. `accepts_loss`: the state of etcd may be unknown.
-pub(super) async fn check(site: &Site<'_>, names: &[String], accepts_loss: bool) -> Result<()> {
+/// When etcd forms two clusters: the hosts of those from which the reset takes a member.
+///
+/// Errors (`Refused`): the reset is of another host than one of a cluster that a recovery has replaced.
+pub(super) fn abandoned_side(site: &Site<'_>, names: &[String], accepts_loss: bool) -> Result<Vec<String>> {
+    let Some(split) = site.facts.split(site.inv) else { return Ok(Vec::new()) };
+    let may_go = |name: &String| !split.recovered.contains(name) && !site.inv.may_skip(name);
+    if !accepts_loss && (split.recovered.is_empty() || !names.iter().all(may_go)) {
+        return Err(split.refusal());
+    }
+
+    let sides = split.others.into_iter().chain([split.recovered]);
+    Ok(sides.filter(|side| side.iter().any(|name| names.contains(name))).flatten().collect())
+}
+
+/// Errors (`Refused`): a restore or a recovery has cleared one of the hosts, and no other control plane serves the cluster.
+/// The copies on the host may be all that is left of the data and the CAs.
+pub(super) fn refuse_during_restore(site: &Site<'_>, names: &[String], accepts_loss: bool) -> Result<()> {
     let Site { inv, facts, .. } = *site;
-    let Some(mut members) = members(site, names).await? else {
+    let is_marked = |name: &&String| facts.hosts.get(*name).is_some_and(|host| host.state.restoring);
+    let is_served = facts.api_host.as_ref().is_some_and(|name| !is_marked(&name) && !names.contains(name));
+    let marked = names.iter().find(is_marked).filter(|_| !accepts_loss && !is_served);
+    let Some((name, rebuild)) = marked.zip(facts.rebuild(inv)) else { return Ok(()) };
+
+    Err(Error::refused(format!("{}, and the host may have the last data; nothing was changed", rebuild.unfinished()))
+        .on(name)
+        .hint(rebuild.remedy())
+        .hint("to delete the data anyway, pass --force-data-loss"))
+}
+
+/// Checks the reset of some hosts, in the order of `names`. The control planes in `leaving` do not report the members.
+/// `accepts_loss`: the state of etcd may be unknown.
+pub(super) async fn check(site: &Site<'_>, names: &[String], leaving: &[String], accepts_loss: bool) -> Result<()> {
+    let Site { inv, facts, .. } = *site;
+    let Some(mut members) = members(site, leaving).await? else {
         let voter = names.iter().find(|name| facts.hosts.get(*name).is_some_and(|host| may_vote(inv, host)));
         return voter.filter(|_| !accepts_loss).map_or(Ok(()), |name| Err(unknown_quorum(name)));
     };

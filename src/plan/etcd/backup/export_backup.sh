@@ -1,7 +1,10 @@
 # Runs the site's $command for the newest backup of $cluster in $dir, and writes its name and the exit status to $result.
-d='[0-9][0-9]' newest=''
+d='[0-9][0-9]' newest='' now=$(date -u +%Y%m%d%H%M%S)
 for file in "$dir/$cluster"-$d$d$d${d}T*; do
-    case $file in *.tar | *.tar.age) newest=$file ;; esac
+    case $file in *.tar | *.tar.age) ;; *) continue ;; esac
+    # A later time is that of a clock that was wrong, and would hide each new backup.
+    time=${file##*-}
+    [ "$(printf %s "${time%%.*}" | tr -cd 0-9)" -gt "$now" ] || newest=$file
 done
 [ -n "$newest" ] || { echo "$dir has no backup" >&2; exit 1; }
 

@@ -1,8 +1,9 @@
-//! Every command while a read begins to fail after its plan was shown.
+//! Every command while a read begins to fail after its plan was shown. No error may then deny the changes in the journal.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use provision::core::error::Error;
 use provision::fake::{FakeCluster, Read, Spoil, SpoiledRead};
 use provision::host::Query;
 
@@ -33,8 +34,37 @@ async fn run(case: &Case, read: Option<Read>) -> (FakeCluster, bool) {
     });
 
     let operator = Operator { shown: Arc::new(shown), ..Operator::default() };
-    let succeeded = case.run_on(&operator, &fake, &case.inv, &case.command).await.is_ok();
-    (fake, succeeded)
+    let result = case.run_on(&operator, &fake, &case.inv, &case.command).await;
+    let report = result.as_ref().err().map(Error::report).unwrap_or_default();
+    if claims_no_change(&report) && changes_in_journal(&operator) > 0 {
+        fake.world().violations.push(format!("the journal has changes, and the error says: {report}"));
+    }
+    (fake, result.is_ok())
+}
+
+fn claims_no_change(report: &str) -> bool {
+    ["nothing was changed", "no host was changed"].iter().any(|claim| report.contains(claim))
+}
+
+/// The number of steps that the journals of this operator record as changes.
+fn changes_in_journal(operator: &Operator) -> usize {
+    let journals = std::fs::read_dir(operator.dir.path().join("journal/lab")).into_iter().flatten();
+    journals
+        .map(|file| std::fs::read_to_string(file.unwrap().path()).unwrap().matches(r#""is":"changed""#).count())
+        .sum()
+}
+
+#[tokio::test(start_paused = true)]
+async fn refusal_of_a_later_stage_counts_the_changes_of_the_journal() {
+    let case = Case::new("restore").await;
+    let fake = case.fake.clone();
+    let spoiled = SpoiledRead { read: Read::Query(Query::Nodes), host: None, how: Spoil::Fail };
+    let shown = Shown::after_plan(move || fake.world().reads.spoiled = Some(spoiled.clone()));
+    let operator = Operator { shown: Arc::new(shown), ..Operator::default() };
+
+    let report = operator.run(&case.fake, &case.inv, &case.command).await.unwrap_err().report();
+    let truth = format!("; {} earlier steps have changed hosts", changes_in_journal(&operator));
+    assert!(report.contains(&truth) && !claims_no_change(&report), "{truth}: {report}");
 }
 
 #[tokio::test(start_paused = true)]

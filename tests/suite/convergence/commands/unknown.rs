@@ -176,6 +176,8 @@ async fn status_is_never_healthy_without_an_answer_that_it_shows() {
         let is_right = match fault.read {
             // Only plans read these.
             Read::Query(Query::Corefile) => true,
+            // The id of a member only shows a second cluster, and the API shows whether the member is healthy.
+            Read::Query(Query::EtcdCluster) => seen.healthy,
             // A chart is an application, and each member of etcd reports the alarms of all.
             Read::Query(Query::Workloads) => seen.health() != Health::Healthy,
             Read::Query(Query::EtcdSpace) if fault.host.is_some() => seen.health() != Health::Healthy,

@@ -1,0 +1,73 @@
+//! Proves the snapshot of a restore, and creates the data of each member from it.
+
+use std::time::Duration;
+
+use super::execute::source;
+use crate::action::execute::backup_data::{Freed, Proved};
+use crate::action::execute::{Context, RestoreSource, fetch_to_file, send, snapshot_script};
+use crate::action::{Notes, StageSnapshot};
+use crate::backup::ENCRYPTION_CONFIG;
+use crate::cluster::state::etcd::space::quota;
+use crate::core::error::{Error, Result};
+use crate::core::node_paths::ETCD_RESTORE_DIR;
+use crate::core::{Digest, StepNote};
+use crate::host::{Command, Script};
+
+/// Long enough for a slow disk to write 8 GiB, the limit of etcd.
+const TIMEOUT: Duration = Duration::from_secs(600);
+/// The same, and for the temporary etcd to rewrite them.
+const PROOF_TIMEOUT: Duration = Duration::from_secs(1800);
+/// More revisions than an etcd creates in a second.
+const REVISIONS_PER_SECOND: i64 = 10_000;
+
+fn snapshot_path() -> String {
+    format!("{ETCD_RESTORE_DIR}/snapshot.db")
+}
+
+pub(super) async fn stage(ctx: &Context, host: &str, action: &StageSnapshot, notes: Notes<'_>) -> Result<()> {
+    let RestoreSource { backup, snapshot } = source(ctx)?;
+    let encryption = ctx.inventory.apiserver.extra_args.get(ENCRYPTION_CONFIG);
+    backup.manifest.holds_only_known_files(encryption.map(String::as_str))?;
+
+    let make = Command::new(["mkdir", "-p", "-m", "0700", "--", ETCD_RESTORE_DIR]);
+    ctx.must(host, make, "create a directory for the snapshot").await?;
+    let freed = ctx.proved.get().and_then(|proved| proved.freed.as_ref());
+    send(ctx, host, &snapshot_path(), freed.map_or(snapshot, |freed| &freed.file), notes).await?;
+
+    let original = action.snapshot.as_ref().unwrap_or(&backup.manifest.snapshot.digest);
+    let proved = ctx.proved.get_or_try_init(|| prove(ctx, host, original, notes)).await?;
+    let digest = proved.freed.as_ref().map_or(original, |freed| &freed.digest);
+
+    let members = action.cluster.as_ref().map(|cluster| cluster.members.join(",")).unwrap_or_default();
+    let token = action.cluster.as_ref().map_or("", |cluster| &cluster.token);
+    let args = [ETCD_RESTORE_DIR, host, &action.peer, digest.hex(), &members, token, &proved.revision.to_string()];
+    snapshot_script(ctx, host, Script::EtcdStage, &args, TIMEOUT, "restore the snapshot").await.map(drop)
+}
+
+async fn prove(ctx: &Context, host: &str, digest: &Digest, notes: Notes<'_>) -> Result<Proved> {
+    let prefix = ctx.inventory.apiserver.extra_args.get("etcd-prefix").map_or("registry", |own| own.trim_matches('/'));
+    let prefix = if prefix.is_empty() { String::new() } else { format!("/{prefix}") };
+    let args = [ETCD_RESTORE_DIR, digest.hex(), &prefix, &quota(&ctx.inventory).to_string()];
+    let attempted = "start a cluster from the snapshot";
+    let output = snapshot_script(ctx, host, Script::EtcdProve, &args, PROOF_TIMEOUT, attempted).await;
+    let hint = "the control planes still have their data: remove the cause, or use another backup or member";
+    let printed = output.map_err(|error| error.hint(hint))?.text();
+
+    let value = |key: &str| printed.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('='));
+    let unreadable = || Error::failed("failed to read the result of the test of the snapshot").on(host);
+    notes(StepNote::Text(if value("skipped").is_some() {
+        "Warning: the archive of etcd in the bundle lacks the program etcd, so no write was tested".into()
+    } else {
+        let keys: u64 = value("keys").and_then(|keys| keys.parse().ok()).ok_or_else(unreadable)?;
+        format!("the snapshot has {keys} keys of Kubernetes, and accepts a write")
+    }));
+
+    let revision = chrono::Utc::now().timestamp().saturating_mul(REVISIONS_PER_SECOND);
+    let Some(hex) = value("sha256") else { return Ok(Proved { freed: None, revision }) };
+    let digest = format!("sha256:{hex}").parse().map_err(|_| unreadable())?;
+    let size = value("size").and_then(|size| size.parse().ok()).ok_or_else(unreadable)?;
+
+    notes(StepNote::Text("it filled the quota of etcd, so its history and the alarm NOSPACE were removed".into()));
+    let file = fetch_to_file(ctx, host, &snapshot_path(), size).await?;
+    Ok(Proved { freed: Some(Freed { file, digest }), revision })
+}
