@@ -53,6 +53,19 @@ fn only_in(words: &[&str], allowed: &[&str]) {
 }
 
 #[test]
+fn manual_and_samples_have_no_key_that_an_inventory_would_accept() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let mut files = vec![root.join("README.md")];
+    for (dir, kind) in [("docs", "md"), ("vagrant", "md"), ("inventories", "toml")] {
+        of_kind(&root.join(dir), kind, &mut files);
+    }
+
+    let key = regex::Regex::new("RW[A-Za-z0-9+/]{54}|age1[a-z0-9]{58}").unwrap();
+    files.retain(|file| key.is_match(&std::fs::read_to_string(file).unwrap()));
+    assert_eq!(files, Vec::<PathBuf>::new(), "write RWQ... or age1...");
+}
+
+#[test]
 fn russh_is_used_only_under_host_ssh() {
     only_in(&["russh"], &["host/ssh/"]);
 }

@@ -61,8 +61,12 @@ fn blocks<'a>(page: &'a str, language: &str) -> Vec<&'a str> {
 #[test]
 fn walkthrough_has_a_valid_inventory_and_only_existing_commands() {
     let page = std::fs::read_to_string(book().join("platform/walkthrough.md")).unwrap();
-    let inventory = blocks(&page, "toml")[0];
-    let loaded = parse(inventory).unwrap_or_else(|all| panic!("{all:#?}"));
+    let printed = blocks(&page, "toml")[0];
+    assert_eq!(parse(printed).err().map(|all| all.len()), Some(2), "the reader must create both keys");
+    let inventory = printed
+        .replace("RWQ...", "RWQW+o4pUlwAC+4VmavCcAf/wMvRpbmOYbB1KQBIGs6o1vTHsRLZ+bgR")
+        .replace("age1...", "age1wrw69dgujwnmmmfueed65vqhknlwuajuaep4zqna3ytyz7gpk3ysre6fhg");
+    let loaded = parse(&inventory).unwrap_or_else(|all| panic!("{all:#?}"));
     assert_eq!(loaded.warnings, []);
     let releases: Vec<&str> = loaded.inventory.charts.iter().map(|chart| chart.name.as_str()).collect();
     for part in ["cert-manager", "traefik", "fluent-bit", "kube-prometheus-stack", "velero", "kyverno"] {

@@ -231,3 +231,19 @@ fn local_volumes_get_the_type_that_velero_reads_only_with_backups() {
         assert_eq!(storage.values_texts().concat().contains("defaultVolumeType"), has_type);
     }
 }
+
+#[test]
+fn example_key_of_another_project_is_a_warning_in_every_list_of_keys() {
+    let signers = "[{ name = 'a', key = 'RWQf6LRCGA9i53mlYecO4IzT51TGPpvWucNSCh1CBM0QTaLn73Y7GFO3' }]";
+    let unsigned = "trust.allow_unsigned_bundle = 'I accept unsigned bundles'";
+
+    for settings in [
+        format!("trust.signers = {signers}"),
+        format!("{unsigned}\ntrust.approvals = 1\ntrust.approvers = {signers}"),
+        format!("{unsigned}\ntrust.operators = {signers}"),
+        format!("backup.signers = {signers}"),
+        "backup.recipients = ['age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p']".to_owned(),
+    ] {
+        assert!(format!("{:?}", loaded(&settings).warnings).contains("this example key"), "{settings}");
+    }
+}

@@ -7,6 +7,9 @@ use crate::inventory::file::redact::shown;
 use crate::inventory::file::tree::{Finding, at, under};
 use crate::inventory::{Inventory, recipient};
 
+/// The recipient in the examples of age. No site has its secret key.
+const EXAMPLE_RECIPIENT: &str = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p";
+
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
     let backup = &inventory.backup;
     let recipients = at(["backup", "recipients"]);
@@ -25,6 +28,12 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
                 under(&recipients, index),
                 "this recipient is named twice",
                 "remove one of the two",
+            ));
+        } else if text == EXAMPLE_RECIPIENT {
+            found.push(Finding::warning(
+                under(&recipients, index),
+                "this example key is from the manual of age, so you cannot decrypt a backup with it",
+                "remove it, or replace it with a key of `provision etcd keygen`",
             ));
         }
     }

@@ -10,6 +10,9 @@ use crate::inventory::model::Inventory;
 /// Longer than any public key. A longer text may be a secret key, so it is not printed.
 const LONGEST_SHOWN: usize = 60;
 
+/// The key that signs the releases of minisign. Its manual uses it as the example, and so did that of provision.
+const EXAMPLE_KEY: &str = "RWQf6LRCGA9i53mlYecO4IzT51TGPpvWucNSCh1CBM0QTaLn73Y7GFO3";
+
 pub(super) fn check(inventory: &Inventory, json: &serde_json::Value, found: &mut Vec<Finding>) {
     let trust = &inventory.trust;
     check_signers(&trust.signers, &at(["trust", "signers"]), found);
@@ -117,6 +120,13 @@ pub(super) fn check_signers(signers: &[Signer], path: &Path, found: &mut Vec<Fin
                 found.push(finding);
             }
             Some(key) => {
+                if EXAMPLE_KEY.parse().is_ok_and(|example: PublicKey| example == key) {
+                    found.push(Finding::warning(
+                        under(&place, "key"),
+                        "this example key belongs to the author of minisign, whose signatures would count",
+                        "remove it, or replace it with a key of `provision bundle keygen`",
+                    ));
+                }
                 if let Some((same, _)) = before().find(|(_, k)| **k == Some(key)) {
                     found.push(Finding::error(
                         under(&place, "key"),
