@@ -12,7 +12,7 @@ use crate::bundle::os_packages::lock_packages;
 use crate::bundle::{Known, Lock, Naming};
 use crate::cli::shared::{Global, sink, write_whole};
 use crate::core::Digest;
-use crate::core::error::{Context as _, Result};
+use crate::core::error::{Context as _, Error, Result};
 use crate::inventory::Inventory;
 use crate::report::Format;
 
@@ -23,9 +23,8 @@ pub(super) async fn lock(inv: &Inventory, args: &LockArgs, global: &Global) -> R
         return relock(inv, args, global).await;
     }
 
-    // A lock that cannot be read counts as lost, unless its pins are to be kept.
     let path = &args.lock;
-    let old = if args.keep && path.exists() { Some(Lock::load(path)?) } else { Lock::load(path).ok() };
+    let old = previous(path)?;
     let mut made = resolve(inv, old.as_ref(), args, global).await?;
     store(inv, &mut made, old.as_ref(), args)?;
     warn(inv, &made)?;
@@ -53,6 +52,20 @@ pub(super) async fn lock(inv: &Inventory, args: &LockArgs, global: &Global) -> R
     .collect();
     println!("{}: {} files, {} images{more}", path.display(), made.files.len(), made.images.len());
     Ok(())
+}
+
+/// Only a missing lock counts as lost. Without the old pins, other bytes for a locked version would be accepted.
+fn previous(path: &Path) -> Result<Option<Lock>> {
+    if path.symlink_metadata().is_err_and(|error| error.kind() == std::io::ErrorKind::NotFound) {
+        return Ok(None);
+    }
+
+    Lock::load(path).map(Some).map_err(|cause| {
+        Error::invalid(format!("failed to compare with the pins in {}; the file was not changed", path.display()))
+            .source(cause)
+            .hint("resolve a conflict of git in it, restore it from git, or use the provision that wrote it")
+            .hint("to accept whatever the sources have now, remove the file and run the same command again")
+    })
 }
 
 async fn resolve(inv: &Inventory, old: Option<&Lock>, args: &LockArgs, global: &Global) -> Result<Lock> {

@@ -56,6 +56,27 @@ fn other_bytes_of_a_locked_version_are_refused_until_they_are_accepted() {
 }
 
 #[test]
+fn lock_that_cannot_be_read_is_not_replaced() {
+    let site = Site::new();
+    site.ok("c", &["lock"]);
+    let path = site.path("bundle.lock.toml");
+    let good = std::fs::read_to_string(&path).unwrap();
+
+    for broken in [
+        good.replacen("serial", "<<<<<<< HEAD\nserial = 1\n=======\nserial", 1),
+        good.replacen("format_version = 1", "format_version = 9", 1),
+        String::new(),
+    ] {
+        std::fs::write(&path, &broken).unwrap();
+        assert!(site.fails(3, "c", &["lock"]).contains("remove the file"));
+        assert_eq!(std::fs::read_to_string(&path).unwrap(), broken);
+    }
+
+    std::fs::remove_file(&path).unwrap();
+    site.ok("c", &["lock"]);
+}
+
+#[test]
 fn lock_of_another_cluster_is_set_aside() {
     let site = Site::new();
     site.ok("c", &["lock"]);
