@@ -141,6 +141,35 @@ fn pattern_that_matches_no_image_is_refused_with_cel_and_a_warning_without_it() 
 }
 
 #[test]
+fn pattern_of_signed_images_that_pods_do_not_match_is_a_warning() {
+    for (pattern, allowed, why) in [
+        ("r.test/*", "r.test/*", None),
+        ("*", "r.test/*", None),
+        ("r.test/shop/app:*", "s.test/* | r.test/*", None),
+        ("*/app:1.?", "r.test/*", None),
+        ("docker.io/library/*", "busybox:*", None),
+        ("r.test", "*", Some("lacks a registry or a repository")),
+        ("r.test:5000", "*", Some("lacks a registry or a repository")),
+        ("shop/*", "*", Some("lacks a registry or a repository")),
+        ("r.test/", "*", Some("lacks a tag")),
+        ("r.test:5000/shop/app", "*", Some("lacks a tag")),
+        ("r.test/*/app", "*", Some("lacks a tag")),
+        ("r.test/app:", "*", Some("lacks a tag")),
+        ("r.tset/*", "r.test/* | s.test/*", Some("matches no image of")),
+        ("r.test/a*:1", "r.test/*:2", Some("matches no image of")),
+    ] {
+        for cel in [false, true] {
+            let settings = format!("cel = {cel}, signed_images = ['{pattern}'], allowed_images = '{allowed}'");
+            let loaded = loaded(&format!("platform.policy = {{ name = 'kyverno', signer = 'KEY', {settings} }}"));
+            let warning = loaded.warnings.iter().find(|warning| warning.message.contains("leaves images unchecked"));
+
+            assert_eq!(warning.is_some(), why.is_some(), "{settings}");
+            assert!(warning.zip(why).is_none_or(|(warning, why)| warning.message.contains(why)), "{settings}");
+        }
+    }
+}
+
+#[test]
 fn registry_beside_preloaded_images_is_a_warning_until_its_hint_is_followed() {
     let warns = |more: &str| format!("{:?}", loaded(more).warnings).contains("cannot start a preloaded image");
     let registry = "runtime.registries.'r.test'.ca_file = 'ca.pem'";
