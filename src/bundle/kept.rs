@@ -3,7 +3,7 @@
 
 use super::diff::tagged;
 use super::lockfile::{Lock, LockedFile};
-use super::versions::{ETCD_IMAGE, has_security_fixes, versions};
+use super::versions::{ETCD_IMAGE, has_security_fixes, missing_fix, versions};
 use super::wanted::{FileWant, STATIC_CONTAINERD, wanted};
 use crate::core::error::Result;
 use crate::core::kubernetes::floor_before;
@@ -113,7 +113,7 @@ pub fn containerd_glibc(version: &str, url: &str) -> Option<(u32, u32)> {
 
 /// Warnings about the versions in a new lock, each with its remedy.
 pub fn version_warnings(inv: &Inventory, lock: &Lock) -> Result<Vec<String>> {
-    let (mut all, lock) = (Vec::new(), &lock.at(&lock.kubernetes));
+    let (mut all, lock) = (unfixed_versions(inv), &lock.at(&lock.kubernetes));
     for want in wanted(inv)?.files.iter().filter(|want| inv.cluster.arch.first() == Some(&want.arch)) {
         let (name, default) = (want.name.as_str(), &want.version);
         let Some(locked) = file(lock, name) else { continue };
@@ -152,6 +152,31 @@ pub fn version_warnings(inv: &Inventory, lock: &Lock) -> Result<Vec<String>> {
         ));
     }
     Ok(all)
+}
+
+/// A warning for each version that the inventory names and that lacks known security fixes.
+#[must_use]
+pub fn unfixed_versions(inv: &Inventory) -> Vec<String> {
+    let Ok(defaults) = inv.cluster.version.parsed().and_then(|version| versions(version.minor)) else {
+        return Vec::new();
+    };
+    // Beside a stacked etcd, and beside an etcd of the site, `etcd.version` is only that of the tools.
+    let etcd = match inv.etcd.mode {
+        EtcdMode::Stacked => ("etcd.image_tag", inv.etcd.image_tag.as_ref()),
+        EtcdMode::External => ("etcd.version", inv.etcd.version.as_ref().filter(|_| !inv.etcd.hosts.is_empty())),
+    };
+
+    let named = [
+        ("containerd", &defaults.containerd, ("runtime.containerd_version", inv.runtime.containerd_version.as_ref())),
+        ("runc", &defaults.runc, ("runtime.runc_version", inv.runtime.runc_version.as_ref())),
+        ("etcd", &defaults.etcd, etcd),
+    ];
+    let warnings = named.into_iter().filter_map(|(name, default, (key, version))| {
+        let version: Release = version?.parse().ok()?;
+        let fix = missing_fix(name, default, version)?;
+        Some(format!("{name} {version} lacks the security fixes of {fix}: change or remove `{key}` in the inventory"))
+    });
+    warnings.collect()
 }
 
 /// The warning for an image of etcd that lacks security fixes of the default, when the version of its tools does not

@@ -74,7 +74,7 @@ pub use git::push_git;
 pub use image_archive::keep_archives;
 pub(crate) use inspect::human;
 pub use inspect::{Contents, Entry, Group, INSPECT_FORMAT, Totals, contents, html, text};
-pub use kept::{containerd_glibc, version_warnings};
+pub use kept::{containerd_glibc, unfixed_versions, version_warnings};
 pub use known::Known;
 pub use layout::index_digests;
 pub(crate) use layout::{OCI_MANIFEST, is_of_image, listed};

@@ -53,6 +53,20 @@ pub(super) fn has_security_fixes(name: &str, default: &str, locked: &str) -> boo
     fixes.filter_map(|fix| fix.parse::<Release>().ok()).any(|fix| locked < fix && fix <= default)
 }
 
+/// The release with security fixes that a version lacks: one of its own minor version, or else a later one up to the
+/// default, because the table has no fix for a minor version that is no longer maintained.
+pub(super) fn missing_fix(name: &str, default: &str, locked: Release) -> Option<Release> {
+    let listed = TABLE.iter().filter_map(|table| table.security_fixes.get(name)).flatten();
+    let fixes: Vec<Release> = listed.filter_map(|fix| fix.parse().ok()).collect();
+
+    let own = fixes.iter().filter(|fix| (fix.major(), fix.minor()) == (locked.major(), locked.minor())).max();
+    if let Some(fix) = own {
+        return (locked < *fix).then_some(*fix);
+    }
+    let default: Release = default.parse().ok()?;
+    fixes.into_iter().filter(|fix| locked < *fix && *fix <= default).min()
+}
+
 /// The defaults for a minor version. A minor version older than all entries uses the oldest entry.
 pub(super) fn versions(minor: u32) -> Result<&'static Versions> {
     // The table is embedded, and a test parses it, so this error does not occur in a release.

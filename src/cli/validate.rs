@@ -140,6 +140,7 @@ fn summary(path: &Path, inventory: &Inventory) -> String {
 /// Lines about what is valid, and may surprise later.
 fn notes(inventory: &Inventory) -> String {
     let mut notes = never_run(inventory) + &inventory.notes_on_packages();
+    notes.extend(crate::bundle::unfixed_versions(inventory).iter().map(|warning| format!("Note: {warning}\n")));
 
     if let Ok(version) = inventory.cluster.version.parsed() {
         if version.is_past_its_end(&chrono::Utc::now().date_naive().to_string()) {

@@ -19,9 +19,16 @@ fn listed(minor: u32) -> &'static str {
     LISTED.iter().rfind(|(from, _)| *from <= minor).unwrap().1
 }
 
-/// A site whose inventory names no version but that of Kubernetes.
+/// A site whose inventory names no version of containerd or etcd, and a runc without known vulnerabilities.
 fn site() -> Site {
     let site = Site::new();
+    site.upstream.put("/runc/v9.0.0/runc.amd64", "application/octet-stream", "runc");
+    site.upstream.put(
+        "/runc/v9.0.0/runc.sha256sum",
+        "text/plain",
+        format!("{}  runc.amd64\n", Digest::of(b"runc").hex()),
+    );
+    site.edit("runc_version = \"1.0.0\"", "runc_version = \"9.0.0\"");
     site.edit("[etcd]\nversion = \"3.6.8\"\n", "[etcd]\n");
     site.edit("containerd_version = \"2.0.0\"\n", "");
     site
