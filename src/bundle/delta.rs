@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::delta_file::{Base, DELTA, DELTA_FORMAT, Delta};
-use super::form::{Contents, Hashing, Item, Output, Written, blob_name, write};
+use super::form::{Contents, Hashing, Item, Output, Written, blob_name, write, write_merged};
 use super::known::Known;
 use super::lockfile::Lock;
 use super::manifest::{Artifact, BlobRef, BundleManifest};
@@ -125,7 +125,7 @@ pub async fn merge(inputs: &[PathBuf], out: &Output, sink: Arc<dyn Sink>) -> Res
     let contents = Contents { place: first.place().clone(), volumes: None, files };
     let whole = Bundle { contents, manifest: first.manifest.clone(), delta: None };
     whole.verify(sink.as_ref()).await?;
-    let written = write(whole.contents, out, Hashing::All, sink).await?;
+    let written = write_merged(whole.contents, inputs, out, sink).await?;
     Ok((whole.manifest, written))
 }
 

@@ -13,6 +13,7 @@ mod sbom;
 mod scan;
 mod sign;
 mod sources;
+mod trust;
 mod upstream;
 mod versions;
 mod web;

@@ -4,6 +4,7 @@
 mod contents;
 mod output;
 mod pour;
+mod replaced;
 mod size;
 mod tar_index;
 mod volume_list;
@@ -13,7 +14,7 @@ mod write_tar;
 
 pub(super) use contents::{BLOBS, Contents, Item, MANIFEST, blob_name, promised};
 pub use output::{Form, Output, Written};
-pub(super) use output::{staged, write};
+pub(super) use output::{staged, write, write_merged};
 pub(super) use pour::Hashing;
 pub use size::parse_size;
 pub(super) use write_dir::claim;

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::contents::{Contents, MANIFEST};
 use super::pour::Hashing;
+use super::replaced::Replaced;
 use super::volume_list::VolumeList;
 use super::volumes::{base_of, list_path, volume_path};
 use super::{write_dir, write_tar};
@@ -97,7 +98,11 @@ fn is_bundle_tar(path: &Path) -> bool {
 pub(crate) async fn staged(made: &Path, out: &Output, sink: Arc<dyn Sink>) -> Result<()> {
     let (from, to) = (made.to_owned(), out.place.clone());
     if out.form == Form::Directory {
-        return tokio::task::spawn_blocking(move || write_dir::put_in_place(&from, &to))
+        let work = move || {
+            let replaced = Replaced::at(&to, &Contents::open(&from)?, false);
+            write_dir::put_in_place(&from, &to, &|| replaced.iter().try_for_each(|old| old.set_aside(sink.as_ref())))
+        };
+        return tokio::task::spawn_blocking(work)
             .await
             .context(|| format!("failed to put the bundle at {}", out.place.display()))?;
     }
@@ -109,6 +114,27 @@ pub(crate) async fn staged(made: &Path, out: &Output, sink: Arc<dyn Sink>) -> Re
 
 /// Writes a bundle to a temporary name next to its destination, and renames it when it is complete.
 pub(crate) async fn write(contents: Contents, out: &Output, hashing: Hashing, sink: Arc<dyn Sink>) -> Result<Written> {
+    write_over(contents, out, hashing, false, sink).await
+}
+
+/// Like [`write`], for a bundle that was merged from `inputs`. A base at the destination is kept.
+pub(crate) async fn write_merged(
+    contents: Contents,
+    inputs: &[PathBuf],
+    out: &Output,
+    sink: Arc<dyn Sink>,
+) -> Result<Written> {
+    let is_base = inputs.iter().any(|input| out.replaces(input));
+    write_over(contents, out, Hashing::All, is_base, sink).await
+}
+
+async fn write_over(
+    contents: Contents,
+    out: &Output,
+    hashing: Hashing,
+    is_base: bool,
+    sink: Arc<dyn Sink>,
+) -> Result<Written> {
     out.check()?;
     let step = "write/-/bundle";
     let title = format!("write {}", out.place.display());
@@ -123,12 +149,17 @@ pub(crate) async fn write(contents: Contents, out: &Output, hashing: Hashing, si
             if let Some(parent) = to.place.parent() {
                 std::fs::create_dir_all(parent).writing(parent, None)?;
             }
+
+            let replaced = Replaced::at(&to.place, &contents, is_base);
+            let keep_old = || replaced.iter().try_for_each(|old| old.set_aside(teller.as_ref()));
             let written = match to.form {
                 Form::Directory => {
-                    write_dir::write(&contents, &to.place, hashing, &progress).map(|()| (contents.size(), 1))
+                    write_dir::write(&contents, &to.place, hashing, &progress, &keep_old).map(|()| (contents.size(), 1))
                 }
-                Form::Tar => write_tar::write(&contents, &to.place, None, hashing, &progress),
-                Form::Volumes(size) => write_tar::write(&contents, &to.place, Some(size), hashing, &progress),
+                Form::Tar => write_tar::write(&contents, &to.place, None, hashing, &progress, &keep_old),
+                Form::Volumes(size) => {
+                    write_tar::write(&contents, &to.place, Some(size), hashing, &progress, &keep_old)
+                }
             };
             written.map(|(bytes, volumes)| Written { bytes, volumes })
         });

@@ -13,10 +13,17 @@ use crate::core::blob::Blob;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::hash::hash_now;
 
-/// Writes `contents` as the directory `place`. An existing bundle is replaced when the new one is complete. Blocks.
-pub(super) fn write(contents: &Contents, place: &Path, hashing: Hashing, reported: &dyn Fn(u64)) -> Result<()> {
+/// Writes `contents` as the directory `place`. When it is complete, `keep_old` is called, and then an existing bundle is
+/// replaced. Blocks.
+pub(super) fn write(
+    contents: &Contents,
+    place: &Path,
+    hashing: Hashing,
+    reported: &dyn Fn(u64),
+    keep_old: &dyn Fn() -> Result<()>,
+) -> Result<()> {
     let (partial, _lock) = claim(place)?;
-    let written = fill(contents, &partial, hashing, reported).and_then(|()| put_in_place(&partial, place));
+    let written = fill(contents, &partial, hashing, reported).and_then(|()| put_in_place(&partial, place, keep_old));
     if written.is_err() {
         // A failure of the removal would hide the error of the write.
         let _ = std::fs::remove_dir_all(&partial);
@@ -82,14 +89,15 @@ fn whole_file(item: &Item) -> Option<&Path> {
     (named && piece.offset == 0 && whole).then_some(piece.path.as_path())
 }
 
-/// Renames the complete directory `partial` to `place`. An existing bundle is deleted after that.
-pub(super) fn put_in_place(partial: &Path, place: &Path) -> Result<()> {
+/// Renames the complete directory `partial` to `place`. A bundle that is still there after `keep_old` is deleted.
+pub(super) fn put_in_place(partial: &Path, place: &Path, keep_old: &dyn Fn() -> Result<()>) -> Result<()> {
     let old = with_suffix(place, ".old");
     let moving = || format!("failed to put the bundle at {}", place.display());
     refuse_other(place)?;
     // Flush the new bundle before the old one is deleted, so that a power failure cannot destroy both.
     let flushed = File::open(partial).and_then(|dir| rustix::fs::syncfs(dir).map_err(std::io::Error::from));
     flushed.writing(partial, None)?;
+    keep_old()?;
     if place.exists() {
         remove(&old)?;
         std::fs::rename(place, &old).context(moving)?;
@@ -150,7 +158,7 @@ mod tests {
         std::fs::write(place.join(MANIFEST), "{}").unwrap();
         // The link can be renamed, but its target cannot be flushed.
         std::os::unix::fs::symlink("nowhere", &partial).unwrap();
-        assert!(put_in_place(&partial, &place).is_err());
+        assert!(put_in_place(&partial, &place, &|| Ok(())).is_err());
         assert!(place.join(MANIFEST).exists());
     }
 }

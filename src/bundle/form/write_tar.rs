@@ -22,13 +22,14 @@ use crate::core::error::{Context as _, Error, Kind, Result};
 const IN_FLIGHT: usize = 4;
 
 /// Writes the tar of `contents` to `place`, or its volumes of `volume` bytes and their list. Returns the size of the
-/// tar in bytes and the number of volumes. Blocks.
+/// tar in bytes and the number of volumes. `keep_old` is called when only the renames are left. Blocks.
 pub(super) fn write(
     contents: &Contents,
     place: &Path,
     volume: Option<u64>,
     hashing: Hashing,
     reported: &dyn Fn(u64),
+    keep_old: &dyn Fn() -> Result<()>,
 ) -> Result<(u64, u64)> {
     let padded = |size: u64| size.next_multiple_of(BLOCK) + BLOCK;
     let total = contents.files.values().map(|i| padded(i.size())).sum::<u64>() + END;
@@ -54,7 +55,7 @@ pub(super) fn write(
         let written = writer.join().unwrap_or_else(|_| Err(Error::failed("the writing thread ended unexpectedly")))?;
         fed.map(|()| written)
     })?;
-    made.put_in_place(place, total)?;
+    made.put_in_place(place, total, keep_old)?;
     Ok((total, count))
 }
 
@@ -177,7 +178,7 @@ impl<'a> Writer<'a> {
 impl Made {
     /// Renames the files and replaces an existing bundle. The old list of volumes is deleted first and the new one is
     /// created last: a split tar without its list cannot be opened.
-    fn put_in_place(mut self, place: &Path, total: u64) -> Result<()> {
+    fn put_in_place(mut self, place: &Path, total: u64, keep_old: &dyn Fn() -> Result<()>) -> Result<()> {
         let moving = || format!("failed to put the bundle at {}", place.display());
         let list = list_path(place);
         // The list is written before any file is renamed, so that a full disk cannot interrupt the replacement.
@@ -192,6 +193,7 @@ impl Made {
             });
             written.writing(&new_list, Some(text.len() as u64))?;
         }
+        keep_old()?;
         match std::fs::remove_file(&list) {
             Err(e) if e.kind() != std::io::ErrorKind::NotFound => return Err(e).context(moving),
             _ => {}

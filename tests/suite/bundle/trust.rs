@@ -1,0 +1,75 @@
+//! What a user learns about the signatures of bundles and deltas, and the bundles that commands keep.
+
+use provision::bundle::{Bundle, SigningKey};
+
+use crate::support::site::{Site, tree};
+
+/// A site with the unsigned `bundle`, the key `release.key`, and the lock of the next bundle.
+fn site() -> Site {
+    let site = Site::new();
+    SigningKey::of_machine(&site.path("release.key")).unwrap();
+    run(&site, 0, "lock");
+    run(&site, 0, "build");
+
+    std::fs::copy(site.path("inventory.toml"), site.path("first.toml")).unwrap();
+    site.image("shop/web:2");
+    site.edit("[[hosts]]", "[images]\nnames = ['shop/web:2']\n[[hosts]]");
+    run(&site, 0, "lock --keep --lock next.toml");
+    site
+}
+
+fn run(site: &Site, code: i32, line: &str) -> String {
+    site.fails(code, "c", &Vec::from_iter(line.split(' ')))
+}
+
+/// The place of the replaced bundle in the output of a command.
+fn kept(printed: &str) -> &str {
+    printed.split_once(" is kept as ").and_then(|(_, rest)| rest.split_once(';')).expect(printed).0
+}
+
+#[test]
+fn signed_bundle_is_kept_by_each_command_that_replaces_it() {
+    let site = site();
+    run(&site, 0, "sign bundle --key release.key");
+    run(&site, 0, "build --lock next.toml -o next");
+    run(&site, 0, "delta --have bundle next -o delta.tar");
+    let signed = tree(&site.path("bundle"));
+
+    for (create, replace) in [
+        ("unpack bundle -o old", "build --lock next.toml -o old"),
+        ("unpack bundle -o same", "build -i first.toml -o same"),
+        ("unpack bundle -o base", "merge base delta.tar -o base"),
+        ("unpack bundle -o dir", "unpack next -o dir"),
+        ("pack bundle -o one.tar", "build --lock next.toml -o one.tar"),
+        ("pack bundle -o set.tar --split 3MB", "pack next -o set.tar"),
+        ("pack bundle -o other.tar", "delta --have bundle next -o other.tar"),
+    ] {
+        run(&site, 0, create);
+        let printed = run(&site, 0, replace);
+
+        run(&site, 0, &format!("unpack {} -o copy", kept(&printed)));
+        assert_eq!(tree(&site.path("copy")), signed, "{replace}");
+        assert_eq!(
+            Bundle::open_any(&site.path(replace.rsplit(' ').next().unwrap())).unwrap().signatures().unwrap(),
+            []
+        );
+        std::fs::remove_dir_all(site.path("copy")).unwrap();
+    }
+}
+
+#[test]
+fn unsigned_bundle_is_kept_only_as_a_base_or_for_another_version() {
+    let site = site();
+    let base = tree(&site.path("bundle"));
+    run(&site, 0, "build -i first.toml -o next");
+    assert!(!run(&site, 0, "build --lock next.toml -o next").contains("is kept"));
+
+    run(&site, 0, "delta --have bundle next -o delta.tar");
+    let printed = run(&site, 0, "merge bundle delta.tar");
+    assert_eq!(tree(&site.path(kept(&printed))), base);
+    assert_eq!(tree(&site.path("bundle")), tree(&site.path("next")));
+
+    let manifest = std::fs::read_to_string(site.path("next/bundle.json")).unwrap();
+    std::fs::write(site.path("next/bundle.json"), manifest.replace("\"1.36.2\"", "\"1.35.0\"")).unwrap();
+    assert!(kept(&run(&site, 0, "build --lock next.toml -o next")).starts_with("next-replaced-1.35.0-"));
+}
