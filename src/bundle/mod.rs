@@ -98,7 +98,9 @@ pub use sign::{SigningKey, keygen};
 pub use signature_files::SIGNATURES;
 pub(crate) use signature_files::{MAX_SIGNATURE, SIGNATURE_SUFFIX};
 pub use store::Bundle;
-pub use trust::{CheckedSignature, Policy, SignatureStatus, Verdict, absent, check_signatures, count, date, decide};
+pub use trust::{
+    CheckedSignature, Policy, SignatureStatus, Verdict, absent, check_signatures, count, date, decide, valid_signers,
+};
 pub(crate) use trust::{parse_minisig, verify_minisig};
 pub use upstream::{
     CosignForm, CosignKey, CosignSignature, CosignWorth, UpstreamChecks, check_upstream, cosign_keys, cosign_payload,

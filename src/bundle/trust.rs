@@ -126,8 +126,14 @@ pub fn check_signatures(
 /// The number of different signers with a valid signature.
 #[must_use]
 pub fn count(seen: &[CheckedSignature]) -> usize {
-    let valid = seen.iter().filter(|s| matches!(s.status, SignatureStatus::Valid { .. }));
-    valid.filter_map(|s| s.signer.as_deref()).collect::<BTreeSet<_>>().len()
+    valid_signers(seen).len()
+}
+
+/// The names of the signers with a valid signature, sorted.
+#[must_use]
+pub fn valid_signers(signatures: &[CheckedSignature]) -> Vec<String> {
+    let valid = signatures.iter().filter(|s| matches!(s.status, SignatureStatus::Valid { .. }));
+    valid.filter_map(|s| s.signer.clone()).collect::<BTreeSet<_>>().into_iter().collect()
 }
 
 /// The signers without a valid signature.

@@ -11,7 +11,8 @@ use super::trust::refused;
 use super::trust::{scan_passes, signatures_of};
 use crate::bundle::scan::is_of_scan;
 use crate::bundle::{
-    Bundle, BundleManifest, Outside, Policy, UpstreamChecks, Verdict, Verified, check_upstream, decide, egress,
+    Bundle, BundleManifest, CheckedSignature, Outside, Policy, UpstreamChecks, Verdict, Verified, check_upstream,
+    decide, egress, valid_signers,
 };
 use crate::cli::shared::{Global, closed, load, refuse_lacking, sink};
 use crate::core::error::{Error, Kind, Result};
@@ -57,6 +58,7 @@ pub(super) async fn verify(dir: &Path, asked: &Requirements<'_>, global: &Global
             }
         }
         None if verdict == Verdict::Refused => return Err(refused(dir, &seen, &policy)),
+        None if asked.keys.is_empty() => warn_of_default_inventory(&bundle),
         None => {}
     }
     if asked.strict {
@@ -79,6 +81,7 @@ pub(super) async fn verify(dir: &Path, asked: &Requirements<'_>, global: &Global
         let mut said = json!({
             "bundle": bundle.digest(), "intact": true, "whole": true, "signatures": seen, "trust": trust,
             "lock_only": lock_only, "by_the_lock_alone": lock_only, "upstream_signatures": upstream,
+            "signed": !seen.is_empty(), "signed_by": valid_signers(&seen),
             "scan": waived.map(|waived| json!({ "waived": waived })),
         });
         // The first name of `status`.
@@ -105,12 +108,36 @@ pub(super) async fn verify(dir: &Path, asked: &Requirements<'_>, global: &Global
             "{count} upstream signatures were not checked again: pass an inventory with [[trust.upstream]] (-i); keyless ones need cosign"
         );
     }
-    if inv.is_none() && asked.keys.is_empty() && !seen.is_empty() {
-        println!("signatures were not checked: name the keys with --key, or an inventory that pins them with -i");
-    }
     let all = asked.inventory.map_or(String::new(), |i| format!(", with everything that {} specifies", i.display()));
-    println!("{}: complete{all}", dir.display());
+    println!("{}: complete{all}; {}", dir.display(), trust_in_words(asked, &seen, &verdict));
     Ok(())
+}
+
+/// Whether the bundle is signed, and who trusts its signers.
+fn trust_in_words(asked: &Requirements<'_>, signatures: &[CheckedSignature], verdict: &Verdict) -> String {
+    let signers = valid_signers(signatures).join(", ");
+    let state = if signatures.is_empty() { "NOT SIGNED" } else { "too few valid signatures" };
+
+    match (asked.inventory, verdict) {
+        (Some(inventory), Verdict::Trusted) => format!("signed by {signers}, trusted by {}", inventory.display()),
+        (None, Verdict::Trusted) => format!("signed by {signers}, trusted by --key"),
+        (Some(inventory), _) => format!("{state}, which {} allows", inventory.display()),
+        (None, _) if signatures.is_empty() => {
+            format!("{state}; to require signatures, add -i INVENTORY or --key PUBKEY")
+        }
+        (None, _) => "its signatures were not checked: add -i INVENTORY or --key PUBKEY".to_owned(),
+    }
+}
+
+/// Other commands read inventory.toml by default. Here it only causes a warning, because it was not named.
+fn warn_of_default_inventory(bundle: &Bundle) {
+    let path = Path::new("inventory.toml");
+    let loaded = path.is_file().then(|| crate::inventory::load(path).ok()).flatten();
+    let Some(policy) = loaded.and_then(|loaded| Policy::of(&loaded.inventory.trust).ok()) else { return };
+
+    if signatures_of(bundle, &policy).is_ok_and(|signatures| decide(&signatures, &policy) == Verdict::Refused) {
+        eprintln!("warning: inventory.toml does not trust this bundle; `-i inventory.toml` shows why");
+    }
 }
 
 fn warn_of_pulls(inv: &Inventory, bundle: &Bundle) {

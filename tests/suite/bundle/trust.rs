@@ -73,3 +73,33 @@ fn unsigned_bundle_is_kept_only_as_a_base_or_for_another_version() {
     std::fs::write(site.path("next/bundle.json"), manifest.replace("\"1.36.2\"", "\"1.35.0\"")).unwrap();
     assert!(kept(&run(&site, 0, "build --lock next.toml -o next")).starts_with("next-replaced-1.35.0-"));
 }
+
+/// Makes the inventory require a signature of `release.key`, and returns the public key.
+fn require_signature(site: &Site) -> String {
+    let key = SigningKey::of_machine(&site.path("release.key")).unwrap().public().to_string();
+    let signers = format!("signers = [{{ name = 'release', key = '{key}' }}]");
+    site.edit("allow_unsigned_bundle = \"I accept unsigned bundles\"", &signers);
+    key
+}
+
+#[test]
+fn verify_says_whether_a_bundle_is_signed_and_who_trusts_it() {
+    let site = site();
+    run(&site, 0, "build --lock next.toml");
+    assert!(run(&site, 0, "verify bundle -i inventory.toml").contains("; NOT SIGNED, which inventory.toml allows"));
+
+    let key = require_signature(&site);
+    let printed = run(&site, 0, "verify bundle");
+    assert!(printed.contains("bundle: complete; NOT SIGNED"), "{printed}");
+    assert!(printed.contains("warning: inventory.toml does not trust this bundle"), "{printed}");
+    assert!(run(&site, 0, "verify bundle --format json").contains("\"signed\":false"));
+
+    run(&site, 0, "sign bundle --key release.key");
+    let printed = run(&site, 0, "verify bundle");
+    assert!(printed.contains("complete; its signatures were not checked") && !printed.contains("warning"), "{printed}");
+    assert!(
+        run(&site, 0, "verify bundle -i inventory.toml").contains("; signed by release, trusted by inventory.toml")
+    );
+    assert!(run(&site, 0, &format!("verify bundle --key {key}")).contains(", trusted by --key"));
+    assert!(run(&site, 0, "verify bundle -i inventory.toml --format json").contains("\"signed_by\":[\"release\"]"));
+}
