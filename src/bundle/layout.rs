@@ -18,7 +18,7 @@ pub(super) const ARTIFACT_TYPE: &str = "application/vnd.provision.artifact.v1";
 pub(super) const SIGNATURE_TYPE: &str = "application/vnd.provision.signature.v1";
 /// The media type and the content of an artifact's empty config (OCI image specification 1.1).
 const EMPTY_TYPE: &str = "application/vnd.oci.empty.v1+json";
-const EMPTY: &[u8] = b"{}";
+pub(super) const EMPTY: &[u8] = b"{}";
 
 /// Writes the manifest of a file that is stored as an OCI artifact, and returns its digest. The blob of the file must
 /// exist.

@@ -73,7 +73,10 @@ pub(crate) use full::Writing;
 pub use git::push_git;
 pub use image_archive::keep_archives;
 pub(crate) use inspect::human;
-pub use inspect::{Contents, Entry, Group, INSPECT_FORMAT, Totals, contents, html, text};
+pub use inspect::{
+    Contents, DeltaBlob, DeltaContents, Entry, Group, INSPECT_FORMAT, Totals, contents, delta_contents, delta_text,
+    html, text,
+};
 pub use kept::{containerd_glibc, unfixed_versions, version_warnings};
 pub use known::Known;
 pub use layout::index_digests;

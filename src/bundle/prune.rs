@@ -17,7 +17,7 @@ pub fn prune(dir: &Path) -> Result<(u64, u64)> {
         return Err(Error::invalid(format!("{} is not a directory: only a directory can be pruned", dir.display()))
             .hint("run `provision bundle unpack`, prune, then run `provision bundle pack`"));
     }
-    let kept = reached(&bundle.contents, &bundle.manifest);
+    let kept = reached(&bundle);
     if !kept.problems.is_empty() {
         return Err(Error::invalid(format!(
             "{} is incomplete; nothing was removed:\n  {}",

@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use super::form::{BLOBS, Contents, blob_name};
-use super::layout::reference;
+use super::layout::{EMPTY, reference};
 use super::manifest::BundleManifest;
+use super::store::Bundle;
 use crate::core::Digest;
 
 /// The largest OCI manifest or index that is read, in bytes. Registries have the same limit.
@@ -23,8 +24,9 @@ pub(super) struct Reached {
 }
 
 /// Collects the blobs that `index.json` refers to, through its manifests to their configs and layers, and those that
-/// `bundle.json` lists. Only small files are read. Blocks.
-pub(super) fn reached(contents: &Contents, manifest: &BundleManifest) -> Reached {
+/// `bundle.json` lists. A manifest that a delta omits is not followed. Only small files are read. Blocks.
+pub(super) fn reached(bundle: &Bundle) -> Reached {
+    let Bundle { contents, manifest, .. } = bundle;
     let mut this = Reached { blobs: BTreeMap::new(), problems: Vec::new() };
     let listed = read(contents, "index.json").map(|index| descriptors(&index)).unwrap_or_else(|problem| {
         this.problems.push(problem);
@@ -32,7 +34,11 @@ pub(super) fn reached(contents: &Contents, manifest: &BundleManifest) -> Reached
     });
     let digests: BTreeSet<String> = listed.iter().map(|d| text(d, "digest").to_owned()).collect();
     this.problems.extend(misnamed(&listed, manifest));
-    this.follow(contents, listed);
+    this.follow(bundle, listed);
+    // The manifests of all files share this configuration, and a delta may omit each of them.
+    if bundle.delta().is_some() {
+        this.add(&Digest::of(EMPTY), None);
+    }
     for artifact in &manifest.artifacts {
         if !digests.contains(&artifact.manifest.to_string()) {
             this.problems.push(format!("index.json does not list {}", artifact.name));
@@ -80,7 +86,7 @@ impl Reached {
     }
 
     /// Follows descriptors recursively through manifests and indexes.
-    fn follow(&mut self, contents: &Contents, mut open: Vec<Value>) {
+    fn follow(&mut self, bundle: &Bundle, mut open: Vec<Value>) {
         while let Some(descriptor) = open.pop() {
             let named = text(&descriptor, "digest");
             let Ok(digest) = named.parse::<Digest>() else {
@@ -90,10 +96,10 @@ impl Reached {
             let size = descriptor.get("size").and_then(Value::as_u64);
             let media_type = text(&descriptor, "mediaType");
             let lists = ["manifest.v", "index.v", "manifest.list.v"].iter().any(|k| media_type.contains(k));
-            if !self.add(&digest, size) || !lists {
+            if !self.add(&digest, size) || !lists || bundle.omitted(&digest).is_some() {
                 continue;
             }
-            match read(contents, &blob_name(&digest)) {
+            match read(&bundle.contents, &blob_name(&digest)) {
                 Ok(manifest) => open.extend(descriptors(&manifest)),
                 Err(problem) => self.problems.push(problem),
             }

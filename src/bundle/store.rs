@@ -59,6 +59,11 @@ impl Bundle {
         self.delta.as_ref()
     }
 
+    /// The size of a blob that a delta omits, in bytes; `None` for any other blob.
+    pub(super) fn omitted(&self, digest: &Digest) -> Option<u64> {
+        self.delta.as_ref()?.left_out.get(digest).copied().filter(|_| self.contents.blob(digest).is_none())
+    }
+
     /// The digest of `bundle.json`.
     #[must_use]
     pub fn digest(&self) -> Digest {

@@ -19,11 +19,13 @@ use crate::inventory::{Arch, EtcdMode, Inventory, RegistryMode};
 
 impl Bundle {
     /// Hashes all blobs on all processors, and checks `index.json`, the bills of materials and the provenance. The
-    /// error lists all problems, and for a split bundle the damaged volumes.
+    /// error lists all problems, and for a split bundle the damaged volumes. The blobs that a delta omits may be missing.
     pub async fn verify(&self, sink: &dyn Sink) -> Result<()> {
-        let found = reached(&self.contents, &self.manifest);
+        let found = reached(self);
         let mut problems = found.problems;
         let mut wanted: BTreeMap<Digest, Option<u64>> = found.blobs;
+        wanted
+            .retain(|digest, size| self.omitted(digest).is_none_or(|omitted| size.is_some_and(|size| size != omitted)));
         // Blobs without a reference are hashed too: a blob's content must always match its name.
         for digest in self.contents.files.keys().filter_map(|name| promised(name)) {
             wanted.entry(digest).or_insert(None);
@@ -47,7 +49,7 @@ impl Bundle {
             }
             sink.event(&Event::Progress { step: step.clone(), done, total });
         }
-        let whole = problems.is_empty();
+        let whole = problems.is_empty() && self.delta.is_none();
         problems.extend(document_problems(self, whole).await);
         problems.sort();
         problems.dedup();

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
+use super::delta::DeltaContents;
 use crate::bundle::licences::{Labels, LicenceBasis, licence};
 use crate::bundle::manifest::{Artifact, ArtifactKind, BundleManifest, Verified};
 use crate::bundle::scan::is_of_scan;
@@ -32,6 +33,9 @@ pub struct Contents {
     pub by_arch: Vec<Group>,
     /// Every artifact, in the order of the manifest.
     pub artifacts: Vec<Entry>,
+    /// For a delta, its own blobs. The other fields describe the merged bundle.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub delta: Option<DeltaContents>,
 }
 
 /// Sums. Sizes are in bytes.
@@ -111,6 +115,7 @@ pub fn contents(manifest: &BundleManifest, labels: &Labels) -> Contents {
     };
     Contents {
         format_version: INSPECT_FORMAT,
+        delta: None,
         kubernetes: manifest.kubernetes.clone(),
         bundle: Digest::of(manifest.to_canonical_json().as_bytes()),
         lock: manifest.lock.clone(),

@@ -35,7 +35,7 @@ pub fn html(c: &Contents) -> Result<String> {
             { "title": "By kind", "rows": rows(&c.by_kind) },
             { "title": "By architecture", "rows": rows(&c.by_arch) },
         ],
-        "artifacts": artifacts,
+        "artifacts": artifacts, "delta": c.delta.as_ref().map(super::text::delta_text),
     });
     page(include_str!("../../../templates/inspect.html.tera"), context)
 }

@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 
 use super::contents::{Contents, Group, human, kind_name};
+use super::delta::DeltaContents;
 use crate::bundle::manifest::arch_name;
 
 /// The columns with numbers, which are aligned to the right.
@@ -39,6 +40,22 @@ pub fn text(c: &Contents) -> String {
         human(t.size),
         human(t.stored)
     );
+    out.extend(c.delta.iter().map(|delta| format!("\n{}", delta_text(delta))));
+    out
+}
+
+/// The blobs of a delta, and its bases.
+#[must_use]
+pub fn delta_text(delta: &DeltaContents) -> String {
+    let mut out = format!("The delta has {} blobs:\n", delta.blobs.len());
+    let rows = delta.blobs.iter().map(|blob| {
+        let owners = if blob.artifacts.is_empty() { "(none)".to_owned() } else { plain(&blob.artifacts.join(", ")) };
+        vec![blob.digest.short().to_owned(), human(blob.size), owners]
+    });
+    table(&mut out, &["BLOB", "SIZE", "ARTIFACT"], rows.collect());
+
+    let _ = writeln!(out, "It omits {} blobs of {}, which are in:", delta.omitted_blobs, human(delta.omitted_size));
+    out.extend(delta.bases.iter().map(|base| format!("  {base}\n")));
     out
 }
 

@@ -66,7 +66,7 @@ pub async fn attach(
         .contents
         .files
         .extend([(MANIFEST.into(), Item::Made(canonical)), ("index.json".into(), Item::Made(listed.into()))]);
-    let used = reached(&bundle.contents, &bundle.manifest).blobs;
+    let used = reached(&bundle).blobs;
     let is_kept =
         |name: &str| !Path::new(name).starts_with(SIGNATURES) && promised(name).is_none_or(|d| used.contains_key(&d));
     bundle.contents.files.retain(|name, _| is_kept(name));

@@ -165,7 +165,7 @@ pub enum BundleCommand {
     },
     /// Verify digests and signatures, and that a bundle contains everything that an inventory specifies
     Verify {
-        /// The bundle
+        /// The bundle, or a delta, of which only the signatures and its own blobs are checked
         #[arg(value_name = "BUNDLE")]
         bundle: PathBuf,
         /// The inventory, whose `[trust]` names the signers [default without --key: PROVISION_INVENTORY]
@@ -188,7 +188,7 @@ pub enum BundleCommand {
     PushGit(PushGit),
     /// List every artifact with size, source, licence, and how it was verified
     Inspect {
-        /// The bundle; with --why also a lock
+        /// The bundle or delta; with --why also a lock
         #[arg(value_name = "BUNDLE")]
         bundle: PathBuf,
         /// Show which release, object and field names this image

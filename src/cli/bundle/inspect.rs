@@ -13,8 +13,9 @@ use crate::report::Format;
 use crate::report::streams;
 
 pub(super) async fn inspect(path: &Path, page: Option<&Path>, format: Format) -> Result<()> {
-    let opened = Bundle::open(path)?;
-    let contents = bundle::contents(opened.manifest(), &image_labels(&opened).await);
+    let opened = Bundle::open_any(path)?;
+    let mut contents = bundle::contents(opened.manifest(), &image_labels(&opened).await);
+    contents.delta = bundle::delta_contents(&opened);
     if let Some(page) = page {
         write_whole(page, &visible(&bundle::html(&contents)?))?;
         eprintln!("{}: written", page.display());

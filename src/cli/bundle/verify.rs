@@ -12,7 +12,7 @@ use super::trust::{scan_passes, signatures_of};
 use crate::bundle::scan::is_of_scan;
 use crate::bundle::{
     Bundle, BundleManifest, CheckedSignature, Outside, Policy, UpstreamChecks, Verdict, Verified, check_upstream,
-    decide, egress, valid_signers,
+    decide, delta_contents, delta_text, egress, valid_signers,
 };
 use crate::cli::shared::{Global, closed, load, refuse_lacking, sink};
 use crate::core::error::{Error, Kind, Result};
@@ -35,7 +35,8 @@ pub(super) async fn verify(dir: &Path, asked: &Requirements<'_>, global: &Global
     if asked.egress && asked.inventory.is_none() {
         return Err(Error::new(Kind::Usage, "--egress needs --inventory"));
     }
-    let bundle = Bundle::open(dir)?;
+    // These two checks read blobs that a delta may omit.
+    let bundle = if asked.strict || asked.egress { Bundle::open(dir)? } else { Bundle::open_any(dir)? };
     let inv = asked.inventory.map(load).transpose()?;
     let policy = inv.as_ref().map_or_else(|| of_keys(asked.keys), |inv| Policy::of(&inv.trust))?;
     let seen = signatures_of(&bundle, &policy)?;
@@ -48,6 +49,7 @@ pub(super) async fn verify(dir: &Path, asked: &Requirements<'_>, global: &Global
     }
     let mut waived = None;
     match &inv {
+        Some(_) if bundle.delta().is_some() => insist(dir, &seen, &policy)?,
         Some(inv) => {
             insist(dir, &seen, &policy)?;
             waived = scan_passes(&bundle, inv)?;
@@ -65,10 +67,11 @@ pub(super) async fn verify(dir: &Path, asked: &Requirements<'_>, global: &Global
         strict(dir, bundle.manifest())?;
     }
     bundle.verify(sink(global).as_ref()).await?;
-    if let Some(inv) = &inv {
+    let of_whole = inv.as_ref().filter(|_| bundle.delta().is_none());
+    if let Some(inv) = of_whole {
         warn_of_pulls(inv, &bundle);
     }
-    let upstream = match &inv {
+    let upstream = match of_whole {
         Some(inv) => check_upstream(inv, &bundle)?,
         None => UpstreamChecks::none(bundle.manifest()),
     };
@@ -79,9 +82,9 @@ pub(super) async fn verify(dir: &Path, asked: &Requirements<'_>, global: &Global
         let trust = (inv.is_some() || !asked.keys.is_empty()).then_some(&verdict);
         let lock_only = by_the_lock_alone(bundle.manifest());
         let mut said = json!({
-            "bundle": bundle.digest(), "intact": true, "whole": true, "signatures": seen, "trust": trust,
+            "bundle": bundle.digest(), "intact": true, "whole": bundle.delta().is_none(), "signatures": seen, "trust": trust,
             "lock_only": lock_only, "by_the_lock_alone": lock_only, "upstream_signatures": upstream,
-            "signed": !seen.is_empty(), "signed_by": valid_signers(&seen),
+            "delta": delta_contents(&bundle), "signed": !seen.is_empty(), "signed_by": valid_signers(&seen),
             "scan": waived.map(|waived| json!({ "waived": waived })),
         });
         // The first name of `status`.
@@ -89,6 +92,12 @@ pub(super) async fn verify(dir: &Path, asked: &Requirements<'_>, global: &Global
             signature["standing"] = signature["status"].clone();
         }
         println!("{said}");
+        return Ok(());
+    }
+    if let Some(delta) = delta_contents(&bundle) {
+        print!("{}", delta_text(&delta));
+        println!("only `provision bundle verify` of the merged bundle checks its content against an inventory");
+        println!("{}: an intact delta; {}", dir.display(), trust_in_words(asked, &seen, &verdict));
         return Ok(());
     }
     if let Some(waived) = waived {

@@ -104,7 +104,9 @@ fn delta_merged_with_its_base_equals_the_full_bundle_in_every_format() {
     assert!(site.fails(3, "c", &["verify", "unsigned.tar", "--key", "lead.pub"]).contains("is not trusted"));
     // A delta cannot be used without its base.
     for delta in ["delta.tar", "by-lock", "delta-set.002"] {
-        for args in [&["verify", delta][..], &["inspect", delta], &["prune", delta], &["delta", "--have", "v1", delta]]
+        site.ok("c", &["verify", delta, "--key", "lead.pub"]);
+        for args in
+            [&["verify", delta, "--strict"][..], &["sbom", delta], &["prune", delta], &["delta", "--have", "v1", delta]]
         {
             let said = site.fails(3, "c", args);
             let base = if delta == "by-lock" { "lock sha256:".into() } else { digest(&site, "v1").to_string() };
@@ -220,7 +222,7 @@ fn damaged_base_or_delta_is_not_merged() {
         "1".repeat(64)
     );
     std::fs::write(site.path("d12/delta.json"), hostile).unwrap();
-    assert!(site.fails(3, "c", &["verify", "d12"]).contains("is a delta"));
+    assert!(site.fails(3, "c", &["verify", "d12"]).contains("is missing"));
     assert!(site.fails(3, "c", &["merge", "v1", "d12", "--out", "x"]).contains("in none of these bundles"));
 }
 

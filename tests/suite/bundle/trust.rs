@@ -103,3 +103,37 @@ fn verify_says_whether_a_bundle_is_signed_and_who_trusts_it() {
     assert!(run(&site, 0, &format!("verify bundle --key {key}")).contains(", trusted by --key"));
     assert!(run(&site, 0, "verify bundle -i inventory.toml --format json").contains("\"signed_by\":[\"release\"]"));
 }
+
+#[test]
+fn delta_is_verified_and_listed_without_its_base() {
+    let site = site();
+    require_signature(&site);
+    run(&site, 0, "build --lock next.toml -o next");
+    run(&site, 0, "delta --have bundle next -o unsigned.tar");
+    run(&site, 0, "sign next --key release.key");
+    run(&site, 0, "delta --have bundle next -o delta");
+    std::fs::remove_dir_all(site.path("bundle")).unwrap();
+
+    assert!(run(&site, 3, "verify unsigned.tar -i inventory.toml").contains("0 of 1 required signatures"));
+    assert!(run(&site, 0, "verify delta -i inventory.toml").contains("delta: an intact delta; signed by release"));
+    run(&site, 0, "inspect delta --html page.html");
+    let page = std::fs::read_to_string(site.path("page.html")).unwrap().replace("&#x2F;", "/");
+    for printed in [run(&site, 0, "verify delta"), run(&site, 0, "inspect delta"), page] {
+        let own = printed.split_once("The delta has").unwrap().1.split_once("It omits").unwrap().0;
+        assert!(own.matches("docker.io/shop/web:2").count() == 3 && !own.contains("pause"), "{printed}");
+    }
+
+    let listed = site.bundle("c", &["inspect", "delta", "--format", "json"]).stdout;
+    let listed: serde_json::Value = serde_json::from_slice(&listed).unwrap();
+    let blobs = listed["delta"]["blobs"].as_array().unwrap();
+    assert_eq!(blobs.len(), std::fs::read_dir(site.path("delta/blobs/sha256")).unwrap().count());
+    for blob in blobs {
+        let digest = blob["digest"].as_str().unwrap();
+        let path = site.path("delta/blobs/sha256").join(digest.trim_start_matches("sha256:"));
+        std::fs::rename(&path, site.path("good")).unwrap();
+        assert!(run(&site, 3, "verify delta").contains(&format!("{digest} is missing")));
+        std::fs::write(&path, vec![0; blob["size"].as_u64().unwrap() as usize]).unwrap();
+        assert!(run(&site, 3, "verify delta").contains(&format!("{digest} hashes to")));
+        std::fs::rename(site.path("good"), &path).unwrap();
+    }
+}
