@@ -2,16 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{BufRead as _, BufReader, Read};
+use std::io::{BufReader, Read};
 use std::path::{Component, Path, PathBuf};
 
 use serde_json::Value;
 
+use super::compression::Compression;
 use crate::bundle::fetch::{cached, into_cache};
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::{Digest, limits};
-
-pub(super) const GZIP: [u8; 2] = [0x1f, 0x8b];
 
 /// A file in the cache.
 #[derive(Clone)]
@@ -54,16 +53,13 @@ impl Files {
 
         let opening = || "failed to open it".into();
         let mut file = BufReader::with_capacity(1 << 20, File::open(path).context(opening)?);
-        if file.fill_buf().context(opening)?.starts_with(&GZIP) {
-            files.read_tar(&mut flate2::bufread::MultiGzDecoder::new(file))?;
-        } else {
-            files.read_tar(&mut file)?;
-        }
+        let compression = Compression::of(&mut file).context(opening)?;
+        files.read_tar(&mut compression.unpacked(file))?;
         Ok(files)
     }
 
     fn read_tar(&mut self, tar: &mut dyn Read) -> Result<()> {
-        let broken = |_| Error::invalid("it is not a complete tar, plain or with gzip");
+        let broken = |_| Error::invalid("it is not a complete tar, plain or with gzip, zstd or xz");
         let mut bytes: u64 = 0;
         for (count, entry) in (1..).zip(tar::Archive::new(tar).entries().map_err(broken)?) {
             let entry = entry.map_err(broken)?;

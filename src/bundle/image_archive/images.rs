@@ -1,21 +1,18 @@
 //! The images in the files of an archive. Blocks.
 
 use std::collections::BTreeMap;
-use std::io::Read as _;
 
 use serde_json::{Value, json};
 
-use super::files::{Files, GZIP, Stored};
-use crate::bundle::fetch::cached;
+use super::files::{Files, Stored};
+use super::layers::{Layers, check_count};
 use crate::bundle::layout::OCI_MANIFEST;
 use crate::bundle::lockfile::LockedImage;
 use crate::bundle::platform::of_arch;
 use crate::core::Digest;
-use crate::core::error::{Context as _, Error, Result};
+use crate::core::error::{Error, Result};
 use crate::core::image::full_name;
 use crate::inventory::Arch;
-
-const ZSTD: [u8; 2] = [0x28, 0xb5];
 
 fn items(list: &Value) -> &[Value] {
     list.as_array().map_or(&[], Vec::as_slice)
@@ -27,21 +24,21 @@ fn digest_of(descriptor: &Value) -> Result<Digest> {
 
 /// Docker 25 and later write both lists. That of OCI keeps the digests and all architectures.
 pub(super) fn images(files: &mut Files, arches: &[Arch]) -> Result<Vec<LockedImage>> {
-    let mut all = Vec::new();
+    let (mut all, mut checked) = (Vec::new(), Layers::default());
     if let Some(index) = files.find("index.json")? {
         for entry in items(&index.json()?["manifests"]) {
-            all.push(of_layout(files, entry, arches)?);
+            all.push(of_layout(files, &mut checked, entry, arches)?);
         }
     } else {
         for entry in items(&files.get("manifest.json")?.json()?) {
-            all.extend(of_docker(files, entry, arches)?);
+            all.extend(of_docker(files, &mut checked, entry, arches)?);
         }
     }
 
     if all.is_empty() { Err(Error::invalid("it has no image")) } else { Ok(all) }
 }
 
-fn of_layout(files: &mut Files, entry: &Value, arches: &[Arch]) -> Result<LockedImage> {
+fn of_layout(files: &mut Files, checked: &mut Layers, entry: &Value, arches: &[Arch]) -> Result<LockedImage> {
     // The second annotation often has only a tag.
     let names = ["io.containerd.image.name", "org.opencontainers.image.ref.name"].map(|key| &entry["annotations"][key]);
     let name = names.into_iter().find_map(tagged_name).ok_or_else(nameless)?;
@@ -52,10 +49,17 @@ fn of_layout(files: &mut Files, entry: &Value, arches: &[Arch]) -> Result<Locked
     for arch in arches {
         let own = if top["manifests"].is_array() { of_arch(&name, &top, *arch)? } else { digest.clone() };
         let manifest = files.blob(&own)?.json()?;
-        check_arch(&name, &files.blob(&digest_of(&manifest["config"])?)?.json()?, *arch)?;
+        let config = files.blob(&digest_of(&manifest["config"])?)?.json()?;
+        check_arch(&name, &config, *arch)?;
 
-        for layer in items(&manifest["layers"]) {
-            files.blob(&digest_of(layer)?)?;
+        let layers = items(&manifest["layers"]);
+        check_count(&name, &config, layers.len())?;
+        for (index, layer) in layers.iter().enumerate() {
+            let stored = files.blob(&digest_of(layer)?)?;
+            // Only the nodes can decrypt a layer.
+            if !layer["mediaType"].as_str().is_some_and(|media_type| media_type.ends_with("+encrypted")) {
+                checked.check(&name, &config, index, &stored)?;
+            }
         }
         manifests.insert(arch.as_str().to_owned(), own);
     }
@@ -63,20 +67,18 @@ fn of_layout(files: &mut Files, entry: &Value, arches: &[Arch]) -> Result<Locked
 }
 
 /// This format has no manifest, so one is created. The same archive always gives the same one.
-fn of_docker(files: &mut Files, entry: &Value, arches: &[Arch]) -> Result<Vec<LockedImage>> {
+fn of_docker(files: &mut Files, checked: &mut Layers, entry: &Value, arches: &[Arch]) -> Result<Vec<LockedImage>> {
     let names: Vec<String> = items(&entry["RepoTags"]).iter().filter_map(tagged_name).collect();
     let name = names.first().ok_or_else(nameless)?;
-    let config = files.get(entry["Config"].as_str().unwrap_or("a configuration"))?;
+    let config = configuration(files, entry["Config"].as_str().unwrap_or("a configuration"))?;
     let settings = config.json()?;
     arches.iter().try_for_each(|arch| check_arch(name, &settings, *arch))?;
 
+    check_count(name, &settings, items(&entry["Layers"]).len())?;
     let mut layers = Vec::new();
     for (index, path) in items(&entry["Layers"]).iter().enumerate() {
         let layer = files.get(path.as_str().unwrap_or("a layer"))?;
-        let compression = compression(&layer)?;
-        if compression.is_empty() && settings["rootfs"]["diff_ids"][index] != layer.digest.to_string() {
-            return Err(Error::invalid(format!("its layer {path} is damaged")));
-        }
+        let compression = checked.check(name, &settings, index, &layer)?;
         layers.push(descriptor(&format!("layer.v1.tar{compression}"), &layer));
     }
 
@@ -93,17 +95,14 @@ fn descriptor(kind: &str, blob: &Stored) -> Value {
     json!({ "mediaType": format!("application/vnd.oci.image.{kind}"), "digest": blob.digest.to_string(), "size": blob.size })
 }
 
-/// The suffix of a layer's media type.
-fn compression(layer: &Stored) -> Result<&'static str> {
-    let mut start = [0; 2];
-    let read = std::fs::File::open(cached(&layer.digest)).and_then(|mut file| file.read_exact(&mut start));
-    read.context(|| format!("failed to read the layer {}", layer.digest))?;
-
-    Ok(match start {
-        GZIP => "+gzip",
-        ZSTD => "+zstd",
-        _ => "",
-    })
+/// Tools name the file of a configuration by its digest, which nothing else in this format has.
+fn configuration(files: &mut Files, path: &str) -> Result<Stored> {
+    let stored = files.get(path)?;
+    let named = path.rsplit('/').next().unwrap_or(path).trim_end_matches(".json").parse::<Digest>();
+    if named.is_ok_and(|named| named != stored.digest) {
+        return Err(Error::invalid(format!("its configuration {path} is damaged")));
+    }
+    Ok(stored)
 }
 
 fn tagged_name(name: &Value) -> Option<String> {

@@ -1,5 +1,6 @@
 //! Images from the files of `docker save` and from OCI layouts.
 
+use std::io::Write as _;
 use std::process::Command;
 
 use provision::bundle::{Bundle, Verified};
@@ -15,14 +16,109 @@ fn site() -> Site {
 }
 
 /// An archive whose configuration describes the layer "files".
-fn saved(tags: &[&str], arch: &str, layer: &str) -> Vec<u8> {
+fn saved(tags: &[&str], arch: &str, layer: impl AsRef<[u8]>) -> Vec<u8> {
     let config = json!({ "architecture": arch, "os": "linux", "rootfs": { "diff_ids": [Digest::of(b"files")] } });
     let list = json!([{ "Config": "c.json", "RepoTags": tags, "Layers": ["1/layer.tar"] }]);
     targz(&[
-        ("./1/layer.tar", layer.as_bytes()),
+        ("./1/layer.tar", layer.as_ref()),
         ("c.json", config.to_string().as_bytes()),
         ("manifest.json", list.to_string().as_bytes()),
     ])
+}
+
+/// An OCI layout whose configuration describes the layer "files", and the digests of its index and its manifest.
+fn layout(name: &str, os: &str, layer: &[u8]) -> (Vec<u8>, [Digest; 2]) {
+    let describe = |kind: &str, bytes: &[u8]| {
+        let media_type = format!("application/vnd.oci.image.{kind}");
+        json!({ "mediaType": media_type, "digest": Digest::of(bytes), "size": bytes.len() })
+    };
+    let config = json!({ "architecture": "amd64", "os": os, "rootfs": { "diff_ids": [Digest::of(b"files")] } });
+    let config = config.to_string().into_bytes();
+    let layers = [describe("layer.v1.tar+gzip", layer)];
+    let manifest = json!({ "schemaVersion": 2, "config": describe("config.v1+json", &config), "layers": layers });
+    let manifest = manifest.to_string().into_bytes();
+
+    let mut entry = describe("manifest.v1+json", &manifest);
+    entry["platform"] = json!({ "architecture": "amd64", "os": "linux" });
+    let index = json!({ "schemaVersion": 2, "manifests": [entry] }).to_string().into_bytes();
+    let mut top = describe("index.v1+json", &index);
+    top["annotations"] = json!({ "io.containerd.image.name": name.replace("INDEX", &Digest::of(&index).to_string()) });
+    let top = json!({ "manifests": [top] }).to_string();
+
+    let blobs =
+        [layer, &config, &manifest, &index].map(|blob| (format!("blobs/sha256/{}", Digest::of(blob).hex()), blob));
+    let mut members: Vec<(&str, &[u8])> = blobs.iter().map(|(path, blob)| (path.as_str(), *blob)).collect();
+    members.push(("index.json", top.as_bytes()));
+    (targz(&members), [Digest::of(&index), Digest::of(&manifest)])
+}
+
+fn gzip(content: &str) -> Vec<u8> {
+    let mut packed = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::none());
+    packed.write_all(content.as_bytes()).unwrap();
+    packed.finish().unwrap()
+}
+
+/// A skippable frame, and then one frame of zstd for each part, with a block that is not compressed.
+fn zstd(parts: &[&str]) -> Vec<u8> {
+    let mut all = vec![0x50, 0x2a, 0x4d, 0x18, 1, 0, 0, 0, 7];
+    for part in parts {
+        let size = part.len() as u8;
+        all.extend([0x28, 0xb5, 0x2f, 0xfd, 0x20, size, (size << 3) | 1, 0, 0]);
+        all.extend(part.bytes());
+    }
+    all
+}
+
+#[test]
+fn compressed_layer_is_compared_with_its_unpacked_digest() {
+    let site = site();
+    let mut flipped = gzip("files");
+    flipped[16] ^= 1;
+
+    for (layer, code) in [
+        (gzip("files"), 0),
+        (zstd(&["fi", "les"]), 0),
+        (flipped, 3),
+        (gzip("other"), 3),
+        (gzip("files")[..20].to_vec(), 3),
+        (zstd(&["files", "more"]), 3),
+    ] {
+        for archive in [saved(&["a:1"], "amd64", &layer), layout("a:1", "linux", &layer).0] {
+            std::fs::write(site.path("app"), archive).unwrap();
+            let printed = site.fails(code, "c", &["lock"]);
+            assert_eq!(printed.contains("layer 1 of docker.io/library/a:1 is damaged"), code == 3, "{printed}");
+        }
+    }
+}
+
+#[test]
+fn archive_with_a_changed_configuration_or_without_a_layer_is_refused() {
+    let site = site();
+    let config = json!({ "architecture": "amd64", "rootfs": { "diff_ids": [Digest::of(b"files")] } }).to_string();
+
+    for (named, layers, cause) in
+        [("other", &["l"][..], "is damaged"), (config.as_str(), &[], "only 0 of its 1 layers")]
+    {
+        let path = format!("{}.json", Digest::of(named.as_bytes()).hex());
+        let list = json!([{ "Config": path, "RepoTags": ["a:1"], "Layers": layers }]).to_string();
+        let archive = targz(&[("l", b"files"), (&path, config.as_bytes()), ("manifest.json", list.as_bytes())]);
+        std::fs::write(site.path("app"), archive).unwrap();
+        assert!(site.fails(3, "c", &["lock"]).contains(cause), "{cause}");
+    }
+}
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
+fn archive_is_read_in_each_compression() {
+    let site = site();
+    std::fs::write(site.path("saved.gz"), saved(&["shop/web:1"], "amd64", "files")).unwrap();
+
+    for compressor in ["cat", "zstd", "zstd --long=25", "pzstd", "xz", "split -b 1000 --filter zstd"] {
+        let line = format!("gzip -d <saved.gz | {compressor} >app; rm -f bundle.lock.toml");
+        assert!(Command::new("sh").args(["-ec", &line]).current_dir(site.dir.path()).status().unwrap().success());
+        site.ok("c", &["lock"]);
+        assert!(std::fs::read_to_string(site.path("bundle.lock.toml")).unwrap().contains("shop/web:1"), "{compressor}");
+    }
 }
 
 #[test]
@@ -75,6 +171,8 @@ fn image_of_the_release_is_read_in_each_form_that_skopeo_writes() {
         "install -D /bin/true root/usr/bin/provision; SOURCE_DATE_EPOCH=1 {image} root 1.0.0 amd64 release.tar"
     ));
 
+    shell("rm -rf app; skopeo copy --dest-compress-format zstd oci-archive:release.tar oci:app:shop.example/web:1");
+    site.ok("c", &["lock", "--keep"]);
     for form in ["docker-archive", "oci-archive", "oci"] {
         shell(&format!("rm -rf app; skopeo copy oci-archive:release.tar {form}:app:shop.example/web:1"));
         site.ok("c", &["lock", "--keep"]);
