@@ -41,6 +41,7 @@ pub(super) async fn bundle(command: BundleCommand, global: &Global) -> Result<Ex
             let locked = Lock::load(&lock)?;
             warn_of_other_directory(&inventory.inventory, &out.out, "bundle", "--out");
             bundle::keep_local(&inv, &locked).await?;
+            bundle::ignored_files(&inv).iter().for_each(|warning| eprintln!("warning: {warning}"));
             bundle::keep_archives(&inv, &locked, sink(global).as_ref()).await?;
             bundle::keep_program(&locked).await?;
             let out = pack::output(&out)?;

@@ -3,6 +3,7 @@
 mod architectures;
 mod archives;
 mod delta;
+mod directories;
 mod formats;
 mod full;
 mod git;

@@ -102,7 +102,7 @@ fn read_public(inv: &Inventory, file: &Path) -> Result<Vec<u8>> {
 }
 
 /// The files that `kubectl apply --recursive` would read, without hidden ones, in the order of their names.
-fn manifest_files(dir: &Path) -> Result<Vec<PathBuf>> {
+pub(super) fn manifest_files(dir: &Path) -> Result<Vec<PathBuf>> {
     let shown = dir.display();
     let mut files = Vec::new();
     for entry in ignore::WalkBuilder::new(dir).standard_filters(false).hidden(true).sort_by_file_name(Ord::cmp).build()

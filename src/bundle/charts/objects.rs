@@ -39,12 +39,7 @@ const CUSTOM_GROUPS: [&str; 3] = ["gateway.networking.k8s.io", "snapshot.storage
 pub(super) fn custom_resources(text: &str, namespace: Option<&str>) -> Result<Vec<String>> {
     let (left, mut all) = (budget(text, 1), BTreeSet::new());
     for document in documents(text, &left).flatten() {
-        let objects = if let Some(Node::List(items)) = document.get("items") {
-            &items[..]
-        } else {
-            std::slice::from_ref(&document)
-        };
-        for object in objects {
+        for object in objects_in(&document) {
             let own = object.get("metadata").and_then(|metadata| metadata.get("namespace")?.text());
             if let Some((own, wanted)) = own.zip(namespace).filter(|(own, wanted)| own != wanted && !own.is_empty()) {
                 return Err(Error::invalid(format!(
@@ -60,6 +55,11 @@ pub(super) fn custom_resources(text: &str, namespace: Option<&str>) -> Result<Ve
         }
     }
     Ok(all.into_iter().collect())
+}
+
+/// The items of a list, or else the document itself.
+pub(super) fn objects_in(document: &Node) -> &[Node] {
+    if let Some(Node::List(items)) = document.get("items") { items } else { std::slice::from_ref(document) }
 }
 
 /// The number of objects in a document. `typed` is whether it is an item of a list like `PodList`, whose items need no

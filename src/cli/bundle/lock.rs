@@ -134,7 +134,9 @@ fn list(all: &[Naming]) {
 }
 
 fn warn(inv: &Inventory, lock: &Lock) -> Result<()> {
-    for warning in [bundle::chart_warnings(inv, lock)?, bundle::version_warnings(inv, lock)?].concat() {
+    for warning in
+        [bundle::chart_warnings(inv, lock)?, bundle::version_warnings(inv, lock)?, bundle::ignored_files(inv)].concat()
+    {
         eprintln!("warning: {warning}");
     }
     Ok(())
