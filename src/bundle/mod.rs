@@ -46,6 +46,7 @@ mod sbom;
 pub mod scan;
 mod sign;
 mod signature_files;
+mod site_key;
 mod store;
 mod trust;
 mod upstream;
@@ -97,9 +98,10 @@ pub use prune::prune;
 pub use relock::relock;
 pub use sbom::{cyclonedx, spdx};
 pub(crate) use sign::write_new;
-pub use sign::{SigningKey, keygen};
+pub use sign::{SigningKey, keygen, write_public_key};
 pub use signature_files::SIGNATURES;
 pub(crate) use signature_files::{MAX_SIGNATURE, SIGNATURE_SUFFIX};
+pub use site_key::import_key;
 pub use store::Bundle;
 pub use trust::{
     CheckedSignature, Policy, SignatureStatus, Verdict, absent, check_signatures, count, date, decide, valid_signers,

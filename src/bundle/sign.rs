@@ -13,6 +13,7 @@ use secrecy::{ExposeSecret as _, SecretString};
 
 use super::full::Writing as _;
 use super::signature_files::{SIGNATURE_SUFFIX, SIGNATURES};
+use super::site_key::sign_by_command;
 use super::store::Bundle;
 use super::trust;
 use crate::core::error::{Context as _, Error, Result};
@@ -21,10 +22,16 @@ use crate::inventory::PublicKey;
 /// The key derivation algorithm in a minisign secret key without a password.
 const NO_PASSWORD: [u8; 2] = [0, 0];
 
-/// A decrypted secret key.
+/// A key that can sign.
 pub struct SigningKey {
-    secret: SecretKey,
+    secret: Secret,
     public: PublicKey,
+}
+
+enum Secret {
+    Decrypted(SecretKey),
+    /// The shell command that signs with a key of the site.
+    Command(String),
 }
 
 impl fmt::Debug for SigningKey {
@@ -61,7 +68,13 @@ impl SigningKey {
                 .hint("check the password: the file is a secret key, and this password does not open it")
         })?;
         let public = Key::from_secret_key(&secret).map(|key| key.to_base64()).map_err(|e| no_key(path).source(e))?;
-        Ok(Self { secret, public: public.parse()? })
+        Ok(Self { secret: Secret::Decrypted(secret), public: public.parse()? })
+    }
+
+    /// A key in an HSM or in a service. `command` reads a message, and prints its Ed25519 signature.
+    #[must_use]
+    pub fn of_command(public: PublicKey, command: &str) -> Self {
+        Self { secret: Secret::Command(command.to_owned()), public }
     }
 
     /// The public key.
@@ -102,10 +115,20 @@ impl SigningKey {
 
 impl SigningKey {
     /// Creates a detached signature of all bytes of `data`, in minisign's format.
-    pub fn sign_reader(&self, data: impl Read, trusted_comment: &str, comment: &str) -> Result<Vec<u8>> {
+    pub fn sign_reader(&self, mut data: impl Read, trusted_comment: &str, comment: &str) -> Result<Vec<u8>> {
         let signing = || format!("failed to sign with key {}", self.public.id());
+        let secret = match &self.secret {
+            Secret::Decrypted(secret) => secret,
+            Secret::Command(command) => {
+                // Only bundle.json and plans are signed in this way, and both are in memory anyway.
+                let mut bytes = Vec::new();
+                data.read_to_end(&mut bytes).context(signing)?;
+                return sign_by_command(command, &self.public, &bytes, trusted_comment, comment);
+            }
+        };
+
         let public = Key::from_bytes(self.public.as_bytes()).context(signing)?;
-        let signature = minisign::sign(Some(&public), &self.secret, data, Some(trusted_comment), Some(comment));
+        let signature = minisign::sign(Some(&public), secret, data, Some(trusted_comment), Some(comment));
         Ok(signature.context(signing)?.to_bytes())
     }
 
@@ -135,18 +158,7 @@ pub fn keygen(name: &Path, password: &SecretString) -> Result<(PublicKey, PathBu
     if password.expose_secret().is_empty() {
         return Err(Error::refused("a secret key is not created without a password"));
     }
-    let with = |suffix: &str| {
-        let mut file = name.file_name().unwrap_or_default().to_owned();
-        file.push(suffix);
-        name.with_file_name(file)
-    };
-    let (secret_path, public_path) = (with(".key"), with(".pub"));
-    for path in [&secret_path, &public_path] {
-        if path.symlink_metadata().is_ok() {
-            return Err(Error::refused(format!("{} already exists", path.display()))
-                .hint("a key is never overwritten: use another name, or move the file away"));
-        }
-    }
+    let (secret_path, public_path) = (new_path(name, ".key")?, new_path(name, ".pub")?);
     let making = || format!("failed to create the key pair {}", name.display());
     let pair = KeyPair::generate_encrypted_keypair(Some(password.expose_secret().to_owned())).context(making)?;
     let public: PublicKey = pair.pk.to_base64().parse()?;
@@ -160,6 +172,30 @@ pub fn keygen(name: &Path, password: &SecretString) -> Result<(PublicKey, PathBu
         return Err(error).context(making);
     }
     Ok((public, secret_path, public_path))
+}
+
+/// Writes the public key `NAME.pub`, and returns its path.
+///
+/// # Errors
+/// `Refused` when the file exists.
+pub fn write_public_key(name: &Path, public: &PublicKey) -> Result<PathBuf> {
+    let path = new_path(name, ".pub")?;
+    let text = format!("untrusted comment: minisign public key {}\n{public}\n", public.id());
+    write_new(&path, text.as_bytes(), 0o644).writing(&path, None)?;
+    Ok(path)
+}
+
+/// The path of a key that does not exist yet.
+fn new_path(name: &Path, suffix: &str) -> Result<PathBuf> {
+    let mut file = name.file_name().unwrap_or_default().to_owned();
+    file.push(suffix);
+
+    let path = name.with_file_name(file);
+    if path.symlink_metadata().is_ok() {
+        return Err(Error::refused(format!("{} already exists", path.display()))
+            .hint("a key is never overwritten: use another name, or move the file away"));
+    }
+    Ok(path)
 }
 
 /// Reads the file of a secret key. Returns its text and the decoded key.

@@ -79,10 +79,9 @@ pub(super) async fn bundle(command: BundleCommand, global: &Global) -> Result<Ex
             verify::verify(&bundle, &asked, global).await?;
         }
         BundleCommand::Scan(args) => return scan::scan(&args, global).await,
-        BundleCommand::Keygen { out, password } => sign::keygen(&out, &password).await?,
-        BundleCommand::Sign { bundle, key, password, expires } => {
-            sign::sign(&bundle, &key, &password, expires, global).await?;
-        }
+        BundleCommand::Keygen { out, from: Some(public), .. } => sign::import(&public, &out)?,
+        BundleCommand::Keygen { out, from: None, password } => sign::keygen(&out, &password).await?,
+        BundleCommand::Sign { bundle, key, expires } => sign::sign(&bundle, &key, expires, global).await?,
         BundleCommand::Push(args) => return push::push(&args, global).await,
         BundleCommand::PushGit(args) => push::push_git(&args).await?,
         BundleCommand::Inspect { bundle, scan: true, .. } => scan::show(&bundle, global)?,

@@ -13,6 +13,7 @@ mod once;
 mod sbom;
 mod scan;
 mod sign;
+mod site_key;
 mod sources;
 mod trust;
 mod upstream;

@@ -22,6 +22,20 @@ pub struct OutArg {
     pub split: Option<u64>,
 }
 
+/// The key that signs a bundle or a plan.
+#[derive(Debug, Clone, Args)]
+pub struct KeyArg {
+    /// The secret key, of `provision bundle keygen` or of minisign; with --sign-command, the public key
+    #[arg(long, value_name = "FILE")]
+    pub key: PathBuf,
+    /// The key's password
+    #[command(flatten)]
+    pub password: PasswordArg,
+    /// Sign with this shell command, for a key in an HSM or in Vault: it reads a message, and prints its Ed25519 signature
+    #[arg(long, value_name = "COMMAND", conflicts_with_all = ["password_env", "password_file"])]
+    pub sign_command: Option<String>,
+}
+
 /// The form of a bundle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum FormArg {
@@ -144,6 +158,9 @@ pub enum BundleCommand {
         /// Write the secret key to NAME.key and the public key to NAME.pub
         #[arg(short, long, value_name = "NAME")]
         out: PathBuf,
+        /// Create no secret key, and write NAME.pub for this public key of Ed25519 from an HSM or from Vault
+        #[arg(long, value_name = "FILE", conflicts_with_all = ["password_env", "password_file"])]
+        from: Option<PathBuf>,
         /// The new key's password
         #[command(flatten)]
         password: PasswordArg,
@@ -153,12 +170,9 @@ pub enum BundleCommand {
         /// The bundle
         #[arg(value_name = "BUNDLE")]
         bundle: PathBuf,
-        /// The secret key, of `provision bundle keygen` or of minisign
-        #[arg(long, value_name = "FILE")]
-        key: PathBuf,
-        /// The key's password
+        /// The key
         #[command(flatten)]
-        password: PasswordArg,
+        key: KeyArg,
         /// The last day (UTC) on which the signature is valid, like 2027-01-31
         #[arg(long, value_name = "DATE", value_parser = date)]
         expires: Option<NaiveDate>,

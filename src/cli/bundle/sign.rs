@@ -5,6 +5,8 @@ use std::path::Path;
 use chrono::{NaiveDate, Utc};
 use secrecy::{ExposeSecret as _, SecretString};
 
+use super::args::KeyArg;
+use super::verify::read_key;
 use crate::bundle;
 use crate::bundle::{Bundle, SigningKey};
 use crate::cli::shared::{Global, PasswordArg, sink};
@@ -38,19 +40,25 @@ pub(super) async fn keygen(name: &Path, password: &PasswordArg) -> Result<()> {
     Ok(())
 }
 
-pub(super) async fn sign(
-    dir: &Path,
-    key: &Path,
-    password: &PasswordArg,
-    expires: Option<NaiveDate>,
-    global: &Global,
-) -> Result<()> {
+/// Converts the public key of an HSM or of Vault.
+pub(super) fn import(from: &Path, name: &Path) -> Result<()> {
+    let public = bundle::import_key(from)?;
+    let path = bundle::write_public_key(name, &public)?;
+    path_field("public_file", &path);
+    field("key", public.to_string());
+
+    println!("{}: the public key, for [[trust.signers]] or [[trust.approvers]] of inventories:", path.display());
+    println!("key = \"{public}\"");
+    Ok(())
+}
+
+pub(super) async fn sign(dir: &Path, key: &KeyArg, expires: Option<NaiveDate>, global: &Global) -> Result<()> {
     if let Some(over) = expires.filter(|date| *date < Utc::now().date_naive()) {
         return Err(Error::new(Kind::Usage, format!("the signature would be expired: {over} is in the past")));
     }
     let opened = Bundle::open(dir)?;
     // The password comes first, so that the user does not wait for the verification before a typing error is reported.
-    let key = open_key(key, password).await?;
+    let key = signing_key(key).await?;
     // A damaged bundle must not be signed.
     opened.verify(sink(global).as_ref()).await?;
     let written = key.sign(&opened, dir, expires)?;
@@ -60,6 +68,14 @@ pub(super) async fn sign(
     let until = expires.map_or(String::new(), |date| format!(", until {date}"));
     println!("{}: signed by {}{until}: {}", dir.display(), key.public().id(), written.display());
     Ok(())
+}
+
+/// The key of these options: a file, or a command of the site.
+pub(in crate::cli) async fn signing_key(args: &KeyArg) -> Result<SigningKey> {
+    match &args.sign_command {
+        Some(command) => Ok(SigningKey::of_command(read_key(&args.key.to_string_lossy())?, command)),
+        None => open_key(&args.key, &args.password).await,
+    }
 }
 
 /// Opens a secret key. Prompts for its password if the key has one and no option gives it.

@@ -6,8 +6,9 @@ use std::process::ExitCode;
 use chrono::Utc;
 use clap::Args;
 
-use crate::cli::bundle::sign::open_key;
-use crate::cli::shared::{Global, PasswordArg, load, write_whole};
+use crate::cli::bundle::args::KeyArg;
+use crate::cli::bundle::sign::signing_key;
+use crate::cli::shared::{Global, load, write_whole};
 use crate::core::error::{Context as _, Result};
 use crate::core::escape::visible;
 use crate::ops::SavedPlan;
@@ -34,12 +35,9 @@ pub struct Approve {
     /// The saved plan
     #[arg(value_name = "PLAN")]
     plan: PathBuf,
-    /// The secret key, of `provision bundle keygen` or of minisign
-    #[arg(long, value_name = "FILE")]
-    key: PathBuf,
-    /// The key's password
+    /// The key
     #[command(flatten)]
-    password: PasswordArg,
+    key: KeyArg,
 }
 
 pub(super) fn show(args: &Show, global: &Global) -> Result<ExitCode> {
@@ -67,7 +65,7 @@ pub(super) fn show(args: &Show, global: &Global) -> Result<ExitCode> {
 pub(super) async fn approve(args: &Approve, global: &Global) -> Result<ExitCode> {
     let saved = SavedPlan::read(&args.plan)?;
     print!("{}", render(&saved.plan, global.verbose));
-    let key = open_key(&args.key, &args.password).await?;
+    let key = signing_key(&args.key).await?;
     let written = saved.approve(&key)?;
     println!("\n{}: approved by {}: {}", args.plan.display(), key.public().id(), written.display());
     Ok(ExitCode::SUCCESS)
