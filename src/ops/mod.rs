@@ -25,7 +25,7 @@ pub use addons::removal::RemoveChart;
 pub use addons::removal::plan::release_removal;
 pub use adoption::{Adopt, Adopted};
 pub use apply::Apply;
-pub use approval::{Progress, SavedPlan};
+pub use approval::{Progress, SavedPlan, Tally};
 pub use certificates::keys::encryption::{encryption_configuration, refuse_other_keys};
 pub use certificates::serving::serving;
 pub use drain::forecast::Forecaster;

@@ -72,6 +72,9 @@ pub struct Subject {
     pub ca: Option<Digest>,
     /// The hosts of the inventory, by name.
     pub hosts: BTreeMap<String, PlannedHost>,
+    /// The signers of the inventory who have signed the bundle. `None` without a bundle, and in plans of earlier versions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bundle_signers: Option<Vec<String>>,
     /// In a saved plan, the digest of the program that saved it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub build: Option<Digest>,
@@ -167,12 +170,23 @@ impl Plan {
             lines.extend([("Cluster", format!("{} ({ca})", self.cluster)), ("Command", subject.command_line())]);
             lines.extend(subject.build.as_ref().map(|build| ("Build of provision", build.short().to_owned())));
         }
+        lines.extend(self.bundle().map(|bundle| ("Bundle", bundle)));
         if let Some(change) = &self.change {
             lines.extend(change.ticket.clone().map(|ticket| ("Ticket", ticket)));
             lines.extend(change.not_before.as_ref().map(|at| ("Not before", time(at))));
             lines.extend(change.not_after.as_ref().map(|at| ("Not after", time(at))));
         }
         lines
+    }
+
+    /// The digest and the signers of the bundle, for a command that has one.
+    fn bundle(&self) -> Option<String> {
+        let digest = Some(&self.inputs.bundle).filter(|digest| **digest != Digest::of(b""))?;
+        Some(match self.subject.as_ref()?.bundle_signers.as_deref() {
+            None => digest.to_string(),
+            Some([]) => format!("{digest}, NOT SIGNED by a signer of the inventory"),
+            Some(signers) => format!("{digest}, signed by {}", signers.join(", ")),
+        })
     }
 
     /// The name of a host, with its address when the plan has it.

@@ -15,6 +15,9 @@ use crate::ops::SavedPlan;
 use crate::plan::{html, render};
 use crate::report::Format;
 
+/// The exit code when approvals are missing.
+const NOT_APPROVED: u8 = 2;
+
 /// `provision plan show`
 #[derive(Debug, Clone, Args)]
 pub struct Show {
@@ -27,6 +30,9 @@ pub struct Show {
     /// Write one HTML page that works offline, for the ticket of the change
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
+    /// Exit with 2 when the plan lacks approvals that the inventory requires
+    #[arg(long, requires = "inventory")]
+    detailed_exitcode: bool,
 }
 
 /// `provision plan approve`
@@ -44,22 +50,23 @@ pub(super) fn show(args: &Show, global: &Global) -> Result<ExitCode> {
     let saved = SavedPlan::read(&args.plan)?;
     let trust = args.inventory.as_deref().map(load).transpose()?.map(|inv| inv.trust);
     let approvals = saved.approvals(trust.as_ref(), Utc::now())?;
+    let tally = trust.map(|trust| saved.tally(&trust, Utc::now())).transpose()?;
+    let lines: Vec<String> = approvals.iter().cloned().chain(tally.as_ref().map(ToString::to_string)).collect();
+
     if let Some(page) = &args.html {
-        write_whole(page, &visible(&html(&saved.plan, &saved.digest, &approvals)?))?;
+        write_whole(page, &visible(&html(&saved.plan, &saved.digest, &lines)?))?;
         eprintln!("{}: written", page.display());
-        return Ok(ExitCode::SUCCESS);
-    }
-    if global.format == Format::Json {
-        let report = serde_json::json!({ "digest": saved.digest, "approvals": approvals, "plan": saved.as_saved()? });
+    } else if global.format == Format::Json {
+        let report = serde_json::json!({ "digest": saved.digest, "approvals": approvals, "tally": tally, "plan": saved.as_saved()? });
         println!("{}", serde_json::to_string_pretty(&report).context(|| "failed to write the plan as JSON".into())?);
-        return Ok(ExitCode::SUCCESS);
+    } else {
+        print!("{}", render(&saved.plan, global.verbose));
+        println!("\n{}: {}", args.plan.display(), saved.digest);
+        lines.iter().for_each(|line| println!("  {line}"));
     }
-    print!("{}", render(&saved.plan, global.verbose));
-    println!("\n{}: {}", args.plan.display(), saved.digest);
-    for approval in approvals {
-        println!("  {approval}");
-    }
-    Ok(ExitCode::SUCCESS)
+
+    let lacks_approvals = tally.is_some_and(|tally| !tally.is_enough());
+    Ok(if args.detailed_exitcode && lacks_approvals { ExitCode::from(NOT_APPROVED) } else { ExitCode::SUCCESS })
 }
 
 pub(super) async fn approve(args: &Approve, global: &Global) -> Result<ExitCode> {

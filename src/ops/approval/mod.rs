@@ -3,8 +3,10 @@
 mod permit;
 mod record;
 mod saved;
+mod signers;
 
 pub(super) use permit::Permit;
 pub use record::Progress;
-pub use saved::SavedPlan;
 pub(super) use saved::save;
+pub use saved::{SavedPlan, Tally};
+pub(super) use signers::bundle_signers;

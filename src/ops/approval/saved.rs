@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::Value;
 
-use crate::bundle::{Policy, SignatureStatus, SigningKey, check_signatures};
+use crate::bundle::{Policy, SignatureStatus, SigningKey, check_signatures, valid_signers};
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::{Digest, limits, write_private};
 use crate::inventory::Trust;
@@ -40,6 +40,33 @@ pub struct SavedPlan {
     pub digest: Digest,
     pub(super) path: PathBuf,
     bytes: Vec<u8>,
+}
+
+/// The approvals that a plan has, and those that it needs.
+#[derive(Debug, serde::Serialize)]
+pub struct Tally {
+    pub required: usize,
+    pub approved_by: Vec<String>,
+    /// The approvers who have not signed it.
+    pub others: Vec<String>,
+}
+
+impl Tally {
+    #[must_use]
+    pub fn is_enough(&self) -> bool {
+        self.approved_by.len() >= self.required
+    }
+}
+
+impl std::fmt::Display for Tally {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let (count, required) = (self.approved_by.len(), self.required);
+        match required {
+            0 => write!(f, "the inventory requires no approval"),
+            _ if self.is_enough() => write!(f, "{count} of {required} approvals"),
+            _ => write!(f, "{count} of {required} approvals; not approved by {}", self.others.join(", ")),
+        }
+    }
 }
 
 /// The part of a saved plan that all formats have.
@@ -118,11 +145,15 @@ impl SavedPlan {
     pub(super) fn approvers(&self, trust: &Trust, now: DateTime<Utc>) -> Result<Vec<String>> {
         let policy = policy(trust)?;
         let seen = check_signatures(&self.bytes, &self.signatures()?, &policy, now.date_naive());
-        let valid = seen.iter().filter(|s| matches!(s.status, SignatureStatus::Valid { .. }));
-        let mut by: Vec<String> = valid.filter_map(|s| s.signer.clone()).collect();
-        by.sort();
-        by.dedup();
-        Ok(by)
+        Ok(valid_signers(&seen))
+    }
+
+    /// Counts the approvals that `trust` accepts.
+    pub fn tally(&self, trust: &Trust, now: DateTime<Utc>) -> Result<Tally> {
+        let approved_by = self.approvers(trust, now)?;
+        let others =
+            trust.approvers.iter().map(|a| a.name.clone()).filter(|name| !approved_by.contains(name)).collect();
+        Ok(Tally { required: usize::try_from(trust.approvals).unwrap_or(usize::MAX), approved_by, others })
     }
 
     fn name(&self) -> String {

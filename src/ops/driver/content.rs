@@ -17,6 +17,10 @@ pub trait Content: Send + Sync {
     fn blob(&self, digest: &Digest) -> Result<Blob>;
     /// The content of a small blob, after its digest was checked.
     fn bytes(&self, digest: &Digest) -> Result<Vec<u8>>;
+    /// The names and contents of its signature files.
+    fn signatures(&self) -> Result<Vec<(String, Vec<u8>)>> {
+        Ok(Vec::new())
+    }
     /// Whether the nodes can pull its images from the external registry of the inventory.
     async fn missing_in_registry(&self, inv: &Inventory) -> Result<Presence>;
     /// What the upgrade of each installed release changes. Blocks.
@@ -40,6 +44,10 @@ impl Content for Bundle {
             return Err(Error::invalid(format!("{blob} is damaged; nothing was changed")).hint("copy the bundle again"));
         }
         Ok(bytes)
+    }
+
+    fn signatures(&self) -> Result<Vec<(String, Vec<u8>)>> {
+        self.signatures()
     }
 
     async fn missing_in_registry(&self, inv: &Inventory) -> Result<Presence> {

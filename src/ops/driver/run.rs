@@ -20,7 +20,7 @@ use crate::engine::Lease;
 use crate::inventory::{Inventory, OUTSIDE_LIMIT, skipped_lines};
 use crate::ops::apply::package_simulation::simulate_packages;
 use crate::ops::apply::registry_check::check_registry;
-use crate::ops::approval::{Permit, save};
+use crate::ops::approval::{Permit, bundle_signers, save};
 use crate::ops::drain::forecast::Forecaster;
 use crate::ops::survey::{Hosts, refuse_broken};
 use crate::plan::{Change, Loss, Plan, PlannedHost, Subject, absence_warnings, hold_absent};
@@ -124,7 +124,8 @@ async fn plan_without_steps(env: &Env, inv: &Inventory, request: &Request, opera
     arguments.extend(request.limit.iter().map(|hosts| format!("--limit {hosts}")));
     arguments.extend(env.skip_unreachable.then(|| "--skip-unreachable".into()));
 
-    frame.subject = Some(Subject { command, arguments, build, ..Subject::default() });
+    let bundle_signers = operation.bundle().map(|bundle| bundle_signers(env, inv, &*bundle)).transpose()?;
+    frame.subject = Some(Subject { command, arguments, build, bundle_signers, ..Subject::default() });
     frame.change = Some(request.change.clone()).filter(|change| *change != Change::default());
     Ok(frame)
 }

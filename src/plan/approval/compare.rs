@@ -15,6 +15,9 @@ use crate::plan::output::description::Description;
 pub fn other_inputs(saved: &Plan, now: &Plan) -> Vec<String> {
     let (Some(then), Some(subject)) = (&saved.subject, &now.subject) else { return vec!["provision itself".into()] };
     let program = |plan: &Plan| (plan.format_version, plan.inputs.tool.clone());
+    // A signature that was added since makes no difference.
+    let still_signs = |name: &String| subject.bundle_signers.iter().flatten().any(|signer| signer == name);
+    let is_same_bundle = saved.inputs.bundle == now.inputs.bundle;
     let all = [
         (saved.cluster != now.cluster, format!("the cluster (the plan is for {})", saved.cluster)),
         (
@@ -23,7 +26,8 @@ pub fn other_inputs(saved: &Plan, now: &Plan) -> Vec<String> {
         ),
         (program(saved) != program(now) || then.build != subject.build, "provision itself".into()),
         (saved.inputs.inventory != now.inputs.inventory, "the inventory or one of its files".into()),
-        (saved.inputs.bundle != now.inputs.bundle, "the bundle".into()),
+        (!is_same_bundle, "the bundle".into()),
+        (is_same_bundle && !then.bundle_signers.iter().flatten().all(still_signs), "the signers of the bundle".into()),
     ];
     all.into_iter().filter_map(|(differs, what)| differs.then_some(what)).collect()
 }

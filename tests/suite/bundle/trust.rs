@@ -137,3 +137,34 @@ fn delta_is_verified_and_listed_without_its_base() {
         std::fs::rename(site.path("good"), &path).unwrap();
     }
 }
+
+#[test]
+fn plan_show_counts_the_approvals_and_names_the_missing_ones() {
+    let site = Site::new();
+    let approver = |name: &str| {
+        let key = SigningKey::of_machine(&site.path(name)).unwrap();
+        format!("{{ name = '{name}', key = '{}' }}", key.public())
+    };
+    site.edit("[trust]", &format!("[trust]\napprovals = 2\napprovers = [{}, {}]", approver("ops"), approver("risk")));
+    let plan = provision::plan::Plan::of("t", Vec::new());
+    std::fs::write(site.path("plan.json"), serde_json::to_vec(&plan).unwrap()).unwrap();
+
+    let plan = |code: i32, line: &str| {
+        let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_provision"));
+        let out = command.arg("plan").args(line.split(' ')).current_dir(site.dir.path()).output().unwrap();
+        let printed = crate::support::site::text(&out);
+        assert_eq!(out.status.code(), Some(code), "{line}: {printed}");
+        printed
+    };
+    assert!(plan(0, "show plan.json -i inventory.toml").contains("0 of 2 approvals; not approved by ops, risk"));
+
+    plan(0, "approve plan.json --key ops");
+    let strict = "show plan.json -i inventory.toml --detailed-exitcode";
+    assert!(plan(2, strict).contains("1 of 2 approvals; not approved by risk"));
+    assert!(plan(2, &format!("{strict} --format json")).contains("\"required\": 2"));
+    plan(2, &format!("{strict} --html page.html"));
+    assert!(std::fs::read_to_string(site.path("page.html")).unwrap().contains("1 of 2 approvals"));
+
+    plan(0, "approve plan.json --key risk");
+    assert!(plan(0, strict).contains("  2 of 2 approvals\n"));
+}

@@ -10,6 +10,7 @@ mod list;
 mod mistakes;
 mod safeguards;
 mod shown;
+mod signers;
 mod split;
 mod turns;
 mod unknown;
