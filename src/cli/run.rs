@@ -122,8 +122,11 @@ fn warn_of_unused_options(command: &Command, global: &Global) {
             | Command::Completion { .. }
             | Command::Man { .. }
     );
-    let options =
-        [("--without-approval", global.without_approval.is_some()), ("--skip-unreachable", global.skip_unreachable)];
+    let options = [
+        ("--without-approval", global.without_approval.is_some()),
+        ("--replace-signers", global.replace_signers.is_some()),
+        ("--skip-unreachable", global.skip_unreachable),
+    ];
     for (option, _) in options.into_iter().filter(|(_, is_given)| has_no_hosts && *is_given) {
         eprintln!("Warning: {option} has no effect, because this command changes no host");
     }

@@ -7,6 +7,9 @@ pub const CLAIM_FILE: &str = "/etc/provision/cluster";
 pub const JOINED_FILE: &str = "/etc/provision/joined";
 /// The file of a node with the approvals that changes of its cluster need.
 pub const APPROVALS_FILE: &str = "/etc/provision/approvals.json";
+/// The file of a node with the signatures that bundles of its cluster need. Earlier versions refuse an [`APPROVALS_FILE`]
+/// without approvals, so this is a file of its own.
+pub const SIGNERS_FILE: &str = "/etc/provision/signers.json";
 
 /// The file of a host with the saved plans that have begun there, and those that are used up. It is beside the lease,
 /// because it must outlast the steps of a reset.

@@ -11,7 +11,7 @@ mod trust;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::adoption::{self, adopts};
-use super::approval::record::approvals;
+use super::approval::record::{approvals, signers};
 use super::desired::{HostSteps, When};
 use super::etcd::backup::drills;
 use super::input::{Input, has_kubelet_turn, has_runtime_turn};
@@ -108,6 +108,7 @@ pub(super) fn before_join(input: &Input<'_>, node: &Node, steps: &mut HostSteps<
         approvals(&inv.trust),
         "the cluster requires the approvals of the inventory from every operator",
     );
+    prepare("signers", signers(&inv.trust), "the cluster keeps the signers of its bundles");
     kernel(inv, node, facts, PhaseId::Prepare, steps)?;
     if refuses_swap(inv) {
         steps.add(

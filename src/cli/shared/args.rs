@@ -31,6 +31,9 @@ pub struct Global {
     /// Change a cluster without the approvals that its inventory requires; the journal records this reason
     #[arg(long, global = true, value_name = "REASON", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub without_approval: Option<String>,
+    /// Accept signers of the inventory that the cluster does not have yet, or fewer signatures; the journal records this reason
+    #[arg(long, global = true, value_name = "REASON", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pub replace_signers: Option<String>,
     /// Continue without workers that do not answer, as many as preflight.max_unreachable of the inventory allows
     #[arg(long, global = true)]
     pub skip_unreachable: bool,

@@ -30,7 +30,9 @@ impl Terminal {
     pub(in crate::cli) fn env(self, inv: &Inventory) -> Env {
         let concurrency = self.global.hosts_at_once(inv);
         let Global { known_hosts, operator_key, without_approval, skip_unreachable, .. } = self.global.clone();
+        let replace_signers = self.global.replace_signers.clone();
         let mut env = Env::over_ssh(known_hosts, Arc::new(self), concurrency);
+        env.replace_signers = replace_signers;
         (env.operator_key, env.without_approval) = (operator_key, without_approval);
         env.skip_unreachable = skip_unreachable;
         env

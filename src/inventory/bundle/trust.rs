@@ -111,6 +111,26 @@ impl Trust {
     pub fn operator(&self, key: &PublicKey) -> Option<&str> {
         self.operators.iter().find(|o| o.key.parse().is_ok_and(|own: PublicKey| own == *key)).map(|o| o.name.as_str())
     }
+
+    /// How this table accepts bundles that `recorded` refuses; empty when it accepts none of them.
+    #[must_use]
+    pub fn beyond(&self, recorded: &Self) -> Vec<String> {
+        let key = |signer: &Signer| signer.key.parse::<PublicKey>().ok();
+        let known: Vec<PublicKey> = recorded.signers.iter().filter_map(key).collect();
+        let new = self.signers.iter().filter(|signer| key(signer).is_none_or(|own| !known.contains(&own)));
+
+        let mut all: Vec<String> =
+            new.map(|s| format!("it adds the signer {} with the key {}", s.name, s.key)).collect();
+        if self.threshold < recorded.threshold {
+            all.push(format!("it lowers the threshold from {} to {}", recorded.threshold, self.threshold));
+        }
+        if self.allow_unsigned_bundle.is_some() {
+            all.push("it allows unsigned bundles".into());
+        } else if self.signers.is_empty() {
+            all.push("it has no signers".into());
+        }
+        all
+    }
 }
 
 impl Default for Trust {

@@ -5,15 +5,16 @@ use std::path::PathBuf;
 use chrono::{DateTime, SecondsFormat, Utc};
 use futures::StreamExt as _;
 
-use super::record::{Progress, Record};
+use super::record::{Progress, Record, read};
 use super::saved::SavedPlan;
+use super::signers::compare_signers;
 use crate::cluster::facts::{Facts, observe};
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::node_paths::{APPROVALS_FILE, PLANS_FILE};
 use crate::core::refusal::{lines_up_to, listed_up_to};
 use crate::core::state::{path_part, private_dir};
 use crate::core::{Approval, write_private};
-use crate::host::{Answer, FileSpec, Probe};
+use crate::host::{FileSpec, Probe};
 use crate::inventory::{Inventory, OUTSIDE_LIMIT, Trust};
 use crate::ops::{Env, Hosts, Request};
 use crate::plan::{Change, Coverage, Loss, Plan, Step, other_content, other_hosts, other_inputs};
@@ -35,6 +36,8 @@ pub(in crate::ops) struct Permit<'a> {
     on_hosts: Record,
     /// The hosts whose record counts.
     keepers: Vec<String>,
+    /// The note about `--replace-signers`, when the command needs that option.
+    replaced_signers: Option<String>,
 }
 
 impl<'a> Permit<'a> {
@@ -48,8 +51,18 @@ impl<'a> Permit<'a> {
         let saved = request.saved.as_deref().map(SavedPlan::read).transpose()?;
         let command = frame.subject.as_ref().map(|subject| subject.command.clone()).unwrap_or_default();
         let (here, on_hosts) = Default::default();
-        let mut permit =
-            Self { env, inv, request, command, saved, by: Default::default(), here, on_hosts, keepers: Vec::new() };
+        let mut permit = Self {
+            env,
+            inv,
+            request,
+            command,
+            saved,
+            by: Default::default(),
+            here,
+            on_hosts,
+            keepers: Vec::new(),
+            replaced_signers: None,
+        };
         if permit.is_needed() {
             permit.here = permit.read_here()?;
             // Only the hosts know whether a change began in a window that has ended.
@@ -68,6 +81,10 @@ impl<'a> Permit<'a> {
     /// Checks what the hosts record. Control planes decide; other hosts only when no control plane of the cluster answers,
     /// so that a worker can neither prevent a change nor reopen a used plan.
     pub(in crate::ops) async fn on_hosts(&mut self, hosts: &Hosts, facts: &Facts, frame: &Plan) -> Result<()> {
+        let has_bundle = frame.subject.as_ref().is_some_and(|subject| subject.bundle_signers.is_some());
+        if has_bundle {
+            self.replaced_signers = compare_signers(self.env, self.inv, hosts, facts).await?;
+        }
         if !self.is_needed() {
             return Ok(());
         }
@@ -169,7 +186,7 @@ impl<'a> Permit<'a> {
             }
             _ => "continues the saved plan".into(),
         });
-        ticket.into_iter().chain(continues).collect()
+        ticket.into_iter().chain(continues).chain(self.replaced_signers.clone()).collect()
     }
 
     /// Records that the change of the saved plan has begun, or with `closing` that it is [`Progress::Closing`].
@@ -272,15 +289,6 @@ impl<'a> Permit<'a> {
         .hint(format!(
             "these approvers have not signed it: {others}; each runs `provision plan approve {path} --key KEY`"
         )))
-    }
-}
-
-/// The JSON in a file of a host. `None` when there is no such file, `Some(None)` when it cannot be read.
-fn read<T: serde::de::DeserializeOwned>(answer: Option<&Answer>) -> Option<Option<T>> {
-    match answer {
-        Some(Answer::Absent) => None,
-        Some(Answer::File(file)) => Some(file.content.as_ref().and_then(|text| serde_json::from_slice(text).ok())),
-        _ => Some(None),
     }
 }
 

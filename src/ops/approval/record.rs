@@ -4,6 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::core::Digest;
+use crate::host::Answer;
 
 /// How many used plans a record keeps.
 const KEPT: usize = 500;
@@ -74,5 +75,14 @@ impl Record {
         for entry in self.plans.iter_mut().filter(|entry| entry.command == opposite) {
             entry.progress = Progress::Used;
         }
+    }
+}
+
+/// The JSON in a file of a host. `None` when there is no such file, `Some(None)` when it cannot be read.
+pub(super) fn read<T: serde::de::DeserializeOwned>(answer: Option<&Answer>) -> Option<Option<T>> {
+    match answer {
+        Some(Answer::Absent) => None,
+        Some(Answer::File(file)) => Some(file.content.as_ref().and_then(|text| serde_json::from_slice(text).ok())),
+        _ => Some(None),
     }
 }

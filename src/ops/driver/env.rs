@@ -68,6 +68,8 @@ pub struct Env {
     pub operator_key: Option<PathBuf>,
     /// The reason for a change without approvals.
     pub without_approval: Option<String>,
+    /// The reason for other signers than those that the cluster records.
+    pub replace_signers: Option<String>,
     /// `--skip-unreachable`
     pub skip_unreachable: bool,
     opened_key: OnceLock<Arc<SigningKey>>,
@@ -89,6 +91,7 @@ impl Env {
             retry: RetryPolicy::default(),
             operator_key: None,
             without_approval: None,
+            replace_signers: None,
             skip_unreachable: false,
             opened_key: OnceLock::new(),
             is_announcing: AtomicBool::new(false),

@@ -16,7 +16,8 @@ use crate::support::world::{
 };
 
 /// The files that `status` does not name when they are missing, with the reason.
-const NOT_NAMED: [(&str, &str); 7] = [
+const NOT_NAMED: [(&str, &str); 8] = [
+    ("/etc/provision/signers.json", "a record, which the clusters of earlier versions lack"),
     ("/etc/apt/", "only the installation of packages reads it"),
     ("/etc/provision/cluster", "without the claim the host is foreign, which `status` shows"),
     ("/etc/provision/bundle", "a record, which only bundles with a serial number have"),

@@ -167,6 +167,7 @@ pub struct Operator {
     /// The time on the operator's clock. `None` is the real one.
     pub now: Option<DateTime<Utc>>,
     pub without_approval: Option<String>,
+    pub replace_signers: Option<String>,
     pub skip_unreachable: bool,
 }
 
@@ -180,6 +181,7 @@ impl Default for Operator {
             build: Digest::of(b"build"),
             now: None,
             without_approval: None,
+            replace_signers: None,
             skip_unreachable: false,
         }
     }
@@ -198,6 +200,7 @@ impl Operator {
         env.retry = RetryPolicy { pauses: vec![Duration::ZERO; 2] };
         env.skip_unreachable = self.skip_unreachable;
         env.without_approval.clone_from(&self.without_approval);
+        env.replace_signers.clone_from(&self.replace_signers);
         env
     }
 

@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use provision::bundle::{BundleManifest, ByRelease, SigningKey};
 use provision::core::error::Result;
+use provision::core::node_paths::SIGNERS_FILE;
 use provision::core::{Blob, Digest};
-use provision::inventory::{Inventory, Signer};
+use provision::inventory::{Inventory, Signer, Trust};
 use provision::ops::{Apply, Content, Request};
 use provision::registry::Presence;
 
 use super::Case;
-use crate::support::operator::{Operator, content};
+use crate::support::operator::{Command, Operator, content};
 use crate::support::world::bundle;
 
 /// A bundle in memory with its signature files.
@@ -84,4 +85,106 @@ async fn plan_shows_the_digest_and_the_signers_of_its_bundle_and_needs_their_sig
     let saved = Request { saved: Some(case.file()), ..Request::default() };
     case.assert_refused("the signers of the bundle changed", case.apply_signed(&operator, &saved, &["release"])).await;
     case.apply_signed(&operator, &saved, &["build", "release", "security"]).await.unwrap();
+}
+
+fn replacing() -> Operator {
+    Operator { replace_signers: Some("CHG-9".into()), ..Operator::default() }
+}
+
+impl Case {
+    async fn apply_by(&self, operator: &Operator) -> Result<()> {
+        operator.run(&self.fake, &self.inv, &Command::Apply(bundle(&self.inv))).await
+    }
+
+    fn record(&self, host: &str) -> String {
+        self.fake.world().machines[host].text(SIGNERS_FILE)
+    }
+
+    fn set_record(&self, host: &str, text: &str) {
+        self.fake.world().machines.get_mut(host).unwrap().write(SIGNERS_FILE, text.as_bytes(), 0o644, 1);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn cluster_refuses_an_inventory_that_accepts_more_bundles_than_its_record() {
+    let (mut case, operator) = (Case::new("reset").await, Operator::default());
+    // A cluster without a record, like that of an earlier version, accepts its first signers.
+    case.trusts(2, &["build", "release", "security"]);
+    case.apply_by(&operator).await.unwrap();
+    assert!(case.record("w1").contains("security") && case.record("w1") == case.record("cp1"));
+
+    case.trusts(2, &["release", "security", "stranger"]);
+    case.assert_refused("it adds the signer stranger with the key RW", case.apply_by(&operator)).await;
+    let dry_run = Request { dry_run: true, ..Request::default() };
+    case.assert_refused("--replace-signers REASON", case.apply_signed(&operator, &dry_run, &[])).await;
+    case.inv.trust.signers[2].name = "build".into();
+    case.assert_refused("it adds the signer build", case.apply_by(&operator)).await;
+
+    case.trusts(1, &["release", "security"]);
+    let without_approval = Operator { without_approval: Some("incident 7".into()), ..Operator::default() };
+    case.assert_refused("it lowers the threshold from 2 to 1", case.apply_by(&without_approval)).await;
+
+    case.trusts(2, &["release", "security"]);
+    let unsigned: Trust = toml::from_str("allow_unsigned_bundle = 'I accept unsigned bundles'").unwrap();
+    case.inv.trust.allow_unsigned_bundle = unsigned.allow_unsigned_bundle;
+    case.assert_refused("it allows unsigned bundles", case.apply_by(&operator)).await;
+
+    // The removal of a stolen key needs no option, and an old inventory cannot undo it.
+    case.trusts(2, &["release", "security"]);
+    case.apply_by(&operator).await.unwrap();
+    case.trusts(2, &["build", "release", "security"]);
+    case.assert_refused("it adds the signer build", case.apply_by(&operator)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn reason_replaces_the_signers_and_is_in_the_journal() {
+    let (mut case, operator) = (Case::new("reset").await, replacing());
+    case.trusts(1, &["lost"]);
+    case.apply_by(&Operator::default()).await.unwrap();
+
+    case.trusts(1, &["new"]);
+    case.apply_by(&operator).await.unwrap();
+    let events = format!("{:?}", operator.shown.events.0.lock().unwrap());
+    assert!(events.contains("CHG-9") && events.contains("it adds the signer new"), "{events}");
+    case.apply_by(&Operator::default()).await.unwrap();
+
+    case.inv.trust = toml::from_str("allow_unsigned_bundle = 'I accept unsigned bundles'").unwrap();
+    case.apply_by(&operator).await.unwrap();
+    assert!(case.fake.world().machines.values().all(|machine| !machine.has(SIGNERS_FILE)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn damaged_record_of_signers_counts_on_a_control_plane_and_not_on_a_worker() {
+    let (mut case, operator) = (Case::new("reset").await, Operator::default());
+    case.trusts(1, &["release"]);
+    case.apply_by(&operator).await.unwrap();
+    let record = case.record("cp1");
+
+    for damaged in ["", "{}"] {
+        case.set_record("w1", damaged);
+        case.apply_by(&operator).await.unwrap();
+        case.set_record("cp2", damaged);
+        case.assert_refused("signers.json on cp2 refuses", case.apply_by(&operator)).await;
+        case.apply_by(&replacing()).await.unwrap();
+        assert!(case.record("w1") == record && case.record("cp2") == record);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_command_with_a_bundle_is_compared_with_the_recorded_signers_and_no_other_one() {
+    for (name, has_bundle) in [("upgrade", true), ("restore", true), ("recovery", true), ("reset", false)] {
+        let mut case = Case::new(name).await;
+        case.trusts(1, &["release"]);
+        let record = serde_json::to_string(&case.inv.trust).unwrap();
+        let hosts: Vec<String> = case.fake.world().machines.keys().cloned().collect();
+        hosts.iter().for_each(|host| case.set_record(host, &record));
+
+        case.trusts(1, &["stranger"]);
+        let run = async |operator: Operator| operator.run(&case.fake, &case.inv, &case.command).await;
+        if has_bundle {
+            case.assert_refused("it adds the signer stranger", run(Operator::default())).await;
+        }
+        let operator = if has_bundle { replacing() } else { Operator::default() };
+        run(operator).await.unwrap_or_else(|error| panic!("{name}: {}", error.report()));
+    }
 }
