@@ -97,16 +97,27 @@ impl Helm {
     }
 
     /// The images and API versions in the objects of a release, rendered for an installation and for an upgrade.
-    /// Blocks.
+    /// A chart may refuse to render an upgrade without a cluster, for example when it reads a password that it has
+    /// generated. Blocks.
     pub(super) fn scan(&self, release: &HelmRelease<'_>) -> Result<Scan> {
+        let (installation, upgrade) = (self.template(release, false)?, self.upgrade(release)?);
+
         let mut all = Scan::default();
-        for upgrade in [true, false] {
-            let rendered = self.template(release, upgrade)?;
-            all.extend(images_in(&rendered, release.ignored).context(|| {
+        all.lacks_upgrade = upgrade.is_none();
+        for rendered in upgrade.iter().chain([&installation]) {
+            all.extend(images_in(rendered, release.ignored).context(|| {
                 format!("failed to list the images of the release {} in {}", release.name, release.namespace)
             })?);
         }
         Ok(all)
+    }
+
+    /// The objects of an upgrade; `None` when helm refuses to render it. Blocks.
+    pub(super) fn upgrade(&self, release: &HelmRelease<'_>) -> Result<Option<String>> {
+        match self.template(release, true) {
+            Err(error) if error.failed_command().is_some() => Ok(None),
+            other => other.map(Some),
+        }
     }
 
     /// The objects of a release as YAML. Blocks.

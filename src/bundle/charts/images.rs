@@ -43,6 +43,8 @@ pub(super) struct Scan {
     /// The images that are pulled at every start.
     pub(super) pulls: BTreeSet<Pull>,
     pub(super) needs: BTreeSet<Need>,
+    /// Whether the objects are only those of an installation, because the chart did not render an upgrade.
+    pub(super) lacks_upgrade: bool,
 }
 
 impl Scan {

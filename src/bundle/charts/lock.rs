@@ -130,7 +130,7 @@ pub(crate) async fn lock_addons(
         };
         let step = format!("lock/-/chart-{}.{}", chart.namespace, chart.name);
         let pinned = reported(sink, &step, format!("chart of {}", chart.name), async {
-            let new = lock_chart(asked.all, chart, there, helm, registries, &mut needs).await?;
+            let new = lock_chart(asked, chart, there, helm, registries, &mut needs, sink).await?;
             let outcome = outcome(asked.pins.old.is_some_and(|old| old.charts.contains(&new)));
             Ok((new, outcome))
         })
@@ -139,7 +139,7 @@ pub(crate) async fn lock_addons(
         locked.charts.push(pinned);
     }
     for warning in needs.warnings(asked.all) {
-        sink.event(&Event::Note { step: "lock/-/charts".into(), text: format!("Warning: {warning}") });
+        warn(sink, &warning);
     }
 
     // Without a registry, charts are identified by their digests, and two charts may have the same name and version.
@@ -151,6 +151,10 @@ pub(crate) async fn lock_addons(
         refuse_other_bytes(locked.charts.iter().chain(kept))?;
     }
     Ok(locked)
+}
+
+fn warn(sink: &dyn Sink, warning: &str) {
+    sink.event(&Event::Note { step: "lock/-/charts".into(), text: format!("Warning: {warning}") });
 }
 
 fn outcome(was_locked: bool) -> Outcome {
@@ -202,13 +206,15 @@ struct CachedChart {
 }
 
 async fn lock_chart(
-    inv: &Inventory,
+    asked: &Selection<'_>,
     chart: &Chart,
     apis: Vec<String>,
     helm: &std::sync::Arc<Helm>,
     registries: &Registries<'_>,
     unmet: &mut Needs,
+    sink: &dyn Sink,
 ) -> Result<LockedChart> {
+    let inv = asked.all;
     if let Some(NeededApi { api, url }) = chart.needs.iter().find(|need| !apis.contains(&need.api)) {
         return Err(Error::invalid(format!(
             "release {} needs the API {api}, which nothing before it defines",
@@ -250,6 +256,14 @@ async fn lock_chart(
             "{} contains chart {} {}, which is not what release {} specifies",
             found.source, meta.name, meta.version, chart.name
         )));
+    }
+    if scan.lacks_upgrade {
+        let warning = format!(
+            "the upgrade of release {} could not be rendered without a cluster, so only the images of its installation are \
+             locked; list others, like those of upgrade hooks, in its `images`",
+            chart.name
+        );
+        warn(sink, &warning);
     }
     refuse_pulls(inv, &format!("release {}", chart.name), &scan.pulls)?;
     unmet.add(inv, &format!("release {}", chart.name), &chart.namespace, &scan.needs);

@@ -73,8 +73,9 @@ pub(super) fn for_each_release(
         }
         let packed = helm.keep(&proven(bundle, &addon.digest)?)?;
         let values = chart.values_texts();
-        let yaml =
-            helm.template(&HelmRelease::of(chart, &packed, &values, &inv.cluster.version, &apis), upgraded.is_some())?;
+        let release = HelmRelease::of(chart, &packed, &values, &inv.cluster.version, &apis);
+        let upgrade = if upgraded.is_some() { helm.upgrade(&release)? } else { None };
+        let yaml = upgrade.map_or_else(|| helm.template(&release, false), Ok)?;
         each(chart, &yaml)?;
     }
     Ok(())

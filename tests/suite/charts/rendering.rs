@@ -244,3 +244,31 @@ fn lock_refuses_a_setting_whose_api_nothing_defines() {
     std::fs::write(site.path("m.yaml"), crd("Gateway")).unwrap();
     site.ok("c", &["lock"]);
 }
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
+fn chart_that_renders_its_upgrade_only_with_a_cluster_is_locked_with_a_warning() {
+    let site = Site::with_helm(&helm("4"), "4.2.3", &release("cache"));
+    let pod = "kind: Pod\nmetadata: {name: p}\nspec: {containers: [{image: 'shop/cache:1'}], hostname: '{{ .Values.host }}'}\n";
+    let secret = r#"{{ if and .Release.IsUpgrade (not (lookup "v1" "Secret" "default" "s")) }}{{ fail "no password" }}{{ end }}"#;
+    site.image("shop/cache:1");
+    chart(&site, "cache", &[("templates/pod.yaml", pod)]);
+    assert!(!site.fails(0, "c", &["lock"]).contains("could not be rendered"));
+
+    chart(&site, "cache", &[("templates/secret.yaml", secret)]);
+    assert!(site.fails(0, "c", &["lock"]).contains("the upgrade of release cache could not be rendered"));
+    site.ok("c", &["build"]);
+    assert_eq!(Lock::load(&site.path("bundle.lock.toml")).unwrap().charts[0].images, ["docker.io/shop/cache:1"]);
+
+    // Other values are rendered again at the site, for the images and for the plan.
+    site.edit("name = \"cache\"", "name = \"cache\"\nvalues = { host = \"new\" }");
+    site.ok("c", &["verify", "bundle", "-i", "inventory.toml"]);
+    let inv = provision::inventory::load(&site.path("inventory.toml")).unwrap().inventory;
+    let bundle = provision::bundle::Bundle::open(&site.path("bundle")).unwrap();
+    let installed = [((inv.charts[0].namespace.clone(), "cache".to_owned()), String::new())].into();
+    let changes = provision::bundle::release_changes(&inv, &bundle, &installed).unwrap();
+    assert_eq!(Vec::from_iter(changes.into_values()), ["creates Pod p\n"]);
+
+    chart(&site, "cache", &[("templates/secret.yaml", "{{ fail \"never\" }}")]);
+    assert!(site.fails(3, "c", &["lock"]).contains("never"));
+}
