@@ -204,7 +204,7 @@ async fn pinned_index(
 ) -> Result<Option<BlobRef>> {
     let Some(index) = locked.pinned_index() else { return Ok(None) };
     let pulling = || format!("failed to pull the index of {}", locked.name);
-    let pulled = registries.manifest(image, &index.to_string()).await.context(pulling)?;
+    let pulled = image_manifest(registries, image, &index).await.context(pulling)?;
     let size = pulled.bytes.len() as u64;
     if let Some(said) = locked.index_size.filter(|said| *said != size) {
         return Err(Error::invalid(format!("the index of {} has {size} bytes, the lock pins {said}", locked.name)));

@@ -11,7 +11,7 @@ use super::charts::{Selection, lock_addons};
 use super::checksum::find_checksum;
 use super::fetch::fetch;
 use super::git::lock_git;
-use super::image_archive::import_archives;
+use super::image_archive::{import_archives, near_match};
 use super::kept::{Previous, is_etcd_image};
 use super::lockfile::{Lock, LockedFile, LockedImage};
 use super::manifest::ArtifactKind;
@@ -25,7 +25,7 @@ use super::versions::{ETCD_IMAGE, versions};
 use super::wanted::{FileWant, control_plane_images, wanted};
 use crate::core::error::{Context as _, Error, FailedCommand, Result};
 use crate::core::limits;
-use crate::core::{Digest, Outcome, Sink};
+use crate::core::{Digest, Event, Outcome, Sink};
 use crate::inventory::{Arch, EtcdMode, Inventory};
 use crate::oci::http::Web;
 use crate::oci::pull::{INDEX_TYPES, ImageName, MANIFEST_TYPES, Registries};
@@ -319,7 +319,13 @@ async fn lock_image(
     sink: &dyn Sink,
 ) -> Result<LockedImage> {
     reported(sink, &format!("lock/-/{name}"), name.to_owned(), async {
-        if let Some(known) = pins.image(inv, name) {
+        let known = pins.image(inv, name);
+        if known.as_ref().is_none_or(|known| known.source.is_none())
+            && let Some(warning) = near_match(pins.imported, name)?
+        {
+            sink.event(&Event::Note { step: "lock/-/archives".into(), text: format!("Warning: {warning}") });
+        }
+        if let Some(known) = known {
             let outcome = pins.outcome(&known.digest);
             return Ok((known, outcome));
         }

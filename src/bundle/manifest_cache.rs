@@ -7,7 +7,7 @@ use super::layout::OCI_MANIFEST;
 use super::proven::read_cached;
 use crate::core::Digest;
 use crate::core::error::Result;
-use crate::oci::pull::{ImageName, Pulled, Registries};
+use crate::oci::pull::{INDEX_TYPES, ImageName, Pulled, Registries};
 
 /// The manifest with this digest, from the cache or else from the registry.
 pub(super) async fn image_manifest(registries: &Registries<'_>, image: &ImageName, digest: &Digest) -> Result<Pulled> {
@@ -24,8 +24,9 @@ pub(super) async fn image_manifest(registries: &Registries<'_>, image: &ImageNam
     Ok(pulled)
 }
 
-/// Only a manifest of OCI may omit its type.
+/// Only a manifest or an index of OCI may omit its type.
 fn media_type(manifest: &[u8]) -> String {
     let json: Value = serde_json::from_slice(manifest).unwrap_or_default();
-    json["mediaType"].as_str().unwrap_or(OCI_MANIFEST).to_owned()
+    let default = if json["manifests"].is_array() { INDEX_TYPES[0] } else { OCI_MANIFEST };
+    json["mediaType"].as_str().unwrap_or(default).to_owned()
 }

@@ -1,5 +1,6 @@
 //! What a new lock takes over from the previous one. Pure.
 
+use super::image_archive::served;
 use super::lockfile::{Lock, LockedFile, LockedImage, LockedManifest, LockedSignature};
 use super::manifest::{ArtifactKind, LockedGit};
 use super::program::PROGRAM;
@@ -36,8 +37,8 @@ impl<'a> Pins<'a> {
                 && image.manifests.len() == inv.cluster.arch.len()
                 && inv.cluster.arch.iter().all(|arch| image.manifests.contains_key(arch.as_str()))
         };
-        let kept = self.kept().into_iter().flat_map(|lock| &lock.images).filter(fits);
-        self.imported.iter().chain(kept).find(|image| image.name == name).cloned()
+        let mut kept = self.kept().into_iter().flat_map(|lock| &lock.images).filter(fits);
+        served(self.imported, name).or_else(|| kept.find(|image| image.name == name).cloned())
     }
 
     pub(super) fn manifest(self, wanted: &RawManifest) -> Option<&'a LockedManifest> {

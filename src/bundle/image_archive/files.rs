@@ -28,10 +28,13 @@ impl Stored {
     }
 
     pub(super) fn json(&self) -> Result<Value> {
-        let reading = || format!("failed to read {} as JSON", self.digest);
-        serde_json::from_slice(&limits::read_json(&cached(&self.digest), limits::METADATA).context(reading)?)
-            .context(reading)
+        cached_json(&self.digest)
     }
+}
+
+pub(super) fn cached_json(digest: &Digest) -> Result<Value> {
+    let reading = || format!("failed to read {digest} as JSON");
+    serde_json::from_slice(&limits::read_json(&cached(digest), limits::METADATA).context(reading)?).context(reading)
 }
 
 /// The files by their paths. No path of an archive is ever created on this machine.

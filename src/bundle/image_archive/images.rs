@@ -41,8 +41,10 @@ pub(super) fn images(files: &mut Files, arches: &[Arch]) -> Result<Vec<LockedIma
 fn of_layout(files: &mut Files, checked: &mut Layers, entry: &Value, arches: &[Arch]) -> Result<LockedImage> {
     // The second annotation often has only a tag.
     let names = ["io.containerd.image.name", "org.opencontainers.image.ref.name"].map(|key| &entry["annotations"][key]);
-    let name = names.into_iter().find_map(tagged_name).ok_or_else(nameless)?;
     let digest = digest_of(entry)?;
+    let pinned_name = |name: &Value| full_name(name.as_str().filter(|name| name.ends_with(&format!("@{digest}")))?);
+    let name =
+        names.into_iter().find_map(|name| tagged_name(name).or_else(|| pinned_name(name))).ok_or_else(nameless)?;
     let top = files.blob(&digest)?.json()?;
 
     let mut manifests = BTreeMap::new();

@@ -6,6 +6,8 @@ mod files;
 mod images;
 mod import;
 mod layers;
+mod matching;
 
 pub use import::keep_archives;
 pub(super) use import::{import_archives, missing_archives};
+pub(super) use matching::{near_match, served};

@@ -180,3 +180,68 @@ fn image_of_the_release_is_read_in_each_form_that_skopeo_writes() {
         shell("rm -f copy.tar; skopeo copy oci:bundle:shop.example/web:1 docker-archive:copy.tar");
     }
 }
+
+#[test]
+fn image_with_almost_the_name_of_one_in_an_archive_is_not_pulled_in_silence() {
+    let site = site();
+    site.image("shop/web:1");
+    site.edit("archives =", "names = ['shop/web:1']\narchives =");
+
+    for (saved_as, code, expected) in [
+        ("localhost/shop/web:1", 3, "app has localhost/shop/web:1, and docker.io/shop/web:1 would be pulled"),
+        ("localhost/shop/web:2", 0, "not from app, which has localhost/shop/web:2"),
+        ("shop/web:2", 0, "not from app, which has docker.io/shop/web:2"),
+        ("quay.io/shop/web:1", 0, "not from app, which has quay.io/shop/web:1"),
+        ("localhost/shop/web:1", 3, "podman tag"),
+    ] {
+        std::fs::write(site.path("app"), saved(&[saved_as], "amd64", "files")).unwrap();
+        let printed = site.fails(code, "c", &["lock", "--keep"]);
+        assert!(printed.contains(expected), "{printed}");
+    }
+
+    for saved_as in [&["shop/api:1"][..], &["localhost/shop/web:1", "shop/web:1"]] {
+        std::fs::write(site.path("app"), saved(saved_as, "amd64", "files")).unwrap();
+        assert!(!site.fails(0, "c", &["lock"]).contains("not from app"));
+    }
+}
+
+#[test]
+fn layout_serves_the_digests_of_its_index_and_its_manifest() {
+    for saved_as in ["shop/web:1", "docker.io/shop/web@INDEX"] {
+        let site = site();
+        let (archive, [index, manifest]) = layout(saved_as, "linux", &gzip("files"));
+        std::fs::write(site.path("app"), archive).unwrap();
+        site.edit("archives =", &format!("names = ['shop/web@{index}', 'shop/web@{manifest}']\narchives ="));
+
+        site.ok("c", &["lock"]);
+        site.ok("empty", &["build"]);
+        site.ok("empty", &["verify", "bundle", "-i", "inventory.toml"]);
+        assert!(site.upstream.log().iter().all(|request| !request.contains("shop/web")));
+
+        let bundle = Bundle::open(&site.path("bundle")).unwrap();
+        let pinned = bundle.manifest().artifacts.iter().find(|a| a.name.ends_with(index.hex())).unwrap();
+        assert!(pinned.blobs.iter().any(|blob| blob.digest == index && blob.media_type.contains("index")));
+    }
+}
+
+#[test]
+fn archives_may_share_an_image_with_the_same_content() {
+    let site = site();
+    site.edit("['app']", "['app', 'base']");
+    std::fs::write(site.path("app"), saved(&["shop/web:1", "alpine:3"], "amd64", "files")).unwrap();
+
+    for base in [saved(&["alpine:3"], "amd64", "files"), layout("alpine:3", "linux", &gzip("files")).0] {
+        std::fs::write(site.path("base"), base).unwrap();
+        site.ok("c", &["lock"]);
+        site.ok("empty", &["build"]);
+    }
+
+    let other = json!({ "architecture": "amd64" }).to_string();
+    let list = json!([{ "Config": "c", "RepoTags": ["alpine:3"], "Layers": [] }]).to_string();
+    std::fs::write(site.path("base"), targz(&[("c", other.as_bytes()), ("manifest.json", list.as_bytes())])).unwrap();
+    assert!(site.fails(3, "c", &["lock"]).contains("base and app have different images named"));
+    assert!(site.fails(3, "c", &["build"]).contains("other images than the lock"));
+
+    std::fs::copy(site.path("app"), site.path("base")).unwrap();
+    assert!(site.fails(3, "c", &["lock"]).contains("base has only images that other archives have"));
+}
