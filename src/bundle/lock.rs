@@ -16,7 +16,7 @@ use super::kept::{Previous, is_etcd_image};
 use super::lockfile::{Lock, LockedFile, LockedImage};
 use super::manifest::ArtifactKind;
 use super::pins::Pins;
-use super::platform::of_arch;
+use super::platform::{check_os, of_arch};
 use super::program::{PROGRAM, lock_program, other_machine_hint};
 use super::progress::reported;
 use super::proven::{Proven, not_started, read_cached};
@@ -343,7 +343,9 @@ async fn lock_image(
         } else if MANIFEST_TYPES.contains(&pulled.media_type.as_str()) {
             let config = json.pointer("/config/digest").and_then(|d| d.as_str()).unwrap_or_default();
             let config: Digest = config.parse().context(|| format!("failed to read the manifest of {name}"))?;
-            let found = config_arch(registries, &image, &config).await?;
+            let config = configuration(registries, &image, &config).await?;
+            check_os(name, &config)?;
+            let found = config["architecture"].as_str().unwrap_or("unknown").to_owned();
             let [arch] = inv.cluster.arch.as_slice() else {
                 return Err(Error::invalid(format!(
                     "{name} is for one architecture ({found}), the cluster has several"
@@ -364,12 +366,11 @@ async fn lock_image(
     .await
 }
 
-async fn config_arch(registries: &Registries<'_>, image: &ImageName, config: &Digest) -> Result<String> {
+async fn configuration(registries: &Registries<'_>, image: &ImageName, config: &Digest) -> Result<serde_json::Value> {
     let ask = registries.blob(image, config).within(limits::MANIFEST);
     let path = fetch(&ask, config, &|_, _| {}).await?;
     let bytes = read_cached(&path, config).await?;
-    let json: serde_json::Value = serde_json::from_slice(&bytes).context(|| format!("failed to read {}", ask.url))?;
-    Ok(json.get("architecture").and_then(|a| a.as_str()).unwrap_or("unknown").to_owned())
+    serde_json::from_slice(&bytes).context(|| format!("failed to read {}", ask.url))
 }
 
 /// Whether a file is an archive. The bundle lists the members of archives.

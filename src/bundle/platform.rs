@@ -21,3 +21,10 @@ pub(super) fn of_arch(name: &str, index: &serde_json::Value, arch: Arch) -> Resu
     let digest = found.and_then(|e| e.get("digest")).and_then(|d| d.as_str());
     digest.ok_or_else(|| Error::invalid(format!("{name} has no manifest for linux/{}", arch.as_str())))?.parse()
 }
+
+/// Errors (`Invalid`): the configuration of an image names another operating system than Linux.
+pub(super) fn check_os(name: &str, config: &serde_json::Value) -> Result<()> {
+    let Some(os) = config["os"].as_str().filter(|os| !["", "linux"].contains(os)) else { return Ok(()) };
+    Err(Error::invalid(format!("{name} is for {os}, and the nodes run Linux"))
+        .hint("remove the image, or name one for Linux"))
+}

@@ -8,7 +8,7 @@ use super::files::{Files, Stored};
 use super::layers::{Layers, check_count};
 use crate::bundle::layout::OCI_MANIFEST;
 use crate::bundle::lockfile::LockedImage;
-use crate::bundle::platform::of_arch;
+use crate::bundle::platform::{check_os, of_arch};
 use crate::core::Digest;
 use crate::core::error::{Error, Result};
 use crate::core::image::full_name;
@@ -52,7 +52,7 @@ fn of_layout(files: &mut Files, checked: &mut Layers, entry: &Value, arches: &[A
         let own = if top["manifests"].is_array() { of_arch(&name, &top, *arch)? } else { digest.clone() };
         let manifest = files.blob(&own)?.json()?;
         let config = files.blob(&digest_of(&manifest["config"])?)?.json()?;
-        check_arch(&name, &config, *arch)?;
+        check_platform(&name, &config, *arch)?;
 
         let layers = items(&manifest["layers"]);
         check_count(&name, &config, layers.len())?;
@@ -74,7 +74,7 @@ fn of_docker(files: &mut Files, checked: &mut Layers, entry: &Value, arches: &[A
     let name = names.first().ok_or_else(nameless)?;
     let config = configuration(files, entry["Config"].as_str().unwrap_or("a configuration"))?;
     let settings = config.json()?;
-    arches.iter().try_for_each(|arch| check_arch(name, &settings, *arch))?;
+    arches.iter().try_for_each(|arch| check_platform(name, &settings, *arch))?;
 
     check_count(name, &settings, items(&entry["Layers"]).len())?;
     let mut layers = Vec::new();
@@ -115,7 +115,8 @@ fn nameless() -> Error {
     Error::invalid("it has an image without a name and a tag")
 }
 
-fn check_arch(name: &str, config: &Value, arch: Arch) -> Result<()> {
+fn check_platform(name: &str, config: &Value, arch: Arch) -> Result<()> {
+    check_os(name, config)?;
     if config["architecture"] == arch.as_str() {
         return Ok(());
     }

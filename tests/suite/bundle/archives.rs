@@ -245,3 +245,18 @@ fn archives_may_share_an_image_with_the_same_content() {
     std::fs::copy(site.path("app"), site.path("base")).unwrap();
     assert!(site.fails(3, "c", &["lock"]).contains("base has only images that other archives have"));
 }
+
+#[test]
+fn image_for_windows_is_refused_from_an_archive_and_from_a_registry() {
+    let site = site();
+    std::fs::write(site.path("app"), layout("csi/plugin:1", "windows", &gzip("files")).0).unwrap();
+    assert!(site.fails(3, "c", &["lock"]).contains("csi/plugin:1 is for windows"));
+
+    let config = json!({ "architecture": "amd64", "os": "windows" }).to_string();
+    let digest = Digest::of(config.as_bytes());
+    let manifest = json!({ "schemaVersion": 2, "config": { "digest": digest }, "layers": [] }).to_string();
+    site.upstream.put(&format!("/v2/csi/plugin/blobs/{digest}"), "application/json", config);
+    site.upstream.put("/v2/csi/plugin/manifests/1", "application/vnd.oci.image.manifest.v1+json", manifest);
+    site.edit("archives = ['app']", "names = ['csi/plugin:1']");
+    assert!(site.fails(3, "c", &["lock"]).contains("csi/plugin:1 is for windows"));
+}
