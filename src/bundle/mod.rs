@@ -61,7 +61,7 @@ pub use chain::missing_steps;
 pub use charts::{
     ByRelease, Copies, Naming, Outside, Pods, Resources, Toleration, Why, addon_gaps, addon_inputs, changed_sources,
     chart_warnings, differences_of, egress, failing_pulls, ignored_files, keep_local, known_addons, naming, quantity,
-    release_changes, requests, thousandths, why,
+    release_changes, requests, thousandths, unused_files, why,
 };
 pub use checksum::find_checksum;
 pub use delta::{delta, merge};

@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 
 use ignore::gitignore::{Gitignore, GitignoreBuilder};
 
-use super::local::{manifest_files, read_chart};
+use super::directory::Listing;
+use super::local::read_chart;
 use super::objects::objects_in;
 use super::yaml::{budget, documents};
 use crate::bundle::archive::archive_members;
@@ -75,7 +76,7 @@ pub fn ignored_files(inv: &Inventory) -> Vec<String> {
 
 /// A manifest that git ignores as a whole is generated or downloaded, so only its Secrets count.
 fn of_manifest(rules: &mut Rules, path: &Path) -> Vec<PathBuf> {
-    let mut files = if path.is_dir() { manifest_files(path).unwrap_or_default() } else { vec![path.to_owned()] };
+    let mut files = if path.is_dir() { Listing::of(path).unwrap_or_default().files } else { vec![path.to_owned()] };
     let is_generated = rules.ignores(path);
     files.retain(|file| rules.ignores(file) && (!is_generated || has_secret(file)));
     files

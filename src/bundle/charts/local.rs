@@ -1,15 +1,16 @@
 //! Copies charts and manifests with a local path into the cache, where the build reads them like downloads.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
+use super::directory::Directory;
 use super::pack::pack;
 use super::private::{refuse_private_manifest, refuse_private_members};
 use crate::bundle::fetch::{cached, into_cache};
 use crate::bundle::lockfile::{Lock, PATH};
 use crate::bundle::manifest::{ArtifactKind, BundleManifest};
+use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::limits::{self, InputLimit};
-use crate::core::{Digest, text};
 use crate::inventory::{ChartFrom, Inventory, OBJECTS_CHART};
 
 /// Copies the inventory's local charts and manifests into the cache, where [`crate::bundle::build`] expects them. The
@@ -27,7 +28,7 @@ pub async fn keep_local(inv: &Inventory, lock: &Lock) -> Result<()> {
             continue;
         }
 
-        let bytes = read(inv, kind, path)?;
+        let bytes = read(inv, kind, path, digest)?;
         let found = Digest::of(&bytes);
         if found != *digest {
             return Err(Error::invalid(format!("{name} hashes to {found}, the lock pins {digest}"))
@@ -54,7 +55,8 @@ pub fn changed_sources<'a>(inv: &Inventory, bundle: &'a BundleManifest) -> Vec<&
         let Some(name) = artifact.source.strip_prefix(PATH) else { continue };
         let path = Path::new(name);
         if inv.locate(path).exists()
-            && !read(inv, artifact.kind, path).is_ok_and(|bytes| Digest::of(&bytes) == artifact.digest)
+            && !read(inv, artifact.kind, path, &artifact.digest)
+                .is_ok_and(|bytes| Digest::of(&bytes) == artifact.digest)
         {
             changed.push(name);
         }
@@ -62,8 +64,18 @@ pub fn changed_sources<'a>(inv: &Inventory, bundle: &'a BundleManifest) -> Vec<&
     changed
 }
 
-fn read(inv: &Inventory, kind: ArtifactKind, path: &Path) -> Result<Vec<u8>> {
-    if kind == ArtifactKind::Chart { read_chart(inv, path) } else { read_manifest(inv, path) }
+/// Reads a source that was locked with this digest.
+fn read(inv: &Inventory, kind: ArtifactKind, path: &Path, locked: &Digest) -> Result<Vec<u8>> {
+    if kind == ArtifactKind::Chart {
+        return read_chart(inv, path);
+    }
+    let at = inv.locate(path);
+    if !at.is_dir() {
+        return read_public(inv, &at);
+    }
+
+    let directory = Directory::read(inv, &at)?;
+    Ok(Some(directory.by_name()).filter(|bytes| Digest::of(bytes) == *locked).unwrap_or_else(|| directory.joined()))
 }
 
 /// Reads a local chart, and packages it when it is a directory. `path` is relative to the inventory.
@@ -79,52 +91,22 @@ pub(super) fn read_chart(inv: &Inventory, path: &Path) -> Result<Vec<u8>> {
     Ok(packed)
 }
 
-/// Reads a file of objects, or joins those of a directory. `path` is relative to the inventory.
-pub(super) fn read_manifest(inv: &Inventory, path: &Path) -> Result<Vec<u8>> {
+/// Reads a file of objects, or checks and joins those of a directory. `path` is relative to the inventory.
+pub(super) fn read_manifest(inv: &Inventory, path: &Path, namespace: Option<&str>) -> Result<Vec<u8>> {
     let at = inv.locate(path);
     if !at.is_dir() {
         return read_public(inv, &at);
     }
 
-    let mut joined = String::new();
-    for file in manifest_files(&at)? {
-        let text = text::decode(read_public(inv, &file)?).context(|| format!("failed to read {}", file.display()))?;
-        joined += &format!("---\n{text}{}", if text.ends_with('\n') { "" } else { "\n" });
-        limits::MANIFEST.check(joined.len() as u64).map_err(|exceeded| Error::beyond(at.display(), exceeded))?;
-    }
-    Ok(joined.into_bytes())
+    let directory = Directory::read(inv, &at)?;
+    directory.check(namespace)?;
+    Ok(directory.joined())
 }
 
 fn read_public(inv: &Inventory, file: &Path) -> Result<Vec<u8>> {
     let bytes = read_file(file, limits::MANIFEST)?;
     refuse_private_manifest(inv, file, &Digest::of(&bytes))?;
     Ok(bytes)
-}
-
-/// The files that `kubectl apply --recursive` would read, without hidden ones, in the order of their names.
-pub(super) fn manifest_files(dir: &Path) -> Result<Vec<PathBuf>> {
-    let shown = dir.display();
-    let mut files = Vec::new();
-    for entry in ignore::WalkBuilder::new(dir).standard_filters(false).hidden(true).sort_by_file_name(Ord::cmp).build()
-    {
-        let path = entry.context(|| format!("failed to list {shown}"))?.into_path();
-        if path.file_stem().is_some_and(|name| name == "kustomization" || name == "Chart") {
-            return Err(Error::invalid(format!("{} shows that {shown} has no plain manifests", path.display()))
-                .hint("name the output of `kubectl kustomize`, or list a chart in [[charts]]"));
-        }
-        if !path.is_dir()
-            && path.extension().is_some_and(|ending| ["yaml", "yml", "json"].iter().any(|own| ending == *own))
-        {
-            files.push(path);
-        }
-    }
-
-    if files.is_empty() {
-        return Err(
-            Error::invalid(format!("{shown} has no manifests")).hint("their names must end in .yaml, .yml or .json")
-        );
-    }
-    Ok(files)
 }
 
 /// Packages the chart of provision that installs the objects in its values.

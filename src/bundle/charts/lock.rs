@@ -353,7 +353,7 @@ async fn lock_manifest(
 ) -> Result<LockedManifest> {
     let inv = asked.all;
     let (sha256, source) = match (&manifest.path, &manifest.url) {
-        (Some(path), _) => (keep(read_manifest(inv, path)?).await?, path_source(path)),
+        (Some(path), _) => (keep(read_manifest(inv, path, manifest.namespace.as_deref())?).await?, path_source(path)),
         (None, Some(url)) => {
             let ask = registries.web.file(url).within(limits::MANIFEST);
             let sha256 = match (&manifest.sha256, asked.pins.manifest(manifest)) {

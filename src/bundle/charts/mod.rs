@@ -3,6 +3,7 @@
 mod apis;
 mod build;
 mod changes;
+mod directory;
 mod egress;
 mod gaps;
 mod helm;
@@ -26,6 +27,7 @@ mod yaml;
 
 pub(super) use build::{add_addons, addons};
 pub use changes::{ByRelease, differences_of, release_changes};
+pub use directory::unused_files;
 pub use egress::{Outside, egress};
 pub use gaps::{addon_gaps, addon_inputs, known_addons};
 pub use ignored::ignored_files;

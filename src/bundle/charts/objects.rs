@@ -64,7 +64,7 @@ pub(super) fn objects_in(document: &Node) -> &[Node] {
 
 /// The number of objects in a document. `typed` is whether it is an item of a list like `PodList`, whose items need no
 /// kind of their own.
-fn count(node: &Node, typed: bool) -> std::result::Result<usize, String> {
+pub(super) fn count(node: &Node, typed: bool) -> std::result::Result<usize, String> {
     fn text<'n>(node: &'n Node, key: &str) -> Option<&'n str> {
         let mut maps = std::iter::successors(Some(node), |map| map.get("<<"));
         maps.find_map(|map| map.get(key))?.text().filter(|text| !text.is_empty())

@@ -134,8 +134,13 @@ fn list(all: &[Naming]) {
 }
 
 fn warn(inv: &Inventory, lock: &Lock) -> Result<()> {
-    for warning in
-        [bundle::chart_warnings(inv, lock)?, bundle::version_warnings(inv, lock)?, bundle::ignored_files(inv)].concat()
+    for warning in [
+        bundle::chart_warnings(inv, lock)?,
+        bundle::version_warnings(inv, lock)?,
+        bundle::ignored_files(inv),
+        bundle::unused_files(inv),
+    ]
+    .concat()
     {
         eprintln!("warning: {warning}");
     }

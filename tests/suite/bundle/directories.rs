@@ -1,5 +1,8 @@
 //! Directories of manifests, and of local charts.
 
+use provision::bundle::Lock;
+use provision::core::Digest;
+
 use crate::support::site::Site;
 
 /// A site with the manifest `shop` in the directory of that name.
@@ -51,4 +54,83 @@ fn file_of_a_chart_that_git_ignores_is_a_warning_unless_helm_ignores_it_too() {
 
     write(&site, &[("web/.helmignore", "*.key")]);
     assert!(!site.fails(0, "c", &["lock"]).contains("git ignores"));
+}
+
+/// The text of the manifest in a new bundle.
+fn built(site: &Site) -> String {
+    site.ok("empty", &["build"]);
+    assert!(!site.fails(0, "c", &["verify", "bundle", "-i", "inventory.toml"]).contains("differs from its copy"));
+    let lock = Lock::load(&site.path("bundle.lock.toml")).unwrap();
+    std::fs::read_to_string(site.path("bundle/blobs/sha256").join(lock.manifests[0].sha256.hex())).unwrap()
+}
+
+#[test]
+fn object_with_two_different_definitions_is_refused_with_both_places() {
+    let settings = object("ConfigMap", "name: settings");
+    let site = site(&[("shop/config.yaml", &format!("# current\n---\n{settings}data: {{a: b, c: d}}\n"))]);
+
+    for (copy, code) in [
+        (format!("{settings}data: {{a: old}}"), 3),
+        (object("ConfigMap", "name: settings, namespace: default"), 3),
+        (
+            "{apiVersion: v1, kind: List, items: [{apiVersion: v1, kind: ConfigMap, metadata: {name: settings}}]}"
+                .into(),
+            3,
+        ),
+        (format!("%YAML 1.1\n---\n{settings}data:\n  c: d\n  a: 'b'"), 0),
+        (object("ConfigMap", "name: settings, namespace: other"), 0),
+        (object("Secret", "name: settings"), 0),
+    ] {
+        write(&site, &[("shop/v1.9/config.yaml", &copy)]);
+        let printed = site.fails(code, "c", &["lock"]);
+        let has_both =
+            printed.contains("shop/config.yaml, line 2") && printed.contains("shop/v1.9/config.yaml, line 1");
+        assert_eq!(has_both && printed.contains("ConfigMap settings is defined twice"), code == 3, "{printed}");
+    }
+}
+
+#[test]
+fn error_in_a_directory_has_the_file_and_the_line() {
+    let first = object("ConfigMap", "name: a");
+    let site = site(&[("shop/a.yaml", &first)]);
+    site.edit("path = 'shop'", "path = 'shop'\nnamespace = 'shop'");
+
+    for (text, line, cause) in [
+        ("{\"title\": \"latency\"}".to_owned(), 1, "it has no apiVersion"),
+        (format!("{first}---\nkind: A\n  b: c\n"), 4, "at line 6"),
+        (format!("{first}---\n{}", object("Secret", "name: b, namespace: other")), 4, "in the namespace other"),
+    ] {
+        write(&site, &[("shop/more/b.yaml", &text)]);
+        let printed = site.fails(3, "c", &["lock"]);
+        assert!(printed.contains(&format!("shop/more/b.yaml, line {line}")) && printed.contains(cause), "{printed}");
+    }
+}
+
+#[test]
+fn namespace_comes_before_its_objects_and_an_earlier_lock_still_builds() {
+    let (settings, namespace) = (object("ConfigMap", "name: a, namespace: shop"), object("Namespace", "name: shop"));
+    let last = format!("{}---\n{namespace}", object("Secret", "name: b, namespace: shop"));
+    let site = site(&[("shop/config.yaml", &settings), ("shop/more.yaml", &last)]);
+    site.ok("c", &["lock"]);
+    let ordered = built(&site);
+    let kinds: Vec<&str> = ordered.lines().filter_map(|line| line.strip_prefix("kind: ")).collect();
+    assert_eq!(kinds, ["Namespace", "ConfigMap", "Secret"]);
+
+    let by_name = format!("---\n{settings}---\n{last}");
+    let [new, old] = [&ordered, &by_name].map(|text| Digest::of(text.as_bytes()).to_string());
+    let lock = std::fs::read_to_string(site.path("bundle.lock.toml")).unwrap();
+    write(&site, &[("bundle.lock.toml", &lock.replace(&new, &old))]);
+    assert_eq!(built(&site), by_name);
+}
+
+#[test]
+fn link_to_a_directory_and_a_file_with_another_suffix_are_named() {
+    let settings = object("ConfigMap", "name: a");
+    let site = site(&[("shop/a.yaml", &settings), ("shop/README.md", ""), ("common/b.yaml", &settings)]);
+    assert!(!site.fails(0, "c", &["lock"]).contains("does not use"));
+
+    std::os::unix::fs::symlink("../common", site.path("shop/common")).unwrap();
+    write(&site, &[("shop/db.yaml.j2", "")]);
+    let printed = site.fails(0, "c", &["lock"]);
+    assert!(printed.contains("shop/common, ") && printed.contains("shop/db.yaml.j2: like kubectl"), "{printed}");
 }
