@@ -44,6 +44,7 @@ mod remote_digest;
 mod sample;
 mod sbom;
 pub mod scan;
+mod semver;
 mod sign;
 mod signature_files;
 mod site_key;

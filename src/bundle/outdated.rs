@@ -4,6 +4,7 @@ use serde::Serialize;
 
 use super::charts::listed_versions;
 use super::lockfile::{Lock, LockedFile};
+use super::semver::SemVer;
 use crate::core::error::{Error, Result};
 use crate::core::limits;
 use crate::core::version::Release;
@@ -78,22 +79,23 @@ pub async fn outdated(inv: &Inventory, lock: &Lock) -> Result<Vec<Part>> {
     Ok(all)
 }
 
-/// Release candidates do not count.
+/// Prereleases count only after a locked one, and while no final release follows it.
 fn newer(locked: &str, versions: &[String]) -> Result<Vec<String>> {
-    let locked: Release = locked.parse()?;
-    let is_final = |version: &&String| version.chars().all(|c| c.is_ascii_digit() || matches!(c, '.' | 'v'));
-    let releases: Vec<(Release, &String)> =
-        versions.iter().filter(is_final).filter_map(|text| Some((text.parse().ok()?, text))).collect();
-    if releases.is_empty() {
+    let locked = SemVer::parse(locked).ok_or_else(|| Error::failed(format!("`{locked}` is not a semantic version")))?;
+    let mut later: Vec<(SemVer, &String)> =
+        versions.iter().filter_map(|text| Some((SemVer::parse(text)?, text))).collect();
+    if !later.iter().any(|(version, _)| version.is_final || !locked.is_final) {
         return Err(Error::failed("the source lists no release"));
     }
 
-    let later = releases.iter().filter(|(release, _)| *release > locked);
-    let patch = later
-        .clone()
-        .filter(|(release, _)| (release.major(), release.minor()) == (locked.major(), locked.minor()))
-        .max();
-    let mut both: Vec<String> = patch.into_iter().chain(later.max()).map(|(_, text)| (*text).clone()).collect();
+    later.retain(|(version, _)| *version > locked);
+    if locked.is_final || later.iter().any(|(version, _)| version.is_final) {
+        later.retain(|(version, _)| version.is_final);
+    }
+
+    let minor = |version: &SemVer| (version.release.major(), version.release.minor());
+    let patch = later.iter().filter(|(version, _)| minor(version) == minor(&locked)).max();
+    let mut both: Vec<String> = patch.into_iter().chain(later.iter().max()).map(|(_, text)| (*text).clone()).collect();
     both.dedup();
     Ok(both)
 }
@@ -137,7 +139,11 @@ async fn of_chart(registries: &Registries<'_>, chart: &Chart) -> Result<Vec<Stri
             let index = listing(&registries.web, &format!("{}/index.yaml", url.trim_end_matches('/'))).await?;
             listed_versions(&index, url, chart)
         }
-        Some(ChartFrom::Oci(reference)) => registries.tags(&ImageName::parse(&format!("{reference}:latest"))?).await,
+        Some(ChartFrom::Oci(reference)) => {
+            // A tag cannot contain `+`, so helm writes `_`.
+            let tags = registries.tags(&ImageName::parse(&format!("{reference}:latest"))?).await?;
+            Ok(tags.iter().map(|tag| tag.replace('_', "+")).collect())
+        }
         Some(ChartFrom::Path(_)) | None => Ok(Vec::new()),
     }
 }

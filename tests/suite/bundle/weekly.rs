@@ -148,6 +148,44 @@ fn outdated_names_the_lines_for_final_releases_and_what_it_could_not_read() {
 }
 
 #[test]
+fn outdated_orders_the_versions_of_charts_like_semver() {
+    let site =
+        Site::with_helm(b"#!/bin/sh\n", "4.2.3", "[[charts]]\nname = 'shop'\nversion = '1.0.0'\nsource = SOURCE\n");
+    let repository = format!("{{ repo = '{}/stable', chart = 'shop' }}", site.upstream.base);
+    site.edit("SOURCE", &repository);
+    site.publish("shop", "1.0.0", "");
+    site.ok("c", &["lock"]);
+    let (mut pinned, inventory) = (lock(&site), std::fs::read_to_string(site.path("inventory.toml")).unwrap());
+
+    for (locked, listed, expected) in [
+        ("1.0.0", &["1.0.0", "1.1.0+up2.4", "1.2.0-rc.1"][..], &["1.1.0+up2.4"][..]),
+        ("1.0.0+up1", &["1.0.0+up2", "1.0.1+up1", "v2.0.0"], &["1.0.1+up1", "v2.0.0"]),
+        ("1.0.0-rc.1", &["1.0.0-rc.2", "1.0.0", "1.1.0-rc.1"], &["1.0.0"]),
+        ("1.0.0-rc.2", &["0.9.0", "1.0.0-beta.11", "1.0.0-rc.9", "1.0.0-rc.10"], &["1.0.0-rc.10"]),
+        ("1.0.0", &["1.0.0+up2", "1.0.1-rc.1"], &[]),
+    ] {
+        pinned.charts[0].version = locked.into();
+        std::fs::write(site.path("bundle.lock.toml"), pinned.to_toml().unwrap()).unwrap();
+        let entries: Vec<Value> =
+            listed.iter().map(|version| json!({ "version": version, "urls": ["a.tgz"] })).collect();
+        site.upstream.put("/stable/index.yaml", "text/yaml", json!({ "entries": { "shop": entries } }).to_string());
+        let tags: Vec<String> = listed.iter().map(|version| version.replace('+', "_")).collect();
+        site.upstream.put("/v2/shop/tags/list", "application/json", json!({ "tags": tags }).to_string());
+
+        for source in [repository.as_str(), "{ oci = 'oci://charts.example/shop' }"] {
+            std::fs::write(site.path("inventory.toml"), inventory.replace(&repository, source)).unwrap();
+            let out = site.bundle("c", &["outdated", "--format", "json"]);
+            let report: Value = serde_json::from_slice(&out.stdout).unwrap();
+            let chart = report["parts"].as_array().and_then(|parts| parts.last()).unwrap_or_else(|| panic!("{report}"));
+
+            let versions: Vec<&Value> =
+                chart["updates"].as_array().unwrap().iter().map(|one| &one["version"]).collect();
+            assert!(versions == expected && chart["error"].is_null(), "{locked}: {chart}");
+        }
+    }
+}
+
+#[test]
 fn registry_behind_a_redirect_gets_its_own_token_and_no_password() {
     let site = site_with("[images]\nnames = ['registry.istio.io/release/pilot:1']");
     let (other, path) = (Server::start(), "/v2/istio/pilot/manifests/1");
