@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use reqwest::header::{CONTENT_TYPE, HeaderValue, RETRY_AFTER};
 use reqwest::{Response, StatusCode};
 
-use super::fault::Settings;
+use super::fault::{Settings, same_server};
 use super::retry::{Failure, MAX_PAUSE, is_passing, retry_after};
 use crate::core::error::Error;
 
@@ -78,6 +78,9 @@ impl Refused {
         for hint in hints(settings, self.status, who, self.other.as_deref()) {
             error = error.hint(hint);
         }
+        if let Some(other) = self.other.as_ref().filter(|_| self.status == StatusCode::FORBIDDEN) {
+            error = error.hint(format!("if a proxy allows only some hosts, add {other} to them"));
+        }
         // An error code comes from a registry that has understood the request.
         if self.status == StatusCode::BAD_REQUEST && url.starts_with("http://") && self.words.code.is_empty() {
             error = error.hint(format!("if the server requires encryption at this port, {}", settings.encrypted()));
@@ -117,11 +120,6 @@ pub(crate) struct LoggedIn<'a> {
     pub(crate) host: &'a str,
     /// The name of the user, when the request had a login.
     pub(crate) user: Option<&'a str>,
-}
-
-/// Whether a response came from the requested server, and not from another one after a redirect.
-pub(super) fn same_server(asked: &str, answered: &reqwest::Url) -> bool {
-    reqwest::Url::parse(asked).is_ok_and(|asked| asked.origin() == answered.origin())
 }
 
 fn hints(settings: Settings, status: StatusCode, who: LoggedIn<'_>, other: Option<&str>) -> Vec<String> {

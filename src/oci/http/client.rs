@@ -1,9 +1,11 @@
 //! Creates HTTP clients.
 
+use std::cell::RefCell;
 use std::path::Path;
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
+use reqwest::redirect::{Attempt, Policy};
 use reqwest::{ClientBuilder, RequestBuilder, Response, Url};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -15,6 +17,11 @@ use crate::core::error::{Context as _, Error, Result};
 use crate::core::limits;
 use crate::core::pem::certificates_in;
 use crate::inventory::ClientCertificate;
+
+tokio::task_local! {
+    /// The target of the last redirect of the request that [`send`] awaits. The errors of reqwest have only the first URL.
+    static LAST_HOP: RefCell<Option<Url>>;
+}
 
 /// Installs the crypto provider of rustls for the process. It can be called more than once.
 pub fn tls_init() {
@@ -71,7 +78,13 @@ pub(super) fn builder_as(
     named: Vec<CertificateDer<'static>>,
     own: Option<&ClientCertificate>,
 ) -> Result<ClientBuilder> {
+    let record_hop = |attempt: Attempt<'_>| {
+        // A request that is sent in another way has no record.
+        let _ = LAST_HOP.try_with(|hop| hop.replace(Some(attempt.url().clone())));
+        Policy::default().redirect(attempt)
+    };
     Ok(with_proxies(ClientBuilder::new())?
+        .redirect(Policy::custom(record_hop))
         .tls_backend_preconfigured(tls_config_as(named, own)?)
         .user_agent(concat!("provision/", env!("CARGO_PKG_VERSION")))
         .connect_timeout(Duration::from_secs(15)))
@@ -95,7 +108,8 @@ pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>> 
     Ok(all.into_iter().map(CertificateDer::from).collect())
 }
 
-/// Sends a request, and writes it to the debug log. Its headers and its query may have a token, and are omitted.
+/// Sends a request, and writes it to the debug log. Its headers and its query may have a token, and are omitted. After a
+/// redirect, the URL of an error is that of the last hop.
 pub(crate) async fn send(request: RequestBuilder) -> reqwest::Result<Response> {
     let shown = |url: &Url| url.origin().ascii_serialization() + url.path();
     let (client, request) = request.build_split();
@@ -103,12 +117,21 @@ pub(crate) async fn send(request: RequestBuilder) -> reqwest::Result<Response> {
     let url = shown(request.url());
     tracing::debug!(method = %request.method(), url, "http request");
 
-    let answer = client.execute(request).await;
+    let sending = async {
+        client.execute(request).await.map_err(|error| match LAST_HOP.with(RefCell::take) {
+            Some(hop) => error.with_url(hop),
+            None => error,
+        })
+    };
+    let answer = LAST_HOP.scope(RefCell::new(None), sending).await;
     match &answer {
         Ok(answer) => {
             tracing::debug!(url, status = answer.status().as_u16(), from = shown(answer.url()), "http answer")
         }
-        Err(error) => tracing::debug!(url, cause = ?super::cause::cause(error), "http failure"),
+        Err(error) => {
+            let at = error.url().map(shown).unwrap_or_default();
+            tracing::debug!(url, at, cause = ?super::cause::cause(error), "http failure");
+        }
     }
     answer
 }

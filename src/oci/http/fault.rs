@@ -53,12 +53,25 @@ impl Settings {
     }
 }
 
+/// Whether a response came from the requested server, and not from another one after a redirect.
+pub(super) fn same_server(asked: &str, answered: &reqwest::Url) -> bool {
+    reqwest::Url::parse(asked).is_ok_and(|asked| asked.origin() == answered.origin())
+}
+
 /// The failure of a request to `url` that got no response.
 pub(crate) fn unreachable(settings: Settings, url: &str, e: reqwest::Error) -> Failure {
+    // The path and the query of a redirect may contain a token.
+    let hop = e.url().filter(|hop| !same_server(url, hop)).map(|hop| hop.origin().ascii_serialization());
     let e = e.without_url();
-    let (cause, proxy) = (cause(&e), proxy_of(url));
-    let hint = hint(settings, url, cause, proxy.as_deref());
-    let failed = Error::failed(format!("failed to fetch {url}")).hint(hint);
+    let last = hop.as_deref().unwrap_or(url);
+    let (cause, proxy) = (cause(&e), proxy_of(last));
+
+    let failed = match &hop {
+        Some(hop) => Error::failed(format!("failed to fetch {url}, which redirects to {hop}"))
+            .hint(format!("if a proxy or a firewall allows only some hosts, add {hop} to them")),
+        None => Error::failed(format!("failed to fetch {url}")),
+    };
+    let failed = failed.hint(hint(settings, last, cause, proxy.as_deref()));
     let error = match untrusted(&e) {
         // This replaces the text of rustls, which contains debug output.
         Some(why) => failed.source(why),

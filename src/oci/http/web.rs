@@ -8,11 +8,11 @@ use reqwest::{Client, RequestBuilder, Response, StatusCode, Url};
 use secrecy::SecretString;
 use tokio::sync::Mutex;
 
-use super::answer::{LoggedIn, Refused, same_server};
+use super::answer::{LoggedIn, Refused};
 use super::body::body;
 use super::client::{builder_as, certificates, send};
 use super::docker::DockerConfig;
-use super::fault::{Settings, unreachable};
+use super::fault::{Settings, same_server, unreachable};
 use super::login::{Login, authorized, base64_basic, read_password};
 use super::retry::{Attempts, Failure};
 use crate::core::error::{Context as _, Error, Kind, Result};

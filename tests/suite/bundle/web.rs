@@ -313,3 +313,20 @@ fn partial_download_replaced_during_a_build_does_not_reach_the_cache() {
         std::fs::remove_file(cached).unwrap();
     }
 }
+
+#[test]
+fn failure_after_a_redirect_names_the_last_host_without_its_query() {
+    let (site, middle, proxy) = (Site::new(), Server::start(), Server::start());
+    let checksum = format!("{KUBELET}.sha256");
+    site.upstream.move_to(&checksum, &format!("{}/next", middle.base));
+    middle.move_to("/next", "https://cdn.invalid/file?token=planted");
+    proxy.fail("cdn.invalid:443", &[Fault::Status(403); 9]);
+
+    let mut lock = site.command("c", &["lock", "--debug-log", "debug.log"]);
+    let out = lock.env("HTTPS_PROXY", &proxy.base).env("NO_PROXY", "127.0.0.1").output().unwrap();
+    let (printed, log) = (text(&out), std::fs::read_to_string(site.path("debug.log")).unwrap());
+
+    assert!(printed.contains("kubelet.sha256, which redirects to https://cdn.invalid"), "{printed}");
+    assert!(printed.contains("add https://cdn.invalid to them") && printed.contains(&proxy.base), "{printed}");
+    assert!(log.contains("https://cdn.invalid/file") && !(printed + &log).contains("planted"), "{log}");
+}
