@@ -35,9 +35,10 @@ const STAGING: &str = "staging-";
 /// same bytes.
 ///
 /// All data is streamed, so memory use does not depend on the size of the bundle. An existing bundle at `out` is
-/// replaced only when the new one is complete.
+/// replaced only when the new one is complete. `earlier` are the artifacts of the bundles that have filled the cache.
 pub async fn build(
     lock: &Lock,
+    earlier: &[Artifact],
     maker: &Maker<'_>,
     out: &Output,
     concurrency: usize,
@@ -64,7 +65,7 @@ pub async fn build(
     .try_collect()
     .await?;
     artifacts.extend(images);
-    artifacts.extend(add_addons(&partial, &registries, lock, sink.as_ref()).await?);
+    artifacts.extend(add_addons(&partial, &registries, lock, earlier, sink.as_ref()).await?);
     artifacts.extend(add_git(&partial, &lock.git, sink.as_ref()).await?);
     artifacts.extend(add_packages(&partial, &registries.web, &lock.packages, concurrency, sink.as_ref()).await?);
     add_signatures(&partial, &registries, lock, &mut artifacts, sink.as_ref()).await?;

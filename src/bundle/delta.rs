@@ -77,7 +77,7 @@ fn of_manifest(manifest: &BundleManifest) -> BTreeSet<Digest> {
 }
 
 /// The blobs of `manifest` that a bundle of `lock` has too: those of the artifacts that `lock` pins.
-fn of_lock(lock: &Lock, manifest: &BundleManifest) -> BTreeSet<Digest> {
+pub(super) fn of_lock(lock: &Lock, manifest: &BundleManifest) -> BTreeSet<Digest> {
     let files = lock.files.iter().map(|f| &f.sha256).chain(lock.packages.iter().map(|p| &p.sha256));
     let addons = lock.charts.iter().map(|c| &c.sha256).chain(lock.manifests.iter().map(|m| &m.sha256));
     let addons = addons.chain(lock.git.iter().map(|g| &g.sha256));

@@ -1,13 +1,13 @@
 //! What a new lock takes over from the previous one. Pure.
 
 use super::image_archive::served;
-use super::lockfile::{Lock, LockedFile, LockedImage, LockedManifest, LockedSignature};
+use super::lockfile::{Lock, LockedChart, LockedFile, LockedImage, LockedManifest, LockedSignature};
 use super::manifest::{ArtifactKind, LockedGit};
 use super::program::PROGRAM;
 use super::wanted::FileWant;
 use crate::core::error::{Error, Result};
 use crate::core::{Digest, Outcome};
-use crate::inventory::{GitRepository, Inventory, RawManifest};
+use crate::inventory::{Chart, ChartFrom, GitRepository, Inventory, RawManifest};
 
 /// The pins that are known before upstream is queried.
 #[derive(Clone, Copy, Default)]
@@ -39,6 +39,19 @@ impl<'a> Pins<'a> {
         };
         let mut kept = self.kept().into_iter().flat_map(|lock| &lock.images).filter(fits);
         served(self.imported, name).or_else(|| kept.find(|image| image.name == name).cloned())
+    }
+
+    /// The pin of a release whose chart has the same version and the same source.
+    pub(super) fn chart(self, wanted: &Chart) -> Option<&'a LockedChart> {
+        let locked = self.kept()?.charts.iter().find(|c| c.name == wanted.name && c.namespace == wanted.namespace)?;
+        let has_source = match wanted.source.form()? {
+            ChartFrom::Repo { url, chart } => {
+                locked.chart == chart && locked.index_url == Some(format!("{}/index.yaml", url.trim_end_matches('/')))
+            }
+            ChartFrom::Oci(reference) => locked.source.strip_prefix("oci://") == Some(reference),
+            ChartFrom::Path(_) => false,
+        };
+        (has_source && wanted.version.as_ref() == Some(&locked.version)).then_some(locked)
     }
 
     pub(super) fn manifest(self, wanted: &RawManifest) -> Option<&'a LockedManifest> {

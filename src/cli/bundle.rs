@@ -36,17 +36,19 @@ pub(super) async fn bundle(command: BundleCommand, global: &Global) -> Result<Ex
         }
         BundleCommand::Outdated { inventory, lock } => outdated::show(&load(&inventory.inventory)?, &lock).await?,
         BundleCommand::Extract { program, inputs, out } => extract::extract(&program, &inputs, out.as_deref())?,
-        BundleCommand::Build { inventory, lock, out, builder } => {
+        BundleCommand::Build { inventory, lock, out, builder, from } => {
             let inv = load(&inventory.inventory)?;
             let locked = Lock::load(&lock)?;
             warn_of_other_directory(&inventory.inventory, &out.out, "bundle", "--out");
+            let earlier = bundle::fill_cache(&from, &locked, sink(global).as_ref()).await?;
             bundle::keep_local(&inv, &locked).await?;
             bundle::ignored_files(&inv).iter().for_each(|warning| eprintln!("warning: {warning}"));
             bundle::keep_archives(&inv, &locked, sink(global).as_ref()).await?;
             bundle::keep_program(&locked).await?;
             let out = pack::output(&out)?;
             let maker = Maker { sources: &inv.sources, builder: &builder };
-            let made = bundle::build(&locked, &maker, &out, global.transfers_at_once(), sink(global)).await?;
+            let made = bundle::build(&locked, &earlier, &maker, &out, global.transfers_at_once(), sink(global)).await;
+            let made = made.map_err(with_hint_for_withdrawn)?;
             let mut missing = closure(&inv, &made);
             missing.extend(
                 addon_gaps(&inv, &made, &made.addons).into_iter().chain(bundle::missing_patch_images(&inv, &made)),
@@ -106,6 +108,12 @@ fn warn_of_other_directory(inventory: &Path, out: &Path, default: &str, option: 
             beside.display()
         );
     }
+}
+
+/// Registries answer 401 or 403 for a repository that was deleted.
+fn with_hint_for_withdrawn(error: Error) -> Error {
+    let is_gone = [401, 403, 404, 410].iter().any(|status| error.report().contains(&format!(" answered {status}")));
+    if is_gone { bundle::suggest_earlier(error) } else { error }
 }
 
 /// Adds a hint for the inventory of a lab with its own download site, which has ended.

@@ -94,7 +94,7 @@ fn publish(site: &Site, name: &str, version: &str, body: &[u8], digest: &str) {
 }
 
 /// Pushes a chart like `helm push`.
-fn push(site: &Site, repository: &str, tag: &str, body: &[u8]) {
+pub fn push(site: &Site, repository: &str, tag: &str, body: &[u8]) {
     let config = b"{\"name\":\"x\"}";
     for blob in [body, config] {
         let path = format!("/v2/{repository}/blobs/{}", Digest::of(blob));

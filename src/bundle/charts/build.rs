@@ -54,6 +54,7 @@ pub(crate) async fn add_addons(
     dir: &Path,
     registries: &Registries<'_>,
     lock: &Lock,
+    earlier: &[Artifact],
     sink: &dyn Sink,
 ) -> Result<Vec<Artifact>> {
     let mut artifacts = Vec::new();
@@ -62,7 +63,7 @@ pub(crate) async fn add_addons(
         let step = format!("build/-/chart-{}.{}", chart.namespace, chart.name);
         artifacts.push(
             reported(sink, &step, format!("chart {} {}", chart.chart, chart.version), async {
-                Ok((add_chart(dir, registries, chart).await?, Outcome::Changed))
+                Ok((add_chart(dir, registries, chart, earlier).await?, Outcome::Changed))
             })
             .await?,
         );
@@ -89,10 +90,21 @@ fn local(source: &str, digest: &Digest) -> Result<std::path::PathBuf> {
         .hint("build where the inventory and the files beside it are, or run `provision bundle lock --keep` again"))
 }
 
-async fn add_chart(dir: &Path, registries: &Registries<'_>, chart: &LockedChart) -> Result<Artifact> {
+async fn add_chart(
+    dir: &Path,
+    registries: &Registries<'_>,
+    chart: &LockedChart,
+    earlier: &[Artifact],
+) -> Result<Artifact> {
+    // A bundle lacks the registry's manifest of a chart, with which its build has compared the chart.
+    let was_pulled =
+        |a: &Artifact| a.digest == chart.sha256 && a.source == chart.source && a.verified == Verified::RegistryDigest;
     let (path, size, verified) = if chart.source.starts_with(PATH) {
         let (path, size) = place_cached(dir, &local(&chart.source, &chart.sha256)?, &chart.sha256).await?;
         (path, size, Verified::LockOnly)
+    } else if earlier.iter().any(was_pulled) && cached(&chart.sha256).exists() {
+        let (path, size) = place_cached(dir, &cached(&chart.sha256), &chart.sha256).await?;
+        (path, size, Verified::RegistryDigest)
     } else if let Some(reference) = chart.source.strip_prefix("oci://") {
         let image = chart_image(reference, &chart.version)?;
         let pinned = chart.manifest.as_ref().map_or_else(|| image.tag.clone(), ToString::to_string);

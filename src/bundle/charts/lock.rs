@@ -13,6 +13,7 @@ use super::objects::{check_objects, custom_resources};
 use super::pack::{Meta, meta_of};
 use super::pulls::refuse_pulls;
 use super::repo::{Listed, find};
+use crate::bundle::earlier::suggest_earlier;
 use crate::bundle::fetch::{cached, fetch};
 use crate::bundle::lockfile::{Lock, LockedChart, LockedFile, LockedManifest, path_source};
 use crate::bundle::manifest::NamedBy;
@@ -226,14 +227,15 @@ async fn lock_chart(
     let version = chart.version.as_deref().unwrap_or_default();
     let from = form(chart)?;
     let found = match from {
-        ChartFrom::Repo { url, chart } => from_repo(url, chart, version, registries).await?,
-        ChartFrom::Oci(reference) => from_registry(&chart_image(reference, version)?, registries).await?,
+        ChartFrom::Repo { url, chart } => from_repo(url, chart, version, registries).await,
+        ChartFrom::Oci(reference) => from_registry(&chart_image(reference, version)?, registries).await,
         ChartFrom::Path(path) => {
             let sha256 = keep(read_chart(inv, path)?).await?;
             let (path, source) = (cached(&sha256), path_source(path));
-            CachedChart { path, sha256, source, manifest: None, index_url: None, index_without_digest: false }
+            Ok(CachedChart { path, sha256, source, manifest: None, index_url: None, index_without_digest: false })
         }
     };
+    let found = found.or_else(|error| from_cache(asked.pins.chart(chart), error, sink))?;
     let inputs = addon_inputs(chart, &inv.cluster.version, &apis);
     let (helm, owned, kubernetes) = (std::sync::Arc::clone(helm), chart.clone(), inv.cluster.version.to_string());
     let (path, sha256, shown) = (found.path.clone(), found.sha256.clone(), found.source.clone());
@@ -282,6 +284,19 @@ async fn lock_chart(
         named: scan.named(),
         apis: scan.apis.into_iter().collect(),
     })
+}
+
+/// The chart of a pin that is kept, when its source has failed with `error`.
+fn from_cache(kept: Option<&LockedChart>, error: Error, sink: &dyn Sink) -> Result<CachedChart> {
+    let Some(kept) = kept else { return Err(error) };
+    let path = cached(&kept.sha256);
+    if !path.exists() {
+        return Err(suggest_earlier(error));
+    }
+
+    warn(sink, &format!("{} keeps its locked chart, although its source fails: {}", of_chart(kept), error.in_short()));
+    let LockedChart { sha256, source, manifest, index_url, index_without_digest, .. } = kept.clone();
+    Ok(CachedChart { path, sha256, source, manifest, index_url, index_without_digest })
 }
 
 async fn from_repo(base: &str, chart: &str, version: &str, registries: &Registries<'_>) -> Result<CachedChart> {

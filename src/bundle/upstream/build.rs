@@ -10,6 +10,7 @@ use crate::bundle::fetch::into_cache;
 use crate::bundle::layout::signature_manifest;
 use crate::bundle::lockfile::{Lock, LockedSignature};
 use crate::bundle::manifest::{Artifact, ArtifactKind, BlobRef, Verified};
+use crate::bundle::manifest_cache::image_manifest;
 use crate::bundle::place::{fetch_into, write_blob};
 use crate::bundle::progress::reported;
 use crate::core::error::{Context as _, Error, Result};
@@ -120,7 +121,7 @@ async fn of_image(
 ) -> Result<Artifact> {
     let image = ImageName::parse(&locked.name)?;
     let failed = || format!("failed to pull the signature of {}", locked.name);
-    let pulled = registries.manifest(&image, &locked.sha256.to_string()).await.context(failed)?;
+    let pulled = image_manifest(registries, &image, &locked.sha256).await.context(failed)?;
     write_blob(dir, &pulled.bytes).await?;
     let json: Value = serde_json::from_slice(&pulled.bytes).context(failed)?;
     let blob = |digest: &Digest, size, media_type: &str| BlobRef {
@@ -145,7 +146,7 @@ async fn of_image(
     }
     let is_manifest = lock.images.iter().any(|i| i.manifests.values().any(|d| *d == locked.signed));
     if !is_manifest {
-        let index = registries.manifest(&image, &locked.signed.to_string()).await.context(failed)?;
+        let index = image_manifest(registries, &image, &locked.signed).await.context(failed)?;
         write_blob(dir, &index.bytes).await?;
         blobs.push(blob(&locked.signed, index.bytes.len() as u64, &index.media_type));
     }

@@ -89,6 +89,9 @@ pub enum BundleCommand {
         /// The builder for the provenance, preferably a URI, like that of the job
         #[arg(long, value_name = "ID", default_value = "unknown")]
         builder: String,
+        /// Copy what is locked from this earlier bundle, for example when upstream has withdrawn it; repeat it for several
+        #[arg(long, value_name = "BUNDLE")]
+        from: Vec<PathBuf>,
     },
     /// Write a bundle as one tar, or as volumes of a tar
     Pack {
@@ -277,6 +280,9 @@ pub struct LockArgs {
     /// `files`, `images`, `charts`, `manifests`, `git` or `packages`, and keep every other pin; repeat it for several
     #[arg(long, value_name = "NAME")]
     pub update: Vec<String>,
+    /// Copy kept charts and programs that upstream has withdrawn from this earlier bundle; repeat it for several
+    #[arg(long, value_name = "BUNDLE", requires = "keep")]
+    pub from: Vec<PathBuf>,
     /// Accept other bytes for the locked version of this file or release; repeat it for several
     #[arg(long, value_name = "NAME")]
     pub accept_changed: Vec<String>,

@@ -70,6 +70,9 @@ fn previous(path: &Path) -> Result<Option<Lock>> {
 
 async fn resolve(inv: &Inventory, old: Option<&Lock>, args: &LockArgs, global: &Global) -> Result<Lock> {
     let kept = old.filter(|_| args.keep);
+    if let Some(kept) = kept {
+        bundle::fill_cache(&args.from, kept, sink(global).as_ref()).await?;
+    }
     let mut new = match kept {
         Some(kept) => bundle::lock_keeping(inv, kept, sink(global)).await?,
         None => bundle::lock_after(inv, old, sink(global)).await?,

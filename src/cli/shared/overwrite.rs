@@ -35,6 +35,8 @@ impl Paths {
             let Ok(Some(paths)) = matches.try_get_many::<PathBuf>(id) else { continue };
             let list = match id {
                 "inventory" => &mut all.inventories,
+                // A new bundle may replace the one that it is built from.
+                "from" if command == "bundle build" => continue,
                 "lock" if command == "bundle lock" => &mut all.outputs,
                 "out" if REWRITES.contains(&command.as_str()) => continue,
                 // `support-bundle` extends this map, and refuses any other file with the exit code of invalid input.

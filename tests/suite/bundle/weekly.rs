@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::KUBELET;
 use crate::support::server::Server;
-use crate::support::site::{Site, text};
+use crate::support::site::{Site, targz, text, tree};
 
 const SETTINGS: &str = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: first}\n";
 
@@ -39,6 +39,35 @@ fn new_image_changes_one_pin_and_needs_only_its_own_source() {
     let requests = &site.upstream.log()[before..];
     assert!(requests.iter().all(|request| request.contains("shop/web")), "{requests:?}");
     assert!(site.fails(0, "c", &["lock"]).contains("~ image    amd64  docker.io/library/haproxy"));
+}
+
+#[test]
+fn earlier_bundle_replaces_an_upstream_that_has_withdrawn_everything() {
+    let more = "[[charts]]\nname = 'shop'\nversion = '1.0.0'\nsource = { repo = 'BASE/stable', chart = 'shop' }\n\
+                [[charts]]\nname = 'db'\nversion = '2.0.0'\nsource = { oci = 'oci://charts.example/db' }\n\
+                [[manifests]]\nname = 'settings'\nurl = 'BASE/settings.yaml'\n";
+    let site = Site::with_helm(b"#!/bin/sh\n", "4.2.3", more);
+    site.publish("shop", "1.0.0", "");
+    crate::charts::push(&site, "db", "2.0.0", &targz(&[("db/Chart.yaml", b"name: db\nversion: 2.0.0\n")]));
+    site.upstream.put("/settings.yaml", "text/yaml", SETTINGS);
+    site.ok("c", &["lock"]);
+    site.ok("c", &["build"]);
+    let first = lock(&site);
+
+    for request in site.upstream.log() {
+        site.upstream.fail(request.split(' ').nth(1).unwrap(), &[super::Fault::Status(404); 20]);
+    }
+    assert!(site.fails(1, "new", &["build", "-o", "next"]).contains("name an earlier bundle that has it"));
+
+    assert!(site.fails(0, "new", &["lock", "--keep", "--from", "bundle"]).contains("keeps its locked chart"));
+    assert_eq!(lock(&site), first);
+    site.ok("other", &["build", "--from", "bundle", "-o", "next"]);
+    assert_eq!(tree(&site.path("next")), tree(&site.path("bundle")));
+
+    let blob = site.path("next/blobs/sha256").join(first.manifests[0].sha256.hex());
+    std::fs::remove_file(&blob).unwrap();
+    std::fs::write(blob, "other bytes").unwrap();
+    assert!(site.fails(3, "empty", &["build", "--from", "next"]).contains("of next is damaged"));
 }
 
 #[test]
