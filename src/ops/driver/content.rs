@@ -1,12 +1,10 @@
 //! The bundle of an operation.
 
-use std::io::Read as _;
-
 use async_trait::async_trait;
 
 use crate::bundle::{Bundle, BundleManifest, ByRelease, release_changes};
 use crate::core::error::{Context as _, Error, Result};
-use crate::core::{Blob, Digest};
+use crate::core::{Blob, Digest, limits};
 use crate::inventory::Inventory;
 use crate::registry::Presence;
 
@@ -38,8 +36,9 @@ impl Content for Bundle {
     }
 
     fn bytes(&self, digest: &Digest) -> Result<Vec<u8>> {
-        let (blob, mut bytes) = (self.blob(digest)?, Vec::new());
-        blob.reader().read_to_end(&mut bytes).context(|| format!("failed to read {blob}"))?;
+        let blob = self.blob(digest)?;
+        let bytes = limits::read_from(blob.reader(), blob.size(), limits::PACKAGE_INDEX)
+            .context(|| format!("failed to read {blob}"))?;
         if Digest::of(&bytes) != *digest {
             return Err(Error::invalid(format!("{blob} is damaged; nothing was changed")).hint("copy the bundle again"));
         }
