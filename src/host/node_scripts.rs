@@ -61,9 +61,11 @@ scripts! {
         "action/execute/kubeadm_flushed.sh",
         "action/settings/settings_control_plane.sh";
     CopyEtcdData "copy-etcd-data":
+        "host/remove.sh",
         "cluster/state/etcd/access.sh",
         "cluster/state/etcd/own_member.sh",
         "action/execute/etcd_util.sh",
+        "action/backup/trial.sh",
         "action/recovery/copy_data.sh";
     CopyKeys "copy-keys": "action/recovery/copy_keys.sh";
     Definitions "definitions":

@@ -22,6 +22,21 @@ end_trial() {
     remove_tree "$scratch"
 }
 
+# launch_trial SIZE [ARGUMENT...]: starts etcd on $scratch/data, whose database has this size, and sets $etcd to its process.
+launch_trial() {
+    room=$(($1 + 2147483648))
+    shift
+    # Sockets in this directory, and no port: every user of the host could read the cluster's secrets there. This is the only
+    # form of such an address that etcd 3.4 accepts. `timeout` ends etcd also when this shell was killed.
+    env -i PATH="$PATH" GOMAXPROCS=1 timeout -k 5 1700 etcd --name drill --data-dir="$scratch/data" \
+        --listen-client-urls unix://client:1 --advertise-client-urls unix://client:1 --listen-peer-urls unix://peer:1 \
+        --initial-advertise-peer-urls unix://peer:1 --initial-cluster drill=unix://peer:1 --quota-backend-bytes=$room "$@" \
+        >log 2>&1 </dev/null 9<&- &
+    etcd=$!
+}
+# Not the command line: it is empty while the process starts another program.
+trial_runs() { grep -qs '^State:[[:space:]]*[RSDT]' "/proc/$etcd/status"; }
+
 # start_trial SNAPSHOT PREFIX: exits unless an etcd starts from the snapshot and has a cluster below the prefix. Sets $found
 # to its revision and $keys to the number of these keys.
 start_trial() {
@@ -31,19 +46,11 @@ start_trial() {
     mkdir -- "$scratch" && cd -- "$scratch" || exit 1
     util snapshot restore "$1" --data-dir="$scratch/data" --name drill --initial-cluster drill=unix://peer:1 \
         --initial-advertise-peer-urls unix://peer:1 >&2 || exit 1
-
-    # Sockets in this directory, and no port: every user of the host could read the cluster's secrets there. This is the only
-    # form of such an address that etcd 3.4 accepts. `timeout` ends etcd also when this shell was killed.
-    env -i PATH="$PATH" GOMAXPROCS=1 timeout -k 5 1200 etcd --name drill --data-dir="$scratch/data" \
-        --listen-client-urls unix://client:1 --advertise-client-urls unix://client:1 --listen-peer-urls unix://peer:1 \
-        --initial-advertise-peer-urls unix://peer:1 --initial-cluster drill=unix://peer:1 \
-        --quota-backend-bytes=$(($(stat -c %s -- "$1") + 2147483648)) >log 2>&1 </dev/null 9<&- &
-    etcd=$!
+    launch_trial "$(stat -c %s -- "$1")"
     until=$(($(date +%s) + 300))
     until [ -S client:1 ] && all=$(trial_count "$2/"); do
         ! grep -qs 'corrupt cluster' errors || fail "the data has the alarm CORRUPT: its member differed from the others"
-        # Not the command line: it is empty while the process starts another program.
-        grep -qs '^State:[[:space:]]*[RSDT]' "/proc/$etcd/status" && [ "$(date +%s)" -lt $until ] ||
+        trial_runs && [ "$(date +%s)" -lt $until ] ||
             { tail -qn 9 log errors >&2 2>/dev/null; fail "etcd did not start from the snapshot: $(tail -n 1 log)"; }
         sleep 0.5
     done

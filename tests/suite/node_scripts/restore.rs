@@ -83,6 +83,12 @@ fn cluster_id_of_a_stopped_member_is_that_which_etcd_reports_and_changes_in_a_re
 
 #[test]
 #[ignore = "needs root or packages: tests/run --cluster"]
+fn copy_of_a_killed_member_has_the_writes_that_only_its_log_has() {
+    assert_eq!(with_each_etcd("killed_member"), ["3\n"; 2]);
+}
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn second_restore_of_a_snapshot_has_a_later_revision() {
     // etcd 3.4 cannot increase the revision.
     assert_eq!(with_each_etcd("revisions"), ["2\n2\n", "18000000000000\n18000000010000\n"]);

@@ -25,6 +25,13 @@ refused() {
     if run "$@" 2>errors; then return 1; fi
     grep "$words" errors || { cat errors && return 1; }
 }
+# The scripts reach the etcd that serves through these files. A member without TLS does not use the certificates.
+write_client() {
+    c=/etc/provision/etcd-client
+    write $c/endpoints http://127.0.0.1:2379
+    openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=etcd -keyout $c/apiserver-etcd-client.key -out $c/ca.crt
+    cp $c/ca.crt $c/apiserver-etcd-client.crt
+}
 
 full_quota() {
     start_cluster --quota-backend-bytes 4000000
@@ -90,6 +97,19 @@ cluster_ids() {
     answer "$CLUSTER" unit
 }
 
+killed_member() {
+    # The database gets the writes only after an hour.
+    start_cluster --backend-batch-interval 1h
+    for name in a b c; do etcdctl put /registry/configmaps/$name acknowledged; done
+    kill -KILL $etcd && { wait $etcd || :; }
+
+    run "$COPY" $d ''
+    [ ! -e $d/scratch ]
+    run "$STAGE" $d cp $peer "$(digest)"
+    start $d/data
+    etcdctl get /registry/configmaps/ --prefix --print-value-only | grep -c acknowledged >&3
+}
+
 revisions() {
     start_cluster
     stop
@@ -114,11 +134,7 @@ former_cluster() {
     for number in 1 2 3; do member $number $all; done
     for number in 1 2 3; do answers $number; done
 
-    # The script passes a CA and a certificate, which a member without TLS does not use.
-    c=/etc/provision/etcd-client
-    write $c/endpoints http://127.0.0.1:2379
-    openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=etcd -keyout $c/apiserver-etcd-client.key -out $c/ca.crt
-    cp $c/ca.crt $c/apiserver-etcd-client.crt
+    write_client
     run "$SNAPSHOT" /var/lib/provision/etcd-snapshot
 
     stop

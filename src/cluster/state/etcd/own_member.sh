@@ -10,6 +10,8 @@ database() {
     done
     return 1
 }
+# Prints the members in a database, which has them as text, and may also have some that were removed.
+members_in() { tr -c '[:print:]' '\n' <"$1" | grep -o '{"id":[0-9]*,"peerURLs":\["[^}\]*}' | sort -u | head -n 100; }
 # Prints its own list of all members as JSON. The port for peers agrees to HTTP/2 and speaks 1.1.
 own_list() {
     url=$(sed -n 's/.*--listen-peer-urls=\([^ ,"]*\).*/\1/p' /etc/systemd/system/provision-etcd.service \

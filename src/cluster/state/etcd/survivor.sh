@@ -25,7 +25,6 @@ for log in $(ls -d "${db%/snap/db}"/wal/*.wal 2>/dev/null | tail -n 2); do
     tr -d '\000' <"$log" | LC_ALL=C grep -ao "$renewal" | tail -n 1
 done | tail -n 1 | base64 -w0 | sed -n 's/^./renewed=&/p' | grep .
 
-# The database has the members as text, and may also have some that were removed.
-list=$(own_list) ||
-    list="[$(tr -c '[:print:]' '\n' <"$db" | grep -o '{"id":[0-9]*,"peerURLs":\["[^}\]*}' | sort -u | head -n 100 | tr '\n' , | sed 's/,$//')]"
+[ "$db" != "$1/snapshot.db" ] || [ ! -s "$1/members" ] || db=$1/members
+list=$(own_list) || list="[$(members_in "$db" | tr '\n' , | sed 's/,$//')]"
 echo "members=$list"
