@@ -28,6 +28,9 @@ pub struct StageSnapshot {
     /// The etcd of which the member is a part. `None` when it is the only one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<InitialCluster>,
+    /// Whether the pods that controllers run now replace those of the snapshot, with their ReplicaSets and EndpointSlices.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_pods: bool,
 }
 
 /// The members that are restored together.
@@ -43,7 +46,8 @@ pub struct InitialCluster {
 #[async_trait]
 impl Spec for StageSnapshot {
     fn title(&self) -> String {
-        "create etcd's data from the snapshot".to_owned()
+        let pods = if self.keeps_pods { " and the running pods" } else { "" };
+        format!("create etcd's data from the snapshot{pods}")
     }
     async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
         stage::stage(ctx, host, self, notes).await

@@ -160,6 +160,8 @@ pub const BACKUP_SIGNING_KEY: &str = "/var/lib/provision/backup-signing.key";
 pub const NODE_BLOB_DIR: &str = "/var/lib/provision/blobs/sha256";
 /// The directory of the snapshot and of the data created from it, until the data is put into place.
 pub const ETCD_RESTORE_DIR: &str = "/var/lib/provision/etcd-restore";
+/// The pods that ran when a restore began to take an upgrade back, until that restore has ended.
+pub const RUNNING_PODS: &str = "/var/lib/provision/running-pods";
 /// The directory of the snapshot on the node until it is copied off the node. Only root can read it.
 pub const ETCD_SNAPSHOT_DIR: &str = "/var/lib/provision/etcd-snapshot";
 /// The directory of a node's keys, requests and signed certificates. It is not below /etc/kubernetes, because that

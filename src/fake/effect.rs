@@ -207,7 +207,7 @@ impl World {
             (Script::ClearPlane, [dir, keeps]) => {
                 self.sparing(name, &format!("{keeps} /var/lib/kubelet/pods"), |world| world.clear(name, dir, now))
             }
-            (Script::EtcdProve, [dir, hex, _, _]) => self.prove(name, dir, hex, now),
+            (Script::EtcdProve, [dir, hex, _, _, _]) => self.prove(name, dir, hex, now),
             (Script::ApiAnswers | Script::RollOut | Script::TestPolicies, _) => {
                 if self.api_answers(name) {
                     done("")

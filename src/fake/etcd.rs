@@ -63,7 +63,7 @@ impl World {
 
         let Some(freed) = file.content.strip_suffix(WITH_ALARM).map(<[u8]>::to_vec) else { return done("keys=1\n") };
         m.write(&path, &freed, 0o600, now);
-        done(format!("keys=1\nsize={}\nsha256={}\n", freed.len(), Digest::of(&freed).hex()))
+        done(format!("freed=yes\nkeys=1\nsize={}\nsha256={}\n", freed.len(), Digest::of(&freed).hex()))
     }
 
     /// Imitates the script that creates the data of etcd from a snapshot.

@@ -98,7 +98,13 @@ scripts! {
     EtcdMember "etcd-member": "cluster/state/etcd/access.sh", "action/etcd/etcd_member.sh";
     EtcdMemberPlace "etcd-member-place": "host/remove.sh", "action/execute/copy_tree.sh", "action/restore/member_place.sh";
     EtcdPlace "etcd-place": "host/remove.sh", "action/execute/copy_tree.sh", "action/restore/etcd_place.sh";
-    EtcdProve "etcd-prove": "host/remove.sh", "action/execute/etcd_util.sh", "action/backup/trial.sh", "action/restore/prove.sh";
+    EtcdProve "etcd-prove":
+        "host/remove.sh",
+        "cluster/state/etcd/access.sh",
+        "action/execute/etcd_util.sh",
+        "action/backup/trial.sh",
+        "action/restore/running_pods.sh",
+        "action/restore/prove.sh";
     EtcdSnapshot "etcd-snapshot":
         "host/remove.sh",
         "cluster/state/etcd/access.sh",

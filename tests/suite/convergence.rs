@@ -23,6 +23,7 @@ mod firewall;
 mod fleet;
 mod floor;
 mod forecast;
+mod going_back;
 mod held;
 mod identity;
 mod installed;

@@ -37,13 +37,13 @@ pub(crate) struct BackupData {
 
 /// What the first member of a restore has decided. All members must start from the same data, with the same revision.
 pub(crate) struct Proved {
-    /// The snapshot without its history and the alarm NOSPACE, when it filled the quota.
-    pub(crate) freed: Option<Freed>,
+    /// The snapshot, when it has got the running pods, or has lost its history and the alarm NOSPACE.
+    pub(crate) rewritten: Option<Rewritten>,
     /// The revision with which etcd starts. It follows the clock, so it is later than that of each earlier restore.
     pub(crate) revision: i64,
 }
 
-pub(crate) struct Freed {
+pub(crate) struct Rewritten {
     pub(crate) file: File,
     pub(crate) digest: Digest,
 }

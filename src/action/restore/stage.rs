@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use super::execute::source;
-use crate::action::execute::backup_data::{Freed, Proved};
+use crate::action::execute::backup_data::{Proved, Rewritten};
 use crate::action::execute::{Context, RestoreSource, fetch_to_file, send, snapshot_script};
 use crate::action::{Notes, StageSnapshot};
 use crate::backup::ENCRYPTION_CONFIG;
 use crate::cluster::state::etcd::space::quota;
 use crate::core::error::{Error, Result};
-use crate::core::node_paths::ETCD_RESTORE_DIR;
+use crate::core::node_paths::{ETCD_RESTORE_DIR, RUNNING_PODS};
 use crate::core::{Digest, StepNote};
 use crate::host::{Command, Script};
 
@@ -31,12 +31,12 @@ pub(super) async fn stage(ctx: &Context, host: &str, action: &StageSnapshot, not
 
     let make = Command::new(["mkdir", "-p", "-m", "0700", "--", ETCD_RESTORE_DIR]);
     ctx.must(host, make, "create a directory for the snapshot").await?;
-    let freed = ctx.proved.get().and_then(|proved| proved.freed.as_ref());
-    send(ctx, host, &snapshot_path(), freed.map_or(snapshot, |freed| &freed.file), notes).await?;
+    let rewritten = ctx.proved.get().and_then(|proved| proved.rewritten.as_ref());
+    send(ctx, host, &snapshot_path(), rewritten.map_or(snapshot, |rewritten| &rewritten.file), notes).await?;
 
     let original = action.snapshot.as_ref().unwrap_or(&backup.manifest.snapshot.digest);
-    let proved = ctx.proved.get_or_try_init(|| prove(ctx, host, original, notes)).await?;
-    let digest = proved.freed.as_ref().map_or(original, |freed| &freed.digest);
+    let proved = ctx.proved.get_or_try_init(|| prove(ctx, host, original, action.keeps_pods, notes)).await?;
+    let digest = proved.rewritten.as_ref().map_or(original, |rewritten| &rewritten.digest);
 
     let members = action.cluster.as_ref().map(|cluster| cluster.members.join(",")).unwrap_or_default();
     let token = action.cluster.as_ref().map_or("", |cluster| &cluster.token);
@@ -44,10 +44,11 @@ pub(super) async fn stage(ctx: &Context, host: &str, action: &StageSnapshot, not
     snapshot_script(ctx, host, Script::EtcdStage, &args, TIMEOUT, "restore the snapshot").await.map(drop)
 }
 
-async fn prove(ctx: &Context, host: &str, digest: &Digest, notes: Notes<'_>) -> Result<Proved> {
+async fn prove(ctx: &Context, host: &str, digest: &Digest, keeps_pods: bool, notes: Notes<'_>) -> Result<Proved> {
     let prefix = ctx.inventory.apiserver.extra_args.get("etcd-prefix").map_or("registry", |own| own.trim_matches('/'));
     let prefix = if prefix.is_empty() { String::new() } else { format!("/{prefix}") };
-    let args = [ETCD_RESTORE_DIR, digest.hex(), &prefix, &quota(&ctx.inventory).to_string()];
+    let running_pods = if keeps_pods { RUNNING_PODS } else { "" };
+    let args = [ETCD_RESTORE_DIR, digest.hex(), &prefix, &quota(&ctx.inventory).to_string(), running_pods];
     let attempted = "start a cluster from the snapshot";
     let output = snapshot_script(ctx, host, Script::EtcdProve, &args, PROOF_TIMEOUT, attempted).await;
     let hint = "the control planes still have their data: remove the cause, or use another backup or member";
@@ -62,12 +63,23 @@ async fn prove(ctx: &Context, host: &str, digest: &Digest, notes: Notes<'_>) -> 
         format!("the snapshot has {keys} keys of Kubernetes, and accepts a write")
     }));
 
+    if keeps_pods {
+        notes(StepNote::Text(match value("running").and_then(|count| count.parse::<u64>().ok()) {
+            Some(count) => format!("it now has the {count} pods, ReplicaSets and EndpointSlices that run"),
+            None => "Warning: the running pods cannot be read here, so the workers start those of the backup".into(),
+        }));
+    }
+    if value("freed").is_some() {
+        notes(StepNote::Text(
+            "Warning: the data filled the quota of etcd, so its history and the alarm NOSPACE were removed".into(),
+        ));
+    }
+
     let revision = chrono::Utc::now().timestamp().saturating_mul(REVISIONS_PER_SECOND);
-    let Some(hex) = value("sha256") else { return Ok(Proved { freed: None, revision }) };
+    let Some(hex) = value("sha256") else { return Ok(Proved { rewritten: None, revision }) };
     let digest = format!("sha256:{hex}").parse().map_err(|_| unreadable())?;
     let size = value("size").and_then(|size| size.parse().ok()).ok_or_else(unreadable)?;
 
-    notes(StepNote::Text("it filled the quota of etcd, so its history and the alarm NOSPACE were removed".into()));
     let file = fetch_to_file(ctx, host, &snapshot_path(), size).await?;
-    Ok(Proved { freed: Some(Freed { file, digest }), revision })
+    Ok(Proved { rewritten: Some(Rewritten { file, digest }), revision })
 }

@@ -12,6 +12,7 @@ use super::recorder::Recorder;
 use super::request::Request;
 use super::site::Site;
 use super::stages::Run;
+use crate::action::Action;
 use crate::cluster::facts::{Facts, HostFacts};
 use crate::core::Digest;
 use crate::core::Reading;
@@ -93,7 +94,8 @@ async fn on_hosts<O: Operation>(
     let plan = with_frame(plan, frame, &inv, &operation);
     let loss = tolerated_loss(site, &operation, &plan);
     let plan = permit.compare(plan, loss)?;
-    let plan = with_forecast(site, request, plan, operation.has_stages() || !operation.leaving().is_empty()).await?;
+    let with_later = operation.has_stages() || !operation.leaving().is_empty() || keeps_running_pods(&plan);
+    let plan = with_forecast(site, request, plan, with_later).await?;
 
     if !request.changes() {
         return show(env, &hosts, plan, request.save.as_deref());
@@ -274,6 +276,11 @@ async fn execute<O: Operation>(
 
     let skipped = recorder.skipped();
     recorder.end(result).await.inspect(|_| remind(env, &skipped))
+}
+
+/// Whether the plan restores a cluster with the pods that run now.
+fn keeps_running_pods(plan: &Plan) -> bool {
+    plan.steps.iter().any(|step| matches!(&step.action, Action::StageSnapshot(stage) if stage.keeps_pods))
 }
 
 /// Adds the forecast. `with_later`: the later steps run on the cluster as it is, and not on a restored one.

@@ -50,23 +50,37 @@ pub(super) async fn rebuild(
     let mut ctx = run.context(inv);
     ctx.restore = source;
     let replaced = Arc::clone(&ctx.replaced);
-    restore(run, inv, ctx, plan).await?;
+    Box::pin(restore(run, inv, ctx, plan)).await?;
 
     // The other control planes join, and the cluster is tested.
-    let rest = settled(run, inv).await?;
-    let joined = run.execute_later(inv, &rest).await;
-    run.converge(inv, Need::Optional, &rest, joined).await?;
+    let mut rest = settled(run, inv).await?;
+    if rest.steps.iter().any(|step| step.phase == PhaseId::UpgradeWorker) {
+        // The API must be highly available again before the first worker is drained.
+        complete(run, inv, &rest.only(is_before_drains)).await?;
+        rest = settled(run, inv).await?;
+    }
+    complete(run, inv, &rest).await?;
 
     // The first control plane runs the commands for the cluster from now on, and needs the files of the manifests.
     if !inv.manifests.is_empty() && inv.control_planes().first().is_some_and(|n| n.name != chosen.name) {
         let rest = settled(run, inv).await?.only(|step| step.phase == PhaseId::Addons);
-        run.execute_later(inv, &rest).await?;
+        Box::pin(run.execute_later(inv, &rest)).await?;
     }
 
     // Without a worker that kept running, nothing has seen a later state.
     let had_workers = site.saved.unwrap_or(plan).steps.iter().any(|s| matches!(s.action, Action::RestartOlderPods(_)));
     let older = if had_workers { older_workloads(&site.probes(), &chosen.name, &taken_at).await? } else { Vec::new() };
     Ok(Restored { taken_at, aside, older, replaced: replaced.get().cloned().unwrap_or_default() })
+}
+
+/// The large futures are boxed, because a debug build has a copy of each in the frames of all its callers.
+async fn complete(run: &Run<'_>, inv: &mut Inventory, plan: &Plan) -> Result<()> {
+    let result = Box::pin(run.execute_later(inv, plan)).await;
+    Box::pin(run.converge(inv, Need::Optional, plan, result)).await
+}
+
+fn is_before_drains(step: &Step) -> bool {
+    step.phase <= PhaseId::Label && !matches!(step.phase, PhaseId::UpgradeWorker | PhaseId::SettingsWorker)
 }
 
 /// The members whose quorum cannot be the work of the restore or the recovery that has begun. On hosts of etcd, each can.
@@ -91,7 +105,7 @@ pub(super) async fn gather(env: &Env, inv: &Inventory, hosts: &Hosts) -> Result<
 /// Executes the plan. A worker whose kubelet does not restart is skipped from then on.
 async fn restore(run: &Run<'_>, inv: &mut Inventory, ctx: Context, plan: &Plan) -> Result<()> {
     let closing = plan.steps.iter().filter(|step| removes_the_mark(step)).count();
-    let is_of_worker = |step: &Step| run.site.inv.may_skip(&step.host);
+    let is_of_worker = |step: &Step| step.phase == PhaseId::Reconnect && run.site.inv.may_skip(&step.host);
     let Some(first) = plan.steps.iter().position(is_of_worker) else {
         return run.execute_marked(ctx, plan, closing).await;
     };
@@ -168,7 +182,7 @@ pub(super) fn may_start_over(inv: &Inventory, facts: &Facts) -> Result<()> {
 /// The plan for the rest of the cluster. Workers count as down until they reach the API again, so the probes are
 /// repeated. Those that do not return are skipped.
 async fn settled(run: &Run<'_>, inv: &mut Inventory) -> Result<Plan> {
-    let mut plan = run.settled(inv, SETTLE).await;
+    let mut plan = Box::pin(run.settled(inv, SETTLE)).await;
     if plan.as_ref().is_err_and(|error| error.kind() != Kind::Interrupted) {
         let (facts, _) = gather_some(inv, run.site.hosts, run.site.env.probing.concurrency).await;
         let unfit = if facts.api_host.is_some() { unfit(inv, &facts, &[]) } else { Vec::new() };
@@ -176,7 +190,7 @@ async fn settled(run: &Run<'_>, inv: &mut Inventory) -> Result<Plan> {
             run.skip(inv, std::slice::from_ref(name), why);
         }
         if !unfit.is_empty() {
-            plan = run.survey(inv).await;
+            plan = Box::pin(run.survey(inv)).await;
         }
     }
     plan.map_err(|e| {

@@ -1,6 +1,7 @@
 //! Restores the control planes from a backup.
 
 mod later;
+mod newer_workers;
 pub(super) mod plan;
 mod pods;
 

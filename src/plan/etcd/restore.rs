@@ -10,7 +10,9 @@ use crate::action;
 use crate::action::Action;
 use crate::cluster::facts::{ADOPTING_FILE, Facts, Rebuild};
 use crate::cluster::state::NodeState;
-use crate::core::node_paths::{RECOVERY_PENDING, RESTORING};
+use crate::core::node_paths::{RECOVERY_PENDING, RESTORING, RUNNING_PODS};
+use crate::core::ranges::compress;
+use crate::core::version::KubeVersion;
 use crate::core::{Digest, JOINED_FILE, PhaseId};
 use crate::host::{Answer, Probe};
 use crate::inventory::{Inventory, Node};
@@ -90,6 +92,10 @@ pub struct Restore<'a> {
     pub bare: &'a [String],
     /// The workers that still run.
     pub remaining: &'a [String],
+    /// Those of them whose kubelet is newer than the backup, with its version.
+    pub newer: &'a BTreeMap<String, KubeVersion>,
+    /// Whether the etcd of the bundle increases the revision in a restore.
+    pub bumps_revision: bool,
 }
 
 impl Restore<'_> {
@@ -101,7 +107,30 @@ impl Restore<'_> {
     /// other control planes join as new nodes.
     #[must_use]
     pub fn keeps_pods(&self, node: &Node) -> bool {
-        self.rebuild() == Rebuild::Recovery && node.name == self.chosen.name && node.role.runs_workloads()
+        self.rebuild() == Rebuild::Recovery && node.name == self.chosen.name
+    }
+
+    /// Whether the restore takes an upgrade back. That upgrade has replaced the pods of the backup.
+    fn goes_back(&self) -> bool {
+        self.rebuild() == Rebuild::Restore && !self.newer.is_empty()
+    }
+
+    /// The warning of a restore that takes an upgrade back.
+    #[must_use]
+    pub fn return_of_workers(&self) -> Option<String> {
+        let (workers, version) = (compress(self.newer.keys().map(String::as_str)), &self.inv.cluster.version);
+        self.goes_back().then(|| {
+            format!(
+                "{workers}: the kubelet is newer than the backup. The pods keep running, and the workers return to \
+                 {version} in waves after the control planes"
+            )
+        })
+    }
+
+    /// The hosts on which the data of a member is created.
+    fn stages(&self) -> Vec<Node> {
+        let apart = self.inv.etcd_nodes();
+        if apart.is_empty() { vec![self.chosen.clone()] } else { apart }
     }
 }
 
@@ -162,6 +191,10 @@ pub fn restore_steps(restore: &Restore<'_>, before: Vec<Step>, init: Vec<Step>) 
     }
     steps.previous = ids;
     steps.reconnect(restore);
+    for node in restore.stages().iter().take(1).filter(|_| restore.goes_back()) {
+        let copy = Action::RemoveFile(action::RemoveFile { path: RUNNING_PODS.into() });
+        steps.add(PhaseId::Reconnect, &node.name, "running-pods", copy, "the restored etcd has these pods");
+    }
     // An interrupted recovery may have left its copies on any of them.
     for host in inv.hosts.iter().filter(|host| !inv.may_skip(&host.name)) {
         let mark = Action::RemoveFile(action::RemoveFile { path: RECOVERY_PENDING.into() });
@@ -183,9 +216,13 @@ impl Steps {
             members: apart.iter().map(|node| format!("{}={}", node.name, peer_url(node))).collect(),
             token: restore.aside.rsplit('/').next().unwrap_or_default().to_owned(),
         });
-        for node in apart.iter().chain(apart.is_empty().then_some(restore.chosen)) {
-            let snapshot = restore.snapshot.cloned();
-            let stage = action::StageSnapshot { snapshot, peer: peer_url(node), cluster: cluster.clone() };
+        for node in &restore.stages() {
+            let stage = action::StageSnapshot {
+                snapshot: restore.snapshot.cloned(),
+                peer: peer_url(node),
+                cluster: cluster.clone(),
+                keeps_pods: restore.goes_back(),
+            };
             let why = "a snapshot that cannot be restored is detected before the old data is moved";
             self.add(PhaseId::Restore, &node.name, "snapshot", Action::StageSnapshot(stage), why);
         }
@@ -206,8 +243,21 @@ impl Steps {
             return;
         }
         self.side_by_side(restore.remaining, |steps, host| {
-            let restart = Action::RenewKubelet(action::RenewKubelet { paths: Vec::new() });
-            steps.add(phase, host, "kubelet", restart, "it has seen later revisions than etcd has now");
+            // A kubelet that starts reports its pods as not ready for a moment. Each of these restarts in its turn.
+            if !(restore.goes_back() && restore.bumps_revision) {
+                let restart = Action::RenewKubelet(action::RenewKubelet { paths: Vec::new() });
+                steps.add(phase, host, "kubelet", restart, "it has seen later revisions than etcd has now");
+            }
+            if let Some(version) = restore.newer.get(host) {
+                let wait = Action::WaitNodeVersion(action::WaitNodeVersion {
+                    node: host.clone(),
+                    version: format!("v{version}"),
+                    through: name.to_owned(),
+                    timeout_s: restore.inv.upgrade.gate_timeout_s,
+                    rollback: false,
+                });
+                steps.add(phase, host, "reported", wait, "the node object of the backup has the older version");
+            }
         });
         let restart = action::RestartOlderPods { since: restore.taken_at.into() };
         let why = "they have seen later revisions than etcd has now";

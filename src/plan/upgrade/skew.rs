@@ -65,8 +65,8 @@ fn control_planes(current: &Running, target: KubeVersion, found: &mut Vec<Refusa
     of_nodes(newer.map(|(n, v)| (n, *v)), found, |version, nodes| {
         Refusal::new(
             format!("Kubernetes {target} would be a downgrade: the control plane on {nodes} runs {version}"),
-            "set cluster.version to the running version or a later one; the return to an older version needs an etcd \
-             snapshot",
+            "set cluster.version to the running version or a later one; `provision etcd restore` with a \
+             backup from before the upgrade returns to an older one",
         )
     });
     // Control planes at the target version are complete. An interrupted run continues with the others.
@@ -105,14 +105,18 @@ fn kubelets(current: &Running, target: KubeVersion, inv: &Inventory, found: &mut
     // During an upgrade, the kubelet of an upgraded control plane is newer than the API servers of the others.
     // Therefore only the newest API server counts.
     let ahead = |v: &KubeVersion| newest.is_some_and(|n| (v.major, v.minor) > (n.major, n.minor));
-    of_nodes(current.kubelets.iter().filter(|(_, v)| ahead(v)).map(|(n, v)| (n, *v)), found, |version, nodes| {
+    let is_worker = |name: &str| inv.hosts.iter().any(|host| host.name == name && host.role.is_worker());
+    // After the restore of a backup from before an upgrade, a worker returns to the version of the control planes.
+    let is_restored = current.api_servers.values().all(|server| *server == target);
+    let staying = || current.kubelets.iter().filter(|(name, _)| !(is_restored && is_worker(name)));
+    of_nodes(staying().filter(|(_, v)| ahead(v)).map(|(n, v)| (n, *v)), found, |version, nodes| {
         let server = newest.copied().unwrap_or(target);
         Refusal::new(
             format!("the kubelet {version} on {nodes} is newer than every API server, of which the newest is {server}"),
-            format!("install kubelet {server} on these nodes: a kubelet must not be newer than the API server"),
+            format!("run `provision apply` with the inventory and the bundle of {server}, which must list these nodes"),
         )
     });
-    let newer = current.kubelets.iter().filter(|(_, v)| !ahead(v) && **v > target);
+    let newer = staying().filter(|(_, v)| !ahead(v) && **v > target);
     of_nodes(newer.map(|(n, v)| (n, *v)), found, |version, nodes| {
         Refusal::new(
             format!("Kubernetes {target} would be a downgrade: the kubelet on {nodes} is {version}"),
@@ -135,7 +139,6 @@ fn kubelets(current: &Running, target: KubeVersion, inv: &Inventory, found: &mut
     // A worker that missed upgrades has no other way: it is drained, and takes its configuration from the cluster.
     // So does one that has waited for the control planes in `upgrade.through`.
     let has_waited = !inv.upgrade.through.is_empty() || newest.is_some_and(|n| *n == target);
-    let is_worker = |name: &str| inv.hosts.iter().any(|host| host.name == name && host.role.is_worker());
     let missed = |name: &str| inv.skips(name) || has_waited && is_worker(name);
     let skips = |(name, v): &(&String, &KubeVersion)| {
         own.contains(name.as_str()) && !missed(name) && **v < target && !too_old(v) && !v.may_upgrade_to(target)

@@ -43,6 +43,8 @@ fn steps(ctx: &Context, chosen: usize, backup: &BackupManifest, remaining: &[&st
         aside: ASIDE,
         bare: &[],
         remaining: &remaining,
+        newer: &Default::default(),
+        bumps_revision: true,
     };
     restore_steps(&restore, Vec::new(), Vec::new())
 }

@@ -12,9 +12,9 @@ use provision::ops::etcd::back_up;
 use provision::plan::Plan;
 
 use super::identity::assert_refused;
-use crate::support::operator::{Command, Operator, run};
+use crate::support::operator::{Command, Operator};
 use crate::support::running_cluster::{add_keys, give_another_ca};
-use crate::support::world::{INVENTORY, apply_once, bundle, copy, read, undisturbed};
+use crate::support::world::{INVENTORY, bundle, copy, read, undisturbed};
 
 const NODES: [&str; 5] = ["cp1", "cp2", "cp3", "w1", "w2"];
 
@@ -134,21 +134,4 @@ async fn backups_with_a_later_time_do_not_remove_the_new_one_and_stay() {
     let older = backup(&fake, &inv, dir.path(), 1).await;
     let newer = backup(&fake, &inv, dir.path(), 2).await;
     assert_eq!([&of_wrong_clock, &older, &newer].map(|file| file.exists()), [true, false, true]);
-}
-
-#[tokio::test(start_paused = true)]
-async fn restore_under_newer_workers_is_refused_before_any_change_and_runs_after_their_reset() {
-    let (old, new) = (super::upgrade::with_two_workers("1.36.2"), super::upgrade::with_two_workers("1.36.3"));
-    let (fake, parts) = super::upgrade::to_be_upgraded(&old, &new, &[]).await;
-    apply_once(&fake, &new, &parts).await.unwrap();
-    let dir = tempfile::tempdir().unwrap();
-    let file = dir.path().join("backup.tar");
-    super::commands::write_backup(&file, &old).await;
-
-    let restore = Command::Restore(file, true, bundle(&old));
-    assert_refused(&fake, &old, &restore, &["the kubelet on w1, w2 is 1.36.3", "provision reset --host"]).await;
-
-    run(&fake, &new, &Command::Reset(Some(vec!["w1".into(), "w2".into()]))).await.unwrap();
-    run(&fake, &old, &restore).await.unwrap_or_else(|error| panic!("{}", error.report()));
-    assert_eq!(NODES.map(|name| fake.world().kubelet_version(name)), ["v1.36.2"; 5]);
 }

@@ -60,7 +60,7 @@ pub fn with_two_workers(version: &str) -> Inventory {
 }
 
 /// The bundle with older images of etcd and CoreDNS.
-fn older(inv: &Inventory) -> BundleManifest {
+pub fn older(inv: &Inventory) -> BundleManifest {
     let mut older = bundle(inv);
     for artifact in older.artifacts.iter_mut().filter(|a| a.kind == ArtifactKind::Image) {
         for (new, old) in [("etcd:3.6.8-0", "etcd:3.6.6-0"), ("coredns:v1.12.0", "coredns:v1.11.3")] {

@@ -89,6 +89,14 @@ fn copy_of_a_killed_member_has_the_writes_that_only_its_log_has() {
 
 #[test]
 #[ignore = "needs root or packages: tests/run --cluster"]
+fn running_pods_of_controllers_replace_those_of_the_snapshot() {
+    let keys = "configmaps/default/settings endpointslices/default/web namespaces/default pods/default/bare \
+                pods/default/member pods/default/successor replicasets/default/web\n";
+    assert_eq!(with_each_etcd("running_pods"), [keys; 2]);
+}
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn second_restore_of_a_snapshot_has_a_later_revision() {
     // etcd 3.4 cannot increase the revision.
     assert_eq!(with_each_etcd("revisions"), ["2\n2\n", "18000000000000\n18000000010000\n"]);

@@ -110,6 +110,44 @@ killed_member() {
     etcdctl get /registry/configmaps/ --prefix --print-value-only | grep -c acknowledged >&3
 }
 
+running_pods() {
+    write_client
+    owned() { printf 'k8s\0%s{"f:ownerReferences":{}}\n\n' "$2" | etcdctl put "/registry/$1"; }
+    prove() { cp backup.db $d/snapshot.db && run "$PROVE" $d "$(digest)" /registry 40000000 /var/lib/provision/running-pods; }
+
+    start_cluster
+    owned pods/default/evicted 1
+    owned pods/default/member old
+    etcdctl put /registry/pods/default/bare of-the-backup
+    etcdctl put /registry/configmaps/default/settings of-the-backup
+    mkdir -p $d && etcdctl snapshot save backup.db
+
+    etcdctl del /registry/pods/default/evicted
+    etcdctl del /registry/pods/default/bare
+    owned pods/default/member new
+    owned pods/default/successor 1
+    owned replicasets/default/web 12
+    owned endpointslices/default/web 123
+    owned pods/later-namespace/web 1
+    owned configmaps/default/settings later
+    etcdctl put /registry/pods/default/later-bare later
+    etcdctl get /registry/pods/default/member --print-value-only >member
+    prove | grep -x running=4
+
+    # An interrupted restore has cleared that etcd.
+    stop
+    prove | grep -x running=4
+    run "$STAGE" $d cp $peer "$(digest)"
+    start $d/data
+    etcdctl get /registry/pods/default/member --print-value-only | cmp - member
+    etcdctl get /registry/configmaps/default/settings | grep -x of-the-backup
+    etcdctl get /registry/ --prefix --keys-only | sed -n 's,^/registry/,,p' | xargs >&3
+
+    stop
+    rm /var/lib/provision/running-pods
+    prove | grep -x running=unknown
+}
+
 revisions() {
     start_cluster
     stop

@@ -2,13 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::later::{refuse_kubelets, refuse_later_stage};
+use super::later::refuse_later_stage;
+use super::newer_workers::{Kubelets, installed_kubelets, refuse_kubelets, with_node_objects};
 use super::pods::stopped_pods;
 use crate::action::Action;
-use crate::bundle::BundleManifest;
+use crate::bundle::{ArtifactKind, BundleManifest};
 use crate::cluster::facts::{Adoption, Facts, observe};
 use crate::cluster::state::Membership;
 use crate::core::error::Result;
+use crate::core::version::Release;
 use crate::core::{Digest, PhaseId};
 use crate::host::Probe;
 use crate::inventory::{Inventory, Node};
@@ -17,6 +19,9 @@ use crate::plan::{
     Desired, Observations, Plan, Restore, Step, after_clearing, assemble, desired, led_by, of_host, questions,
     restore_steps, without_control_planes,
 };
+
+/// The first release of etcd that increases the revision in a restore, which makes all clients list their objects again.
+const BUMPS_REVISION_SINCE: Release = Release::new(3, 5, 10);
 
 /// What to restore, and where.
 #[derive(Debug, Clone, Copy)]
@@ -48,15 +53,70 @@ pub(in crate::ops::etcd) async fn restoration(
         inv.nodes().into_iter().partition(|n| facts.membership(inv, n) == Membership::Absent);
     let names = |nodes: Vec<Node>| nodes.into_iter().map(|n| n.name).collect::<Vec<_>>();
     let remaining = names(others.into_iter().filter(|n| !n.role.is_control_plane()).collect());
+    let later = facts_after_clearing(inv, facts, name, &remaining);
+
+    let kubelets = installed_kubelets(hosts, &remaining, concurrency).await;
+    refuse_kubelets(inv, facts, &kubelets)?;
+    let target = inv.cluster.version.parsed()?;
+    let newer: Kubelets = kubelets.clone().into_iter().filter(|(_, version)| *version > target).collect();
+
+    // The temporary etcd that proves the snapshot needs the program of the drills.
+    let mut with_etcd = inv.clone();
+    with_etcd.backup.drill = Some(true);
+    let own = desired(&with_etcd, bundle, &later)?;
+    let later = if newer.is_empty() { later } else { with_node_objects(later, &kubelets) };
+    let leading = desired(&led_by(inv, name), bundle, &later)?;
+    let answers = observe(hosts, &without_api(&[&own[..], &leading].concat()), concurrency).await?;
+
+    let prepares = |step: &Step| match step.phase {
+        // The restored cluster starts the kube-proxy of the backup on all workers at once.
+        PhaseId::Distribute | PhaseId::Images if newer.contains_key(&step.host) => true,
+        PhaseId::UpgradeWorker => false,
+        phase => phase < PhaseId::Init && (step.host == name || inv.etcd.runs_on(&step.host)),
+    };
+    let before = Plan::of("", assemble(&own, &answers)).only(|step| prepares(step) && step.phase != PhaseId::Etcd);
+    // The restore stops the members, so their present state does not count.
+    let etcd = assemble(&own, &Observations::new()).into_iter().filter(|step| step.phase == PhaseId::Etcd);
+    let before = before.steps.into_iter().chain(etcd).collect();
+    let init = of_host(assemble(&leading, &after_clearing(&answers)), name, |p| p == PhaseId::Init);
+
+    let all = Plan::of(&inv.cluster.name, assemble(&leading, &answers));
+    refuse_later_stage(inv, bundle, facts, &all.steps)?;
+    let is_later = |step: &Step| match step.phase {
+        PhaseId::UpgradeWorker => true,
+        PhaseId::Etcd => false,
+        phase => phase > PhaseId::Init || step.host != name && !prepares(step),
+    };
+
+    let Restoration { chosen, taken_at, snapshot, aside, .. } = wish;
+    let (bare, remaining, newer) = (&names(bare), &remaining, &newer);
+    let bumps_revision = bumps_revision(inv, bundle);
+    let restore = Restore { inv, chosen, taken_at, snapshot, aside, bare, remaining, newer, bumps_revision };
+    let mut warnings = stopped_pods(&restore, hosts).await;
+    warnings.extend(restore.return_of_workers());
+
+    let steps = restore_steps(&restore, before, init);
+    Ok(Plan { later: all.only(is_later).steps, warnings, ..Plan::of(&inv.cluster.name, steps) })
+}
+
+fn bumps_revision(inv: &Inventory, bundle: &BundleManifest) -> bool {
+    let archive = inv.cluster.arch.first().and_then(|arch| bundle.find(ArtifactKind::Archive, "etcd", *arch));
+    archive.and_then(|archive| archive.version.parse::<Release>().ok()).is_some_and(|etcd| etcd >= BUMPS_REVISION_SINCE)
+}
+
+/// The facts from which the control plane `chosen` is installed. The workers in `remaining` still run.
+fn facts_after_clearing(inv: &Inventory, facts: &Facts, chosen: &str, remaining: &[String]) -> Facts {
     let mut later = without_control_planes(inv, facts);
     // The workers are members again when the API answers.
-    later
-        .hosts
-        .iter_mut()
-        .filter(|(name, _)| remaining.contains(name))
-        .for_each(|(_, host)| host.state.node = Some(true));
-    // The members of an etcd on its own hosts start together, like new ones.
-    later.hosts.values_mut().filter_map(|host| host.etcd.as_mut()).for_each(|etcd| etcd.formed = false);
+    for (_, host) in later.hosts.iter_mut().filter(|(name, _)| remaining.contains(name)) {
+        host.state.node = Some(true);
+    }
+
+    // The members of an etcd on its own hosts start together with new data, so they may have any version now.
+    for etcd in later.hosts.values_mut().filter_map(|host| host.etcd.as_mut()) {
+        (etcd.formed, etcd.version) = (false, None);
+    }
+
     // A restore installs the control planes and etcd, whatever they were. The adoption of the workers continues afterwards.
     for host in later.hosts.values_mut() {
         if std::mem::take(&mut host.adoption) == Adoption::Reviewed && host.state.kubelet_conf {
@@ -64,33 +124,13 @@ pub(in crate::ops::etcd) async fn restoration(
         }
         host.etcd.iter_mut().for_each(|etcd| etcd.site = None);
     }
+
     // An interrupted restore may have replaced the key for tokens on only some control planes.
-    let token_key = later.hosts.get(name).and_then(|host| host.keys.service_accounts.clone());
+    let token_key = later.hosts.get(chosen).and_then(|host| host.keys.service_accounts.clone());
     for host in later.hosts.values_mut().filter(|host| host.keys.service_accounts.is_some()) {
         host.keys.service_accounts.clone_from(&token_key);
     }
-    // The temporary etcd that proves the snapshot needs the program of the drills.
-    let mut with_etcd = inv.clone();
-    with_etcd.backup.drill = Some(true);
-    let (own, leading) = (desired(&with_etcd, bundle, &later)?, desired(&led_by(inv, name), bundle, &later)?);
-    let answers = observe(hosts, &without_api(&[&own[..], &leading].concat()), concurrency).await?;
-    let prepares = |step: &Step| step.phase < PhaseId::Init && (step.host == name || inv.etcd.runs_on(&step.host));
-    let before = Plan::of("", assemble(&own, &answers)).only(|step| prepares(step) && step.phase != PhaseId::Etcd);
-    // The restore stops the members, so their present state does not count.
-    let etcd = assemble(&own, &Observations::new()).into_iter().filter(|step| step.phase == PhaseId::Etcd);
-    let before = before.steps.into_iter().chain(etcd).collect();
-    let init = of_host(assemble(&leading, &after_clearing(&answers)), name, |p| p == PhaseId::Init);
-    let Restoration { chosen, taken_at, snapshot, aside, .. } = wish;
-    let restore = Restore { inv, chosen, taken_at, snapshot, aside, bare: &names(bare), remaining: &remaining };
-    let all = Plan::of(&inv.cluster.name, assemble(&leading, &answers));
-    refuse_later_stage(inv, bundle, facts, &all.steps)?;
-    refuse_kubelets(inv, hosts, &remaining, concurrency).await?;
-
-    let warnings = stopped_pods(&restore, hosts).await;
-    let later = all
-        .only(|step| step.phase > PhaseId::Init || step.host != name && !prepares(step) && step.phase != PhaseId::Etcd)
-        .steps;
-    Ok(Plan { later, warnings, ..Plan::of(&inv.cluster.name, restore_steps(&restore, before, init)) })
+    later
 }
 
 /// The probes that do not use the API. Each of the others would wait for its time limit, and say nothing about the data of

@@ -11,15 +11,18 @@ const POD_LOGS: &str = "/var/log/pods";
 /// How many pods of a host are named.
 const NAMED: usize = 30;
 
-/// A warning for each control plane that runs workloads and loses them.
+/// A warning for each control plane that loses its applications.
 pub(super) async fn stopped_pods(restore: &Restore<'_>, hosts: &Hosts) -> Vec<String> {
     let mut warnings = Vec::new();
     for node in restore.inv.control_planes() {
-        if !node.role.runs_workloads() || restore.keeps_pods(&node) || restore.bare.contains(&node.name) {
+        if restore.keeps_pods(&node) || restore.bare.contains(&node.name) {
             continue;
         }
 
         let pods = pods_on(hosts, &node.name).await.unwrap_or_default();
+        if pods.is_empty() && !node.role.runs_workloads() {
+            continue;
+        }
         let names = if pods.is_empty() { String::new() } else { format!(": {}", listed_up_to(NAMED, pods)) };
         warnings.push(format!("{}: its pods stop, and lose their emptyDir volumes{names}", node.name));
     }

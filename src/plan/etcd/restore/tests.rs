@@ -1,5 +1,7 @@
 //! Plans for a cluster that is created from a snapshot of etcd.
 
+use std::collections::BTreeMap;
+
 use crate::action::{self, Action};
 use crate::backup::{BACKUP_FORMAT, BackupManifest, Snapshot};
 use crate::cluster::state::Membership;
@@ -74,6 +76,8 @@ fn restore_moves_old_data_of_the_chosen_control_plane_last() -> Result<()> {
         aside: "/old",
         bare: &[],
         remaining: &remaining,
+        newer: &BTreeMap::new(),
+        bumps_revision: true,
     };
     let steps = restore_steps(&restore, of(|p| p < PhaseId::Init), of(|p| p == PhaseId::Init));
     assert_eq!(lint(&inv, &facts, &steps), []);

@@ -1,0 +1,104 @@
+//! The restore of a backup from before an upgrade returns the control planes, and then the workers in waves.
+
+use provision::action::Action;
+use provision::bundle::ArtifactKind;
+use provision::fake::FakeCluster;
+use provision::inventory::Inventory;
+use provision::ops::Request;
+
+use super::commands::write_backup;
+use super::identity::assert_refused;
+use super::upgrade::{older, to_be_upgraded, with_two_workers};
+use crate::support::operator::{Command, Operator, dry_run, run};
+use crate::support::world::{apply_once, need};
+
+const NODES: [&str; 5] = ["cp1", "cp2", "cp3", "w1", "w2"];
+
+struct Upgraded {
+    fake: FakeCluster,
+    old: Inventory,
+    restore: Command,
+    dir: tempfile::TempDir,
+}
+
+async fn upgraded() -> Upgraded {
+    let (old, new) = (with_two_workers("1.36.2"), with_two_workers("1.36.3"));
+    let (fake, parts) = to_be_upgraded(&old, &new, &[("web-1", "w1"), ("web-2", "w2")]).await;
+    apply_once(&fake, &new, &parts).await.unwrap();
+
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("backup.tar");
+    write_backup(&file, &old).await;
+
+    need(&fake, &old, &older(&old));
+    fake.world().may_go.extend(["cp1", "cp2", "cp3"].map(str::to_owned));
+    Upgraded { restore: Command::Restore(file, true, older(&old)), fake, old, dir }
+}
+
+fn assert_returned(fake: &FakeCluster) {
+    assert_eq!(NODES.map(|name| fake.world().kubelet_version(name)), ["v1.36.2"; 5]);
+    let mut world = fake.world();
+    // That lasts until the turn of each worker.
+    world.violations.retain(|text| text != "a kubelet of v1.36.3 beside an API server of v1.36.2");
+    assert_eq!(world.violations, [""; 0]);
+    assert_eq!(world.etcd.len(), 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn workers_return_in_waves_after_all_control_planes_under_the_saved_plan() {
+    let Upgraded { fake, old, restore, dir } = upgraded().await;
+    let (operator, file) = (Operator::default(), dir.path().join("plan.json"));
+
+    let save = Request { save: Some(file.clone()), ..Request::default() };
+    let plan = operator.request(&fake, &old, &restore, &save).await.unwrap().unwrap();
+    let drained = plan.later.iter().filter_map(|step| match &step.action {
+        Action::Drain(drain) => Some(drain.node.as_str()),
+        _ => None,
+    });
+    assert_eq!(drained.collect::<Vec<_>>(), ["w1", "w2"]);
+    assert!(plan.warnings.iter().any(|warning| warning.contains("return to 1.36.2")), "{:?}", plan.warnings);
+
+    let saved = Request { saved: Some(file), ..Request::default() };
+    operator.request(&fake, &old, &restore, &saved).await.unwrap_or_else(|error| panic!("{}", error.report()));
+    assert_returned(&fake);
+
+    let events = serde_json::to_string(&*operator.shown.events.0.lock().unwrap()).unwrap();
+    let order = ["join-control-plane/cp3/kubeadm", "upgrade-worker/w1/uncordon", "upgrade-worker/w2/cordon"];
+    assert!(order.map(|step| events.rfind(step).unwrap_or_else(|| panic!("{step}"))).is_sorted());
+}
+
+#[tokio::test(start_paused = true)]
+async fn kubelets_restart_together_only_with_an_etcd_that_cannot_increase_its_revision() {
+    let Upgraded { fake, old, mut restore, dir: _dir } = upgraded().await;
+    let restarts = async |restore: &Command| {
+        let plan = dry_run(&fake, &old, restore).await.unwrap();
+        plan.steps.iter().filter(|step| matches!(step.action, Action::RenewKubelet(_))).count()
+    };
+    assert_eq!(restarts(&restore).await, 0);
+
+    let Command::Restore(_, _, parts) = &mut restore else { unreachable!() };
+    for etcd in parts.artifacts.iter_mut().filter(|part| part.kind == ArtifactKind::Archive && part.name == "etcd") {
+        etcd.version = "3.5.9".into();
+    }
+    assert_eq!(restarts(&restore).await, 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn newer_worker_that_the_old_inventory_lacks_is_refused_before_any_change() {
+    let Upgraded { fake, mut old, restore, dir: _dir } = upgraded().await;
+    old.hosts.retain(|host| host.name != "w2");
+
+    assert_refused(&fake, &old, &restore, &["the kubelet on w2 is 1.36.3", "add a worker"]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn apply_returns_a_worker_that_the_restore_has_skipped() {
+    let Upgraded { fake, old, restore, dir: _dir } = upgraded().await;
+    fake.world().die("w2");
+    run(&fake, &old, &restore).await.unwrap_or_else(|error| panic!("{}", error.report()));
+
+    fake.world().machines.get_mut("w2").unwrap().dead = false;
+    fake.world().dead.remove("w2");
+    apply_once(&fake, &old, &older(&old)).await.unwrap_or_else(|error| panic!("{}", error.report()));
+    assert_returned(&fake);
+}
