@@ -56,6 +56,7 @@ mod tokens;
 mod tutorial;
 mod upgrade;
 mod watch;
+mod way_back;
 
 use harness::{Lab, same, stderr, stdout, wait_for};
 

@@ -364,9 +364,19 @@ pub fn no_secret_was_recorded(lab: &Lab) {
 pub fn backup_of(lab: &Lab, keys: &Keys, inventory: &str) -> String {
     let table = std::fs::read_to_string(keys.inventory()).unwrap();
     let table: Vec<&str> = table.lines().take(2).collect();
-    let (path, dir) = (lab.file("with-backup.toml"), lab.file("backups"));
+    let path = lab.file("with-backup.toml");
     std::fs::write(&path, format!("{}\n{}\n", std::fs::read_to_string(inventory).unwrap(), table.join("\n"))).unwrap();
-    lab.done(&["etcd", "snapshot", "-i", &path, "-o", &dir]);
+    lab.done(&["etcd", "snapshot", "-i", &path, "-o", &lab.file("backups")]);
+    only_file_in(&lab.file("backups"))
+}
+
+/// Writes a backup of a lab whose inventory has recipients into a new directory, and returns its file.
+pub fn backup_in(lab: &Lab, dir: &str) -> String {
+    lab.done(&["etcd", "snapshot", "-i", &lab.inventory(), "-o", dir]);
+    only_file_in(dir)
+}
+
+pub fn only_file_in(dir: &str) -> String {
     std::fs::read_dir(dir).unwrap().next().unwrap().unwrap().path().to_string_lossy().into_owned()
 }
 

@@ -330,10 +330,15 @@ impl Lab {
         self.file("bundle")
     }
 
-    /// Makes the inventory and the bundle of a version of `--also` those of the lab.
+    /// Makes the inventory and the bundle of a version of `--also` those of the lab. The present ones move to the directory
+    /// of their version.
     pub fn continue_with(&self, version: &str) {
-        std::fs::remove_dir_all(self.bundle()).unwrap();
+        let inventory: toml::Table = std::fs::read_to_string(self.inventory()).unwrap().parse().unwrap();
+        let present = self.dir.join(inventory["cluster"]["version"].as_str().unwrap());
+        std::fs::create_dir_all(&present).unwrap();
+
         for name in ["inventory.toml", "bundle.lock.toml", "bundle"] {
+            std::fs::rename(self.dir.join(name), present.join(name)).unwrap();
             std::fs::rename(self.dir.join(version).join(name), self.dir.join(name)).unwrap();
         }
     }

@@ -20,6 +20,8 @@ const INSTALLED: &str = "installed";
 /// Copies of the inventories of both versions, as they were after the installation.
 const FIRST_INVENTORY: &str = "first.toml";
 const NEXT_INVENTORY: &str = "next.toml";
+/// The directory of a backup from that time.
+const FIRST_BACKUP: &str = "first-backup";
 
 fn home() -> PathBuf {
     std::env::var_os("PROVISION_LAB_KEPT").expect("PROVISION_LAB_KEPT is not set: use tests/run --scenario").into()
@@ -52,6 +54,11 @@ pub fn create() -> Lab {
 pub fn mark_as_installed(lab: &Lab) {
     std::fs::copy(lab.inventory(), home().join(FIRST_INVENTORY)).unwrap();
     std::fs::copy(next_inventory(lab), home().join(NEXT_INVENTORY)).unwrap();
+    etcd::backup_in(lab, &home().join(FIRST_BACKUP).to_string_lossy());
+
+    // After an upgrade, this directory has the files of the first version.
+    let [first, _] = release::upgrade();
+    std::fs::create_dir_all(lab.file(&first)).unwrap();
     std::fs::write(home().join(INSTALLED), files(lab).join("\n")).unwrap();
 }
 
@@ -113,10 +120,28 @@ pub fn update_next_inventory(lab: &Lab) {
     let path = next_inventory(lab);
     assert!(std::fs::exists(&path).unwrap(), "the kept lab is upgraded already: tests/run --remove-lab removes it");
 
+    std::fs::write(path, with_changes(lab, FIRST_INVENTORY, NEXT_INVENTORY)).unwrap();
+}
+
+/// The backup that was taken after the installation.
+pub fn first_backup() -> String {
+    etcd::only_file_in(&home().join(FIRST_BACKUP).to_string_lossy())
+}
+
+/// Gives an upgraded lab the bundle and the inventory of its first version, with what scenarios have changed.
+pub fn continue_with_first_version(lab: &Lab) {
+    let ([first, _], inventory) = (release::upgrade(), with_changes(lab, NEXT_INVENTORY, FIRST_INVENTORY));
+    lab.continue_with(&first);
+    std::fs::write(lab.inventory(), inventory).unwrap();
+}
+
+/// The kept inventory `target`, with the differences between the kept one `base` and that of the lab.
+fn with_changes(lab: &Lab, base: &str, target: &str) -> String {
     let current = table(&std::fs::read_to_string(lab.inventory()).unwrap());
-    let mut next = table(&read(NEXT_INVENTORY));
-    copy_changes(&table(&read(FIRST_INVENTORY)), &current, &mut next);
-    std::fs::write(path, next.to_string()).unwrap();
+    let mut target = table(&read(target));
+
+    copy_changes(&table(&read(base)), &current, &mut target);
+    target.to_string()
 }
 
 fn copy_changes(before: &Table, after: &Table, target: &mut Table) {

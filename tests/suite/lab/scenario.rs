@@ -3,7 +3,7 @@
 
 use super::harness::concurrently;
 use super::load::kubectl;
-use super::{addons, etcd, kept, nodes, settings, tenants};
+use super::{addons, etcd, kept, nodes, settings, tenants, way_back};
 use crate::released::fields;
 
 /// The commands that only read, encrypted Secrets, and the repair of addons.
@@ -46,6 +46,25 @@ fn restore() {
         etcd::lost_and_restored(lab, keys, &backup);
         fields::are_in_reports(fields::OF_RESTORE, &lab.reports());
     });
+}
+
+#[test]
+#[ignore = "needs a lab: tests/run --cluster"]
+fn lost_members() {
+    kept::scenario(way_back::lost_members_join_as_new_ones);
+}
+
+#[test]
+#[ignore = "needs a lab: tests/run --cluster"]
+fn full_quota() {
+    kept::scenario(way_back::alarm_ends_with_the_restore);
+}
+
+/// It leaves the lab at its first version.
+#[test]
+#[ignore = "needs a lab: tests/run --cluster"]
+fn going_back() {
+    kept::scenario(way_back::upgrade_is_taken_back);
 }
 
 /// A worker is replaced by another kind of host, and that one by a new host with the first name and address.

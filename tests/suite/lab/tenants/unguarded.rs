@@ -73,12 +73,14 @@ impl<'a> Unguarded<'a> {
 
     /// Requests each application through each control plane, as soon as all pods are ready.
     pub fn request(lab: &'a Lab) -> Self {
+        Self::request_through(lab, &["cp1", "cp2", "cp3"])
+    }
+
+    pub fn request_through(lab: &'a Lab, nodes: &[&str]) -> Self {
         let mut doors: Vec<SocketAddr> = Vec::new();
         for Application { kind, name, node_port, .. } in APPLICATIONS {
             kubectl(lab, &format!("-n unguarded rollout status {kind}/{name} --timeout=300s"));
-            doors.extend(
-                ["cp1", "cp2", "cp3"].map(|node| SocketAddr::new(lab.address(node).parse().unwrap(), node_port)),
-            );
+            doors.extend(nodes.iter().map(|node| SocketAddr::new(lab.address(node).parse().unwrap(), node_port)));
         }
 
         answers(&doors);
