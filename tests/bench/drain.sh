@@ -24,6 +24,11 @@ start_of_a_pod() {
     kubectl_ wait --for=condition=Ready pod/one --timeout=120s
 }
 drain_by_kubectl() { kubectl_ drain w1 --ignore-daemonsets --delete-emptydir-data; }
+# A host of the lab is a container, which ends when it reboots.
+power_on_again() {
+    podman --runtime runc wait "provision-$name-$1"
+    podman --runtime runc start "provision-$name-$1"
+}
 
 up --control-planes 1 --workers 2
 applied "$lab" >/dev/null
@@ -40,6 +45,7 @@ baseline=$(seconds drain_by_kubectl)
 all_run_on w2
 quietly kubectl_ uncordon w1
 
+power_on_again w2 >/dev/null &
 quietly "$provision" node reboot w2 -y --format json -i "$lab/inventory.toml"
 own=$(grep '^{' "$work/err" | jq -s '[.[] | select(.event == "step-ended" and (.step | test("/w2/(cordon|drain)$"))) | .seconds] | add')
 [ -z "$(pods_on w2)" ] || { echo "w2 is not empty" >&2; exit 1; }
