@@ -37,7 +37,7 @@ pub enum EtcdCommand {
     /// The command copies the newest data first. Control planes that do not answer leave the cluster, and hosts without
     /// Kubernetes join it.
     Recover(recover::Recover),
-    /// Restore the control planes from a backup after etcd has lost its majority
+    /// Restore the control planes from a backup: when no member of etcd has its data, or to take an upgrade back
     Restore(restore::Restore),
     /// Defragment etcd one member at a time, and repair a full quota
     ///

@@ -37,6 +37,13 @@ const GUESSES: [(&str, &str); 7] = [
     ("version", "`provision --version` prints it"),
 ];
 
+/// The same below one of our commands.
+const GUESSES_BELOW: [(&str, &str, &str); 3] = [
+    ("node", "add join", "add the host to the inventory, and run `provision apply`"),
+    ("node", "list ls", "`provision status` lists the nodes"),
+    ("etcd", "backup save", "`provision etcd snapshot` writes a backup"),
+];
+
 const CONFIRM: &str = "--yes does not confirm this command. TEXT is the names of its nodes, with commas, or the name of \
     the cluster; without both options, the command says which";
 
@@ -75,6 +82,11 @@ pub(super) fn with_tip(mut error: clap::Error, arguments: &[OsString]) -> clap::
             if arguments.get(1).is_some_and(|first| first == word.as_str()) =>
         {
             GUESSES.iter().find(|(words, _)| words.split(' ').any(|own| own == word)).map(|(_, tip)| *tip)
+        }
+        (ErrorKind::InvalidSubcommand, Some(ContextValue::String(word)), _) => {
+            let is_typed = |command: &str| arguments.get(1).is_some_and(|first| first == command);
+            let mut guesses = GUESSES_BELOW.iter().filter(|(command, ..)| is_typed(command));
+            guesses.find(|(_, words, _)| words.split(' ').any(|own| own == word)).map(|(.., tip)| *tip)
         }
         (ErrorKind::MissingRequiredArgument, _, Some(ContextValue::Strings(missing))) => {
             missing.iter().any(|name| name.starts_with("--confirm")).then_some(CONFIRM)

@@ -48,6 +48,9 @@ fn guessed_command_leads_to_the_real_one() {
         ("install", "`provision apply`"),
         ("upgrade --to 1.36", "change cluster.version"),
         ("backup", "`provision etcd snapshot`"),
+        ("node add w3", "add the host to the inventory"),
+        ("node list", "`provision status`"),
+        ("etcd backup", "`provision etcd snapshot`"),
         ("stats", "'status'"),
         ("node remove w1 --yes", "the names of its nodes"),
     ] {
@@ -56,6 +59,14 @@ fn guessed_command_leads_to_the_real_one() {
         assert!(said.lines().all(|line| line.trim() != "tip:"), "{said}");
     }
     assert!(!provision("lab upgrade").1.contains("cluster.version"));
+}
+
+#[test]
+fn command_can_be_tried_with_its_confirmation() {
+    for line in ["provision etcd restore backup.tar --confirm shop --dry-run", "provision etcd defrag --yes --dry-run"]
+    {
+        Cli::try_parse_from(line.split(' ')).unwrap();
+    }
 }
 
 #[test]

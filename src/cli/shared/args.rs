@@ -110,7 +110,7 @@ pub struct PasswordArg {
 #[derive(Debug, Clone, Args)]
 pub struct ConfirmArg {
     /// Confirm without a prompt: the names of the nodes with commas, or the name of the cluster, as the prompt asks
-    #[arg(id = "confirm", long = "confirm", value_name = "TEXT", conflicts_with = "dry_run")]
+    #[arg(id = "confirm", long = "confirm", value_name = "TEXT")]
     pub text: Option<String>,
     /// Only so that the error names --confirm
     #[arg(short, long, hide = true, requires = "confirm")]
@@ -127,7 +127,7 @@ impl ConfirmArg {
 #[derive(Debug, Clone, Args)]
 pub struct YesArg {
     /// Skip the confirmation
-    #[arg(short, long, conflicts_with = "dry_run")]
+    #[arg(short, long)]
     pub yes: bool,
 }
 
