@@ -225,12 +225,13 @@ impl Operator {
         request: &Request,
     ) -> Result<Option<Plan>> {
         macro_rules! run {
-            ($operation:expr) => {
-                match Box::pin(self.operate(fake, inv, request, $operation)).await? {
+            ($operation:expr) => {{
+                let operation = $operation;
+                match boxed(|| self.operate(fake, inv, request, operation)).await? {
                     Outcome::Planned { plan, .. } => Some(*plan),
                     _ => None,
                 }
-            };
+            }};
         }
         Ok(match command.clone() {
             Command::Apply(bundle) => run!(Apply(content(bundle))),
@@ -274,6 +275,12 @@ impl Operator {
     pub fn text(&self) -> String {
         self.shown.text.lock().unwrap().clone()
     }
+}
+
+/// Creates a future in a frame of its own. In a debug build, the frame of the caller would have room for each of its futures,
+/// and those of all commands fill most of a test's stack.
+fn boxed<F: Future>(create: impl FnOnce() -> F) -> std::pin::Pin<Box<F>> {
+    Box::pin(create())
 }
 
 thread_local! {
