@@ -63,7 +63,7 @@ fn full_quota() {
 /// It leaves the lab at its first version.
 #[test]
 #[ignore = "needs a lab: tests/run --cluster"]
-fn going_back() {
+fn rollback() {
     kept::scenario(way_back::upgrade_is_taken_back);
 }
 
