@@ -255,7 +255,8 @@ fn package_that_the_production_profile_needs_is_named_before_a_bundle_is_built()
         text(&Command::new(env!("CARGO_BIN_EXE_provision")).current_dir(site.path("")).args(args).output().unwrap())
     };
     let note = "longhorn needs the package open-iscsi (iscsi-initiator-utils with dnf) on each worker";
-    assert!(!run(&["init", "plain"]).contains("needs the package"));
+    let plain = run(&["init", "plain"]);
+    assert!(!plain.replace("Note: this inventory schedules no backups", "").contains("Note:"), "{plain}");
     assert!(run(&["init", "--profile", "production", "new"]).contains(note));
     let written = std::fs::read_to_string(site.path("new/inventory.toml")).unwrap();
     let (before, repository) = written.split_at(written.find("# [[packages.repository]]").unwrap());
