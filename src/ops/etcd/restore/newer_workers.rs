@@ -41,8 +41,10 @@ pub(super) fn refuse_kubelets(inv: &Inventory, facts: &Facts, installed: &Kubele
         return Ok(());
     }
     Err(Error::refused(format!("workers cannot run with the restored control plane; nothing was changed:{reasons}"))
-        .hint("add a worker that the inventory lacks to it")
-        .hint(format!("reset one that is too old with `provision reset --host NAME`, so that it joins with {target}")))
+        .hint("add a worker to the inventory if it is not listed there")
+        .hint(format!(
+            "reset a worker that is too old with `provision reset --host NAME`, so that it joins with {target}"
+        )))
 }
 
 /// The workers that have joined since the inventory was written. They register again after the restore.
