@@ -90,7 +90,7 @@ pub use system::runtimes::{ContainerRuntime, RUNTIME_CLASSES, RUNTIME_LABEL};
 pub use system::tuning::{ManagerPolicy, TopologyPolicy, Tuning};
 pub use upgrade::condition::TurnCondition;
 pub use upgrade::pods::{Fate, PodRule, built_in_pod_rules, matches_pattern};
-pub use upgrade::{Drain, Gate, GateCheck, LostPods, Share, Unfinished, Upgrade};
+pub use upgrade::{Drain, Gate, GateCheck, LostPods, Share, Unfinished, Upgrade, WaveScope};
 pub use validate::read_component;
 pub(crate) use validate::syntax::{is_dns_label, is_dns_name};
 pub use verify::{NodeCheck, Verify, host_and_port};

@@ -23,6 +23,9 @@ pub struct Upgrade {
     /// which is rounded down to at least one worker.
     #[schemars(with = "super::formats::ShareText")]
     pub max_unavailable: Share,
+    /// What all workers of a wave have in common. Default: "rack", so that no wave spans two zones or two racks.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub wave_within: Option<WaveScope>,
     /// How long a cluster has to stay healthy after a wave before the next one, in seconds.
     pub soak_s: u64,
     /// How long nodes may take to become healthy and gates to pass after a wave, in seconds. The wait for applications
@@ -61,6 +64,7 @@ impl Default for Upgrade {
         Self {
             canary: 1,
             max_unavailable: Share::Percent(20),
+            wave_within: None,
             soak_s: 30,
             gate_timeout_s: 300,
             drain: Drain::default(),
@@ -71,6 +75,19 @@ impl Default for Upgrade {
             conditions: Vec::new(),
         }
     }
+}
+
+/// The largest part of a pool that one wave may span.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum WaveScope {
+    /// One rack of one zone.
+    #[default]
+    Rack,
+    /// All racks of one zone.
+    Zone,
+    /// All zones and racks.
+    Pool,
 }
 
 /// A part of a pool. A share from an inventory is never 0 and never more than 100%.

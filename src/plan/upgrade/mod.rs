@@ -14,4 +14,4 @@ mod waves;
 pub use dns::dns_refusal;
 pub use removals::{FlagInUse, GateInUse, InUse, dropped};
 pub use skew::{Running, etcd_refusals, refusals};
-pub use waves::{Presence, Wave, Worker, over_budget, waves};
+pub use waves::{Location, Presence, Wave, Worker, over_budget, waves};

@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use super::between::between_steps;
 use super::node::Upgrade;
 pub(crate) use super::node::kubeadm_will_upgrade;
-use super::{Presence, Wave, Worker, waves};
+use super::{Location, Presence, Wave, Worker, waves};
 use crate::action::{self, Action};
 use crate::cluster::facts::{Facts, NodeList};
 use crate::cluster::kubeadm::NodeObject;
 use crate::cluster::state::{Membership, is_marked, plain_version};
 use crate::core::PhaseId;
 use crate::core::error::Result;
-use crate::inventory::{Inventory, Node};
+use crate::inventory::{Host, Inventory, Node, RACK_LABEL, ZONE_LABEL};
 use crate::plan::desired::{Desired, When};
 use crate::plan::input::Input;
 use crate::plan::model::StepId;
@@ -43,7 +43,7 @@ pub(crate) fn upgrading(inv: &Inventory, facts: &Facts, nodes: &NodeList) -> BTr
 }
 
 /// The workers that are in the cluster, each with whether it serves.
-pub(crate) fn in_pools<'a>(inv: &'a Inventory, nodes: &NodeList) -> Vec<Worker<'a>> {
+pub(crate) fn in_pools<'a>(inv: &'a Inventory, nodes: &'a NodeList) -> Vec<Worker<'a>> {
     let objects: HashMap<&str, &NodeObject> = nodes.iter().map(|o| (o.name.as_str(), o)).collect();
     let presence = |o: &NodeObject| match (o.ready && !o.unschedulable, is_marked(o)) {
         (serves, _) if inv.skips(&o.name) || inv.is_outside(&o.name) => {
@@ -57,9 +57,21 @@ pub(crate) fn in_pools<'a>(inv: &'a Inventory, nodes: &NodeList) -> Vec<Worker<'
     workers
         .filter_map(|w| {
             let (object, pool) = (objects.get(w.name.as_str())?, w.pool.as_deref());
-            Some(Worker { name: &w.name, pool, presence: presence(object), limit: Some(inv.max_unavailable(pool)) })
+            let (location, limit) = (location(inv, w, object), Some(inv.max_unavailable(pool)));
+            Some(Worker { name: &w.name, pool, location, presence: presence(object), limit })
         })
         .collect()
+}
+
+/// The zone and the rack of the inventory, or else those that the site has written into the labels of the node.
+fn location<'a>(inv: &'a Inventory, host: &'a Host, object: &'a NodeObject) -> Location<'a> {
+    let pool = host.pool.as_ref().and_then(|name| inv.pools.get(name));
+    let shared = || pool.into_iter().chain([&inv.defaults]);
+    let label = |name: &str| host.labels.get(name).or(object.labels.get(name));
+
+    let zone = host.zone.as_ref().or(shared().find_map(|settings| settings.zone.as_ref())).or(label(ZONE_LABEL));
+    let rack = host.rack.as_ref().or(shared().find_map(|settings| settings.rack.as_ref())).or(label(RACK_LABEL));
+    Location { zone: zone.map(String::as_str), rack: rack.map(String::as_str) }
 }
 
 /// The waves of the workers that are in the cluster.

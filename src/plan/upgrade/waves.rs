@@ -1,9 +1,10 @@
 //! The order in which workers are upgraded, and how many at a time.
 
 use std::collections::{BTreeSet, HashMap};
+use std::hash::Hash;
 
 use crate::core::refusal::{Refusal, listed};
-use crate::inventory::{Share, Upgrade};
+use crate::inventory::{Share, Upgrade, WaveScope};
 
 /// Whether a worker is available to its pool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -19,13 +20,31 @@ pub enum Presence {
     Skipped { serves: bool },
 }
 
+/// Where a worker stands. Workers without a zone or a rack count as being in the same one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
+pub struct Location<'a> {
+    pub zone: Option<&'a str>,
+    pub rack: Option<&'a str>,
+}
+
+impl Location<'_> {
+    fn within(self, scope: WaveScope) -> Self {
+        match scope {
+            WaveScope::Rack => self,
+            WaveScope::Zone => Self { rack: None, ..self },
+            WaveScope::Pool => Self::default(),
+        }
+    }
+}
+
 /// A worker, with what its place in the order depends on.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Worker<'a> {
     /// The name of the node.
     pub name: &'a str,
     /// The pool of the worker. Workers without a pool form a pool of their own.
     pub pool: Option<&'a str>,
+    pub location: Location<'a>,
     /// Whether the worker is available now.
     pub presence: Presence,
     /// The `max_unavailable` of its pool.
@@ -53,28 +72,32 @@ pub struct Wave {
 ///
 /// The pools come in the order of their first workers in the inventory. Each pool starts with its own canaries, because
 /// pools differ in hardware and load, and a change that works in one may fail in another. No wave, also no wave of
-/// canaries, is larger than the limit of its pool.
+/// canaries, is larger than the limit of its pool, or spans more than `upgrade.wave_within`.
 #[must_use]
 pub fn waves(workers: &[Worker<'_>], policy: &Upgrade) -> Vec<Wave> {
     let canaries = usize::try_from(policy.canary).unwrap_or(usize::MAX);
     let mut all = Vec::new();
-    for (pool, members) in pools(workers) {
+    for (pool, members) in grouped(workers, |worker| worker.pool) {
         let away = members.iter().filter(|w| w.presence == Presence::Away).count();
         let most = budget(&members, policy).saturating_sub(away).max(1);
         let members = members.into_iter().filter(|w| !matches!(w.presence, Presence::Skipped { .. }));
         let (begun, others): (Vec<_>, Vec<_>) = members.partition(|w| w.presence == Presence::Begun);
         let canaries = if canaries == 0 { 0 } else { canaries.max(begun.len()) };
-        let names: Vec<&str> = begun.into_iter().chain(others).map(|w| w.name).collect();
-        let (first, rest) = names.split_at(canaries.min(names.len()));
-        let of = |canary: bool| {
-            move |nodes: &[&str]| Wave {
-                pool: pool.map(str::to_owned),
-                canary,
-                nodes: nodes.iter().map(|n| (*n).to_owned()).collect(),
+
+        let location = begun.first().map(|first| first.location).unwrap_or_default();
+        let ordered: Vec<Worker<'_>> = begun.into_iter().map(|w| Worker { location, ..w }).chain(others).collect();
+        let (first, rest) = ordered.split_at(canaries.min(ordered.len()));
+
+        let scope = policy.wave_within.unwrap_or_default();
+        for (canary, workers) in [(true, first), (false, rest)] {
+            for (_, neighbours) in grouped(workers, |worker| worker.location.within(scope)) {
+                all.extend(neighbours.chunks(most).map(|wave| Wave {
+                    pool: pool.map(str::to_owned),
+                    canary,
+                    nodes: wave.iter().map(|worker| worker.name.to_owned()).collect(),
+                }));
             }
-        };
-        all.extend(first.chunks(most).map(of(true)));
-        all.extend(rest.chunks(most).map(of(false)));
+        }
     }
     all
 }
@@ -83,7 +106,7 @@ pub fn waves(workers: &[Worker<'_>], policy: &Upgrade) -> Vec<Wave> {
 #[must_use]
 pub fn over_budget(workers: &[Worker<'_>], policy: &Upgrade, behind: &BTreeSet<String>) -> Vec<Refusal> {
     let mut found = Vec::new();
-    for (pool, members) in pools(workers) {
+    for (pool, members) in grouped(workers, |worker| worker.pool) {
         let most = budget(&members, policy);
         let away: Vec<&str> = members.iter().filter(|w| w.presence == Presence::Away).map(|w| w.name).collect();
         let taken = members.iter().any(|w| w.presence == Presence::Serves && behind.contains(w.name));
@@ -110,18 +133,21 @@ fn budget(members: &[Worker<'_>], policy: &Upgrade) -> usize {
     limit.of(members.len()).saturating_sub(down).max(1)
 }
 
-/// The workers by pool. The pools come in the order of their first workers.
-fn pools<'a>(workers: &[Worker<'a>]) -> Vec<(Option<&'a str>, Vec<Worker<'a>>)> {
-    let mut pools: Vec<(Option<&str>, Vec<Worker<'_>>)> = Vec::new();
-    let mut places: HashMap<Option<&str>, usize> = HashMap::new();
+/// The workers by a key. The groups come in the order of their first workers.
+fn grouped<'a, K: Copy + Eq + Hash>(
+    workers: &[Worker<'a>],
+    key: impl Fn(&Worker<'a>) -> K,
+) -> Vec<(K, Vec<Worker<'a>>)> {
+    let mut groups: Vec<(K, Vec<Worker<'_>>)> = Vec::new();
+    let mut places: HashMap<K, usize> = HashMap::new();
     for worker in workers {
-        let place = *places.entry(worker.pool).or_insert(pools.len());
-        match pools.get_mut(place) {
+        let place = *places.entry(key(worker)).or_insert(groups.len());
+        match groups.get_mut(place) {
             Some((_, members)) => members.push(*worker),
-            None => pools.push((worker.pool, vec![*worker])),
+            None => groups.push((key(worker), vec![*worker])),
         }
     }
-    pools
+    groups
 }
 
 #[cfg(test)]
@@ -147,7 +173,7 @@ mod tests {
     #[test]
     fn upgrade_waves_of_each_pool_start_with_its_canary() {
         let pool = |pool: Option<&'static str>, names: &[&'static str]| -> Vec<Worker<'static>> {
-            names.iter().map(|name| Worker { name, pool, presence: Presence::Serves, limit: None }).collect()
+            names.iter().map(|name| Worker { name, pool, ..Worker::default() }).collect()
         };
         let mut workers = pool(Some("web"), &["w1", "w2", "w3"]);
         workers.extend(pool(None, &["x1"]));
@@ -169,15 +195,35 @@ mod tests {
     }
 
     #[test]
+    fn wave_spans_no_two_zones_or_racks_unless_the_inventory_allows_it() {
+        let worker = |name: &'static str| {
+            let location = Location { zone: Some(&name[..1]), rack: Some(&name[1..2]) };
+            Worker { name, location, ..Worker::default() }
+        };
+        let mut workers = ["a1x", "b1x", "a2x", "b1y", "a1y", "a2y", "a1z"].map(worker);
+        let within = |workers: &[Worker<'_>], wave_within| {
+            shown(&waves(workers, &Upgrade { wave_within, ..policy(1, Share::Count(3)) }))
+        };
+
+        assert_eq!(within(&workers, None), ["-*: a1x", "-: b1x b1y", "-: a2x a2y", "-: a1y a1z"]);
+        assert_eq!(within(&workers, Some(WaveScope::Zone)), ["-*: a1x", "-: b1x b1y", "-: a2x a1y a2y", "-: a1z"]);
+        assert_eq!(within(&workers, Some(WaveScope::Pool)), ["-*: a1x", "-: b1x a2x b1y", "-: a1y a2y a1z"]);
+
+        // A release has left a wave across two zones.
+        (workers[1].presence, workers[2].presence) = (Presence::Begun, Presence::Begun);
+        assert_eq!(within(&workers, None)[0], "-*: b1x a2x");
+    }
+
+    #[test]
     fn workers_of_an_interrupted_wave_are_not_split_by_the_canary() {
-        let worker = |name, presence| Worker { name, pool: None, presence, limit: None };
+        let worker = |name, presence| Worker { name, presence, ..Worker::default() };
         let workers = [worker("w1", Presence::Serves), worker("w2", Presence::Begun), worker("w3", Presence::Begun)];
         assert_eq!(shown(&waves(&workers, &policy(1, Share::Count(3)))), ["-*: w2 w3", "-: w1"]);
     }
 
     #[test]
     fn unavailable_workers_count_towards_limit_and_started_ones_come_first() {
-        let worker = |name, presence| Worker { name, pool: None, presence, limit: None };
+        let worker = |name, presence| Worker { name, presence, ..Worker::default() };
         let mut workers: Vec<Worker<'_>> = ["w1", "w2", "w3", "w4", "w5"].map(|n| worker(n, Presence::Serves)).into();
         let two = policy(1, Share::Count(2));
         workers[3].presence = Presence::Begun;
@@ -209,7 +255,7 @@ mod tests {
             let named: Vec<(String, Option<String>)> = pools.iter().enumerate()
                 .map(|(n, p)| (format!("n{n}"), (*p > 0).then(|| format!("p{p}")))).collect();
             let workers: Vec<Worker<'_>> =
-                named.iter().map(|(name, pool)| Worker { name, pool: pool.as_deref(), presence: Presence::Serves, limit: None })
+                named.iter().map(|(name, pool)| Worker { name, pool: pool.as_deref(), ..Worker::default() })
                 .collect();
             let policy = policy(canary, share);
             let all = waves(&workers, &policy);

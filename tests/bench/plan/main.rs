@@ -40,7 +40,7 @@ fn main() -> Result<()> {
     let resolved = inv.workers();
     let workers: Vec<_> = resolved
         .iter()
-        .map(|w| Worker { name: &w.name, pool: w.pool.as_deref(), presence: Presence::Serves, limit: None })
+        .map(|w| Worker { name: &w.name, pool: w.pool.as_deref(), presence: Presence::Serves, ..Worker::default() })
         .collect();
     let all = timed("waves of an upgrade", || Ok(waves(&workers, &inv.upgrade)))?;
     println!("    {} waves", all.len());
