@@ -91,6 +91,9 @@ pub fn assemble(desired: &[Desired], seen: &Observations) -> Vec<Step> {
                 When::Drift => drift(),
                 When::DriftOrWith(ids) => drift() || with(ids),
                 When::OnlyWith(ids) => drift() && with(ids),
+                When::Alone(ids) => {
+                    drift() && ids.iter().filter_map(|id| places.get(id.as_str())).all(|p| !drifted[*p])
+                }
                 When::AlwaysWith(ids) => with(ids),
                 When::Stale => match answers(wanted, seen).split_first() {
                     Some((Answer::Unit(unit), files)) => unit.active == "active" && (stale() || has_newer(unit, files)),

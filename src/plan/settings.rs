@@ -4,17 +4,18 @@
 pub(super) mod diff;
 pub(super) mod immutable;
 pub(super) mod kept_arguments;
+pub(super) mod runtime;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::adoption::{adopts, own_api_servers, publish_endpoint};
 use super::desired::{Desired, HostSteps, When};
 use super::drain::turn::{Basis, EtcdWait, Part, Release, Turn, healthy_part, ready_part};
-use super::input::{Input, control_plane_settings, has_kubelet_turn, has_runtime_turn};
+use super::input::{Input, control_plane_settings, has_kubelet_turn};
 use super::model::StepId;
 use super::site::{self, FileChange};
 use super::steps::Steps;
-use super::system::{adopted_installs, containerd_texts, kubelet_files, kubelet_unit, settings_phase};
+use super::system::{adopted_installs, kubelet_files, kubelet_unit, settings_phase};
 use super::upgrade::steps::{kubeadm_will_upgrade, worker_waves};
 use crate::action;
 use crate::action::Action;
@@ -249,7 +250,7 @@ impl<'a> Settings<'a> {
         let programs = adopted_installs(self.input, node)?.into_iter();
         let mut changes: Vec<Part> = programs.map(|(what, action, why)| Part::new(what, action, why)).collect();
         changes.extend(site::in_turn(self.input, node, Some(self.api_host)).into_iter().map(FileChange::into_part));
-        changes.extend(self.runtime(node)?);
+        changes.extend(runtime::with_settings(self.input, node, self.api_host)?);
         let units = kubelet_files(inv, node)?.map(|(_, file, _)| file).into();
         let kubelet = Action::KubeletSettings(action::KubeletSettings { units, ..self.kubelet_settings(node)? });
         changes.push(Part::new("kubelet", kubelet, "the kubelet must run with the unit of provision"));
@@ -290,7 +291,7 @@ impl<'a> Settings<'a> {
         let (placed, removed): (Vec<_>, Vec<_>) = files.partition(|file| matches!(file.action, Action::PlaceFile(_)));
         let mut changes = self.kubelet_service(node);
         changes.extend(placed.into_iter().map(FileChange::into_part));
-        changes.extend(self.runtime(node)?);
+        changes.extend(runtime::with_settings(self.input, node, self.api_host)?);
         let why = "arguments or configuration of the kubelet differ from the inventory";
         changes.push(Part::new("kubelet", Action::KubeletSettings(self.kubelet_settings(node)?), why));
         changes.extend(removed.into_iter().map(FileChange::into_part));
@@ -321,25 +322,6 @@ impl<'a> Settings<'a> {
         let restart = Part::new("kubelet-service", kubelet_unit(true), "the kubelet must run with the installed files");
         let with_restart = When::AlwaysWith(vec![StepId::new(settings_phase(node), name, "kubelet-service")]);
         vec![restart.when(When::Stale).drained(true), ready_part(inv, node, self.api_host).when(with_restart)]
-    }
-
-    /// Containers continue to run while containerd restarts, so this change alone does not drain the node. When the
-    /// kubelet changes too, containerd comes between the drain and the kubelet, because both must use the same cgroup
-    /// driver.
-    fn runtime(&self, node: &Node) -> Result<Option<Part>> {
-        if !has_runtime_turn(self.input, node) || self.input.new_runtime.contains(&node.name) {
-            return Ok(None);
-        }
-        let (config, unit) = containerd_texts(self.input, &node.name)?;
-        let action = Action::RuntimeSettings(action::RuntimeSettings {
-            node: node.name.clone(),
-            through: self.api_host.to_owned(),
-            config,
-            unit,
-            timeout_s: self.input.inv.upgrade.gate_timeout_s,
-        });
-        let why = "containerd does not run with the planned settings and unit";
-        Ok(Some(Part::new("containerd", action, why)))
     }
 
     fn proxy(&self, speaker: &Node, steps: &mut Steps) -> Result<()> {

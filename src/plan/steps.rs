@@ -16,6 +16,8 @@ pub enum When {
     DriftOrWith(Vec<StepId>),
     /// The state differs, and one of these becomes a step.
     OnlyWith(Vec<StepId>),
+    /// The state differs, and that of none of these does.
+    Alone(Vec<StepId>),
     /// One of these becomes a step. The current state does not matter.
     AlwaysWith(Vec<StepId>),
     /// The unit of the action runs, and one of its files has changed since its start or changes in the plan.

@@ -13,6 +13,7 @@ use crate::plan::desired::When;
 use crate::plan::drain::turn::{Basis, EtcdWait, Hooks, Part, Release, Turn, etcd_members};
 use crate::plan::input::{Input, control_plane_settings, ignored_checks};
 use crate::plan::model::StepId;
+use crate::plan::settings::runtime;
 use crate::plan::steps::Steps;
 use crate::plan::system::{containerd_service, kube_installs, kubelet_unit, phase_of, runtime_installs};
 
@@ -156,6 +157,7 @@ impl<'a> Upgrade<'a> {
         };
         let mut changes: Vec<Part> = self.patch.update(node).into_iter().collect();
         changes.extend(self.runtime(node)?);
+        changes.extend(runtime::in_upgrade(self.input, node, self.api_host)?);
         changes.extend(self.kubelet(node)?);
         changes.extend(self.patch.reboot(node, self.api_host));
         Ok(Turn {
