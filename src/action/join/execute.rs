@@ -56,9 +56,11 @@ pub(crate) async fn join(ctx: &Context, host: &str, action: &KubeadmJoin) -> Res
                 continue;
             }
         };
-        for endpoint in [&credentials.endpoint, &ctx.inventory.api_endpoint().authority()] {
-            answers(ctx, host, endpoint).await?;
-        }
+        let shared_endpoint = ctx.inventory.api_endpoint().authority();
+        let (own, shared) =
+            tokio::join!(answers(ctx, host, &credentials.endpoint), answers(ctx, host, &shared_endpoint));
+        own.and(shared)?;
+
         let config = with_discovery(&action.config, &credentials.discovery())?;
         let result =
             run_kubeadm(ctx, host, "join", &config, &action.skip_phases, &action.ignore_preflight_errors).await;
@@ -111,8 +113,10 @@ pub(crate) async fn delete_token(ctx: &Context, through: &str, token: &SecretStr
 /// Creates credentials for one join. The token expires after 15 minutes and the certificate key after 2 hours, so
 /// neither is kept for the next join.
 async fn credentials(ctx: &Context, join_host: &str, uploads: bool) -> Result<Credentials> {
-    let token = create_token(ctx, join_host).await?;
-    let certificate_key = if uploads { Some(upload_certs(ctx, join_host).await?) } else { None };
+    let upload = async { if uploads { upload_certs(ctx, join_host).await.map(Some) } else { Ok(None) } };
+    let (token, certificate_key) = tokio::join!(create_token(ctx, join_host), upload);
+    let (token, certificate_key) = (token?, certificate_key?);
+
     let Answer::File(file) = ctx.probe(join_host, Probe::Content(CLUSTER_CA.into())).await? else {
         return Err(Error::failed(format!("there is no {CLUSTER_CA}")).on(join_host));
     };
