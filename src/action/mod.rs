@@ -37,6 +37,7 @@ pub(crate) mod recovery;
 mod registry;
 pub(crate) mod relay;
 mod renewal;
+mod repair;
 mod reset;
 mod restore;
 pub mod rotation;
@@ -99,6 +100,7 @@ pub use renewal::{
     KubeletCertificate, RenewCertificates, RenewKubelet, RestartStaticPods, ServeCertificates, SignKubeletCertificates,
     WaitEtcdLeader,
 };
+pub use repair::{BringBack, TakeOut};
 pub use reset::{ResetHost, ResetPartial};
 pub use restore::{
     ClearControlPlane, ForgetLostNodes, InitialCluster, MISSED_RESTORE, PlaceBackup, PlaceMember, PublishEndpoint,
@@ -229,6 +231,8 @@ actions! {
     Drain: MovesPods, Repeat;
     WaitNodeVersion: None, Repeat;
     Uncordon: Quiet, Repeat;
+    TakeOut: Quiet, Repeat;
+    BringBack: Quiet, Repeat;
     Gate: Quiet, Repeat;
     WaitGates: None, Repeat;
     Evacuate: MovesPods, Repeat;
@@ -307,6 +311,12 @@ impl Action {
     #[must_use]
     pub fn is_upload(&self) -> bool {
         matches!(self, Self::PutBlob(_))
+    }
+
+    /// Whether the action only stores a part of the bundle on its host, which `--prepare` may do before the window.
+    #[must_use]
+    pub fn is_preparation(&self) -> bool {
+        matches!(self, Self::PutBlob(_) | Self::ImportImage(_))
     }
 
     /// The file, if the action does nothing but write one.

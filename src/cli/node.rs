@@ -1,6 +1,7 @@
 //! `provision node`
 
 mod packages;
+mod repair;
 mod report;
 
 use std::process::ExitCode;
@@ -61,6 +62,16 @@ pub enum NodeCommand {
     /// gates of [upgrade] must pass before the next ones. After an interruption run the same command again: it reboots no
     /// host twice.
     Reboot(Reboot),
+    /// Take a node out of service for a repair
+    ///
+    /// The node is cordoned and drained as in an upgrade, and the command ends when its applications run elsewhere. It is
+    /// refused when one of them could only run on this node. The node stays cordoned through every other command, and
+    /// `status` shows who took it out and why. A node that is not Ready is only cordoned.
+    Drain(repair::Drain),
+    /// Return a node to service after its repair
+    ///
+    /// The node is uncordoned when it is Ready and works, and the gates of [upgrade] must pass afterwards.
+    Uncordon(repair::Target),
     /// List the packages that the nodes have, for `updates` of a package repository
     ///
     /// The list has the name and the oldest version of each package, and no names or addresses of hosts. Nothing is changed.
@@ -125,6 +136,8 @@ pub(super) async fn node(command: NodeCommand, global: &Global) -> Result<ExitCo
         NodeCommand::Remove { names, args } => (names, None, args),
         NodeCommand::Replace { old, new, args } => (vec![old], Some(new), args),
         NodeCommand::Reboot(args) => return reboot(&args, global).await,
+        NodeCommand::Drain(args) => return repair::drain(&args, global).await,
+        NodeCommand::Uncordon(args) => return repair::uncordon(&args, global).await,
         NodeCommand::Packages(args) => return packages::packages(&args, global).await,
     };
     let (path, joins) = (&args.inputs.inventory.inventory, joins.as_deref());

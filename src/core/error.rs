@@ -19,6 +19,8 @@ pub enum Kind {
     Unreachable,
     /// A safeguard refused a change before it was made (exit 5).
     Refused,
+    /// The change waits in a safe place for its next window or for the operator (exit 6).
+    Paused,
     /// Wrong usage of the command line (exit 64).
     Usage,
     /// Interrupted by a signal (exit 130).
@@ -34,6 +36,7 @@ impl Kind {
             Self::Invalid => 3,
             Self::Unreachable => 4,
             Self::Refused => 5,
+            Self::Paused => 6,
             Self::Usage => 64,
             Self::Interrupted => 130,
         }

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::span::Span;
 use super::{Digest, Drift, PhaseId};
 
 /// An event of an operation, serialized with the tag `event`. A tag that this version does not have
@@ -120,7 +121,21 @@ pub enum Event {
         /// The reason, like `unreachable`.
         why: String,
     },
-    /// A stop was requested: the running steps end, and no other step starts.
+    /// A turn begins. No journal records this event.
+    TimeLeft {
+        /// The hosts of the turn.
+        hosts: Vec<String>,
+        /// The estimate for the turn and all that follows it.
+        left: Span,
+    },
+    /// The step that has run longest still runs. No journal records this event.
+    StillRunning {
+        /// The id of the step.
+        step: String,
+        /// Seconds since its start.
+        seconds: u64,
+    },
+    /// A stop was requested: the running steps and the present turn end, and nothing else starts.
     Stopping {
         /// How many steps still run.
         running: usize,
@@ -144,6 +159,12 @@ impl Event {
     #[must_use]
     pub fn is_for_journal(&self) -> bool {
         matches!(self, Self::Command { .. } | Self::FileWritten { .. } | Self::LoggedIn { .. })
+    }
+
+    /// Whether the event only shows progress, and no journal records it.
+    #[must_use]
+    pub fn is_for_display(&self) -> bool {
+        matches!(self, Self::Progress { .. } | Self::TimeLeft { .. } | Self::StillRunning { .. })
     }
 }
 

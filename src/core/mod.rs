@@ -23,6 +23,7 @@ mod reading;
 pub mod refusal;
 pub mod reported;
 pub mod secret;
+pub mod span;
 pub mod state;
 pub mod text;
 pub mod version;

@@ -80,6 +80,8 @@ pub enum PhaseId {
     RotateTokenKey,
     /// Reboots the control planes one at a time, and the workers in waves.
     Reboot,
+    /// Takes a node out of service for a repair, or returns it to service.
+    Repair,
     /// Defragments the members of etcd, one at a time.
     Defragment,
     /// Stops all containers of a cluster, and etcd.
@@ -132,6 +134,7 @@ impl PhaseId {
             Self::RotateEncryptionKey => "rotate-encryption-key",
             Self::RotateTokenKey => "rotate-token-key",
             Self::Reboot => "reboot",
+            Self::Repair => "repair",
             Self::Defragment => "defragment",
             Self::Stop => "stop",
             Self::Leave => "leave",
@@ -167,6 +170,7 @@ impl PhaseId {
             P::RenewControlPlane | P::RotateCa | P::RotateEncryptionKey | P::RotateTokenKey | P::Reboot => {
                 Turns::Checked
             }
+            P::Repair => Turns::Checked,
             P::Endpoint | P::Etcd | P::Defragment => Turns::OwnChecks,
             P::Init | P::JoinControlPlane | P::JoinWorker | P::Leave | P::Reset => Turns::Impossible,
             P::Restore | P::Reconnect | P::Recover | P::RenewWorker | P::Stop | P::Start | P::StartWorker => {
@@ -225,7 +229,7 @@ pub struct PhaseSpec {
 }
 
 /// All phases, in their order.
-pub const PHASES: [PhaseId; 41] = [
+pub const PHASES: [PhaseId; 42] = [
     PhaseId::Preflight,
     PhaseId::Prepare,
     PhaseId::Distribute,
@@ -263,6 +267,7 @@ pub const PHASES: [PhaseId; 41] = [
     PhaseId::RotateEncryptionKey,
     PhaseId::RotateTokenKey,
     PhaseId::Reboot,
+    PhaseId::Repair,
     PhaseId::Defragment,
     PhaseId::Stop,
     PhaseId::Leave,
@@ -319,6 +324,7 @@ pub const fn spec(id: PhaseId) -> PhaseSpec {
         PhaseId::RotateTokenKey => ("Rotate the key of service accounts", ControlPlanes, InOrder, false),
         // The steps name their order themselves.
         PhaseId::Reboot => ("Reboot the nodes", AllHosts, Concurrent, false),
+        PhaseId::Repair => ("Take a node out or back", AllHosts, InOrder, false),
         PhaseId::Defragment => ("Defragment etcd", EtcdHosts, InOrder, false),
         PhaseId::Stop => ("Stop the cluster", AllHosts, Concurrent, false),
         // Each removal must leave etcd its quorum, and the other nodes need time to take over the pods.

@@ -5,13 +5,14 @@ use tokio_util::sync::CancellationToken;
 
 use crate::core::error::{Context as _, Result};
 
-/// A request to stop an operation. After the first request the running steps end and no other step starts. The second
-/// request ends the running steps at once.
+/// A request to stop an operation. After the first request the running steps and the present turn end, and nothing else
+/// starts. The second request ends the running steps at once.
 ///
 /// Clones share their state.
 #[derive(Debug, Clone, Default)]
 pub struct Cancel {
     stop: CancellationToken,
+    halt: CancellationToken,
     now: CancellationToken,
 }
 
@@ -25,9 +26,26 @@ impl Cancel {
     /// Requests a stop, as one Ctrl-C does.
     pub fn request(&self) {
         if self.stop.is_cancelled() {
+            self.halt.cancel();
             self.now.cancel();
         }
         self.stop.cancel();
+    }
+
+    /// Requests a stop after which no step starts, not even in the present turn.
+    pub fn halt(&self) {
+        self.halt.cancel();
+        self.stop.cancel();
+    }
+
+    /// The requests that concern the steps of a turn, which continue after the first Ctrl-C.
+    pub(super) fn within_turn(&self) -> Self {
+        Self { stop: self.halt.clone(), ..self.clone() }
+    }
+
+    /// What is cancelled with the first request.
+    pub(super) fn token(&self) -> CancellationToken {
+        self.stop.clone()
     }
 
     /// Whether a stop was requested.

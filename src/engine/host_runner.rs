@@ -26,7 +26,8 @@ const CONFIRMATION_LIMIT: Duration = Duration::from_secs(60);
 const CONFIRMATION_PAUSE: Duration = Duration::from_secs(2);
 
 /// Executes a plan on the hosts of `context`. See [`run()`].
-pub async fn execute(context: Context, plan: &Plan, options: &Options, cancel: Cancel) -> Result<Summary> {
+pub async fn execute(mut context: Context, plan: &Plan, options: &Options, cancel: Cancel) -> Result<Summary> {
+    context.stop = cancel.token();
     let sink = Arc::clone(&context.sink);
     let runner = Arc::new(HostRunner::new(context, &plan.steps));
     let result = run(plan, Arc::clone(&runner) as Arc<dyn Runner>, options, sink, cancel.clone()).await;

@@ -1,7 +1,7 @@
 //! The record of an operation: one JSON line per event, each with the digest of the previous line. With the
 //! key of an operator, each of these lines is signed.
 //!
-//! The journal is for audit and display only. It never decides whether a step is executed.
+//! Journals are for audits and for estimates of time. They never decide which steps a plan has.
 
 use std::fs::{File, OpenOptions};
 use std::io::{BufRead, BufReader, Read as _, Write as _};
@@ -70,7 +70,7 @@ struct Line {
     entry: Entry,
 }
 
-/// Writes a journal. Every event is written to the file at once, except [`Event::Progress`], which is for display only.
+/// Writes a journal. Every event is written to the file at once, except those that are only for display.
 /// The file is flushed to disk before and after each step.
 pub struct Journal {
     path: PathBuf,
@@ -182,7 +182,7 @@ impl State {
     fn fail(&mut self, error: Error) {
         self.failed.get_or_insert(error);
         if let Some(cancel) = self.cancel.take() {
-            cancel.request();
+            cancel.halt();
         }
     }
 
@@ -195,7 +195,7 @@ impl State {
 
 impl Sink for Journal {
     fn event(&self, event: &Event) {
-        if matches!(event, Event::Progress { .. }) {
+        if event.is_for_display() {
             return;
         }
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);

@@ -6,6 +6,7 @@ mod host_runner;
 mod journal;
 mod lease;
 mod lease_object;
+mod pace;
 mod retry;
 pub mod run;
 mod runner;
@@ -22,6 +23,7 @@ pub use journal::{
 };
 pub use lease::{Holder, Lease, ask as ask_lease};
 pub use lease_object::LeaseObject;
+pub use pace::{Hold, Pace};
 pub use retry::{RetryPolicy, with_retries};
 pub use run::{Options, run};
 pub use runner::Runner;

@@ -2,15 +2,18 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::task::{Id, JoinError, JoinSet};
-use tokio::time::Instant;
+use tokio::time::{Instant, MissedTickBehavior, interval_at};
 
+use crate::action::Action;
 use crate::core::error::{Error, Kind, Result};
 use crate::plan::{Plan, Step};
 
 use super::batch::{MOST_STEPS, perform_all};
 use super::cancel::Cancel;
+use super::pace::{Pace, Pacer, Pause};
 use super::retry::RetryPolicy;
 use super::runner::Runner;
 use super::schedule::{End, Schedule, Skip};
@@ -19,6 +22,10 @@ use crate::core::event::{Event, Outcome, Sink};
 use crate::core::spec;
 
 pub use super::tally::Summary;
+
+/// How often the step that has run longest is reported, once it has run for this time.
+const STILL_RUNNING: Duration = Duration::from_secs(30);
+const INTERRUPTED: &str = "interrupted before it started";
 
 /// How a plan is executed.
 #[derive(Debug, Clone)]
@@ -31,13 +38,21 @@ pub struct Options {
     pub concurrency: usize,
     /// How often, and after which pauses, a step is retried.
     pub retry: RetryPolicy,
+    /// Where the run ends before its plan does.
+    pub pace: Pace,
 }
 
 impl Options {
     /// The options of an operation that is retried as often as usual.
     #[must_use]
     pub fn new(operation: String, command: &str, concurrency: usize) -> Self {
-        Self { operation, command: command.to_owned(), concurrency, retry: RetryPolicy::default() }
+        Self {
+            operation,
+            command: command.to_owned(),
+            concurrency,
+            retry: RetryPolicy::default(),
+            pace: Pace::default(),
+        }
     }
 }
 
@@ -46,7 +61,7 @@ impl Options {
 /// Every step of the plan gets exactly one [`Event::StepEnded`].
 ///
 /// Errors: the first failure, with its host and the number of other failures. The kind is `Interrupted` when `cancel`
-/// left steps undone. A plan that cannot be ordered is refused before the first event.
+/// left steps undone, and `Paused` when the pace did. A plan that cannot be ordered is refused before the first event.
 pub async fn run(
     plan: &Plan,
     runner: Arc<dyn Runner>,
@@ -67,6 +82,8 @@ pub async fn run(
     let engine = Engine {
         steps,
         schedule,
+        pacer: Pacer::new(&opts.pace, plan),
+        pause: None,
         tally,
         tasks: JoinSet::new(),
         running: HashMap::new(),
@@ -91,6 +108,9 @@ type Results = Vec<Option<Result<Outcome>>>;
 struct Engine {
     steps: Vec<Arc<Step>>,
     schedule: Schedule,
+    pacer: Pacer,
+    /// Why the rest of the plan does not run.
+    pause: Option<Error>,
     tally: Tally,
     tasks: JoinSet<Results>,
     /// The steps of each task, and its start.
@@ -104,44 +124,87 @@ struct Engine {
 impl Engine {
     async fn run(mut self) -> Result<Summary> {
         let mut stopping = false;
-        let mut at_once = false;
+        let mut reports = interval_at(Instant::now() + STILL_RUNNING, STILL_RUNNING);
+        reports.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
         loop {
             if !stopping && self.cancel.is_requested() {
                 stopping = true;
                 self.stop();
             }
-            while !stopping && let Some(index) = self.schedule.start_next() {
-                self.start(index);
-            }
+            self.start_steps();
             if self.tasks.is_empty() {
                 break;
             }
             tokio::select! {
                 biased;
-                () = self.cancel.at_once() => { at_once = true; break; }
+                () = self.cancel.at_once() => break,
                 // The loop stops the operation.
                 () = self.cancel.requested(), if !stopping => {}
                 Some(joined) = self.tasks.join_next_with_id() => self.joined(joined),
+                _ = reports.tick() => self.report_longest(),
             }
         }
-        if at_once {
-            let skips = self.schedule.stop("interrupted before it started");
-            self.skipped(skips);
-            self.tasks.shutdown().await;
-            let mut cut: Vec<_> = self.running.drain().map(|(_, running)| running).collect();
-            cut.sort_unstable();
-            for (batch, started) in cut {
-                batch.into_iter().for_each(|index| self.tally.cut_short(index, started.elapsed()));
-            }
-        }
-        self.tally.finish(self.cancel.is_requested())
+
+        let skips = self.schedule.stop(INTERRUPTED);
+        self.skipped(skips);
+        self.abort_running().await;
+
+        let summary = self.tally.finish(self.cancel.is_requested())?;
+        self.pause.map_or(Ok(summary), Err)
     }
 
-    /// Lets the running steps end, and skips all others.
+    /// Lets the running steps and the present turn end, and skips all other steps.
     fn stop(&mut self) {
         self.sink.event(&Event::Stopping { running: self.running.len() });
-        let skips = self.schedule.stop("interrupted before it started");
+        let skips = self.schedule.stop_only(|index| !self.pacer.is_in_turn(index), INTERRUPTED);
         self.skipped(skips);
+    }
+
+    async fn abort_running(&mut self) {
+        self.tasks.shutdown().await;
+
+        let mut cut: Vec<_> = self.running.drain().map(|(_, running)| running).collect();
+        cut.sort_unstable();
+        for (batch, started) in cut {
+            batch.into_iter().for_each(|index| self.tally.cut_short(index, started.elapsed()));
+        }
+    }
+
+    fn report_longest(&self) {
+        let longest = self.running.values().filter_map(|(batch, started)| Some((*started, *batch.first()?))).min();
+        if let Some((started, index)) = longest.filter(|(started, _)| started.elapsed() >= STILL_RUNNING) {
+            let step = self.steps[index].id.to_string();
+            self.sink.event(&Event::StillRunning { step, seconds: started.elapsed().as_secs() });
+        }
+    }
+
+    /// Starts all steps that may start now.
+    fn start_steps(&mut self) {
+        while let Some(index) = self.schedule.next_to_start().filter(|_| !self.cancel.within_turn().is_requested()) {
+            match self.pacer.admit(index) {
+                Ok(time_left) => {
+                    time_left.iter().for_each(|event| self.sink.event(event));
+                    self.schedule.start_next();
+                    self.start(index);
+                }
+                Err(Pause { first_step, error }) => {
+                    let skips = self.schedule.stop_only(|index| index >= first_step, "the run pauses before it");
+                    self.skipped(skips);
+                    self.pause = Some(error);
+                }
+            }
+        }
+    }
+
+    /// The requests to stop that the step obeys. A turn that has changed its host continues after the first one.
+    fn cancel_of(&mut self, index: usize) -> Cancel {
+        let step = &self.steps[index];
+        let is_change = step.action.is_change() && !matches!(step.action, Action::Gate(_));
+        let is_first_change = is_change && self.pacer.begins_to_change(index, &step.host);
+
+        let has_nothing_to_complete = !self.pacer.is_in_turn(index) || is_first_change && self.cancel.is_requested();
+        if has_nothing_to_complete { self.cancel.clone() } else { self.cancel.within_turn() }
     }
 
     /// Starts the step, and those that follow it in its batch.
@@ -155,7 +218,7 @@ impl Engine {
         batch.iter().for_each(|&index| self.tally.started(index));
         let steps: Vec<Arc<Step>> = batch.iter().map(|&index| Arc::clone(&self.steps[index])).collect();
         let (runner, sink) = (Arc::clone(&self.runner), Arc::clone(&self.sink));
-        let (policy, cancel) = (self.policy.clone(), self.cancel.clone());
+        let (policy, cancel) = (self.policy.clone(), self.cancel_of(first));
         // A journal that failed to record the start of these steps has requested a stop.
         let may_run = !cancel.is_requested();
         let task = self.tasks.spawn(async move {
@@ -179,7 +242,7 @@ impl Engine {
         left.for_each(|(&index, _)| self.schedule.leave_batch(index));
         for (index, result) in batch.into_iter().zip(results).filter_map(|(index, result)| Some((index, result?))) {
             let end = result.as_ref().map_or_else(|e| end_of(&self.steps[index], e), |_| End::Succeeded);
-            self.tally.ended(index, result, started.elapsed());
+            self.tally.ended(index, result.or_else(taken_back), started.elapsed());
             let skips = self.schedule.end(index, end);
             self.skipped(skips);
         }
@@ -192,11 +255,16 @@ impl Engine {
     }
 }
 
+/// A step that obeys a request to stop has left its host as it was, which is no failure.
+fn taken_back(error: Error) -> Result<Outcome> {
+    if error.kind() == Kind::Interrupted { Ok(Outcome::Skipped { why: error.to_string() }) } else { Err(error) }
+}
+
 /// How a failed step affects the other steps. With `upgrade.drain.unfinished = "skip"` a drain that did not finish only
-/// excludes its node from the rest of the phase.
+/// excludes its node from the rest of the phase. So does a turn that is taken back: the others of its wave need their gate.
 fn end_of(step: &Step, error: &Error) -> End {
     let skipped = step.action.spec().is_optional() && error.kind() == Kind::Failed || spec(step.phase).isolated;
-    if skipped { End::Left } else { End::Failed }
+    if skipped || error.kind() == Kind::Interrupted { End::Left } else { End::Failed }
 }
 
 #[cfg(test)]

@@ -162,12 +162,8 @@ fn small() -> Plan {
 
 async fn go(plan: &Plan, memory: &Arc<Memory>, cancel: Cancel) -> (Result<Summary>, Arc<Record>) {
     let record = Arc::new(Record::default());
-    let opts = Options {
-        operation: "op".into(),
-        command: "apply".into(),
-        concurrency: 4,
-        retry: RetryPolicy { pauses: vec![Duration::ZERO; 3] },
-    };
+    let retry = RetryPolicy { pauses: vec![Duration::ZERO; 3] };
+    let opts = Options { retry, ..Options::new("op".into(), "apply", 4) };
     let runner: Arc<dyn Runner> = Arc::<Memory>::clone(memory);
     let result = run(plan, runner, &opts, Arc::<Record>::clone(&record), cancel).await;
     (result, record)
@@ -192,7 +188,7 @@ struct FullAt(&'static str, Cancel);
 impl Sink for FullAt {
     fn event(&self, event: &Event) {
         if matches!(event, Event::StepStarted { step, .. } if step == self.0) {
-            self.1.request();
+            self.1.halt();
         }
     }
 }

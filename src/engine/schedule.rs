@@ -137,20 +137,26 @@ impl Schedule {
     /// The index of a step that may start now. The step counts as running from then on. `None`: no step may
     /// start before a running step ends.
     pub fn start_next(&mut self) -> Option<usize> {
+        let index = self.next_to_start()?;
+        self.ready.remove(&(self.nodes[index].rank, index));
+        self.nodes[index].state = State::Running;
+        self.running += 1;
+        self.running_on[self.nodes[index].host] += 1;
+        Some(index)
+    }
+
+    /// The step that [`Self::start_next`] would start.
+    #[must_use]
+    pub fn next_to_start(&self) -> Option<usize> {
         if self.running >= self.concurrency {
             return None;
         }
         // Any step except an upload becomes ready only when its host is idle, so it is enough to
         // count the steps of the host.
-        let (rank, index) = self.ready.iter().copied().find(|&(_, i)| {
-            let node = &self.nodes[i];
+        self.ready.iter().map(|&(_, index)| index).find(|&index| {
+            let node = &self.nodes[index];
             self.running_on[node.host] < if node.upload { UPLOADS_PER_HOST } else { 1 }
-        })?;
-        self.ready.remove(&(rank, index));
-        self.nodes[index].state = State::Running;
-        self.running += 1;
-        self.running_on[self.nodes[index].host] += 1;
-        Some(index)
+        })
     }
 
     /// The next step of the batch whose last step is `last`, if there is one. It needs no place among the running steps.
@@ -189,7 +195,12 @@ impl Schedule {
 
     /// Skips all steps that have not started, and returns them.
     pub fn stop(&mut self, why: &str) -> Vec<Skip> {
-        (0..self.nodes.len()).filter_map(|i| self.skip(i, || why.to_owned())).collect()
+        self.stop_only(|_| true, why)
+    }
+
+    /// Skips these steps, as far as they have not started. The steps that wait for them never start.
+    pub fn stop_only(&mut self, stops: impl Fn(usize) -> bool, why: &str) -> Vec<Skip> {
+        (0..self.nodes.len()).filter(|&i| stops(i)).filter_map(|i| self.skip(i, || why.to_owned())).collect()
     }
 
     /// Whether every step ended or was skipped.

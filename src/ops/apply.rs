@@ -105,6 +105,10 @@ impl Operation for Apply {
         (!plan.steps.is_empty()).then(|| format!("Carry out these steps on cluster {}?", plan.cluster))
     }
 
+    fn may_pause(&self) -> bool {
+        true
+    }
+
     async fn execute(self, run: &Run<'_>, plan: &Plan, continues: bool) -> Result<usize> {
         if !run.site.facts.nodes.is_known() {
             run.execute(plan).await?;

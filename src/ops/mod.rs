@@ -42,6 +42,7 @@ pub use driver::site::Site;
 pub use driver::stages::Run;
 pub use nodes::leave::{Fate, Leave};
 pub use nodes::reboot::{Reboot, Rebooted};
+pub use nodes::repair::{DrainNode, UncordonNode};
 pub use nodes::reset::Reset;
 pub use send::send_syslog;
 pub use survey::{Hosts, Probing, planned, refuse, survey};

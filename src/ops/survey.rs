@@ -20,9 +20,10 @@ use crate::core::error::{Context as _, Error, Result};
 use crate::host::{Answer, Host, Probe};
 use crate::inventory::Inventory;
 use crate::plan::{
-    Desired, Observations, Plan, Step, Unanswered, Versions, absence_warnings, assemble, desired, drift, hold_absent,
-    image_findings, kept_prefix_warning, limited, lint, missing_sysctls, network_probes, own_removal, prune_steps,
-    questions, refuse_other_network, refuse_replaced_addons, space_findings, sysctl_findings, unanswered,
+    Desired, Observations, Plan, Step, Unanswered, Versions, absence_warnings, assemble, depends_on_preparation,
+    desired, drift, hold_absent, image_findings, kept_prefix_warning, limited, lint, missing_sysctls, network_probes,
+    own_removal, prune_steps, questions, refuse_other_network, refuse_replaced_addons, space_findings, sysctl_findings,
+    unanswered,
 };
 
 /// Connected hosts by name.
@@ -112,10 +113,11 @@ fn left_over(inv: &Inventory, facts: &Facts, answers: &Observations) -> Vec<Stri
 }
 
 /// By host, the digest of its state and of its steps. Only the result of each comparison is part of the digest. The
-/// answers also contain clocks, counters and logs, which always change.
+/// answers also contain clocks, counters and logs, which always change. What `--prepare` changes is no part of it.
 fn host_digests(facts: &Facts, steps: &[Step], answers: &Observations) -> Result<BTreeMap<String, Digest>> {
     let digest = |(host, seen): (&String, &BTreeMap<_, _>)| {
-        let own: Vec<_> = steps.iter().filter(|s| s.host == *host).map(|s| (s.id.as_str(), &s.action)).collect();
+        let own = steps.iter().filter(|s| s.host == *host && !depends_on_preparation(s));
+        let own: Vec<_> = own.map(|s| (s.id.as_str(), &s.action)).collect();
         let state = facts.hosts.get(host).map(|h| &h.state);
         let text =
             serde_json::to_vec(&(state, own, seen.len())).context(|| "failed to fingerprint the hosts".into())?;

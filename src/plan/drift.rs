@@ -10,6 +10,7 @@ use super::nodes::CONTROL_PLANE_TAINTS;
 use crate::action::same_taint;
 use crate::cluster::facts::{Facts, HostFacts};
 use crate::cluster::kubeadm::{NodeObject, Validity, days_left, validity};
+use crate::cluster::state::nodes::repair::Repair;
 use crate::cluster::state::{Membership, is_marked};
 use crate::core::Reading;
 use crate::core::drift::{Drift, DriftKind};
@@ -260,7 +261,10 @@ fn taints(inv: &Inventory, node: &Node, object: &NodeObject, all: &mut Vec<Drift
             ),
         );
     }
-    if object.unschedulable && !is_marked(object) {
+    if let Some(repair) = Repair::of(object) {
+        let hint = format!("run `provision node uncordon {}` when the repair has ended", node.name);
+        report(DriftKind::Cordon, "scheduling".into(), "a schedulable node", &format!("a node that is {repair}"), hint);
+    } else if object.unschedulable && !is_marked(object) {
         report(
             DriftKind::Cordon,
             "scheduling".into(),

@@ -31,7 +31,7 @@ pub struct Violation {
 /// - `pool-floor`: `upgrade.max_unavailable` limits how many workers of a pool have their turn at the same time.
 /// - `no-minor-skipped`: no control plane is upgraded by more than one minor version.
 /// - `images-before-kubeadm`: a host has all its images before kubeadm runs on it.
-/// - `cordon-ends`: every node that is cordoned is uncordoned later.
+/// - `cordon-ends`: every node that is cordoned is uncordoned later, or taken out for a repair.
 /// - `no-secrets`: no step shows a private key.
 #[must_use]
 pub fn lint(inv: &Inventory, facts: &Facts, steps: &[Step]) -> Vec<Violation> {
@@ -106,7 +106,9 @@ fn cordon_ends(steps: &[Step], found: &mut Vec<Violation>) {
     for step in steps {
         match &step.action {
             Action::Cordon(cordon) => _ = open.insert(&cordon.node, step),
-            Action::Uncordon(uncordon) => _ = open.remove(uncordon.node.as_str()),
+            Action::Uncordon(action::Uncordon { node, .. }) | Action::TakeOut(action::TakeOut { node, .. }) => {
+                open.remove(node.as_str());
+            }
             _ => {}
         }
     }

@@ -6,6 +6,7 @@ use chrono::{DateTime, SecondsFormat, Utc};
 use serde::{Deserialize, Serialize};
 
 pub use super::step_id::StepId;
+use super::timing::model::Estimate;
 use crate::action::{Action, Disruption, Gate, Impact, WaitGates};
 use crate::cluster::drain::forecast::Forecast;
 use crate::core::{Digest, Drift, PhaseId, Turns};
@@ -45,6 +46,9 @@ pub struct Plan {
     /// What the plan means for the applications, as they were when it was created.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub forecast: Option<Forecast>,
+    /// How long the plan takes, as far as that was known when it was created.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub estimate: Option<Estimate>,
     /// The change request that the plan belongs to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub change: Option<Change>,
@@ -115,6 +119,17 @@ pub struct Change {
     /// The change must not begin after this time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub not_after: Option<DateTime<Utc>>,
+    /// No turn begins that is not expected to finish before this time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub window_end: Option<DateTime<Utc>>,
+}
+
+impl Change {
+    /// The last time at which the change may begin.
+    #[must_use]
+    pub fn last_start(&self) -> Option<DateTime<Utc>> {
+        self.not_after.into_iter().chain(self.window_end).min()
+    }
 }
 
 impl Plan {
@@ -139,6 +154,7 @@ impl Plan {
             warnings: Vec::new(),
             drift: Vec::new(),
             forecast: None,
+            estimate: None,
             change: None,
         }
     }
@@ -175,6 +191,7 @@ impl Plan {
             lines.extend(change.ticket.clone().map(|ticket| ("Ticket", ticket)));
             lines.extend(change.not_before.as_ref().map(|at| ("Not before", time(at))));
             lines.extend(change.not_after.as_ref().map(|at| ("Not after", time(at))));
+            lines.extend(change.window_end.as_ref().map(|at| ("Window ends", time(at))));
         }
         lines
     }

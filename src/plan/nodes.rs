@@ -4,6 +4,7 @@
 pub(super) mod absent;
 pub(super) mod leave;
 pub(super) mod reboot;
+pub(super) mod repair;
 pub(super) mod reset;
 pub(super) mod spares;
 pub(super) mod unlisted;

@@ -112,6 +112,11 @@ impl State {
                     bar.finish_and_clear();
                 }
             }
+            Event::TimeLeft { left, .. } => {
+                if let Some(overall) = &self.overall {
+                    overall.set_message(format!("{left} left"));
+                }
+            }
             Event::Stopping { .. } => {
                 if let Some(overall) = &self.overall {
                     overall.set_message("stopping");
@@ -121,6 +126,7 @@ impl State {
             | Event::Approved(_)
             | Event::Drift(_)
             | Event::Retry { .. }
+            | Event::StillRunning { .. }
             | Event::Command { .. }
             | Event::FileWritten { .. }
             | Event::LoggedIn { .. }

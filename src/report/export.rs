@@ -61,6 +61,8 @@ fn facts(event: &Event) -> Facts {
         Event::FileWritten { host, .. } => of("file-written", 6, Some(host), None),
         Event::LoggedIn { host, .. } => of("logged-in", 5, Some(host), None),
         Event::HostSkipped { host, .. } => of("host-skipped", 4, Some(host), None),
+        Event::TimeLeft { .. } => of("time-left", 7, None, None),
+        Event::StillRunning { step, .. } => of("still-running", 7, None, Some(step)),
         Event::Stopping { .. } => of("stopping", 4, None, None),
         Event::Ended { ok, .. } => of("ended", if *ok { 5 } else { 3 }, None, None),
         Event::Unknown => of("unknown", 6, None, None),

@@ -55,6 +55,8 @@ pub(super) fn describe(event: &Event) -> String {
             format!("{host}: logged in as {user} {how}")
         }
         Event::HostSkipped { host, why } => format!("{host}: skipped: {why:?}"),
+        Event::TimeLeft { left, .. } => format!("time left: {left}"),
+        Event::StillRunning { step, seconds } => format!("{step}: running for {seconds}s"),
         Event::Stopping { running } => format!("interrupted with {running} steps running"),
         Event::Ended { ok: true, seconds, .. } => format!("succeeded after {seconds:.1}s"),
         Event::Ended { ok: false, error, seconds } => {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use crate::core::escape::visible;
 use crate::core::ranges::compress;
+use crate::core::span::duration_words;
 use crate::core::{Event, Outcome, PHASES, PhaseId, spec};
 
 /// With more hosts than this, changes are shown by phase and group of hosts.
@@ -24,6 +25,8 @@ pub struct Lines {
     counts: Counts,
     /// The titles of the running steps, by id.
     titles: HashMap<String, String>,
+    /// The last note of each running step, by id.
+    notes: HashMap<String, String>,
     /// The number of steps and the seconds of each phase that has ended.
     phases: Vec<(PhaseId, usize, f64)>,
     phase_steps: HashMap<PhaseId, usize>,
@@ -73,6 +76,14 @@ impl Lines {
 
     /// Returns the lines for the next event, often none. They are escaped for a terminal.
     pub fn take(&mut self, event: &Event) -> Vec<String> {
+        match event {
+            Event::Note { step, text } if self.titles.contains_key(step) => {
+                _ = self.notes.insert(step.clone(), text.clone())
+            }
+            Event::StepEnded { step, .. } => _ = self.notes.remove(step),
+            _ => {}
+        }
+
         let mut lines = self.lines(event);
         if let Some(shown) = &mut self.by_phase
             && !is_trouble(event)
@@ -124,8 +135,12 @@ impl Lines {
                 vec![self.aside(step, &format!("attempt {attempt} after: {error}"))]
             }
             Event::StepEnded { step, host, outcome, seconds } => self.step_ended(step, host, outcome, *seconds),
+            Event::TimeLeft { hosts, left } => {
+                vec![format!("turn of {}; time left: {left}", compress(hosts.iter().map(String::as_str)))]
+            }
+            Event::StillRunning { step, seconds } => vec![self.aside(step, &self.wait_of(step, *seconds))],
             Event::Stopping { running } => vec![format!(
-                "stopping: running steps finish ({running}), no other step starts; a second Ctrl-C stops at once"
+                "stopping: running steps ({running}) and the present turn end, nothing else starts; a second Ctrl-C stops at once"
             )],
             Event::Ended { ok, seconds, .. } => self.table(*ok, *seconds),
             // The plan that was shown before contains the drift.
@@ -194,6 +209,12 @@ impl Lines {
             0 => format!("[{}]", self.ended),
             all => format!("[{:>width$}/{all}]", self.ended),
         }
+    }
+
+    /// How long a step has run, and what it last said that it waits for.
+    fn wait_of(&self, step: &str, seconds: u64) -> String {
+        let note = self.notes.get(step).map(|note| format!("; {note}")).unwrap_or_default();
+        format!("running for {}{note}", duration_words(seconds))
     }
 
     /// Returns a line about a running step, aligned with the columns of the steps that have ended.
@@ -270,6 +291,16 @@ pub(super) fn one_line(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn long_step_says_how_long_it_has_run_and_what_it_waits_for() {
+        let (mut lines, step) = (Lines::new(false), || "upgrade-worker/w1/version".to_owned());
+        lines.take(&Event::StepStarted { step: step(), host: "w1".into(), title: "wait for w1".into() });
+        lines.take(&Event::Note { step: step(), text: "w1 is not Ready".into() });
+
+        let shown = lines.take(&Event::StillRunning { step: step(), seconds: 60 }).concat();
+        assert!(shown.ends_with("wait for w1: running for 60 s; w1 is not Ready"), "{shown}");
+    }
 
     #[test]
     fn reason_of_a_wait_for_applications_is_shown_without_verbose() {

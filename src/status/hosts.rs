@@ -12,6 +12,7 @@ use crate::cluster::facts::{Facts, HostFacts};
 use crate::cluster::kubeadm::{NodeObject, UPGRADING_TO, days_left};
 use crate::cluster::state::etcd::space::EtcdSpace;
 use crate::cluster::state::network::effects::{effects_probe, faults};
+use crate::cluster::state::nodes::repair::Repair;
 use crate::cluster::state::{
     ETCD_UNIT, Kubelet, Membership, Serving, control_plane_health, control_plane_probe, plain_version, serving_probes,
 };
@@ -71,6 +72,8 @@ pub struct HostRow {
     pub etcd_leader: bool,
     /// Whether the node is cordoned.
     pub cordoned: Option<bool>,
+    /// Who took the node out of service for a repair, and why.
+    pub repair: Option<Repair>,
     /// The version of an upgrade that has started and not ended.
     pub upgrading_to: Option<String>,
     /// The components that are not healthy, each with its state.
@@ -118,6 +121,7 @@ impl HostRow {
         if self.cordoned == Some(true) {
             notes.push("cordoned".to_owned());
         }
+        notes.extend(self.repair.as_ref().map(ToString::to_string));
         notes.extend(self.serving.clone());
         if self.drift > 0 {
             notes.push(format!("drift: {}", self.drift));
@@ -185,6 +189,7 @@ pub(super) fn row(seen: &StatusInput<'_>, node: &Node, drift: &[Drift], leader: 
         etcd: member.map(|m| if m.learner { "learner" } else { "member" }),
         etcd_leader: member.is_some_and(|m| Some(m.id) == leader),
         cordoned: object.map(|n| n.unschedulable),
+        repair: object.and_then(Repair::of),
         upgrading_to: object.and_then(upgrading),
         unhealthy: if of_etcd || membership == Some(Membership::Member) { unhealthy(seen, node) } else { Vec::new() },
         faults: Vec::new(),

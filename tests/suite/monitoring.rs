@@ -184,6 +184,7 @@ fn status() -> Status {
         etcd: None,
         etcd_leader: false,
         cordoned: None,
+        repair: None,
         upgrading_to: None,
         unhealthy: Vec::new(),
         certificate_days: None,

@@ -31,6 +31,11 @@ impl<'a> NodeTurn<'a> {
         self.ctx.api(self.through)
     }
 
+    /// The error of a turn that ends before it has changed its host, because the user requests a stop.
+    pub(super) fn taken_back(self) -> Error {
+        Error::new(Kind::Interrupted, format!("the turn of {} is taken back", self.node))
+    }
+
     /// How ready the applications of the node are now.
     pub(super) async fn measure(self) -> Result<Record> {
         let api = self.api()?;
@@ -89,7 +94,7 @@ impl<'a> NodeTurn<'a> {
     /// Waits until the applications are back.
     ///
     /// Errors: one has made no progress for `upgrade.gate_timeout_s` and the start period of its pods.
-    pub(super) async fn require_return(self, record: &Record) -> Result<()> {
+    pub(crate) async fn require_return(self, record: &Record) -> Result<()> {
         match self.missing_after(self.ctx.inventory.upgrade.gate_timeout_s, record).await? {
             Some(shortfall) => Err(self.not_back(&shortfall).await),
             None => Ok(()),

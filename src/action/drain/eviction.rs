@@ -96,6 +96,10 @@ impl Emptying<'_> {
         let mut verb = Verb::Evict;
 
         loop {
+            if turn.ctx.stop.is_cancelled() {
+                return Ok(Some(turn.taken_back()));
+            }
+
             let remaining = match self.round(verb).await {
                 Ok(Round::Empty) => return Ok(None),
                 Ok(Round::Busy) => continue,

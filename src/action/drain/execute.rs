@@ -25,7 +25,7 @@ const WATCHES_RESUME_S: u64 = 90;
 
 /// Begins the turn of a node, as soon as the storage and the other nodes allow it.
 pub(crate) async fn begin_turn(turn: NodeTurn<'_>, version: &str) -> Result<()> {
-    conditions::wait(turn).await?;
+    turn.ctx.stop.run_until_cancelled(conditions::wait(turn)).await.ok_or_else(|| turn.taken_back())??;
     availability::cordon(turn, version).await
 }
 
@@ -207,7 +207,9 @@ async fn watches_resume(ctx: &Context, through: &str, node: &str, notes: Notes<'
         return Ok(());
     }
     notes(StepNote::Text(format!("waiting until the only API server has run for {WATCHES_RESUME_S} s")));
-    let waited = Wait::seconds(WATCHES_RESUME_S).until(|| check_uptime(ctx, through)).await;
+    let wait = Wait::seconds(WATCHES_RESUME_S).until(|| check_uptime(ctx, through));
+    // After a request to stop, the drain evicts nothing.
+    let waited = ctx.stop.run_until_cancelled(wait).await.unwrap_or(Ok(()));
     waited.or_else(|e| if e.kind() == Kind::Failed { Ok(()) } else { Err(e) })
 }
 

@@ -7,6 +7,7 @@ use crate::action::execute::context::Context;
 use crate::cluster::api::Resource;
 use crate::cluster::drain::disturbed::Record;
 use crate::cluster::kubeadm::{CORDONED_BY, DISTURBED, LEAVING, MARK_PREFIX, UPGRADING_TO};
+use crate::cluster::state::nodes::repair::{REPAIR_BY, REPAIR_REASON, Repair};
 use crate::core::error::{Error, Result};
 
 /// The parts of a node object that a turn changes.
@@ -28,6 +29,8 @@ impl Marks {
     pub(crate) fn cordon(&mut self, version: &str) {
         self.set(UPGRADING_TO, version);
         if !self.is_cordoned {
+            // A node that was uncordoned with kubectl still has the record of its repair.
+            self.forget_repair();
             self.set(CORDONED_BY, "upgrade");
             self.is_cordoned = true;
         }
@@ -50,6 +53,32 @@ impl Marks {
     pub(crate) fn end_turn(&mut self) {
         self.uncordon();
         self.remove(UPGRADING_TO);
+    }
+
+    /// Ends a turn, and leaves the node cordoned. To every later turn this is a cordon of the site, which stays.
+    pub(crate) fn take_out(&mut self, repair: &Repair) {
+        self.end_turn();
+        self.forget_applications();
+
+        self.set(REPAIR_BY, &repair.by);
+        self.set(REPAIR_REASON, &repair.reason);
+        self.is_cordoned = true;
+    }
+
+    pub(crate) fn bring_back(&mut self) {
+        self.forget_repair();
+        self.is_cordoned = false;
+    }
+
+    fn forget_repair(&mut self) {
+        self.remove(REPAIR_BY);
+        self.remove(REPAIR_REASON);
+    }
+
+    /// Whether the node is cordoned for a turn or a removal that has not ended.
+    fn is_held(&self) -> bool {
+        let has = |name: &&str| self.annotations.contains_key(&format!("{MARK_PREFIX}{name}"));
+        self.is_cordoned && [CORDONED_BY, LEAVING].iter().any(has)
     }
 
     /// Begins a removal. The record of an earlier run stays.
@@ -87,7 +116,16 @@ async fn edit_once(ctx: &Context, through: &str, node: &str, attempted: &str, ch
     };
     change(&mut marks);
 
+    // A request without an answer may have its effect.
+    let is_held = marks.is_held();
+    ctx.turns().cordoned.extend(is_held.then(|| node.to_owned()));
+
     object["spec"]["unschedulable"] = marks.is_cordoned.into();
     object["metadata"]["annotations"] = marks.annotations.into();
-    ctx.put(through, &path, &object, attempted).await
+    ctx.put(through, &path, &object, attempted).await?;
+
+    if !is_held {
+        ctx.turns().cordoned.remove(node);
+    }
+    Ok(())
 }

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
 
 use super::backup_data::{BackupData, Proved};
 use crate::action::drain::outages::Outages;
@@ -55,6 +56,8 @@ pub struct Context {
     pub(crate) repositories: BTreeMap<Digest, String>,
     /// Shared by all plans of an operation.
     pub(crate) turns: Arc<Mutex<Turns>>,
+    /// Cancelled when the user requests a stop. A turn that has not changed its host is taken back then.
+    pub(crate) stop: CancellationToken,
     signed: Mutex<Signed>,
 }
 
@@ -63,6 +66,8 @@ pub struct Context {
 pub(crate) struct Turns {
     /// By node, its applications before its turn.
     pub records: BTreeMap<String, Record>,
+    /// The nodes that provision may have cordoned, and has not uncordoned.
+    pub cordoned: BTreeSet<String>,
     /// The applications that were evicted, and are back.
     pub moved: BTreeSet<Application>,
     /// The pauses that the plan has shown.
@@ -113,6 +118,7 @@ impl Context {
             named_images: Default::default(),
             repositories: BTreeMap::new(),
             turns: Arc::default(),
+            stop: CancellationToken::new(),
             signed: Mutex::default(),
         }
     }

@@ -6,6 +6,7 @@ use chrono::{DateTime, Utc};
 use clap::Args;
 
 use crate::core::error::{Error, Kind, Result};
+use crate::engine::Hold;
 use crate::inventory::{Inventory, Node};
 use crate::ops::{Given, Request};
 use crate::plan::Change;
@@ -150,6 +151,12 @@ pub struct ChangeArgs {
     /// Carry out or continue this saved plan, without a confirmation; refuse a step that it does not have
     #[arg(long, value_name = "FILE", conflicts_with_all = ["save_plan", "ticket", "not_before", "not_after"])]
     pub plan: Option<PathBuf>,
+    /// Send the bundle, import new images and run all checks, without a window or an approval; disturb nothing
+    #[arg(long, conflicts_with_all = ["dry_run", "save_plan", "hold_after"])]
+    pub prepare: bool,
+    /// End with exit code 6 at this place; the same command without this option continues
+    #[arg(long, value_enum, value_name = "PLACE", conflicts_with = "save_plan")]
+    pub hold_after: Option<Hold>,
     /// The change request
     #[command(flatten)]
     pub window: Window,
@@ -157,8 +164,16 @@ pub struct ChangeArgs {
 
 impl ChangeArgs {
     pub fn request(&self, given: Given) -> Result<Request> {
-        let (save, saved) = (self.save_plan.clone(), self.plan.clone());
-        Ok(Request { dry_run: self.dry_run, save, saved, change: self.window.change()?, given, limit: Vec::new() })
+        Ok(Request {
+            dry_run: self.dry_run,
+            save: self.save_plan.clone(),
+            saved: self.plan.clone(),
+            prepare: self.prepare,
+            hold: self.hold_after,
+            change: self.window.change()?,
+            given,
+            limit: Vec::new(),
+        })
     }
 }
 
@@ -174,21 +189,22 @@ pub struct Window {
     /// The change must not begin after this time
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub not_after: Option<DateTime<Utc>>,
+    /// Begin no turn that is not expected to finish before this time, and end with exit code 6 if work is left
+    #[arg(long, value_name = "TIME", value_parser = time)]
+    pub window_end: Option<DateTime<Utc>>,
 }
 
 impl Window {
     /// Errors (`Usage`): the change window ends before it begins.
     pub fn change(&self) -> Result<Change> {
-        let Self { ticket, not_before, not_after } = self.clone();
-        if let (Some(begin), Some(end)) = (&not_before, &not_after)
-            && begin >= end
-        {
-            return Err(Error::new(
-                Kind::Usage,
-                "the change window ends before it begins: check --not-before and --not-after",
-            ));
+        let Self { ticket, not_before, not_after, window_end } = self.clone();
+        for (option, end) in [("--not-after", not_after), ("--window-end", window_end)] {
+            if not_before.zip(end).is_some_and(|(begin, end)| begin >= end) {
+                let message = format!("the change window ends before it begins: check --not-before and {option}");
+                return Err(Error::new(Kind::Usage, message));
+            }
         }
-        Ok(Change { ticket, not_before, not_after })
+        Ok(Change { ticket, not_before, not_after, window_end })
     }
 }
 

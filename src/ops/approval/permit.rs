@@ -63,6 +63,7 @@ impl<'a> Permit<'a> {
             keepers: Vec::new(),
             replaced_signers: None,
         };
+        permit.refuse_passed_window()?;
         if permit.is_needed() {
             permit.here = permit.read_here()?;
             // Only the hosts know whether a change began in a window that has ended.
@@ -84,6 +85,9 @@ impl<'a> Permit<'a> {
         let has_bundle = frame.subject.as_ref().is_some_and(|subject| subject.bundle_signers.is_some());
         if has_bundle {
             self.replaced_signers = compare_signers(self.env, self.inv, hosts, facts).await?;
+        }
+        if self.request.prepare && self.replaced_signers.is_some() {
+            self.require(&self.inv.trust, "the inventory")?;
         }
         if !self.is_needed() {
             return Ok(());
@@ -132,7 +136,7 @@ impl<'a> Permit<'a> {
             Progress::New => refuse_stale(&other_content(saved, &plan, &loss))?,
             _ => self.allows(&plan.steps, "nothing more was changed")?,
         }
-        Ok(Plan { change: saved.change.clone(), ..plan })
+        Ok(Plan { change: Some(self.change()).filter(|change| *change != Change::default()), ..plan })
     }
 
     /// Refuses steps that the approvers of the saved plan did not see. `state` says what was changed.
@@ -159,7 +163,7 @@ impl<'a> Permit<'a> {
     /// The error when the change may not begin now. A change that has begun continues after its window.
     pub(in crate::ops) fn closed_window(&self) -> Option<Error> {
         let (change, now) = (self.change(), self.env.now());
-        let closed = match (change.not_before, change.not_after) {
+        let closed = match (change.not_before.filter(|_| !self.request.prepare), change.last_start()) {
             _ if !self.is_needed() || self.progress() != Progress::New => return None,
             (Some(begin), _) if now < begin => format!("begins at {}", time(begin)),
             (_, Some(end)) if now > end => format!("ended at {}", time(end)),
@@ -167,6 +171,17 @@ impl<'a> Permit<'a> {
         };
         let message = format!("the change window of the plan {closed}, and it is {}; nothing was changed", time(now));
         Some(Error::refused(message).hint("apply the plan within its window, or create and approve a new plan"))
+    }
+
+    /// Errors (`Refused`): a plan is saved for a window that has passed, so it could never run.
+    fn refuse_passed_window(&self) -> Result<()> {
+        let now = self.env.now();
+        let Some(end) = self.request.change.last_start().filter(|end| self.request.save.is_some() && *end < now) else {
+            return Ok(());
+        };
+
+        let message = format!("the change window ended at {}, and it is {}; no plan was saved", time(end), time(now));
+        Err(Error::refused(message).hint("check the date and the time zone of --not-after and --window-end"))
     }
 
     /// The saved plan and its approvers, for the journal.
@@ -186,7 +201,8 @@ impl<'a> Permit<'a> {
             }
             _ => "continues the saved plan".into(),
         });
-        ticket.into_iter().chain(continues).chain(self.replaced_signers.clone()).collect()
+        let window = change.window_end.map(|end| format!("the window ends at {}", time(end)));
+        ticket.into_iter().chain(continues).chain(window).chain(self.replaced_signers.clone()).collect()
     }
 
     /// Records that the change of the saved plan has begun, or with `closing` that it is [`Progress::Closing`].
@@ -231,13 +247,23 @@ impl<'a> Permit<'a> {
         Ok(())
     }
 
-    /// A dry run needs no permission, unless it tests a saved plan.
+    /// A dry run needs no permission, unless it tests a saved plan. Neither does a preparation with a bundle that the
+    /// cluster trusts already.
     fn is_needed(&self) -> bool {
-        self.request.changes() || self.saved.is_some()
+        let is_harmless = self.request.prepare && self.replaced_signers.is_none();
+        self.request.changes() && !is_harmless || self.saved.is_some()
     }
 
+    /// The operator can shorten the approved window, and names the end of each later one.
     fn change(&self) -> Change {
-        self.saved().map_or_else(|| self.request.change.clone(), |plan| plan.change.clone().unwrap_or_default())
+        let Some(plan) = self.saved() else { return self.request.change.clone() };
+        let (approved, given) = (plan.change.clone().unwrap_or_default(), self.request.change.window_end);
+
+        let window_end = match self.progress() {
+            Progress::New => approved.window_end.into_iter().chain(given).min(),
+            _ => given.or(approved.window_end),
+        };
+        Change { window_end, ..approved }
     }
 
     fn path_here(&self) -> Result<PathBuf> {

@@ -23,7 +23,9 @@ pub(in crate::ops) fn save(mut plan: Plan, path: &Path, now: DateTime<Utc>) -> R
     plan.subject.iter_mut().for_each(|subject| subject.saved = Some(now));
     if plan.inputs.hosts.is_empty() {
         let change = plan.change.get_or_insert_default();
-        change.not_after.get_or_insert(change.not_before.unwrap_or(now) + VALID);
+        if change.last_start().is_none() {
+            change.not_after = Some(change.not_before.unwrap_or(now) + VALID);
+        }
     }
     let text = serde_json::to_string_pretty(&plan).context(|| "failed to write the plan".into())?;
     // The plan shows weak points of the cluster, so only the owner may read it.

@@ -32,6 +32,9 @@ impl Forecaster<'_> {
         let mut forecast = Forecast::default();
         if !scope.waves.is_empty() || scope.restarts != Restarts::None {
             forecast = self.rehearse(api, &scope).await.map_err(unknown)?;
+            if steps.iter().any(|step| matches!(step.action, Action::TakeOut(_))) {
+                forecast.refuse_waiting_for_node();
+            }
             self.allow_continuation(steps, &mut forecast)?;
         }
         if scope.is_upgrade {

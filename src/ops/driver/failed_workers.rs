@@ -57,7 +57,7 @@ impl Run<'_> {
     ) -> Result<()> {
         let (env, mut plan, mut of_join) = (self.site.env, Cow::Borrowed(plan), None::<Error>);
         while let Err(error) = result {
-            if matches!(error.kind(), Kind::Interrupted | Kind::Invalid) {
+            if matches!(error.kind(), Kind::Interrupted | Kind::Paused | Kind::Invalid) {
                 return Err(error);
             }
             let silent = if env.tolerates(need) { env.silent(inv, self.site.hosts).await } else { Vec::new() };

@@ -95,6 +95,12 @@ pub trait Operation {
         false
     }
 
+    /// Whether a run may end between two turns, because the cluster serves then and the next run continues there. Any other
+    /// command begins only when all of it fits into its window.
+    fn may_pause(&self) -> bool {
+        false
+    }
+
     /// Executes the plan, and what follows from it.
     async fn execute(self, run: &Run<'_>, plan: &Plan, planned: Self::Planned) -> Result<Self::Done>;
 }

@@ -18,7 +18,7 @@ use crate::cluster::drain::forecast::Forecast;
 use crate::core::error::{Error, Kind, Result, after_changes};
 use crate::core::state::user_and_host;
 use crate::core::{Approval, Event, Outcome, Sink, new_operation_id};
-use crate::engine::{Cancel, Journal, Options, execute};
+use crate::engine::{Cancel, Journal, Options, Pace, execute};
 use crate::host::Identity;
 use crate::inventory::Inventory;
 use crate::ops::survey::Hosts;
@@ -39,6 +39,8 @@ pub(in crate::ops) struct Recorder<'a> {
     logins: Mutex<BTreeSet<String>>,
     skipped: Mutex<BTreeMap<String, String>>,
     turns: Arc<Mutex<Turns>>,
+    /// Where its plans end early.
+    pub(super) pace: Pace,
 }
 
 impl<'a> Recorder<'a> {
@@ -65,8 +67,8 @@ impl<'a> Recorder<'a> {
         }
         let notice =
             Notice::begin(webhook, json!({ "cluster": inv.cluster.name, "operation": id, "command": command }));
-        let (logins, skipped, turns) = Default::default();
-        Ok(Self { env, id, command, sinks, cancel, begun: Instant::now(), notice, logins, skipped, turns })
+        let (logins, skipped, turns, pace) = Default::default();
+        Ok(Self { env, id, command, sinks, cancel, begun: Instant::now(), notice, logins, skipped, turns, pace })
     }
 
     /// The request of a signal to stop.
@@ -99,7 +101,7 @@ impl<'a> Recorder<'a> {
         self.skipped.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    fn turns(&self) -> MutexGuard<'_, Turns> {
+    pub(super) fn turns(&self) -> MutexGuard<'_, Turns> {
         self.turns.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -136,7 +138,8 @@ impl<'a> Recorder<'a> {
 
     /// Executes a plan with a context of this operation.
     pub(in crate::ops) async fn execute(&self, ctx: Context, plan: &Plan) -> Result<()> {
-        execute(ctx, plan, &self.options(), self.cancel.clone()).await.map(drop)
+        let options = Options { pace: self.pace.clone(), ..self.options() };
+        execute(ctx, plan, &options, self.cancel.clone()).await.map(drop)
     }
 
     /// How the plans of this operation are executed.
@@ -170,12 +173,11 @@ impl<'a> Recorder<'a> {
 
         let result = result.map_err(|error| error.after_changes(self.sinks.changes.load(Ordering::Relaxed)));
         let error = result.as_ref().err().map(ToString::to_string);
-        let ended =
-            Event::Ended { ok: result.is_ok(), error: error.clone(), seconds: self.begun.elapsed().as_secs_f64() };
+        let ended = Event::Ended { ok: result.is_ok(), error, seconds: self.begun.elapsed().as_secs_f64() };
         self.sinks.shown.event(&ended);
         self.sinks.journal.event(&ended);
         let kept = self.sinks.journal.finish();
-        if let Err(error) = self.notice.end(error).await {
+        if let Err(error) = self.notice.end(result.as_ref().err()).await {
             self.env.warn(error.in_short());
         }
         if let Some(text) = applications.as_ref().filter(|_| result.is_err()) {
@@ -271,11 +273,16 @@ impl Notice {
     }
 
     /// Sends the outcome, and waits until both messages are sent.
-    async fn end(self, error: Option<String>) -> Result<()> {
+    async fn end(self, error: Option<&Error>) -> Result<()> {
         let Some(webhook) = self.webhook else { return Ok(()) };
-        let mut message = Self::message(&self.about, if error.is_none() { "succeeded" } else { "failed" });
+        let event = match error.map(Error::kind) {
+            None => "succeeded",
+            Some(Kind::Paused) => "paused",
+            Some(_) => "failed",
+        };
+        let mut message = Self::message(&self.about, event);
         if let Some(error) = error {
-            message["error"] = error.into();
+            message["error"] = error.to_string().into();
         }
         let first = match self.first {
             Some(first) => first.await.unwrap_or(Ok(())),

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use super::consent::Given;
+use crate::engine::Hold;
 use crate::plan::Change;
 
 /// What the user requests.
@@ -14,6 +15,10 @@ pub struct Request {
     pub save: Option<PathBuf>,
     /// Carry out the plan in this file.
     pub saved: Option<PathBuf>,
+    /// Only store the bundle on the hosts, and check the plan.
+    pub prepare: bool,
+    /// Where the run ends, although its plan has more steps.
+    pub hold: Option<Hold>,
     /// The ticket and the window.
     pub change: Change,
     pub given: Given,

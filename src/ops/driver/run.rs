@@ -1,23 +1,26 @@
 //! The one sequence of every command that changes a cluster: saved plan and approvals, connect, lease, gather, match,
-//! plan, lint, compare with the saved plan, forecast, show or save, confirm, journal, execute.
+//! plan, lint, compare with the saved plan, forecast, estimate, show, save or prepare, confirm, journal, execute.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use super::cordoned::{in_turn, left_cordoned};
 use super::env::{Env, FACTS};
 use super::fleet::{Need, skip_absent};
 use super::identity::{protect_unlisted, unmatched};
 use super::operation::Operation;
+use super::prepare::prepare;
 use super::recorder::Recorder;
 use super::request::Request;
 use super::site::Site;
 use super::stages::Run;
+use super::window;
 use crate::action::Action;
 use crate::cluster::facts::{Facts, HostFacts};
 use crate::core::Digest;
 use crate::core::Reading;
 use crate::core::error::{Kind, Result};
-use crate::engine::Lease;
+use crate::engine::{Lease, Pace};
 use crate::inventory::{Inventory, OUTSIDE_LIMIT, skipped_lines};
 use crate::ops::apply::package_simulation::simulate_packages;
 use crate::ops::apply::registry_check::check_registry;
@@ -29,7 +32,7 @@ use crate::plan::{Change, Loss, Plan, PlannedHost, Subject, absence_warnings, ho
 /// How a command ended without an error.
 #[derive(Debug)]
 pub enum Outcome<T> {
-    /// The plan was only shown or saved. `round_trips` are those to each host.
+    /// The plan was only shown, saved or prepared. `round_trips` are those to each host.
     Planned { plan: Box<Plan>, round_trips: Vec<(String, u64)> },
     /// There was nothing to do.
     Unchanged,
@@ -47,6 +50,7 @@ pub async fn run<O: Operation>(
     request: &Request,
     operation: O,
 ) -> Result<Outcome<O::Done>> {
+    window::refuse_hold(request, &operation)?;
     let frame = plan_without_steps(env, inv, request, &operation).await?;
     let mut selected = inv.clone();
     if !request.limit.is_empty() {
@@ -95,8 +99,16 @@ async fn on_hosts<O: Operation>(
     let loss = tolerated_loss(site, &operation, &plan);
     let plan = permit.compare(plan, loss)?;
     let with_later = operation.has_stages() || !operation.leaving().is_empty() || keeps_running_pods(&plan);
-    let plan = with_forecast(site, request, plan, with_later).await?;
+    let mut plan = with_forecast(site, request, plan, with_later).await?;
 
+    let estimator = window::estimator(site, &plan);
+    plan.estimate = estimator.estimate(&plan);
+    window::warn_of_short_window(site, &plan);
+
+    if request.prepare {
+        let shown = show(env, &hosts, plan.clone(), None)?;
+        return Box::pin(prepare(site, &permit, operation.bundle(), &plan)).await.map(|()| shown);
+    }
     if !request.changes() {
         return show(env, &hosts, plan, request.save.as_deref());
     }
@@ -107,7 +119,8 @@ async fn on_hosts<O: Operation>(
     };
 
     confirm(site, request, &operation, &plan, &planned)?;
-    execute(site, &permit, operation, &plan, planned).await
+    let pace = window::pace(site, request, &operation, &plan, estimator)?;
+    execute(site, &permit, operation, &plan, planned, pace).await
 }
 
 /// The frame of the plan: the command and its inputs, which an approval covers.
@@ -140,7 +153,7 @@ fn lock_locally(env: &Env, inv: &Inventory, request: &Request, operation: &impl 
 
     env.operator_key(inv)?;
     let consent = operation.consent(inv);
-    if consent.always && request.saved.is_none() {
+    if consent.always && request.saved.is_none() && !request.prepare {
         consent.get(operation.command(), &request.given, &*env.console, None)?;
     }
 
@@ -259,9 +272,12 @@ async fn execute<O: Operation>(
     operation: O,
     plan: &Plan,
     planned: O::Planned,
+    pace: Pace,
 ) -> Result<Outcome<O::Done>> {
-    let Site { env, inv, hosts, .. } = *site;
-    let recorder = Recorder::begin(env, inv, operation.command(), permit.approval())?;
+    let Site { env, inv, hosts, facts, .. } = *site;
+    let mut recorder = Recorder::begin(env, inv, operation.command(), permit.approval())?;
+    recorder.pace = pace;
+    recorder.turns().cordoned = in_turn(facts);
     permit.notes().into_iter().for_each(|note| recorder.note(note));
     recorder.skips(&plan.skipped);
     recorder.announces(plan);
@@ -274,8 +290,29 @@ async fn execute<O: Operation>(
     };
     let result = work.await;
 
+    let cordoned = match &result {
+        Ok(_) => None,
+        Err(error) => Box::pin(note_cordoned(site, &recorder, error.kind())).await,
+    };
     let skipped = recorder.skipped();
-    recorder.end(result).await.inspect(|_| remind(env, &skipped))
+    let result = recorder.end(result).await;
+
+    cordoned.iter().for_each(|line| env.console.message(line));
+    result.inspect(|_| remind(env, &skipped))
+}
+
+/// Records the nodes that a run leaves cordoned which has ended with this kind of error, and returns the line for the user.
+async fn note_cordoned(site: &Site<'_>, recorder: &Recorder<'_>, kind: Kind) -> Option<String> {
+    let candidates = recorder.turns().cordoned.clone();
+    let is_planned_stop = matches!(kind, Kind::Paused | Kind::Interrupted);
+
+    let line = match left_cordoned(site, &candidates).await {
+        Some(line) => line,
+        None if is_planned_stop && site.facts.nodes.is_known() => "no node is left cordoned by provision".to_owned(),
+        None => return None,
+    };
+    recorder.note(line.clone());
+    Some(line)
 }
 
 /// Whether the plan restores a cluster with the pods that run now.

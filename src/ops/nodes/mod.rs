@@ -2,4 +2,5 @@
 
 pub(super) mod leave;
 pub(super) mod reboot;
+pub(super) mod repair;
 pub(super) mod reset;

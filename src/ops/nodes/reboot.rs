@@ -86,7 +86,7 @@ impl Reboot {
             let (mark, is_due) = (mark?, due?.is_some());
             let now_s = site.facts.hosts.get(&name).and_then(|host| u64::try_from(host.now_s).ok()).unwrap_or(0);
             let is_begun = mark.is_some_and(|mark| {
-                let is_recent = now_s.saturating_sub(mark.mtime_us / 1_000_000) < CONTINUES_S;
+                let is_recent = now_s.saturating_sub(mark.mtime_us / 1_000_000) < continues_s(site);
                 is_recent && mark.content.as_deref() == Some(own.as_bytes())
             });
             if is_begun || site.progress == Progress::Closing {
@@ -168,10 +168,22 @@ impl Operation for Reboot {
         Some(format!("Reboot these nodes of cluster {}?", plan.cluster))
     }
 
+    fn may_pause(&self) -> bool {
+        true
+    }
+
     async fn execute(self, run: &Run<'_>, plan: &Plan, nodes: Rebooted) -> Result<Rebooted> {
         let closing = nodes.now.len() + nodes.earlier.len();
         run.execute_marked(run.context(run.site.inv), plan, closing).await.map(|()| nodes)
     }
+}
+
+/// A saved plan that has begun continues in its next window, however late that is.
+fn continues_s(site: &Site<'_>) -> u64 {
+    let saved = site.saved.filter(|_| site.progress != Progress::New).and_then(|plan| plan.subject.as_ref()?.saved);
+    let age_s = saved.and_then(|saved| u64::try_from((site.env.now() - saved).num_seconds()).ok());
+
+    CONTINUES_S.saturating_add(age_s.unwrap_or(0))
 }
 
 /// Errors (`Refused`): etcd cannot spare the first of its hosts that reboots. A wait for etcd precedes the later ones.

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::mem::discriminant;
 
 use super::coverage::Coverage;
+use super::prepared::{remainder, without_numbers};
 use super::varying::{Occasion, stable};
 use crate::action::{Action, Disruption};
 use crate::core::{Digest, Drift, PhaseId};
@@ -73,6 +74,9 @@ pub fn other_content(saved: &Plan, now: &Plan, loss: &Loss) -> Vec<String> {
     if !hosts.is_empty() && loss.hosts.is_empty() {
         return hosts;
     }
+
+    let remainder = remainder(saved, now);
+    let saved = remainder.as_ref().unwrap_or(saved);
     let all = [
         (!same_steps(saved, now, loss), "the steps"),
         (!same_warnings(saved, now, loss), "the warnings"),
@@ -189,7 +193,7 @@ fn same_versions(saved: &Plan, now: &Plan, loss: &Loss) -> bool {
 fn warnings(plan: &Plan) -> Vec<String> {
     let is_host = |name: &str| plan.subject.as_ref().is_some_and(|subject| subject.hosts.contains_key(name));
     let stable = |warning: &String| match warning.split_once(": ") {
-        Some((host, text)) if is_host(host) => format!("{host}: {}", text.replace(|c: char| c.is_ascii_digit(), "")),
+        Some((host, text)) if is_host(host) => format!("{host}: {}", without_numbers(text)),
         _ => warning.clone(),
     };
     plan.warnings.iter().map(stable).collect()

@@ -2,5 +2,6 @@
 
 pub(super) mod compare;
 pub(super) mod coverage;
+pub(super) mod prepared;
 pub(super) mod record;
 pub(super) mod varying;

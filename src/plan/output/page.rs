@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::description::{Description, Field};
 use super::groups::{Group, Line, changed_lines, drift, groups, of_any, warnings};
-use super::summary::{disruptions, facts};
+use super::summary::{disruptions, facts, wave_times};
 use super::textdiff::plain_diff;
 use crate::action::Disruption;
 use crate::cluster::drain::forecast::Forecast;
@@ -40,6 +40,8 @@ pub fn html(plan: &Plan, digest: &Digest, approvals: &[String]) -> Result<String
     let most = steps().map(|s| s.disruption).max().unwrap_or(Disruption::None);
     let mut facts = facts(plan);
     let names: std::collections::BTreeSet<&String> = steps().map(|s| &s.host).collect();
+    let turns = wave_times(plan, true);
+    facts.extend((!turns.is_empty()).then(|| ("Time of each turn", turns.join("; "))));
     facts.push(("Changes", format!("{changes} on {} hosts", names.len())));
     facts.push(("Strongest effect", most.words().to_owned()));
     facts.push(("provision", plan.inputs.tool.clone()));

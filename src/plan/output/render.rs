@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use super::description::{Description, Field};
 use super::groups::{Line, drift, groups, warnings};
-use super::summary::{disruptions, facts};
+use super::summary::{disruptions, facts, wave_times};
 use crate::action::Disruption;
 use crate::cluster::drain::forecast::{Forecast, PodFate};
 use crate::core::Drift;
@@ -26,6 +26,9 @@ pub fn render(plan: &Plan, all: bool) -> String {
     }
     for (at, sentence) in disruptions(plan).iter().enumerate() {
         let _ = writeln!(out, "{}  {}. {sentence}", if at == 0 { "Disrupted, in this order:\n" } else { "" }, at + 1);
+    }
+    for (at, line) in wave_times(plan, all).iter().enumerate() {
+        let _ = writeln!(out, "{}  {line}", if at == 0 { "Time of each turn:\n" } else { "" });
     }
     for warning in if all { plan.warnings.clone() } else { warnings(plan) } {
         let _ = writeln!(out, "Warning: {warning}");

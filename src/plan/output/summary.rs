@@ -5,16 +5,38 @@ use std::collections::BTreeSet;
 use super::groups::joining;
 use crate::action::{Action, Disruption};
 use crate::core::ranges::compress;
+use crate::core::span::Span;
 use crate::core::{Limit, spec};
 use crate::inventory::skipped_lines;
 use crate::plan::model::{Plan, Step, Versions};
+use crate::plan::timing::model::WaveEstimate;
 
 /// The heading of the plan with its versions and its skipped hosts, as lines with a name and a value.
 pub(in crate::plan) fn facts(plan: &Plan) -> Vec<(&'static str, String)> {
     let mut all = plan.heading();
     all.extend(plan.kubernetes.as_ref().map(|of| ("Kubernetes", versions(of))));
+    all.extend(plan.estimate.as_ref().map(|estimate| ("Time", estimate.summary())));
     all.extend(skipped_lines(&plan.skipped).into_iter().map(|line| ("Skipped", line)));
     all
+}
+
+/// A line with the estimate of each turn or wave. Unless `all` are wanted, a phase of many has one line.
+pub(super) fn wave_times(plan: &Plan, all: bool) -> Vec<String> {
+    const LISTED: usize = 8;
+    let waves = plan.estimate.as_ref().map_or(&[][..], |estimate| &estimate.waves);
+    let line = |wave: &WaveEstimate| {
+        format!("{} of {}: {}", wave.phase.as_str(), compress(wave.hosts.iter().map(String::as_str)), wave.duration)
+    };
+
+    let mut lines = Vec::new();
+    for phase in waves.chunk_by(|wave, next| wave.phase == next.phase) {
+        let (listed, others) = phase.split_at(if all || phase.len() <= LISTED { phase.len() } else { LISTED / 2 });
+        lines.extend(listed.iter().map(line));
+
+        let rest: Span = others.iter().map(|wave| wave.duration).sum();
+        lines.extend((!others.is_empty()).then(|| format!("{} more (-v shows each): {rest}", others.len())));
+    }
+    lines
 }
 
 fn versions(Versions { running, wanted }: &Versions) -> String {

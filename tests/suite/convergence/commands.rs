@@ -8,12 +8,16 @@ mod harm;
 mod interrupted;
 mod list;
 mod mistakes;
+mod prepared;
+mod repair;
 mod safeguards;
 mod shown;
 mod signers;
 mod split;
+mod stops;
 mod turns;
 mod unknown;
+mod window;
 
 use std::path::{Path, PathBuf};
 
@@ -70,6 +74,8 @@ path = "/etc/cron.d/cleanup"
 content = "0 3 * * * root rm -rf /srv/cache\n"
 pools = ["b"]
 "#;
+
+const DRAIN: Command = Command::Drain("w2", "a fan is broken");
 
 struct Case {
     fake: FakeCluster,
@@ -148,6 +154,15 @@ impl Case {
             "reboot" => {
                 inv.upgrade.soak_s = 0;
                 (undisturbed(&inv, &parts).await, Command::Reboot("control-plane,worker"))
+            }
+            "drain" | "uncordon" => {
+                inv.upgrade.soak_s = 0;
+                let fake = undisturbed(&inv, &parts).await;
+                fake.world().pods.insert("web-1".into(), "w2".into());
+                if name == "uncordon" {
+                    Operator::default().run(&fake, &inv, &DRAIN).await.unwrap();
+                }
+                (fake, if name == "drain" { DRAIN } else { Command::Uncordon("w2") })
             }
             "defrag" => {
                 let fake = undisturbed(&inv, &parts).await;
@@ -239,6 +254,8 @@ impl Case {
             ("node remove cp2", Command::Leave(names(&["cp2"]), None, parts.clone())),
             ("node replace cp2 cp3", Command::Leave(names(&["cp2"]), Some("cp3".into()), parts.clone())),
             ("node reboot", Command::Reboot("control-plane,worker")),
+            ("node drain w2", DRAIN),
+            ("node uncordon w2", Command::Uncordon("w2")),
             ("etcd defrag", Command::Defrag),
             ("etcd restore", Command::Restore(backup, false, parts.clone())),
             ("etcd recover", Command::Recover(&["cp1", "cp3"], parts)),

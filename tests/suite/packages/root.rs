@@ -88,6 +88,7 @@ impl Root {
             command: "apply".into(),
             concurrency: 1,
             retry: RetryPolicy { pauses: Vec::new() },
+            pace: Default::default(),
         };
         provision::engine::run(
             &plan,

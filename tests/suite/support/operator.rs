@@ -32,6 +32,9 @@ pub enum Command {
     /// The nodes that leave, and the one that replaces them.
     Leave(Vec<String>, Option<String>, BundleManifest),
     Reboot(&'static str),
+    /// The node, and the reason.
+    Drain(&'static str, &'static str),
+    Uncordon(&'static str),
     Defrag,
     Stop(provision::plan::Stopping),
     Start,
@@ -87,6 +90,9 @@ pub struct Shown {
     pub events: Arc<Events>,
     plan: Mutex<Option<Plan>>,
     interrupts: bool,
+    /// Where the user presses Ctrl-C.
+    interrupts_at: Option<String>,
+    cancel: Mutex<Cancel>,
     after_plan: Option<Box<dyn Fn() + Send + Sync>>,
 }
 
@@ -99,7 +105,34 @@ impl Sink for Events {
     }
 }
 
+/// Presses Ctrl-C when a step ends, or when it says what it waits for.
+struct Interrupter {
+    events: Arc<Events>,
+    at: String,
+    cancel: Cancel,
+}
+
+impl Sink for Interrupter {
+    fn event(&self, event: &Event) {
+        self.events.event(event);
+
+        let place = match event {
+            Event::StepEnded { step, .. } => format!("after {step}"),
+            Event::Note { step, .. } => format!("during {step}"),
+            _ => return,
+        };
+        if place == self.at && !self.cancel.is_requested() {
+            self.cancel.request();
+        }
+    }
+}
+
 impl Shown {
+    /// A user who presses Ctrl-C once: `after STEP`, or `during STEP` when that says what it waits for.
+    pub fn interrupting_at(place: &str) -> Self {
+        Self { interrupts_at: Some(place.into()), ..Self::default() }
+    }
+
     /// A user who asks every operation to stop as soon as it begins.
     pub fn interrupting() -> Self {
         Self { interrupts: true, ..Self::default() }
@@ -136,7 +169,11 @@ impl Console for Shown {
     }
 
     fn progress(&self) -> Arc<dyn Sink> {
-        Arc::clone(&self.events) as Arc<dyn Sink>
+        let (events, cancel) = (Arc::clone(&self.events), self.cancel.lock().unwrap().clone());
+        match self.interrupts_at.clone() {
+            Some(at) => Arc::new(Interrupter { events, at, cancel }),
+            None => events,
+        }
     }
 
     fn is_terminal(&self) -> bool {
@@ -152,6 +189,7 @@ impl Console for Shown {
     }
 
     fn stops(&self, cancel: &Cancel) -> Result<()> {
+        *self.cancel.lock().unwrap() = cancel.clone();
         if self.interrupts {
             cancel.request();
         }
@@ -247,6 +285,8 @@ impl Operator {
             }
             Command::RemoveChart(release) => run!(RemoveChart(release.parse().unwrap())),
             Command::Reboot(hosts) => run!(ops::Reboot::new(inv, &[hosts.into()], 5)?),
+            Command::Drain(node, reason) => run!(ops::DrainNode::new(inv, node, reason)?),
+            Command::Uncordon(node) => run!(ops::UncordonNode::new(inv, node)?),
             Command::Defrag => run!(ops::etcd::Defrag::new(inv)?),
             Command::Stop(stopping) => run!(ops::power::Stop(stopping)),
             Command::Start => run!(ops::power::Start),

@@ -33,6 +33,9 @@ pub(super) fn evaluate(
         let fate = if waits { Fate::Returns } else { outlook.fate };
         *counts.entry((fate, pod.application())).or_default() += 1;
 
+        let declared_s = forecast.declared_s.entry(pod.node.clone()).or_default();
+        *declared_s = declared_period_s(&fates.rules.inv.upgrade.drain, pod, fate).max(*declared_s);
+
         let refused = outlook.refused.into_iter().map(Remark::Refused);
         let accepted = outlook.accepted.into_iter().map(Remark::Accepted);
         for remark in refused.chain(accepted).chain((fate == Fate::Finishes).then_some(Remark::Awaited)) {
@@ -50,6 +53,14 @@ pub(super) fn evaluate(
             Remark::Accepted(loss) => accepted(&loss, &application, nodes),
             Remark::Awaited => awaited(&fates.rules.inv.upgrade.drain, &application, nodes),
         });
+    }
+}
+
+/// How long a drain may wait for the pod, without any fault.
+fn declared_period_s(policy: &Drain, pod: &Pod, fate: Fate) -> u64 {
+    match fate {
+        Fate::Finishes => policy.finish_limit_s(),
+        _ => policy.grace_s.map_or(pod.grace_s, u64::from).saturating_add(pod.start_s),
     }
 }
 

@@ -29,6 +29,9 @@ pub struct Forecast {
     /// What happens to the pods of the drained nodes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub fates: Vec<PodFate>,
+    /// By drained node, the longest time that one of its pods declares to end and to start again, in seconds.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub declared_s: BTreeMap<String, u64>,
 }
 
 /// The pods of an application that have one fate.
@@ -106,6 +109,11 @@ impl Cause {
     pub fn is_of_eviction(self) -> bool {
         matches!(self, Self::Budget | Self::NoController | Self::LocalData)
     }
+
+    /// Whether the new pod can only start on the drained node.
+    fn waits_for_node(self) -> bool {
+        matches!(self, Self::Placement | Self::Volume | Self::Capacity)
+    }
 }
 
 impl fmt::Display for Risk {
@@ -144,15 +152,22 @@ impl Forecast {
         self.risks.iter().filter(|risk| risk.refused).map(|risk| risk.application.clone()).collect()
     }
 
+    /// Refuses the pauses that last until a drained node returns, for a node whose return is not part of the plan.
+    pub fn refuse_waiting_for_node(&mut self) {
+        let waits = |risk: &&mut Risk| risk.outcome == Outcome::Pauses && risk.cause.waits_for_node();
+        for risk in self.risks.iter_mut().filter(waits) {
+            (risk.outcome, risk.refused) = (Outcome::StaysDown, true);
+        }
+        self.risks.sort_by_key(|risk| (!risk.refused, risk.outcome));
+    }
+
     /// The pauses among its risks.
     #[must_use]
     pub fn announced(&self) -> Announced {
         let mut announced = Announced::default();
         for risk in self.risks.iter().filter(|risk| matches!(risk.outcome, Outcome::Pauses | Outcome::Shrinks)) {
             match risk.cause {
-                Cause::Placement | Cause::Volume | Cause::Capacity => {
-                    announced.waiting.insert(risk.application.clone())
-                }
+                cause if cause.waits_for_node() => announced.waiting.insert(risk.application.clone()),
                 Cause::Admission => announced.at_quota.insert(risk.application.clone()),
                 _ => continue,
             };

@@ -2,3 +2,4 @@
 
 pub(crate) mod leave;
 pub(crate) mod node_state;
+pub mod repair;

@@ -79,6 +79,10 @@ impl Operation for RotateKey {
         ))
     }
 
+    fn may_pause(&self) -> bool {
+        true
+    }
+
     async fn execute(self, run: &Run<'_>, plan: &Plan, _: bool) -> Result<()> {
         run.execute_marked(run.context(run.site.inv), plan, 1).await.map_err(Error::refusal_or_self)
     }

@@ -91,6 +91,10 @@ impl Operation for RotateCa {
         ))
     }
 
+    fn may_pause(&self) -> bool {
+        true
+    }
+
     async fn execute(self, run: &Run<'_>, plan: &Plan, rotation: PlannedRotation) -> Result<Done> {
         let executed = run.execute_marked(run.context(run.site.inv), plan, 1).await;
         rotation.done(&run.site.probes(), executed).await

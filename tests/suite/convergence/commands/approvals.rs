@@ -77,7 +77,7 @@ async fn start_uses_up_the_plan_of_an_interrupted_stop_and_a_stop_that_of_a_star
 async fn change_begins_only_within_its_window_and_continues_after_it() {
     let (mut case, begin) = (Case::new("upgrade").await, Utc::now() + TimeDelta::days(30));
     let at = |hours| Operator { now: Some(begin + TimeDelta::hours(hours)), ..Operator::default() };
-    let change = Change { ticket: None, not_before: Some(begin), not_after: Some(begin + TimeDelta::hours(2)) };
+    let change = Change { not_before: Some(begin), not_after: Some(begin + TimeDelta::hours(2)), ..Change::default() };
     case.save_with(Request { change, ..Request::default() }).await;
     // A reason replaces approvals, not the window.
     let with_reason = Operator { without_approval: Some("incident 7".into()), ..at(3) };

@@ -125,5 +125,7 @@ tests! {
     killed_adoption_continues_under_its_plan: "adoption", 1;
     killed_takeover_of_etcd_continues_under_its_plan: "takeover", 1;
     killed_reboot_continues_under_its_plan: "reboot", 1;
+    killed_drain_continues_under_its_plan: "drain", 1;
+    killed_uncordon_continues_under_its_plan: "uncordon", 1;
     killed_removal_of_a_chart_continues_under_its_plan: "chart", 1;
 }

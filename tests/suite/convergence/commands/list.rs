@@ -23,6 +23,8 @@ const CHANGING: &[Changing] = &[
     Changing { command: "node remove", cases: &["removal", "removal of two", "removal from an adopted cluster"] },
     Changing { command: "node replace", cases: &["replacement", "replacement of a dead node"] },
     Changing { command: "node reboot", cases: &["reboot"] },
+    Changing { command: "node drain", cases: &["drain"] },
+    Changing { command: "node uncordon", cases: &["uncordon"] },
     Changing { command: "etcd defrag", cases: &["defrag"] },
     Changing { command: "etcd restore", cases: &["restore", "restore of lost hosts"] },
     Changing { command: "etcd recover", cases: &["recovery"] },

@@ -20,7 +20,9 @@ use crate::support::operator::{Command, Events, Operator};
 use crate::support::world::{self, INVENTORY, bundle, connect, copy, read, undisturbed};
 
 /// The cases in which no node has a turn, each with the reason.
-const WITHOUT_TURNS: [(&str, &str); 17] = [
+const WITHOUT_TURNS: [(&str, &str); 19] = [
+    ("drain", "the turn of its one node does not end; `repair` has its tests"),
+    ("uncordon", "it ends that turn"),
     ("installation", "nothing serves yet"),
     ("csr", "nothing serves yet"),
     ("chart", "no host changes"),
