@@ -175,7 +175,7 @@ impl Lab {
 
     /// Adds a command and its output to the transcript, which is kept as evidence. The day-two pages of the manual
     /// (docs/src/day-two) contain parts of it.
-    fn write_down(&self, args: &[&str], out: &Output, took: Duration) {
+    pub fn write_down(&self, args: &[&str], out: &Output, took: Duration) {
         let here = format!("{}/", self.dir.display());
         let (said, code, took) = (stderr(out) + &stdout(out), out.status.code().unwrap_or(-1), took.as_secs_f32());
         let text =

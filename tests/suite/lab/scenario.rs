@@ -3,7 +3,7 @@
 
 use super::harness::concurrently;
 use super::load::kubectl;
-use super::{addons, etcd, kept, nodes, settings, tenants, way_back};
+use super::{addons, etcd, kept, nodes, repair, settings, tenants, way_back};
 use crate::released::fields;
 
 /// The commands that only read, encrypted Secrets, and the repair of addons.
@@ -85,6 +85,12 @@ fn renewal() {
         etcd::certificates_are_renewed(lab);
         assert!(lab.applied().ends_with("no changes\n"));
     });
+}
+
+#[test]
+#[ignore = "needs a lab: tests/run --cluster"]
+fn repair() {
+    kept::scenario(repair::worker_is_taken_out_and_returns);
 }
 
 /// What a drain refuses to lose, what it waits for, and storage that is not healthy.

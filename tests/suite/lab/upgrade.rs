@@ -1,8 +1,11 @@
 //! An approved rolling upgrade under load: all the time, clients request a workload over HTTP and write to the API.
 
-use super::approver::{self, approved, assert_refused};
+use std::process::Command;
+
+use super::approver::{self, assert_refused};
 use super::harness::{Lab, patience, stderr, stdout};
 use super::load::{Load, deploy, kubectl};
+use super::night::{Night, remove_slow_pod};
 use super::tenants::unguarded::Unguarded;
 use super::{dns, record, release};
 
@@ -15,6 +18,15 @@ fn versions(lab: &Lab) -> Vec<(String, String, bool)> {
         Some((words.next()?.to_owned(), words.next()?.to_owned(), words.next() != Some("true")))
     };
     text.lines().filter_map(of).collect()
+}
+
+/// Checks that all nodes take pods, and that only these still have the first version.
+fn assert_left(lab: &Lab, left: &[&str]) {
+    let [from, to] = release::upgrade();
+    for (name, version, takes_pods) in versions(lab) {
+        let wanted = format!("v{}", if left.contains(&name.as_str()) { &from } else { &to });
+        assert!(version == wanted && takes_pods, "{name} is at {version}, takes pods: {takes_pods}");
+    }
 }
 
 /// On w1 only, the tag of the new kube-proxy image is set to another image, which contains no kube-proxy. The pod is
@@ -45,9 +57,7 @@ pub fn lives(lab: &Lab) {
     let [from, to] = release::upgrade();
     let inventory = lab.file(&format!("{to}/inventory.toml"));
     record::cluster(lab);
-    for (name, version, takes_pods) in versions(lab) {
-        assert!(version == format!("v{from}") && takes_pods, "{name} is at {version}, takes pods: {takes_pods}");
-    }
+    assert_left(lab, &["cp1", "cp2", "cp3", "w1", "w2"]);
     let bundle = lab.file(&format!("{to}/bundle"));
     add_gates(&inventory);
     approver::require(lab, &inventory);
@@ -61,13 +71,11 @@ pub fn lives(lab: &Lab) {
     assert!(stderr(&out).contains("default/web"), "{}", stderr(&out));
     let load = Load::start(lab);
     let unguarded = Unguarded::request(lab);
-    let plan = approved(lab, &[&["apply"][..], &both].concat(), "upgrade.json");
+    let night = Night::prepared(lab);
+    let plan = night.plan();
     let old = ["apply", "-i", &lab.inventory(), "-b", &lab.bundle()];
     assert_refused(&lab.provision(&[&old[..], &["--plan", &plan]].concat()), "the plan is stale");
     let both = [&both[..], &["--plan", &plan]].concat();
-    let apply_on = |machine: &str| {
-        lab.provision_env(&[&["apply"][..], &both].concat(), &[("PROVISION_STATE", &lab.file(machine))])
-    };
 
     // The command is killed while kubeadm upgrades the second control plane, and while the first one is cordoned. Each
     // next run continues there under the first approval.
@@ -76,15 +84,15 @@ pub fn lives(lab: &Lab) {
         assert_eq!(code, -1, "{said}");
     }
 
-    // The kube-proxy image of the canary is broken: the control planes are upgraded, the canary is rolled back, and no
-    // other worker is changed.
+    // The page continues on another machine.
+    night.holds_after_the_control_planes();
+    assert_left(lab, &["w1", "w2"]);
+
+    // The kube-proxy image of the canary is broken: the canary is rolled back, and no other worker is changed.
     let (code, said) = lab.disturbed(&both, "upgrade-worker/w1/version", 0, |_| break_proxy(lab, &to));
     assert_eq!(code, 1, "{said}");
     assert!(said.contains("kube-proxy") && said.contains(&format!("w1 was rolled back to v{from}")), "{said}");
-    for (name, version, takes_pods) in versions(lab) {
-        let wanted = format!("v{}", if name.starts_with("cp") { &to } else { &from });
-        assert!(version == wanted && takes_pods, "{name} is at {version}, takes pods: {takes_pods}");
-    }
+    assert_left(lab, &["w1", "w2"]);
 
     let old_kubelet = lab.exec("w1", "sha256sum </usr/local/bin/kubelet | cut -c1-64").1;
     let has_old_kubelet =
@@ -92,26 +100,38 @@ pub fn lives(lab: &Lab) {
     assert!(has_old_kubelet("cp1") && has_old_kubelet("w1"), "blobs were removed before the end of the upgrade");
 
     // The repair: another image under a tag is drift, and the next apply restores the image of the bundle. The pod with
-    // the broken image is deleted, because the delays between its restarts grow. The upgrade continues where it
-    // stopped, on another machine.
+    // the broken image is deleted, because the delays between its restarts grow. The upgrade continues with the
+    // canary, and the turn of the other worker does not fit into the window.
     kubectl(lab, "-n kube-system delete pod -l k8s-app=kube-proxy --field-selector spec.nodeName=w1 --wait=false");
-    let out = apply_on("second");
-    assert!(out.status.success(), "{}{}", stdout(&out), stderr(&out));
-    assert!(stderr(&out).contains("applications moved, and all are back"), "{}", stderr(&out));
-    unguarded.served_all_the_time(&stderr(&out));
-    for (name, version, takes_pods) in versions(lab) {
-        assert!(version == format!("v{to}") && takes_pods, "{name} is at {version}, takes pods: {takes_pods}");
-    }
+    night.stops_before_the_window_ends();
+    assert_left(lab, &["w2"]);
+
+    // In the second window, a Ctrl-C takes the drain back.
+    let end = night.second_window_end();
+    let in_window = [&both[..], &["--window-end", &end]].concat();
+    let (code, said) = lab.disturbed(&in_window, "upgrade-worker/w2/drain", 0, |child| {
+        assert!(Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap().success());
+    });
+    assert!(code == 130 && said.contains("is taken back") && said.contains("no node is left cordoned"), "{said}");
+    assert_left(lab, &["w2"]);
+    night.shows_what_is_left();
+
+    let printed = night.continues_in_the_next_window();
+    assert!(printed.contains("applications moved, and all are back"), "{printed}");
+    unguarded.served_all_the_time(&printed);
+    assert_left(lab, &[]);
+    remove_slow_pod(lab);
+
     let proxy =
         kubectl(lab, "-n kube-system get daemonset kube-proxy -o 'jsonpath={.spec.template.spec.containers[0].image}'");
     assert!(proxy.ends_with(&format!(":v{to}")), "{proxy}");
     lab.must("cp1", &format!("test -s /var/lib/provision/snapshots/before-v{to}.db"));
     assert!(!has_old_kubelet("cp1") && !has_old_kubelet("w1"), "the blobs of the previous bundle were not removed");
     lab.must("w1", &format!("ctr -n k8s.io images ls | grep 'kube-proxy:v{from} .*provision.dev/imported'"));
-    assert_refused(&apply_on("third"), "the plan is used up");
+    let on_third_machine = [("PROVISION_STATE", &*lab.file("third"))];
+    assert_refused(&lab.provision_env(&[&["apply"][..], &both].concat(), &on_third_machine), "the plan is used up");
     assert_refused(&lab.provision(&[&old[..], &["--yes"]].concat()), "approvals.json on cp1 requires 1 approvals");
-    let out = lab.provision(&[&["plan", "--detailed-exitcode"][..], &both[..4]].concat());
-    assert!(out.status.success(), "{}{}", stdout(&out), stderr(&out));
+    night.has_evidence();
     record::cluster(lab);
     load.end();
     dns::has_entry(lab);
