@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
 # The same cluster of 3 control planes and 2 workers with `provision`, with the baseline scripts floor.sh and
 # floor_upgrade.sh, and with peers: its installation, a run without changes, and an upgrade under load without the soak of
-# gates. Each installation gets new hosts with the same binaries, and the tools take turns. Prints profiles and one table
+# gates, whose images are sent before its window. Each installation gets new hosts with the same binaries, and the tools take turns. Prints profiles and one table
 # of ratios, and checks nothing.
 # Usage: cluster.sh [PEER...]     A peer is a script with the arguments of peers/kubemarine.sh.
-# BENCH_RUNS: the number of installations with each tool, of which the table has the median; by default 3
+# BENCH_RUNS: the number of installations and upgrades with each tool, of which the table has the median; by default 3
 # BENCH_UPGRADE: "no" omits the upgrades, and "all" adds those of the peers
 # BENCH_BASELINE: "no" omits the baseline
 # BENCH_DELAY_MS: the round trip to the hosts in one more installation; by default 50, and 0 omits it
@@ -19,7 +19,7 @@ released=${XDG_CACHE_HOME:-$HOME/.cache}/provision/tests/provision-$(sed -n 's/^
 [ ! -x "$released" ] || : "${BENCH_BEFORE:=$released}"
 
 is_last() { [ "$run" = "$runs" ]; }
-upgrades() { is_last && [ "${BENCH_UPGRADE:-}" != no ]; }
+upgrades() { [ "${BENCH_UPGRADE:-}" != no ]; }
 new_hosts() { # TOOL
     echo "== $1, run $run; load average $(cut -d' ' -f1 /proc/loadavg)"
     if upgrades; then up --also "$newest"; else up; fi
@@ -57,7 +57,7 @@ after_ready() {
 }
 
 with_provision() {
-    local took
+    local took prepared
     new_hosts provision
     "$provision" plan -i "$lab/inventory.toml" -b "$lab/bundle" --out "$work/plan.json" >/dev/null 2>&1
     took=$(installs provision applied "$lab")
@@ -66,17 +66,26 @@ with_provision() {
     profile
     # A plan does not contain the files of the components, so the baseline gets those of this cluster, in the order of the plan.
     jq -r '.steps[] | select(.host == "cp1" and .action.do == "write-secret-file") | "base64 -w0 \(.action.path); echo"' "$work/plan.json" | on cp1 >"$work/files"
-    is_last || return 0
     sleep 20
-    quietly "$provision" plan -i "$lab/inventory.toml" -b "$lab/bundle"
-    for _ in 1 2 3 4 5; do
-        plans provision "$provision"
-        [ -z "${BENCH_BEFORE:-}" ] || plans before "$BENCH_BEFORE"
-    done
+    if is_last; then
+        quietly "$provision" plan -i "$lab/inventory.toml" -b "$lab/bundle"
+        for _ in 1 2 3 4 5; do
+            plans provision "$provision"
+            [ -z "${BENCH_BEFORE:-}" ] || plans before "$BENCH_BEFORE"
+        done
+    fi
     upgrades || return 0
+    [ ! -e "$work/journals" ] || cp -a "$work/journals/." "$PROVISION_STATE/journal"
     printf '\n[upgrade]\nsoak_s = 0\n' >>"$lab/$newest/inventory.toml"
     load
-    took=$(applied "$lab/$newest") && record provision "$took" upgrade && profile
+    prepared=$(applied "$lab/$newest" --prepare)
+    quietly "$provision" plan -i "$lab/$newest/inventory.toml" -b "$lab/$newest/bundle" --out "$work/upgrade.json"
+    took=$(applied "$lab/$newest") && record provision "$took" window && profile
+    record provision "$(jq -n "$prepared + $took")" upgrade
+    jq -r --argjson took "$took" '.estimate | "  \($took) s in the window; estimated \(.total.least_s) to \(.total.most_s) s, " +
+        "for \(.from_journals) of \(.steps) steps from journals"' "$work/upgrade.json"
+    # The next run has new hosts, and the journals of this upgrade.
+    rm -rf "$work/journals" && cp -a "$PROVISION_STATE/journal" "$work/journals"
     unload
 }
 
@@ -90,7 +99,10 @@ with_baseline() {
     took=$(floor installs baseline) && record baseline "$took" install ready
     upgrades || return 0
     load
-    took=$(whole tests/bench/floor_upgrade.sh "$lab" "$newest") && record baseline "$took" upgrade
+    tests/bench/floor_upgrade.sh "$lab" "$newest" >"$work/stages"
+    sed 's/^/  /' "$work/stages"
+    record baseline "$(awk '$1 == "whole" { print $2 }' "$work/stages")" upgrade
+    record baseline "$(awk '$1 == "whole" { print $2 - before } $1 == "send" || $1 == "images" { before += $2 }' "$work/stages")" window
     unload
 }
 
@@ -151,7 +163,8 @@ table() {
             row("installation, with " delay " ms to the hosts", "distant"); row("run without changes", "again")
             row("processor time of installation: first plane", "install-cp1")
             row("processor time of installation: other plane", "install-cp2"); row("processor time of installation: worker", "install-w1")
-            row("minor upgrade under load", "upgrade"); row("processor time of plan: first control plane", "plan-cp1")
+            row("minor upgrade under load", "upgrade"); row("that upgrade inside its window", "window")
+            row("processor time of plan: first control plane", "plan-cp1")
             row("processor time of plan: other control plane", "plan-cp2"); row("processor time of plan: worker", "plan-w1") }'
     awk '$2 == "install" { all[$1] = all[$1] sprintf(" %.1f", $3) } END { for (tool in all) print "installations of " tool ":" all[tool] }' "$work/figures"
 }
