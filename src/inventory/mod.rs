@@ -55,7 +55,7 @@ pub use etcd::{Etcd, EtcdMode};
 pub use file::diagnostic::{Diagnostic, Included, Severity, render, render_for_stderr, reported};
 pub use file::origins::{Origin, origins_text};
 pub use file::outside::expand_home;
-pub use file::parse::{Loaded, invalid, load, merged, parse, parse_at, read};
+pub use file::parse::{Loaded, as_written, invalid, load, merged, parse, parse_at, read};
 pub(crate) use file::redact::is_secret_key;
 pub use model::*;
 pub use monitoring::{DASHBOARDS, Monitoring, RULES};

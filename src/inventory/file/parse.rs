@@ -395,3 +395,18 @@ pub fn merged(path: &Path) -> Result<Vec<Origin>> {
     expand_hosts(&mut tree.root, &texts.all).map_err(wrong)?;
     Ok(origins(&texts, &tree.root, &structure::plain(&tree.root), &path.display().to_string()))
 }
+
+/// The merged values of the inventory at `path`, without defaults, and with one table for each host. Only the inventory
+/// and its included files are read. No name is resolved: a host whose `address` is a name gets a placeholder.
+///
+/// # Errors
+/// [`crate::core::error::Kind::Invalid`] when a file cannot be read or the values do not fit the schema.
+pub fn as_written(path: &Path) -> Result<serde_json::Value> {
+    let text = read(path)?;
+    let wrong = |found: Vec<Diagnostic>| invalid(path, &text, &found);
+    let texts = Texts::read(&text, &Machine(path)).map_err(wrong)?;
+    let (tree, ..) = tree(&texts, &Nothing).map_err(wrong)?;
+
+    let shape = structure::check(schema(), &tree.root);
+    if shape.findings.is_empty() { Ok(shape.json) } else { Err(wrong(tree.place(shape.findings))) }
+}
