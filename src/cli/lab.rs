@@ -1,8 +1,9 @@
 //! `provision lab`
 
 pub(super) mod args;
+mod rehearsal;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Instant;
@@ -24,7 +25,13 @@ use crate::report::streams::{field, path_field};
 
 pub(super) async fn lab(command: LabCommand, global: &Global) -> Result<ExitCode> {
     match command {
-        LabCommand::Up(up) => lab_up(&up, &Global { by_phase: true, ..global.clone() }).await,
+        LabCommand::Up(up) => {
+            let global = Global { by_phase: true, ..global.clone() };
+            match &up.inventory {
+                Some(inventory) => rehearsal::lab_up(&up, inventory, &global).await,
+                None => lab_up(&up, &global).await,
+            }
+        }
         LabCommand::Down { name } => {
             // This comes first because it refuses names that no lab can have.
             let dir = lab::lab_dir(&name)?;
@@ -74,8 +81,8 @@ async fn write_bundle(inv: &Inventory, to: &LabState, signer: &LabState, global:
 async fn lab_up(up: &LabUp, global: &Global) -> Result<ExitCode> {
     let options = LabOptions {
         name: up.name.clone(),
-        control_planes: up.control_planes.unwrap_or(if up.vm { 1 } else { 3 }),
-        workers: up.workers.unwrap_or(if up.vm { 0 } else { 2 }),
+        control_planes: up.control_planes.unwrap_or(LabOptions::default_control_planes(up.vm)),
+        workers: up.workers.unwrap_or(LabOptions::default_workers(up.vm)),
         source: match up.also.first() {
             Some(also) => lab::Source::before(up.source.as_deref(), also).await?,
             None => up.source.clone(),
@@ -103,45 +110,82 @@ async fn lab_up(up: &LabUp, global: &Global) -> Result<ExitCode> {
             upstream.stop().await?;
         }
     }
-    bundle::extract(&Bundle::open(&state.bundle())?, "kubectl", &state.kubectl())?;
-    path_field("kubectl", &state.kubectl());
-    path_field("inventory", &state.inventory());
-    path_field("bundle", &state.bundle());
-    if !up.no_apply {
-        let env = Terminal { global: global.clone(), shows_plans: global.verbose }.env(&inv);
-        let request = Request { given: Given { yes: true, name: None }, ..Request::default() };
-        let apply = Apply(Arc::new(open_bundle(&state.bundle(), &inv)?));
-        ops::run(&env, &inv, &request, apply).await.map_err(|error| {
-            let (program, inventory) = (this_program(), shell_quote(&state.inventory().display().to_string()));
-            error.hint(format!(
-                "the nodes are kept: continue with `{program} apply -i {inventory}`, or remove them with `{program} lab \
-                 down --name {}`",
-                up.name
-            ))
-        })?;
-        let text = ops::kubeconfig::of_lab(&env, &inv).await?;
-        crate::core::write_private(&state.kubeconfig(), text.as_bytes())?;
-        path_field("kubeconfig", &state.kubeconfig());
-    }
-    let first = inv.nodes().first().map(|n| n.address.to_string()).unwrap_or_default();
-    println!("lab {} is up after {:.0} s. Next:", up.name, begun.elapsed().as_secs_f64());
-    // The files of the lab belong to root.
-    let sudo = if std::env::var_os("SUDO_USER").is_some() { "sudo " } else { "" };
-    for command in next(&state, &up.name, &first, !up.no_apply) {
-        let words: Vec<String> = command.iter().map(|word| shell_quote(word)).collect();
-        println!("  {sudo}{}", words.join(" "));
-    }
+
+    let bundle = if up.no_apply { Bundle::open(&state.bundle())? } else { open_bundle(&state.bundle(), &inv)? };
+    let lab = Prepared { name: &up.name, state, inv, bundle: Arc::new(bundle) };
+    lab.finish(!up.no_apply, begun, global).await?;
     Ok(ExitCode::SUCCESS)
 }
 
+/// A lab with its nodes, its inventory and its bundle.
+struct Prepared<'a> {
+    name: &'a str,
+    state: LabState,
+    inv: Inventory,
+    bundle: Arc<Bundle>,
+}
+
+impl Prepared<'_> {
+    /// Installs the cluster of a new lab if `applies` is set, and prints the next commands.
+    async fn finish(&self, applies: bool, begun: Instant, global: &Global) -> Result<()> {
+        self.provide_files()?;
+        if applies {
+            self.install(global).await?;
+        }
+
+        println!("lab {} is up after {:.0} s. Next:", self.name, begun.elapsed().as_secs_f64());
+        self.print_next(applies);
+        Ok(())
+    }
+
+    /// Extracts kubectl, and adds the paths to the result in JSON.
+    fn provide_files(&self) -> Result<()> {
+        bundle::extract(&self.bundle, "kubectl", &self.state.kubectl())?;
+        path_field("kubectl", &self.state.kubectl());
+        path_field("inventory", &self.state.inventory());
+        path_field("bundle", self.bundle.place());
+        Ok(())
+    }
+
+    async fn install(&self, global: &Global) -> Result<()> {
+        let Self { name, state, inv, bundle } = self;
+        let env = Terminal { global: global.clone(), shows_plans: global.verbose }.env(inv);
+        let request = Request { given: Given { yes: true, name: None }, ..Request::default() };
+        ops::run(&env, inv, &request, Apply(Arc::<Bundle>::clone(bundle))).await.map_err(|error| {
+            let program = this_program();
+            let [inventory, bundle] =
+                [&state.inventory(), bundle.place()].map(|path| shell_quote(&path.display().to_string()));
+            error.hint(format!(
+                "the nodes are kept: continue with `{program} apply -i {inventory} -b {bundle}`, or remove them with \
+                 `{program} lab down --name {name}`"
+            ))
+        })?;
+
+        let text = ops::kubeconfig::of_lab(&env, inv).await?;
+        crate::core::write_private(&state.kubeconfig(), text.as_bytes())?;
+        path_field("kubeconfig", &state.kubeconfig());
+        Ok(())
+    }
+
+    fn print_next(&self, applied: bool) {
+        let first = self.inv.nodes().first().map(|n| n.address.to_string()).unwrap_or_default();
+        // The files of the lab belong to root.
+        let sudo = if std::env::var_os("SUDO_USER").is_some() { "sudo " } else { "" };
+        for command in next(&self.state, self.bundle.place(), self.name, &first, applied) {
+            let words: Vec<String> = command.iter().map(|word| shell_quote(word)).collect();
+            println!("  {sudo}{}", words.join(" "));
+        }
+    }
+}
+
 /// The next commands for the user, each as a list of words.
-fn next(state: &LabState, name: &str, first: &str, applied: bool) -> Vec<Vec<String>> {
+fn next(state: &LabState, bundle: &Path, name: &str, first: &str, applied: bool) -> Vec<Vec<String>> {
     let path = |path: PathBuf| path.display().to_string();
     let program = this_program();
     let own = |words: &[&str]| -> Vec<String> {
         std::iter::once(program.as_str()).chain(words.iter().copied()).map(str::to_owned).collect()
     };
-    let (inventory, bundle) = (path(state.inventory()), path(state.bundle()));
+    let (inventory, bundle) = (path(state.inventory()), path(bundle.to_owned()));
     let both = ["-i", &inventory, "-b", &bundle];
     let mut all = vec![own(&["status", "-i", &inventory]), own(&[&["plan"][..], &both].concat())];
     if applied {
@@ -175,7 +219,7 @@ mod tests {
         let state = LabState { dir: PathBuf::from("/labs/my lab") };
         let typed = |applied| -> Vec<String> {
             let quoted = |c: Vec<String>| c.iter().map(|w| shell_quote(w)).collect::<Vec<_>>().join(" ");
-            next(&state, "lab", "10.89.77.11", applied).into_iter().map(quoted).collect()
+            next(&state, &state.bundle(), "lab", "10.89.77.11", applied).into_iter().map(quoted).collect()
         };
         let applied = typed(true);
         assert!(applied.contains(&"'/labs/my lab/kubectl' --kubeconfig '/labs/my lab/kubeconfig' get nodes".into()));

@@ -18,7 +18,7 @@ const NO_CGROUP_V1: u32 = 35;
 const ETCD_3_6: u32 = 34;
 
 /// The first words of a lab's inventory.
-const HEADER: &str = "# The inventory of lab ";
+pub(super) const HEADER: &str = "# The inventory of lab ";
 
 /// Whether a lab wrote this inventory.
 #[must_use]
@@ -134,7 +134,7 @@ fn hosts(made: &Made) -> String {
             "\n[[hosts]]\nname = {}\naddress = {}\nrole = {}\nhost_key = {}\n",
             toml_string(&node.name),
             toml_string(&node.address),
-            toml_string(node.role),
+            toml_string(&node.role),
             toml_string(&node.host_key)
         );
         if node.role == "worker" {
@@ -151,11 +151,10 @@ fn endpoint(mode: &str, made: &Made, local: bool) -> String {
     if local && (keepalived || mode == "haproxy") {
         out.push_str("image = \"docker.io/library/haproxy:2.6\"\n");
     }
-    // This machine has the address .1, and the first node .11.
     if (keepalived || mode == "kube-vip")
-        && let Some((network, _)) = made.nodes.first().and_then(|n| n.address.rsplit_once('.'))
+        && let Some(address) = made.virtual_address()
     {
-        let _ = writeln!(out, "host = {}", toml_string(&format!("{network}.10")));
+        let _ = writeln!(out, "host = {}", toml_string(&address));
     }
     out
 }
@@ -252,10 +251,10 @@ mod tests {
             os: super::super::node::Os::default(),
             vm,
         };
-        let node = |name: &str, address: &str, role| MadeNode {
+        let node = |name: &str, address: &str, role: &str| MadeNode {
             name: name.into(),
             address: address.into(),
-            role,
+            role: role.into(),
             host_key: "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIIMqG4WUtJtU+7Manpdmh5LNsZ8rmFd1DeqplV7CG4zh".into(),
         };
         let made = Made {

@@ -2,6 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use serde::{Deserialize, Serialize};
+
 use super::node::Os;
 
 /// The options of a lab.
@@ -27,11 +29,40 @@ pub struct LabOptions {
     pub vm: bool,
 }
 
+impl LabOptions {
+    /// The number of control planes when the user names none.
+    #[must_use]
+    pub fn default_control_planes(vm: bool) -> u8 {
+        if vm { 1 } else { 3 }
+    }
+
+    /// The number of workers when the user names none.
+    #[must_use]
+    pub fn default_workers(vm: bool) -> u8 {
+        if vm { 0 } else { 2 }
+    }
+
+    /// The nodes in the network with these first three octets. They have no host keys yet.
+    pub(super) fn nodes(&self, prefix: &str) -> Vec<MadeNode> {
+        let node = |name: String, role: &str, last_octet: u16| MadeNode {
+            name,
+            address: format!("{prefix}.{last_octet}"),
+            role: role.to_owned(),
+            host_key: String::new(),
+        };
+        let control_planes =
+            (1..=self.control_planes).map(|n| node(format!("cp{n}"), "control-plane", 10 + u16::from(n)));
+        let workers = (1..=self.workers).map(|n| node(format!("w{n}"), "worker", 100 + u16::from(n)));
+        control_planes.chain(workers).collect()
+    }
+}
+
 /// A node that was created.
+#[derive(Clone, Serialize, Deserialize)]
 pub(super) struct MadeNode {
     pub(super) name: String,
     pub(super) address: String,
-    pub(super) role: &'static str,
+    pub(super) role: String,
     pub(super) host_key: String,
 }
 
@@ -45,6 +76,16 @@ pub struct Made {
 }
 
 impl Made {
+    /// The first three octets of the network of the nodes.
+    pub(super) fn prefix(&self) -> Option<&str> {
+        Some(self.nodes.first()?.address.rsplit_once('.')?.0)
+    }
+
+    /// A free address for keepalived or kube-vip. This machine has the address .1, and the first node .11.
+    pub(super) fn virtual_address(&self) -> Option<String> {
+        self.prefix().map(|prefix| format!("{prefix}.10"))
+    }
+
     /// The file with the key for Secrets, which is next to the key of SSH.
     pub(super) fn encryption_file(&self) -> PathBuf {
         Path::new(&self.key_file).with_file_name("encryption.yaml")

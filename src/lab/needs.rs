@@ -30,8 +30,8 @@ fn install_command(packages: &[&str]) -> String {
 }
 
 /// On other distributions, the user installs the programs.
-fn require_programs(source: &Source, vm: bool, is_installed: &dyn Fn(&str) -> bool) -> Result<()> {
-    if !matches!(source, Source::Upstream(_)) {
+fn require_programs(source: Option<&Source>, vm: bool, is_installed: &dyn Fn(&str) -> bool) -> Result<()> {
+    if let Some(source) = source.filter(|source| !matches!(source, Source::Upstream(_))) {
         return Err(Error::refused(format!("a lab from {source} needs Debian's packages; nothing was changed"))
             .hint("use --source upstream, or run the lab in a virtual machine with Debian 12"));
     }
@@ -47,16 +47,17 @@ fn require_programs(source: &Source, vm: bool, is_installed: &dyn Fn(&str) -> bo
 .hint("install them and the keyring of Debian's archive with your package manager: mmdebstrap and apt build the nodes"))
 }
 
-/// Installs the missing packages if run as root. Otherwise the error contains the command that installs them.
-pub(super) async fn ensure(source: &Source, vm: bool, sink: &dyn Sink) -> Result<()> {
+/// Installs the missing packages if run as root. Otherwise the error contains the command that installs them. A lab
+/// from a bundle has no source.
+pub(super) async fn ensure(source: Option<&Source>, vm: bool, sink: &dyn Sink) -> Result<()> {
     if !std::path::Path::new("/etc/debian_version").exists() {
         return require_programs(source, vm, &is_installed);
     }
 
     let groups: &[&[&str]] = match source {
-        Source::Upstream(_) => &[NODES],
-        Source::Conda(_) | Source::Dir(_) => &[NODES, UPSTREAM],
-        Source::Debian => &[NODES, UPSTREAM, BUILD],
+        None | Some(Source::Upstream(_)) => &[NODES],
+        Some(Source::Conda(_) | Source::Dir(_)) => &[NODES, UPSTREAM],
+        Some(Source::Debian) => &[NODES, UPSTREAM, BUILD],
     };
     let mut wanted = groups.concat();
     wanted.extend(if Engine::of_machine() == Engine::Podman { PODMAN } else { &[] });
@@ -110,10 +111,11 @@ export APT_CONFIG=$PWD/apt.conf DPKG_ADMINDIR=$PWD/var/lib/dpkg PATH=$PWD/bin:$P
     #[test]
     fn other_distribution_gets_the_names_of_the_missing_programs() {
         let source = Source::Upstream(crate::core::version::DEFAULT_VERSION);
-        let report = require_programs(&source, false, &|program| program != "mmdebstrap").unwrap_err().report();
+        let report = require_programs(Some(&source), false, &|program| program != "mmdebstrap").unwrap_err().report();
         assert!(report.contains("not installed: mmdebstrap;"), "{report}");
-        assert!(require_programs(&source, false, &|_| true).is_ok());
-        assert!(require_programs(&Source::Debian, false, &|_| true).is_err());
+        assert!(require_programs(Some(&source), false, &|_| true).is_ok());
+        assert!(require_programs(None, false, &|_| true).is_ok());
+        assert!(require_programs(Some(&Source::Debian), false, &|_| true).is_err());
     }
 
     fn with_docker(line: &str) -> Output {

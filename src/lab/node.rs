@@ -21,7 +21,7 @@ const SITE_PACKAGES: &str = "firewalld,network-manager,ufw,systemd-resolved,tcsh
 const CUSTOMIZE: &str = "--customize-hook=rm -f \"$1\"/etc/ssh/ssh_host_* \"$1\"/etc/machine-id; : >\"$1\"/etc/machine-id; ln -s /dev/null \"$1\"/etc/systemd/system/getty@.service";
 
 /// The operating system of the nodes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum, serde::Serialize, serde::Deserialize)]
 pub enum Os {
     /// Debian 12 (bookworm)
     #[default]
@@ -63,7 +63,7 @@ impl SiteHost {
 }
 
 impl Os {
-    fn suite(self) -> &'static str {
+    pub(super) fn suite(self) -> &'static str {
         match self {
             Self::Debian12 => "bookworm",
             Self::Debian13 | Self::Site => "trixie",

@@ -5,8 +5,8 @@ use std::path::Path;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::escape::comment;
 
-/// `base` merged with `more`, which was read from `shown`. Tables are merged key by key, and all other values are
-/// replaced.
+/// `base` merged with `more`, which was read from `shown`. Tables are merged key by key, charts by their names, and all
+/// other values are replaced.
 pub(super) fn overlay(base: &str, more: &str, shown: &Path) -> Result<String> {
     let mut table: toml::Table = base.parse().context(|| "failed to read the lab's inventory back".into())?;
     crate::core::limits::check_toml(more).map_err(|e| Error::beyond(shown.display(), e))?;
@@ -22,10 +22,25 @@ fn lay(base: &mut toml::Table, more: toml::Table) {
     for (key, value) in more {
         match (base.get_mut(&key), value) {
             (Some(toml::Value::Table(inner)), toml::Value::Table(more)) => lay(inner, more),
+            (Some(toml::Value::Array(charts)), toml::Value::Array(more)) if key == "charts" && !more.is_empty() => {
+                more.into_iter().for_each(|chart| lay_chart(charts, chart));
+            }
             (_, value) => {
                 base.insert(key, value);
             }
         }
+    }
+}
+
+/// Amends the chart with the same name, and with the same namespace if `chart` has one. Any other chart is added.
+fn lay_chart(charts: &mut Vec<toml::Value>, chart: toml::Value) {
+    let is_amended = |own: &&mut toml::Value| {
+        let has_namespace = chart.get("namespace").is_none_or(|namespace| own.get("namespace") == Some(namespace));
+        own.get("name") == chart.get("name") && has_namespace
+    };
+    match (charts.iter_mut().find(is_amended), chart) {
+        (Some(toml::Value::Table(own)), toml::Value::Table(more)) => lay(own, more),
+        (_, chart) => charts.push(chart),
     }
 }
 

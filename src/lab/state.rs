@@ -88,6 +88,10 @@ impl LabState {
     pub fn kubectl(&self) -> PathBuf {
         self.dir.join("kubectl")
     }
+    /// What a lab that was derived from a site needs for the next inventory of that site. Other labs do not have it.
+    pub(super) fn rehearsal(&self) -> PathBuf {
+        self.dir.join("rehearsal.json")
+    }
     /// The admin kubeconfig.
     #[must_use]
     pub fn kubeconfig(&self) -> PathBuf {

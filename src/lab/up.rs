@@ -58,27 +58,10 @@ pub fn sign(state: &LabState, path: &Path) -> Result<()> {
 ///
 /// Errors: a lab with this name already exists, or this machine lacks something that the lab needs (`Refused`).
 pub async fn prepare(options: &LabOptions, sink: &dyn Sink) -> Result<LabFiles> {
-    lab_dir(&options.name)?;
-    if options.control_planes == 0 {
-        return Err(Error::new(crate::core::error::Kind::Usage, "a lab needs a control plane"));
-    }
-    if options.vm && options.os == Os::Site {
-        let error = Error::new(crate::core::error::Kind::Usage, "the hosts of `--os site` are containers");
-        return Err(error.hint("remove `--vm`, or choose another `--os`"));
-    }
+    check_options(options)?;
     let source = Source::choose(options.source.as_deref()).await?;
     let version = source.version().await?;
-    let &LabOptions { control_planes, workers, vm, .. } = options;
-    check(Wanted { control_planes, workers, vm, parts_made: source.is_made(&version) }).await?;
-    ensure(&source, options.vm, sink).await?;
-    if list().await?.iter().any(|(lab, ..)| *lab == options.name) {
-        return Err(Error::refused(format!("the lab `{}` already exists", options.name)).hint(format!(
-            "remove it with `provision lab down --name {}`, or use its inventory with `provision apply`",
-            options.name
-        )));
-    }
-    // An interrupted run may have left a network or a volume with the same name.
-    remove(&options.name).await?;
+    prepare_machine(options, Some(&source), source.is_made(&version), sink).await?;
     print(
         Stream::Error,
         format_args!(
@@ -90,7 +73,64 @@ pub async fn prepare(options: &LabOptions, sink: &dyn Sink) -> Result<LabFiles> 
     );
     let parts = source.parts(&version, sink).await?;
     let upstream = serve(options, parts.as_ref(), &[], None, sink).await?;
+
     let state = LabState::create(&options.name)?;
+    let signer = signer(&state)?;
+    let nodes = create_nodes(options, &state, sink).await?;
+    let made = Made { nodes, key_file: state.key().to_string_lossy().into_owned(), signer };
+
+    let local = parts.as_ref().zip(upstream.as_ref());
+    write_inventory(&state, options, (&version, &[]), &made, local)?;
+    Ok(LabFiles { made, state, upstream })
+}
+
+/// Errors (`Usage`): no lab can have these options.
+pub(super) fn check_options(options: &LabOptions) -> Result<()> {
+    lab_dir(&options.name)?;
+    if options.control_planes == 0 {
+        return Err(Error::new(crate::core::error::Kind::Usage, "a lab needs a control plane"));
+    }
+    if options.vm && options.os == Os::Site {
+        let error = Error::new(crate::core::error::Kind::Usage, "the hosts of `--os site` are containers");
+        return Err(error.hint("remove `--vm`, or choose another `--os`"));
+    }
+    Ok(())
+}
+
+/// Whether a lab of this name has nodes.
+pub(super) async fn has_nodes(name: &str) -> Result<bool> {
+    Ok(list().await?.iter().any(|(lab, ..)| lab == name))
+}
+
+/// Checks the resources of this machine and installs its packages, for a new lab. `parts_made` is whether no parts of
+/// Kubernetes have to be built.
+pub(super) async fn prepare_machine(
+    options: &LabOptions,
+    source: Option<&Source>,
+    parts_made: bool,
+    sink: &dyn Sink,
+) -> Result<()> {
+    let &LabOptions { control_planes, workers, vm, .. } = options;
+    check(Wanted { control_planes, workers, vm, parts_made }).await?;
+    ensure(source, options.vm, sink).await?;
+    if has_nodes(&options.name).await? {
+        return Err(Error::refused(format!("the lab `{}` already exists", options.name)).hint(format!(
+            "remove it with `provision lab down --name {}`, or use its inventory with `provision apply`",
+            options.name
+        )));
+    }
+
+    // An earlier lab may have left a network, a volume or its record.
+    remove(&options.name).await?;
+    let record = LabState { dir: lab_dir(&options.name)? }.rehearsal();
+    if record.exists() {
+        std::fs::remove_file(&record).context(|| format!("failed to remove {}", record.display()))?;
+    }
+    Ok(())
+}
+
+/// Creates the SSH key, the network and the nodes of a lab, and records their host keys.
+pub(super) async fn create_nodes(options: &LabOptions, state: &LabState, sink: &dyn Sink) -> Result<Vec<MadeNode>> {
     let key = state.key().to_string_lossy().into_owned();
     if !state.key().exists() {
         // FIPS does not allow Ed25519.
@@ -102,34 +142,27 @@ pub async fn prepare(options: &LabOptions, sink: &dyn Sink) -> Result<LabFiles> 
         )
         .await?;
     }
-    let signer = signer(&state)?;
     let public_key =
         std::fs::read_to_string(format!("{key}.pub")).context(|| "failed to read the lab's SSH key".into())?;
+
     let hosts = Hosts::prepare(options, sink).await?;
-    let prefix = hosts.prefix();
-    let planned = (1..=options.control_planes)
-        .map(|n| (format!("cp{n}"), "control-plane", 10 + u16::from(n)))
-        .chain((1..=options.workers).map(|n| (format!("w{n}"), "worker", 100 + u16::from(n))));
-    let nodes: Vec<MadeNode> = futures::stream::iter(planned.map(|(name, role, last)| {
-        let address = format!("{prefix}.{last}");
+    let nodes: Vec<MadeNode> = futures::stream::iter(options.nodes(hosts.prefix()).into_iter().map(|node| {
         let (public_key, lab, hosts) = (public_key.as_str(), options.name.as_str(), &hosts);
         async move {
-            let new = NewNode { lab, name: &name, address: &address, public_key, os: options.os };
+            let new = NewNode { lab, name: &node.name, address: &node.address, public_key, os: options.os };
             let host_key = hosts.start(&new, sink).await?;
-            Ok::<_, Error>(MadeNode { name, address, role, host_key })
+            Ok::<_, Error>(MadeNode { host_key, ..node })
         }
     }))
     .buffered(3)
     .try_collect()
     .await?;
     hosts.reach(&options.name).await?;
-    let made = Made { nodes, key_file: key, signer };
-    let known: String = made.nodes.iter().map(|n| format!("{} {}\n", n.address, n.host_key)).collect();
+
+    let known: String = nodes.iter().map(|n| format!("{} {}\n", n.address, n.host_key)).collect();
     let path = state.known_hosts();
     std::fs::write(&path, known).context(|| format!("failed to write {}", path.display()))?;
-    let local = parts.as_ref().zip(upstream.as_ref());
-    write_inventory(&state, options, (&version, &[]), &made, local)?;
-    Ok(LabFiles { made, state, upstream })
+    Ok(nodes)
 }
 
 /// The type of the hosts of a lab.
@@ -191,7 +224,7 @@ async fn serve(
 }
 
 /// Text such as "3 control planes and 2 workers".
-fn count(options: &LabOptions) -> String {
+pub(super) fn count(options: &LabOptions) -> String {
     let some = |n: u8, what: &str| format!("{n} {what}{}", if n == 1 { "" } else { "s" });
     match (options.control_planes, options.workers) {
         (planes, 0) => some(planes, "control plane"),

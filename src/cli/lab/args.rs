@@ -8,6 +8,10 @@ use clap::{Args, Subcommand};
 #[derive(Debug, Subcommand)]
 pub enum LabCommand {
     /// Create a lab and install its cluster
+    ///
+    /// With --inventory, the lab has the versions, settings and platform of that site and uses its signed bundle, without
+    /// its hosts and secrets. The same command with the site's next inventory and bundle only writes the lab's inventory
+    /// again, and prints the commands that rehearse the change.
     Up(LabUp),
     /// Remove a lab completely
     Down {
@@ -25,10 +29,16 @@ pub struct LabUp {
     /// The name of the lab
     #[arg(long, default_value = "lab")]
     pub name: String,
-    /// Control planes [default: 3, with --vm 1]
+    /// Derive the lab from this inventory of a site; PROVISION_INVENTORY is not read
+    #[arg(short, long, value_name = "FILE", conflicts_with_all = ["source", "endpoint", "images", "also"])]
+    pub inventory: Option<PathBuf>,
+    /// The signed bundle of that site: a directory, a tar, or a volume of a split tar [default: `bundle` next to the inventory]
+    #[arg(short, long, value_name = "PATH", requires = "inventory")]
+    pub bundle: Option<PathBuf>,
+    /// Control planes [default: 3, with --vm 1; at most those of --inventory]
     #[arg(long, value_name = "N")]
     pub control_planes: Option<u8>,
-    /// Workers [default: 2, with --vm 0]
+    /// Workers [default: 2, with --vm 0; at most those of --inventory]
     #[arg(long, value_name = "N")]
     pub workers: Option<u8>,
     /// Where Kubernetes comes from: upstream[:VERSION], conda-forge[:VERSION] (needs micromamba), debian (1.20 of
