@@ -44,6 +44,7 @@ mod platform;
 mod record;
 mod recovery;
 mod registry;
+mod rehearsal;
 mod release;
 mod repair;
 mod rotation;

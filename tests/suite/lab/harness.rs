@@ -112,11 +112,16 @@ impl Lab {
 
     /// The same with more arguments for `lab up`.
     pub fn prepare_from(name: &'static str, control_planes: u8, workers: u8, more: &[&str]) -> Self {
+        let lab = Self::temporary(name, if more.contains(&"site") { Os::Site } else { Os::default() });
+        lab.create(control_planes, workers, more);
+        lab
+    }
+
+    /// A lab that does not exist yet, and that is removed at the end of its test.
+    pub fn temporary(name: &'static str, os: Os) -> Self {
         let temporary = tempfile::tempdir().unwrap();
-        let os = if more.contains(&"site") { Os::Site } else { Os::default() };
         let mut lab = Self::kept_in(temporary.path(), name, os);
         lab.temporary = Some(temporary);
-        lab.create(control_planes, workers, more);
         lab
     }
 
