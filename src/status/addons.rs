@@ -35,7 +35,7 @@ fn of_addon(objects: &AddonObjects, addon: KubeadmAddon) -> ComponentRow {
 /// The rows for what kubeadm installs, and for a DNS of the site.
 pub(super) fn addon_rows(seen: &StatusInput<'_>) -> Vec<ComponentRow> {
     let installed = KubeadmAddon::installed(seen.inv);
-    let objects = match AddonObjects::read(seen.of_cluster(&AddonObjects::probe())) {
+    let objects = match seen.of_cluster(&AddonObjects::probe()).and_then(AddonObjects::read) {
         Ok(objects) => objects,
         Err(error) => {
             let names = installed.map(KubeadmAddon::name).chain(seen.inv.kubeadm.skips_coredns().then_some("dns"));
@@ -60,7 +60,7 @@ pub(super) fn addon_rows(seen: &StatusInput<'_>) -> Vec<ComponentRow> {
 
 /// The rows for the manifests, in the order of the inventory.
 pub(super) fn manifest_rows(seen: &StatusInput<'_>) -> Vec<ComponentRow> {
-    let problems = |name: &str| match ManifestObjects::read(seen.of_cluster(&ManifestObjects::probe(name))) {
+    let problems = |name: &str| match seen.of_cluster(&ManifestObjects::probe(name)).and_then(ManifestObjects::read) {
         Err(error) => unknown(&error),
         Ok(ManifestObjects::Unrecorded) => {
             vec![(Health::Attention, "its objects are not recorded: run `provision apply`".to_owned())]

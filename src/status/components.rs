@@ -5,6 +5,7 @@ use serde::Serialize;
 use super::hosts::Health;
 use super::input::StatusInput;
 use crate::cluster::state::Workloads;
+use crate::core::error::Result;
 use crate::host::{Answer, Probe};
 use crate::inventory::Inventory;
 
@@ -82,8 +83,8 @@ pub fn component_probes(inv: &Inventory) -> Vec<Probe> {
 }
 
 /// The problems, each with whether the subject does not work because of it.
-fn problems(subject: &Subject, answer: &Answer, absent: &[&str]) -> Vec<(bool, String)> {
-    let state = match Workloads::read(answer) {
+fn problems(subject: &Subject, answer: Result<&Answer>, absent: &[&str]) -> Vec<(bool, String)> {
+    let state = match answer.and_then(Workloads::read) {
         Ok(state) => state,
         Err(error) => return vec![(true, format!("unknown: {}", error.in_short()))],
     };

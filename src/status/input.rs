@@ -6,10 +6,15 @@ use serde::Serialize;
 
 use crate::cluster::facts::Facts;
 use crate::cluster::kubeadm::{EtcdMember, NodeObject};
+use crate::cluster::state::Membership;
 use crate::core::Reading;
+use crate::core::error::{Error, Result};
 use crate::host::{Answer, Probe};
-use crate::inventory::Inventory;
+use crate::inventory::{Inventory, Node};
 use crate::plan::Observations;
+
+/// Why hosts that answer report nothing about a cluster.
+pub(super) const NO_KUBERNETES: &str = "no control plane has Kubernetes";
 
 /// The observations from which a status is created.
 pub struct StatusInput<'a> {
@@ -37,9 +42,26 @@ impl StatusInput<'_> {
         }
     }
 
-    /// The answer of the control plane that reports the state of the cluster. `Absent`, which no query has, without one.
-    pub(super) fn of_cluster(&self, probe: &Probe) -> &Answer {
-        self.facts.api_host.as_ref().and_then(|host| self.answers.get(host)?.get(probe)).unwrap_or(&Answer::Absent)
+    /// The answer of the control plane that reports the state of the cluster. `Absent`, which no query has, when it gave none.
+    ///
+    /// Errors: there is no such control plane.
+    pub(super) fn of_cluster(&self, probe: &Probe) -> Result<&Answer> {
+        let Some(host) = &self.facts.api_host else {
+            return Err(Error::failed(if self.has_no_kubernetes() {
+                NO_KUBERNETES
+            } else {
+                "the API does not answer"
+            }));
+        };
+        Ok(self.answers.get(host).and_then(|answers| answers.get(probe)).unwrap_or(&Answer::Absent))
+    }
+
+    /// Whether all control planes were reached, and none has a part of a cluster.
+    fn has_no_kubernetes(&self) -> bool {
+        let is_empty = |node: &Node| {
+            self.facts.hosts.contains_key(&node.name) && self.facts.membership(self.inv, node) == Membership::Absent
+        };
+        self.facts.stopped(self.inv).is_none() && self.inv.control_planes().iter().all(is_empty)
     }
 
     /// The members of etcd, unless they are unknown. The control plane that failed to report them is not healthy then.

@@ -5,7 +5,7 @@ use serde::Serialize;
 use super::addons::{addon_rows, manifest_rows};
 use super::components::{ComponentRow, components};
 use super::hosts::{Health, HostRow, row, with_faults, with_serving};
-use super::input::{LastOperation, StatusInput};
+use super::input::{LastOperation, NO_KUBERNETES, StatusInput};
 use super::outage::{Outage, outage};
 use super::space::{Space, space};
 use super::unfinished::unfinished;
@@ -205,11 +205,14 @@ impl Status {
     }
 
     pub(super) fn api_words(&self) -> String {
+        let is_empty = self.hosts.iter().filter(|host| host.role.is_control_plane()).all(|host| host.state == "bare");
+
         match (self.endpoint_health.as_deref(), &self.answers) {
             _ if self.stopped => "the cluster is stopped: run `provision cluster start`".to_owned(),
             (Some("ok"), _) => format!("{} answers", self.endpoint),
             (Some(other), _) => format!("{} does not answer: {other}", self.endpoint),
             (None, Some(_)) => format!("{}, not checked", self.endpoint),
+            (None, None) if is_empty => format!("{}: {NO_KUBERNETES}", self.endpoint),
             (None, None) => format!("{}: no control plane answers", self.endpoint),
         }
     }

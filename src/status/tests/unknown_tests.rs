@@ -50,3 +50,14 @@ fn host_without_kubernetes_is_bare_only_in_json() {
         "{screen}"
     );
 }
+
+#[test]
+fn empty_hosts_that_answered_are_not_said_to_give_no_answer() {
+    let mut cluster = healthy(inventory(&SMALL));
+    cluster.facts = Facts::without_api(std::mem::take(&mut cluster.facts.hosts));
+    cluster.facts.hosts.values_mut().for_each(|host| host.state = NodeState::default());
+
+    let screen = text(&status(&cluster), true);
+    assert!(screen.contains("kube-proxy: unknown: no control plane has Kubernetes"), "{screen}");
+    assert!(!screen.contains("no answer") && !screen.contains("no control plane answers"), "{screen}");
+}
