@@ -1,6 +1,7 @@
 //! Reads the files of an inventory, and reports their problems by line.
 
 pub(super) mod diagnostic;
+mod example;
 mod excerpt;
 mod home;
 mod host_ranges;

@@ -11,6 +11,7 @@ use serde_json::{Map, Value as Json, json};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
+use super::example;
 use super::redact::shown;
 use super::tree::{Finding, Path};
 use crate::core::nearest::nearest;
@@ -125,7 +126,13 @@ impl<'s> Walk<'s> {
             }
             _ => {
                 let (want, like) = in_words(kind);
-                self.say(format!("expected {want}, found {}", value_in_words(value)), format!("write it like {like}"));
+                let help = match kind {
+                    "integer" => example::whole_number(self.path.last().map_or("", String::as_str), schema, value),
+                    "boolean" => example::boolean(value).to_owned(),
+                    "array" if self.lists_tables(schema) => "write it like [{ key = ... }, { key = ... }]".to_owned(),
+                    _ => format!("write it like {like}"),
+                };
+                self.say(format!("expected {want}, found {}", value_in_words(value)), help);
                 None
             }
         }
@@ -415,7 +422,7 @@ fn in_words(kind: &str) -> (&'static str, &'static str) {
     match kind {
         "object" => ("a table", "`[name]` or `{ key = ... }`"),
         "array" => ("a list", "[\"...\", \"...\"]"),
-        "integer" => ("a whole number", "6443"),
+        "integer" => ("a whole number", "NUMBER"),
         "boolean" => ("true or false", "true"),
         _ => ("a string", "\"...\""),
     }
