@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
+use super::other_file::not_a_bundle;
 use super::tar_index;
 use super::tar_index::fits;
 use super::volumes::VolumeSet;
@@ -81,7 +82,9 @@ impl Contents {
             })?;
             walk(place).map_err(|e| Error::new(e.kind(), opening()).source(e))?
         } else {
-            without_top_directory(tar_index::index(&Blob::of_file(place)?, place)?)
+            let file = Blob::of_file(place)?;
+            let files = tar_index::index(&file, place).map_err(|error| not_a_bundle(&file, place).unwrap_or(error))?;
+            without_top_directory(files)
         };
         Ok(Self { place: place.to_owned(), volumes: None, files: stored(files) })
     }

@@ -2,6 +2,7 @@
 //! and written as a stream.
 
 mod contents;
+mod other_file;
 mod output;
 mod pour;
 mod replaced;
