@@ -74,6 +74,7 @@ pub use nodes::reset::reset_plan;
 pub use nodes::unlisted::{Unlisted, refuse_losses, unlisted, unlisted_and_down};
 pub use output::description::Description;
 pub use output::page::html;
+pub use output::phase_name::phase_name;
 pub use output::render::render;
 pub use output::textdiff::file_diff;
 pub use parts::pulled_images;

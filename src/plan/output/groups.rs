@@ -1,15 +1,21 @@
-//! The steps of a plan by the hosts that share them, so that a fleet takes no more lines than one host. Pure.
+//! The steps of a plan in their order, with the hosts that share them, so that a fleet takes few more lines than one
+//! host. Pure.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+mod order;
 
+use std::collections::{BTreeSet, HashMap};
+
+use self::order::{Row, stages};
 use super::description::{Field, essentials};
 use crate::action::{Action, Disruption};
 use crate::core::ranges::compress;
-use crate::core::{Drift, PhaseId};
+use crate::core::{Drift, PhaseId, Turns};
 use crate::plan::model::{Plan, Step};
 
 /// The most hosts that a heading lists one by one.
 const SINGLY: usize = 3;
+/// The length of a digest in the name of a file.
+const SHORT_DIGEST: usize = 12;
 
 /// One step of several hosts. Its texts are those of the first one.
 #[derive(Debug, Clone)]
@@ -41,11 +47,95 @@ impl Line<'_> {
     }
 }
 
-/// Hosts, and the steps that all of them and no others have.
+/// Consecutive lines that the same hosts run.
 #[derive(Debug)]
 pub(in crate::plan) struct Group<'a> {
     pub heading: String,
     pub lines: Vec<Line<'a>>,
+}
+
+/// The line of a step before other hosts share it.
+struct Entry<'a> {
+    /// The first step of the line.
+    step: &'a Step,
+    hosts: Vec<&'a str>,
+    line: Line<'a>,
+    likeness: Likeness<'a>,
+}
+
+/// What must be equal for hosts to share a line. The texts have `HOST` for the name and the address of the host.
+#[derive(Clone, PartialEq, Eq)]
+struct Likeness<'a> {
+    title: String,
+    reason: Option<String>,
+    diff: Option<String>,
+    /// The new files of provision differ in addresses, and would give each host a line of its own. So only a file of the
+    /// site counts.
+    created: Option<&'a str>,
+    essentials: Vec<Field>,
+}
+
+impl<'a> Entry<'a> {
+    fn new(plan: &Plan, step: &'a Step, hosts: Vec<&'a str>, line: Line<'a>) -> Self {
+        let first = hosts.first().copied().unwrap_or_default();
+        let title = match step.action {
+            // It names all members, on whichever host it runs.
+            Action::WaitEtcdMembers(_) => line.title.clone(),
+            _ => of_any(plan, first, &line.title.replacen(&hosts.join(", "), first, 1)),
+        };
+
+        let likeness = Likeness {
+            title,
+            reason: line.reason.map(|reason| of_any(plan, first, reason)),
+            diff: line.diff.as_deref().map(|diff| of_any(plan, first, &changed_lines(diff))),
+            created: line.created.filter(|_| matches!(step.action, Action::PlaceFile(_))),
+            essentials: line.essentials.clone(),
+        };
+        Self { step, hosts, line, likeness }
+    }
+}
+
+/// The hosts of a group.
+#[derive(PartialEq, Eq)]
+struct Hosts<'a> {
+    /// By name, or in their order when they run one at a time.
+    names: Vec<&'a str>,
+    /// How many turns the hosts need.
+    turns: usize,
+}
+
+impl<'a> Hosts<'a> {
+    fn of(row: &Row<'a>) -> Self {
+        let mut names: Vec<&str> = row.turns.keys().copied().collect();
+        let turns = row.turns.values().collect::<BTreeSet<_>>().len();
+
+        if turns == names.len() {
+            names.sort_by_key(|name| row.turns.get(name));
+        }
+        Self { names, turns }
+    }
+
+    fn heading(&self, plan: &Plan, with_addresses: bool) -> String {
+        let Self { names, turns } = self;
+        let manner = match *turns {
+            0 | 1 => String::new(),
+            turns if turns == names.len() => ", one at a time".to_owned(),
+            turns => format!(", in {turns} waves"),
+        };
+
+        if names.len() <= SINGLY {
+            let label = |name: &&str| if with_addresses { plan.host_label(name) } else { (*name).to_owned() };
+            return names.iter().map(label).collect::<Vec<_>>().join(", ") + &manner;
+        }
+
+        let known = names.iter().filter_map(|name| plan.subject.as_ref()?.hosts.get(*name));
+        let addresses: Vec<String> = known.filter(|_| with_addresses).map(|host| host.address.to_string()).collect();
+        let at = match addresses.is_empty() {
+            true => String::new(),
+            false => format!(" ({})", compress(addresses.iter().map(String::as_str))),
+        };
+        format!("{} hosts: {}{at}{manner}", names.len(), compress(names.iter().copied()))
+    }
 }
 
 /// The hosts that join in these steps.
@@ -84,91 +174,101 @@ fn line(step: &Step, is_brief: bool) -> Line<'_> {
     let created = diff.filter(is_new).filter(|diff| diff.matches("\n+++ ").count() == 1);
     let diff =
         diff.filter(|_| created.is_none()).map(|diff| if is_brief { changed_lines(diff) } else { diff.to_owned() });
+
+    let title = step.title();
     let is_plain = step.disruption <= Disruption::Membership && !matches!(step.action, Action::RunHook(_));
-    let reason = (!is_brief || !is_plain).then_some(step.reason.as_str());
+    let reason = (!is_brief || !is_plain || names_digest(&title)).then_some(step.reason.as_str());
     let (phase, disruption) = (step.phase, step.disruption);
-    let (title, is_change, essentials) = (step.title(), step.action.is_change(), essentials(&step.action));
+    let (is_change, essentials) = (step.action.is_change(), essentials(&step.action));
     Line { phase, title, is_change, disruption, reason, diff, created, essentials, steps: vec![vec![step]] }
 }
 
-/// The lines with their hosts. Without `all`, the blobs and the images of a host and a phase are one line.
-fn lines<'a>(steps: &'a [Step], all: bool) -> Vec<(Vec<&'a str>, Line<'a>)> {
-    let joining = joining(steps.iter());
-    let (mut found, mut bulk) = (Vec::new(), HashMap::new());
+/// Whether a title has a path with a digest for a name. Only the reason says what that file is.
+fn names_digest(title: &str) -> bool {
+    let is_digest = |name: &str| name.len() >= SHORT_DIGEST && name.bytes().all(|byte| byte.is_ascii_hexdigit());
+    title.split(['/', ' ']).any(is_digest)
+}
+
+/// The entries of the short form for the steps of one phase. The blobs and the images of a host are one entry.
+fn entries<'a>(plan: &Plan, steps: &'a [Step], joining: &BTreeSet<&str>) -> Vec<Entry<'a>> {
+    let mut entries: Vec<Entry<'a>> = Vec::new();
+    let mut bulk: HashMap<&str, usize> = HashMap::new();
+
     for step in steps {
-        let nodes = step.nodes();
-        let line = line(step, !all && nodes.iter().all(|name| joining.contains(name)));
-        let size = match &step.action {
-            Action::PutBlob(blob) if !all => Some(blob.size),
-            Action::ImportImage(_) if !all => None,
-            _ => {
-                found.push((nodes, line));
+        let is_bulk = matches!(step.action, Action::PutBlob(_) | Action::ImportImage(_));
+        if is_bulk {
+            let at = *bulk.entry(&step.host).or_insert(entries.len());
+            if let Some(entry) = entries.get_mut(at) {
+                entry.line.steps[0].push(step);
                 continue;
             }
-        };
-        let (at, count, bytes) = bulk.entry((&step.host, step.phase)).or_insert((found.len(), 0, 0));
-        if *at == found.len() {
-            found.push((nodes, Line { reason: None, ..line }));
-        } else {
-            found[*at].1.steps[0].push(step);
         }
-        (*count, *bytes) = (*count + 1, size.unwrap_or(0).saturating_add(*bytes));
-        found[*at].1.title = match size {
-            Some(_) => format!("{count} blobs, {} MB", bytes.div_ceil(1_000_000)),
-            None => format!("{count} images"),
+
+        let hosts = match (&step.action, entries.last()) {
+            // The check belongs to the turn before it, also when another control plane runs it.
+            (Action::WaitEtcdMembers(_), Some(previous)) if step.phase.turns() == Turns::Checked => {
+                previous.hosts.clone()
+            }
+            _ => step.nodes(),
         };
+
+        let mut line = line(step, hosts.iter().all(|name| joining.contains(name)));
+        // The reason of a gate names its pool, so the waves of a fleet could not share it.
+        if is_bulk || matches!(step.action, Action::Gate(_)) {
+            line.reason = None;
+        }
+        entries.push(Entry::new(plan, step, hosts, line));
     }
-    found
+
+    for at in bulk.into_values() {
+        let Entry { line, likeness, .. } = &mut entries[at];
+        line.title = amount(&line.steps[0]);
+        likeness.title.clone_from(&line.title);
+    }
+    entries
 }
 
-/// The groups in the order of their first steps. With `all`, hosts share no line.
+/// The title for the steps that send blobs, or for those that import images.
+fn amount(steps: &[&Step]) -> String {
+    let size = |step: &&Step| if let Action::PutBlob(blob) = &step.action { Some(blob.size) } else { None };
+
+    match steps.iter().filter_map(size).reduce(u64::saturating_add) {
+        Some(bytes) => format!("{} blobs, {} MB", steps.len(), bytes.div_ceil(1_000_000)),
+        None => format!("{} images", steps.len()),
+    }
+}
+
+/// The groups in the order in which they run. With `all`, each step has a line of its own.
 pub(in crate::plan) fn groups<'a>(plan: &Plan, steps: &'a [Step], all: bool) -> Vec<Group<'a>> {
-    let mut shared: Vec<(BTreeSet<&str>, Line<'a>)> = Vec::new();
-    let mut places: HashMap<_, Vec<usize>> = HashMap::new();
-    for (hosts, line) in lines(steps, all) {
-        let first = hosts.first().copied().unwrap_or_default();
-        let title = of_any(plan, first, &line.title.replacen(&hosts.join(", "), first, 1));
-        let diff = line.diff.as_deref().map(changed_lines);
-        let texts = [line.reason, diff.as_deref()].map(|text| text.map(|text| of_any(plan, first, text)));
-        // The new files of provision differ in addresses, and would give each host a line of its own.
-        let is_of_site = line.steps.iter().flatten().any(|step| matches!(step.action, Action::PlaceFile(_)));
-        let exact = (line.created.filter(|_| is_of_site), line.essentials.clone());
-        let same = places.entry((all.then_some(first), line.phase, title.clone(), texts, exact)).or_default();
-        // A host may have the same step twice.
-        match same.iter().find(|at| !shared[**at].0.contains(first)) {
-            Some(at) => {
-                shared[*at].0.extend(hosts);
-                shared[*at].1.title = title;
-                shared[*at].1.steps.extend(line.steps);
-            }
-            None => {
-                same.push(shared.len());
-                shared.push((hosts.into_iter().collect(), line));
-            }
-        }
-    }
-    let (mut found, mut by_hosts) = (Vec::new(), BTreeMap::new());
-    for (hosts, line) in shared {
-        let at = *by_hosts.entry(hosts.clone()).or_insert(found.len());
-        if at == found.len() {
-            found.push(Group { heading: heading(plan, &hosts), lines: Vec::new() });
-        }
-        found[at].lines.push(line);
-    }
-    found
-}
+    let stages: Vec<Vec<Row<'a>>> = if all {
+        vec![steps.iter().map(|step| Row::of(&Entry::new(plan, step, step.nodes(), line(step, false)), 0)).collect()]
+    } else {
+        let joining = joining(steps.iter());
+        let phases = steps.chunk_by(|a, b| a.phase == b.phase);
+        phases.flat_map(|of_phase| stages(&entries(plan, of_phase, &joining))).collect()
+    };
 
-fn heading(plan: &Plan, hosts: &BTreeSet<&str>) -> String {
-    if hosts.len() > SINGLY {
-        let known = hosts.iter().filter_map(|name| plan.subject.as_ref()?.hosts.get(*name));
-        let addresses: Vec<String> = known.map(|host| host.address.to_string()).collect();
-        let at = match addresses.is_empty() {
-            true => String::new(),
-            false => format!(" ({})", compress(addresses.iter().map(String::as_str))),
-        };
-        return format!("{} hosts: {}{at}", hosts.len(), compress(hosts.iter().copied()));
+    let mut grouped: Vec<(Hosts<'a>, Vec<Line<'a>>)> = Vec::new();
+    for rows in stages {
+        for (at, row) in rows.into_iter().enumerate() {
+            let hosts = Hosts::of(&row);
+            // The turns of the previous stage have all ended.
+            let starts_turns = at == 0 && hosts.turns > 1;
+
+            match grouped.last_mut() {
+                Some((previous, lines)) if *previous == hosts && !starts_turns => lines.push(row.line),
+                _ => grouped.push((hosts, vec![row.line])),
+            }
+        }
     }
-    hosts.iter().map(|host| plan.host_label(host)).collect::<Vec<_>>().join(", ")
+
+    // Only the first heading of the same hosts has their addresses.
+    let mut introduced = BTreeSet::new();
+    let group = |(hosts, lines): (Hosts<'a>, Vec<Line<'a>>)| {
+        let is_first = introduced.insert(hosts.names.clone());
+        Group { heading: hosts.heading(plan, is_first), lines }
+    };
+    grouped.into_iter().map(group).collect()
 }
 
 /// The first item of each kind, with the hosts that have one.

@@ -3,6 +3,7 @@
 pub(super) mod description;
 mod groups;
 pub(super) mod page;
+pub(super) mod phase_name;
 pub(super) mod render;
 mod summary;
 pub(super) mod textdiff;

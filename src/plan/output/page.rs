@@ -7,6 +7,7 @@ use serde_json::json;
 
 use super::description::{Description, Field};
 use super::groups::{Group, Line, changed_lines, drift, groups, of_any, warnings};
+use super::phase_name::phase_name;
 use super::summary::{disruptions, facts, wave_times};
 use super::textdiff::plain_diff;
 use crate::action::Disruption;
@@ -22,9 +23,9 @@ use crate::plan::model::{Plan, Step};
 /// Errors: none that depend on the plan, because the template is a constant.
 pub fn html(plan: &Plan, digest: &Digest, approvals: &[String]) -> Result<String> {
     let steps = || plan.steps.iter().chain(&plan.later);
-    let row = |line: &Line<'_>| {
+    let row = |line: &Line<'_>, phase: &str| {
         json!({
-            "phase": line.phase.as_str(), "title": line.title, "reason": line.reason, "diff": line.diff,
+            "phase": phase, "title": line.title, "reason": line.reason, "diff": line.diff,
             "is_new": line.created.is_some(), "essentials": line.essentials(), "variants": variants(plan, line),
             "changes": line.is_change, "disruption": line.disruption.words(),
             "strong": line.disruption >= Disruption::RestartsService,
@@ -33,7 +34,8 @@ pub fn html(plan: &Plan, digest: &Digest, approvals: &[String]) -> Result<String
     let mut hosts = Vec::new();
     for (steps, when) in [(&plan.steps, ""), (&plan.later, ", afterwards, as far as it still needs it")] {
         for Group { heading, lines } in groups(plan, steps, false) {
-            hosts.push(json!({ "name": heading + when, "steps": lines.iter().map(row).collect::<Vec<_>>() }));
+            let rows: Vec<_> = lines.iter().map(|line| row(line, phase_name(steps, line.phase))).collect();
+            hosts.push(json!({ "name": heading + when, "steps": rows }));
         }
     }
     let changes = steps().filter(|s| s.action.is_change()).count();

@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 
 use super::description::{Description, Field};
 use super::groups::{Line, drift, groups, warnings};
+use super::phase_name::phase_name;
 use super::summary::{disruptions, facts, wave_times};
 use crate::action::Disruption;
 use crate::cluster::drain::forecast::{Forecast, PodFate};
@@ -14,7 +15,7 @@ use crate::plan::model::{Plan, Step};
 /// How many risks the short text lists.
 const RISKS: usize = 15;
 
-/// The plan as text: a summary, the changes of each group of hosts, their number, and the worst disruption. With `all`, it
+/// The plan as text: a summary, the changes in their order, their number, and the worst disruption. With `all`, it
 /// has every step of every host, with its reason and all fields of its action.
 #[must_use]
 pub fn render(plan: &Plan, all: bool) -> String {
@@ -72,7 +73,7 @@ fn by_group(out: &mut String, plan: &Plan, steps: &[Step], all: bool) {
             let Line { phase, title, is_change, disruption, reason, diff, created, .. } = line;
             let mark = if is_change { '~' } else { '?' };
             let new = if created.is_some() && !all { " (new)" } else { "" };
-            let _ = writeln!(out, "  {mark} {:<19} {title}{new}{}", phase.as_str(), disturbs(disruption));
+            let _ = writeln!(out, "  {mark} {:<19} {title}{new}{}", phase_name(steps, phase), disturbs(disruption));
             let diff = diff.as_deref().or(created.filter(|_| all));
             for line in reason.into_iter().chain(fields.lines()).chain(diff.into_iter().flat_map(str::lines)) {
                 let _ = writeln!(out, "      {line}");

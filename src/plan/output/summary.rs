@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::groups::joining;
+use super::phase_name::phase_name;
 use crate::action::{Action, Disruption};
 use crate::core::ranges::compress;
 use crate::core::span::Span;
@@ -68,7 +69,7 @@ pub(super) fn disruptions(plan: &Plan) -> Vec<String> {
             None if turns > 0 => format!(", in {turns} waves"),
             None => String::new(),
         };
-        Some(format!("{}: {}{how}: {}", phase.as_str(), compress(hosts), strongest.words()))
+        Some(format!("{}: {}{how}: {}", phase_name(steps, phase), compress(hosts), strongest.words()))
     };
     [&plan.steps, &plan.later]
         .into_iter()
