@@ -245,6 +245,9 @@ pub enum StepNote {
 pub trait Sink: Send + Sync {
     /// Receives one event.
     fn event(&self, event: &Event);
+
+    /// Receives the name under which people see a phase of the plan that has just started. Events keep the phase's id.
+    fn name_phase(&self, _phase: PhaseId, _name: &'static str) {}
 }
 
 /// Discards all events.

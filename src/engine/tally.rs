@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use crate::core::PhaseId;
 use crate::core::error::{Error, Kind, Result};
-use crate::plan::Step;
+use crate::plan::{Step, phase_name};
 
 use super::schedule::Skip;
 use crate::core::event::{Event, Outcome, Sink};
@@ -53,6 +53,8 @@ impl Tally {
             phase.left += 1;
             phase.steps += 1;
         }
+        phases.keys().for_each(|phase| sink.name_phase(*phase, phase_name(steps, *phase)));
+
         let steps = steps.iter().map(|s| (s.id.to_string(), s.host.clone(), s.title(), s.phase)).collect();
         Self {
             steps,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
 
-use crate::core::{Event, Sink};
+use crate::core::{Event, PhaseId, Sink};
 
 use super::lines::{Lines, one_line};
 
@@ -58,6 +58,10 @@ impl Sink for Bars {
             let _ = self.all.println(line);
         }
     }
+
+    fn name_phase(&self, phase: PhaseId, name: &'static str) {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner).lines.name_phase(phase, name);
+    }
 }
 
 impl State {
@@ -73,7 +77,7 @@ impl State {
             }
             Event::PhaseStarted { phase, .. } => {
                 if let Some(overall) = &self.overall {
-                    overall.set_message(phase.as_str());
+                    overall.set_message(self.lines.name(phase.as_str()));
                 }
             }
             Event::StepStarted { step, host, title } => {

@@ -7,9 +7,11 @@ mod export;
 mod journal;
 mod json;
 mod lines;
+mod local;
 mod page;
 mod plain;
 pub mod streams;
+mod transfers;
 
 use std::io::stderr;
 use std::sync::Arc;
@@ -40,7 +42,7 @@ pub enum Format {
 pub enum Detail {
     /// Each phase.
     Phases,
-    /// Each step that changes something.
+    /// Each step that changes something, with the blobs and the images of a host as one.
     Changes,
     /// Each step.
     Steps,

@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::sync::{Mutex, PoisonError};
 
-use crate::core::{Event, Sink};
+use crate::core::{Event, PhaseId, Sink};
 
 use super::lines::Lines;
 
@@ -35,5 +35,9 @@ impl Sink for Plain {
         if !text.is_empty() {
             let _ = writeln!(out, "{text}").and_then(|()| out.flush());
         }
+    }
+
+    fn name_phase(&self, phase: PhaseId, name: &'static str) {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner).0.name_phase(phase, name);
     }
 }

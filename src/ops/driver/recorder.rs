@@ -243,6 +243,10 @@ impl Sink for Sinks {
             self.journal.event(&event);
         }
     }
+
+    fn name_phase(&self, phase: crate::core::PhaseId, name: &'static str) {
+        self.shown.name_phase(phase, name);
+    }
 }
 
 /// The messages about an operation to the webhook of the inventory.

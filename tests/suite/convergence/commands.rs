@@ -8,6 +8,7 @@ mod harm;
 mod interrupted;
 mod list;
 mod mistakes;
+mod output;
 mod prepared;
 mod repair;
 mod safeguards;

@@ -9,7 +9,7 @@ use provision::bundle::{BundleManifest, ByRelease};
 use provision::cluster::drain::forecast::Forecast;
 use provision::cluster::facts::Patience;
 use provision::core::error::{Error, Result};
-use provision::core::{Blob, Digest, Event, Sink};
+use provision::core::{Blob, Digest, Event, PhaseId, Sink};
 use provision::engine::{Cancel, RetryPolicy};
 use provision::fake::{FakeCluster, FakeConnector};
 use provision::inventory::Inventory;
@@ -21,6 +21,7 @@ use provision::ops::{
 };
 use provision::plan::{Plan, Step, render};
 use provision::registry::Presence;
+use provision::report::Plain;
 use secrecy::SecretString;
 
 /// A command that changes a cluster, with its arguments.
@@ -97,11 +98,38 @@ pub struct Shown {
 }
 
 #[derive(Default)]
-pub struct Events(pub Mutex<Vec<Event>>);
+pub struct Events(pub Mutex<Vec<Event>>, Mutex<Vec<PhaseName>>);
+
+/// The name of a phase, and how many events came before it.
+struct PhaseName {
+    after: usize,
+    phase: PhaseId,
+    name: &'static str,
+}
+
+impl Events {
+    /// What a log would contain.
+    pub fn log(&self, verbose: bool) -> String {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let log = Plain::new(Box::new(file.reopen().unwrap()), verbose);
+
+        let names = self.1.lock().unwrap();
+        for (at, event) in self.0.lock().unwrap().iter().enumerate() {
+            names.iter().filter(|own| own.after == at).for_each(|own| log.name_phase(own.phase, own.name));
+            log.event(event);
+        }
+        std::fs::read_to_string(file).unwrap()
+    }
+}
 
 impl Sink for Events {
     fn event(&self, event: &Event) {
         self.0.lock().unwrap().push(event.clone());
+    }
+
+    fn name_phase(&self, phase: PhaseId, name: &'static str) {
+        let after = self.0.lock().unwrap().len();
+        self.1.lock().unwrap().push(PhaseName { after, phase, name });
     }
 }
 
