@@ -19,11 +19,11 @@ use std::process::ExitCode;
 
 use self::args::BundleCommand;
 use self::verify::Requirements;
-use super::shared::{Global, load, sink};
+use super::shared::{Global, load, path_in, sink};
 use crate::bundle;
 use crate::bundle::{Lock, Maker, addon_gaps, closure};
 use crate::core::error::{Error, Result};
-use crate::inventory::{Inventory, expand_home};
+use crate::inventory::Inventory;
 use crate::report::streams::{field, path_field};
 
 pub(super) async fn bundle(command: BundleCommand, global: &Global) -> Result<ExitCode> {
@@ -66,34 +66,33 @@ pub(super) async fn bundle(command: BundleCommand, global: &Global) -> Result<Ex
             field("bytes", bytes);
             println!("{}: {} artifacts, {} MB", out.place.display(), made.artifacts.len(), bytes.div_ceil(1_000_000));
         }
-        BundleCommand::Pack { bundle, out, split } => pack::pack(&bundle, out, split, global).await?,
-        BundleCommand::Unpack { bundle, out } => pack::unpack(&bundle, out, global).await?,
-        BundleCommand::Delta { have, bundle, out } => delta::delta(&have, &bundle, &out, global).await?,
+        BundleCommand::Pack { bundle, out, split } => pack::pack(&bundle.path(None)?, out, split, global).await?,
+        BundleCommand::Unpack { bundle, out } => pack::unpack(&bundle.path(None)?, out, global).await?,
+        BundleCommand::Delta { have, bundle, out } => delta::delta(&have, &bundle.path(None)?, &out, global).await?,
         BundleCommand::Merge { bundles, out } => delta::merge(&bundles, &out, global).await?,
-        BundleCommand::Prune { dir } => delta::prune(&dir)?,
+        BundleCommand::Prune { bundle } => delta::prune(&bundle.path(None)?)?,
         BundleCommand::Diff { old, new, detailed_exitcode } => {
             return diff::diff(&old, &new, detailed_exitcode, global);
         }
         BundleCommand::Verify { bundle, inventory, strict, egress, keys } => {
-            let variable = std::env::var_os("PROVISION_INVENTORY").filter(|path| keys.is_empty() && !path.is_empty());
-            let inventory = inventory.or(variable.map(|path| expand_home(Path::new(&path))));
+            let inventory = inventory.or(path_in("PROVISION_INVENTORY").filter(|_| keys.is_empty()));
             let asked = Requirements { inventory: inventory.as_deref(), strict, egress, keys: &keys };
-            verify::verify(&bundle, &asked, global).await?;
+            verify::verify(&bundle.path(asked.inventory)?, &asked, global).await?;
         }
         BundleCommand::Scan(args) => return scan::scan(&args, global).await,
         BundleCommand::Keygen { out, from: Some(public), .. } => sign::import(&public, &out)?,
         BundleCommand::Keygen { out, from: None, password } => sign::keygen(&out, &password).await?,
-        BundleCommand::Sign { bundle, key, expires } => sign::sign(&bundle, &key, expires, global).await?,
+        BundleCommand::Sign { bundle, key, expires } => sign::sign(&bundle.path(None)?, &key, expires, global).await?,
         BundleCommand::Push(args) => return push::push(&args, global).await,
         BundleCommand::PushGit(args) => push::push_git(&args).await?,
-        BundleCommand::Inspect { bundle, scan: true, .. } => scan::show(&bundle, global)?,
+        BundleCommand::Inspect { bundle, scan: true, .. } => scan::show(&bundle.path(None)?, global)?,
         BundleCommand::Inspect { bundle, why: Some(image), .. } => {
-            inspect::why(&bundle, &image, global.format)?;
+            inspect::why(&bundle.path(None)?, &image, global.format)?;
         }
         BundleCommand::Inspect { bundle, why: None, html, .. } => {
-            inspect::inspect(&bundle, html.as_deref(), global.format).await?;
+            inspect::inspect(&bundle.path(None)?, html.as_deref(), global.format).await?;
         }
-        BundleCommand::Sbom { bundle, form, out } => inspect::sbom(&bundle, form, out.as_deref()).await?,
+        BundleCommand::Sbom { bundle, form, out } => inspect::sbom(&bundle.path(None)?, form, out.as_deref()).await?,
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -5,26 +5,31 @@ use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
 
-use super::shared::{Global, load, write_whole};
+use super::shared::{Global, load, path_in, write_whole};
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::escape::visible;
-use crate::engine::{list_journals, verify_journal};
+use crate::engine::{list_journals, newest_journal, verify_journal};
 use crate::ops::journal::{Heads, signer};
 use crate::ops::send_syslog;
 use crate::report::streams::{Stream, print_verbatim};
 use crate::report::{ExportFormat, journal_page, messages, render_journal};
+
+/// The default of `--inventory`.
+const INVENTORY: &str = "inventory.toml";
 
 /// `provision journal`
 #[derive(Debug, Subcommand)]
 pub enum JournalCommand {
     /// Show a journal, by default the newest
     Show {
-        /// The name of the cluster, or the file of a journal
-        #[arg(required_unless_present = "file")]
+        /// The name of the cluster, or the file of a journal [default: the cluster of the inventory; without one, any]
         cluster: Option<String>,
         /// The journal's file
-        #[arg(long, value_name = "FILE")]
+        #[arg(long, value_name = "FILE", hide = true)]
         file: Option<PathBuf>,
+        /// The inventory [default: inventory.toml, if it exists]
+        #[arg(short, long, value_name = "FILE", env = "PROVISION_INVENTORY")]
+        inventory: Option<PathBuf>,
     },
     /// Print a journal for a log server, or send it there
     Export(Export),
@@ -63,10 +68,9 @@ pub struct Export {
 /// The arguments of `journal verify`.
 #[derive(Debug, Clone, Args)]
 pub struct VerifyJournal {
-    /// The journal's file; with --inventory by default every journal of the cluster on this machine
-    #[arg(required_unless_present = "inventory")]
+    /// The journal's file [default: every journal of the inventory's cluster on this machine]
     pub file: Option<PathBuf>,
-    /// The inventory of the cluster
+    /// The inventory of the cluster [default without FILE: PROVISION_INVENTORY, or inventory.toml]
     #[arg(short, long, value_name = "FILE")]
     pub inventory: Option<PathBuf>,
     /// Do not connect to the hosts
@@ -79,8 +83,12 @@ pub struct VerifyJournal {
 
 pub(super) async fn journal(command: JournalCommand, global: &Global) -> Result<ExitCode> {
     match command {
-        JournalCommand::Show { cluster, file } => {
-            let path = file.map_or_else(|| newest_or_file(&cluster.unwrap_or_default()), Ok)?;
+        JournalCommand::Show { cluster, file, inventory } => {
+            let path = match (file, cluster) {
+                (Some(file), _) => file,
+                (None, Some(name)) => newest_or_file(&name)?,
+                (None, None) => newest(inventory.as_deref())?,
+            };
             print!("{}", render_journal(&verify_journal(&path)?));
         }
         JournalCommand::Export(args) => export(&args).await?,
@@ -95,10 +103,23 @@ fn newest_or_file(name: &str) -> Result<PathBuf> {
         Ok(Some(newest)) => Ok(newest),
         _ if Path::new(name).is_file() => Ok(name.into()),
         Err(error) if !name.contains('/') => Err(error),
-        _ => Err(Error::failed(format!("there is no journal of cluster {name}, and no file with that name")).hint(
-            "journals are on the machine that ran the command, below PROVISION_STATE or ~/.local/state/provision",
-        )),
+        _ => Err(no_journal(&format!("of cluster {name}, and no file with that name"))),
     }
+}
+
+/// The newest journal of the inventory's cluster, or without an inventory the newest of all.
+fn newest(inventory: Option<&Path>) -> Result<PathBuf> {
+    let Some(inventory) = inventory.or(Some(Path::new(INVENTORY)).filter(|path| path.exists())) else {
+        return newest_journal()?.ok_or_else(|| no_journal("on this machine"));
+    };
+
+    let name = load(inventory)?.cluster.name;
+    list_journals(&name)?.pop().ok_or_else(|| no_journal(&format!("of cluster {name}")))
+}
+
+fn no_journal(which: &str) -> Error {
+    Error::failed(format!("there is no journal {which}"))
+        .hint("journals are on the machine that ran the command, below PROVISION_STATE or ~/.local/state/provision")
 }
 
 /// Prints the messages, sends them to a server, or writes a page.
@@ -126,7 +147,8 @@ async fn export(args: &Export) -> Result<()> {
 
 /// Prints a line for each journal. One that is not valid does not hide the others.
 async fn verify(args: &VerifyJournal, global: &Global) -> Result<()> {
-    let inv = args.inventory.as_deref().map(load).transpose()?;
+    let default = args.file.is_none().then(|| path_in("PROVISION_INVENTORY").unwrap_or_else(|| INVENTORY.into()));
+    let inv = args.inventory.clone().or(default).as_deref().map(load).transpose()?;
     let heads = match &inv {
         Some(inv) if !args.offline => Some(Heads::read(&global.env(inv).connect_any(&inv.machines()).await?).await?),
         _ => None,

@@ -28,7 +28,7 @@ pub struct Plan {
     #[command(flatten)]
     hosts: LimitArg,
     /// Save the plan as JSON
-    #[arg(long, visible_alias = "save-plan", value_name = "FILE")]
+    #[arg(short, long, visible_alias = "save-plan", value_name = "FILE")]
     out: Option<PathBuf>,
     /// The change request that the saved plan belongs to
     #[command(flatten)]

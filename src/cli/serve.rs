@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use clap::Args;
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::shared::open_for;
+use super::shared::{BundleArg, open_for};
 use crate::core::error::{Context as _, Result};
 use crate::registry::{self, Pace, ServeOptions};
 use crate::report::streams;
@@ -15,8 +15,8 @@ use crate::report::streams;
 #[derive(Debug, Clone, Args)]
 pub struct Serve {
     /// The bundle
-    #[arg(value_name = "BUNDLE")]
-    pub bundle: PathBuf,
+    #[command(flatten)]
+    pub bundle: BundleArg,
     /// Refuse a bundle that lacks signatures or content that this inventory specifies
     #[arg(short, long, value_name = "FILE")]
     pub inventory: Option<PathBuf>,
@@ -47,7 +47,8 @@ pub(super) async fn serve(args: &Serve) -> Result<ExitCode> {
     let attempted = || "failed to listen for signals".to_owned();
     let mut interrupt = signal(SignalKind::interrupt()).context(attempted)?;
     let mut terminate = signal(SignalKind::terminate()).context(attempted)?;
-    let bundle = open_for(&args.bundle, args.inventory.as_deref())?;
+    let path = args.bundle.path(args.inventory.as_deref())?;
+    let bundle = open_for(&path, args.inventory.as_deref())?;
     let options = ServeOptions {
         listen: args.listen,
         tls: args.tls_cert.clone().zip(args.tls_key.clone()),
@@ -62,7 +63,7 @@ pub(super) async fn serve(args: &Serve) -> Result<ExitCode> {
             _ = terminate.recv() => {}
         }
     };
-    let shown = args.bundle.display();
+    let shown = path.display();
     registry::serve(&bundle, &options, stop, |url, catalog| {
         println!("serving {shown} at {url}: {} repositories", catalog.repositories.len());
         // The command runs until it is stopped, and a program waits for its address.

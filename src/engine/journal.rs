@@ -232,6 +232,27 @@ pub fn list_in(state_dir: &Path, cluster: &str) -> Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
+/// The newest journal of all clusters on this machine.
+pub fn newest() -> Result<Option<PathBuf>> {
+    let state_dir = state_dir()?;
+    let dir = state_dir.join("journal");
+    let attempted = || format!("failed to list the journals in {}", dir.display());
+    let clusters = match std::fs::read_dir(&dir) {
+        Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(None),
+        other => other.context(attempted)?,
+    };
+
+    let mut newest_of_each = Vec::new();
+    for cluster in clusters {
+        let cluster = cluster.context(attempted)?;
+        let name = cluster.file_name().to_string_lossy().into_owned();
+        if cluster.path().is_dir() && path_part(&name).is_ok() {
+            newest_of_each.extend(list_in(&state_dir, &name)?.pop());
+        }
+    }
+    Ok(newest_of_each.into_iter().max_by(|a, b| a.file_name().cmp(&b.file_name())))
+}
+
 /// A journal with an intact chain of digests.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Verified {

@@ -19,7 +19,7 @@ pub use cancel::Cancel;
 pub use host_runner::{HostRunner, execute};
 pub use journal::{
     Entry, Header, JOURNAL_FORMAT, Journal, Verified, list as list_journals, list_in as list_journals_in,
-    verify as verify_journal,
+    newest as newest_journal, verify as verify_journal,
 };
 pub use lease::{Holder, Lease, ask as ask_lease};
 pub use lease_object::LeaseObject;

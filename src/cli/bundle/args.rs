@@ -6,7 +6,7 @@ use chrono::NaiveDate;
 use clap::{Args, Subcommand, ValueEnum};
 
 use super::push::{Push, PushGit};
-use crate::cli::shared::{Inputs, InventoryArg, PasswordArg};
+use crate::cli::shared::{BundleArg, Inputs, InventoryArg, PasswordArg};
 
 /// Where a bundle is written to.
 #[derive(Debug, Clone, Args)]
@@ -93,11 +93,11 @@ pub enum BundleCommand {
         #[arg(long, value_name = "BUNDLE")]
         from: Vec<PathBuf>,
     },
-    /// Write a bundle as one tar, or as volumes of a tar
+    /// Write a bundle or a delta as one tar, or as volumes of a tar
     Pack {
         /// The bundle or delta, in any form
-        #[arg(value_name = "BUNDLE")]
-        bundle: PathBuf,
+        #[command(flatten)]
+        bundle: BundleArg,
         /// The tar, or the prefix of its volumes
         #[arg(short, long, value_name = "FILE")]
         out: PathBuf,
@@ -105,11 +105,11 @@ pub enum BundleCommand {
         #[arg(long, value_name = "SIZE", value_parser = crate::bundle::parse_size)]
         split: Option<u64>,
     },
-    /// Write a bundle as a directory
+    /// Write a bundle or a delta as a directory
     Unpack {
         /// The bundle or delta, in any form
-        #[arg(value_name = "BUNDLE")]
-        bundle: PathBuf,
+        #[command(flatten)]
+        bundle: BundleArg,
         /// The directory
         #[arg(short, long, value_name = "DIR")]
         out: PathBuf,
@@ -120,8 +120,8 @@ pub enum BundleCommand {
         #[arg(long, value_name = "BUNDLE|MANIFEST|LOCK", required = true)]
         have: Vec<PathBuf>,
         /// The complete bundle
-        #[arg(value_name = "BUNDLE")]
-        bundle: PathBuf,
+        #[command(flatten)]
+        bundle: BundleArg,
         /// The delta
         #[command(flatten)]
         out: OutArg,
@@ -138,8 +138,8 @@ pub enum BundleCommand {
     /// Remove unreferenced blobs from a bundle's directory
     Prune {
         /// The bundle's directory
-        #[arg(value_name = "DIR")]
-        dir: PathBuf,
+        #[command(flatten)]
+        bundle: BundleArg,
     },
     /// Show what differs between two locks or bundles
     Diff {
@@ -171,8 +171,8 @@ pub enum BundleCommand {
     /// Verify the digests of a bundle and sign it
     Sign {
         /// The bundle
-        #[arg(value_name = "BUNDLE")]
-        bundle: PathBuf,
+        #[command(flatten)]
+        bundle: BundleArg,
         /// The key
         #[command(flatten)]
         key: KeyArg,
@@ -180,11 +180,11 @@ pub enum BundleCommand {
         #[arg(long, value_name = "DATE", value_parser = date)]
         expires: Option<NaiveDate>,
     },
-    /// Verify digests and signatures, and that a bundle contains everything that an inventory specifies
+    /// Verify digests and signatures, also of a delta, and that a bundle contains everything that an inventory specifies
     Verify {
         /// The bundle, or a delta, of which only the signatures and its own blobs are checked
-        #[arg(value_name = "BUNDLE")]
-        bundle: PathBuf,
+        #[command(flatten)]
+        bundle: BundleArg,
         /// The inventory, whose `[trust]` names the signers [default without --key: PROVISION_INVENTORY]
         #[arg(short, long, value_name = "FILE")]
         inventory: Option<PathBuf>,
@@ -203,12 +203,12 @@ pub enum BundleCommand {
     Push(Push),
     /// Push a git repository of a bundle to a git server
     PushGit(PushGit),
-    /// List every artifact with size, source, licence, and how it was verified
+    /// List every artifact of a bundle or a delta with size, source, licence, and how it was verified
     Inspect {
-        /// The bundle or delta; with --why also a lock
-        #[arg(value_name = "BUNDLE")]
-        bundle: PathBuf,
-        /// Show which release, object and field names this image
+        /// The bundle or delta
+        #[command(flatten)]
+        bundle: BundleArg,
+        /// Show which release, object and field names this image; a lock may replace the bundle
         #[arg(long, value_name = "IMAGE", conflicts_with = "html")]
         why: Option<String>,
         /// Write one HTML page that works offline, instead of the table
@@ -221,8 +221,8 @@ pub enum BundleCommand {
     /// Write the SBOM of a bundle, generated from bundle.json
     Sbom {
         /// The bundle
-        #[arg(value_name = "BUNDLE")]
-        bundle: PathBuf,
+        #[command(flatten)]
+        bundle: BundleArg,
         /// The format of the SBOM
         #[arg(long = "as", value_enum, value_name = "FORM", default_value = "cyclonedx")]
         form: SbomForm,
@@ -245,12 +245,12 @@ pub enum SbomForm {
 #[derive(Debug, Args)]
 pub struct Scan {
     /// The bundle
-    #[arg(value_name = "BUNDLE")]
-    pub bundle: PathBuf,
+    #[command(flatten)]
+    pub bundle: BundleArg,
     /// The database of grype: the archive that `grype db list` names [default: the one that the bundle carries]
     #[arg(long, value_name = "FILE")]
     pub database: Option<PathBuf>,
-    /// Write the bundle with the report and without signatures; PATH may be BUNDLE, and is a tar when it ends in .tar
+    /// Write the bundle with the report and without signatures; PATH may be the scanned one, and is a tar when it ends in .tar
     #[arg(short, long, value_name = "PATH")]
     pub out: Option<PathBuf>,
     /// Also put the database into the bundle, so that the scan can be repeated in the isolated network

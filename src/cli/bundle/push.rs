@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 
-use crate::cli::shared::{Global, open_for, sink};
+use crate::cli::shared::{Global, bundle_path, open_for, sink};
 use crate::core::error::{Error, Kind, Result};
 use crate::oci::http::read_password;
 use crate::registry;
@@ -17,9 +17,9 @@ pub struct Push {
     /// The registry's host and port, and a prefix for the names of the repositories
     #[arg(value_name = "REGISTRY[/PREFIX]")]
     pub target: String,
-    /// The bundle
-    #[arg(short, long, value_name = "BUNDLE", env = "PROVISION_BUNDLE")]
-    pub bundle: PathBuf,
+    /// The bundle: a directory, a tar, or a volume of a split tar [default: `bundle` next to the inventory]
+    #[arg(short, long, value_name = "PATH", env = "PROVISION_BUNDLE")]
+    pub bundle: Option<PathBuf>,
     /// Refuse a bundle that lacks signatures or content that this inventory specifies
     #[arg(short, long, value_name = "FILE")]
     pub inventory: Option<PathBuf>,
@@ -33,7 +33,7 @@ pub struct Push {
     #[arg(long, value_name = "NAME")]
     pub user: Option<String>,
     /// The environment variable that contains the password
-    #[arg(long, value_name = "VARIABLE", requires = "user", conflicts_with = "password_file")]
+    #[arg(long, value_name = "VAR", requires = "user", conflicts_with = "password_file")]
     pub password_env: Option<String>,
     /// The file that contains the password
     #[arg(long, value_name = "FILE", requires = "user")]
@@ -56,9 +56,9 @@ pub struct PushGit {
     pub name: String,
     /// The URL of the repository on the server; git logs in with its own configuration
     pub url: String,
-    /// The bundle
-    #[arg(short, long, value_name = "BUNDLE", env = "PROVISION_BUNDLE")]
-    pub bundle: PathBuf,
+    /// The bundle: a directory, a tar, or a volume of a split tar [default: `bundle` next to the inventory]
+    #[arg(short, long, value_name = "PATH", env = "PROVISION_BUNDLE")]
+    pub bundle: Option<PathBuf>,
     /// Refuse a bundle that lacks signatures or content that this inventory specifies
     #[arg(short, long, value_name = "FILE")]
     pub inventory: Option<PathBuf>,
@@ -79,7 +79,8 @@ pub(super) async fn push(args: &Push, global: &Global) -> Result<ExitCode> {
             Some((user.clone(), password))
         }
     };
-    let bundle = open_for(&args.bundle, args.inventory.as_deref())?;
+    let inventory = args.inventory.as_deref();
+    let bundle = open_for(&bundle_path(args.bundle.as_deref(), inventory)?, inventory)?;
     let options = PushOptions {
         target: args.target.clone(),
         plain_http: args.plain_http,
@@ -104,7 +105,8 @@ pub(super) async fn push(args: &Push, global: &Global) -> Result<ExitCode> {
 }
 
 pub(super) async fn push_git(args: &PushGit) -> Result<()> {
-    let bundle = open_for(&args.bundle, args.inventory.as_deref())?;
+    let inventory = args.inventory.as_deref();
+    let bundle = open_for(&bundle_path(args.bundle.as_deref(), inventory)?, inventory)?;
     for (name, id) in crate::bundle::push_git(&bundle, &args.name, &args.url, args.force).await? {
         println!("{name} is {id}");
     }

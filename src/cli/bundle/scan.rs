@@ -13,7 +13,7 @@ use crate::core::error::{Error, Result};
 use crate::report::Format;
 
 pub(super) async fn scan(args: &Scan, global: &Global) -> Result<ExitCode> {
-    let bundle = Bundle::open(&args.bundle)?;
+    let bundle = Bundle::open(&args.bundle.path(args.inventory.as_deref())?)?;
     let policy = |path: &Path| {
         let lacks = || Error::invalid(format!("{} has no [trust.scan]", path.display()));
         load(path)?

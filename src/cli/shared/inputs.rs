@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::args::{Global, Inputs};
+use super::bundle::bundle_path;
 use crate::bundle::{Bundle, addon_gaps, changed_sources, closure, known_addons, missing_steps};
 use crate::cli::bundle::trust::trusted;
 use crate::core::error::{Error, Result};
@@ -32,17 +33,7 @@ pub(in crate::cli) async fn reached(inv: &mut Inventory, nodes: &[Node], global:
 
 /// The path of the bundle: the argument, or the directory `bundle` next to the inventory.
 pub(in crate::cli) fn bundle_of(inputs: &Inputs) -> Result<PathBuf> {
-    if let Some(named) = &inputs.bundle {
-        return Ok(named.clone());
-    }
-    let beside = inputs.inventory.inventory.with_file_name("bundle");
-    if beside.is_dir() {
-        return Ok(beside);
-    }
-    let error = Error::invalid(format!("no bundle is named, and there is no directory {}", beside.display()));
-    Err(error.hint(
-        "name the bundle with -b PATH, or create it there with `provision bundle lock` and `provision bundle build`",
-    ))
+    bundle_path(inputs.bundle.as_deref(), Some(&inputs.inventory.inventory))
 }
 
 /// Opens a bundle, and checks its signatures and that it contains everything that the inventory needs, before any host

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::ArgMatches;
 
+use super::bundle::bundle_path;
 use crate::core::error::{Error, Result};
 use crate::inventory;
 
@@ -45,6 +46,12 @@ impl Paths {
                 _ => &mut all.inputs,
             };
             list.extend(paths.cloned());
+        }
+
+        let names_bundle = matches.ids().any(|id| id == "bundle" || id == "positional_bundle");
+        let may_read_bundle = command == "serve" || command.starts_with("bundle ") && command != "bundle build";
+        if may_read_bundle && !names_bundle {
+            all.inputs.extend(bundle_path(None, all.inventories.first().map(PathBuf::as_path)).ok());
         }
         all
     }

@@ -27,9 +27,10 @@ fn is_path(arg: &Arg) -> bool {
     arg.get_value_parser().type_id() == clap::builder::ValueParser::path_buf().type_id()
 }
 
-/// The required arguments, with `path` for each path.
+/// The required arguments and the bundle, with `path` for each path.
 fn required(command: &Command, path: &str, except: &str) -> String {
-    let words = command.get_arguments().filter(|arg| arg.is_required_set() && arg.get_id() != except).map(|arg| {
+    let is_needed = |arg: &Arg| arg.is_required_set() || arg.get_id() == "positional_bundle";
+    let words = command.get_arguments().filter(|arg| is_needed(arg) && arg.get_id() != except).map(|arg| {
         let choice = arg.get_possible_values().first().map(|value| value.get_name().to_owned());
         let word = if arg.is_positional() { "a/b" } else { "127.0.0.1:0" };
         let value = choice.unwrap_or_else(|| if is_path(arg) { path } else { word }.to_owned());
