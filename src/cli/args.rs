@@ -49,12 +49,21 @@ pub struct Cli {
 }
 
 impl Cli {
-    /// Parses the arguments of the process. A leading `~` of every path is the home directory, because a shell does not
-    /// expand it in `--flag=~/file`.
+    /// Parses the arguments of the process.
     ///
     /// # Errors
     /// The arguments are wrong, or request the help or the version.
     pub fn from_arguments() -> Result<Self, clap::Error> {
+        let arguments = usage::with_help_last(std::env::args_os().collect());
+        let matches =
+            Self::parser().try_get_matches_from(&arguments).map_err(|error| usage::with_tip(error, &arguments))?;
+        Ok(Self { paths: Paths::of(&matches), ..clap::FromArgMatches::from_arg_matches(&matches)? })
+    }
+
+    /// The parser of the program, with its help. A leading `~` of every path is the home directory, because a shell does
+    /// not expand it in `--flag=~/file`.
+    #[must_use]
+    pub fn parser() -> clap::Command {
         use clap::builder::{PathBufValueParser, TypedValueParser as _, ValueParser};
         fn expanding(command: clap::Command) -> clap::Command {
             let parser = PathBufValueParser::new().map(|path| crate::inventory::expand_home(&path));
@@ -63,10 +72,7 @@ impl Cli {
                 .mut_args(|arg| if is_path(&arg) { arg.value_parser(parser.clone()) } else { arg })
                 .mut_subcommands(expanding)
         }
-        let command = usage::with_groups(expanding(<Self as clap::CommandFactory>::command()));
-        let arguments = usage::with_help_last(std::env::args_os().collect());
-        let matches = command.try_get_matches_from(&arguments).map_err(|error| usage::with_tip(error, &arguments))?;
-        Ok(Self { paths: Paths::of(&matches), ..clap::FromArgMatches::from_arg_matches(&matches)? })
+        usage::with_help(expanding(<Self as clap::CommandFactory>::command()))
     }
 }
 

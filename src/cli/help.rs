@@ -7,6 +7,7 @@ use clap::CommandFactory as _;
 use clap_complete::Shell;
 
 use super::args::Cli;
+use super::usage::with_examples;
 use crate::core::error::{Context as _, Result};
 use crate::report::streams::{Stream, print_verbatim};
 
@@ -18,8 +19,10 @@ pub(super) fn completion(shell: Shell) -> ExitCode {
 }
 
 pub(super) fn man(dir: &Path) -> Result<ExitCode> {
+    let root = with_examples(Cli::command(), "", &|command, lines| command.after_help(format!("Examples:\n{lines}")));
+
     std::fs::create_dir_all(dir)
-        .and_then(|()| clap_mangen::generate_to(Cli::command(), dir))
+        .and_then(|()| clap_mangen::generate_to(root, dir))
         .context(|| format!("failed to write the man pages to {}", dir.display()))?;
     println!("{}", dir.join("provision.1").display());
     Ok(ExitCode::SUCCESS)

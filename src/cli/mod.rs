@@ -28,6 +28,7 @@ mod certs;
 mod chart;
 mod cluster;
 mod etcd;
+mod examples;
 mod help;
 mod host_keys;
 mod init;

@@ -1,9 +1,11 @@
-//! The first page of the help, and tips for commands that users guess.
+//! The layout of the help, and tips for commands that users guess.
 
 use std::ffi::OsString;
 
 use clap::builder::StyledStr;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
+
+use super::examples::examples_of;
 
 /// The commands by task. A test checks that each command is in one group.
 const GROUPS: [(&str, &str); 6] = [
@@ -15,11 +17,12 @@ const GROUPS: [(&str, &str); 6] = [
     ("Try and set up", "lab completion man"),
 ];
 
-const EXAMPLES: [(&str, &str); 8] = [
+/// The first commands of a new user.
+const FIRST_STEPS: [(&str, &str); 8] = [
     ("init", "write inventory.toml, then edit it"),
     ("bundle lock", "pin what the inventory needs, on a host with internet access"),
     ("bundle build", "download it"),
-    ("bundle sign bundle --key FILE", "sign it, then carry it to the site"),
+    ("bundle sign --key FILE", "sign it, then carry it to the site"),
     ("plan", "show what would change"),
     ("apply", "install the cluster, or upgrade it to the inventory's version"),
     ("etcd snapshot", "back it up"),
@@ -38,17 +41,57 @@ const GUESSES: [(&str, &str); 7] = [
 ];
 
 /// The same below one of our commands.
-const GUESSES_BELOW: [(&str, &str, &str); 3] = [
+const GUESSES_BELOW: &[(&str, &str, &str)] = &[
     ("node", "add join", "add the host to the inventory, and run `provision apply`"),
     ("node", "list ls", "`provision status` lists the nodes"),
+    ("node", "delete", "`provision node remove` removes a node"),
     ("etcd", "backup save", "`provision etcd snapshot` writes a backup"),
+    ("etcd", "status health", "`provision status` shows the members of etcd"),
+    ("bundle", "create", "`provision bundle lock` and then `provision bundle build` create a bundle"),
+    ("certs", "list ls", "`provision certs check` lists the certificates"),
+    ("chart", "install add upgrade", "list the chart in the inventory, build a bundle, and run `provision apply`"),
+    ("cluster", "create install upgrade", "`provision apply` installs or upgrades the cluster of the inventory"),
+    ("cluster", "delete destroy", "`provision reset --all` uninstalls the cluster"),
 ];
 
 const CONFIRM: &str = "--yes does not confirm this command. TEXT is the names of its nodes, with commas, or the name of \
     the cluster; without both options, the command says which";
 
+/// Gives the program its first page, and each command its examples and one line for the global options.
+pub(super) fn with_help(root: clap::Command) -> clap::Command {
+    let heading = *root.get_styles().get_header();
+    let globals: Vec<clap::Arg> = root.get_arguments().filter(|arg| arg.is_global_set()).cloned().collect();
+
+    // A command inherits only the global options that it lacks, so it keeps these hidden copies and passes them on.
+    let root = root.mut_subcommands(|command| command.args(globals.iter().map(|arg| arg.clone().hide(true))));
+
+    // Unlike `after_help`, the text of a template is not wrapped, so an example can be copied from a narrow terminal.
+    with_groups(with_examples(root, "", &|command, examples| {
+        command.help_template(format!(
+            "{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{{all-args}}\n\n\
+             {heading}Examples:{heading:#}\n{examples}\n\
+             {heading}Options of every command:{heading:#} --format, -v and others, which `provision --help` lists"
+        ))
+    }))
+}
+
+/// Calls `add` with each command below `parent` and its examples. `prefix` is empty, or the name of `parent` and a space.
+pub(super) fn with_examples(
+    parent: clap::Command,
+    prefix: &str,
+    add: &dyn Fn(clap::Command, &str) -> clap::Command,
+) -> clap::Command {
+    parent.mut_subcommands(|command| {
+        let name = format!("{prefix}{}", command.get_name());
+        let examples = examples_of(&name, &command);
+
+        let command = with_examples(command, &format!("{name} "), add);
+        if examples.is_empty() { command } else { add(command, &examples) }
+    })
+}
+
 /// Replaces the one list of commands in the help by groups and examples.
-pub(super) fn with_groups(root: clap::Command) -> clap::Command {
+fn with_groups(root: clap::Command) -> clap::Command {
     let (heading, literal) = (*root.get_styles().get_header(), *root.get_styles().get_literal());
     let mut text = String::new();
     for (title, names) in GROUPS {
@@ -60,7 +103,7 @@ pub(super) fn with_groups(root: clap::Command) -> clap::Command {
         text.push('\n');
     }
     text += &format!("{heading}Examples:{heading:#}\n");
-    text.extend(EXAMPLES.map(|(command, what)| format!("  provision {command:16}  {what}\n")));
+    text.extend(FIRST_STEPS.map(|(command, what)| format!("  provision {command:22}  {what}\n")));
     root.help_template(format!(
         "{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{text}\n{heading}Options of every command:{heading:#}\n{{options}}{{after-help}}"
     ))

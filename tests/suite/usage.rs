@@ -1,5 +1,8 @@
 //! What a new user sees: the help, and the answers to guessed commands and to mistakes.
 
+mod help;
+mod inputs;
+
 use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -13,6 +16,7 @@ const PROGRAM: &str = env!("CARGO_BIN_EXE_provision");
 fn shell(dir: &Path, command: &str) -> (i32, String) {
     let mut shell = Command::new("sh");
     shell.args(["-c", &format!("{command} 2>&1"), PROGRAM]).current_dir(dir).stdin(Stdio::null());
+    shell.env_remove("PROVISION_INVENTORY").env_remove("PROVISION_BUNDLE");
     let out = shell.env("PROVISION_STATE", dir.join("state")).env("HOME", dir).output().unwrap();
     (out.status.code().unwrap(), String::from_utf8(out.stdout).unwrap())
 }
@@ -51,6 +55,8 @@ fn guessed_command_leads_to_the_real_one() {
         ("node add w3", "add the host to the inventory"),
         ("node list", "`provision status`"),
         ("etcd backup", "`provision etcd snapshot`"),
+        ("certs list", "`provision certs check`"),
+        ("cluster create", "`provision apply`"),
         ("stats", "'status'"),
         ("node remove w1 --yes", "the names of its nodes"),
     ] {
@@ -131,4 +137,22 @@ fn status_says_what_it_waits_for_on_a_terminal_and_why_a_host_is_missing() {
     let (code, said) = shell(dir.path(), "$0 status");
     let warning = said.lines().find(|line| line.starts_with("Warning: cp1")).unwrap_or_default();
     assert!(code == 1 && warning.contains("Connection refused") && !said.contains("waiting for"), "{said}");
+}
+
+#[test]
+fn hint_for_a_value_of_the_wrong_type_fits_its_key_and_its_value() {
+    for (table, hint) in [
+        ("[upgrade]\nsoak_s = '5m'", "write the number of seconds: 300"),
+        ("[upgrade]\nsoak_s = 'a while'", "write the number of seconds, without quotes; the default is 30"),
+        ("[upgrade]\ncanary = 1.5", "write a whole number, without quotes; the default is 1"),
+        ("[certificates]\nvalidity_days = '2y'", "write the number of days: 730"),
+        ("[preflight]\nfree_disk_mib = '10Gi'", "write the number of MiB: 10240"),
+        ("[preflight]\nclock_skew_ms = '3s'", "write the number of milliseconds: 3000"),
+        ("[defaults]\nport = '22'", "write it without quotes: 22"),
+        ("[runtime]\nrestrict_oom_score_adj = 'no'", "write it like false"),
+        ("[upgrade]\ngates = 'open'", "write it like [{ key = ... }, { key = ... }]"),
+    ] {
+        let problems = provision::inventory::parse(table).unwrap_err();
+        assert!(problems.iter().any(|problem| problem.help == hint), "{table}: {problems:?}");
+    }
 }
