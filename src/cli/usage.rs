@@ -44,6 +44,7 @@ const GUESSES: [(&str, &str); 7] = [
 const GUESSES_BELOW: &[(&str, &str, &str)] = &[
     ("node", "add join", "add the host to the inventory, and run `provision apply`"),
     ("node", "list ls", "`provision status` lists the nodes"),
+    ("node", "cordon", "`provision node drain` takes a node out of service"),
     ("node", "delete", "`provision node remove` removes a node"),
     ("etcd", "backup save", "`provision etcd snapshot` writes a backup"),
     ("etcd", "status health", "`provision status` shows the members of etcd"),

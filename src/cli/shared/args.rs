@@ -152,7 +152,7 @@ pub struct ChangeArgs {
     #[arg(long, value_name = "FILE", conflicts_with_all = ["save_plan", "ticket", "not_before", "not_after"])]
     pub plan: Option<PathBuf>,
     /// Send the bundle, import new images and run all checks, without a window or an approval; disturb nothing
-    #[arg(long, conflicts_with_all = ["dry_run", "save_plan", "hold_after"])]
+    #[arg(long, conflicts_with_all = ["save_plan", "hold_after"])]
     pub prepare: bool,
     /// End with exit code 6 at this place; the same command without this option continues
     #[arg(long, value_enum, value_name = "PLACE", conflicts_with = "save_plan")]

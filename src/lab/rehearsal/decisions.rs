@@ -180,7 +180,7 @@ const DECISIONS: &[(&str, &str, Decision)] = &[
     ("trust.scan.waivers", "artifact id owner reason until", Keep),
     ("trust.signers", "key name", Keep),
 
-    ("upgrade", "canary exempt gate_timeout_s max_unavailable soak_s through", Keep),
+    ("upgrade", "canary exempt gate_timeout_s max_unavailable soak_s through wave_within", Keep),
     ("upgrade", "conditions drain pods", Table),
     ("upgrade", "gates", Omit(COMMAND)),
     ("upgrade.conditions", "condition field namespace optional resource timeout_s values when", Keep),

@@ -105,7 +105,7 @@ async fn on_hosts<O: Operation>(
     plan.estimate = estimator.estimate(&plan);
     window::warn_of_short_window(site, &plan);
 
-    if request.prepare {
+    if request.prepare && request.changes() {
         let shown = show(env, &hosts, plan.clone(), None)?;
         return Box::pin(prepare(site, &permit, operation.bundle(), &plan)).await.map(|()| shown);
     }

@@ -12,6 +12,10 @@ const RELEASE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/released/
 const POSITIONAL: [&str; 10] =
     ["pack", "unpack", "delta", "prune", "scan", "sign", "verify", "inspect", "sbom", "serve"];
 
+/// Here `-i` adds a check or selects another mode. A released script that exports the variable must get neither.
+const WITHOUT_VARIABLE: [&str; 6] =
+    ["bundle push", "bundle push-git", "serve", "plan show", "journal export", "lab up"];
+
 #[test]
 fn inventory_lock_and_bundle_have_one_flag_and_one_default() {
     for (name, command) in commands() {
@@ -24,6 +28,13 @@ fn inventory_lock_and_bundle_have_one_flag_and_one_default() {
             };
             assert!(arg.get_short() == Some(short) && !arg.is_required_set(), "{name}: {}", arg.get_id());
             assert!(arg.get_default_values().iter().all(|own| own == default), "{name}: {}", arg.get_id());
+
+            if WITHOUT_VARIABLE.contains(&name.trim_start_matches("provision "))
+                && (short == 'i' || name.ends_with("lab up"))
+            {
+                assert_eq!(arg.get_env(), None, "{name}");
+                continue;
+            }
 
             let help = arg.get_help().unwrap().to_string();
             let is_read = |variable: &str| arg.get_env().is_some_and(|own| own == variable) || help.contains(variable);
