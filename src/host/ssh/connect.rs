@@ -209,7 +209,12 @@ impl SshConnector {
         let (mut handle, guard, proxy) = self.exchange_keys(hop, end, trust.clone(), deadline).await?;
         // The name of a jump host is not that of its machine, and its answer says nothing about the node.
         let is_node = end.node == end.machine;
-        login(&mut handle, &credentials, deadline).await.map_err(|e| if is_node { e.of_login() } else { e })?;
+        if let Err(mut error) = login(&mut handle, &credentials, deadline).await {
+            if let Some(blocked) = trust.blocked.get() {
+                error = blocked.error(end.node, end.user).with_kind(error.kind()).source(error);
+            }
+            return Err(if is_node { error.of_login() } else { error });
+        }
         // From here on the connection ends when its handle is dropped, or when keepalives remain unanswered.
         guard.disarm();
         let (key, host_key) = (credentials.accepted.into_inner(), trust.accepted.get().cloned());

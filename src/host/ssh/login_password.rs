@@ -7,6 +7,7 @@ use russh::client::{AuthResult, Handle, KeyboardInteractiveAuthResponse as Respo
 use russh::{MethodKind, MethodSet};
 use secrecy::ExposeSecret as _;
 
+use super::account::Blocked;
 use super::login::{Login, lost};
 use super::password::{Password, Verdict};
 use super::trust::Verifier;
@@ -150,7 +151,17 @@ fn unexpected_prompt(login: &Login<'_>, password: &Password, asked: &[Prompt], s
         password.refuse(login.machine);
     }
     let text: Vec<&str> = asked.iter().map(|p| p.prompt.trim()).collect();
-    let text: String = text.join(" / ").chars().take(MAX_SHOWN).collect();
+    let text = text.join(" / ");
+    let hint = Blocked::of_prompts(&text).map_or_else(
+        || {
+            "log in once with ssh to see what it requests (a code, a new password); provision sends only the password, \
+             and only once"
+                .to_owned()
+        },
+        |blocked| blocked.hint(login.user),
+    );
+
+    let text: String = text.chars().take(MAX_SHOWN).collect();
     let after = if sent { " after the password" } else { "" };
     Error::unreachable(format!(
         "failed to log in as {}: the SSH server asks{after}: \"{}\"",
@@ -158,5 +169,5 @@ fn unexpected_prompt(login: &Login<'_>, password: &Password, asked: &[Prompt], s
         visible(&text).replace('\n', " ")
     ))
     .on(login.node)
-    .hint("log in once with ssh to see what it requests (a code, a new password); provision sends only the password, and only once")
+    .hint(hint)
 }

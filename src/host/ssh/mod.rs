@@ -1,5 +1,6 @@
 //! SSH connections with russh. No other module uses russh.
 
+mod account;
 mod algorithms;
 mod auth;
 mod certificate;

@@ -9,6 +9,7 @@ use tokio::io::AsyncRead;
 use tokio::sync::{Mutex, Semaphore};
 use tokio::time::Instant;
 
+use super::account::Blocked;
 use super::connect::{Session, SshConnector};
 use super::deadline::silent;
 use super::exec::{Broken, Limits, Ran, exec};
@@ -163,9 +164,15 @@ impl SshHost {
         let said = String::from_utf8_lossy(&ran.output.stderr);
         if ran.stage == Stage::Login {
             let (user, printed) = (&self.target.user, ran.output.text());
+            let output = format!("{printed}{said}");
+            let command = FailedCommand::new("/bin/sh", ran.output.exit.to_string(), &output);
+            if let Some(blocked) = Blocked::of(&output) {
+                return Err(blocked.error(&self.name, user).command(command));
+            }
+
             return Err(Error::failed(format!("the login of {user} did not run the command"))
                 .on(&self.name)
-                .command(FailedCommand::new("/bin/sh", ran.output.exit.to_string(), &format!("{printed}{said}")))
+                .command(command)
                 .hint(format!(
                     "make `echo id | ssh {user}@HOST /bin/sh` work: check the user's shell, that its startup files neither \
                      read input nor start another shell, and ForceCommand and command= of sshd"

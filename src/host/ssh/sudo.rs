@@ -6,6 +6,7 @@ use std::sync::Arc;
 use secrecy::ExposeSecret as _;
 use secrecy::zeroize::Zeroizing;
 
+use super::account::Blocked;
 use super::password::{Password, Verdict};
 use super::shell::marked;
 use crate::core::error::{Error, FailedCommand, Result};
@@ -90,6 +91,9 @@ impl Root {
         {
             password.refuse(node);
         }
+
+        // sudo also reports that it cannot read the new password, which is only a consequence.
+        let error = Blocked::of(said).map_or(error, |blocked| blocked.error(node, user));
         error.on(node).command(FailedCommand::new("sudo", exit.to_string(), said.replace(PROMPT, "").trim()))
     }
 }

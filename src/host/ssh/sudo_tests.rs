@@ -72,3 +72,13 @@ fn command_arguments_are_preserved_with_and_without_sudo() -> Result<()> {
     }
     Ok(())
 }
+
+#[test]
+fn expired_password_is_named_although_sudo_also_asks_for_a_password() {
+    let said =
+        "sudo: Account or password is expired, reset your password and try again\nsudo: a password is required\n";
+    let error = Root::Passwordless.refusal("w1", "admin", &ExitState::Code(1), said);
+
+    assert_eq!(error.to_string(), "w1: the password of admin has expired");
+    assert!(error.hints().concat().contains("`passwd admin`"), "{}", error.report());
+}

@@ -4,10 +4,11 @@
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock};
 
-use russh::client::Handler;
+use russh::client::{Handler, Session};
 use russh::keys::PublicKeyOrCertificate;
 use russh::keys::ssh_key::{Algorithm, Certificate, HashAlg, PublicKey};
 
+use super::account::Blocked;
 use super::certificate;
 use super::known_hosts::{Known, contains, known};
 use crate::core::error::{Error, Result};
@@ -33,6 +34,8 @@ pub(super) struct Trust {
     pub(super) accepted: Arc<OnceLock<String>>,
     /// The key that was refused only because nothing is recorded for the host. Clones share it.
     pub(super) unknown: Arc<OnceLock<PublicKey>>,
+    /// Why the server will refuse the account, if its banner says so. Clones share it.
+    pub(super) blocked: Arc<OnceLock<Blocked>>,
 }
 
 #[derive(Debug, Clone)]
@@ -85,6 +88,7 @@ impl Trust {
             files,
             accepted: Arc::default(),
             unknown: Arc::default(),
+            blocked: Arc::default(),
         })
     }
 
@@ -258,6 +262,12 @@ impl Handler for Verifier {
             *slot = Some(refusal);
         }
         Ok(false)
+    }
+
+    /// sshd sends the messages of PAM as a banner before it refuses an account.
+    async fn auth_banner(&mut self, banner: &str, _: &mut Session) -> Result<(), Self::Error> {
+        _ = Blocked::of(banner).map(|blocked| self.trust.blocked.set(blocked));
+        Ok(())
     }
 }
 

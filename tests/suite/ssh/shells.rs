@@ -178,6 +178,23 @@ async fn login_that_runs_no_command_is_reported_and_receives_no_password() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root or packages: tests/run --cluster"]
+async fn expired_password_and_expired_account_are_named_although_the_key_is_good() {
+    for (option, subject, remedy) in
+        [("--lastday=0", "password", "`passwd "), ("--expiredate=1", "account", "`chage -E ")]
+    {
+        let admin = Admin::with("USER ALL=(ALL) ALL", Sshd::start_with("PasswordAuthentication no\nUsePAM yes\n"));
+        run("chage", &[option, &admin.name], "");
+
+        let connected = connect(&admin.with_password("w1", PASSWORD)).await;
+        let error = connected.map(drop).unwrap_err();
+
+        assert_eq!(error.to_string(), format!("w1: the {subject} of {} has expired", admin.name));
+        assert!(error.hints().concat().contains(remedy), "{}", error.report());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
 async fn end_of_the_input_is_sent_once() {
     let sshd = Sshd::start_with("UsePAM no\nLogLevel DEBUG2\n");
     let host = connect(&node(&sshd)).await.unwrap();
