@@ -1,6 +1,8 @@
 //! Validates calendar expressions: the part of `OnCalendar=` (systemd.time(7)) that has the same meaning in every
 //! version of systemd.
 
+use chrono::{Datelike as _, NaiveDate};
+
 /// Words that are a whole expression. systemd also has `minutely`, which is refused: a backup every minute is not
 /// useful.
 const WORDS: [&str; 9] =
@@ -91,6 +93,49 @@ pub(in crate::inventory) fn longest_interval_s(text: &str) -> u64 {
     }
 }
 
+/// The most days from a day on which a valid expression runs to the next one, whatever its years are. `None` when it
+/// never runs. Unlike [`longest_interval_s`], it is exact for every date.
+pub(super) fn longest_pause_days(text: &str) -> Option<u64> {
+    let text = text.strip_suffix(" UTC").unwrap_or(text);
+    if WORDS.contains(&text) {
+        return Some(longest_interval_s(text).div_ceil(86_400));
+    }
+
+    let (mut weekdays, mut months, mut days) = ("Mon..Sun", "*", "*");
+    for part in text.split(' ').filter(|part| !part.contains(':')) {
+        match part.rsplit('-').collect::<Vec<_>>()[..] {
+            [day, month, ..] => (days, months) = (day, month),
+            _ => weekdays = part,
+        }
+    }
+    let weekdays: Vec<usize> = weekdays.split(',').filter_map(span).flat_map(|(from, to)| from..=to).collect();
+    let (months, days) = (values(months, 12), values(days, 31));
+
+    // The days of the week repeat after 28 years. Two such cycles have every pause.
+    let dates = NaiveDate::from_ymd_opt(2001, 1, 1)?.iter_days().take_while(|date| date.year() < 2001 + 2 * 28);
+    let runs = |date: &NaiveDate| {
+        let weekday = date.weekday().num_days_from_monday() as usize;
+        months.contains(&date.month()) && days.contains(&date.day()) && weekdays.contains(&weekday)
+    };
+    let dates: Vec<NaiveDate> = dates.filter(runs).collect();
+
+    dates.iter().zip(dates.iter().skip(1)).map(|(run, next)| (*next - *run).num_days().unsigned_abs()).max()
+}
+
+/// The numbers from 1 to `last` that a valid part of a date selects.
+fn values(part: &str, last: u32) -> Vec<u32> {
+    let selects = |item: &str, value: u32| {
+        let (range, step) = item.split_once('/').map_or((item, None), |(range, step)| (range, number(step)));
+        let (from, to) = match range.split_once("..") {
+            Some((from, to)) => (number(from)?, number(to)?),
+            None if step.is_some() => (number(range)?, last),
+            None => (number(range)?, number(range)?),
+        };
+        Some((from..=to).contains(&value) && (value - from).is_multiple_of(step.unwrap_or(1)))
+    };
+    (1..=last).filter(|value| part == "*" || part.split(',').any(|item| selects(item, *value) == Some(true))).collect()
+}
+
 /// The most days from one day of the week in the list to the next.
 fn longest_gap(list: &str) -> u64 {
     let on = |at: usize| list.split(',').filter_map(span).any(|(from, to)| (from..=to).contains(&(at % DAYS.len())));
@@ -168,7 +213,7 @@ fn is_part(text: &str, within: std::ops::RangeInclusive<u32>, any: bool) -> bool
 mod tests {
     use proptest::prelude::*;
 
-    use super::{longest_interval_s, wrong};
+    use super::{longest_interval_s, longest_pause_days, wrong};
 
     const RIGHT: [&str; 16] = [
         "daily",
@@ -247,6 +292,24 @@ mod tests {
             assert_eq!((wrong(schedule), longest_interval_s(schedule)), (None, days * 86_400), "{schedule}");
         }
         assert_eq!([longest_interval_s("*:0/15"), longest_interval_s("hourly UTC")], [3600, 3600]);
+    }
+
+    #[test]
+    fn longest_pause_of_a_schedule_is_exact() {
+        for (schedule, days) in [
+            ("hourly", Some(1)),
+            ("quarterly UTC", Some(92)),
+            ("02:30", Some(1)),
+            ("Mon..Fri 22:00", Some(3)),
+            ("*-*-1,15 04:00", Some(17)),
+            ("*-01/3-01", Some(92)),
+            ("*-*-31", Some(61)),
+            ("Mon *-*-1..7", Some(35)),
+            ("*-02-29 04:00 UTC", Some(1461)),
+            ("*-02-30", None),
+        ] {
+            assert_eq!((wrong(schedule), longest_pause_days(schedule)), (None, days), "{schedule}");
+        }
     }
 
     proptest! {

@@ -3,11 +3,42 @@
 use std::io;
 use std::path::Path as FilePath;
 
+use super::calendar;
 use crate::core::version::KubeVersion;
 use crate::inventory::certificates::authority;
 use crate::inventory::file::redact::shown;
 use crate::inventory::file::tree::{Finding, at};
 use crate::inventory::{EtcdMode, Inventory, KeyAlgorithm};
+
+/// The lifetime of kubeadm's certificates.
+const DEFAULT_VALIDITY_DAYS: u32 = 365;
+/// How long a renewal waits while provision changes the cluster.
+const RENEWAL_DELAY_DAYS: u64 = 1;
+
+/// Compares the lifetime with the timer. It is a warning, because `certs renew` needs a valid inventory.
+fn check_renewal(inventory: &Inventory, found: &mut Vec<Finding>) {
+    let certificates = &inventory.certificates;
+    let Some(schedule) = &certificates.renew_schedule else { return };
+    if certificates.is_external() || calendar::wrong(schedule).is_some() {
+        return;
+    }
+
+    let validity = u64::from(certificates.validity_days.unwrap_or(DEFAULT_VALIDITY_DAYS));
+    let (message, help) = match calendar::longest_pause_days(schedule) {
+        Some(pause) if pause + RENEWAL_DELAY_DAYS < validity => return,
+        Some(pause) => (
+            format!(
+                "certificates of {validity} days can expire before their renewal, which runs up to {pause} days apart"
+            ),
+            format!(
+                "renew more often, or set validity_days to more than {}: a renewal may wait for a day",
+                pause + RENEWAL_DELAY_DAYS
+            ),
+        ),
+        None => ("no day fits this schedule, so it renews nothing".to_owned(), "write it like \"monthly\"".to_owned()),
+    };
+    found.push(Finding::warning(at(["certificates", "renew_schedule"]), message, help));
+}
 
 fn check_lifetimes_and_keys(inventory: &Inventory, found: &mut Vec<Finding>) {
     let certificates = &inventory.certificates;
@@ -29,7 +60,7 @@ fn check_lifetimes_and_keys(inventory: &Inventory, found: &mut Vec<Finding>) {
             found.push(Finding::warning(at(["certificates", key]), "external CAs decide the lifetime", "remove it"));
         }
     }
-    if certificates.validity_days.unwrap_or(365) > certificates.ca_validity_days.unwrap_or(3650) {
+    if certificates.validity_days.unwrap_or(DEFAULT_VALIDITY_DAYS) > certificates.ca_validity_days.unwrap_or(3650) {
         found.push(Finding::warning(
             at(["certificates"]),
             "certificates would outlast their CA, and fail with it",
@@ -40,6 +71,7 @@ fn check_lifetimes_and_keys(inventory: &Inventory, found: &mut Vec<Finding>) {
 
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
     check_lifetimes_and_keys(inventory, found);
+    check_renewal(inventory, found);
     let certificates = &inventory.certificates;
     let stacked = inventory.etcd.mode == EtcdMode::Stacked;
     for (name, file) in certificates.files() {
@@ -122,4 +154,38 @@ pub(crate) fn read_authorities(
     }
     certificates.authorities = authorities;
     found
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::inventory::parse;
+
+    fn warnings(certificates: &str) -> String {
+        let text = format!(
+            "cluster = {{ name = 't', version = '1.36.2' }}\nendpoint.mode = 'haproxy'\n\
+             hosts = [{{ name = 'a', address = '192.0.2.1', role = 'both' }}]\ncertificates = {{ {certificates} }}"
+        );
+        let loaded = parse(&text).unwrap_or_else(|problems| panic!("{problems:?}"));
+        loaded.warnings.iter().filter(|warning| warning.line == 4).map(|warning| warning.message.as_str()).collect()
+    }
+
+    #[test]
+    fn renewal_that_can_come_after_the_expiry_is_a_warning() {
+        for (certificates, expected) in [
+            ("validity_days = 90, renew_schedule = 'quarterly'", "of 90 days can expire before their renewal"),
+            ("validity_days = 93, renew_schedule = 'quarterly'", "up to 92 days apart"),
+            ("renew_schedule = 'yearly'", "of 365 days"),
+            ("renew_schedule = '*-02-30'", "renews nothing"),
+        ] {
+            assert!(warnings(certificates).contains(expected), "{certificates}");
+        }
+
+        for in_time in [
+            "validity_days = 94, renew_schedule = 'quarterly'",
+            "validity_days = 20, renew_schedule = '*-*-1,15'",
+            "renew_schedule = '*-01,07-01'",
+        ] {
+            assert_eq!(warnings(in_time), "", "{in_time}");
+        }
+    }
 }
