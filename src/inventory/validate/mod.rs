@@ -18,6 +18,7 @@ mod dual_stack;
 mod effective;
 mod endpoint;
 mod etcd;
+mod examples;
 mod files;
 mod firewall;
 mod git;

@@ -1,9 +1,9 @@
 //! Runs all rules.
 
 use super::{
-    arguments, backup, certificates, chain, charts, cluster, component_files, dns, dual_stack, endpoint, firewall, git,
-    hidden, hosts, images, kubernetes, network, owned, packages, platform, pools, registry, runtime, secrets, security,
-    site, site_files, sources, spans, spread, trust, tuning, upgrade, upstream, weak,
+    arguments, backup, certificates, chain, charts, cluster, component_files, dns, dual_stack, endpoint, examples,
+    firewall, git, hidden, hosts, images, kubernetes, network, owned, packages, platform, pools, registry, runtime,
+    secrets, security, site, site_files, sources, spans, spread, trust, tuning, upgrade, upstream, weak,
 };
 use crate::inventory::file::tree::Finding;
 use crate::inventory::model::Inventory;
@@ -24,6 +24,7 @@ pub(crate) fn validate(inventory: &Inventory, json: &serde_json::Value) -> Vec<F
     images::check(inventory, &mut found);
     kubernetes::check(inventory, &mut found);
     endpoint::check(inventory, &mut found);
+    examples::check(inventory, json, &mut found);
     network::check(inventory, &mut found);
     dns::check(inventory, &mut found);
     dual_stack::check(inventory, &mut found);
