@@ -1,17 +1,19 @@
 //! `provision init [DIR]`
 
+mod ansible_files;
 mod args;
 
 use std::io::{ErrorKind, Write as _};
 use std::net::IpAddr;
 use std::path::Path;
 
+use self::args::Draft;
 pub(super) use self::args::Init;
 use crate::bundle::write_new;
 use crate::core::error::{Context as _, Error, Kind, Result};
 use crate::core::escape::shell_quote;
 use crate::core::write_private;
-use crate::inventory::{Inventory, invalid, parse_at};
+use crate::inventory::{CniPlugin, Inventory, invalid, parse_at};
 use crate::ops::encryption_configuration;
 use crate::report::streams::path_field;
 
@@ -25,7 +27,8 @@ const IGNORED: [&str; 8] =
 
 /// Writes an inventory, a new key for Secrets and a `.gitignore`, and prints the next commands.
 ///
-/// Errors: the inventory exists (`Refused`), or would not be valid (`Invalid`). No file is written then.
+/// Errors: the inventory exists (`Refused`), or would not be valid (`Invalid`). No file is written then, except a
+/// converted inventory: no option corrects that, so the user has to edit it.
 pub(super) fn init(args: &Init) -> Result<()> {
     let dir = &args.dir;
     if dir.to_string_lossy().parse::<IpAddr>().is_ok() && !dir.is_dir() {
@@ -35,10 +38,14 @@ pub(super) fn init(args: &Init) -> Result<()> {
     }
 
     let path = dir.join(FILE);
-    let text = args.text()?;
+    let Draft { text, notes } = args.draft()?;
     std::fs::create_dir_all(dir).context(|| format!("failed to create the directory {}", dir.display()))?;
-    let loaded = parse_at(&path, &text)
-        .map_err(|problems| invalid(&path, &text, &problems).hint("correct the options; no file was written"))?;
+    let parsed = parse_at(&path, &text);
+    if let Err(problems) = &parsed
+        && args.from_ansible.is_none()
+    {
+        return Err(invalid(&path, &text, problems).hint("correct the options; no file was written"));
+    }
 
     write_new(&path, text.as_bytes(), 0o644).map_err(|e| match e.kind() {
         ErrorKind::AlreadyExists => Error::refused(format!("{} already exists", path.display()))
@@ -58,6 +65,15 @@ pub(super) fn init(args: &Init) -> Result<()> {
         println!("wrote {}: the key that encrypts Secrets in etcd; keep it secret, and keep a copy", key.display());
     }
     path_field("encryption", &key);
+
+    for note in notes {
+        println!("Note: {note}");
+    }
+    let loaded = parsed.map_err(|problems| {
+        let file = shell_quote(&path.to_string_lossy());
+        invalid(&path, &text, &problems)
+            .hint(format!("the file was written: correct these lines in it, then run `provision validate -i {file}`"))
+    })?;
 
     print_next(args, &loaded.inventory);
     Ok(())
@@ -81,10 +97,14 @@ fn print_next(args: &Init, inv: &Inventory) {
     if inv.backup.schedule.is_none() {
         println!("Note: this inventory schedules no backups; set `recipients` and `schedule` in [backup]");
     }
-    if args.from_ansible.is_some() {
+    if inv.platform.cni.is_none() && inv.cni.plugin == CniPlugin::Bridge {
         println!(
-            "Note: group_vars and host_vars were not read. For a cluster that runs, use `provision adopt` instead"
+            "Note: the pod network bridge enforces no network policies, and cannot be replaced after the installation; \
+             for policies, set cni = \"cilium\" in [platform]"
         );
+    }
+    if args.from_ansible.is_some() {
+        println!("Note: this inventory is for a new cluster. For a cluster that runs, use `provision adopt` instead");
     }
 
     println!("Next: {}run", if args.is_sample() { "add your hosts to it, then " } else { "" });

@@ -83,7 +83,7 @@ pub use settings::kubeadm::Kubeadm;
 pub use settings::kubelet::Kubelet;
 pub use site::settings::selects;
 pub use site::{Hook, HookTime, Patch, PatchTarget, SiteFile, SiteRegistry};
-pub use starter::sample::{SAMPLE, production_platform, production_sample};
+pub use starter::sample::{EXAMPLE_POOLS, PRODUCTION_NOTES, SAMPLE, production_platform, production_sample};
 pub use system::containerd::{CgroupDriver, OtherRuntime, Runtime};
 pub use system::packages::{PackageKind, PackageReboot, PackageRepository, Packages, Signed};
 pub use system::runtimes::{ContainerRuntime, RUNTIME_CLASSES, RUNTIME_LABEL};

@@ -256,7 +256,9 @@ fn package_that_the_production_profile_needs_is_named_before_a_bundle_is_built()
     };
     let note = "longhorn needs the package open-iscsi (iscsi-initiator-utils with dnf) on each worker";
     let plain = run(&["init", "plain"]);
-    assert!(!plain.replace("Note: this inventory schedules no backups", "").contains("Note:"), "{plain}");
+    let others =
+        plain.replace("Note: this inventory schedules no backups", "").replace("Note: the pod network bridge", "");
+    assert!(!others.contains("Note:"), "{plain}");
     assert!(run(&["init", "--profile", "production", "new"]).contains(note));
     let written = std::fs::read_to_string(site.path("new/inventory.toml")).unwrap();
     let (before, repository) = written.split_at(written.find("# [[packages.repository]]").unwrap());

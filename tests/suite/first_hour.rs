@@ -1,5 +1,6 @@
 //! The commands of a new user before the first bundle, and what all commands do with their output.
 
+mod ansible;
 mod every_command;
 mod host_keys;
 mod init;
@@ -31,7 +32,9 @@ impl Home {
     }
 
     fn write(&self, name: &str, text: &str) {
-        std::fs::write(self.0.path().join(name), text).unwrap();
+        let path = self.0.path().join(name);
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        std::fs::write(path, text).unwrap();
     }
 
     fn read(&self, name: &str) -> String {

@@ -1,15 +1,19 @@
 //! The arguments of `provision init`, and the inventory that they describe.
 
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args, ValueEnum};
+use ipnet::IpNet;
+use toml::{Table, Value};
 
+use super::ansible_files;
 use crate::cli::bundle::verify::read_key;
 use crate::core::error::{Context as _, Error, Kind, Result};
+use crate::core::ranges;
 use crate::core::version::DEFAULT_VERSION;
-use crate::core::{ranges, text};
-use crate::inventory::starter::{NewHost, Starter, hosts_of_ansible};
-use crate::inventory::{SAMPLE, production_platform, production_sample};
+use crate::inventory::starter::{Converted, NewHost, Starter};
+use crate::inventory::{EXAMPLE_POOLS, PRODUCTION_NOTES, SAMPLE, production_platform, production_sample};
 
 /// The content of a new inventory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -31,6 +35,9 @@ pub struct Init {
     /// `provision catalog`
     #[arg(long, value_enum, default_value = "cluster")]
     profile: InitProfile,
+    /// With "production": free addresses for Services of the type LoadBalancer, as networks or FIRST-LAST, with commas
+    #[arg(long, value_name = "ADDRESSES", value_delimiter = ',', value_parser = pool)]
+    load_balancer_pool: Vec<String>,
     /// Control planes that also run applications: ADDRESS, NAME=ADDRESS or a range like 192.0.2.[11-13], with commas
     #[arg(long, value_name = "HOSTS", value_delimiter = ',', group = "planes")]
     hosts: Vec<String>,
@@ -40,7 +47,7 @@ pub struct Init {
     /// Workers
     #[arg(long, value_name = "HOSTS", value_delimiter = ',', requires = "planes")]
     workers: Vec<String>,
-    /// Read the hosts and their logins from an inventory of Kubespray, in INI or YAML
+    /// Convert an inventory of Kubespray: a file in INI or YAML, or its directory
     #[arg(long, value_name = "FILE", group = "planes", conflicts_with_all = ["hosts", "control_planes", "workers"])]
     pub from_ansible: Option<PathBuf>,
     /// The user for SSH: root, or one who may use sudo without a password [default: root]
@@ -69,29 +76,79 @@ pub struct Init {
     include: Vec<String>,
 }
 
+/// A new inventory.
+pub(super) struct Draft {
+    pub(super) text: String,
+    /// Sentences about what the user has to know or to change.
+    pub(super) notes: Vec<String>,
+}
+
 impl Init {
     pub(super) fn is_sample(&self) -> bool {
         self.hosts.is_empty() && self.control_planes.is_empty() && self.from_ansible.is_none()
     }
 
-    /// The text of the inventory.
-    pub(super) fn text(&self) -> Result<String> {
-        Ok(match (self.is_sample(), self.profile) {
+    pub(super) fn draft(&self) -> Result<Draft> {
+        let is_production = self.profile == InitProfile::Production;
+        if !is_production && !self.load_balancer_pool.is_empty() {
+            return Err(Error::new(
+                Kind::Usage,
+                "--load-balancer-pool needs a load balancer, and this profile has none",
+            )
+            .hint("add --profile production"));
+        }
+
+        let Converted { hosts, network, mut notes, comment } = self.hosts_and_network()?;
+        let text = match (self.is_sample(), self.profile) {
             (true, InitProfile::Cluster) => SAMPLE.to_owned(),
-            (true, InitProfile::Production) => production_sample(),
-            (false, InitProfile::Cluster) => self.starter()?.text(),
-            (false, InitProfile::Production) => format!("{}\n{}", self.starter()?.text(), production_platform()),
-        })
+            (true, InitProfile::Production) => self.with_pool(&production_sample()),
+            (false, InitProfile::Cluster) => self.starter(hosts, network)?.text(),
+            (false, InitProfile::Production) => {
+                format!("{}\n{}", self.starter(hosts, network)?.text(), self.with_pool(&production_platform()))
+            }
+        };
+
+        if is_production {
+            notes.extend(PRODUCTION_NOTES.map(str::to_owned));
+            if self.load_balancer_pool.is_empty() {
+                notes.push(format!(
+                    "without --load-balancer-pool, `pools` in [platform] is the example {EXAMPLE_POOLS}; replace it \
+                     with free addresses in the network of the hosts"
+                ));
+            }
+        }
+        Ok(Draft { text: text + &comment, notes })
     }
 
-    fn starter(&self) -> Result<Starter> {
-        let mut login = toml::Table::new();
+    fn with_pool(&self, text: &str) -> String {
+        if self.load_balancer_pool.is_empty() {
+            return text.to_owned();
+        }
+        text.replace(EXAMPLE_POOLS, &Value::from(self.load_balancer_pool.clone()).to_string())
+    }
+
+    fn hosts_and_network(&self) -> Result<Converted> {
+        let login = self.login()?;
+        if let Some(path) = &self.from_ansible {
+            return convert_ansible(path, &login);
+        }
+
+        let hosts = self.listed_hosts()?.into_iter().map(|host| NewHost { settings: login.clone(), ..host });
+        Ok(Converted { hosts: hosts.collect(), ..Converted::default() })
+    }
+
+    /// The keys for SSH that the options set.
+    fn login(&self) -> Result<Table> {
+        let mut login = Table::new();
         login.extend(self.user.as_deref().map(|user| ("user".to_owned(), user.into())));
         if let Some(file) = &self.key_file {
             let path = std::path::absolute(file).context(|| format!("failed to find {}", file.display()))?;
             login.insert("key_file".into(), path.display().to_string().into());
         }
+        Ok(login)
+    }
 
+    fn starter(&self, hosts: Vec<NewHost>, network: Table) -> Result<Starter> {
         Ok(Starter {
             name: self.name.clone(),
             version: self.version.clone(),
@@ -99,8 +156,8 @@ impl Init {
             image_archives: self.image_archive.clone(),
             signers: self.signer.iter().map(|file| signer(file)).collect::<Result<_>>()?,
             backup_recipients: self.backup_recipient.clone(),
-            login,
-            hosts: self.from_ansible.as_deref().map_or_else(|| self.listed_hosts(), read_ansible)?,
+            network,
+            hosts,
         })
     }
 
@@ -132,10 +189,22 @@ fn add_hosts(hosts: &mut Vec<NewHost>, words: &[String], role: &'static str) -> 
     Ok(())
 }
 
-fn read_ansible(file: &Path) -> Result<Vec<NewHost>> {
-    let failed = || Error::invalid(format!("failed to read the Ansible inventory {}", file.display()));
-    let text = text::read(file).map_err(|cause| failed().source(cause))?;
-    hosts_of_ansible(&text).map_err(|cause| failed().source(cause))
+fn convert_ansible(path: &Path, login: &Table) -> Result<Converted> {
+    let working_dir = std::env::current_dir().context(|| "failed to find the working directory".into())?;
+
+    let converted = ansible_files::read(path).and_then(|ansible| ansible.convert(login, &working_dir));
+    converted.map_err(|cause| {
+        Error::invalid(format!("failed to read the Ansible inventory {}", path.display())).source(cause)
+    })
+}
+
+fn pool(text: &str) -> Result<String, &'static str> {
+    let is_network = text.parse::<IpNet>().is_ok();
+    let ends =
+        text.split_once('-').and_then(|(first, last)| first.parse::<IpAddr>().ok().zip(last.parse::<IpAddr>().ok()));
+    let is_range = ends.is_some_and(|(first, last)| first <= last && first.is_ipv4() == last.is_ipv4());
+
+    if is_network || is_range { Ok(text.to_owned()) } else { Err("write it like 10.0.0.64/27 or 10.0.0.64-10.0.0.95") }
 }
 
 fn signer(file: &Path) -> Result<(String, String)> {

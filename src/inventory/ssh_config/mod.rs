@@ -11,6 +11,6 @@ mod text;
 pub use additions::SshFound;
 pub use answer::{Decided, HostSettings, Query, find};
 pub use pattern::{glob, matches, with_tokens};
-pub(super) use read::read;
 pub use read::{Files, NoFiles};
+pub(super) use read::{hop_of, read};
 pub use text::{Config, Place, parse};

@@ -282,7 +282,7 @@ impl Lookup<'_> {
 }
 
 /// Parses `[user@]host[:port]`, also as a URL. An IPv6 address with a port needs brackets.
-fn hop_of(text: &str) -> Option<Jump> {
+pub(in crate::inventory) fn hop_of(text: &str) -> Option<Jump> {
     let rest = text.strip_prefix("ssh://").map_or(text, |t| t.trim_end_matches('/'));
     let (user, rest) = rest.rsplit_once('@').map_or((None, rest), |(user, rest)| (Some(user), rest));
     let (address, port) = match rest.strip_prefix('[').and_then(|r| r.split_once(']')) {

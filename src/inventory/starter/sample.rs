@@ -3,6 +3,16 @@
 /// A sample inventory that validates; the same as `inventories/sample.toml`.
 pub const SAMPLE: &str = include_str!("../../../inventories/sample.toml");
 
+/// The value of `pools` in the production profile, which is only an example.
+pub const EXAMPLE_POOLS: &str = r#"["192.0.2.64/27"]"#;
+
+/// What the production profile needs of a site, and no command can check before the hosts are reached.
+pub const PRODUCTION_NOTES: [&str; 2] = [
+    "for the 200Gi of Prometheus, each of three workers needs 286 GiB free in /var/lib/longhorn; for smaller disks, \
+     lower `storage` of `monitoring` in [platform]",
+    "a backup of etcd contains no volumes; to back them up, add `backup` to [platform]",
+];
+
 /// What the storage of the platform needs.
 const FOR_STORAGE: &str = r#"
 # Volumes have a copy on each of three workers. For that of Prometheus, each needs 286 GiB free in /var/lib/longhorn.

@@ -2,6 +2,9 @@
 
 use toml::{Table, Value};
 
+/// If a host has one of these keys, it gets none of them from `[defaults]`.
+const CREDENTIALS: [&str; 2] = ["key_file", "password_env"];
+
 /// A host of a new inventory.
 #[derive(Debug, Clone, Default)]
 pub struct NewHost {
@@ -10,8 +13,8 @@ pub struct NewHost {
     pub role: &'static str,
     /// Whether it runs an etcd that is not stacked.
     pub has_external_etcd: bool,
-    /// Its keys for SSH, like `user` and `port`.
-    pub login: Table,
+    /// Its further keys, like `user`, `jump` and `labels`.
+    pub settings: Table,
 }
 
 /// The content of a new inventory.
@@ -23,8 +26,8 @@ pub struct Starter {
     /// The name and the public key of each signer of bundles.
     pub signers: Vec<(String, String)>,
     pub backup_recipients: Vec<String>,
-    /// Keys for SSH that replace those of the hosts.
-    pub login: Table,
+    /// The keys of `[network]`.
+    pub network: Table,
     pub hosts: Vec<NewHost>,
 }
 
@@ -41,6 +44,9 @@ impl Starter {
         }
 
         text += &format!("\n[cluster]\n{}{}", line("name", &*self.name), line("version", &*self.version));
+        if !self.network.is_empty() {
+            text += &format!("\n[network]\n{}", lines(&self.network));
+        }
         text += "\n[security]\nprofile = \"hardened\"\nencryption = \"encryption.yaml\"\n";
         text += "\n[endpoint]\nmode = \"haproxy\"\n";
 
@@ -64,29 +70,42 @@ impl Starter {
 
     /// What all hosts share is written once.
     fn hosts_text(&self) -> String {
-        let mut shared = self.hosts.first().map(|host| host.login.clone()).unwrap_or_default();
-        shared.retain(|key, value| {
-            key != "ssh_address" && self.hosts.iter().all(|host| host.login.get(key) == Some(value))
-        });
-        shared.extend(self.login.clone());
+        let settings: Vec<Table> = self.hosts.iter().map(|host| with_sudo(host.settings.clone())).collect();
+        let shared = shared(&settings);
 
-        let mut text = "\n[defaults]\n".to_owned() + &login_lines(&shared);
-        for host in &self.hosts {
-            let mut own = host.login.clone();
+        let mut text = "\n[defaults]\n".to_owned() + &lines(&shared);
+        for (host, mut own) in self.hosts.iter().zip(settings) {
             own.retain(|key, _| !shared.contains_key(key));
 
             text += "\n[[hosts]]\n";
             text.extend([line("name", &*host.name), line("address", &*host.address), line("role", host.role)]);
-            text += &login_lines(&own);
+            text += &lines(&own);
         }
         text
     }
 }
 
-fn login_lines(login: &Table) -> String {
-    let mut text: String = login.iter().map(|(key, value)| line(key, value.clone())).collect();
-    if login.get("user").is_some_and(|user| user.as_str() != Some("root")) {
-        text += "sudo = { method = \"passwordless\" }\n";
+/// The settings that all hosts have, and that mean the same in `[defaults]`.
+fn shared(hosts: &[Table]) -> Table {
+    let first = hosts.first().cloned().unwrap_or_default();
+    let is_equal = |key: &str| hosts.iter().all(|host| host.get(key) == first.get(key));
+    let has_equal_credentials = CREDENTIALS.into_iter().all(is_equal);
+
+    let mut shared = first.clone();
+    shared.retain(|key, _| key != "ssh_address" && is_equal(key));
+    shared.retain(|key, _| has_equal_credentials || !CREDENTIALS.contains(&key));
+    shared
+}
+
+/// Spells out the default for a user who is not root, because a site often has to change it.
+fn with_sudo(mut settings: Table) -> Table {
+    if settings.get("user").is_some_and(|user| user.as_str() != Some("root")) {
+        let passwordless = Table::from_iter([("method".to_owned(), "passwordless".into())]);
+        settings.entry("sudo").or_insert(passwordless.into());
     }
-    text
+    settings
+}
+
+fn lines(table: &Table) -> String {
+    table.iter().map(|(key, value)| line(key, value.clone())).collect()
 }

@@ -102,6 +102,8 @@ fn bad_input_writes_no_inventory() {
     for (code, line, cause) in [
         (64, "init 192.0.2.11", "--hosts 192.0.2.11"),
         (64, "init --user ops", "--hosts"),
+        (64, "init --load-balancer-pool 10.0.0.64/27", "--profile production"),
+        (64, "init --profile production --load-balancer-pool 10.0.0.9-10.0.0.1", "10.0.0.64/27"),
         (3, "init --hosts 192.0.2.300", "192.0.2.300"),
         (3, "init --hosts 192.0.2.1 --version 1.36", "1.36.6"),
         (3, "init --from-ansible template", "ansible_port of node2 is a template"),
@@ -116,4 +118,33 @@ fn bad_input_writes_no_inventory() {
 fn inventory_without_a_schedule_for_backups_is_announced() {
     let printed = Home::new().run(0, "init --hosts 192.0.2.1");
     assert_eq!(printed.matches("schedules no backups").count(), 1, "{printed}");
+}
+
+#[test]
+fn limits_of_the_pod_network_bridge_are_announced_with_an_alternative_that_is_valid() {
+    let home = Home::new();
+    let note = "bridge enforces no network policies, and cannot be replaced";
+    let printed = home.run(0, "init --hosts 192.0.2.1");
+    assert!(printed.contains(note) && printed.contains("cni = \"cilium\" in [platform]"), "{printed}");
+
+    home.write("inventory.toml", &(home.read("inventory.toml") + "[platform]\ncni = \"cilium\"\n"));
+    home.run(0, "validate");
+    assert!(!home.run(0, "init other --profile production").contains(note));
+}
+
+#[test]
+fn production_profile_names_its_disks_and_its_backups_and_needs_a_real_pool() {
+    let home = Home::new();
+    let printed = home.run(0, "init --profile production --hosts 10.0.0.[1-3]");
+    for note in ["200Gi of Prometheus", "286 GiB", "contains no volumes", "without --load-balancer-pool"] {
+        assert!(printed.contains(note), "{note}: {printed}");
+    }
+    assert!(home.read("inventory.toml").contains("storage = \"200Gi\""));
+    assert!(home.run(0, "validate").contains("192.0.2.64 is reserved for examples"));
+
+    let home = Home::new();
+    let pools = "10.0.0.64/27,10.0.0.100-10.0.0.110";
+    let printed = home.run(0, &format!("init --profile production --hosts 10.0.0.[1-3] --load-balancer-pool {pools}"));
+    assert!(home.read("inventory.toml").contains(r#"pools = ["10.0.0.64/27", "10.0.0.100-10.0.0.110"]"#));
+    assert!(!printed.contains("example") && !home.run(0, "validate").contains("for examples"), "{printed}");
 }
