@@ -22,12 +22,10 @@ pub(super) fn remainder(saved: &Plan, now: &Plan) -> Option<Plan> {
         return None;
     }
 
-    // The space that a host lacks for the bundle is no longer a warning.
-    let is_about_host =
-        |warning: &str| warning.split_once(": ").is_some_and(|(host, _)| saved.inputs.hosts.contains_key(host));
+    // A warning may be gone, such as that of the space that a host lacks for the bundle. A new one makes the plan stale.
     let still_warned: HashSet<String> = now.warnings.iter().map(|warning| without_numbers(warning)).collect();
     let mut warnings = saved.warnings.clone();
-    warnings.retain(|warning| !is_about_host(warning) || still_warned.contains(&without_numbers(warning)));
+    warnings.retain(|warning| still_warned.contains(&without_numbers(warning)));
 
     let (steps, later) = (remaining(&saved.steps, &now.steps), remaining(&saved.later, &now.later));
     Some(Plan { steps, later, warnings, ..saved.clone() })
