@@ -26,7 +26,9 @@ pub(super) fn wave_times(plan: &Plan, all: bool) -> Vec<String> {
     const LISTED: usize = 8;
     let waves = plan.estimate.as_ref().map_or(&[][..], |estimate| &estimate.waves);
     let line = |wave: &WaveEstimate| {
-        format!("{} of {}: {}", wave.phase.as_str(), compress(wave.hosts.iter().map(String::as_str)), wave.duration)
+        let steps = if plan.steps.iter().any(|step| step.phase == wave.phase) { &plan.steps } else { &plan.later };
+        let hosts = compress(wave.hosts.iter().map(String::as_str));
+        format!("{} of {hosts}: {}", phase_name(steps, wave.phase), wave.duration)
     };
 
     let mut lines = Vec::new();

@@ -20,7 +20,7 @@ pub enum Presence {
     Skipped { serves: bool },
 }
 
-/// Where a worker stands. Workers without a zone or a rack count as being in the same one.
+/// The place of a worker. Workers without a zone or a rack count as being in the same one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub struct Location<'a> {
     pub zone: Option<&'a str>,

@@ -93,7 +93,7 @@ async fn new_host_gets_no_file_with_a_digest_for_a_name_without_its_purpose() {
 
     let text = render(&plan_of(&case).await, false);
     let (_, rest) = text.split_once("write /etc/provision/files/").unwrap();
-    assert!(rest.lines().nth(1).unwrap().contains("kube-apiserver reads it at /etc/kubernetes/"), "{text}");
+    assert!(rest.lines().nth(1).unwrap().contains("the API server reads it at /etc/kubernetes/"), "{text}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -41,6 +41,7 @@ async fn node_stays_out_through_an_upgrade_and_a_reboot_until_it_is_uncordoned()
 #[tokio::test(start_paused = true)]
 async fn second_control_plane_and_a_worker_beyond_the_limit_of_its_pool_stay_in_service() {
     let case = Case::new("uncordon").await;
+    case.fake.world().pods.clear();
     let error = run(&case.fake, &case.inv, &Command::Drain("w1", "too")).await.unwrap_err();
     assert!(error.report().contains("its pool lacks w2 already") && !is_cordoned(&case, "w1"), "{}", error.report());
 
@@ -55,7 +56,7 @@ async fn second_control_plane_and_a_worker_beyond_the_limit_of_its_pool_stay_in_
 #[tokio::test(start_paused = true)]
 async fn dead_node_is_only_cordoned_and_is_not_uncordoned_while_it_is_dead() {
     let (case, operator) = (Case::new("drain").await, Operator::default());
-    case.fake.world().die("w2");
+    case.fake.world().machines.get_mut("w2").unwrap().dead = true;
 
     operator.run(&case.fake, &case.inv, &DRAIN).await.unwrap_or_else(|error| panic!("{}", error.report()));
     assert!(operator.text().contains("cordoned and not drained") && is_cordoned(&case, "w2"), "{}", operator.text());

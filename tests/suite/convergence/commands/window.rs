@@ -67,7 +67,7 @@ async fn upgrade_stops_after_the_canary_and_continues_in_the_next_window_under_i
     // A later end does not prolong the approved window.
     let operator = Operator::default();
     let result = case.with(&operator, saved(until(first + TimeDelta::days(1)))).await;
-    assert_paused(result, &["the turn of w[2-3] may take", "upgrade-worker of w[2-4]", "--window-end"]);
+    assert_paused(result, &["the turn of w2, w3 may take", "upgrade-worker of w[2-4]", "--window-end"]);
     assert_eq!(case.upgraded(), ["cp1", "cp2", "cp3", "w1"]);
     assert!(operator.text().contains("no node is left cordoned"), "{}", operator.text());
 
@@ -125,7 +125,7 @@ async fn turn_that_an_earlier_run_has_begun_ends_after_the_window() {
     let case = slow("upgrade").await;
     let first = Utc::now();
     case.save_with(Request { change: until(first + TimeDelta::minutes(100)), ..Request::default() }).await;
-    assert_paused(case.carry_out(&Operator::default()).await, &["w[2-3]"]);
+    assert_paused(case.carry_out(&Operator::default()).await, &["the turn of w2, w3"]);
 
     {
         let mut world = case.fake.world();
@@ -168,7 +168,7 @@ async fn estimate_has_each_wave_and_comes_from_a_journal_when_there_is_one() {
     assert_eq!(waves, ["cp1", "cp2", "cp3", "cp1", "cp2", "cp3", "w1", "w2 w3", "w4"]);
     assert!(by_default.waves[6..].iter().all(|wave| (SOAK_S..SOAK_S + 60).contains(&wave.duration.least_s)));
     assert!(operator.text().contains(" min, from defaults and the periods that pods declare\n"), "{}", operator.text());
-    assert!(operator.text().contains("\n  upgrade-worker of w[2-3]: 60 to "), "{}", operator.text());
+    assert!(operator.text().contains("\n  upgrade-worker of w2, w3: 60 to "), "{}", operator.text());
 
     // The approval holds although the operator's journals give another estimate.
     case.save().await;
