@@ -38,6 +38,12 @@ impl Compression {
     }
 }
 
+/// Whether the content starts with a block of bzip2, which `docker load` reads. Consumes no byte.
+pub(super) fn is_bzip2(content: &mut impl BufRead) -> io::Result<bool> {
+    let start = content.fill_buf()?;
+    Ok(start.starts_with(b"BZh") && start.get(4..10) == Some(b"1AY&SY".as_slice()))
+}
+
 /// Reads all frames of zstd. The reader of the crate ends after the first one, and layers in zstd:chunked have many.
 struct ZstdFrames<R> {
     source: R,

@@ -7,7 +7,7 @@ use std::path::{Component, Path, PathBuf};
 
 use serde_json::Value;
 
-use super::compression::Compression;
+use super::compression::{Compression, is_bzip2};
 use crate::bundle::fetch::{cached, into_cache};
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::{Digest, limits};
@@ -56,6 +56,11 @@ impl Files {
 
         let opening = || "failed to open it".into();
         let mut file = BufReader::with_capacity(1 << 20, File::open(path).context(opening)?);
+        if is_bzip2(&mut file).context(opening)? {
+            return Err(Error::invalid("it is compressed with bzip2, which provision does not read")
+                .hint("unpack it with `bunzip2`, and name the result in images.archives"));
+        }
+
         let compression = Compression::of(&mut file).context(opening)?;
         files.read_tar(&mut compression.unpacked(file))?;
         Ok(files)

@@ -1,6 +1,6 @@
 //! The images in the files of an archive. Blocks.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
@@ -22,29 +22,69 @@ fn digest_of(descriptor: &Value) -> Result<Digest> {
     descriptor["digest"].as_str().unwrap_or_default().parse()
 }
 
+/// The images of an archive.
+#[derive(Default)]
+pub(super) struct Contents {
+    pub named: Vec<LockedImage>,
+    /// The digests of those without a name and a tag. skopeo leaves one in a layout when it replaces an image.
+    pub nameless: Vec<String>,
+}
+
 /// Docker 25 and later write both lists. That of OCI keeps the digests and all architectures.
-pub(super) fn images(files: &mut Files, arches: &[Arch]) -> Result<Vec<LockedImage>> {
-    let (mut all, mut checked) = (Vec::new(), Layers::default());
+pub(super) fn images(files: &mut Files, arches: &[Arch]) -> Result<Contents> {
+    let (mut all, mut checked) = (Contents::default(), Layers::default());
     if let Some(index) = files.find("index.json")? {
         for entry in items(&index.json()?["manifests"]) {
-            all.push(of_layout(files, &mut checked, entry, arches)?);
+            let digest = digest_of(entry)?;
+            match name_in_layout(entry, &digest) {
+                Some(name) => all.named.push(of_layout(files, &mut checked, name, digest, arches)?),
+                None => all.nameless.push(digest.to_string()),
+            }
         }
     } else {
-        for entry in items(&files.get("manifest.json")?.json()?) {
-            all.extend(of_docker(files, &mut checked, entry, arches)?);
+        for entry in items(&list_of_docker(files)?) {
+            let named = of_docker(files, &mut checked, entry, arches)?;
+            if named.is_empty() {
+                all.nameless.push(id_in(entry["Config"].as_str().unwrap_or("an image")).to_owned());
+            }
+            all.named.extend(named);
         }
     }
 
-    if all.is_empty() { Err(Error::invalid("it has no image")) } else { Ok(all) }
+    if all.named.is_empty() {
+        let has = if all.nameless.is_empty() { "no image" } else { "an image without a name and a tag" };
+        return Err(Error::invalid(format!("it has {has}")));
+    }
+
+    let used: BTreeSet<String> = all.named.iter().map(|image| image.digest.to_string()).collect();
+    all.nameless.retain(|digest| !used.contains(digest));
+    Ok(all)
 }
 
-fn of_layout(files: &mut Files, checked: &mut Layers, entry: &Value, arches: &[Arch]) -> Result<LockedImage> {
+/// The format `dir` has a file of the same name, with the manifest of its only image.
+fn list_of_docker(files: &mut Files) -> Result<Value> {
+    let list = files.get("manifest.json")?.json()?;
+    if list.get("schemaVersion").is_none() {
+        return Ok(list);
+    }
+    Err(Error::invalid("it has an image without a name, in the format that skopeo calls dir and podman docker-dir")
+        .hint("convert it with `skopeo copy dir:PATH oci:DIR:NAME:TAG`"))
+}
+
+fn name_in_layout(entry: &Value, digest: &Digest) -> Option<String> {
     // The second annotation often has only a tag.
     let names = ["io.containerd.image.name", "org.opencontainers.image.ref.name"].map(|key| &entry["annotations"][key]);
-    let digest = digest_of(entry)?;
     let pinned_name = |name: &Value| full_name(name.as_str().filter(|name| name.ends_with(&format!("@{digest}")))?);
-    let name =
-        names.into_iter().find_map(|name| tagged_name(name).or_else(|| pinned_name(name))).ok_or_else(nameless)?;
+    names.into_iter().find_map(|name| tagged_name(name).or_else(|| pinned_name(name)))
+}
+
+fn of_layout(
+    files: &mut Files,
+    checked: &mut Layers,
+    name: String,
+    digest: Digest,
+    arches: &[Arch],
+) -> Result<LockedImage> {
     let top = files.blob(&digest)?.json()?;
 
     let mut manifests = BTreeMap::new();
@@ -71,7 +111,7 @@ fn of_layout(files: &mut Files, checked: &mut Layers, entry: &Value, arches: &[A
 /// This format has no manifest, so one is created. The same archive always gives the same one.
 fn of_docker(files: &mut Files, checked: &mut Layers, entry: &Value, arches: &[Arch]) -> Result<Vec<LockedImage>> {
     let names: Vec<String> = items(&entry["RepoTags"]).iter().filter_map(tagged_name).collect();
-    let name = names.first().ok_or_else(nameless)?;
+    let Some(name) = names.first() else { return Ok(Vec::new()) };
     let config = configuration(files, entry["Config"].as_str().unwrap_or("a configuration"))?;
     let settings = config.json()?;
     arches.iter().try_for_each(|arch| check_platform(name, &settings, *arch))?;
@@ -100,19 +140,22 @@ fn descriptor(kind: &str, blob: &Stored) -> Value {
 /// Tools name the file of a configuration by its digest, which nothing else in this format has.
 fn configuration(files: &mut Files, path: &str) -> Result<Stored> {
     let stored = files.get(path)?;
-    let named = path.rsplit('/').next().unwrap_or(path).trim_end_matches(".json").parse::<Digest>();
+    let named = id_in(path).parse::<Digest>();
     if named.is_ok_and(|named| named != stored.digest) {
         return Err(Error::invalid(format!("its configuration {path} is damaged")));
     }
     Ok(stored)
 }
 
-fn tagged_name(name: &Value) -> Option<String> {
-    full_name(name.as_str().filter(|name| name.contains(':') && !name.contains('@'))?)
+/// The id of an image in the path of its configuration.
+fn id_in(path: &str) -> &str {
+    path.rsplit('/').next().unwrap_or(path).trim_end_matches(".json")
 }
 
-fn nameless() -> Error {
-    Error::invalid("it has an image without a name and a tag")
+/// On a node, containerd also has each image under its id `sha256:...`, which is no repository with a tag.
+fn tagged_name(name: &Value) -> Option<String> {
+    let is_tagged = |name: &&str| name.contains(':') && !name.contains('@') && name.parse::<Digest>().is_err();
+    full_name(name.as_str().filter(is_tagged)?)
 }
 
 fn check_platform(name: &str, config: &Value, arch: Arch) -> Result<()> {

@@ -13,7 +13,8 @@ use crate::bundle::lockfile::{Lock, LockedImage, PATH, path_source};
 use crate::bundle::manifest::BundleManifest;
 use crate::bundle::progress::reported;
 use crate::core::error::{Context as _, Error, Result};
-use crate::core::{Outcome, Sink};
+use crate::core::refusal::listed;
+use crate::core::{Event, Outcome, Sink};
 use crate::inventory::Inventory;
 
 /// The images of `images.archives`. Of several with one name, the first one counts.
@@ -60,16 +61,27 @@ async fn import(inv: &Inventory, path: &Path, sink: &dyn Sink) -> Result<Vec<Loc
     let shown = path.display();
     let (file, arches) = (inv.locate(path), inv.cluster.arch.clone());
     let unusable = |cause: Error| {
-        Error::invalid(format!("failed to read the images of {shown}"))
-            .source(cause)
-            .hint("create it with `docker save -o FILE NAME:TAG`, or with `skopeo copy SOURCE oci:DIR:NAME:TAG`")
+        let has_hint = !cause.nearest_hints().is_empty();
+        let error = Error::invalid(format!("failed to read the images of {shown}")).source(cause);
+        if has_hint {
+            return error;
+        }
+        error.hint("create it with `docker save -o FILE NAME:TAG`, or with `skopeo copy SOURCE oci:DIR:NAME:TAG`")
     };
 
-    reported(sink, &format!("read/-/{shown}"), format!("archive {shown}"), async {
+    let step = format!("read/-/{shown}");
+    reported(sink, &step, format!("archive {shown}"), async {
         let reading = tokio::task::spawn_blocking(move || images(&mut Files::open(&file)?, &arches));
         let mut all = reading.await.context(|| format!("failed to read {shown}"))?.map_err(unusable)?;
-        all.iter_mut().for_each(|image| image.source = Some(path_source(path)));
-        Ok((all, Outcome::Unchanged))
+
+        if !all.nameless.is_empty() {
+            let ids = listed(all.nameless.iter().map(String::as_str));
+            let text = format!("Warning: {shown} has images without a name and a tag, which are not used: {ids}");
+            sink.event(&Event::Note { step: step.clone(), text });
+        }
+
+        all.named.iter_mut().for_each(|image| image.source = Some(path_source(path)));
+        Ok((all.named, Outcome::Unchanged))
     })
     .await
 }

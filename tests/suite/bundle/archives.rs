@@ -3,7 +3,7 @@
 use std::io::Write as _;
 use std::process::Command;
 
-use provision::bundle::{Bundle, Verified};
+use provision::bundle::{Bundle, Lock, Verified};
 use provision::core::Digest;
 use serde_json::json;
 
@@ -259,4 +259,52 @@ fn image_for_windows_is_refused_from_an_archive_and_from_a_registry() {
     site.upstream.put("/v2/csi/plugin/manifests/1", "application/vnd.oci.image.manifest.v1+json", manifest);
     site.edit("archives = ['app']", "names = ['csi/plugin:1']");
     assert!(site.fails(3, "c", &["lock"]).contains("csi/plugin:1 is for windows"));
+}
+
+/// The files of an archive, with a change to its list of images.
+fn with_list(site: &Site, archive: &[u8], list: &str, change: impl Fn(&mut serde_json::Value)) {
+    tar::Archive::new(flate2::read::GzDecoder::new(archive)).unpack(site.path("app")).unwrap();
+    let file = site.path("app").join(list);
+    let mut images = serde_json::from_slice(&std::fs::read(&file).unwrap()).unwrap();
+    change(&mut images);
+    std::fs::write(file, images.to_string()).unwrap();
+}
+
+#[test]
+fn image_without_a_name_beside_others_is_named_and_an_id_is_no_name() {
+    let replaced = Digest::of(b"an earlier image");
+    let (archive, [index, _]) = layout("shop/web:1", "linux", &gzip("files"));
+    let [of_layout, of_docker] = [site(), site()];
+
+    with_list(&of_layout, &archive, "index.json", |list| {
+        let id = json!({ "digest": index, "annotations": { "io.containerd.image.name": Digest::of(b"id") } });
+        list["manifests"].as_array_mut().unwrap().extend([json!({ "digest": replaced }), id]);
+    });
+    with_list(&of_docker, &saved(&["shop/web:1"], "amd64", "files"), "manifest.json", |list| {
+        list.as_array_mut().unwrap().push(json!({ "Config": format!("{}.json", replaced.hex()), "RepoTags": null }));
+    });
+
+    for site in [of_layout, of_docker] {
+        let printed = site.fails(0, "c", &["lock"]);
+        let warning = printed.lines().find(|line| line.contains("which are not used")).unwrap_or_default();
+        assert!(warning.contains(replaced.hex()) && !warning.contains(index.hex()), "{printed}");
+
+        let lock = Lock::load(&site.path("bundle.lock.toml")).unwrap();
+        let imported: Vec<_> =
+            lock.images.iter().filter(|image| image.source.is_some()).map(|image| &image.name).collect();
+        assert_eq!(imported, ["docker.io/shop/web:1"]);
+        site.ok("empty", &["build"]);
+    }
+}
+
+#[test]
+fn archive_in_a_format_that_is_not_read_is_refused_with_its_conversion() {
+    let site = site();
+    let of_skopeo = targz(&[("version", b"1.1"), ("manifest.json", br#"{"schemaVersion": 2, "layers": []}"#)]);
+
+    for (archive, hint) in [(of_skopeo, "`skopeo copy dir:PATH oci:"), (b"BZh91AY&SY and more".to_vec(), "`bunzip2`")] {
+        std::fs::write(site.path("app"), archive).unwrap();
+        let printed = site.fails(3, "c", &["lock"]);
+        assert!(printed.contains(hint) && !printed.contains("docker save"), "{printed}");
+    }
 }
