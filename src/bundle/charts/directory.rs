@@ -1,22 +1,28 @@
 //! A directory of manifests, which becomes one file in the bundle.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use super::objects::{count, custom_resources, objects_in};
 use super::private::refuse_private_manifest;
+use super::removed::refuse_removed;
+use super::split::{Document, separated, split};
 use super::yaml::{Node, budget, documents};
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::refusal::listed_up_to;
 use crate::core::{Digest, limits, text};
 use crate::inventory::Inventory;
 
-/// The entries of a directory in the order of their names, without hidden ones.
+/// The files that show that a directory is one of kustomize or helm.
+const NOT_PLAIN: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Chart.yaml"];
+
+/// The entries of a directory in the order of their names.
 #[derive(Default)]
 pub(super) struct Listing {
-    /// The files that `kubectl apply --recursive` would read.
+    /// The files that `kubectl apply --recursive` would read, without hidden ones.
     pub(super) files: Vec<PathBuf>,
-    /// Links to directories, and other files than Markdown.
+    /// Links to directories, other files than Markdown, and hidden entries that may be or have manifests.
     unused: Vec<PathBuf>,
 }
 
@@ -29,15 +35,16 @@ impl Listing {
             ignore::WalkBuilder::new(dir).standard_filters(false).hidden(true).sort_by_file_name(Ord::cmp).build()
         {
             let path = entry.context(|| format!("failed to list {shown}"))?.into_path();
-            if path.file_stem().is_some_and(|name| name == "kustomization" || name == "Chart") {
+            if NOT_PLAIN.iter().any(|name| path.ends_with(name)) {
                 return Err(Error::invalid(format!("{} shows that {shown} has no plain manifests", path.display()))
-                    .hint("name the output of `kubectl kustomize`, or list a chart in [[charts]]"));
+                    .hint("name the output of `kubectl kustomize`, or list a chart in [[charts]]")
+                    .hint("or move that file out of the directory, to apply the other files as they are"));
             }
 
-            match (path.is_dir(), path.extension().and_then(|ending| ending.to_str())) {
-                (true, _) if path == dir || !path.is_symlink() => {}
-                (false, Some("yaml" | "yml" | "json")) => all.files.push(path),
-                (false, Some("md")) => {}
+            match path.is_dir() {
+                true if path == dir || !path.is_symlink() => all.unused.extend(hidden_in(&path)?),
+                false if is_manifest(&path) => all.files.push(path),
+                false if path.extension().is_some_and(|ending| ending == "md") => {}
                 _ => all.unused.push(path),
             }
         }
@@ -50,6 +57,26 @@ impl Listing {
     }
 }
 
+fn is_manifest(file: &Path) -> bool {
+    file.extension().is_some_and(|ending| ending == "yaml" || ending == "yml" || ending == "json")
+}
+
+/// The hidden manifests and directories in `dir`, except that of git. kubectl would read them.
+fn hidden_in(dir: &Path) -> Result<Vec<PathBuf>> {
+    let listing = || format!("failed to list {}", dir.display());
+    let mut hidden = Vec::new();
+    for entry in std::fs::read_dir(dir).context(listing)? {
+        let entry = entry.context(listing)?;
+        let (name, path) = (entry.file_name(), entry.path());
+        if name.as_encoded_bytes().starts_with(b".") && name != ".git" && (path.is_dir() || is_manifest(&path)) {
+            hidden.push(path);
+        }
+    }
+
+    hidden.sort();
+    Ok(hidden)
+}
+
 /// A warning for each directory of manifests with entries that do not reach the bundle.
 #[must_use]
 pub fn unused_files(inv: &Inventory) -> Vec<String> {
@@ -58,7 +85,7 @@ pub fn unused_files(inv: &Inventory) -> Vec<String> {
         let unused = Some(Listing::of(&dir).ok()?.unused).filter(|unused| !unused.is_empty())?;
         Some(format!(
             "manifest {} does not use {}: like kubectl, provision reads only .yaml, .yml and .json, and follows no link to a \
-             directory",
+             directory; it also skips hidden names",
             manifest.name,
             listed_up_to(10, unused.iter().map(|path| path.display().to_string()))
         ))
@@ -68,14 +95,6 @@ pub fn unused_files(inv: &Inventory) -> Vec<String> {
 
 /// The files of a directory with their texts.
 pub(super) struct Directory(Vec<(PathBuf, String)>);
-
-/// The text from one `---` to the next.
-struct Document<'a> {
-    file: &'a Path,
-    /// The number of its first line.
-    line: usize,
-    text: &'a str,
-}
 
 impl Directory {
     pub(super) fn read(inv: &Inventory, dir: &Path) -> Result<Self> {
@@ -98,13 +117,14 @@ impl Directory {
         self.0.iter().map(|(_, text)| separated(text)).collect::<String>().into_bytes()
     }
 
-    /// Like [`by_name`](Self::by_name), with all namespaces first when an object would come before its own.
+    /// Like [`by_name`](Self::by_name), with JSON that YAML can read, and with all namespaces first when an object
+    /// would come before its own.
     pub(super) fn joined(&self) -> Vec<u8> {
         let (mut used, mut is_late, mut ranked) = (BTreeSet::new(), false, Vec::new());
-        for (file, text) in &self.0 {
+        for (_, text) in &self.0 {
             let left = budget(text, 1);
-            for document in split(file, text) {
-                let parsed: Vec<Node> = documents(document.text, &left).map_while(Result::ok).collect();
+            for document in split(text) {
+                let parsed: Vec<Node> = documents(&document.text, &left).map_while(Result::ok).collect();
                 let keys: Vec<Key> =
                     parsed.iter().flat_map(objects_in).filter_map(|object| Key::of(object, None)).collect();
 
@@ -114,24 +134,28 @@ impl Directory {
                 ranked.push((!keys.iter().any(Key::is_namespace), !keys.iter().all(Key::is_namespace), document.text));
             }
         }
-        if !is_late {
+
+        if is_late {
+            ranked.sort_by_key(|(lacks_namespace, has_other, _)| (*lacks_namespace, *has_other));
+        } else if ranked.iter().all(|(.., text)| matches!(text, Cow::Borrowed(_))) {
             return self.by_name();
         }
-
-        ranked.sort_by_key(|(lacks_namespace, has_other, _)| (*lacks_namespace, *has_other));
         ranked.iter().map(|(.., text)| separated(text)).collect::<String>().into_bytes()
     }
 
-    /// Checks each document. `namespace` is that of the manifest in the inventory.
+    /// Checks each document. `namespace` is that of the manifest in the inventory, `minor` the version of Kubernetes.
     ///
-    /// Errors (`Invalid`), with the file and the line: a document is no object, or changes an object of another one.
-    pub(super) fn check(&self, namespace: Option<&str>) -> Result<()> {
+    /// Errors (`Invalid`), with the file and the line: a document is no object, has a removed API, or changes an
+    /// object of another one.
+    pub(super) fn check(&self, namespace: Option<&str>, minor: u32) -> Result<()> {
         let mut defined: BTreeMap<Key, (String, Digest)> = BTreeMap::new();
         for (file, text) in &self.0 {
+            refuse_removed(text, minor).context(|| format!("failed to use {}", file.display()))?;
+
             let left = budget(text, 1);
-            for document in split(file, text) {
-                let place = format!("{}, line {}", document.file.display(), document.line);
-                let parsed = document.parse(&left, namespace).context(|| format!("failed to use {place}"))?;
+            for document in split(text) {
+                let place = format!("{}, line {}", file.display(), document.line);
+                let parsed = parse(&document, &left, namespace).context(|| format!("failed to use {place}"))?;
 
                 for object in parsed.iter().flat_map(objects_in) {
                     let Some(key) = Key::of(object, namespace) else { continue };
@@ -150,25 +174,26 @@ impl Directory {
     }
 }
 
-impl Document<'_> {
-    fn parse(&self, left: &std::cell::Cell<usize>, namespace: Option<&str>) -> Result<Vec<Node>> {
-        let mut all = documents(self.text, left).collect::<Result<Vec<Node>, _>>().map_err(|error| {
-            // The parser counts the lines from the start of its text.
-            let padded = "\n".repeat(self.line - 1) + self.text;
-            let cause = documents(&padded, &budget(&padded, 1)).find_map(Result::err).unwrap_or(error);
-            Error::invalid("it is not valid YAML or JSON").source(cause)
-        })?;
+fn parse(document: &Document<'_>, left: &std::cell::Cell<usize>, namespace: Option<&str>) -> Result<Vec<Node>> {
+    let text: &str = &document.text;
+    let mut all = documents(text, left).collect::<Result<Vec<Node>, _>>().map_err(|error| {
+        // The parser counts the lines from the start of its text.
+        let padded = "\n".repeat(document.line - 1) + text;
+        let cause = documents(&padded, &budget(&padded, 1)).find_map(Result::err).unwrap_or(error);
+        Error::invalid("it is not valid YAML or JSON")
+            .hint("correct the file; if it is a template, render it or move it out of the directory")
+            .source(cause)
+    })?;
 
-        all.retain(|node| !matches!(node, Node::Other));
-        if let Some(why) = all.iter().find_map(|node| count(node, false).err()) {
-            return Err(Error::invalid(format!("it is not a Kubernetes object: {why}"))
-                .hint("move the file out of the directory, or give the document apiVersion, kind and metadata.name"));
-        }
-        if namespace.is_some() {
-            custom_resources(self.text, namespace)?;
-        }
-        Ok(all)
+    all.retain(|node| !matches!(node, Node::Other));
+    if let Some(why) = all.iter().find_map(|node| count(node, false).err()) {
+        return Err(Error::invalid(format!("it is not a Kubernetes object: {why}"))
+            .hint("move the file out of the directory, or give the document apiVersion, kind and metadata.name"));
     }
+    if namespace.is_some() {
+        custom_resources(text, namespace)?;
+    }
+    Ok(all)
 }
 
 /// What identifies an object in the API.
@@ -212,27 +237,4 @@ fn fingerprint(node: &Node) -> Digest {
         Node::Other => String::new(),
     };
     Digest::of(text.as_bytes())
-}
-
-fn separated(text: &str) -> String {
-    format!("---\n{text}{}", if text.ends_with('\n') { "" } else { "\n" })
-}
-
-/// YAML allows `---` at the start of a line nowhere else. A directive belongs to the document after it.
-fn split<'a>(file: &'a Path, text: &'a str) -> Vec<Document<'a>> {
-    let (mut all, mut offset, mut follows_directive) = (Vec::new(), 0, false);
-    let (mut start, mut first_line) = (0, 1);
-    for (index, line) in text.split_inclusive('\n').enumerate() {
-        let is_marker =
-            line.strip_prefix("---").is_some_and(|rest| rest.chars().next().is_none_or(char::is_whitespace));
-        let is_directive = line.starts_with("%YAML ") || line.starts_with("%TAG ");
-        if (is_marker || is_directive) && !follows_directive && offset > start {
-            all.push(Document { file, line: first_line, text: &text[start..offset] });
-            (start, first_line) = (offset, index + 1);
-        }
-        follows_directive = is_directive || follows_directive && !is_marker;
-        offset += line.len();
-    }
-    all.push(Document { file, line: first_line, text: &text[start..] });
-    all
 }

@@ -9,6 +9,7 @@ use ignore::gitignore::{Gitignore, GitignoreBuilder};
 use super::directory::Listing;
 use super::local::read_chart;
 use super::objects::objects_in;
+use super::split::as_yaml;
 use super::yaml::{budget, documents};
 use crate::bundle::archive::archive_members;
 use crate::core::refusal::listed_up_to;
@@ -84,6 +85,7 @@ fn of_manifest(rules: &mut Rules, path: &Path) -> Vec<PathBuf> {
 
 fn has_secret(file: &Path) -> bool {
     let text = limits::read(file, limits::MANIFEST).and_then(text::decode).unwrap_or_default();
+    let text = as_yaml(&text);
     let left = budget(&text, 1);
     let mut parsed = documents(&text, &left).map_while(Result::ok);
     parsed.any(|document| {

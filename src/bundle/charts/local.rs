@@ -99,7 +99,7 @@ pub(super) fn read_manifest(inv: &Inventory, path: &Path, namespace: Option<&str
     }
 
     let directory = Directory::read(inv, &at)?;
-    directory.check(namespace)?;
+    directory.check(namespace, inv.cluster.version.parsed()?.minor)?;
     Ok(directory.joined())
 }
 

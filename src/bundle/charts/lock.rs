@@ -8,11 +8,13 @@ use super::helm::{Helm, HelmRelease};
 use super::images::{Scan, images_in};
 use super::keys::refuse_unknown_keys;
 use super::local::{form, keep, read_chart, read_manifest};
-use super::needs::Needs;
+use super::needs::{Need, Needs};
 use super::objects::{check_objects, custom_resources};
 use super::pack::{Meta, meta_of};
 use super::pulls::refuse_pulls;
+use super::removed::refuse_removed;
 use super::repo::{Listed, find};
+use super::split::as_yaml;
 use crate::bundle::earlier::suggest_earlier;
 use crate::bundle::fetch::{cached, fetch};
 use crate::bundle::lockfile::{Lock, LockedChart, LockedFile, LockedManifest, path_source};
@@ -139,7 +141,7 @@ pub(crate) async fn lock_addons(
         apis.extend(pinned.apis.iter().cloned());
         locked.charts.push(pinned);
     }
-    for warning in needs.warnings(asked.all) {
+    for warning in needs.warnings(asked.all, &apis) {
         warn(sink, &warning);
     }
 
@@ -250,7 +252,7 @@ async fn lock_chart(
         scan.add_others(&owned.images, NamedBy::Inventory, "the inventory's `images`", &[]);
         Ok((meta, scan))
     });
-    let (meta, scan) = rendered.await.context(|| format!("failed to render {}", chart.name))??;
+    let (meta, mut scan) = rendered.await.context(|| format!("failed to render {}", chart.name))??;
     let wanted = matches!(from, ChartFrom::Repo { chart, .. } if chart != meta.name)
         || chart.version.as_ref().is_some_and(|v| *v != meta.version);
     if wanted {
@@ -268,6 +270,10 @@ async fn lock_chart(
         warn(sink, &warning);
     }
     refuse_pulls(inv, &format!("release {}", chart.name), &scan.pulls)?;
+    // Operators of the catalogue, like those of Calico and Cilium, create their definitions when they start.
+    if !chart.defaults.is_empty() || chart.is_objects() {
+        scan.needs.retain(|need| !matches!(need, Need::Api(_)));
+    }
     unmet.add(inv, &format!("release {}", chart.name), &chart.namespace, &scan.needs);
     Ok(LockedChart {
         name: chart.name.clone(),
@@ -387,8 +393,9 @@ async fn lock_manifest(
             manifest.name
         )));
     }
+    let minor = inv.cluster.version.parsed()?.minor;
     let (scan, needs) =
-        scan(&sha256, manifest).await.context(|| format!("failed to use manifest {}", manifest.name))?;
+        scan(&sha256, manifest, minor).await.context(|| format!("failed to use manifest {}", manifest.name))?;
     refuse_pulls(inv, &format!("manifest {}", manifest.name), &scan.pulls)?;
     unmet.add(
         inv,
@@ -409,10 +416,13 @@ async fn lock_manifest(
 }
 
 /// The images and definitions in a manifest, and the custom resources that it needs.
-async fn scan(sha256: &Digest, manifest: &RawManifest) -> Result<(Scan, Vec<String>)> {
+async fn scan(sha256: &Digest, manifest: &RawManifest, minor: u32) -> Result<(Scan, Vec<String>)> {
     let bytes = read_cached(&cached(sha256), sha256).await?;
-    let text = crate::core::text::decode(bytes).map_err(|e| Error::invalid(e.to_string()))?;
+    let written = crate::core::text::decode(bytes).map_err(|e| Error::invalid(e.to_string()))?;
+    let text = as_yaml(&written);
     check_objects(&text)?;
+    refuse_removed(&written, minor)?;
+
     let mut scan = images_in(&text, &manifest.ignore_images)?;
     scan.add_others(&manifest.images, NamedBy::Inventory, "the inventory's `images`", &[]);
     Ok((scan, custom_resources(&text, manifest.namespace.as_deref())?))

@@ -1,9 +1,11 @@
 //! What objects need from a cluster that the inventory does not give them. The remedy may need a new bundle, so the lock
 //! warns before the gap. Pure.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use super::objects::custom_api;
 use super::yaml::Node;
+use crate::core::refusal::listed_up_to;
 use crate::inventory::{Inventory, PodSecurity, Profile};
 
 /// What one object needs or provides.
@@ -11,6 +13,8 @@ use crate::inventory::{Inventory, PodSecurity, Profile};
 pub(super) enum Need {
     Volume,
     ProvidesVolumes,
+    /// The definition of a custom resource, as `group/version/kind`.
+    Api(String),
     /// A namespace that has its own Pod Security Standard.
     OwnStandard(String),
     /// A pod that `restricted` refuses, and with `of_host` also `baseline`. Only the common causes are detected.
@@ -55,6 +59,7 @@ pub(super) fn needs_of(object: &Node) -> Vec<Need> {
     };
 
     let mut all = Vec::from_iter(items(object, "spec.volumeClaimTemplates").first().map(|_| Need::Volume));
+    all.extend(custom_api(object).map(Need::Api));
     if let Some(pod) = pod.filter(|pod| uses_host(pod) || !is_restricted(pod)) {
         let namespace = text("metadata.namespace").map(str::to_owned);
         all.push(Need::Rights { object: format!("{kind}/{name}"), namespace, of_host: uses_host(pod) });
@@ -96,12 +101,20 @@ fn standard(inv: &Inventory, namespace: &str) -> PodSecurity {
     })
 }
 
+/// Whether `api_versions` of a chart says that the cluster has this API, with or without its kind.
+fn is_declared(inv: &Inventory, api: &str) -> bool {
+    let version = api.rsplit_once('/').map_or(api, |(version, _)| version);
+    inv.charts.iter().flat_map(|chart| &chart.api_versions).any(|declared| declared == api || declared == version)
+}
+
 /// The needs of all releases and manifests.
 #[derive(Default)]
 pub(super) struct Needs {
     claimants: Vec<String>,
     has_volumes: bool,
     labelled: BTreeSet<String>,
+    /// The custom resources of each release and manifest.
+    apis: BTreeMap<String, BTreeSet<String>>,
     refusals: Vec<String>,
 }
 
@@ -112,6 +125,7 @@ impl Needs {
             match need {
                 Need::Volume => self.claimants.push(owner.to_owned()),
                 Need::ProvidesVolumes => self.has_volumes = true,
+                Need::Api(api) => _ = self.apis.entry(owner.to_owned()).or_default().insert(api.clone()),
                 Need::OwnStandard(namespace) => _ = self.labelled.insert(namespace.clone()),
                 Need::Rights { object, namespace, of_host } => {
                     let namespace = namespace.as_deref().unwrap_or(default);
@@ -128,11 +142,23 @@ impl Needs {
         }
     }
 
-    pub(super) fn warnings(mut self, inv: &Inventory) -> Vec<String> {
+    /// `defined` are the APIs that the charts and manifests define.
+    pub(super) fn warnings(mut self, inv: &Inventory, defined: &BTreeSet<String>) -> Vec<String> {
         if !self.has_volumes && inv.platform.storage.is_none() {
             self.refusals.extend(self.claimants.iter().map(|owner| {
                 format!("{owner} claims a volume: set platform.storage, unless the cluster has another storage")
             }));
+        }
+
+        for (owner, mut apis) in self.apis {
+            apis.retain(|api| !defined.contains(api) && !is_declared(inv, api));
+            if !apis.is_empty() {
+                self.refusals.push(format!(
+                    "{owner} has objects of {}, which no chart or manifest defines: add one with their CRDs, unless an \
+                     operator creates those or the cluster has them",
+                    listed_up_to(20, apis)
+                ));
+            }
         }
         self.refusals
     }

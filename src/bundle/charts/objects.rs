@@ -30,8 +30,35 @@ pub(super) fn check_objects(text: &str) -> Result<()> {
     if objects == 0 { Err(refused("it contains no Kubernetes object".into())) } else { Ok(()) }
 }
 
-/// The groups of custom resources that end like those of Kubernetes itself.
-const CUSTOM_GROUPS: [&str; 3] = ["gateway.networking.k8s.io", "snapshot.storage.k8s.io", "autoscaling.k8s.io"];
+/// The groups of Kubernetes itself that end in `.k8s.io`, without that ending. Many CRDs have it too.
+const OWN_GROUPS: [&str; 18] = [
+    "admissionregistration",
+    "apiextensions",
+    "apiregistration",
+    "authentication",
+    "authorization",
+    "certificates",
+    "coordination",
+    "discovery",
+    "events",
+    "flowcontrol.apiserver",
+    "internal.apiserver",
+    "networking",
+    "node",
+    "rbac.authorization",
+    "resource",
+    "scheduling",
+    "storage",
+    "storagemigration",
+];
+
+/// `group/version/kind` of an object, unless Kubernetes itself serves it.
+pub(super) fn custom_api(object: &Node) -> Option<String> {
+    let (api, kind) = (object.get("apiVersion")?.text()?, object.get("kind")?.text()?);
+    let (group, _) = api.rsplit_once('/')?;
+    let is_own = !group.contains('.') || group.strip_suffix(".k8s.io").is_some_and(|name| OWN_GROUPS.contains(&name));
+    (!is_own).then(|| format!("{api}/{kind}"))
+}
 
 /// The custom resources that the text has objects of, as `group/version/kind`, sorted.
 ///
@@ -47,11 +74,7 @@ pub(super) fn custom_resources(text: &str, namespace: Option<&str>) -> Result<Ve
                 ))
                 .hint("remove `namespace` from the manifest in the inventory, or split the file"));
             }
-            let field = |key: &str| object.get(key).and_then(Node::text).unwrap_or_default();
-            let group = field("apiVersion").rsplit_once('/').map_or("", |(group, _)| group);
-            if group.contains('.') && (!group.ends_with(".k8s.io") || CUSTOM_GROUPS.contains(&group)) {
-                all.insert(format!("{}/{}", field("apiVersion"), field("kind")));
-            }
+            all.extend(custom_api(object));
         }
     }
     Ok(all.into_iter().collect())

@@ -4,6 +4,7 @@ use super::gaps::{apis_for, apis_of_manifests, helm_of, is_of, known_addons, pro
 use super::helm::HelmRelease;
 use super::images::images_in;
 use super::pulls::refuse_pulls;
+use super::split::as_yaml;
 use crate::bundle::manifest::{Addon, ArtifactKind};
 use crate::bundle::store::Bundle;
 use crate::core::error::{Context as _, Error, Result};
@@ -27,8 +28,8 @@ pub(super) fn for_each_rendered(
             let file = proven(bundle, &addon.digest)?;
             let reading = || format!("failed to read manifest {}", manifest.name);
             let bytes = limits::read_from(file.reader(), 0, limits::MANIFEST).context(reading)?;
-            let text = String::from_utf8(bytes).context(reading)?;
-            each(&format!("manifest {}", manifest.name), &text)?;
+            let text = crate::core::text::decode(bytes).context(reading)?;
+            each(&format!("manifest {}", manifest.name), &as_yaml(&text))?;
         }
     }
     for_each_release(inv, bundle, &known, None, &mut |chart, yaml| each(&format!("release {}", chart.name), yaml))

@@ -134,3 +134,78 @@ fn link_to_a_directory_and_a_file_with_another_suffix_are_named() {
     let printed = site.fails(0, "c", &["lock"]);
     assert!(printed.contains("shop/common, ") && printed.contains("shop/db.yaml.j2: like kubectl"), "{printed}");
 }
+
+#[test]
+fn hidden_manifests_are_named_and_only_the_files_of_kustomize_and_helm_are_refused() {
+    let settings = object("ConfigMap", "name: a");
+    let site = site(&[("shop/a.yaml", &settings), ("shop/.gitignore", ""), ("shop/kustomization.md", "")]);
+    write(&site, &[("shop/.git/HEAD", ""), ("shop/.old/a.yaml", ""), ("shop/db/.login.yaml", "")]);
+
+    let printed = site.fails(0, "c", &["lock"]);
+    assert!(printed.contains("shop/.old, ") && printed.contains("shop/db/.login.yaml: like kubectl"), "{printed}");
+    assert!(!printed.contains("shop/.git"), "{printed}");
+
+    for name in ["shop/db/kustomization.yaml", "shop/Chart.yaml"] {
+        write(&site, &[(name, "")]);
+        assert!(site.fails(3, "c", &["lock"]).contains(&format!("{name} shows that")), "{name}");
+        std::fs::remove_file(site.path(name)).unwrap();
+    }
+}
+
+#[test]
+fn json_that_is_no_yaml_is_converted_and_other_json_keeps_its_bytes() {
+    let settings = |name: &str, value: &str| {
+        format!(
+            r#"{{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {{"name": "{name}"}}, "data": {{"a": "{value}"}}}}"#
+        )
+    };
+    let site = site(&[]);
+    let plain = settings("a", r"\\/ \u00e9\u00e9\n");
+
+    for (written, packed) in [
+        (format!(" {plain}\n\n"), format!("---\n {plain}\n\n")),
+        (settings("a", r"a\/b \ud83d\ude00"), format!("---\n{}\n", settings("a", r"a/b \U0001F600"))),
+        (format!("{plain}\n{}", settings("b", "")), format!("---\n{plain}\n---\n{}\n", settings("b", ""))),
+    ] {
+        write(&site, &[("shop/a.json", &written)]);
+        site.ok("c", &["lock"]);
+        assert_eq!(built(&site), packed);
+    }
+
+    write(&site, &[("shop/a.json", &format!("{plain}\n\n{}", settings("", "")))]);
+    assert!(site.fails(3, "c", &["lock"]).contains("shop/a.json, line 3"));
+}
+
+#[test]
+fn object_of_a_removed_api_is_refused_with_its_line_and_its_successor() {
+    let role = "apiVersion: rbac.authorization.k8s.io/v1beta1\nkind: Role\nmetadata: {name: a}\n";
+    let text = format!("{}---\n{role}", object("ConfigMap", "name: a"));
+    let site = site(&[("shop/a.yaml", &text)]);
+    assert!(site.fails(3, "c", &["lock"]).contains("shop/a.yaml"));
+
+    site.edit("path = 'shop'", "path = 'shop/a.yaml'");
+    let printed = site.fails(3, "c", &["lock"]);
+    assert!(printed.contains("line 4: Kubernetes 1.36 no longer serves Role in"), "{printed}");
+    assert!(printed.contains("change its apiVersion to rbac.authorization.k8s.io/v1,"), "{printed}");
+
+    write(&site, &[("shop/a.yaml", &text.replace("v1beta1", "v1"))]);
+    site.ok("c", &["lock"]);
+}
+
+#[test]
+fn custom_resource_without_a_definition_is_a_warning() {
+    let class = "apiVersion: groupsnapshot.storage.k8s.io/v1\nkind: Class\nmetadata: {name: a}\n";
+    let policy = "apiVersion: networking.k8s.io/v1\nkind: NetworkPolicy\nmetadata: {name: a}\n";
+    let site = site(&[("shop/class.yaml", class), ("shop/policy.yaml", policy)]);
+
+    let printed = site.fails(0, "c", &["lock"]);
+    assert!(printed.contains("shop has objects of groupsnapshot.storage.k8s.io/v1/Class, which no chart"), "{printed}");
+    let lock = Lock::load(&site.path("bundle.lock.toml")).unwrap();
+    assert_eq!(lock.manifests[0].needs, ["groupsnapshot.storage.k8s.io/v1/Class"]);
+
+    let definition = "apiVersion: apiextensions.k8s.io/v1\nkind: CustomResourceDefinition\nmetadata: {name: a}\n\
+                      spec: {group: groupsnapshot.storage.k8s.io, names: {kind: Class}, versions: [{name: v1}]}\n";
+    write(&site, &[("crd.yaml", definition)]);
+    site.edit("[[hosts]]", "[[manifests]]\nname = 'crds'\npath = 'crd.yaml'\n[[hosts]]");
+    assert!(!site.fails(0, "c", &["lock"]).contains("has objects of"));
+}

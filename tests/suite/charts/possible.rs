@@ -184,3 +184,13 @@ fn images_in_the_code_of_an_operator_are_added_from_the_chart_table() {
     site.edit("name = \"shop\"\n", "name = \"shop\"\nimages = [\"calico/node:v3.30.3\"]\n");
     assert!(!text(&site.bundle("c", &["lock"])).contains("the operator of"));
 }
+
+#[test]
+fn custom_resource_of_a_chart_is_a_warning_until_the_inventory_declares_its_api() {
+    let site = Site::with_helm(HELM, "4.2.3", CHART);
+    site.publish("web", "1.2.3", "apiVersion: db.example/v1\nkind: Cluster\nmetadata: {name: a}\n");
+    assert!(site.fails(0, "c", &["lock"]).contains("release shop has objects of db.example/v1/Cluster, which no"));
+
+    site.edit("name = \"shop\"\n", "name = \"shop\"\napi_versions = [\"db.example/v1\"]\n");
+    assert!(!site.fails(0, "c", &["lock"]).contains("has objects of"));
+}
