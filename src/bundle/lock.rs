@@ -15,8 +15,9 @@ use super::image_archive::{import_archives, near_match};
 use super::kept::{Previous, is_etcd_image};
 use super::lockfile::{Lock, LockedFile, LockedImage};
 use super::manifest::ArtifactKind;
+use super::manifest_cache::image_manifest;
 use super::pins::Pins;
-use super::platform::{check_os, of_arch};
+use super::platform::{check_is_image, check_os, of_arch};
 use super::program::{PROGRAM, lock_program, other_machine_hint};
 use super::progress::reported;
 use super::proven::{Proven, not_started, read_cached};
@@ -26,7 +27,7 @@ use super::wanted::{FileWant, control_plane_images, wanted};
 use crate::core::error::{Context as _, Error, FailedCommand, Result};
 use crate::core::limits;
 use crate::core::{Digest, Event, Outcome, Sink};
-use crate::inventory::{Arch, EtcdMode, Inventory};
+use crate::inventory::{Arch, EtcdMode, Inventory, RegistryMode};
 use crate::oci::http::Web;
 use crate::oci::pull::{INDEX_TYPES, ImageName, MANIFEST_TYPES, Registries};
 
@@ -149,7 +150,8 @@ pub(super) async fn lock_possible(
     pins: Pins<'_>,
     sink: &dyn Sink,
 ) -> Result<Vec<LockedImage>> {
-    let each = possible.keys().map(|name| async move { (name, lock_image(inv, registries, name, pins, sink).await) });
+    let each =
+        possible.keys().map(|name| async move { (name, lock_candidate(inv, registries, name, pins, sink).await) });
     let each: Vec<_> = futures::stream::iter(each).buffered(CONCURRENCY).collect().await;
     let (mut images, mut undecided) = (Vec::new(), Vec::new());
     for (name, locked) in each {
@@ -172,6 +174,27 @@ pub(super) async fn lock_possible(
         undecided.iter().map(|(_, said)| said.as_str()).collect::<Vec<_>>().join("\n  ")
     ))
     .hint(hint))
+}
+
+/// Locks a possible image. Another artifact may have an index with platforms too, and would fail the import of all
+/// images on each node. A registry can serve it.
+async fn lock_candidate(
+    inv: &Inventory,
+    registries: &Registries<'_>,
+    name: &str,
+    pins: Pins<'_>,
+    sink: &dyn Sink,
+) -> Result<LockedImage> {
+    let locked = lock_image(inv, registries, name, pins, sink).await?;
+
+    let is_checked = inv.registry.mode == RegistryMode::Preload && pins.image(inv, name).is_none();
+    if let Some(digest) = locked.manifests.values().next().filter(|_| is_checked) {
+        let pulled = image_manifest(registries, &ImageName::parse(name)?, digest).await?;
+        let manifest: serde_json::Value =
+            serde_json::from_slice(&pulled.bytes).context(|| format!("failed to read the manifest of {name}"))?;
+        check_is_image(name, &manifest)?;
+    }
+    Ok(locked)
 }
 
 async fn lock_file(web: &Web<'_>, want: &FileWant, pins: Pins<'_>, sink: &dyn Sink) -> Result<LockedFile> {
@@ -344,6 +367,9 @@ async fn lock_image(
             let config = json.pointer("/config/digest").and_then(|d| d.as_str()).unwrap_or_default();
             let config: Digest = config.parse().context(|| format!("failed to read the manifest of {name}"))?;
             let config = configuration(registries, &image, &config).await?;
+            if config["architecture"].is_null() {
+                check_is_image(name, &json)?;
+            }
             check_os(name, &config)?;
             let found = config["architecture"].as_str().unwrap_or("unknown").to_owned();
             let [arch] = inv.cluster.arch.as_slice() else {

@@ -22,6 +22,21 @@ pub(super) fn of_arch(name: &str, index: &serde_json::Value, arch: Arch) -> Resu
     digest.ok_or_else(|| Error::invalid(format!("{name} has no manifest for linux/{}", arch.as_str())))?.parse()
 }
 
+/// The media types of the configuration of an image. Old versions of Docker wrote the last one.
+const CONFIG_TYPES: [&str; 3] = [
+    "application/vnd.oci.image.config.v1+json",
+    "application/vnd.docker.container.image.v1+json",
+    "application/octet-stream",
+];
+
+/// Errors (`Invalid`): the manifest is that of another artifact, like a plugin or a chart. containerd cannot unpack it.
+pub(super) fn check_is_image(name: &str, manifest: &serde_json::Value) -> Result<()> {
+    let other_type = manifest["config"]["mediaType"].as_str().filter(|kind| !CONFIG_TYPES.contains(kind));
+    other_type.map_or(Ok(()), |kind| {
+        Err(Error::invalid(format!("{name} is not an image, but an artifact of the type {kind}")))
+    })
+}
+
 /// Errors (`Invalid`): the configuration of an image names another operating system than Linux.
 pub(super) fn check_os(name: &str, config: &serde_json::Value) -> Result<()> {
     let Some(os) = config["os"].as_str().filter(|os| !["", "linux"].contains(os)) else { return Ok(()) };

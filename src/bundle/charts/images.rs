@@ -5,7 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::apis::apis_of;
 use super::needs::{Need, needs_of};
-use super::possible::{LISTS, PLACEHOLDER, behind_transport, hub, in_words, is_candidate, is_prose, pair, with_hub};
+use super::objects::objects_in;
+use super::possible::{
+    LISTS, PLACEHOLDER, behind_transport, dotted_pairs, hub, in_words, is_candidate, is_prose, pair, with_hub,
+};
 use super::pulls::{Pull, pulls_of};
 use super::table::{Known, known};
 use super::yaml::{MAX_DEPTH, Node, budget, documents};
@@ -121,7 +124,7 @@ pub(super) fn images_in(yaml: &str, ignored: &[IgnoredImage]) -> Result<Scan> {
         let document = document.map_err(unreadable)?;
         search.object(&document, 0)?;
         pulls_of(&document, ignored, &mut search.found.pulls);
-        search.found.needs.extend(needs_of(&document));
+        search.found.needs.extend(objects_in(&document).iter().flat_map(needs_of));
     }
     Ok(search.found)
 }
@@ -204,6 +207,10 @@ impl Search<'_> {
         if let Some((reference, key)) = &parts {
             self.possible(reference, object, &join(at.path, key));
         }
+        for (reference, key) in dotted_pairs(entries) {
+            self.possible(&reference, object, &join(at.path, &key));
+        }
+
         let container_like = at.path.ends_with(']') && CONTAINER_KEYS.iter().any(|key| node.get(key).is_some());
         let variable = node.get("value").and(node.get("name")).and_then(Node::text);
         for (name, value) in entries {

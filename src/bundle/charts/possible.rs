@@ -3,6 +3,7 @@
 //! URLs other than `docker://`, `host:port`, `namespace/service:port`, paths, versions, patterns and templates are no candidates. The
 //! inventory dismisses a candidate that is not an image with `ignore_images`.
 
+use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use super::yaml::Node;
@@ -199,6 +200,22 @@ pub(super) fn pair<'n>(map: &'n Node, key: &str) -> Option<(String, &'n str)> {
         (None, None) => return None,
     };
     full_name(&reference).is_some().then_some((reference, from))
+}
+
+/// As [`pair`], for keys with a common prefix, like `scanner.repository` and `scanner.tag` in a ConfigMap.
+pub(super) fn dotted_pairs(entries: &[(Node, Node)]) -> Vec<(String, String)> {
+    let mut by_prefix: BTreeMap<&str, Vec<(Node, Node)>> = BTreeMap::new();
+    for (key, value) in entries {
+        let Some((prefix, last)) = key.text().and_then(|key| key.rsplit_once('.')) else { continue };
+        let Some(text) = value.scalar().filter(|text| text.len() <= MAX_REFERENCE) else { continue };
+        by_prefix.entry(prefix).or_default().push((Node::Text(last.to_owned()), Node::Text(text.to_owned())));
+    }
+
+    let pairs = by_prefix.into_iter().filter_map(|(prefix, entries)| {
+        let map = Node::Map(entries);
+        pair(&map, prefix).map(|(reference, last)| (reference, format!("{prefix}.{last}")))
+    });
+    pairs.collect()
 }
 
 /// The prefix and tag for all images below a map, as in Istio's values.
