@@ -5,11 +5,11 @@ use std::process::ExitCode;
 use super::shared::{Global, Inputs, bundle_of, load, open_bundle, reached};
 use crate::bundle::{Bundle, requests};
 use crate::cluster::facts::{
-    Between, Facts, Finding, Severity, by_cause, capacity, glibc_findings, preflight as check, reach,
+    Between, Checked, Facts, Finding, Report, by_cause, capacity, check_facts, glibc_findings, reach,
 };
 use crate::core::error::{Error, Result};
-use crate::inventory::{CHECKS, Inventory};
-use crate::ops::{Forecaster, Hosts, planned, refuse};
+use crate::inventory::Check;
+use crate::ops::{Forecaster, planned, refuse};
 use crate::plan::{Step, space_findings, sysctl_findings};
 use crate::report::Format;
 
@@ -23,83 +23,78 @@ pub(super) async fn preflight(inputs: &Inputs, global: &Global) -> Result<ExitCo
     let hosts = reached(&mut inv, &machines, global).await?;
     let env = global.env(&inv);
     let facts = env.gather(&inv, &hosts).await?;
-    let mut findings = check(&inv, &facts);
-    findings.extend(bundle.iter().flat_map(|bundle| glibc_findings(&inv, bundle.manifest(), &facts)));
+
+    let mut checked = check_facts(&inv, &facts);
+    if let Ok(bundle) = &bundle {
+        checked.add(Check::Glibc, glibc_findings(&inv, bundle.manifest(), &facts));
+    }
     let ports = reach(&inv, &facts, Between::All, &hosts, global.hosts_at_once(&inv));
-    findings.extend(env.announced("the test of the ports between the hosts", ports).await?);
-    findings.extend(sysctl_findings(&inv, &facts));
+    checked.add(Check::Reach, env.announced("the test of the ports between the hosts", ports).await?);
+    checked.add(Check::Sysctl, sysctl_findings(&inv, &facts));
+
     let mut fit = None;
     match bundle.as_ref().ok().map(|bundle| requests(&inv, bundle)) {
         Some(Ok(pods)) => {
             let (found, missing) = capacity(&inv, &facts, &pods);
-            findings.extend(missing);
+            checked.add(Check::Capacity, missing);
             fit = Some(found);
         }
         Some(Err(error)) => eprintln!("the nodes are not checked for the resources of charts: {error}"),
         None => {}
     }
-    let lost = match bundle {
-        Ok(_) if refuse(&findings).is_err() => Err(Error::refused("other checks failed")),
-        Ok(bundle) => env.announced("the list of pods to evict", of_plan(&inv, &bundle, &hosts, &facts, global)).await,
+
+    let forecaster = Forecaster { inv: &inv, hosts: &hosts, facts: &facts, probing: env.probing };
+    let of_plan = match bundle {
+        Ok(_) if refuse(&checked.findings).is_err() => Err(Error::refused("other checks failed")),
+        Ok(bundle) => env.announced("the list of pods to evict", check_plan(forecaster, &bundle, &mut checked)).await,
         Err(error) => Err(error),
     };
-    match lost {
-        Ok(lost) => findings.extend(lost),
-        Err(error) => eprintln!("the space for the bundle, and drains that would lose pods, are not checked: {error}"),
+    if let Err(error) = of_plan {
+        eprintln!("the space for the bundle, and drains that would lose pods, are not checked: {error}");
     }
+
+    let Checked { checks, findings } = checked;
     if global.format == Format::Json {
-        let report = serde_json::json!({ "checks": CHECKS, "findings": findings, "facts": facts_json(&facts), "capacity": fit,
-                "skipped": inv.selection.skipped() });
+        let report = serde_json::json!({
+            "checks": Check::names(), "checks_run": checks, "findings": findings, "facts": facts_json(&facts),
+            "capacity": fit, "skipped": inv.selection.skipped(),
+        });
         println!("{report:#}");
     } else {
-        for f in by_cause(&findings) {
-            println!(
-                "{:<8} {:<12} {:<13} {}\n         remedy: {}",
-                format!("{:?}", f.severity).to_lowercase(),
-                f.host,
-                f.check,
-                f.message,
-                f.remedy
-            );
+        for Finding { check, host, severity, message, remedy } in by_cause(&findings) {
+            let severity = format!("{severity:?}").to_lowercase();
+            println!("{severity:<8} {host:<12} {:<13} {message}\n         remedy: {remedy}", check.name());
         }
         if let Some(fit) = fit.filter(|_| !inv.charts.is_empty()) {
             println!("{fit}");
         }
-        println!("{} checks on {} hosts, {} findings", CHECKS.len(), facts.hosts.len(), findings.len());
+        println!("{} checks on {} hosts, {} findings", checks.len(), facts.hosts.len(), findings.len());
     }
     refuse(&findings)?;
     Ok(ExitCode::SUCCESS)
 }
 
-/// The space that the next `apply` would lack, and the pods that it would lose when it drains nodes.
-async fn of_plan(
-    inv: &Inventory,
-    bundle: &Bundle,
-    hosts: &Hosts,
-    facts: &Facts,
-    global: &Global,
-) -> Result<Vec<Finding>> {
-    let probing = global.env(inv).probing;
+/// Checks for space that the next `apply` would lack, and for pods that it would lose when it drains nodes.
+async fn check_plan(forecaster: Forecaster<'_>, bundle: &Bundle, checked: &mut Checked) -> Result<()> {
+    let Forecaster { inv, hosts, facts, probing } = forecaster;
     let (steps, _) = planned(inv, bundle.manifest(), hosts, facts, probing).await?;
-    let mut findings = space_findings(inv, bundle.manifest(), facts, &steps);
-    findings.extend(lost_pods(Forecaster { inv, hosts, facts, probing }, &steps).await?);
-    Ok(findings)
+    let lost = lost_pods(forecaster, &steps).await?;
+
+    checked.add(Check::Disk, space_findings(inv, bundle.manifest(), facts, &steps));
+    checked.add(Check::Drain, lost);
+    Ok(())
 }
 
 async fn lost_pods(forecaster: Forecaster<'_>, steps: &[Step]) -> Result<Vec<Finding>> {
+    let mut report = Report::new(forecaster.inv, Check::Drain);
     let forecast = forecaster.forecast(&Vec::from_iter(steps)).await?.unwrap_or_default();
 
-    let mut findings = Vec::new();
     for risk in forecast.risks.iter().filter(|risk| risk.refused) {
-        findings.extend(risk.nodes.iter().map(|node| Finding {
-            check: "drain".into(),
-            host: node.clone(),
-            severity: Severity::Error,
-            message: format!("the next apply drains this node, and {risk}"),
-            remedy: risk.remedy.clone(),
-        }));
+        for node in &risk.nodes {
+            report.on(node).error(format!("the next apply drains this node, and {risk}"), &risk.remedy);
+        }
     }
-    Ok(findings)
+    Ok(report.into_findings())
 }
 
 /// The facts of each host, with the first names of two fields beside the current ones.
@@ -125,6 +120,7 @@ mod tests {
     use crate::fake::{FakeCluster, FakeConnector};
     use crate::host::Connector as _;
     use crate::inventory::{Unfinished, parse};
+    use crate::ops::Hosts;
 
     #[test]
     fn preflight_accepts_a_command_line_without_a_bundle() {

@@ -68,7 +68,7 @@ pub use nodes::name::HostName;
 pub use nodes::selection::HostSelection;
 pub use nodes::skipped::{OUTSIDE_LIMIT, UNREACHABLE, skipped_lines};
 pub use notify::Notify;
-pub use preflight::CHECKS;
+pub use preflight::Check;
 pub use registry::{Registry, RegistryMode};
 pub use resolve::{ApiEndpoint, EtcdAccess, Node, SshTarget};
 pub use schema::schema;

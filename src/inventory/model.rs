@@ -28,6 +28,7 @@ use super::network::pod_network::{Cni, KubeProxy, Network};
 use super::nodes::host::{Host, HostSettings};
 use super::nodes::selection::HostSelection;
 use super::notify::Notify;
+use super::preflight::Check;
 use super::registry::Registry;
 use super::security::Security;
 use super::settings::control_plane::Component;
@@ -286,8 +287,8 @@ pub struct Preflight {
 impl Preflight {
     /// Whether the failure of this check is only a warning.
     #[must_use]
-    pub fn ignores(&self, check: &str) -> bool {
-        self.ignore.iter().any(|own| own == check)
+    pub fn ignores(&self, check: Check) -> bool {
+        check.can_be_ignored() && self.ignore.iter().any(|name| name == check.name())
     }
 }
 

@@ -17,7 +17,7 @@ use crate::cluster::facts::{Severity, observe, preflight};
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::secret::SecretText;
 use crate::host::{Answer, Probe};
-use crate::inventory::{self, Diagnostic, Inventory, Node};
+use crate::inventory::{self, Check, Diagnostic, Inventory, Node};
 
 /// The cluster to read.
 #[derive(Debug, Clone)]
@@ -144,9 +144,9 @@ impl Adopt {
         if draft.report.refusals() == 0 {
             let findings = preflight(&inv, &env.gather(&inv, &hosts).await?);
             // The routes of the cluster's own pod network overlap its networks.
-            for finding in findings.iter().filter(|finding| finding.check != "network") {
+            for finding in findings.iter().filter(|finding| finding.check != Check::Network) {
                 let verdict = if finding.severity == Severity::Error { Verdict::Refused } else { Verdict::Kept };
-                let what = format!("preflight check {}: {}", finding.check, finding.message);
+                let what = format!("preflight check {}: {}", finding.check.name(), finding.message);
                 draft.report.add(verdict, &finding.host, what, &finding.remedy);
             }
         }

@@ -7,11 +7,11 @@ use super::model::Step;
 use super::system::sysctls::sysctls;
 use crate::action::Action;
 use crate::bundle::{ArtifactKind, BundleManifest};
-use crate::cluster::facts::{Facts, Finding, Severity, containerd_dir, lacks_space};
+use crate::cluster::facts::{Facts, Finding, Report, Severity, containerd_dir, lacks_space};
 use crate::core::Digest;
 use crate::core::node_paths::STATE_DIR;
 use crate::host::{Answer, Probe};
-use crate::inventory::Inventory;
+use crate::inventory::{Check, Inventory};
 
 /// containerd keeps each layer as it is and unpacked, which is at least about twice as large.
 const IMAGE_FACTOR: u64 = 3;
@@ -60,26 +60,22 @@ fn directory(path: &str) -> &str {
 /// Reports the files that set a sysctl of a node to another value at boot.
 #[must_use]
 pub fn sysctl_findings(inv: &Inventory, facts: &Facts) -> Vec<Finding> {
-    let mut all = Vec::new();
+    let mut report = Report::new(inv, Check::Sysctl);
     for node in inv.nodes() {
         let Some(host) = facts.hosts.get(&node.name) else { continue };
         for ours in sysctls(inv, &node, host, true) {
             let Some((file, value)) = host.site.later_sysctls.get(&ours.key) else { continue };
             if !value.split(' ').eq(ours.value.split_whitespace()) {
-                all.push(Finding {
-                    check: "sysctl".into(),
-                    host: node.name.clone(),
-                    severity: Severity::Warning,
-                    message: format!("{file} sets {} to {value}, and the node needs {}", ours.key, ours.value),
-                    remedy: format!(
-                        "remove the key from {file}: the node sets it again before the kubelet starts, but `sysctl \
-                         --system` undoes that"
-                    ),
-                });
+                let remedy = format!(
+                    "remove the key from {file}: the node sets it again before the kubelet starts, but `sysctl --system` \
+                     undoes that"
+                );
+                let message = format!("{file} sets {} to {value}, and the node needs {}", ours.key, ours.value);
+                report.on(&node.name).warning(message, remedy);
             }
         }
     }
-    all
+    report.into_findings()
 }
 
 /// Reports the sysctls of `tuning` that a host does not have. A module or a package of the plan may add one, but no interface.
@@ -87,8 +83,7 @@ pub fn sysctl_findings(inv: &Inventory, facts: &Facts) -> Vec<Finding> {
 pub fn missing_sysctls(inv: &Inventory, facts: &Facts, steps: &[Step], answers: &Observations) -> Vec<Finding> {
     let may_add = |step: &&Step| matches!(step.action, Action::LoadModule(_) | Action::InstallPackages(_));
     let changing: BTreeSet<&str> = steps.iter().filter(may_add).map(|step| step.host.as_str()).collect();
-    let is_ignored = inv.preflight.ignores("sysctl");
-    let mut all = Vec::new();
+    let mut report = Report::new(inv, Check::Sysctl);
     for node in inv.nodes() {
         let Some((host, answers)) = facts.hosts.get(&node.name).zip(answers.get(&node.name)) else { continue };
         for key in inv.tuning(node.pool.as_deref()).sysctls.into_keys() {
@@ -103,37 +98,30 @@ pub fn missing_sysctls(inv: &Inventory, facts: &Facts, steps: &[Step], answers: 
                 } else {
                     "correct the key in `tuning`, or add its module to `kernel_modules`".into()
                 };
-                let severity = if is_ignored { Severity::Warning } else { Severity::Error };
-                let message = format!("its kernel has no setting {key}");
-                all.push(Finding { check: "sysctl".into(), host: node.name.clone(), severity, message, remedy });
+                report.on(&node.name).error(format!("its kernel has no setting {key}"), remedy);
             }
         }
     }
-    all
+    report.into_findings()
 }
 
 /// Reports the images of patches that the bundle lacks. A control plane that runs may have got them in another way.
 #[must_use]
 pub fn image_findings(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Vec<Finding> {
-    let mut all = Vec::new();
+    let mut report = Report::new(inv, Check::Images);
     for node in inv.control_planes() {
         let Some((host, arch)) = facts.hosts.get(&node.name).and_then(|host| Some((host, host.arch()?))) else {
             continue;
         };
-        let lacking =
-            inv.kubeadm.patch_images().filter(|image| bundle.find(ArtifactKind::Image, image, arch).is_none());
-        all.extend(lacking.map(|image| Finding {
-            check: "images".into(),
-            host: node.name.clone(),
-            severity: if host.state.joined || inv.preflight.ignores("images") {
-                Severity::Warning
-            } else {
-                Severity::Error
-            },
-            message: format!("the bundle lacks the image {image}, which a patch of kubeadm adds"),
-            remedy: "run `provision bundle lock --keep` and `provision bundle build` with this inventory, or list the image in \
-                     `ignore_images` of the patch".into(),
-        }));
+        for image in inv.kubeadm.patch_images().filter(|image| bundle.find(ArtifactKind::Image, image, arch).is_none())
+        {
+            report.on(&node.name).add(
+                if host.state.joined { Severity::Warning } else { Severity::Error },
+                format!("the bundle lacks the image {image}, which a patch of kubeadm adds"),
+                "run `provision bundle lock --keep` and `provision bundle build` with this inventory, or list the image in \
+                 `ignore_images` of the patch",
+            );
+        }
     }
-    all
+    report.into_findings()
 }

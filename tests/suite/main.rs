@@ -28,6 +28,7 @@ mod monitoring;
 mod name_services;
 mod node_scripts;
 mod packages;
+mod preflight;
 mod process;
 mod quoting;
 mod reference;

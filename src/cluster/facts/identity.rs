@@ -12,7 +12,7 @@ use super::split::Split;
 use crate::cluster::kubeadm::{Member, NodeObject};
 use crate::core::node_paths::{KUBELET_CLIENT, KUBELET_CONF};
 use crate::core::{Digest, Reading};
-use crate::inventory::{Inventory, Node};
+use crate::inventory::{Check, Inventory, Node};
 
 /// The files that may have the client certificate of a kubelet. The last one is for external CAs.
 const KUBELET_CERTIFICATES: [&str; 3] = [KUBELET_CLIENT, KUBELET_CONF, "/etc/kubernetes/pki/kubelet.crt"];
@@ -65,8 +65,8 @@ pub fn contradictions(inv: &Inventory, facts: &Facts) -> Vec<Contradiction> {
 
 fn of_split(split: &Split) -> Vec<Contradiction> {
     let of_host = |host: String| {
-        let (check, message, remedy) = ("membership".into(), split.cause(), split.remedy());
-        let finding = Finding { check, host, severity: Severity::Error, message, remedy };
+        let (message, remedy) = (split.cause(), split.remedy());
+        let finding = Finding { check: Check::Membership, host, severity: Severity::Error, message, remedy };
         Contradiction { kind: Mismatch::Etcd, is_worker: false, finding }
     };
     split.others.concat().into_iter().map(of_host).collect()
@@ -299,7 +299,7 @@ impl Machine<'_> {
             Mismatch::Ca | Mismatch::Role => view.to_owned(),
             _ => format!("the inventory has {name} at {address}, and {view}"),
         };
-        let check = if kind == Mismatch::Ca { "ca" } else { "membership" }.to_owned();
+        let check = if kind == Mismatch::Ca { Check::Ca } else { Check::Membership };
         Contradiction {
             kind,
             is_worker: self.inv.may_skip(name),

@@ -1,6 +1,7 @@
 //! The findings on one host, by version and by the checks that the inventory skips or ignores.
 
 use super::*;
+use crate::cluster::facts::CgroupVersion;
 use crate::inventory::parse;
 
 const INVENTORY: &str = "[cluster]\nname = \"t\"\nversion = \"VERSION\"\n[endpoint]\nmode = \"first-node\"\n\
@@ -41,7 +42,7 @@ fn errors(inv: &Inventory, change: impl Fn(&mut HostFacts)) -> Vec<String> {
         facts.hosts.insert(name.into(), host);
     }
     let found = preflight(inv, &facts).into_iter().filter(|f| f.severity == Severity::Error);
-    found.map(|f| format!("{}: {}: {}", f.host, f.check, f.message)).collect()
+    found.map(|finding| finding.to_string()).collect()
 }
 
 #[test]
@@ -83,7 +84,7 @@ fn cgroup_v1_is_refused_unless_both_kubelet_and_kubeadm_allow_it() {
         &inventory("1.36.3", ""),
         &Facts::without_cluster([("cp".to_owned(), HostFacts { cgroup: CgroupVersion::V1, ..healthy_host() })].into()),
     );
-    let remedy = found.iter().find(|f| f.check == "cgroup").map(|f| f.remedy.as_str()).unwrap_or_default();
+    let remedy = found.iter().find(|f| f.check == Check::Cgroup).map(|f| f.remedy.as_str()).unwrap_or_default();
     assert!(remedy.contains("failCgroupV1 = false") && remedy.contains("SystemVerification"), "{remedy}");
 }
 
@@ -149,7 +150,7 @@ fn enforcing_selinux_is_a_warning_for_joining_host() {
         HostFacts { hostname: "cp".into(), selinux: Some(crate::inventory::SelinuxMode::Enforcing), ..healthy_host() };
     facts.hosts.insert("cp".into(), host);
     let found = preflight(&inventory("1.36.2", ""), &facts);
-    let of: Vec<Severity> = found.iter().filter(|f| f.check == "selinux").map(|f| f.severity).collect();
+    let of: Vec<Severity> = found.iter().filter(|f| f.check == Check::Selinux).map(|f| f.severity).collect();
     assert_eq!(of, [Severity::Warning], "{found:?}");
 }
 
@@ -215,19 +216,16 @@ fn path_that_an_adopted_cluster_names_must_exist_on_a_node() {
     let mut inv = inventory("1.36.3", "[kubelet.config]\nauthentication = { x509 = { clientCAFile = \"/ssl/ca\" } }\n");
     inv.adopt.insert("cp".into(), String::new());
     let named = super::paths::named_paths(&inv, &inv.control_planes()[0]);
-    let mut found = Vec::new();
-    super::paths::missing_paths(&inv, &named, false, &mut |_, severity, what, _| found.push((severity, what)));
-    assert_eq!(found, [(Severity::Error, "the inventory names paths that the host lacks: /ssl/ca".to_owned())]);
+    let errors = errors(&inv, |host| (host.missing_files, host.state.kubelet_conf) = (named.clone(), true));
+    assert!(errors.contains(&"cp: paths: the inventory names paths that the host lacks: /ssl/ca".into()), "{errors:?}");
 }
 
 #[test]
 fn name_server_among_the_services_is_the_dns_of_the_cluster_only_on_a_node() {
     let inv = inventory("1.36.3", "[network]\nservices = [\"10.96.0.0/16\"]\n");
     for is_node in [false, true] {
-        let mut host = healthy_host();
-        (host.site, host.state.kubelet_conf) = (super::super::Site::read("site.name_server=10.96.0.3\n"), is_node);
-        let mut found = 0;
-        super::network::hidden(&inv, &host, Severity::Warning, &mut |_, _, _, _| found += 1);
-        assert_eq!(found, usize::from(!is_node));
+        let site = super::super::Site::read("site.name_server=10.96.0.3\n");
+        let errors = errors(&inv, |host| (host.site, host.state.kubelet_conf) = (site.clone(), is_node));
+        assert_eq!(errors.concat().contains("overlaps the name server"), !is_node);
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::finding::{Finding, SLOW_HOST, Severity};
+use super::finding::{Finding, Report, SLOW_HOST, Severity};
 use super::model::Facts;
 use crate::cluster::kubeadm::API_PORT;
 use crate::cluster::ports::ports;
@@ -10,9 +10,8 @@ use crate::cluster::state::Membership;
 use crate::cluster::state::network::site_firewall::SiteFirewall;
 use crate::core::refusal::listed_up_to;
 use crate::host::{Answer, Probe, Query};
-use crate::inventory::{EndpointMode, Inventory, Node, RegistryMode, Role};
+use crate::inventory::{Check, EndpointMode, Inventory, Node, RegistryMode, Role};
 
-const CHECK: &str = "reach";
 /// The maximum number of connections that one host tests. In a larger cluster it tests an evenly distributed part of
 /// them.
 const MAX_TARGETS: usize = 192;
@@ -235,7 +234,7 @@ fn failures(answer: &Answer) -> Vec<(Target, Failed)> {
     stdout.lines().take(4 * MAX_TARGETS).filter_map(read).collect()
 }
 
-/// Returns the findings for the answers. They are all warnings when `preflight.ignore` contains `reach`.
+/// Returns the findings for the answers.
 #[must_use]
 pub fn reach_findings(inv: &Inventory, answers: &BTreeMap<String, BTreeMap<Probe, Answer>>) -> Vec<Finding> {
     let nodes = inv.machines();
@@ -273,31 +272,38 @@ pub fn reach_findings(inv: &Inventory, answers: &BTreeMap<String, BTreeMap<Probe
             }
         }
     }
-    let mut findings: Vec<Finding> = nodes
-        .iter()
-        .filter_map(|to| Some(blocked(inv, &nodes, to, inside.get(to.name.as_str())?, firewalls.get(to.name.as_str()))))
-        .collect();
-    findings.extend(beyond.into_iter().map(|((target, failed), from)| unreached(inv, &target, failed, &from)));
-    findings.extend(nodes.iter().filter_map(|n| vrrp(inv, n, firewalls.get(n.name.as_str())?)));
-    findings.extend(without.into_iter().map(|(host, why, remedy)| {
-        let message = format!("connections to other hosts were not tested: {why}");
-        finding(inv, host, Severity::Warning, message, remedy.into())
-    }));
-    findings
-}
 
-fn finding(inv: &Inventory, host: &str, severity: Severity, message: String, remedy: String) -> Finding {
-    let ignored = inv.preflight.ignore.iter().any(|i| i == CHECK);
-    let severity = if ignored { Severity::Warning } else { severity };
-    Finding { check: CHECK.into(), host: host.into(), severity, message, remedy }
+    let mut report = Report::new(inv, Check::Reach);
+    for to in &nodes {
+        let Some(failed) = inside.get(to.name.as_str()) else { continue };
+        blocked(inv, &nodes, to, failed, firewalls.get(to.name.as_str()), &mut report);
+    }
+    for ((target, failed), from) in beyond {
+        unreached(&target, failed, &from, &mut report);
+    }
+    for node in &nodes {
+        let Some(firewall) = firewalls.get(node.name.as_str()) else { continue };
+        vrrp(inv, node, firewall, &mut report);
+    }
+    for (host, why, remedy) in without {
+        report.on(host).warning(format!("connections to other hosts were not tested: {why}"), remedy);
+    }
+    report.into_findings()
 }
 
 fn names(all: &BTreeSet<&str>) -> String {
     listed_up_to(MAX_NAMES, all.iter().copied())
 }
 
-/// Returns the finding for a host that others do not reach. Its remedy opens all ports that the role of the host needs.
-fn blocked(inv: &Inventory, nodes: &[Node], to: &Node, failed: &Blocked<'_>, firewall: Option<&Firewall>) -> Finding {
+/// Reports a host that others do not reach. Its remedy opens all ports that the role of the host needs.
+fn blocked(
+    inv: &Inventory,
+    nodes: &[Node],
+    to: &Node,
+    failed: &Blocked<'_>,
+    firewall: Option<&Firewall>,
+    report: &mut Report,
+) {
     let parts: Vec<String> = failed
         .iter()
         .map(|(how, (ports, from))| {
@@ -319,12 +325,12 @@ fn blocked(inv: &Inventory, nodes: &[Node], to: &Node, failed: &Blocked<'_>, fir
             list.join(", ")
         ),
     };
-    finding(inv, &to.name, Severity::Error, parts.join("; "), remedy)
+    report.on(&to.name).error(parts.join("; "), remedy);
 }
 
-/// Returns the finding for a service outside the inventory that hosts do not reach. When only nothing listens there,
+/// Reports a service outside the inventory that hosts do not reach. When only nothing listens there,
 /// the finding is a warning, because the service may be started later.
-fn unreached(inv: &Inventory, target: &Target, failed: Failed, from: &BTreeSet<&str>) -> Finding {
+fn unreached(target: &Target, failed: Failed, from: &BTreeSet<&str>, report: &mut Report) {
     let severity = if failed == Failed::Closed { Severity::Warning } else { Severity::Error };
     let message = format!("{} at {} port {} from {}", failed.words(), target.address, target.port, names(from));
     let remedy = match failed {
@@ -332,25 +338,24 @@ fn unreached(inv: &Inventory, target: &Target, failed: Failed, from: &BTreeSet<&
         Failed::Unresolved => "add the name to the DNS server or to /etc/hosts of the hosts".to_owned(),
         Failed::Silent | Failed::Rejected => format!("open TCP {} from the hosts to it", target.port),
     };
-    finding(inv, from.first().copied().unwrap_or_default(), severity, message, remedy)
+    report.on(from.first().copied().unwrap_or_default()).add(severity, message, remedy);
 }
 
 fn needs_vrrp(inv: &Inventory, node: &Node) -> bool {
     inv.endpoint.mode == EndpointMode::KeepalivedHaproxy && node.role.is_control_plane()
 }
 
-/// Returns a warning with the rule for VRRP when a firewall is active, because a shell cannot test VRRP.
-fn vrrp(inv: &Inventory, node: &Node, firewall: &Firewall) -> Option<Finding> {
+/// Warns with the rule for VRRP when a firewall is active, because a shell cannot test VRRP.
+fn vrrp(inv: &Inventory, node: &Node, firewall: &Firewall, report: &mut Report) {
     let opened = inv.opens_host_firewall() && matches!(firewall, Firewall::Site(_));
-    let virtual_address = needs_vrrp(inv, node) && !opened;
-    virtual_address.then(|| {
+    if needs_vrrp(inv, node) && !opened {
         let message =
             format!("{} is active, and whether it passes VRRP (IP protocol 112) cannot be tested", firewall.name());
         let ports = BTreeSet::from([API_PORT, inv.api_endpoint().port]);
         let remedy =
             format!("the control planes need VRRP for the virtual address: {}", firewall.opens(inv, node, &ports));
-        finding(inv, &node.name, Severity::Warning, message, remedy)
-    })
+        report.on(&node.name).warning(message, remedy);
+    }
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use super::syntax::{is_dns_label, is_dns_name, is_image_tag, is_release};
 use crate::core::kubernetes::CONTAINERD_2_FROM;
 use crate::core::nearest::nearest;
 use crate::core::version::{DEFAULT_VERSION, KubeVersion, NEWEST_MINOR, OLDEST_MINOR};
-use crate::inventory::CHECKS;
+use crate::inventory::Check;
 use crate::inventory::file::redact::shown;
 use crate::inventory::file::tree::{Finding, Path, at, under};
 use crate::inventory::model::Inventory;
@@ -49,14 +49,15 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
             ));
         }
     }
+    let checks = Check::names();
     for (index, name) in inventory.preflight.ignore.iter().enumerate() {
-        if !CHECKS.contains(&name.as_str()) {
+        if !checks.contains(&name.as_str()) {
             found.push(Finding::error(
                 under(&at(["preflight", "ignore"]), index),
                 format!("there is no preflight check \"{}\"", shown(name)),
-                match nearest(name, CHECKS) {
+                match nearest(name, &checks) {
                     Some(near) => format!("did you mean \"{near}\"?"),
-                    None => format!("they are {}", CHECKS.join(", ")),
+                    None => format!("they are {}", checks.join(", ")),
                 },
             ));
         }

@@ -6,18 +6,16 @@ use std::collections::btree_map::Entry;
 use crate::action::{Action, InstallPackages, UpdatePackages};
 use crate::bundle::ArtifactKind;
 use crate::bundle::os_packages::index_name;
-use crate::cluster::facts::{Finding, HostFacts, Severity, observe};
+use crate::cluster::facts::{Finding, HostFacts, Report, observe};
 use crate::cluster::state::system::packages::installed;
 use crate::cluster::state::system::transaction::{Metadata, Obstacle, Transaction};
 use crate::core::error::{Error, Result};
 use crate::host::Answer;
-use crate::inventory::PackageKind;
+use crate::inventory::{Check, PackageKind};
 use crate::ops::driver::content::Content;
 use crate::ops::driver::site::Site;
 use crate::ops::survey::refuse;
 use crate::plan::Plan;
-
-const CHECK: &str = "packages";
 
 /// Simulates the steps that install or update packages. With `packages` in `preflight.ignore`, obstacles become warnings
 /// of the plan.
@@ -39,14 +37,13 @@ pub(in crate::ops) async fn simulate_packages(site: &Site<'_>, bundle: &dyn Cont
         wanted.insert(name, (kind, transaction));
     }
     let answers = observe(site.hosts, &asked, site.env.probing.concurrency).await?;
-    let is_ignored = site.inv.preflight.ignores(CHECK);
-    let mut findings = Vec::new();
+    let mut report = Report::new(site.inv, Check::Packages);
     for (host, (kind, transaction)) in wanted {
         let answer = answers.get(&host).and_then(|all| all.values().next()).unwrap_or(&Answer::Absent);
         let Some((message, remedy)) = explained(kind, transaction.obstacle(answer)) else { continue };
-        let severity = if is_ignored { Severity::Warning } else { Severity::Error };
-        findings.push(Finding { check: CHECK.into(), host, severity, message, remedy });
+        report.on(&host).error(message, remedy);
     }
+    let findings = report.into_findings();
     refuse(&findings)?;
     plan.warnings.extend(findings.iter().map(Finding::to_string));
     Ok(())

@@ -3,7 +3,7 @@
 use crate::action::Action;
 use crate::core::error::{Error, Result};
 use crate::core::refusal::listed;
-use crate::inventory::RegistryMode;
+use crate::inventory::{Check, RegistryMode};
 use crate::ops::driver::content::Content;
 use crate::ops::driver::site::Site;
 use crate::plan::{Plan, pulled_images};
@@ -40,7 +40,7 @@ pub(in crate::ops) async fn check_registry(site: &Site<'_>, bundle: &dyn Content
         plan.steps.iter().any(|step| matches!(step.action, Action::HelmRelease(_) | Action::ApplyManifest(_)));
     let pulled = pulled_images(inv, bundle.manifest());
     let needed: Vec<&str> = missing.iter().map(String::as_str).filter(|image| pulled.contains(image)).collect();
-    if installs && !needed.is_empty() && !inv.preflight.ignores("images") {
+    if installs && !needed.is_empty() && !inv.preflight.ignores(Check::Images) {
         let message = format!("the registry {url} lacks images that the nodes must pull: {}", listed(needed));
         return Err(Error::refused(format!("{message}; nothing was changed")).hint(remedy));
     }

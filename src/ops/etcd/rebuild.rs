@@ -9,7 +9,7 @@ use crate::cluster::state::Membership;
 use crate::core::PhaseId;
 use crate::core::error::{Error, Kind, Result};
 use crate::core::node_paths::{BEFORE_RESTORE, RESTORING};
-use crate::inventory::{EtcdMode, Inventory, Node};
+use crate::inventory::{Check, EtcdMode, Inventory, Node};
 use crate::ops::driver::failed_workers::{FAILED, SETTLE};
 use crate::ops::{Env, Hosts, Need, Progress, Run, Site, Triage, refuse};
 use crate::plan::{Plan, Step};
@@ -19,8 +19,8 @@ pub(super) const ASIDE_TIME: &str = "%Y%m%dT%H%M%SZ";
 
 /// The checks that fail because the cluster is down. Expired certificates count too: control planes get new ones, and
 /// `certs renew` needs a quorum.
-pub(super) const OF_A_CLUSTER_THAT_IS_DOWN: [&str; 7] =
-    ["membership", "ports", "ca", "rotation", "restore", "certificates", "probe"];
+pub(super) const OF_A_CLUSTER_THAT_IS_DOWN: [Check; 7] =
+    [Check::Membership, Check::Ports, Check::Ca, Check::Rotation, Check::Restore, Check::Certificates, Check::Probe];
 
 /// The result of a restore.
 #[derive(Debug)]
@@ -131,15 +131,15 @@ async fn restore(run: &Run<'_>, inv: &mut Inventory, ctx: Context, plan: &Plan) 
 }
 
 /// The workers that cannot be probed or fail another check than these, each with the reason.
-pub(super) fn unfit(inv: &Inventory, facts: &Facts, aside: &[&str]) -> Vec<(String, String)> {
+pub(super) fn unfit(inv: &Inventory, facts: &Facts, aside: &[Check]) -> Vec<(String, String)> {
     let findings = preflight(inv, facts);
     let why = |node: &Node| match facts.membership(inv, node) {
         _ if !facts.hosts.contains_key(&node.name) => Some("its facts cannot be read".to_owned()),
         Membership::Foreign(_) => Some("it belongs to another cluster".to_owned()),
         _ => {
             let counts =
-                |f: &&Finding| f.host == node.name && f.severity == Severity::Error && !aside.contains(&&*f.check);
-            findings.iter().find(counts).map(|f| format!("it fails the check `{}`", f.check))
+                |f: &&Finding| f.host == node.name && f.severity == Severity::Error && !aside.contains(&f.check);
+            findings.iter().find(counts).map(|f| format!("it fails the check `{}`", f.check.name()))
         }
     };
     inv.workers().into_iter().filter_map(|node| Some((node.name.clone(), why(&node)?))).collect()
@@ -175,7 +175,7 @@ pub(super) fn may_start_over(inv: &Inventory, facts: &Facts) -> Result<()> {
         }
     }
     let mut findings = preflight(inv, facts);
-    findings.retain(|f| !OF_A_CLUSTER_THAT_IS_DOWN.contains(&f.check.as_str()));
+    findings.retain(|f| !OF_A_CLUSTER_THAT_IS_DOWN.contains(&f.check));
     refuse(&findings)
 }
 

@@ -265,7 +265,7 @@ mod tests {
             ..HostFacts::default()
         };
         let facts = Facts::without_cluster([("cp1".to_owned(), host)].into());
-        assert!(preflight(&inv, &facts).iter().any(|f| f.check == "certificates"));
+        assert!(preflight(&inv, &facts).iter().any(|f| f.check.name() == "certificates"));
         let refused = may_start_over(&inv, &facts).err().map(|e| e.report());
         assert_eq!(refused, None);
     }

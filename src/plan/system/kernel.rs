@@ -8,12 +8,12 @@ use crate::cluster::state::files::template;
 use crate::core::PhaseId;
 use crate::core::error::Result;
 use crate::core::node_paths::SYSCTL_FILE;
-use crate::inventory::{Inventory, Node};
+use crate::inventory::{Check, Inventory, Node};
 use crate::plan::desired::HostSteps;
 
 /// The modules that the host has, or gets from `[packages]`.
 fn modules<'a>(inv: &Inventory, node: &Node, facts: &'a HostFacts) -> Vec<&'a str> {
-    let coming = installs_modules(inv, node, facts) && !inv.preflight.ignore.iter().any(|check| check == "modules");
+    let coming = installs_modules(inv, node, facts) && !inv.preflight.ignores(Check::Modules);
     facts.modules.keys().map(String::as_str).filter(|m| coming || facts.module(m) != ModuleState::Missing).collect()
 }
 

@@ -184,7 +184,7 @@ async fn preflight_reports_volumes_that_do_not_fit_together_and_a_disk_of_unknow
         let connected = crate::support::world::connect(&fake, &inv).await.unwrap();
         let facts = provision::cluster::facts::gather(&inv, &connected, 5).await.unwrap();
         let findings = provision::cluster::facts::preflight(&inv, &facts);
-        findings.into_iter().filter(|finding| finding.check == "disk").map(|finding| finding.message).collect()
+        findings.into_iter().filter(|finding| finding.check.name() == "disk").map(|finding| finding.message).collect()
     }
     assert_eq!(about_disks("10Gi", "").await, [""; 0]);
     assert!(about_disks("50Gi", "").await.concat().contains("for 2 copies of all volumes"));

@@ -77,7 +77,11 @@ async fn interface_is_that_of_the_address_unless_the_inventory_names_one() {
 async fn interface_that_a_control_plane_lacks_is_an_error_and_for_a_member_a_warning() {
     async fn found(fake: &FakeCluster, inv: &Inventory) -> Vec<(String, Severity)> {
         let facts = gather(inv, &connect(fake, inv).await.unwrap(), 3).await.unwrap();
-        preflight(inv, &facts).into_iter().filter(|f| f.check == "interface").map(|f| (f.host, f.severity)).collect()
+        preflight(inv, &facts)
+            .into_iter()
+            .filter(|f| f.check.name() == "interface")
+            .map(|f| (f.host, f.severity))
+            .collect()
     }
     let (mut inv, bundle) = with_address("kube-vip", "interface = \"ens192\"");
     for host in &mut inv.hosts[..2] {

@@ -28,7 +28,7 @@ async fn facts(inv: &Inventory, change: impl Fn(&mut HostFacts, String)) -> Fact
 fn of_check(findings: Vec<Finding>, check: &str) -> Vec<(Severity, String)> {
     findings
         .into_iter()
-        .filter(|f| f.check == check)
+        .filter(|f| f.check.name() == check)
         .map(|f| (f.severity, format!("{} ({})", f.message, f.remedy)))
         .collect()
 }
@@ -109,7 +109,7 @@ async fn server_with_bonds_infiniband_and_a_link_to_its_controller_passes() {
     };
     let findings = preflight(&with(""), &facts(&with(""), server).await);
     assert_eq!(
-        findings.iter().filter(|f| f.severity == Severity::Error || f.check == "network").collect::<Vec<_>>(),
+        findings.iter().filter(|f| f.severity == Severity::Error || f.check.name() == "network").collect::<Vec<_>>(),
         [&findings[0]; 0]
     );
 }

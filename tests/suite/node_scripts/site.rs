@@ -29,7 +29,11 @@ fn findings(sites: Vec<Site>, worker: &str, check: &str) -> Vec<Finding> {
         .zip(sites)
         .map(|(name, site)| (name.into(), HostFacts { site, ..HostFacts::default() }));
     let facts = Facts::without_cluster(hosts.collect());
-    preflight(&inv, &facts).into_iter().chain(sysctl_findings(&inv, &facts)).filter(|f| f.check == check).collect()
+    preflight(&inv, &facts)
+        .into_iter()
+        .chain(sysctl_findings(&inv, &facts))
+        .filter(|f| f.check.name() == check)
+        .collect()
 }
 
 fn said(prepare: &str, check: &str) -> Vec<String> {

@@ -12,7 +12,7 @@ async fn findings(host: Arc<dyn Host>, check: &str) -> Vec<Finding> {
                 [[hosts]]\nname = \"here\"\naddress = \"192.168.10.11\"\nrole = \"both\"\n";
     let inv = provision::inventory::parse(text).unwrap_or_else(|d| panic!("{d:?}")).inventory;
     let facts = gather(&inv, &[("here".to_owned(), host)].into(), 1).await.unwrap_or_else(|e| panic!("{}", e.report()));
-    preflight(&inv, &facts).into_iter().filter(|finding| finding.check == check).collect()
+    preflight(&inv, &facts).into_iter().filter(|finding| finding.check.name() == check).collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -5,12 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 
 use crate::bundle::{Copies, Pods, Resources};
-use crate::cluster::facts::finding::{Finding, Severity};
+use crate::cluster::facts::finding::{Finding, Report};
 use crate::cluster::facts::model::Facts;
-use crate::inventory::{Inventory, Node, Role};
+use crate::inventory::{Check, Inventory, Node, Role};
 
-/// The name of the check.
-const CHECK: &str = "capacity";
 /// What the static pods of kubeadm request on a control plane.
 const CONTROL_PLANE: Resources = Resources { cpu_m: 650, memory: 100 << 20 };
 /// The taint of a control plane that runs no workloads.
@@ -95,18 +93,15 @@ pub fn capacity(inv: &Inventory, facts: &Facts, pods: &[Pods]) -> (Capacity, Vec
             }
         }
     }
-    let severity =
-        if inv.preflight.ignore.iter().any(|name| name == CHECK) { Severity::Warning } else { Severity::Error };
-    let findings = missing.into_iter().map(|(of, objects)| Finding {
-        check: CHECK.into(),
-        host: inv.cluster.name.clone(),
-        severity,
-        message: format!("no node has enough free processors or memory for {of}: {}; {all}", join(&objects)),
-        remedy: "add workers, reduce the requests in the values of the chart, or add \"capacity\" to preflight.ignore"
-            .into(),
-    });
-    let findings = findings.collect();
-    (all, findings)
+
+    let mut report = Report::new(inv, Check::Capacity);
+    for (of, objects) in missing {
+        report.error(
+            format!("no node has enough free processors or memory for {of}: {}; {all}", join(&objects)),
+            "add workers, reduce the requests in the values of the chart, or add \"capacity\" to preflight.ignore",
+        );
+    }
+    (all, report.into_findings())
 }
 
 fn place<'a>(node: &'a Node, facts: &Facts) -> Option<Place<'a>> {
@@ -151,7 +146,7 @@ impl std::fmt::Display for Capacity {
 #[expect(clippy::unwrap_used, reason = "a test")]
 mod tests {
     use super::*;
-    use crate::cluster::facts::HostFacts;
+    use crate::cluster::facts::{HostFacts, Severity};
     use crate::inventory::parse;
 
     fn inventory(more: &str) -> Inventory {

@@ -1,5 +1,7 @@
 //! Expired certificates, and the commands that renew them. Pure.
 
+use super::Subject;
+use crate::cluster::facts::finding::Report;
 use crate::cluster::facts::model::{Facts, HostFacts};
 use crate::cluster::kubeadm::{Expired, expired};
 use crate::cluster::state::Membership;
@@ -18,9 +20,15 @@ impl HostFacts {
     }
 }
 
+pub(super) fn expiry(subject: &Subject<'_>, report: &mut Report) {
+    if let Some((message, remedy)) = expired_certificates(subject.inv, subject.facts, subject.node, subject.host) {
+        report.error(message, remedy);
+    }
+}
+
 /// Returns the message and the remedy for expired certificates on a node of this cluster. `None` when the node works
 /// without them; the plan reports those as drift.
-pub(super) fn expired_certificates(
+fn expired_certificates(
     inv: &Inventory,
     facts: &Facts,
     node: &Node,
@@ -98,8 +106,8 @@ mod tests {
         }
         let all = preflight(inv, &facts);
         let checks = ["certificates", "membership"];
-        let errors = all.into_iter().filter(|f| f.severity == Severity::Error && checks.contains(&f.check.as_str()));
-        errors.map(|f| (format!("{}: {}: {}", f.host, f.check, f.message), f.remedy)).collect()
+        let errors = all.into_iter().filter(|f| f.severity == Severity::Error && checks.contains(&f.check.name()));
+        errors.map(|f| (format!("{}: {}: {}", f.host, f.check.name(), f.message), f.remedy)).collect()
     }
 
     #[test]

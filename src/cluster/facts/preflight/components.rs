@@ -1,11 +1,12 @@
 //! Checks that the hosts have what the components of the platform declare. Pure.
 
+use super::Subject;
 use super::programs::listed;
 use crate::bundle::{human, quantity};
-use crate::cluster::facts::finding::{Finding, Severity};
+use crate::cluster::facts::finding::Report;
 use crate::cluster::facts::model::{Facts, HostFacts};
 use crate::cluster::state::Membership;
-use crate::inventory::{CatalogEntry, Inventory, NeededPackage, Node, PackageKind};
+use crate::inventory::{CatalogEntry, Inventory, NeededPackage, Node, PackageKind, VolumeDisk};
 
 fn package_name<'a>(package: &'a NeededPackage, host: &HostFacts) -> &'a str {
     if host.package_kind() == Some(PackageKind::Rpm) { &package.rpm } else { &package.deb }
@@ -19,85 +20,110 @@ pub fn lacking_packages<'a>(inv: &Inventory, node: &Node, host: &HostFacts, entr
     missing.map(|package| package_name(package, host)).filter(|name| !coming.contains(name)).collect()
 }
 
-/// Reports missing packages, and volumes that do not fit.
-pub(in crate::cluster::facts) fn components(inv: &Inventory, facts: &Facts) -> Vec<Finding> {
-    let mut all = Vec::new();
-    let nodes = inv.nodes();
-    let hosts: Vec<(&Node, &HostFacts)> =
-        nodes.iter().filter(|n| n.role.runs_workloads()).filter_map(|n| Some((n, facts.hosts.get(&n.name)?))).collect();
-    let entries = inv.declared_components();
-    for (entry, (node, host)) in entries.iter().flat_map(|entry| hosts.iter().map(move |host| (entry, *host))) {
-        let names = lacking_packages(inv, node, host, entry).join(", ");
-        if !names.is_empty() {
-            all.push(Finding {
-                check: "commands".into(),
-                host: node.name.clone(),
-                severity: facts.for_new_hosts(host),
-                message: format!("{} needs packages that are not installed: {names}", entry.name),
-                remedy: format!("install {names}, or list them in [packages]"),
-            });
-        }
-    }
-    // In a running cluster the volumes may exist, and then the free space says nothing.
-    if nodes.iter().all(|node| facts.membership(inv, node) == Membership::Absent) {
-        all.extend(volumes(&entries, &hosts));
-    }
-    all
+/// Those of the nodes that run workloads, with their facts.
+fn workload_hosts<'a>(nodes: &'a [Node], facts: &'a Facts) -> Vec<(&'a Node, &'a HostFacts)> {
+    let nodes = nodes.iter().filter(|node| node.role.runs_workloads());
+    nodes.filter_map(|node| Some((node, facts.hosts.get(&node.name)?))).collect()
 }
 
-/// Reports the largest volume that too few hosts can store, volumes that do not fit together, and sizes that are no numbers.
-fn volumes(entries: &[CatalogEntry], hosts: &[(&Node, &HostFacts)]) -> Vec<Finding> {
-    let storage = entries.iter().find_map(|entry| Some((&entry.name, entry.hosts.disk.as_ref()?)));
-    let (Some((storage, disk)), Some((first, _))) = (storage, hosts.first()) else { return Vec::new() };
-    let finding = |node: &Node, severity, message, remedy| Finding {
-        check: "disk".into(),
-        host: node.name.clone(),
-        severity,
-        message,
-        remedy,
-    };
-    let unchecked = |what: String| {
-        let message = format!("{what} is not a number, so the space for it on {} is not checked", disk.path);
-        finding(first, Severity::Warning, message, "correct the option of the component in [platform]".into())
-    };
-    let Some(copies) = disk.copies.as_u64() else {
-        return vec![unchecked(format!("the number of copies of {storage}"))];
-    };
-    let with_reserve =
-        |bytes: u64| bytes.saturating_mul(100).div_ceil(100_u64.saturating_sub(disk.reserved_percent.into()).max(1));
-    let (mut all, mut claims) = (Vec::new(), Vec::new());
-    for (owner, size) in entries.iter().flat_map(|entry| entry.volumes.iter().map(move |size| (&entry.name, size))) {
-        match quantity(size) {
-            Some(bytes) => claims.push((with_reserve(bytes), owner, size)),
-            None => all.push(unchecked(format!("the size `{size}` of a volume of {owner}"))),
+pub(super) fn packages(inv: &Inventory, facts: &Facts, report: &mut Report) {
+    let nodes = inv.nodes();
+    for entry in inv.declared_components() {
+        for (node, host) in workload_hosts(&nodes, facts) {
+            let names = lacking_packages(inv, node, host, &entry).join(", ");
+            if !names.is_empty() {
+                let message = format!("{} needs packages that are not installed: {names}", entry.name);
+                let remedy = format!("install {names}, or list them in [packages]");
+                report.on(&node.name).add(facts.for_new_hosts(host), message, remedy);
+            }
         }
     }
-    let Some((largest, owner, size)) = claims.iter().max() else { return all };
-    let free = |host: &HostFacts| {
-        host.site.places.get(&disk.path).map_or(host.disk_free_mib, |place| place.free_mib).saturating_mul(1 << 20)
-    };
-    let small: Vec<_> = hosts.iter().filter(|(_, host)| free(host) < *largest).collect();
-    let needed = claims.iter().map(|(bytes, ..)| *bytes).fold(0, u64::saturating_add).saturating_mul(copies);
-    let available = hosts.iter().map(|(_, host)| free(host)).fold(0, u64::saturating_add);
-    if let Some((node, host)) = small.first().filter(|_| ((hosts.len() - small.len()) as u64) < copies) {
-        let message = format!(
-            "{} free for {}; {storage} needs {} on {copies} hosts for the volume of {size} of {owner}",
-            human(free(host)),
-            disk.path,
-            human(*largest)
-        );
-        let remedy = format!("mount a larger disk on {}, or give {owner} a smaller volume", disk.path);
-        all.push(finding(node, Severity::Error, message, remedy));
-    } else if available < needed {
-        // Only a warning, because the values of the storage may let it promise more space than it has.
-        let message = format!(
-            "{} free for {} on all hosts; {storage} needs {} for {copies} copies of all volumes",
-            human(available),
-            disk.path,
-            human(needed)
-        );
-        let remedy = format!("mount larger disks on {}, or give the components smaller volumes", disk.path);
-        all.push(finding(first, Severity::Warning, message, remedy));
+}
+
+pub(super) fn linux(subject: &Subject<'_>, report: &mut Report) {
+    let mut numbers = subject.host.kernel.split(|c: char| !c.is_ascii_digit()).map_while(|n| n.parse::<u32>().ok());
+    let Some(has) = numbers.next().zip(numbers.next()) else { return };
+
+    for entry in subject.inv.platform.entries() {
+        if let Some((major, minor)) = entry.linux_from.filter(|from| has < *from) {
+            report.error(
+                format!("{} needs Linux {major}.{minor} or later, and the host has {}.{}", entry.name, has.0, has.1),
+                "upgrade the kernel; if its vendor supports the component, add \"kernel\" to preflight.ignore",
+            );
+        }
     }
-    all
+}
+
+/// A volume of a component.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Volume<'a> {
+    /// What one copy needs on a disk, with the reserve of the storage.
+    bytes: u64,
+    owner: &'a str,
+    size: &'a str,
+}
+
+/// Reports the largest volume that too few hosts can store, or else volumes that do not fit together.
+pub(super) fn volumes(inv: &Inventory, facts: &Facts, report: &mut Report) {
+    let nodes = inv.nodes();
+    // In a running cluster the volumes may exist, and then the free space says nothing.
+    if nodes.iter().any(|node| facts.membership(inv, node) != Membership::Absent) {
+        return;
+    }
+
+    let entries = inv.declared_components();
+    let Some((storage, disk)) = entries.iter().find_map(|e| Some((&e.name, e.hosts.disk.as_ref()?))) else { return };
+    let hosts = workload_hosts(&nodes, facts);
+    let Some((first, _)) = hosts.first() else { return };
+    report.on(&first.name);
+
+    let Some(copies) = disk.copies.as_u64() else {
+        return not_a_number(&format!("the number of copies of {storage}"), disk, report);
+    };
+    let volumes = volumes_of(&entries, disk, report);
+    let Some(Volume { bytes: largest, owner, size }) = volumes.iter().max() else { return };
+
+    let path = &disk.path;
+    let has_space = hosts.iter().filter(|(_, host)| free_bytes(host, disk) >= *largest).count() as u64;
+    let too_small = hosts.iter().find(|(_, host)| free_bytes(host, disk) < *largest);
+    if let Some((node, host)) = too_small.filter(|_| has_space < copies) {
+        let free = human(free_bytes(host, disk));
+        let need = format!("{} on {copies} hosts for the volume of {size} of {owner}", human(*largest));
+        let remedy = format!("mount a larger disk on {path}, or give {owner} a smaller volume");
+        return report.on(&node.name).error(format!("{free} free for {path}; {storage} needs {need}"), remedy);
+    }
+
+    let needed = volumes.iter().map(|volume| volume.bytes).fold(0, u64::saturating_add).saturating_mul(copies);
+    let free = hosts.iter().map(|(_, host)| free_bytes(host, disk)).fold(0, u64::saturating_add);
+    if free < needed {
+        // Only a warning, because the values of the storage may let it promise more space than it has.
+        let need = format!("{} for {copies} copies of all volumes", human(needed));
+        let remedy = format!("mount larger disks on {path}, or give the components smaller volumes");
+        report.warning(format!("{} free for {path} on all hosts; {storage} needs {need}", human(free)), remedy);
+    }
+}
+
+/// The volumes of all components. A size that is no number is reported.
+fn volumes_of<'a>(entries: &'a [CatalogEntry], disk: &VolumeDisk, report: &mut Report) -> Vec<Volume<'a>> {
+    let usable_percent = 100_u64.saturating_sub(disk.reserved_percent.into()).max(1);
+
+    let mut volumes = Vec::new();
+    for CatalogEntry { name: owner, volumes: sizes, .. } in entries {
+        for size in sizes {
+            match quantity(size).map(|bytes| bytes.saturating_mul(100).div_ceil(usable_percent)) {
+                Some(bytes) => volumes.push(Volume { bytes, owner, size }),
+                None => not_a_number(&format!("the size `{size}` of a volume of {owner}"), disk, report),
+            }
+        }
+    }
+    volumes
+}
+
+fn free_bytes(host: &HostFacts, disk: &VolumeDisk) -> u64 {
+    host.site.places.get(&disk.path).map_or(host.disk_free_mib, |place| place.free_mib).saturating_mul(1 << 20)
+}
+
+fn not_a_number(what: &str, disk: &VolumeDisk, report: &mut Report) {
+    let message = format!("{what} is not a number, so the space for it on {} is not checked", disk.path);
+    report.warning(message, "correct the option of the component in [platform]");
 }

@@ -1,15 +1,14 @@
 //! Finds what a host has that is known to break its pods or a component of the platform. Pure.
 
-use crate::cluster::facts::finding::Severity;
-use crate::cluster::facts::model::HostFacts;
+use super::Subject;
+use crate::cluster::facts::finding::Report;
 use crate::core::node_paths::CNI_CONF;
 use crate::core::version::Release;
-use crate::inventory::{Chart, CniPlugin, Inventory, Node};
-
-type Find<'a> = &'a mut dyn FnMut(&str, Severity, String, &str);
+use crate::inventory::{Chart, CniPlugin, Inventory};
 
 /// Reports the file of another pod network that containerd would use in place of the cluster's.
-pub(super) fn earlier_pod_network(inv: &Inventory, host: &HostFacts, severity: Severity, find: Find<'_>) {
+pub(super) fn earlier_pod_network(subject: &Subject<'_>, report: &mut Report) {
+    let &Subject { inv, host, .. } = subject;
     let paths = inv.platform.pod_network().into_iter().flat_map(|entry| &entry.leaves.paths);
     let of_component = paths.map(String::as_str).filter(|path| path.starts_with("/etc/cni/net.d/")).min();
     let Some(own) = of_component.or((inv.cni.plugin == CniPlugin::Bridge).then_some(CNI_CONF)) else { return };
@@ -17,43 +16,48 @@ pub(super) fn earlier_pod_network(inv: &Inventory, host: &HostFacts, severity: S
     let is_foreign = |path: &&String| path.as_str() < own && inv.files.iter().all(|file| file.path != **path);
     for path in host.site.cni_files.iter().filter(is_foreign) {
         let message = format!("containerd would use {path} in place of {own}");
-        find("network", severity, message, "remove the file of the earlier pod network, and reboot the host");
+        report.add(subject.for_new_hosts, message, "remove the file of the earlier pod network, and reboot the host");
     }
 }
 
-/// These are warnings, because the site may have a remedy that the facts do not show.
-pub(super) fn known_conflicts(inv: &Inventory, node: &Node, host: &HostFacts, find: Find<'_>) {
+/// See <https://github.com/containerd/containerd/issues/14485>.
+pub(super) fn apparmor(subject: &Subject<'_>, report: &mut Report) {
+    let host = subject.host;
     let kernel = host.kernel.parse::<Release>().ok();
 
-    // https://github.com/containerd/containerd/issues/14485
     if host.os_id == "ubuntu" && host.site.default_apparmor && kernel >= Some(Release::new(7, 0, 0)) {
-        let message = "with this kernel, AppArmor may deny the signals between the processes of a container";
         let remedy = "if `provision verify` reports that, install an /etc/apparmor.d/cri-containerd.apparmor.d that \
                       allows the peer cri-containerd.apparmor.d//&unconfined";
-        find("kernel", Severity::Warning, message.into(), remedy);
+        report.warning("with this kernel, AppArmor may deny the signals between the processes of a container", remedy);
     }
+}
 
-    // https://github.com/cilium/cilium/issues/48016
-    let cilium = release(inv, "cilium").and_then(|chart| chart.version.as_ref()?.parse::<Release>().ok());
+/// See <https://github.com/cilium/cilium/issues/48016>.
+pub(super) fn cilium(subject: &Subject<'_>, report: &mut Report) {
+    let kernel = subject.host.kernel.parse::<Release>().ok();
+    let cilium = release(subject.inv, "cilium").and_then(|chart| chart.version.as_ref()?.parse::<Release>().ok());
     let broken = Release::new(1, 19, 0)..Release::new(1, 19, 8);
+
     if let Some(version) = cilium.filter(|version| broken.contains(version) && kernel >= Some(Release::new(7, 2, 0))) {
         let remedy = "set cni = { name = \"cilium\", version = \"1.19.10\" } in [platform], and build a new bundle";
-        find("kernel", Severity::Warning, format!("Cilium {version} does not start on Linux {}", host.kernel), remedy);
+        report.warning(format!("Cilium {version} does not start on Linux {}", subject.host.kernel), remedy);
     }
+}
 
+pub(super) fn multipath(subject: &Subject<'_>, report: &mut Report) {
+    let &Subject { inv, node, host, .. } = subject;
     if host.site.multipath && node.role.runs_workloads() && release(inv, "longhorn").is_some() {
         let remedy = "disable multipathd, or add the devices of Longhorn to the blacklist of /etc/multipath.conf";
-        find("disk", Severity::Warning, "multipathd would claim the volumes of Longhorn".into(), remedy);
+        report.warning("multipathd would claim the volumes of Longhorn", remedy);
     }
-
-    flannel_interface(inv, node, host, find);
 }
 
 fn release<'a>(inv: &'a Inventory, name: &str) -> Option<&'a Chart> {
     inv.charts.iter().find(|chart| chart.name == name)
 }
 
-fn flannel_interface(inv: &Inventory, node: &Node, host: &HostFacts, find: Find<'_>) {
+pub(super) fn flannel_interface(subject: &Subject<'_>, report: &mut Report) {
+    let &Subject { inv, node, host, .. } = subject;
     let Some(values) = release(inv, "flannel").map(|chart| chart.values_texts().concat()) else { return };
     let own = host.site.addresses.iter().find(|own| own.net.addr() == node.address).map(|own| &own.interface);
     let Some((own, default)) = own.zip(host.site.default_link.as_ref()) else { return };
@@ -61,6 +65,6 @@ fn flannel_interface(inv: &Inventory, node: &Node, host: &HostFacts, find: Find<
     if own != default && !values.contains("--iface=") && !values.contains("--iface-regex=") {
         let message = format!("flannel would use {default}, and the address of the node is on {own}");
         let remedy = format!("set cni = {{ name = \"flannel\", interface = \"^{own}$\" }} in [platform]");
-        find("interface", Severity::Warning, message, &remedy);
+        report.warning(message, remedy);
     }
 }

@@ -2,15 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use super::Subject;
 use crate::bundle::quantity;
-use crate::cluster::facts::finding::{Finding, Severity};
+use crate::cluster::facts::finding::{Finding, Report, Severity};
 use crate::cluster::facts::model::{Facts, HostFacts};
 use crate::cluster::facts::site::{BIN_DIR, CNI_DIR, KUBELET_DIR, Place, SBIN_DIR, containerd_dir, etcd_dir};
 use crate::cluster::state::Membership;
 use crate::core::node_paths::STATE_DIR;
 use crate::core::refusal::listed;
 use crate::host::DiskFault;
-use crate::inventory::{Inventory, Node, Role};
+use crate::inventory::{Check, Inventory, Node, Role};
 
 /// What a new member of etcd allocates at once: two files of its log with 64 MB each, and the database.
 const ETCD_MIB: u64 = 160;
@@ -79,23 +80,18 @@ fn to_start(inv: &Inventory, node: &Node) -> BTreeMap<&'static str, u64> {
 
 /// Checks the free space of a host that is new to the cluster. `preflight.free_disk_mib` is for the directory that grows:
 /// that of containerd, or that of etcd on a host without Kubernetes.
-pub(super) fn free_space(
-    inv: &Inventory,
-    node: &Node,
-    host: &HostFacts,
-    new: Severity,
-    find: &mut impl FnMut(&str, Severity, String, &str),
-) {
+pub(super) fn free_space(subject: &Subject<'_>, report: &mut Report) {
+    let &Subject { inv, node, host, .. } = subject;
     let wanted = inv.preflight.free_disk_mib;
     let dir = etcd_dir(inv, node).filter(|_| node.role == Role::Etcd).unwrap_or(containerd_dir(inv));
     let free = host.site.places.get(dir).map_or(host.disk_free_mib, |place| place.free_mib);
     if free < wanted {
         let message = format!("{free} MiB free for {dir}, {wanted} MiB required");
-        find("disk", new, message, "free some space, or lower preflight.free_disk_mib");
+        report.add(subject.for_new_hosts, message, "free some space, or lower preflight.free_disk_mib");
     }
     let needs = to_start(inv, node);
     for message in too_small(host, &needs).into_iter().chain(under_pressure(inv, node, host, &needs)) {
-        find("disk", new, message, "free some space, or enlarge the file system");
+        report.add(subject.for_new_hosts, message, "free some space, or enlarge the file system");
     }
 }
 
@@ -112,57 +108,54 @@ pub fn lacks_space(inv: &Inventory, facts: &Facts, node: &Node, writes: &[(&str,
     if facts.membership(inv, node) == Membership::Absent {
         needs.extend(to_start(inv, node));
     }
-    let ignored = inv.preflight.ignore.iter().any(|check| check == "disk");
-    let finding = |message| Finding {
-        check: "disk".into(),
-        host: node.name.clone(),
-        severity: if ignored { Severity::Warning } else { facts.for_new_hosts(host) },
-        message: format!("{message} with this bundle"),
-        remedy: "free some space, or enlarge the file system".into(),
-    };
-    too_small(host, &needs).into_iter().chain(under_pressure(inv, node, host, &needs)).map(finding).collect()
+
+    let mut report = Report::new(inv, Check::Disk);
+    for message in too_small(host, &needs).into_iter().chain(under_pressure(inv, node, host, &needs)) {
+        let remedy = "free some space, or enlarge the file system";
+        report.on(&node.name).add(facts.for_new_hosts(host), format!("{message} with this bundle"), remedy);
+    }
+    report.into_findings()
 }
 
-/// Reports file systems that are unknown or read-only, or that do not run programs.
-pub(super) fn mount_options(
-    inv: &Inventory,
-    host: &HostFacts,
-    new: Severity,
-    find: &mut impl FnMut(&str, Severity, String, &str),
-) {
-    let places = &host.site.places;
+/// Reports file systems that are unknown or read-only.
+pub(super) fn writable(subject: &Subject<'_>, report: &mut Report) {
+    let &Subject { host, for_new_hosts, .. } = subject;
     if !host.site.unmeasured.is_empty() {
         let dirs = listed(host.site.unmeasured.iter().map(String::as_str));
         let message = format!("the free space and the mount options of {dirs} are unknown");
-        find("disk", new, message, "run `stat -f` for each directory on the host: it shows the cause");
+        report.add(for_new_hosts, message, "run `stat -f` for each directory on the host: it shows the cause");
     }
-    let read_only: Vec<&str> =
-        places.iter().filter(|(_, place)| place.read_only).map(|(dir, _)| dir.as_str()).collect();
-    if !read_only.is_empty() && host.read_only.is_empty() {
-        let message = format!("its file system is read-only at {}", read_only.join(", "));
-        find("disk", new, message, DiskFault::ReadOnly.remedy());
+
+    let message = |dirs: &[String]| format!("its file system is read-only at {}", dirs.join(", "));
+    let places = host.site.places.iter().filter(|(_, place)| place.read_only);
+    let read_only: Vec<String> = places.map(|(dir, _)| dir.clone()).collect();
+    if host.read_only.is_empty() && !read_only.is_empty() {
+        report.add(for_new_hosts, message(&read_only), DiskFault::ReadOnly.remedy());
+    } else if !host.read_only.is_empty() && !host.site.unprivileged {
+        report.error(message(&host.read_only), DiskFault::ReadOnly.remedy());
     }
-    let keys = if inv.certificates.is_external() { new } else { Severity::Warning };
+}
+
+/// Reports file systems that do not run programs.
+pub(super) fn noexec(subject: &Subject<'_>, report: &mut Report) {
+    let &Subject { inv, host, for_new_hosts, .. } = subject;
+    let keys = if inv.certificates.is_external() { for_new_hosts } else { Severity::Warning };
+
     // The overlay that is the root of a container does not inherit noexec. Bind mounts do.
     for (dir, severity, what) in [
-        (BIN_DIR, new, "the programs of the bundle"),
-        (SBIN_DIR, new, "runc"),
-        (CNI_DIR, new, "the plugins of the pod network"),
+        (BIN_DIR, for_new_hosts, "the programs of the bundle"),
+        (SBIN_DIR, for_new_hosts, "runc"),
+        (CNI_DIR, for_new_hosts, "the plugins of the pod network"),
         (STATE_DIR, keys, "the programs that create keys for external CAs and help old versions of kubeadm"),
         (containerd_dir(inv), Severity::Warning, "programs in the volumes that images declare"),
         (KUBELET_DIR, Severity::Warning, "programs in emptyDir, ConfigMap and Secret volumes"),
     ] {
-        if let Some(place) = places.get(dir).filter(|place| place.noexec) {
+        if let Some(place) = host.site.places.get(dir).filter(|place| place.noexec) {
             let remedy = format!(
                 "run `mkdir -p {dir} && mount --bind {dir} {dir} && mount -o remount,bind,exec,nosuid,nodev {dir}`, and \
                  add `{dir} {dir} none bind,exec,nosuid,nodev` to /etc/fstab"
             );
-            find(
-                "noexec",
-                severity,
-                format!("{} is mounted noexec, so {what} cannot run from {dir}", place.mount),
-                &remedy,
-            );
+            report.add(severity, format!("{} is mounted noexec, so {what} cannot run from {dir}", place.mount), remedy);
         }
     }
 }

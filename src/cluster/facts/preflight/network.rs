@@ -4,10 +4,10 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 
-use crate::cluster::facts::finding::Severity;
+use super::Subject;
+use crate::cluster::facts::finding::{Report, Severity};
 use crate::cluster::facts::model::HostFacts;
-use crate::cluster::facts::site::NAME_SERVER;
-use crate::cluster::facts::site::Route;
+use crate::cluster::facts::site::{NAME_SERVER, Route};
 use crate::inventory::{CniPlugin, Inventory, Node};
 
 /// How the names of the interfaces of pod networks and of kube-proxy begin. They stay on a host until it reboots.
@@ -37,7 +37,7 @@ fn overlap(a: &IpNet, b: &IpNet) -> bool {
 
 /// The MAC addresses that must be unique: those of the interfaces with the node's addresses. Others, like that of a
 /// management controller or of a hypervisor's NAT, are often the same on all hosts.
-pub(in crate::cluster::facts) fn macs(node: &Node, host: &HostFacts) -> Vec<String> {
+pub(super) fn macs(node: &Node, host: &HostFacts) -> Vec<String> {
     let own =
         host.site.addresses.iter().filter(|a| !a.mac.is_empty() && node.addresses().any(|own| own == a.net.addr()));
     let mut own: Vec<String> = own.map(|a| a.mac.clone()).collect();
@@ -55,31 +55,36 @@ fn servers(inv: &Inventory) -> impl Iterator<Item = (IpAddr, &str)> {
     })
 }
 
-/// Reports what the networks of the pods and of the Services would hide from a host. `new` is the severity of a finding
-/// that must not block a running cluster.
-pub(super) fn hidden(
-    inv: &Inventory,
-    host: &HostFacts,
-    new: Severity,
-    find: &mut impl FnMut(&str, Severity, String, &str),
-) {
+pub(super) fn addresses(subject: &Subject<'_>, report: &mut Report) {
+    let own = &subject.host.addresses;
+    for address in subject.node.addresses().filter(|address| !own.is_empty() && !own.contains(&address.to_string())) {
+        report.error(
+            format!("{address} is not an address of this host (it has {})", own.join(", ")),
+            "correct the host's address or second_address; use ssh_address for one that only SSH uses",
+        );
+    }
+}
+
+/// Reports what the networks of the pods and of the Services would hide from a host.
+pub(super) fn hidden(subject: &Subject<'_>, report: &mut Report) {
+    let &Subject { inv, host, for_new_hosts, .. } = subject;
     let site = &host.site;
     let pods = inv.network.pods.iter().map(|net| ("pods", net));
     for (key, net) in pods.chain(inv.network.services.iter().map(|net| ("services", net))) {
         let remedy =
             format!("choose a network.{key} that the site does not use; it cannot be changed after the installation");
-        let mut report =
-            |severity, what: String| find("network", severity, format!("network.{key} {net} overlaps {what}"), &remedy);
+        let mut overlaps =
+            |severity, what: String| report.add(severity, format!("network.{key} {net} overlaps {what}"), &remedy);
         let addresses: Vec<_> =
             site.addresses.iter().filter(|a| !is_of_pods(&a.interface) && overlap(net, &a.net)).collect();
         for address in &addresses {
-            report(new, format!("the address {} of {}", address.net, address.interface));
+            overlaps(for_new_hosts, format!("the address {} of {}", address.net, address.interface));
         }
         let peers = site.peers.iter().map(|(ip, what)| (*ip, what.as_str())).chain(servers(inv));
         // Kubespray lists the DNS of the cluster in /etc/resolv.conf of its nodes.
         let is_cluster_dns = |what: &str| key == "services" && what == NAME_SERVER && host.state.kubelet_conf;
         for (ip, what) in peers.filter(|(ip, what)| net.contains(ip) && !is_cluster_dns(what)).take(5) {
-            report(new, format!("{what} {ip}"));
+            overlaps(for_new_hosts, format!("{what} {ip}"));
         }
         let of_cluster = |route: &Route| {
             is_of_pods(&route.interface)
@@ -95,8 +100,8 @@ pub(super) fn hidden(
             let share = key == "pods" && route.to.prefix_len() == length;
             let maybe = route.to == *net || route.via.is_some() && (route.to.contains(net) || share);
             let via = route.via.map(|via| format!(" via {via}")).unwrap_or_default();
-            report(
-                if maybe { Severity::Warning } else { new },
+            overlaps(
+                if maybe { Severity::Warning } else { for_new_hosts },
                 format!("the route to {}{via} on {}", route.to, route.interface),
             );
         }
@@ -104,13 +109,8 @@ pub(super) fn hidden(
 }
 
 /// Reports a node that this host reaches only through a router. The routes of `bridge` need each node as their next hop.
-pub(super) fn other_subnet(
-    inv: &Inventory,
-    node: &Node,
-    host: &HostFacts,
-    new: Severity,
-    find: &mut impl FnMut(&str, Severity, String, &str),
-) {
+pub(super) fn other_subnet(subject: &Subject<'_>, report: &mut Report) {
+    let &Subject { inv, node, host, for_new_hosts, .. } = subject;
     let site = &host.site;
     // The subnet of an address on the loopback interface says nothing about the link.
     let known = site.addresses.iter().any(|a| a.net.addr() == node.address && a.interface != "lo");
@@ -128,9 +128,8 @@ pub(super) fn other_subnet(
         Some((&other.name, std::iter::once(other.address).chain(other.second_address).find(routed)?))
     });
     if let Some((name, ip)) = far.filter(|(name, _)| **name != node.name) {
-        find(
-            "network",
-            new,
+        report.add(
+            for_new_hosts,
             format!("{name} ({ip}) is in another subnet, and the pod network `bridge` needs all nodes in one"),
             "put all nodes into one subnet, or set platform.cni to a pod network with tunnels, like \"cilium\"",
         );
@@ -138,18 +137,13 @@ pub(super) fn other_subnet(
 }
 
 /// Reports pods whose packets would be too large for the interface of their node.
-pub(in crate::cluster::facts) fn mtu(
-    inv: &Inventory,
-    node: &Node,
-    host: &HostFacts,
-    new: Severity,
-    find: &mut impl FnMut(&str, Severity, String, &str),
-) {
+pub(super) fn mtu(subject: &Subject<'_>, report: &mut Report) {
+    let &Subject { inv, node, host, for_new_hosts, .. } = subject;
     let Some((link, most)) = host.site.link_of(node.address).filter(|_| inv.cni.plugin == CniPlugin::Bridge) else {
         return;
     };
     if let Some(mtu) = inv.cni.mtu.filter(|mtu| *mtu > most) {
         let remedy = "lower cni.mtu, or remove it: the default fits the interface";
-        find("mtu", new, format!("cni.mtu is {mtu}, and its interface {link} has an MTU of {most}"), remedy);
+        report.add(for_new_hosts, format!("cni.mtu is {mtu}, and its interface {link} has an MTU of {most}"), remedy);
     }
 }

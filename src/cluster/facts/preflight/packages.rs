@@ -3,11 +3,11 @@
 use super::programs::{MODULE_PACKAGES, listed, missing_modules};
 use crate::bundle::os_packages::{compare, package_name};
 use crate::bundle::{ArtifactKind, BundleManifest};
-use crate::cluster::facts::finding::{Finding, Severity};
+use crate::cluster::facts::finding::{Finding, Report};
 use crate::cluster::facts::model::{Facts, HostFacts};
 use crate::cluster::state::system::packages::{held, installed};
 use crate::core::refusal;
-use crate::inventory::{Inventory, Node, PackageKind};
+use crate::inventory::{Check, Inventory, Node, PackageKind};
 
 /// A package of the bundle.
 struct Bundled<'a> {
@@ -28,30 +28,31 @@ pub fn package_findings(inv: &Inventory, bundle: &BundleManifest, facts: &Facts)
         let packages =
             packages.filter_map(|a| Some(Bundled { name: a.name.strip_prefix(&prefix)?, version: &a.version }));
         let packages: Vec<Bundled<'_>> = packages.collect();
-        all.extend(holds(node, host, kind, &packages).into_iter().chain(other_kernel(inv, node, host, &packages)));
+
+        all.extend(holds(inv, node, host, kind, &packages));
+        all.extend(other_kernel(inv, node, host, &packages).into_iter().flatten());
     }
     all
 }
 
-fn holds(node: &Node, host: &HostFacts, kind: PackageKind, packages: &[Bundled<'_>]) -> Option<Finding> {
+fn holds(inv: &Inventory, node: &Node, host: &HostFacts, kind: PackageKind, packages: &[Bundled<'_>]) -> Vec<Finding> {
     let (held, has) = (held(&host.packages), installed(kind, &host.packages));
     let is_older = |new: &&Bundled<'_>| has.get(new.name).is_some_and(|own| compare(kind, own, new.version).is_lt());
     let names: Vec<&str> =
         packages.iter().filter(|new| held.contains(new.name)).filter(is_older).map(|new| new.name).collect();
-    (!names.is_empty()).then(|| Finding {
-        check: "packages".into(),
-        host: node.name.clone(),
-        severity: Severity::Warning,
-        message: format!(
-            "the host holds {}, so apply does not install the bundle's newer version",
-            refusal::listed(names)
-        ),
-        remedy: "to update a package, run `apt-mark unhold NAME` on the host".into(),
-    })
+
+    let mut report = Report::new(inv, Check::Packages);
+    if !names.is_empty() {
+        report.on(&node.name).warning(
+            format!("the host holds {}, so apply does not install the bundle's newer version", refusal::listed(names)),
+            "to update a package, run `apt-mark unhold NAME` on the host",
+        );
+    }
+    report.into_findings()
 }
 
 /// The kernel's release is the end of the name of a deb, and begins with the version of an rpm.
-fn other_kernel(inv: &Inventory, node: &Node, host: &HostFacts, packages: &[Bundled<'_>]) -> Option<Finding> {
+fn other_kernel(inv: &Inventory, node: &Node, host: &HostFacts, packages: &[Bundled<'_>]) -> Option<Vec<Finding>> {
     let has_modules = |name: &str| MODULE_PACKAGES.iter().any(|start| name.starts_with(start));
     let name = listed(inv, node, host).into_iter().find(|name| has_modules(name))?;
     // Without modprobe, every module seems to be missing.
@@ -67,17 +68,13 @@ fn other_kernel(inv: &Inventory, node: &Node, host: &HostFacts, packages: &[Bund
         PackageKind::Deb => format!("the package of Linux {kernel}"),
         PackageKind::Rpm => format!("\"{name}={}\"", kernel.trim_end_matches(&format!(".{}", host.machine))),
     };
-    let is_ignored = inv.preflight.ignores("modules");
-    Some(Finding {
-        check: "modules".into(),
-        host: node.name.clone(),
-        severity: if is_ignored { Severity::Warning } else { severity },
-        message: format!(
-            "Linux {kernel} lacks the module {module}, and {name} {} of the bundle is for another kernel",
-            bundled.version
-        ),
-        remedy: format!(
-            "list {fitting} in [packages], then lock and build again; or boot the host with the bundle's kernel"
-        ),
-    })
+
+    let version = bundled.version;
+    let mut report = Report::new(inv, Check::Modules);
+    report.on(&node.name).add(
+        severity,
+        format!("Linux {kernel} lacks the module {module}, and {name} {version} of the bundle is for another kernel"),
+        format!("list {fitting} in [packages], then lock and build again; or boot the host with the bundle's kernel"),
+    );
+    Some(report.into_findings())
 }

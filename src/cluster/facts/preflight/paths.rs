@@ -2,7 +2,8 @@
 
 use serde_json::Value;
 
-use crate::cluster::facts::finding::Severity;
+use super::Subject;
+use crate::cluster::facts::finding::{Report, Severity};
 use crate::core::node_paths::CLUSTER_CA;
 use crate::inventory::{EtcdMode, Inventory, Node};
 
@@ -46,18 +47,13 @@ fn runtime_specs(settings: &Value) -> Vec<&str> {
     settings["base_runtime_spec"].as_str().into_iter().chain(below).collect()
 }
 
-/// Reports the `missing` ones of [`named_paths`] in an adopted cluster. A host that `joins` may still get them from a
+/// Reports the missing ones of [`named_paths`] in an adopted cluster. A host that joins may still get them from a
 /// package, a hook or kubeadm.
-pub(super) fn missing_paths(
-    inv: &Inventory,
-    missing: &[String],
-    joins: bool,
-    find: &mut impl FnMut(&str, Severity, String, &str),
-) {
-    if !inv.adopt.is_empty() && !missing.is_empty() {
-        find(
-            "paths",
-            if joins { Severity::Warning } else { Severity::Error },
+pub(super) fn missing_paths(subject: &Subject<'_>, report: &mut Report) {
+    let missing = &subject.host.missing_files;
+    if !subject.inv.adopt.is_empty() && !missing.is_empty() {
+        report.add(
+            if subject.joins() { Severity::Warning } else { Severity::Error },
             format!("the inventory names paths that the host lacks: {}", missing.join(", ")),
             "copy them from another node, or correct the paths in the inventory",
         );

@@ -1,6 +1,7 @@
 //! Finds the programs and kernel modules that a host lacks and that `[packages]` does not install. Pure.
 
-use crate::cluster::facts::finding::Severity;
+use super::Subject;
+use crate::cluster::facts::finding::{Report, Severity};
 use crate::cluster::facts::model::HostFacts;
 use crate::cluster::state::ModuleState;
 use crate::inventory::{Inventory, Node, PackageKind, Role};
@@ -49,14 +50,9 @@ pub fn installs_modules(inv: &Inventory, node: &Node, host: &HostFacts) -> bool 
     loader || listed(inv, node, host).iter().any(|name| MODULE_PACKAGES.iter().any(|start| name.starts_with(start)))
 }
 
-/// Reports missing programs. `new` is the severity of a finding that must not block a running cluster.
-pub(in crate::cluster::facts) fn programs(
-    inv: &Inventory,
-    node: &Node,
-    host: &HostFacts,
-    new: Severity,
-    find: &mut impl FnMut(&str, Severity, String, &str),
-) {
+/// Reports missing programs.
+pub(super) fn programs(subject: &Subject<'_>, report: &mut Report) {
+    let &Subject { inv, node, host, for_new_hosts, .. } = subject;
     // The programs of components have a check of their own.
     let declared = |c: &str| inv.platform.entries().flat_map(|entry| &entry.hosts.packages).any(|p| p.program == c);
     let is_own = |c: &&str| !declared(c) || !packages_of(host, c).is_empty();
@@ -70,18 +66,14 @@ pub(in crate::cluster::facts) fn programs(
     packages.dedup();
     let named = if packages.is_empty() { String::new() } else { format!(" ({})", packages.join(", ")) };
     let or = if node.role == Role::Etcd { "" } else { ", or list them in [packages]" };
-    let severity = if missing.iter().all(|c| NOT_FOR_MEMBERS.contains(c)) { new } else { Severity::Error };
+    let severity = if missing.iter().all(|c| NOT_FOR_MEMBERS.contains(c)) { for_new_hosts } else { Severity::Error };
     let remedy = format!("install the packages that contain them{named}{or}");
-    find("commands", severity, format!("missing: {}", missing.join(", ")), &remedy);
+    report.add(severity, format!("missing: {}", missing.join(", ")), remedy);
 }
 
 /// Reports missing kernel modules.
-pub(in crate::cluster::facts) fn modules(
-    inv: &Inventory,
-    node: &Node,
-    host: &HostFacts,
-    find: &mut impl FnMut(&str, Severity, String, &str),
-) {
+pub(super) fn modules(subject: &Subject<'_>, report: &mut Report) {
+    let &Subject { inv, node, host, .. } = subject;
     let (severity, remedy) = if installs_modules(inv, node, host) {
         let kernel = &host.kernel;
         (Severity::Warning, format!("apply loads it after [packages], which must have the modules of Linux {kernel}"))
@@ -91,12 +83,7 @@ pub(in crate::cluster::facts) fn modules(
         (Severity::Error, remedy.to_owned())
     };
     for (module, most) in missing_modules(host) {
-        find(
-            "modules",
-            severity.min(most),
-            format!("kernel module {module} is neither built in nor loadable"),
-            &remedy,
-        );
+        report.add(severity.min(most), format!("kernel module {module} is neither built in nor loadable"), &remedy);
     }
 }
 

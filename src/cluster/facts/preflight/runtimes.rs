@@ -1,16 +1,11 @@
 //! Finds container runtimes that provision did not install. Pure.
 
-use crate::cluster::facts::finding::Severity;
-use crate::cluster::facts::model::HostFacts;
-use crate::inventory::{Inventory, Node};
+use super::Subject;
+use crate::cluster::facts::finding::{Report, Severity};
 
 /// Reports each other runtime. It is an error until provision has changed the host, unless the inventory accepts it.
-pub(in crate::cluster::facts) fn other_runtimes(
-    inv: &Inventory,
-    node: &Node,
-    host: &HostFacts,
-    find: &mut impl FnMut(&str, Severity, String, &str),
-) {
+pub(super) fn other_runtimes(subject: &Subject<'_>, report: &mut Report) {
+    let &Subject { inv, node, host, .. } = subject;
     let (severity, remedy) = match (inv.runtime.allow_other_runtime.is_some(), host.state.claim.is_some()) {
         (true, true) => return,
         (true, false) => (
@@ -25,6 +20,6 @@ pub(in crate::cluster::facts) fn other_runtimes(
     };
     let is_adopted = inv.adopt.contains_key(&node.name) && host.state.kubelet_conf;
     for (name, evidence) in host.other_runtimes.iter().filter(|(name, _)| !is_adopted || *name != "containerd") {
-        find("runtime", severity, format!("it has {name}, which provision did not install: {evidence}"), remedy);
+        report.add(severity, format!("it has {name}, which provision did not install: {evidence}"), remedy);
     }
 }

@@ -1,57 +1,58 @@
 //! Reports programs of the site that restrict the node, or undo its settings at boot. Pure.
 
-use crate::cluster::facts::finding::Severity;
-use crate::cluster::facts::model::HostFacts;
-use crate::inventory::Inventory;
+use super::Subject;
+use crate::cluster::facts::finding::Report;
 
-/// Reports fapolicyd. `new` is the severity of a finding that must not block a running cluster.
-pub(in crate::cluster::facts) fn fapolicyd(
-    host: &HostFacts,
-    new: Severity,
-    find: &mut impl FnMut(&str, Severity, String, &str),
-) {
-    if host.site.reads_trust_files() {
-        find(
-            "fapolicyd",
-            Severity::Warning,
-            "fapolicyd is in use: apply adds the programs of the bundle to its trust database, but not those of images"
-                .into(),
+pub(super) fn fapolicyd(subject: &Subject<'_>, report: &mut Report) {
+    let site = &subject.host.site;
+    if site.reads_trust_files() {
+        report.warning(
+            "fapolicyd is in use: apply adds the programs of the bundle to its trust database, but not those of images",
             "if a pod fails with \"operation not permitted\", `ausearch -m fanotify` on the host shows the denial",
         );
-    } else if !host.site.fapolicyd.is_empty() {
-        find(
-            "fapolicyd",
-            new,
-            "fapolicyd is in use and reads no trust files, so it denies the programs of the bundle".into(),
+    } else if !site.fapolicyd.is_empty() {
+        report.add(
+            subject.for_new_hosts,
+            "fapolicyd is in use and reads no trust files, so it denies the programs of the bundle",
             "add `file` to `trust` in /etc/fapolicyd/fapolicyd.conf, and run `systemctl restart fapolicyd`",
         );
     }
 }
 
-/// Reports what changes swap, /etc/hosts or the routes of a node at boot.
-pub(super) fn at_boot(inv: &Inventory, host: &HostFacts, find: &mut impl FnMut(&str, Severity, String, &str)) {
-    let site = &host.site;
-    if !site.swap.is_empty() && inv.kubelet.config.get("failSwapOn") != Some(&false.into()) {
-        find(
-            "swap",
-            Severity::Warning,
-            format!("{} turns swap on at every boot", site.swap.join(", ")),
+pub(super) fn swap(subject: &Subject<'_>, report: &mut Report) {
+    let &Subject { inv, host, .. } = subject;
+    let is_kept = inv.kubelet.config.get("failSwapOn") == Some(&false.into());
+
+    if host.swap > 0 {
+        let remedy = if is_kept {
+            "swap stays on because of kubelet.config.failSwapOn = false; remove that setting, and apply turns swap off"
+        } else {
+            "apply turns swap off and removes it from /etc/fstab"
+        };
+        report.warning("swap is on", remedy);
+    }
+
+    if !host.site.swap.is_empty() && !is_kept {
+        report.warning(
+            format!("{} turns swap on at every boot", host.site.swap.join(", ")),
             "the node turns swap off before the kubelet starts; to keep swap, set kubelet.config.failSwapOn = false",
         );
     }
-    if let Some(file) = &site.cloud_init_hosts {
-        find(
-            "cloud-init",
-            Severity::Warning,
+}
+
+pub(super) fn cloud_init(subject: &Subject<'_>, report: &mut Report) {
+    if let Some(file) = &subject.host.site.cloud_init_hosts {
+        report.warning(
             format!("cloud-init writes /etc/hosts at every boot (manage_etc_hosts in {file})"),
             "the node adds its entries again before the kubelet starts; `manage_etc_hosts: localhost` keeps them",
         );
     }
-    if site.cloud_setup {
-        find(
-            "network",
-            Severity::Warning,
-            "nm-cloud-setup is enabled, and its routing rules can take precedence over the routes to pods".into(),
+}
+
+pub(super) fn cloud_setup(subject: &Subject<'_>, report: &mut Report) {
+    if subject.host.site.cloud_setup {
+        report.warning(
+            "nm-cloud-setup is enabled, and its routing rules can take precedence over the routes to pods",
             "run `systemctl disable --now nm-cloud-setup.service nm-cloud-setup.timer`, and reboot the host",
         );
     }
