@@ -10,7 +10,7 @@ use super::http::{Web, WebRequest};
 use crate::core::Digest;
 use crate::core::error::{Error, Result};
 use crate::core::limits;
-use crate::inventory::Sources;
+use crate::inventory::{Sources, catalog};
 
 /// Media types of image indexes.
 pub(crate) const INDEX_TYPES: [&str; 2] =
@@ -55,11 +55,14 @@ impl ImageName {
     }
 }
 
-/// The place of an image whose registry was closed: <https://github.com/istio/istio/issues/61467>. It keeps its name, so
-/// that locks, bundles and running pods stay valid.
+/// The place of an image whose registry was closed. It keeps its name, so that locks, bundles and running pods stay valid.
 fn moved(image: &ImageName) -> Option<ImageName> {
-    let name = image.repository.strip_prefix("release/").filter(|_| image.registry == "registry.istio.io")?;
-    Some(ImageName { registry: "docker.io".into(), repository: format!("istio/{name}"), tag: image.tag.clone() })
+    let name = format!("{}/{}", image.registry, image.repository);
+    let mut moves = catalog().iter().flat_map(|entry| &entry.moved_images);
+    let place = moves.find_map(|(old, new)| Some(format!("{new}{}", name.strip_prefix(old.as_str())?)))?;
+
+    let (registry, repository) = place.split_once('/')?;
+    Some(ImageName { registry: registry.into(), repository: repository.into(), tag: image.tag.clone() })
 }
 
 /// The registries and their mirrors from the inventory's `[sources]`.

@@ -1,6 +1,7 @@
 //! Checks the dependencies that the design allows: russh only under host/ssh, indicatif only under report, no I/O and
 //! no clock in the pure modules. Also checks the words of messages.
 
+mod components;
 mod cycles;
 mod kubectl_templates;
 mod limits;

@@ -1,12 +1,15 @@
 //! Hosts and settings that are known not to work together are named before the first change.
 
 use provision::cluster::facts::{Facts, HostFacts, Site, preflight};
-use provision::inventory::{Diagnostic, Loaded, parse};
+use provision::inventory::{Diagnostic, Loaded, load, parse, read_component};
+
+const BASE: &str = "cluster = { name = 't', version = '1.36.2' }\nendpoint.mode = 'first-node'\n\
+                    hosts = [{ name = 'a', address = '192.0.2.1', role = 'both' }]\n";
+const SHOP: &str = "name = 'shop'\nlayer = 'other'\ntitle = 'A shop'\nlicence = 'MIT'\nnamespace = 'shop'\n\
+                    pod_security = 'restricted'\nsource = { oci = 'oci://r.test/shop' }\nversion = '2.0.0'\n";
 
 fn read(more: &str) -> Result<Loaded, Vec<Diagnostic>> {
-    let base = "cluster = { name = 't', version = '1.36.2' }\nendpoint.mode = 'first-node'\n\
-                hosts = [{ name = 'a', address = '192.0.2.1', role = 'both' }]\n";
-    parse(&format!("{base}{more}"))
+    parse(&format!("{BASE}{more}"))
 }
 
 fn loaded(more: &str) -> Loaded {
@@ -69,6 +72,89 @@ fn conflict_between_settings_is_a_warning() {
         assert!(!format!("{:?}", loaded(first).warnings).contains(warning));
         assert!(format!("{:?}", loaded(&format!("{first}\n{second}")).warnings).contains(warning), "{warning}");
     }
+}
+
+/// Loads an inventory whose catalogue has this file of a component.
+fn with_own(name: &str, component: &str, more: &str) -> Loaded {
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::create_dir(dir.path().join("own")).unwrap();
+    std::fs::write(dir.path().join(format!("own/{name}.toml")), component).unwrap();
+    std::fs::write(dir.path().join("i.toml"), format!("{BASE}platform.catalog = 'own'\n{more}")).unwrap();
+    load(&dir.path().join("i.toml")).unwrap_or_else(|e| panic!("{}", e.report()))
+}
+
+#[test]
+fn own_component_declares_a_conflict_with_other_settings() {
+    let conflict = "[[conflicts]]\nwhen = { components = ['istio', 'linkerd'], version = '>=2.0.0' }\n\
+                    unless = { 'values.mesh.exempt' = true }\nmessage = 'shop @version@ fails'\nremedy = 'exempt it'";
+
+    for (mesh, settings, has_conflict) in [
+        ("platform.mesh = 'istio'", "", true),
+        ("", "", false),
+        ("platform.mesh = 'istio'", ", version = '1.9.0'", false),
+        ("platform.mesh = 'istio'", ", values.mesh.exempt = true", false),
+    ] {
+        let more = format!("{mesh}\nplatform.other = {{ name = 'shop'{settings} }}");
+        let warnings = with_own("shop", &format!("{SHOP}{conflict}"), &more).warnings;
+
+        assert_eq!(warnings.iter().any(|warning| warning.message.ends_with(".0 fails")), has_conflict, "{more}");
+    }
+}
+
+#[test]
+fn own_component_declares_a_conflict_with_a_host() {
+    let conflict = "[[conflicts]]\ncheck = 'kernel'\nwhen = { kernel = '*-rt*' }\n\
+                    message = 'shop hangs on @kernel@'\nremedy = 'boot another kernel'";
+    let inventory = with_own("shop", &format!("{SHOP}{conflict}"), "platform.other = 'shop'").inventory;
+
+    for (kernel, expected) in [("6.1.0-rt1", &["a: kernel: shop hangs on 6.1.0-rt1"][..]), ("6.1.0", &[])] {
+        let host = HostFacts { kernel: kernel.into(), ..HostFacts::default() };
+        let findings = preflight(&inventory, &Facts::without_cluster([("a".into(), host)].into()));
+        let lines: Vec<String> =
+            findings.iter().map(ToString::to_string).filter(|line| line.contains("shop")).collect();
+
+        assert_eq!(lines, expected);
+    }
+}
+
+#[test]
+fn conflict_that_could_never_be_reported_is_refused() {
+    for (keys, problem) in [
+        ("when.kernal = '*'\ncheck = 'kernel'", "`kernal` is not a setting or a fact"),
+        ("when.kernel = '*'", "`kernel` is not a setting or a fact"),
+        ("when.version = '>=two'", "is not a version"),
+        ("when.version = '*'\ncheck = 'ca'", "this check reports no conflicts"),
+    ] {
+        let component = format!("{SHOP}[[conflicts]]\nmessage = 'it fails'\nremedy = 'remove it'\n{keys}");
+        let problems = read_component("shop", &component).unwrap_err();
+
+        assert!(problems.iter().any(|diagnostic| diagnostic.message.contains(problem)), "{problems:?}");
+    }
+}
+
+#[test]
+fn copy_of_a_built_in_file_without_the_declarations_keeps_them() {
+    let mut calico: toml::Table = include_str!("../../bundles/catalog/calico.toml").parse().unwrap();
+    calico.retain(|key, _| !["conflicts", "replaced_values"].contains(&key));
+    let more = "kube_proxy.config.mode = 'nftables'\nplatform.cni.name = 'calico'\n\
+                platform.cni.values.installation.calicoNetwork.nodeAddressAutodetectionV4.interface = 'bond0'";
+
+    let Loaded { inventory, warnings, .. } = with_own("calico", &calico.to_string(), more);
+    let values: String = inventory.charts.iter().flat_map(|chart| chart.values_texts()).collect();
+
+    assert!(format!("{warnings:?}").contains("Calico uses iptables"), "{warnings:?}");
+    assert!(values.contains("bond0") && !values.contains("NodeInternalIP"), "{values}");
+}
+
+/// The digest of an inventory has the definitions of its own components.
+#[test]
+fn component_without_optional_keys_has_only_the_released_fields() {
+    let entry = serde_json::json!(read_component("shop", SHOP).unwrap());
+    let fields: Vec<&str> = entry.as_object().unwrap().keys().map(String::as_str).collect();
+
+    let released =
+        "kubernetes_from layer licence name namespace pod_security released source tested timeout_s title version";
+    assert_eq!(fields.join(" "), released);
 }
 
 #[test]

@@ -5,9 +5,7 @@ use serde_json::Value;
 
 use crate::core::Digest;
 use crate::host::Answer;
-
-/// The plugins that the agent of a service mesh appends to the configuration of the pod network.
-const MESH_PLUGINS: [&str; 2] = ["istio-cni", "linkerd-cni"];
+use crate::inventory::{Inventory, catalog};
 
 /// A configuration to which a mesh has added its plugin. Only a digest is kept, because that plugin may have a token.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -16,11 +14,15 @@ pub struct MeshedConflist {
 }
 
 impl MeshedConflist {
-    pub(super) fn read(answer: &Answer) -> Option<Self> {
+    /// All built-in meshes count, because a site may have installed one with its own charts.
+    pub(super) fn read(inv: &Inventory, answer: &Answer) -> Option<Self> {
+        let entries = catalog().iter().chain(inv.platform.entries());
+        let chained: Vec<&str> = entries.filter_map(|entry| entry.chained_plugin.as_deref()).collect();
+
         let mut conflist = parsed(answer)?;
         let plugins = conflist.get_mut("plugins")?.as_array_mut()?;
         let count = plugins.len();
-        plugins.retain(|plugin| MESH_PLUGINS.iter().all(|name| plugin["type"] != *name));
+        plugins.retain(|plugin| chained.iter().all(|name| plugin["type"] != *name));
 
         (plugins.len() < count).then(|| Self { without_mesh: digest(conflist) })
     }

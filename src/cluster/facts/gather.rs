@@ -111,7 +111,7 @@ async fn of_host(
 ) -> Result<(String, HostFacts, Answers)> {
     let sent = now_ms();
     let all = Answers { answers: host.probe(&probes).await?, probes };
-    let mut facts = host_facts(&all, sent, now_ms()).map_err(|e| e.on(&node.name).hint(SLOW_HOST))?;
+    let mut facts = host_facts(inv, &all, sent, now_ms()).map_err(|e| e.on(&node.name).hint(SLOW_HOST))?;
     facts.adoption = Adoption::read(inv, node, &facts.state, |probe| all.to(probe));
     Ok((node.name.clone(), facts, all))
 }

@@ -19,7 +19,7 @@ use crate::core::node_paths::{
     SNAPSHOT_TIMER_FILE,
 };
 use crate::host::{Answer, Probe, Query};
-use crate::inventory::{PackageKind, SelinuxMode};
+use crate::inventory::{Inventory, PackageKind, SelinuxMode};
 
 /// The probes for the facts of a host, and their answers.
 pub(super) struct Answers {
@@ -53,7 +53,7 @@ fn failed(query: Query) -> String {
 ///
 /// Errors: the host did not report what it is, or which data and keys of a cluster it has. No command is safe without
 /// that. Parts that only plans need are listed in [`HostFacts::unreadable`] instead, so that they block no repair.
-pub(super) fn host_facts(all: &Answers, sent_ms: i64, received_ms: i64) -> Result<HostFacts> {
+pub(super) fn host_facts(inv: &Inventory, all: &Answers, sent_ms: i64, received_ms: i64) -> Result<HostFacts> {
     let file = |path: &str| all.to(&Probe::File(path.into()));
     let exists = |path: &str| *file(path) != Answer::Absent;
     let registry = all.probes.contains(&registry_probe()).then(|| registry_ca(all.to(&registry_probe())));
@@ -92,7 +92,7 @@ pub(super) fn host_facts(all: &Answers, sent_ms: i64, received_ms: i64) -> Resul
         metrics_timer: exists(METRICS_TIMER_FILE),
         own_firewall: exists(FIREWALL_UNIT_FILE),
         pod_cidrs: conflist::pod_cidrs(all.to(&Probe::Content(CNI_CONF.into()))),
-        meshed_conflist: MeshedConflist::read(all.to(&Probe::Content(CNI_CONF.into()))),
+        meshed_conflist: MeshedConflist::read(inv, all.to(&Probe::Content(CNI_CONF.into()))),
         pod_routes: pod_routes(all.to(&Probe::Content(NETWORK_CONF.into()))),
         runs_containers: matches!(all.to(&Probe::Unit(RUNTIME_UNIT.into())), Answer::Unit(u) if u.active == "active"),
         runtime: RUNTIME_FILES.iter().filter_map(|path| digest_of(path, file(path))).collect(),

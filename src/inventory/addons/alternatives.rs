@@ -2,26 +2,31 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::core::limits::yaml;
 
-/// The operator of Calico refuses more than one method in each of these tables of `installation.calicoNetwork`.
-const ADDRESS_DETECTION: [&str; 2] = ["nodeAddressAutodetectionV4", "nodeAddressAutodetectionV6"];
+/// The value at a path like "a.b" in the last of these documents that has one. Helm reports one that is unreadable.
+pub(super) fn last_value(documents: &[String], path: &str) -> Option<Value> {
+    let mut documents = documents.iter().rev().filter_map(|text| yaml::from_str::<Value>(text).ok());
+    documents.find_map(|values| values.pointer(&pointer(path)).cloned())
+}
 
-/// The defaults without the tables for which the documents in `own` have an alternative.
-pub(super) fn without_replaced(defaults: &BTreeMap<String, Value>, own: &[String]) -> BTreeMap<String, Value> {
-    let mut defaults = defaults.clone();
-    let network = defaults.get_mut("installation").and_then(|installation| installation.get_mut("calicoNetwork"));
-    let Some(Value::Object(network)) = network else { return defaults };
-
-    // Helm reports a document that is unreadable.
-    for values in own.iter().filter_map(|text| yaml::from_str::<Value>(text).ok()) {
-        for table in ADDRESS_DETECTION {
-            if values["installation"]["calicoNetwork"].get(table).is_some() {
-                network.remove(table);
-            }
+/// The defaults without those of the tables `replaced` that the documents in `own` have too.
+pub(super) fn without_replaced(defaults: &BTreeMap<String, Value>, replaced: &[String], own: &[String]) -> Value {
+    let mut defaults = json!(defaults);
+    for path in replaced {
+        let pointer = pointer(path);
+        let (parent, key) = pointer.rsplit_once('/').unwrap_or_default();
+        if let Some(Value::Object(parent)) = defaults.pointer_mut(parent)
+            && last_value(own, path).is_some()
+        {
+            parent.remove(key);
         }
     }
     defaults
+}
+
+fn pointer(path: &str) -> String {
+    format!("/{}", path.replace('.', "/"))
 }

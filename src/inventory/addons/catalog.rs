@@ -9,7 +9,8 @@ use serde_json::Value;
 
 use super::charts::{ChartSource, IgnoredImage};
 use super::checks::ComponentCheck;
-use super::declared::{HostNeeds, Leftovers, MetricsPort, NeededApi, Ready, SecretFiles};
+use super::conflicts::Conflict;
+use super::declared::{HelperImage, HostNeeds, Leftovers, MetricsPort, NeededApi, Ready, SecretFiles};
 use super::variant::Variant;
 use crate::inventory::security::pod_security::PodSecurity;
 use crate::inventory::upgrade::condition::TurnCondition;
@@ -46,6 +47,9 @@ pub struct CatalogEntry {
     /// The standard CNI plugins that its pods write to every node. They are not installed from the bundle.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub cni_plugins: Vec<String>,
+    /// The CNI plugin that its agent appends to the configuration of the pod network. That is no drift.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub chained_plugin: Option<String>,
     /// The gateway of its pods, if nodes answer for it with proxy ARP. Linux does that only with a route to it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_gateway: Option<Ipv4Addr>,
@@ -78,6 +82,9 @@ pub struct CatalogEntry {
     /// What it needs on the hosts.
     #[serde(default, skip_serializing_if = "is_default")]
     pub hosts: HostNeeds,
+    /// What is known to break it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub conflicts: Vec<Conflict>,
     /// The sizes of the volumes that it claims from the default storage, like "200Gi".
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub volumes: Vec<String>,
@@ -120,6 +127,14 @@ pub struct CatalogEntry {
     /// Images that the chart names and no pod runs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ignore_images: Vec<IgnoredImage>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub helper_images: Vec<HelperImage>,
+    /// Whether it admits images by the settings `allowed_images`, `signed_images` and `signer`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub image_policy: bool,
+    /// By the start of their names, where the images of a closed registry are now. Only built-in components have these.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub moved_images: BTreeMap<String, String>,
     /// What an operator must know: requirements, and what the component does not do.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
@@ -129,6 +144,9 @@ pub struct CatalogEntry {
     /// The values of the chart. See `fill`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub values: BTreeMap<String, Value>,
+    /// The tables of `values`, like "a.b", that those of the site replace as a whole. Helm would merge both.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub replaced_values: Vec<String>,
     /// Objects that are installed once the chart runs. See `fill`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub objects: Vec<Value>,
@@ -289,47 +307,19 @@ fn default_timeout() -> u64 {
     600
 }
 
+macro_rules! files {
+    ($($name:literal,)*) => { [$(include_str!(concat!("../../../bundles/catalog/", $name, ".toml")),)*] };
+}
+
 /// The first component of a layer is the default one.
-const FILES: [&str; 38] = [
-    include_str!("../../../bundles/catalog/cilium.toml"),
-    include_str!("../../../bundles/catalog/calico.toml"),
-    include_str!("../../../bundles/catalog/flannel.toml"),
-    include_str!("../../../bundles/catalog/kube-ovn.toml"),
-    include_str!("../../../bundles/catalog/cert-manager.toml"),
-    include_str!("../../../bundles/catalog/snapshot-controller.toml"),
-    include_str!("../../../bundles/catalog/longhorn.toml"),
-    include_str!("../../../bundles/catalog/rook-ceph.toml"),
-    include_str!("../../../bundles/catalog/csi-driver-nfs.toml"),
-    include_str!("../../../bundles/catalog/local-path.toml"),
-    include_str!("../../../bundles/catalog/external-secrets.toml"),
-    include_str!("../../../bundles/catalog/openbao.toml"),
-    include_str!("../../../bundles/catalog/metallb.toml"),
-    include_str!("../../../bundles/catalog/kube-vip.toml"),
-    include_str!("../../../bundles/catalog/istio.toml"),
-    include_str!("../../../bundles/catalog/linkerd.toml"),
-    include_str!("../../../bundles/catalog/traefik.toml"),
-    include_str!("../../../bundles/catalog/haproxy.toml"),
-    include_str!("../../../bundles/catalog/metrics-server.toml"),
-    include_str!("../../../bundles/catalog/keda.toml"),
-    include_str!("../../../bundles/catalog/descheduler.toml"),
-    include_str!("../../../bundles/catalog/vertical-pod-autoscaler.toml"),
-    include_str!("../../../bundles/catalog/kube-prometheus-stack.toml"),
-    include_str!("../../../bundles/catalog/victoria-metrics.toml"),
-    include_str!("../../../bundles/catalog/fluent-bit.toml"),
-    include_str!("../../../bundles/catalog/vector.toml"),
-    include_str!("../../../bundles/catalog/loki.toml"),
-    include_str!("../../../bundles/catalog/kyverno.toml"),
-    include_str!("../../../bundles/catalog/gatekeeper.toml"),
-    include_str!("../../../bundles/catalog/kubewarden.toml"),
-    include_str!("../../../bundles/catalog/falco.toml"),
-    include_str!("../../../bundles/catalog/dex.toml"),
-    include_str!("../../../bundles/catalog/keycloak.toml"),
-    include_str!("../../../bundles/catalog/velero.toml"),
-    include_str!("../../../bundles/catalog/harbor.toml"),
-    include_str!("../../../bundles/catalog/spegel.toml"),
-    include_str!("../../../bundles/catalog/argo-cd.toml"),
-    include_str!("../../../bundles/catalog/flux.toml"),
-];
+const FILES: [&str; 38] = files! {
+    "cilium", "calico", "flannel", "kube-ovn", "cert-manager", "snapshot-controller",
+    "longhorn", "rook-ceph", "csi-driver-nfs", "local-path", "external-secrets", "openbao", "metallb", "kube-vip",
+    "istio", "linkerd", "traefik", "haproxy", "metrics-server", "keda", "descheduler", "vertical-pod-autoscaler",
+    "kube-prometheus-stack", "victoria-metrics", "fluent-bit", "vector", "loki",
+    "kyverno", "gatekeeper", "kubewarden", "falco", "dex", "keycloak", "velero", "harbor", "spegel",
+    "argo-cd", "flux",
+};
 
 // The files are constants, and a test parses them.
 static CATALOG: LazyLock<Vec<CatalogEntry>> =

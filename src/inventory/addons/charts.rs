@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::alternatives::without_replaced;
+use super::alternatives::{last_value, without_replaced};
 use super::declared::{NeededApi, SecretFiles};
 use crate::core::image::full_name;
 use crate::inventory::security::pod_security::PodSecurity;
@@ -89,6 +89,10 @@ pub struct Chart {
     #[serde(default, skip_deserializing, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(skip)]
     pub(crate) defaults: BTreeMap<String, serde_json::Value>,
+    /// The tables of `defaults` that other values replace as a whole.
+    #[serde(skip)]
+    #[schemars(skip)]
+    pub(crate) replaced: Vec<String>,
     /// The content of `values_files`.
     #[serde(skip)]
     #[schemars(skip)]
@@ -173,6 +177,7 @@ impl Chart {
             secrets: Vec::new(),
             missing_file: None,
             defaults: BTreeMap::new(),
+            replaced: Vec::new(),
             file_texts: Texts::default(),
         }
     }
@@ -181,12 +186,16 @@ impl Chart {
     /// secrets.
     #[must_use]
     pub fn values_texts(&self) -> Vec<String> {
-        // JSON is valid YAML. The serialization of a map of JSON values cannot fail.
-        let text = |values: &BTreeMap<String, serde_json::Value>| {
-            (!values.is_empty()).then(|| serde_json::to_string(values).unwrap_or_default())
-        };
-        let own: Vec<String> = self.file_texts.0.iter().cloned().chain(text(&self.values)).collect();
-        text(&without_replaced(&self.defaults, &own)).into_iter().chain(own).collect()
+        // JSON is valid YAML.
+        let values = (!self.values.is_empty()).then(|| serde_json::json!(self.values).to_string());
+        let own: Vec<String> = self.file_texts.0.iter().cloned().chain(values).collect();
+        let defaults = (!self.defaults.is_empty()).then(|| without_replaced(&self.defaults, &self.replaced, &own));
+        defaults.map(|defaults| defaults.to_string()).into_iter().chain(own).collect()
+    }
+
+    /// The value at a path like "image.repository", if the catalogue or the site sets it.
+    pub(in crate::inventory) fn value(&self, path: &str) -> Option<serde_json::Value> {
+        last_value(&self.values_texts(), path)
     }
 
     /// The name in messages of each of [`values_texts`](Self::values_texts).

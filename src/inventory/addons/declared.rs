@@ -168,3 +168,15 @@ pub struct NeededApi {
     /// The URL of a manifest with its definitions.
     pub url: String,
 }
+
+/// The image of a container that a component adds to the pods of other namespaces, which a policy of images checks.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct HelperImage {
+    /// The chart's default.
+    pub repository: String,
+    /// The value of the chart that names another one, like "image.repository".
+    pub value: String,
+    /// What fails when the image is refused.
+    pub failure: String,
+}

@@ -5,6 +5,7 @@ pub(super) mod catalog;
 pub(super) mod catalog_page;
 pub(super) mod charts;
 pub(super) mod checks;
+pub(super) mod conflicts;
 pub(super) mod declared;
 pub(super) mod layers;
 mod needed_packages;

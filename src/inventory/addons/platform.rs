@@ -92,6 +92,16 @@ impl Platform {
         self.own.get(name).or_else(|| catalog().iter().find(|entry| entry.name == name))
     }
 
+    /// What the component of this name declares in one key. A file that replaces a built-in component, and lacks the key,
+    /// keeps the built-in declaration.
+    pub(in crate::inventory) fn declaration<T>(&self, name: &str, key: fn(&CatalogEntry) -> &T) -> Option<&T>
+    where
+        T: Default + PartialEq,
+    {
+        let built_in = catalog().iter().find(|entry| entry.name == name);
+        self.own.get(name).into_iter().chain(built_in).map(key).find(|declared| **declared != T::default())
+    }
+
     /// The definitions of the inventory's components, in the order of installation.
     pub fn entries(&self) -> impl Iterator<Item = &CatalogEntry> {
         self.components().filter_map(|placed| self.entry(placed.component.name()))

@@ -103,6 +103,8 @@ fn charts_for(inv: &Inventory, placed: Placed<'_>, nodes: usize) -> Result<Vec<C
         atomic: !entry.never_roll_back,
         upgrade_definitions: true,
         api_versions: common.api_versions.clone(),
+        // A site's copy of a built-in file may have another name, and be older than this key.
+        replaced: catalog().iter().chain([entry]).flat_map(|entry| entry.replaced_values.clone()).collect(),
         ..Chart::new(name, &entry.namespace, source)
     };
     let part = |part: &CatalogPart| Chart {
@@ -191,6 +193,19 @@ fn declared(inv: &Inventory, placed: Placed<'_>) -> Result<CatalogEntry, Vec<Wro
         let message = format!("what {} declares is not valid with these settings: {e}", entry.name);
         Wrong::new(None, message, "give each placeholder in its file a setting of the right type, with a default")
     })
+}
+
+/// The facts of the site, and the settings of the component with this name if `[platform]` has it.
+pub(super) fn placeholders_of<'a>(inv: &'a Inventory, name: &str) -> BTreeMap<&'a str, Value> {
+    let placed = inv.platform.components().find(|placed| placed.component.name() == name);
+    let is_default = placed.is_some_and(|placed| is_default(placed.components, placed.index));
+    let mut known = site(inv, is_default, workload_nodes(inv));
+
+    let given = placed.and_then(|placed| common(&inv.platform, placed.component).ok());
+    if let Some((entry, given)) = inv.platform.entry(name).zip(given) {
+        known.extend(settings(entry, &given.settings).unwrap_or_default());
+    }
+    known
 }
 
 /// The component in the variant that the `known` settings select, if any. They get the spellings of that variant.

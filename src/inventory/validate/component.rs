@@ -9,13 +9,15 @@ use toml::de::DeTable;
 use super::charts::check_chart;
 use super::images;
 use super::syntax::is_dns_label;
+use crate::core::version::Release;
+use crate::inventory::addons::conflicts::{CHART_FACTS, HOST_FACTS};
 use crate::inventory::addons::objects_chart::objects_chart;
 use crate::inventory::addons::placeholders::FACTS;
 use crate::inventory::addons::platform_charts::COMMON_KEYS;
 use crate::inventory::file::diagnostic::{Diagnostic, Severity, check_limits};
 use crate::inventory::file::redact::{is_secret_key, shown};
 use crate::inventory::file::tree::{Finding, Tree, at, each, under};
-use crate::inventory::{CatalogEntry, Chart, Platform};
+use crate::inventory::{CatalogEntry, Chart, Check, Platform, catalog};
 
 /// Reads the text of the file `NAME.toml`.
 ///
@@ -38,6 +40,7 @@ pub fn read_component(name: &str, text: &str) -> Result<CatalogEntry, Vec<Diagno
     layers(&entry, &mut found);
     charts(&entry, &mut found);
     settings(&entry, &mut found);
+    conflicts(&entry, &mut found);
     super::declared::check(&entry, &mut found);
     super::drain::check(&Vec::new(), &entry.pods, &entry.conditions, &mut found);
     variants(&entry, &mut found);
@@ -55,6 +58,10 @@ fn layers(entry: &CatalogEntry, found: &mut Vec<Finding>) {
     }
     if entry.network_policies && entry.layer != "cni" {
         found.push(Finding::error(at(["network_policies"]), "only a pod network enforces policies", "remove it"));
+    }
+    if !entry.moved_images.is_empty() && catalog().iter().all(|built_in| built_in.moved_images != entry.moved_images) {
+        let help = "name the new place of a registry in [sources.registries] of the inventory";
+        found.push(Finding::error(at(["moved_images"]), "only built-in components have this key", help));
     }
 }
 
@@ -138,6 +145,36 @@ fn settings(entry: &CatalogEntry, found: &mut Vec<Finding>) {
         if !entry.settings.contains_key(&name) && !FACTS.contains(&name.as_str()) {
             let help = format!("add [settings.{name}], or use one of {}", FACTS.join(", "));
             found.push(Finding::error(path, format!("@{name}@ is not a setting"), help));
+        }
+    }
+}
+
+/// A condition that can never match would hide its conflict.
+fn conflicts(entry: &CatalogEntry, found: &mut Vec<Finding>) {
+    for (index, conflict) in entry.conflicts.iter().enumerate() {
+        let path = under(&at(["conflicts"]), index);
+        if !matches!(conflict.check, None | Some(Check::Kernel | Check::Disk | Check::Interface)) {
+            let help = "use \"kernel\", \"disk\" or \"interface\"";
+            found.push(Finding::error(under(&path, "check"), "this check reports no conflicts", help));
+        }
+
+        let mut facts: Vec<&str> = entry.settings.keys().map(String::as_str).chain(CHART_FACTS).chain(FACTS).collect();
+        facts.extend(HOST_FACTS.into_iter().filter(|_| conflict.check.is_some()));
+        let conditions = || conflict.when.iter().chain(&conflict.unless);
+        let names = conditions().map(|(name, _)| name.as_str()).filter(|name| !name.starts_with("values."));
+        let names = names.chain(placeholders(&conflict.message)).chain(placeholders(&conflict.remedy));
+        for name in names.filter(|name| !facts.contains(name)) {
+            let help = format!("use one of {}; the facts of a host need a `check`", facts.join(", "));
+            found.push(Finding::error(path.clone(), format!("`{}` is not a setting or a fact", shown(name)), help));
+        }
+
+        let mut versions = conditions().filter_map(|(_, expected)| expected.as_str()?.strip_prefix(">="));
+        if let Some(text) = versions.find(|text| text.parse::<Release>().is_err()) {
+            found.push(Finding::error(
+                path,
+                format!("\"{}\" is not a version", shown(text)),
+                "write it like \">=1.2.0\"",
+            ));
         }
     }
 }

@@ -1,19 +1,30 @@
-//! Validates the patterns of images in the settings of Kyverno. A pattern of `signed_images` that matches no image
-//! switches the check of signatures off, and with `cel` the patterns become a part of expressions.
+//! Validates the patterns of images in the settings of a component with `image_policy`. A pattern of `signed_images`
+//! that matches no image switches the check of signatures off, and with `cel` the patterns become a part of expressions.
 
 use serde_json::{Value, json};
 
-use super::conflicts::kyverno_settings;
+use crate::inventory::addons::platform_charts::platform_charts;
 use crate::inventory::file::redact::shown;
 use crate::inventory::file::tree::{Finding, at};
-use crate::inventory::model::Inventory;
+use crate::inventory::ssh_config::matches;
+use crate::inventory::{Chart, HelperImage, Inventory};
 
 const HELP: &str =
     "write a registry, a repository and a tag, with * and ? as wildcards, like \"registry.example.internal/*\"";
 
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
-    let settings = kyverno_settings(inventory);
+    let platform = &inventory.platform;
+    let has_policy = |name: &str| platform.declaration(name, |entry| &entry.image_policy).is_some();
+    let Some(policy) = platform.components().find(|placed| has_policy(placed.component.name())) else { return };
+    let settings = json!(policy.component);
     let has_cel = settings["cel"] == true;
+
+    found.extend(unsigned_images(&settings));
+    for chart in platform_charts(inventory) {
+        for helper in platform.declaration(&chart.name, |entry| &entry.helper_images).into_iter().flatten() {
+            refused_helper(&settings, &chart, helper, found);
+        }
+    }
 
     for pattern in settings["signed_images"].as_array().into_iter().flatten() {
         let unmatched = || unmatched(pattern.as_str()?, settings["allowed_images"].as_str());
@@ -26,6 +37,50 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
             found.extend(problem("allowed_images", &json!(pattern.trim()), has_cel));
         }
     }
+}
+
+/// The policy admits an image that no pattern of `signed_images` matches.
+fn unsigned_images(settings: &Value) -> Option<Finding> {
+    let signed = settings["signed_images"].as_array().filter(|_| settings["signer"].is_string())?;
+    let allowed = settings["allowed_images"].as_str().unwrap_or("*");
+    let allows_all = allowed.split('|').any(|pattern| pattern.trim() == "*");
+
+    let path = at(["platform", "policy"]);
+    if signed.is_empty() {
+        let message = "`signed_images` is empty, so all images run without a signature";
+        return Some(Finding::warning(path, message, "list the registries of the site, or remove the setting"));
+    }
+
+    let message = "images that `signed_images` does not match run without a signature";
+    (!signed.contains(&json!("*")) && allows_all)
+        .then(|| Finding::warning(path, message, "refuse them with `allowed_images`"))
+}
+
+fn refused_helper(settings: &Value, chart: &Chart, helper: &HelperImage, found: &mut Vec<Finding>) {
+    let own = chart.value(&helper.value).unwrap_or_default();
+    let repository = own.as_str().unwrap_or(&helper.repository);
+
+    if settings["allowed_images"].as_str().is_some_and(|patterns| !covers(patterns.split('|'), repository)) {
+        let message = format!("{}: `allowed_images` refuses its helper, {repository}", helper.failure);
+        let help = format!("add \" | {repository}:*\" to `allowed_images`");
+        found.push(Finding::warning(at(["platform", "policy"]), message, help));
+    }
+
+    // The site can sign its own copy of the image.
+    let is_unsigned = settings["signer"].is_string() && repository == helper.repository;
+    let signed = settings["signed_images"].as_array();
+    if is_unsigned && signed.is_none_or(|patterns| covers(patterns.iter().filter_map(Value::as_str), repository)) {
+        let message = format!("{}: `signer` refuses its helper, {repository}", helper.failure);
+        let help =
+            "list only the registries of the site in `signed_images`, and refuse other images with `allowed_images`";
+        found.push(Finding::warning(at(["platform", "policy"]), message, help));
+    }
+}
+
+/// Whether one of the patterns matches tags of the repository. Only the chart knows the tag that runs.
+fn covers<'a>(patterns: impl Iterator<Item = &'a str>, repository: &str) -> bool {
+    let before_tag = format!("{repository}:");
+    patterns.map(str::trim).any(|pattern| pattern.starts_with(&before_tag) || matches(pattern, &before_tag))
 }
 
 /// Without `cel`, Kyverno itself reads the pattern, so the finding is only a warning.

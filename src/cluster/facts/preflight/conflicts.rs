@@ -1,10 +1,12 @@
 //! Finds what a host has that is known to break its pods or a component of the platform. Pure.
 
+use serde_json::json;
+
 use super::Subject;
 use crate::cluster::facts::finding::Report;
 use crate::core::node_paths::CNI_CONF;
 use crate::core::version::Release;
-use crate::inventory::{Chart, CniPlugin, Inventory};
+use crate::inventory::CniPlugin;
 
 /// Reports the file of another pod network that containerd would use in place of the cluster's.
 pub(super) fn earlier_pod_network(subject: &Subject<'_>, report: &mut Report) {
@@ -32,39 +34,24 @@ pub(super) fn apparmor(subject: &Subject<'_>, report: &mut Report) {
     }
 }
 
-/// See <https://github.com/cilium/cilium/issues/48016>.
-pub(super) fn cilium(subject: &Subject<'_>, report: &mut Report) {
-    let kernel = subject.host.kernel.parse::<Release>().ok();
-    let cilium = release(subject.inv, "cilium").and_then(|chart| chart.version.as_ref()?.parse::<Release>().ok());
-    let broken = Release::new(1, 19, 0)..Release::new(1, 19, 8);
-
-    if let Some(version) = cilium.filter(|version| broken.contains(version) && kernel >= Some(Release::new(7, 2, 0))) {
-        let remedy = "set cni = { name = \"cilium\", version = \"1.19.10\" } in [platform], and build a new bundle";
-        report.warning(format!("Cilium {version} does not start on Linux {}", subject.host.kernel), remedy);
-    }
-}
-
-pub(super) fn multipath(subject: &Subject<'_>, report: &mut Report) {
+/// Reports the conflicts that components declare for the check of the report.
+pub(super) fn declared(subject: &Subject<'_>, report: &mut Report) {
     let &Subject { inv, node, host, .. } = subject;
-    if host.site.multipath && node.role.runs_workloads() && release(inv, "longhorn").is_some() {
-        let remedy = "disable multipathd, or add the devices of Longhorn to the blacklist of /etc/multipath.conf";
-        report.warning("multipathd would claim the volumes of Longhorn", remedy);
-    }
-}
+    let site = &host.site;
+    let own = site.addresses.iter().find(|own| own.net.addr() == node.address).map(|own| &own.interface);
+    let is_default = own.zip(site.default_link.as_ref()).map(|(own, default)| own == default);
+    let facts = [
+        ("kernel", json!(host.kernel)),
+        ("workloads", json!(node.role.runs_workloads())),
+        ("multipathd", json!(site.multipath)),
+        ("node-interface", json!(own)),
+        ("default-interface", json!(site.default_link)),
+        ("on-default-interface", json!(is_default)),
+    ];
 
-fn release<'a>(inv: &'a Inventory, name: &str) -> Option<&'a Chart> {
-    inv.charts.iter().find(|chart| chart.name == name)
-}
-
-pub(super) fn flannel_interface(subject: &Subject<'_>, report: &mut Report) {
-    let &Subject { inv, node, host, .. } = subject;
-    let Some(values) = release(inv, "flannel").map(|chart| chart.values_texts().concat()) else { return };
-    let own = host.site.addresses.iter().find(|own| own.net.addr() == node.address).map(|own| &own.interface);
-    let Some((own, default)) = own.zip(host.site.default_link.as_ref()) else { return };
-
-    if own != default && !values.contains("--iface=") && !values.contains("--iface-regex=") {
-        let message = format!("flannel would use {default}, and the address of the node is on {own}");
-        let remedy = format!("set cni = {{ name = \"flannel\", interface = \"^{own}$\" }} in [platform]");
-        report.warning(message, remedy);
+    for chart in &inv.charts {
+        for conflict in inv.conflicts(chart, Some(report.check), &facts) {
+            report.warning(conflict.message, conflict.remedy);
+        }
     }
 }
