@@ -36,7 +36,7 @@ pub use addons::charts::{Chart, ChartFrom, ChartSource, IgnoredImage, RawManifes
 pub use addons::checks::ComponentCheck;
 pub use addons::conflicts::Conflict;
 pub use addons::declared::{
-    HelperImage, HostNeeds, Leftovers, MetricsPort, NeededApi, NeededPackage, Ready, SecretFiles, VolumeDisk,
+    CpuLevel, HelperImage, HostNeeds, Leftovers, MetricsPort, NeededApi, NeededPackage, Ready, SecretFiles, VolumeDisk,
 };
 pub use addons::layers::{Components, PlatformComponent};
 pub use addons::objects_chart::OBJECTS_CHART;

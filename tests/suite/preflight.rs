@@ -1,6 +1,6 @@
 //! The table of the preflight checks: what runs, and what `preflight.ignore` changes.
 
-use provision::cluster::facts::{Facts, HostFacts, Report, Severity, check_facts};
+use provision::cluster::facts::{Facts, HostFacts, Report, Severity, Site, check_facts};
 use provision::inventory::{Check, Inventory, parse};
 use serde_json::json;
 
@@ -13,6 +13,26 @@ fn inventory(more: &str) -> Inventory {
 fn facts(host: HostFacts) -> Facts {
     Facts::without_cluster([("a".into(), host)].into())
 }
+
+fn member() -> HostFacts {
+    let mut member = HostFacts::default();
+    member.state.claim = Some("t".into());
+    member.state.kubelet_conf = true;
+    member.state.joined = true;
+    member.state.node = Some(true);
+    member
+}
+
+/// The severities of the findings with these words, for a new host and for a member with these lines of the facts.
+fn severities(more: &str, site: &str, words: &str) -> [Option<Severity>; 2] {
+    [HostFacts::default(), member()].map(|host| {
+        let host = HostFacts { site: Site::read(site), ..host };
+        let findings = check_facts(&inventory(more), &facts(host)).findings;
+        findings.iter().find(|finding| finding.message.contains(words)).map(|finding| finding.severity)
+    })
+}
+
+const ONLY_NEW_HOSTS_ARE_REFUSED: [Option<Severity>; 2] = [Some(Severity::Error), Some(Severity::Warning)];
 
 #[test]
 fn ignored_check_only_warns_unless_it_protects_the_cluster() {
@@ -42,13 +62,49 @@ fn every_check_of_the_facts_runs_on_a_new_host() {
 
 #[test]
 fn check_for_joining_hosts_does_not_count_on_a_member() {
-    let mut member = HostFacts::default();
-    member.state.claim = Some("t".into());
-    member.state.kubelet_conf = true;
-    member.state.joined = true;
-    member.state.node = Some(true);
+    let checks = check_facts(&inventory(""), &facts(member())).checks;
 
-    let checks = check_facts(&inventory(""), &facts(member)).checks;
     assert!(checks.contains(&Check::Memory), "{checks:?}");
-    assert!(!checks.contains(&Check::Cpus) && !checks.contains(&Check::EtcdData), "{checks:?}");
+    assert!(!checks.contains(&Check::EtcdData), "{checks:?}");
+}
+
+#[test]
+fn cpu_below_the_level_of_a_component_is_refused_on_a_new_host() {
+    let kvm64 = "site.cpu_flags=fpu sse sse2 pni cx16 lahf_lm";
+    let nehalem = format!("{kvm64} ssse3 sse4_1 sse4_2 popcnt");
+    let lack = "calico needs a CPU with x86-64-v2, and the host's lacks popcnt, sse4_1, sse4_2, ssse3";
+
+    assert_eq!(severities("platform.cni = 'calico'", kvm64, lack), ONLY_NEW_HOSTS_ARE_REFUSED);
+    // A processor of ARM has no such line.
+    for (more, site) in [("platform.cni = 'calico'", nehalem.as_str()), ("platform.cni = 'calico'", ""), ("", kvm64)] {
+        assert_eq!(severities(more, site, "x86-64"), [None; 2], "{more}: {site}");
+    }
+}
+
+#[test]
+fn file_system_that_overlayfs_refuses_is_an_error_on_a_new_host() {
+    let native = "runtime.containerd_config.plugins.'io.containerd.cri.v1.images'.snapshotter = 'native'";
+
+    for (more, kind, device_without_d_type, is_refused) in [
+        ("", "xfs", "7", true),
+        ("", "xfs", "8", false),
+        ("", "nfs4", "8", true),
+        ("", "overlay", "8", true),
+        ("", "btrfs", "8", false),
+        (native, "nfs4", "8", false),
+    ] {
+        let site = format!(
+            "site.place=/var/lib/containerd\t7 90000 rw /var\nsite.file_system=/var/lib/containerd\t{kind}\n\
+             site.without_d_type={device_without_d_type}"
+        );
+        assert_eq!(severities(more, &site, "snapshotter"), [is_refused.then_some(Severity::Error), None], "{site}");
+    }
+}
+
+#[test]
+fn file_system_that_a_storage_does_not_support_is_a_warning() {
+    for (kind, severity) in [("zfs", Some(Severity::Warning)), ("xfs", None)] {
+        let site = format!("site.file_system=/var/lib/longhorn\t{kind}");
+        assert_eq!(severities("platform.storage = 'longhorn'", &site, "supports only ext4 or xfs"), [severity; 2]);
+    }
 }

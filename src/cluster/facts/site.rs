@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::core::kubernetes::other_sysctl_form;
 use crate::core::node_paths::STATE_DIR;
-use crate::inventory::{EtcdMode, Inventory, Node, Role};
+use crate::inventory::{CpuLevel, EtcdMode, Inventory, Node, Role};
 
 pub(super) const BIN_DIR: &str = "/usr/local/bin";
 pub(super) const SBIN_DIR: &str = "/usr/local/sbin";
@@ -49,6 +49,12 @@ pub struct Site {
     pub cloud_setup: bool,
     /// By directory, the size of its file system in MiB.
     pub sizes: BTreeMap<String, u64>,
+    /// By directory, the type of its file system, like "xfs".
+    pub file_systems: BTreeMap<String, String>,
+    /// The device numbers of the file systems whose directories have no file types. Unknown on a node that has joined.
+    pub without_d_type: BTreeSet<String>,
+    /// The flags of the levels of x86-64 that the processor lacks. Empty for another architecture.
+    pub missing_cpu_flags: Vec<String>,
     /// The interface of the first default route. Unknown on a host that provision has changed.
     pub default_link: Option<String>,
     /// The configurations of pod networks. containerd uses the first.
@@ -126,6 +132,11 @@ fn place(line: &str) -> Option<(String, Place)> {
     Some((dir.into(), Place { device, free_mib, noexec: has("noexec"), read_only: has("ro"), mount }))
 }
 
+fn missing_cpu_flags(line: &str) -> Vec<String> {
+    let is_missing = |flag: &&str| line.split_whitespace().all(|own| own != *flag);
+    CpuLevel::V3.flags().filter(is_missing).map(str::to_owned).collect()
+}
+
 fn address(line: &str) -> Option<Address> {
     let mut words = line.split_whitespace();
     let (net, interface) = (network(words.next()?)?, words.next()?.into());
@@ -184,6 +195,11 @@ impl Site {
                 "size" => site
                     .sizes
                     .extend(value.split_once('\t').and_then(|(dir, mib)| Some((dir.into(), mib.parse().ok()?)))),
+                "file_system" => {
+                    site.file_systems.extend(value.split_once('\t').map(|(dir, kind)| (dir.into(), kind.into())));
+                }
+                "without_d_type" => _ = site.without_d_type.insert(value.into()),
+                "cpu_flags" => site.missing_cpu_flags = missing_cpu_flags(value),
                 "cni" => _ = site.cni_files.insert(value.into()),
                 "unprivileged" => site.unprivileged = true,
                 "default_apparmor" => site.default_apparmor = true,

@@ -1,6 +1,7 @@
 # site DIRECTORY...: prints how the site has set up the host, as `site.KEY=VALUE` lines. A key may be repeated.
 site() {
-    places "$@"
+    places "$@" | with_d_types
+    sed -n '/^flags/{s/^[^:]*: */site.cpu_flags=/p;q;}' /proc/cpuinfo
     ip -o addr show scope global 2>/dev/null | head -n 200 | while read -r _ link _ address _; do
         echo "site.address=$address $link $(cat "/sys/class/net/$link/address" 2>/dev/null)"
         echo "site.mtu=$link $(cat "/sys/class/net/$link/mtu" 2>/dev/null)"
@@ -40,9 +41,11 @@ site() {
     if starts nm-cloud-setup.timer || starts nm-cloud-setup; then echo site.cloud_setup=yes; fi
 }
 starts() { { [ "$may_run" != no ] && systemctl -q is-active "$1" 2>/dev/null; } || is_enabled "$1"; }
-# places DIRECTORY...: the file system that has each directory, or will have it: device, free MiB, options and mount point.
+# places DIRECTORY...: the file system that has each directory, or will have it: device, free MiB, options and mount point,
+# and then its size and its type.
 places() {
     measure "$@" 2>/dev/null | awk -F'\t' '
+        # Also sets `type` and `source`.
         function mount_of(at,  file, line, word, below, longest, found) {
             file = "/proc/self/mountinfo"
             while ((getline line <file) > 0) {
@@ -52,6 +55,8 @@ places() {
                 if (index(at "/", below) != 1 || length(below) < longest + 0) continue
                 longest = length(below)
                 found = word[6] " " word[5]
+                split(substr(line, index(line, " - ") + 3), word, " ")
+                type = word[1]; source = word[2]
             }
             close(file)
             return found
@@ -67,9 +72,32 @@ places() {
                 if (!(path in free) || !(path in device)) { print "site.unmeasured=" name[i]; continue }
                 print "site.place=" name[i] "\t" device[path], free[path], options[i] mount_of(path)
                 print "site.size=" name[i] "\t" size[path]
+                print "site.file_system=" name[i] "\t" type
+                if (type ~ /^(ext[234]|xfs)$/ && !seen[device[path]]++) print "superblock", device[path], type, source
             }
         }' || printf 'site.unmeasured=%s\n' "$@"
 }
+# Copies the output of `places`, and reads the superblocks that it names. A node that has joined needs no such check.
+with_d_types() {
+    set -f
+    while IFS= read -r line; do
+        # shellcheck disable=SC2086 # The words of the line.
+        set -- $line
+        if [ "$1" != superblock ]; then
+            printf '%s\n' "$line"
+        elif [ ! -e /etc/provision/joined ] && [ -b "$4" ] && lacks_d_type "$3" "$4" 2>/dev/null; then
+            echo "site.without_d_type=$2"
+        fi
+    done
+}
+# lacks_d_type TYPE DEVICE: whether its directories have no file types. Every XFS of version 5 has them.
+lacks_d_type() {
+    case $1 in
+    xfs) byte_at 101 "$2" && [ $((byte & 15)) = 4 ] && byte_at 202 "$2" && [ $((byte & 2)) = 0 ] ;;
+    *) byte_at 1120 "$2" && [ $((byte & 2)) = 0 ] ;;
+    esac
+}
+byte_at() { byte=$(od -An -tu1 -j "$1" -N1 "$2") && byte=${byte##* } && [ -n "$byte" ]; }
 # measure DIRECTORY...: prints the input of `places`. The second field is the nearest directory that exists, without links.
 measure() {
     for dir; do

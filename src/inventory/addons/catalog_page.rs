@@ -85,6 +85,7 @@ fn facts(entry: &CatalogEntry, others: &[&CatalogEntry]) -> Vec<(&'static str, S
     rows.push(("Namespace", format!("`{}`, with the Pod Security Standard `{standard}`", entry.namespace)));
     rows.push(("Kubernetes", format!("1.{} or later", entry.kubernetes_from)));
     rows.extend(entry.linux_from.map(|(major, minor)| ("Linux", format!("{major}.{minor} or later"))));
+    rows.extend(entry.hosts.cpu.map(|level| ("Processor", format!("{} or later on amd64", level.name()))));
     if !entry.needs.is_empty() {
         let needs: Vec<String> = entry.needs.iter().map(|layer| format!("`{layer}`")).collect();
         rows.push(("Needs", format!("{} in `[platform]`, or your own charts for it", needs.join(" and "))));

@@ -22,6 +22,35 @@ pub struct HostNeeds {
     /// The directory in which this storage keeps its volumes. It counts when the storage is the default one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disk: Option<VolumeDisk>,
+    /// The processor that its programs need on amd64. For a pod network, this counts on all nodes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cpu: Option<CpuLevel>,
+}
+
+/// A level of the x86-64 psABI.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum CpuLevel {
+    #[serde(rename = "x86-64-v2")]
+    V2,
+    #[serde(rename = "x86-64-v3")]
+    V3,
+}
+
+impl CpuLevel {
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::V2 => "x86-64-v2",
+            Self::V3 => "x86-64-v3",
+        }
+    }
+
+    /// Its flags in /proc/cpuinfo, with those of the levels below it.
+    pub fn flags(self) -> impl Iterator<Item = &'static str> {
+        let of_v2 = ["cx16", "lahf_lm", "pni", "popcnt", "sse4_1", "sse4_2", "ssse3"];
+        let of_v3 = ["abm", "avx", "avx2", "bmi1", "bmi2", "f16c", "fma", "movbe", "xsave"];
+        of_v2.into_iter().chain(of_v3.into_iter().filter(move |_| self == Self::V3))
+    }
 }
 
 /// A package, by its name in each family of distributions.
@@ -47,6 +76,9 @@ pub struct VolumeDisk {
     pub reserved_percent: u8,
     /// On how many workers each volume is stored. A number, or a placeholder.
     pub copies: Value,
+    /// The types of file systems that the storage supports. Empty: any.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub file_systems: Vec<String>,
 }
 
 /// What a component leaves on a node when its pods are gone. Data of volumes is never listed.

@@ -114,6 +114,25 @@ fn free_space_is_measured_on_the_file_system_of_each_directory() {
 
 #[test]
 #[ignore = "needs root or packages: tests/run --cluster"]
+fn file_system_without_d_type_is_found_in_its_superblock() {
+    let on_ext4 = |features: &str, tools: &str| {
+        let prepare = format!(
+            "truncate -s 1G /opt/disk; mkfs.ext4 -q -O ^has_journal,{features} /opt/disk
+            mount -o loop,noinit_itable /opt/disk /var/lib; {tools}"
+        );
+        said(&prepare, "disk")
+    };
+    let refusal = "Error: the overlayfs snapshotter of containerd does not work in /var/lib/containerd: /var/lib is ext4 \
+                   without d_type";
+
+    for tools in [":", "minimal_busybox"] {
+        assert_eq!(on_ext4("^filetype", tools), [refusal], "{tools}");
+        assert_eq!(on_ext4("filetype", tools), [""; 0], "{tools}");
+    }
+}
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn noexec_is_reported_until_the_printed_remedy_has_run() {
     let hardened = "mount -o remount,noexec /opt; mount -o remount,noexec /var/lib";
     let found = findings(vec![site(hardened)], "192.0.2.2", "noexec");

@@ -54,6 +54,41 @@ pub(super) fn linux(subject: &Subject<'_>, report: &mut Report) {
     }
 }
 
+pub(super) fn cpu_level(subject: &Subject<'_>, report: &mut Report) {
+    let &Subject { inv, node, host, for_new_hosts, .. } = subject;
+    for entry in inv.platform.entries().filter(|entry| entry.layer == "cni" || node.role.runs_workloads()) {
+        let Some(level) = entry.hosts.cpu else { continue };
+        let missing: Vec<&str> =
+            level.flags().filter(|flag| host.site.missing_cpu_flags.iter().any(|f| f == flag)).collect();
+
+        if !missing.is_empty() {
+            report.add(
+                for_new_hosts,
+                format!("{} needs a CPU with {}, and the host's lacks {}", entry.name, level.name(), missing.join(", ")),
+                "give a virtual machine a newer type of CPU, like `host`; if your version of the component runs without \
+                 that level, add \"cpus\" to preflight.ignore",
+            );
+        }
+    }
+}
+
+/// Only a warning, because a storage may work on more file systems than its project supports.
+pub(super) fn file_system(inv: &Inventory, facts: &Facts, report: &mut Report) {
+    let nodes = inv.nodes();
+    for entry in inv.declared_components() {
+        let Some(disk) = entry.hosts.disk.filter(|disk| !disk.file_systems.is_empty()) else { continue };
+        let supported = disk.file_systems.join(" or ");
+
+        for (node, host) in workload_hosts(&nodes, facts) {
+            if let Some(kind) = host.site.file_systems.get(&disk.path).filter(|kind| !disk.file_systems.contains(kind))
+            {
+                let message = format!("{} is on {kind}, and {} supports only {supported}", disk.path, entry.name);
+                report.on(&node.name).warning(message, format!("mount a disk with {supported} on {}", disk.path));
+            }
+        }
+    }
+}
+
 /// A volume of a component.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Volume<'a> {

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use serde_json::Value;
+
 use super::Subject;
 use crate::bundle::quantity;
 use crate::cluster::facts::finding::{Finding, Report, Severity};
@@ -17,6 +19,10 @@ use crate::inventory::{Check, Inventory, Node, Role};
 const ETCD_MIB: u64 = 160;
 /// For settings, the volumes of the system's pods and their first logs.
 const SMALL_MIB: u64 = 16;
+
+/// The file systems that overlayfs refuses as its upper layer.
+const NO_UPPER_LAYER: [&str; 12] =
+    ["9p", "ceph", "cifs", "ecryptfs", "exfat", "msdos", "nfs", "nfs4", "overlay", "smb3", "vboxsf", "vfat"];
 
 /// Returns a description of each file system that has less space than its directories need together, in MiB.
 fn too_small(host: &HostFacts, needs: &BTreeMap<&str, u64>) -> Vec<String> {
@@ -134,6 +140,34 @@ pub(super) fn writable(subject: &Subject<'_>, report: &mut Report) {
     } else if !host.read_only.is_empty() && !host.site.unprivileged {
         report.error(message(&host.read_only), DiskFault::ReadOnly.remedy());
     }
+}
+
+/// Reports a file system on which the default snapshotter of containerd does not work.
+pub(super) fn overlayfs(subject: &Subject<'_>, report: &mut Report) {
+    let &Subject { inv, host, for_new_hosts, .. } = subject;
+    let dir = containerd_dir(inv);
+    let Some((place, kind)) = host.site.places.get(dir).zip(host.site.file_systems.get(dir)) else { return };
+    if inv.runtime.containerd_config.values().any(names_other_snapshotter) {
+        return;
+    }
+
+    let lack = if host.site.without_d_type.contains(&place.device) {
+        " without d_type"
+    } else if NO_UPPER_LAYER.contains(&kind.as_str()) {
+        ""
+    } else {
+        return;
+    };
+    report.add(
+        for_new_hosts,
+        format!("the overlayfs snapshotter of containerd does not work in {dir}: {} is {kind}{lack}", place.mount),
+        format!("mount a disk on {dir} with ext4, or with XFS from `mkfs.xfs -n ftype=1`"),
+    );
+}
+
+fn names_other_snapshotter(settings: &Value) -> bool {
+    let is_other = settings["snapshotter"].as_str().is_some_and(|name| !matches!(name, "" | "overlayfs"));
+    is_other || settings.as_object().is_some_and(|table| table.values().any(names_other_snapshotter))
 }
 
 /// Reports file systems that do not run programs.
