@@ -108,3 +108,11 @@ fn file_system_that_a_storage_does_not_support_is_a_warning() {
         assert_eq!(severities("platform.storage = 'longhorn'", &site, "supports only ext4 or xfs"), [severity; 2]);
     }
 }
+
+#[test]
+fn multipathd_beside_longhorn_is_refused_on_a_new_host() {
+    let longhorn = "platform.storage = 'longhorn'";
+
+    assert_eq!(severities(longhorn, "site.multipath=yes", "multipathd"), ONLY_NEW_HOSTS_ARE_REFUSED);
+    assert_eq!(severities(longhorn, "", "multipathd"), [None; 2]);
+}

@@ -63,7 +63,7 @@ pub struct Site {
     pub unprivileged: bool,
     /// Whether containers get the AppArmor profile that is built into containerd.
     pub default_apparmor: bool,
-    /// Whether multipathd runs without a blacklist.
+    /// Whether multipathd runs or can start, and its blacklist lacks the iSCSI disks of a storage.
     pub multipath: bool,
 }
 

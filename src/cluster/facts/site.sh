@@ -18,7 +18,7 @@ site() {
     cat /etc/resolv.conf /run/systemd/resolve/resolv.conf 2>/dev/null | awk '$1 == "nameserver" && ++n <= 20 { print "site.name_server=" $2 }'
     sed '/^# BEGIN provision/,/^# END provision/d; s/#.*//' /etc/hosts 2>/dev/null | awk 'NF > 1 && ++n <= 100 { print "site.host=" $1, $2 }'
     may_run=yes
-    systemctl -q is-active fapolicyd nm-cloud-setup.timer nm-cloud-setup 2>/dev/null || may_run=no
+    systemctl -q is-active fapolicyd multipathd.socket nm-cloud-setup.timer nm-cloud-setup 2>/dev/null || may_run=no
     if starts fapolicyd; then
         sources=$(sed -n 's/^ *trust *= *//p' /etc/fapolicyd/fapolicyd.conf 2>/dev/null)
         echo "site.fapolicyd=${sources:-rpmdb,file}"
@@ -28,9 +28,7 @@ site() {
     if grep -qsx Y /sys/module/apparmor/parameters/enabled && [ ! -e /etc/apparmor.d/cri-containerd.apparmor.d ]; then
         echo site.default_apparmor=yes
     fi
-    if [ -e /run/multipathd.pid ] && ! grep -qs '^ *blacklist' /etc/multipath.conf /etc/multipath/conf.d/*; then
-        echo site.multipath=yes
-    fi
+    if multipathd_starts && ! multipathd_ignores_volumes; then echo site.multipath=yes; fi
     later_sysctls | head -n 500
     if [ -e /etc/systemd/zram-generator.conf ] || grep -q '^/dev/zram' /proc/swaps; then echo site.swap=zram; fi
     for f in /etc/systemd/system/*.swap; do [ ! -s "$f" ] || echo "site.swap=$f"; done
@@ -41,6 +39,35 @@ site() {
     if starts nm-cloud-setup.timer || starts nm-cloud-setup; then echo site.cloud_setup=yes; fi
 }
 starts() { { [ "$may_run" != no ] && systemctl -q is-active "$1" 2>/dev/null; } || is_enabled "$1"; }
+# Its socket starts a stopped multipathd again. Red Hat enables both units, which do nothing without the configuration.
+multipathd_starts() {
+    [ -e /run/multipathd.pid ] || { [ -e /etc/multipath.conf ] && { starts multipathd.socket || starts multipathd.service; }; }
+}
+# Whether the blacklist has the iSCSI disks that a storage attaches from its own target, tgt, and no exception has them.
+multipathd_ignores_volumes() {
+    { timeout 10 multipath -t || cat /etc/multipath.conf /etc/multipath/conf.d/*.conf; } 2>/dev/null | awk '
+        function has(text,  pattern) {
+            pattern = $2
+            gsub(/"/, "", pattern)
+            if (pattern == "*") return 1
+            return sub(/^!/, "", pattern) ? text !~ pattern : text ~ pattern
+        }
+
+        { sub(/[{]/, " {") }
+        $2 == "{" && $1 != "device" { section = $1 }
+        section !~ /^blacklist/ { next }
+        $1 == "devnode" && has("sdb") && has("sdz") && has("sdaa") { listed[section, $1] = 1 }
+        $1 == "wwid" && has("360000000000000000e00000000010001") { listed[section, $1] = 1 }
+        $1 == "protocol" && has("scsi:iscsi") { listed[section, $1] = 1 }
+        $1 == "device" { is_volume = 1 }
+        $1 == "vendor" && !has("IET") || $1 == "product" && !has("VIRTUAL-DISK") { is_volume = 0 }
+        $1 == "}" && is_volume { listed[section, "device"] = 1; is_volume = 0 }
+        END {
+            count = split("devnode wwid protocol device", kind, " ")
+            for (i = 1; i <= count; i++) if (listed["blacklist", kind[i]] && !listed["blacklist_exceptions", kind[i]]) exit 0
+            exit 1
+        }'
+}
 # places DIRECTORY...: the file system that has each directory, or will have it: device, free MiB, options and mount point,
 # and then its size and its type.
 places() {

@@ -32,6 +32,9 @@ pub struct Conflict {
     pub at: Option<String>,
     /// The preflight check that reports it for each node. Without one, it is a warning about the inventory.
     pub check: Option<Check>,
+    /// Whether that check refuses a new host. For a node of a running cluster, a conflict is always a warning.
+    #[serde(default)]
+    pub refuses_new_hosts: bool,
 }
 
 impl Inventory {

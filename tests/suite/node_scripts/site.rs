@@ -133,6 +133,31 @@ fn file_system_without_d_type_is_found_in_its_superblock() {
 
 #[test]
 #[ignore = "needs root or packages: tests/run --cluster"]
+fn multipathd_counts_until_it_cannot_start_or_its_blacklist_has_the_volumes() {
+    let claims = |state: &str, configuration: &str| {
+        let without_program = "write /usr/local/bin/multipath 'exit 1'; chmod +x /usr/local/bin/multipath";
+        site(&format!("{without_program}; {state}; write /etc/multipath.conf '{configuration}'")).multipath
+    };
+    let of_vendor = |name: &str| format!("blacklist {{\n device {{\n vendor \"{name}\"\n product \".*\"\n }}\n}}");
+    let all_disks = "blacklist {\n devnode \"^sd[a-z0-9]+\"\n}";
+
+    assert!(!claims(":", "#"));
+    assert!(claims("systemctl start multipathd.socket", "#"));
+    assert!(claims("systemctl enable multipathd.socket", "#"));
+    for (configuration, is_claimed) in [
+        ("blacklist {\n}".to_owned(), true),
+        ("blacklist {\n devnode \"^sda\"\n}".to_owned(), true),
+        (format!("{all_disks}\nblacklist_exceptions {{\n devnode \"^sd\"\n}}"), true),
+        (of_vendor("NETAPP"), true),
+        (of_vendor("IET"), false),
+        (all_disks.to_owned(), false),
+    ] {
+        assert_eq!(claims("write /run/multipathd.pid", &configuration), is_claimed, "{configuration}");
+    }
+}
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn noexec_is_reported_until_the_printed_remedy_has_run() {
     let hardened = "mount -o remount,noexec /opt; mount -o remount,noexec /var/lib";
     let found = findings(vec![site(hardened)], "192.0.2.2", "noexec");

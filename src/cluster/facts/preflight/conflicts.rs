@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::Subject;
-use crate::cluster::facts::finding::Report;
+use crate::cluster::facts::finding::{Report, Severity};
 use crate::core::node_paths::CNI_CONF;
 use crate::core::version::Release;
 use crate::inventory::CniPlugin;
@@ -51,7 +51,8 @@ pub(super) fn declared(subject: &Subject<'_>, report: &mut Report) {
 
     for chart in &inv.charts {
         for conflict in inv.conflicts(chart, Some(report.check), &facts) {
-            report.warning(conflict.message, conflict.remedy);
+            let severity = if conflict.refuses_new_hosts { subject.for_new_hosts } else { Severity::Warning };
+            report.add(severity, conflict.message, conflict.remedy);
         }
     }
 }
