@@ -108,7 +108,8 @@ pods_connect() {
     else
         servers+=("provision-verify.$namespace.svc:8080")
     fi
-    on "$plane" "$namespace" "$limit" "$nodes" "${servers[@]}" <"$root/src/action/network/test_pod_network.sh"
+    on "$plane" "$namespace" "$limit" "$nodes" "${servers[@]}" <"$root/src/action/network/test_pod_network.sh" |
+        awk '{ print } /^no-signals / { denied = 1 } END { exit denied }'
 }
 step() { echo "== $1 (at $SECONDS s)"; }
 

@@ -32,6 +32,9 @@ pub struct TestPodNetwork {
     /// Servers outside the cluster to which the test pods connect, as `HOST:PORT`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub outside: Vec<String>,
+    /// Whether the test fails when a process in a test pod cannot signal its child. Otherwise the step only notes that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub signals: bool,
     /// The timeout in seconds.
     pub timeout_s: u64,
 }

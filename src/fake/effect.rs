@@ -245,7 +245,8 @@ impl World {
                 // `count` has only the nodes that the inventory lists. Others may be down.
                 let ready = self.nodes.keys().filter(|n| self.ready(n)).count();
                 let all_run = self.test_namespace && count.parse().is_ok_and(|count: usize| ready >= count);
-                if all_run { done("") } else { broken(1, "not all test pods run") }
+                let output = self.evidence.get(script.name()).cloned().unwrap_or_default();
+                if all_run { done(output) } else { broken(1, "not all test pods run") }
             }
             (_, args) => wrong_arguments(script, args),
         }

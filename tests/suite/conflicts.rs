@@ -48,6 +48,7 @@ fn conflict_with_a_host_is_reported_until_its_remedy_is_followed() {
     }
 
     assert!(findings("", "7.0.0-42-generic", "site.default_apparmor=yes").contains("AppArmor"));
+    assert!(findings("", "6.17.0-40-generic", "site.default_apparmor=yes").contains("AppArmor"));
     assert!(!findings("", "6.8.0-42-generic", "site.default_apparmor=yes").contains("AppArmor"));
     assert!(findings("", "6.8.0", "site.unprivileged=yes").contains("is not root"));
 }

@@ -1,5 +1,6 @@
 //! Tests the pod network: a test pod on every node connects to other test pods, directly and through a Service.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -13,11 +14,14 @@ use crate::cluster::api::dead_api_services;
 use crate::core::StepNote;
 use crate::core::error::{Error, Result};
 use crate::core::kubernetes::VERIFY_NAMESPACE;
+use crate::core::refusal::listed;
 use crate::host::Script;
 use crate::inventory::NodeCheck;
 
 /// The number of test pods that kubectl deletes sooner than Kubernetes does with their namespace.
 const FEW_PODS: usize = 24;
+const SIGNALS_HINT: &str =
+    "see the denials of AppArmor in `dmesg` on the node, and the remedy of `provision preflight`";
 
 pub(crate) async fn test(
     ctx: &Context,
@@ -25,7 +29,7 @@ pub(crate) async fn test(
     action: &TestPodNetwork,
     notes: &(dyn Fn(StepNote) + Send + Sync),
 ) -> Result<()> {
-    let TestPodNetwork { image, nodes, policies, isolation, dns, outside, timeout_s } = action;
+    let TestPodNetwork { image, nodes, policies, isolation, dns, outside, signals, timeout_s } = action;
     let dns = *dns || has_site_dns(ctx, host).await?;
     new_namespace(ctx, host, *timeout_s).await?;
     let limit = timeout_s.to_string();
@@ -36,15 +40,24 @@ pub(crate) async fn test(
     let name = dns.then(|| format!("provision-verify.{VERIFY_NAMESPACE}.svc:8080"));
     let servers = name.iter().chain(outside).map(String::as_str);
     // After a failure the namespace remains for inspection. The next plan detects it and repeats the test.
-    ctx.script(
-        host,
-        Script::TestPodNetwork,
-        &[VERIFY_NAMESPACE, &limit, &count].into_iter().chain(servers).collect::<Vec<_>>(),
-        time_limit,
-        "reach the test pods, their Service and the other servers from every test pod",
-    )
-    .await
-    .map_err(|e: Error| e.hint(format!("the pods are kept: run `kubectl -n {VERIFY_NAMESPACE} get pods -o wide`")))?;
+    let output = ctx
+        .script(
+            host,
+            Script::TestPodNetwork,
+            &[VERIFY_NAMESPACE, &limit, &count].into_iter().chain(servers).collect::<Vec<_>>(),
+            time_limit,
+            "reach the test pods, their Service and the other servers from every test pod",
+        )
+        .await
+        .map_err(|e: Error| {
+            e.hint(format!("the pods are kept: run `kubectl -n {VERIFY_NAMESPACE} get pods -o wide`"))
+        })?;
+
+    let denied = denied_signals(&output.text());
+    if let Some(message) = denied.clone().filter(|_| !signals) {
+        notes(StepNote::Text(format!("{message}; {SIGNALS_HINT}")));
+    }
+
     if *policies {
         notes(StepNote::Text("a network policy must block the test pods".into()));
         let mut client = pod("policy-client", "provision-client", image, &json!({}));
@@ -58,6 +71,21 @@ pub(crate) async fn test(
             ctx.script(host, Script::TestPolicies, &args, time_limit, "block the test pods with a network policy");
         tested.await.map_err(|e| e.hint(hint))?;
     }
+
+    remove_test_pods(ctx, host, nodes.len()).await?;
+    match denied {
+        Some(message) if *signals => Err(Error::failed(message).hint(SIGNALS_HINT)),
+        _ => Ok(()),
+    }
+}
+
+/// Describes the test pods in which a process cannot signal its child, if the output of the test names any.
+fn denied_signals(output: &str) -> Option<String> {
+    let pods: BTreeSet<&str> = output.lines().filter_map(|line| line.strip_prefix("no-signals ")).collect();
+    (!pods.is_empty()).then(|| format!("a process cannot signal its child in {}", listed(pods)))
+}
+
+async fn remove_test_pods(ctx: &Context, host: &str, count: usize) -> Result<()> {
     if dead_api_services(ctx.api(host)?).await.is_ok_and(|dead| !dead.is_empty()) {
         return remove(ctx, host).await;
     }
@@ -65,7 +93,7 @@ pub(crate) async fn test(
     let pods = kubectl(["-n", VERIFY_NAMESPACE, "delete", "pods", "--all", "--wait=false"]);
     let namespace = kubectl(["delete", "namespace", VERIFY_NAMESPACE, "--ignore-not-found", "--wait=false"]);
     // kubectl deletes one pod after the other.
-    for command in (nodes.len() <= FEW_PODS).then_some(pods).into_iter().chain([namespace]) {
+    for command in (count <= FEW_PODS).then_some(pods).into_iter().chain([namespace]) {
         ctx.must(host, command, "remove the test pods").await?;
     }
     Ok(())

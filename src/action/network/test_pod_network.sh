@@ -1,6 +1,7 @@
 # Arguments: $1 the namespace, $2 the timeout in seconds, $3 the number of pods, then other servers as HOST:PORT.
 # Waits until all pods run, then connects from each pod to the servers, to itself and to the other pods. Of more than 24
-# pods it takes 24 at even distances, so that each pod is also reached from 24.
+# pods it takes 24 at even distances, so that each pod is also reached from 24. Prints "no-signals POD" when a process there
+# cannot signal its child.
 export KUBECONFIG=/etc/kubernetes/admin.conf
 ns=$1 until=$(($(date +%s) + $2)) want=$3
 shift 3
@@ -20,12 +21,12 @@ connect() { # POD ADDRESSES SERVER...
     pod=$1
     shift
     until kubectl -n "$ns" exec "$pod" -- /bin/sh -c 'ips=$1; shift
-        busybox sleep 9 & kill $! || { echo "a process cannot signal its child: see the denials of AppArmor in dmesg" >&2; exit 1; }
+        busybox sleep 9 >/dev/null 2>&1 & kill $! 2>/dev/null || echo "no-signals $0"
         for ip in $ips; do case $ip in *:*) u="[$ip]" ;; *) u=$ip ;; esac
             busybox timeout 5 busybox wget -q -O - "http://$u:8080/hostname" >/dev/null || { echo "no answer from $ip" >&2; exit 1; }; done
         for server; do host=${server%:*}; host=${host#[}
             busybox timeout 8 busybox nc "${host%]}" "${server##*:}" -e /bin/sh -c : </dev/null || { echo "no connection to $server" >&2; exit 1; }
-        done' sh "$@" </dev/null; do
+        done' "$pod" "$@" </dev/null; do
         if [ "$(date +%s)" -ge "$until" ]; then echo "from pod $pod" >&2; return 1; fi
         sleep 1
     done

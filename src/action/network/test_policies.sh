@@ -4,12 +4,14 @@
 export KUBECONFIG=/etc/kubernetes/admin.conf
 ns=$1 until=$(($(date +%s) + $2))
 ips=$(kubectl -n "$ns" get pods -l app=provision-verify -o 'jsonpath={.items[*].status.podIP}') && [ -n "$ips" ] || exit 1
-# Repeats the requests until each has the result $1, "open" or "blocked". $2 is the error.
+# Repeats the requests until each has the result $1, "open" or "blocked". $2 is the error. `read` has a time limit of its
+# own, because `timeout` needs a signal, which AppArmor may deny.
 all_are() {
-    until said=$(kubectl -n "$ns" exec policy-client -- /bin/sh -c 'want=$1 n=0; shift; for ip in "$@"; do
+    until said=$(kubectl -n "$ns" exec policy-client -- busybox sh -c 'want=$1 n=0; shift; for ip in "$@"; do
             case $ip in *:*) u="[$ip]" ;; *) u=$ip ;; esac
-            (busybox timeout 3 busybox wget -q -O - "http://$u:8080/hostname" >/dev/null 2>&1 && is=open || is=blocked
-             [ $is = "$want" ] || echo "$ip is $is") 2>/dev/null &
+            (is=$({ { busybox timeout 3 busybox wget -q -O - "http://$u:8080/hostname" >/dev/null && echo open; } & } |
+                 { read -r -t 3 result; echo "${result:-blocked}"; })
+             [ "$is" = "$want" ] || echo "$ip is $is") 2>/dev/null &
             n=$((n + 1)); [ $((n % 64)) != 0 ] || wait
         done; wait' sh "$1" $ips 2>&1) && [ -z "$said" ]; do
         [ "$(date +%s)" -lt "$until" ] || { printf '%s\n' "$said" | head -n 6 >&2; echo "$2" >&2; exit 1; }

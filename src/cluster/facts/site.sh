@@ -25,7 +25,9 @@ site() {
     fi
     [ "$(id -u)" = 0 ] || echo site.unprivileged=yes
     for f in /etc/cni/net.d/*.conf /etc/cni/net.d/*.conflist /etc/cni/net.d/*.json; do [ ! -f "$f" ] || echo "site.cni=$f"; done
-    if grep -qsx Y /sys/module/apparmor/parameters/enabled && [ ! -e /etc/apparmor.d/cri-containerd.apparmor.d ]; then
+    # containerd uses AppArmor only when the host has the parser.
+    if [ -e /sbin/apparmor_parser ] && grep -qsx Y /sys/module/apparmor/parameters/enabled &&
+        [ ! -e /etc/apparmor.d/cri-containerd.apparmor.d ]; then
         echo site.default_apparmor=yes
     fi
     if multipathd_starts && ! multipathd_ignores_volumes; then echo site.multipath=yes; fi

@@ -18,18 +18,24 @@ pub(in crate::plan) fn pods_run(inv: &Inventory) -> bool {
     inv.cni.plugin != CniPlugin::None || inv.platform.pod_network().is_some()
 }
 
+/// The test in `apply`. A cluster serves although its pods lack signals, so they do not fail it.
 pub(in crate::plan) fn test_pods(inv: &Inventory) -> Action {
+    Action::TestPodNetwork(pod_network_test(inv))
+}
+
+fn pod_network_test(inv: &Inventory) -> action::TestPodNetwork {
     let policies = inv.platform.pod_network().is_some_and(|entry| entry.network_policies);
     let isolates = policies && !inv.platform.isolated_namespaces.is_empty();
-    Action::TestPodNetwork(action::TestPodNetwork {
+    action::TestPodNetwork {
         image: inv.verify.image.clone(),
         nodes: inv.nodes().into_iter().map(|n| n.name).collect(),
         policies,
         isolation: isolates.then(|| inv.isolation_policy(VERIFY_NAMESPACE)),
         dns: !inv.kubeadm.skips_coredns() && !inv.verify.skip.contains(&NodeCheck::Dns),
         outside: inv.verify.outside.clone(),
+        signals: false,
         timeout_s: inv.verify.timeout_s,
-    })
+    }
 }
 
 /// The components with checks, each with its action and the reason.
@@ -66,7 +72,8 @@ pub(in crate::plan) fn component_checks(inv: &Inventory, api_host: &str, after: 
 #[must_use]
 pub fn verification(inv: &Inventory, api_host: &str) -> Vec<(String, Step)> {
     let step = |what: &str, action, why: &str| Step::new(PhaseId::Verify, api_host, what, action, why);
-    let network = (POD_NETWORK.to_owned(), step(POD_NETWORK, test_pods(inv), PODS_CONNECT));
+    let with_signals = Action::TestPodNetwork(action::TestPodNetwork { signals: true, ..pod_network_test(inv) });
+    let network = (POD_NETWORK.to_owned(), step(POD_NETWORK, with_signals, PODS_CONNECT));
     let others = components(inv).map(|(entry, action, why)| {
         let step = step(&format!("check-{}", entry.name), action, &why);
         (entry.name, step)

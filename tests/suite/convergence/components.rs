@@ -350,6 +350,22 @@ async fn check_that_failed_is_repeated_until_it_passes_or_is_skipped() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn pod_without_signals_fails_verify_and_not_the_installation() {
+    let (inv, bundle) = with(INVENTORY, "");
+    let fake = hosts(&inv, &bundle);
+    fake.world().evidence.insert("test-pod-network".into(), "no-signals verify-w1\n".into());
+
+    apply_once(&fake, &inv, &bundle).await.unwrap();
+    assert_eq!(plan_ids(&fake, &inv, &bundle).await.unwrap(), [""; 0]);
+
+    let operator = Operator::default();
+    let env = operator.env(&fake);
+    let mut results = Vec::new();
+    provision::ops::verify(&env, &inv, &[], |all| results = all.to_vec()).await.unwrap_err();
+    assert!(format!("{results:?}").contains("cannot signal its child in verify-w1"), "{results:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn verify_runs_all_checks_although_one_fails() {
     let platform = "storage = \"local-path\"\nload_balancer = { name = \"metallb\", pools = [\"192.0.2.64/27\"] }";
     let (fake, inv, _) = installed(INVENTORY, platform).await;

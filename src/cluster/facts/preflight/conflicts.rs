@@ -22,15 +22,16 @@ pub(super) fn earlier_pod_network(subject: &Subject<'_>, report: &mut Report) {
     }
 }
 
-/// See <https://github.com/containerd/containerd/issues/14485>.
+/// The profile that is built into containerd lacks the stacked label that the processes of `kubectl exec` get:
+/// <https://github.com/containerd/containerd/issues/12886>.
 pub(super) fn apparmor(subject: &Subject<'_>, report: &mut Report) {
-    let host = subject.host;
-    let kernel = host.kernel.parse::<Release>().ok();
-
-    if host.os_id == "ubuntu" && host.site.default_apparmor && kernel >= Some(Release::new(7, 0, 0)) {
-        let remedy = "if `provision verify` reports that, install an /etc/apparmor.d/cri-containerd.apparmor.d that \
-                      allows the peer cri-containerd.apparmor.d//&unconfined";
-        report.warning("with this kernel, AppArmor may deny the signals between the processes of a container", remedy);
+    let kernel = subject.host.kernel.parse::<Release>().ok();
+    if subject.host.site.default_apparmor && kernel >= Some(Release::new(6, 17, 0)) {
+        report.warning(
+            "with this kernel, AppArmor may deny the signals between the processes of a container",
+            "if `provision verify` reports that, copy the profile of containerd to /etc/apparmor.d/cri-containerd.apparmor.d, \
+             add `signal (send,receive) peer=cri-containerd.apparmor.d//&unconfined,`, and load it with `apparmor_parser -r`",
+        );
     }
 }
 
