@@ -138,10 +138,11 @@ fn json(value: &(impl serde::Serialize + ?Sized)) -> Result<String> {
 }
 
 fn text(entry: &CatalogEntry) -> String {
-    let CatalogEntry { name, title, licence, namespace, version, kubernetes_from, tested, .. } = entry;
+    let CatalogEntry { name, title, licence, namespace, version, tested, .. } = entry;
     let mut text = format!(
-        "{name}: {title}\nchart {version} in the namespace {namespace}, Kubernetes 1.{kubernetes_from} or later, {licence}\n\
+        "{name}: {title}\nchart {version} in the namespace {namespace}, Kubernetes {}, {licence}\n\
          tier: {}\n\n[platform]\n{}\n",
+        entry.kubernetes_range(),
         tested.words(),
         component_line(entry)
     );

@@ -67,7 +67,8 @@ fn walkthrough_has_a_valid_inventory_and_only_existing_commands() {
         .replace("RWQ...", "RWQW+o4pUlwAC+4VmavCcAf/wMvRpbmOYbB1KQBIGs6o1vTHsRLZ+bgR")
         .replace("age1...", "age1wrw69dgujwnmmmfueed65vqhknlwuajuaep4zqna3ytyz7gpk3ysre6fhg");
     let loaded = parse(&inventory).unwrap_or_else(|all| panic!("{all:#?}"));
-    assert_eq!(loaded.warnings, []);
+    let warnings: Vec<&str> = loaded.warnings.iter().map(|warning| warning.message.as_str()).collect();
+    assert_eq!(warnings, ["upstream supports kyverno 3.8.2 up to Kubernetes 1.35, not 1.36"], "the page names it");
     let releases: Vec<&str> = loaded.inventory.charts.iter().map(|chart| chart.name.as_str()).collect();
     for part in ["cert-manager", "traefik", "fluent-bit", "kube-prometheus-stack", "velero", "kyverno"] {
         assert!(releases.contains(&part), "{part} is not in {releases:?}");

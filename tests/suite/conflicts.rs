@@ -363,3 +363,20 @@ fn example_key_of_another_project_is_a_warning_in_every_list_of_keys() {
         assert!(format!("{:?}", loaded(&settings).warnings).contains("this example key"), "{settings}");
     }
 }
+
+#[test]
+fn kubernetes_beyond_the_range_of_a_component_is_a_warning_until_a_later_chart_is_set() {
+    for (kubernetes, chart, is_beyond) in [
+        ("1.36.2", "", false),
+        ("1.37.0", "", true),
+        ("1.37.0", ", version = 'v1.20.0'", true),
+        ("1.37.0", ", version = 'v1.21.9'", true),
+        ("1.37.0", ", version = 'v1.22.0'", false),
+    ] {
+        let text =
+            format!("{}platform.certificates = {{ name = 'cert-manager'{chart} }}", BASE.replace("1.36.2", kubernetes));
+        let warnings = format!("{:?}", parse(&text).unwrap().warnings);
+
+        assert_eq!(warnings.contains("up to Kubernetes 1.36, not 1.37"), is_beyond, "{text}");
+    }
+}

@@ -38,6 +38,9 @@ pub struct CatalogEntry {
     /// The first minor version of Kubernetes 1 that it supports.
     #[serde(default = "oldest_minor")]
     pub kubernetes_from: u32,
+    /// The last one, if its project states one for this version of the chart.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kubernetes_until: Option<u32>,
     /// The first version of Linux that it supports: major and minor version. Preflight checks the nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub linux_from: Option<(u32, u32)>,
@@ -156,6 +159,15 @@ pub struct CatalogEntry {
 }
 
 impl CatalogEntry {
+    /// The versions of Kubernetes that it supports, in words.
+    #[must_use]
+    pub fn kubernetes_range(&self) -> String {
+        match self.kubernetes_until {
+            Some(last) => format!("1.{} to 1.{last}", self.kubernetes_from),
+            None => format!("1.{} or later", self.kubernetes_from),
+        }
+    }
+
     /// The name of the release with the component's `objects`.
     pub(in crate::inventory) fn objects_release(&self) -> String {
         format!("{}-objects", self.name)

@@ -83,7 +83,7 @@ fn facts(entry: &CatalogEntry, others: &[&CatalogEntry]) -> Vec<(&'static str, S
     }
     let standard = entry.pod_security.as_str();
     rows.push(("Namespace", format!("`{}`, with the Pod Security Standard `{standard}`", entry.namespace)));
-    rows.push(("Kubernetes", format!("1.{} or later", entry.kubernetes_from)));
+    rows.push(("Kubernetes", entry.kubernetes_range()));
     rows.extend(entry.linux_from.map(|(major, minor)| ("Linux", format!("{major}.{minor} or later"))));
     rows.extend(entry.hosts.cpu.map(|level| ("Processor", format!("{} or later on amd64", level.name()))));
     if !entry.needs.is_empty() {

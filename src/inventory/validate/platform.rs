@@ -8,6 +8,8 @@ use super::charts::check_chart;
 use super::images;
 use super::syntax::is_dns_label;
 use super::syntax::{is_label_key, is_label_value};
+use crate::core::version::Release;
+use crate::inventory::Chart;
 use crate::inventory::addons::layers::{class, marked, single};
 use crate::inventory::addons::platform::Placed;
 use crate::inventory::addons::platform_charts::{charts_of, platform_charts};
@@ -52,6 +54,24 @@ fn check_needs(inventory: &Inventory, placed: Placed<'_>, path: &Path, found: &m
     }
 }
 
+/// Warns of a Kubernetes that is newer than a component supports. The range of a later minor version of the chart is unknown.
+fn beyond_its_range(inventory: &Inventory, chart: &Chart, path: &Path) -> Option<Finding> {
+    let series = |version: &str| version.parse::<Release>().ok().map(|release| (release.major(), release.minor()));
+    let entry = inventory.platform.entry(&chart.name)?;
+    let version = chart.version.as_deref()?;
+    let last = entry.kubernetes_until?;
+    let minor = inventory.cluster.version.parsed().ok()?.minor;
+    if minor <= last || series(version)? > series(&entry.version)? {
+        return None;
+    }
+
+    let message =
+        format!("upstream supports {} {} up to Kubernetes 1.{last}, not 1.{minor}", entry.name, shown(version));
+    let help =
+        "set the `version` of a chart that supports this cluster, or try the combination on a test cluster first";
+    Some(Finding::warning(path.clone(), message, help))
+}
+
 /// Rules for a component are in [`charts_of`], which needs them too.
 pub(super) fn check(inventory: &Inventory, json: &Value, found: &mut Vec<Finding>) {
     let platform = &inventory.platform;
@@ -66,6 +86,7 @@ pub(super) fn check(inventory: &Inventory, json: &Value, found: &mut Vec<Finding
         for chart in charts {
             if chart.name == name {
                 check_chart(&chart, &path, found);
+                found.extend(beyond_its_range(inventory, &chart, &path));
                 images::all(&under(&path, "images"), &chart.images, found);
             }
             let message = format!("two components have the release \"{}\"", shown(&chart.name));
