@@ -10,7 +10,7 @@ use crate::cluster::facts::{
 use crate::core::error::{Error, Result};
 use crate::inventory::Check;
 use crate::ops::{Forecaster, planned, refuse};
-use crate::plan::{Step, space_findings, sysctl_findings};
+use crate::plan::{Step, pull_policy_findings, space_findings, sysctl_findings};
 use crate::report::Format;
 
 pub(super) async fn preflight(inputs: &Inputs, global: &Global) -> Result<ExitCode> {
@@ -31,6 +31,7 @@ pub(super) async fn preflight(inputs: &Inputs, global: &Global) -> Result<ExitCo
     let ports = reach(&inv, &facts, Between::All, &hosts, global.hosts_at_once(&inv));
     checked.add(Check::Reach, env.announced("the test of the ports between the hosts", ports).await?);
     checked.add(Check::Sysctl, sysctl_findings(&inv, &facts));
+    checked.add(Check::Images, pull_policy_findings(&inv, &facts));
 
     let mut fit = None;
     match bundle.as_ref().ok().map(|bundle| requests(&inv, bundle)) {

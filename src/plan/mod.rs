@@ -82,6 +82,7 @@ pub use planner::{HOSTS_MARKER, desired};
 pub use power::{Installed, Stopping, node_checks, start_steps, stop_steps};
 pub use preflight::{image_findings, missing_sysctls, space_findings, sysctl_findings};
 pub use settings::kept_arguments::kept_prefix_warning;
+pub use settings::pull_policy::pull_policy_findings;
 pub use system::installed_files::{installed_files, installed_units};
 pub use system::prune::prune_steps;
 pub use timing::durations::Durations;

@@ -21,6 +21,7 @@ use super::parts::Parts;
 use super::serial::refuse_older;
 use super::settings::immutable::refuse_immutable;
 use super::settings::kept_arguments::{refuse_new_etcd_directory, refuse_other_etcd, with_kept_prefixes};
+use super::settings::pull_policy::with_pull_policy;
 use super::site::files::site_files;
 use super::site::refuse_conflicts;
 use super::system::new_runtime;
@@ -38,6 +39,7 @@ use crate::inventory::Inventory;
 /// certificate forbids the plan (`Refused`).
 pub fn desired(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Result<Vec<Desired>> {
     let inv = &*with_kept_prefixes(inv, facts);
+    let inv = &*with_pull_policy(inv, facts)?;
     refuse_unsafe_changes(inv, bundle, facts)?;
 
     let input = input(inv, bundle, facts)?;

@@ -4,6 +4,7 @@
 pub(super) mod diff;
 pub(super) mod immutable;
 pub(super) mod kept_arguments;
+pub(super) mod pull_policy;
 pub(super) mod runtime;
 
 use std::collections::{BTreeMap, BTreeSet};

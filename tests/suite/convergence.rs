@@ -38,6 +38,7 @@ mod other_runtime;
 mod patch;
 mod platform;
 mod prune;
+mod pull_policy;
 mod reboot;
 mod recorded;
 mod recovery;

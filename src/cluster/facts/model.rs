@@ -22,12 +22,12 @@ use crate::cluster::state::{
     registry_probe, unmanaged_probe, upgrade_probe,
 };
 use crate::core::node_paths::{
-    CNI_CONF, FIREWALL_UNIT_FILE, METRICS_TIMER_FILE, NETWORK_CONF, PACKAGE_UPDATE, SELINUX_BEFORE, SITE_RECORDS,
-    SNAPSHOT_TIMER_FILE,
+    CNI_CONF, FIREWALL_UNIT_FILE, KUBELET_KEPT, METRICS_TIMER_FILE, NETWORK_CONF, PACKAGE_UPDATE, SELINUX_BEFORE,
+    SITE_RECORDS, SNAPSHOT_TIMER_FILE,
 };
 use crate::core::{Digest, Reading};
 use crate::host::{Probe, Query};
-use crate::inventory::{Arch, EndpointMode, Inventory, Node, PackageKind, SelinuxMode};
+use crate::inventory::{Arch, EndpointMode, Inventory, Node, PULL_POLICY_FROM, PackageKind, SelinuxMode};
 
 /// Commands that a host must have before provision changes it.
 pub const NEEDED_COMMANDS: &str =
@@ -44,6 +44,7 @@ pub const NEEDED_MODULES: &str = "overlay br_netfilter nf_conntrack";
 pub const RUNTIME_FILES: [&str; 2] = ["/usr/local/bin/containerd", "/usr/local/sbin/runc"];
 /// The units that set the clock: chrony in Debian's family, chrony elsewhere, and that of systemd.
 pub const TIME_UNITS: [&str; 3] = ["chrony.service", "chronyd.service", "systemd-timesyncd.service"];
+pub(super) const KUBELET_CONFIG: &str = "/var/lib/kubelet/config.yaml";
 pub(super) const RUNTIME_UNIT: &str = "containerd.service";
 
 /// The version of the cgroup hierarchy.
@@ -207,6 +208,10 @@ pub struct HostFacts {
     /// Whether an update of its packages has begun and not ended.
     #[serde(skip)]
     pub updates_packages: bool,
+    /// The configuration of its kubelet: as provision recorded it, or else as the kubelet has it. It is read from Kubernetes
+    /// 1.35 on.
+    #[serde(skip)]
+    pub kubelet_config: Option<serde_json::Value>,
     /// The versions that upgrades have installed.
     pub upgrade: UpgradeState,
     /// The host's own clock in seconds since the epoch; 0 when the host did not report it.
@@ -411,6 +416,9 @@ pub fn fact_probes(inv: &Inventory, node: &Node, of_cluster: bool) -> Vec<Probe>
     // Only the other nodes have the pod subnet of a host that is skipped.
     if node.role.is_control_plane() || !inv.selection.skipped().is_empty() {
         probes.push(Probe::Content(NETWORK_CONF.into()));
+    }
+    if inv.cluster.version.parsed().is_ok_and(|version| version.minor >= PULL_POLICY_FROM) {
+        probes.extend([KUBELET_KEPT, KUBELET_CONFIG].map(|path| Probe::Content(path.into())));
     }
     if asks_external_etcd(inv, node) {
         probes.push(external_etcd_probe(&inv.etcd));

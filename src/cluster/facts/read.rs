@@ -1,10 +1,13 @@
 //! Reads the facts of one host from its answers. Pure.
 
 use super::conflist::{self, MeshedConflist};
-use super::model::{CgroupVersion, HostCertificates, HostFacts, RUNTIME_FILES, RUNTIME_UNIT, TIME_UNITS};
+use super::model::{
+    CgroupVersion, HostCertificates, HostFacts, KUBELET_CONFIG, RUNTIME_FILES, RUNTIME_UNIT, TIME_UNITS,
+};
 use super::site::Site;
-use crate::cluster::kubeadm::{certificates, strangers};
+use crate::cluster::kubeadm::{KubeletSettings, certificates, strangers};
 use crate::cluster::state::etcd::cluster_id::EtcdCluster;
+use crate::cluster::state::files::file;
 use crate::cluster::state::files::placed::placed;
 use crate::cluster::state::network::{NetworkPrograms, pod_routes};
 use crate::cluster::state::system::packages::packages_probe;
@@ -14,9 +17,10 @@ use crate::cluster::state::{
 };
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
+use crate::core::limits::yaml;
 use crate::core::node_paths::{
-    CNI_CONF, FIREWALL_UNIT_FILE, METRICS_TIMER_FILE, NETWORK_CONF, PACKAGE_UPDATE, SELINUX_BEFORE, SITE_RECORDS,
-    SNAPSHOT_TIMER_FILE,
+    CNI_CONF, FIREWALL_UNIT_FILE, KUBELET_KEPT, METRICS_TIMER_FILE, NETWORK_CONF, PACKAGE_UPDATE, SELINUX_BEFORE,
+    SITE_RECORDS, SNAPSHOT_TIMER_FILE,
 };
 use crate::host::{Answer, Probe, Query};
 use crate::inventory::{Inventory, PackageKind, SelinuxMode};
@@ -65,6 +69,7 @@ pub(super) fn host_facts(inv: &Inventory, all: &Answers, sent_ms: i64, received_
     let machine = all.required(Query::Facts, |answer| machine(answer, sent_ms, received_ms))?;
     Ok(HostFacts {
         packages: packages(all, machine.package_kind()).map_err(&mut note).unwrap_or_default(),
+        kubelet_config: kubelet_config(all),
         updates_packages: exists(PACKAGE_UPDATE),
         state: all.required(Query::NodeState, node_state)?,
         upgrade: all.required(Query::Upgrade, upgrade_state)?,
@@ -98,6 +103,13 @@ pub(super) fn host_facts(inv: &Inventory, all: &Answers, sent_ms: i64, received_
         runtime: RUNTIME_FILES.iter().filter_map(|path| digest_of(path, file(path))).collect(),
         ..machine
     })
+}
+
+/// The record is invalid while a change of the kubelet's settings is unfinished.
+fn kubelet_config(all: &Answers) -> Option<serde_json::Value> {
+    let text = |path: &str| file::text(all.to(&Probe::Content(path.into())));
+    let recorded = text(KUBELET_KEPT).and_then(|record| KubeletSettings::read(&record));
+    recorded.map(|settings| settings.config).or_else(|| yaml::from_str(&text(KUBELET_CONFIG)?).ok())
 }
 
 /// Errors: the package manager lists nothing. The packages of the inventory would count as missing, and be installed

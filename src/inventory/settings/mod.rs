@@ -3,3 +3,4 @@
 pub(super) mod control_plane;
 pub(super) mod kubeadm;
 pub(super) mod kubelet;
+pub(super) mod pull_policy;

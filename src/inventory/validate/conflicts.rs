@@ -1,20 +1,16 @@
 //! Warns of settings that are valid alone, and known not to work together.
 
-use serde_json::json;
-
 use crate::inventory::addons::platform_charts::platform_charts;
 use crate::inventory::file::tree::{Finding, at};
 use crate::inventory::model::Inventory;
 use crate::inventory::security::Profile;
-use crate::inventory::{CatalogEntry, Conflict, RegistryMode};
-
-/// The setting of the kubelet that says which images on its node it pulls again, to check the login of a pod.
-const PULL_VERIFICATION: &str = "imagePullCredentialsVerificationPolicy";
+use crate::inventory::{CatalogEntry, Conflict, PULL_POLICY, PULL_POLICY_FROM, PULL_POLICY_KNOWN_FROM, RegistryMode};
 
 pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
     oidc_arguments(inventory, found);
     tokens_with_mirror_of_nodes(inventory, found);
     preloaded_beside_registry(inventory, found);
+    pull_policy_too_early(inventory, found);
 
     for chart in platform_charts(inventory) {
         let Some(entry) = inventory.platform.entry(&chart.name) else { continue };
@@ -51,24 +47,32 @@ fn tokens_with_mirror_of_nodes(inventory: &Inventory, found: &mut Vec<Finding>) 
     }
 }
 
-/// The kubelet records a pull by the id of the image. It then pulls that image under each other name too, which fails
-/// for a name of upstream.
+/// Only the hosts show whether the cluster was installed with the default policy, which avoids this.
 fn preloaded_beside_registry(inventory: &Inventory, found: &mut Vec<Finding>) {
-    let kubelet = json!(inventory.kubelet.config);
-    let is_decided =
-        !kubelet[PULL_VERIFICATION].is_null() || kubelet["featureGates"]["KubeletEnsureSecretPulledImages"] == false;
-    let records_pulls = inventory.cluster.version.parsed().is_ok_and(|version| version.minor >= 35);
     let is_registry = |entry: &CatalogEntry| entry.layer == "registry" && entry.mirror_port.is_none();
     let has_registry = !inventory.runtime.registries.is_empty() || inventory.platform.entries().any(is_registry);
 
-    if records_pulls && has_registry && !is_decided && inventory.registry.mode == RegistryMode::Preload {
+    if has_registry && inventory.registry.mode == RegistryMode::Preload && inventory.leaves_pull_policy_open() {
         found.push(Finding::warning(
             at(["cluster", "version"]),
-            "a node cannot start a preloaded image after a pod has pulled the same image by another name",
+            "a node cannot start a preloaded image after a pod has pulled the same image by another name, unless its \
+             kubelet has the policy of new clusters",
             format!(
-                "once all nodes run 1.35 or later, set {PULL_VERIFICATION} = \"NeverVerify\" in [kubelet.config]; \
-                 every pod can then use the private images on its node"
+                "once all nodes run 1.35 or later, set {PULL_POLICY} = \"NeverVerify\" in [kubelet.config]; every pod \
+                 can then use the private images on its node"
             ),
+        ));
+    }
+}
+
+fn pull_policy_too_early(inventory: &Inventory, found: &mut Vec<Finding>) {
+    let Ok(version) = inventory.cluster.version.parsed() else { return };
+    if (PULL_POLICY_KNOWN_FROM..PULL_POLICY_FROM).contains(&version.minor) && inventory.sets_pull_policy_without_gate()
+    {
+        found.push(Finding::error(
+            at(["kubelet", "config", PULL_POLICY]),
+            format!("the kubelet of {version} does not start with this setting"),
+            format!("remove it until all nodes run 1.{PULL_POLICY_FROM}"),
         ));
     }
 }
