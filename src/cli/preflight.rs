@@ -1,11 +1,13 @@
 //! `provision preflight`
 
+use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use super::shared::{Global, Inputs, bundle_of, load, open_bundle, reached};
 use crate::bundle::{Bundle, requests};
 use crate::cluster::facts::{
-    Between, Checked, Facts, Finding, Report, by_cause, capacity, check_facts, glibc_findings, reach,
+    Between, Checked, Facts, Finding, Report, by_cause, capacity, check_facts, fsync_findings, glibc_findings,
+    measure_fsync, reach,
 };
 use crate::core::error::{Error, Result};
 use crate::inventory::Check;
@@ -54,11 +56,18 @@ pub(super) async fn preflight(inputs: &Inputs, global: &Global) -> Result<ExitCo
         eprintln!("the space for the bundle, and drains that would lose pods, are not checked: {error}");
     }
 
+    let latencies = env.announced("the measurement of the disks of etcd", measure_fsync(&inv, &hosts)).await;
+    if !latencies.is_empty() {
+        checked.add(Check::Fsync, fsync_findings(&inv, &latencies));
+    }
+    let latencies: BTreeMap<_, _> =
+        latencies.into_iter().filter_map(|(host, latency)| Some((host, latency.ok()?))).collect();
+
     let Checked { checks, findings } = checked;
     if global.format == Format::Json {
         let report = serde_json::json!({
             "checks": Check::names(), "checks_run": checks, "findings": findings, "facts": facts_json(&facts),
-            "capacity": fit, "skipped": inv.selection.skipped(),
+            "capacity": fit, "fsync": latencies, "skipped": inv.selection.skipped(),
         });
         println!("{report:#}");
     } else {
@@ -68,6 +77,9 @@ pub(super) async fn preflight(inputs: &Inputs, global: &Global) -> Result<ExitCo
         }
         if let Some(fit) = fit.filter(|_| !inv.charts.is_empty()) {
             println!("{fit}");
+        }
+        if let Some((host, slowest)) = latencies.iter().max_by_key(|(_, latency)| latency.p99_us) {
+            println!("the slowest disk of etcd is that of {host}: {slowest}");
         }
         println!("{} checks on {} hosts, {} findings", checks.len(), facts.hosts.len(), findings.len());
     }

@@ -177,7 +177,7 @@ impl World {
             S::SaveRuntime | S::RestoreRuntime | S::SetSelinux | S::Swapoff | S::LeftOver => {
                 self.machine_script(name, script, args, now)
             }
-            S::Why | S::WhyJob => done(self.evidence.get(script.name()).cloned().unwrap_or_default()),
+            S::Why | S::WhyJob | S::Fsync => done(self.evidence.get(script.name()).cloned().unwrap_or_default()),
             S::PackagesRpm | S::SiteFirewall | S::MakeKeys | S::DryRun => {
                 broken(127, "the machines in memory lack its program")
             }

@@ -116,6 +116,7 @@ scripts! {
     FirewallRemove "firewall-remove": "action/firewall/firewall_previous.sh", "action/firewall/firewall_remove.sh";
     FirewallTry "firewall-try": "action/firewall/firewall_previous.sh", "action/firewall/firewall_try.sh";
     FirewallUndo "firewall-undo": "action/firewall/firewall_previous.sh", "action/firewall/firewall_undo.sh";
+    Fsync "fsync": "cluster/facts/fsync.sh";
     Gate "gate": "action/gate/command.sh";
     Hook "hook": "action/site/hook.sh";
     Import "import":

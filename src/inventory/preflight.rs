@@ -67,6 +67,7 @@ checks! {
     Restore "restore",
     Capacity "capacity",
     Glibc "glibc",
+    Fsync "fsync",
     Drain "drain",
 }
 

@@ -1,8 +1,12 @@
 //! The table of the preflight checks: what runs, and what `preflight.ignore` changes.
 
-use provision::cluster::facts::{Facts, HostFacts, Report, Severity, Site, check_facts};
+use provision::cluster::facts::{
+    Facts, HostFacts, Report, Severity, Site, SyncLatency, check_facts, fsync_findings, measure_fsync,
+};
 use provision::inventory::{Check, Inventory, parse};
 use serde_json::json;
+
+use crate::support::world;
 
 fn inventory(more: &str) -> Inventory {
     let base = "cluster = { name = 't', version = '1.36.2' }\nendpoint.mode = 'first-node'\n\
@@ -57,7 +61,7 @@ fn every_check_of_the_facts_runs_on_a_new_host() {
     let mut others = Check::names();
     others.retain(|name| checks.iter().all(|check| check.name() != *name));
 
-    assert_eq!(others, ["packages", "images", "sysctl", "reach", "capacity", "glibc"]);
+    assert_eq!(others, ["packages", "images", "sysctl", "reach", "capacity", "glibc", "fsync"]);
 }
 
 #[test]
@@ -115,4 +119,40 @@ fn multipathd_beside_longhorn_is_refused_on_a_new_host() {
 
     assert_eq!(severities(longhorn, "site.multipath=yes", "multipathd"), ONLY_NEW_HOSTS_ARE_REFUSED);
     assert_eq!(severities(longhorn, "", "multipathd"), [None; 2]);
+}
+
+#[test]
+fn latency_is_the_99th_percentile_of_valid_times() {
+    let output =
+        |slow: usize| format!("directory=/\n{}{}", "seconds=0.5\n".repeat(slow), "seconds=9e-05\n".repeat(200 - slow));
+
+    assert_eq!(SyncLatency::read(&output(2)).unwrap().p99_us, 90);
+    assert_eq!(SyncLatency::read(&output(3)).unwrap().p99_us, 500_000);
+    for wrong in ["", "directory=/", "seconds=1", "directory=/\nseconds=-1", "directory=/\nseconds=1\nseconds=NaN"] {
+        assert!(SyncLatency::read(wrong).is_err(), "{wrong}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn slow_or_unmeasured_disk_of_etcd_is_a_warning_and_apply_does_not_measure() {
+    let inv = world::inventory();
+    let fake = world::undisturbed(&inv, &world::bundle(&inv)).await;
+    assert!(fake.world().log.iter().all(|line| !line.contains(": fsync ")));
+
+    let hosts = world::connect(&fake, &inv).await.unwrap();
+    for (output, warning) in [
+        ("directory=/var/lib/etcd\nseconds=0.0099", None),
+        ("directory=/var/lib/etcd\nseconds=0.025", Some("/var/lib/etcd takes 25.0 ms (99th percentile of 1)")),
+        ("", Some("was not measured")),
+    ] {
+        fake.world().evidence.insert("fsync".into(), output.into());
+        let latencies = measure_fsync(&inv, &hosts).await;
+        let findings = fsync_findings(&inv, &latencies);
+
+        assert_eq!(Vec::from_iter(latencies.keys()), ["cp1", "cp2", "cp3"]);
+        assert_eq!(findings.len(), if warning.is_some() { 3 } else { 0 }, "{output}");
+        for finding in findings {
+            assert!(finding.severity == Severity::Warning && finding.message.contains(warning.unwrap()), "{finding}");
+        }
+    }
 }

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use futures::StreamExt as _;
+use futures::{FutureExt as _, StreamExt as _};
 use tokio::time::Instant;
 
 use super::adoption::Adoption;
 use super::finding::{Finding, SLOW_HOST};
+use super::fsync::SyncLatency;
 use super::model::{Facts, HostFacts, MEMBERS, NODES, fact_probes};
 use super::nodes::NodeList;
 use super::reach::{Between, reach_findings, reach_questions};
@@ -23,7 +24,7 @@ use crate::cluster::state::{
 };
 use crate::core::Reading;
 use crate::core::error::{Error, Result};
-use crate::host::{Answer, Host, Probe};
+use crate::host::{Answer, Command, Host, Probe};
 use crate::inventory::{Inventory, Node};
 
 fn now_ms() -> i64 {
@@ -249,6 +250,25 @@ pub async fn reach(
     Ok(reach_findings(inv, &observe(hosts, &asked, concurrency).await?))
 }
 
+/// Measures the disk of etcd on each host that has or will have a member, all at the same time.
+pub async fn measure_fsync(
+    inv: &Inventory,
+    hosts: &BTreeMap<String, Arc<dyn Host>>,
+) -> BTreeMap<String, Result<SyncLatency>> {
+    let measure = async |host: &dyn Host, command: Command| {
+        let output = host.run(&command).await?.check(host.name(), &command, "write a test file")?;
+        SyncLatency::read(&output.text())
+    };
+
+    let mut measurements = Vec::new();
+    for node in inv.machines() {
+        if let Some((host, command)) = hosts.get(&node.name).zip(SyncLatency::command(inv, &node)) {
+            measurements.push(measure(&**host, command).map(move |latency| (node.name, latency)));
+        }
+    }
+    futures::future::join_all(measurements).await.into_iter().collect()
+}
+
 /// Sends each host its probes, with one round trip to each, and returns the answers by host and probe.
 pub async fn observe(
     hosts: &BTreeMap<String, Arc<dyn Host>>,
@@ -304,7 +324,7 @@ mod tests {
 
     use super::*;
     use crate::core::{Blob, Digest};
-    use crate::host::{Command, FileSpec, Output};
+    use crate::host::{FileSpec, Output};
 
     /// A control plane whose API server is too busy for the first `busy` calls.
     struct Busy {

@@ -5,6 +5,7 @@ mod certificates;
 mod cluster_state;
 mod conflist;
 mod finding;
+mod fsync;
 mod gather;
 mod identity;
 mod kubeconfig;
@@ -24,7 +25,10 @@ pub use certificates::gather_certificates;
 pub use cluster_state::{ClusterState, cluster_state};
 pub use conflist::MeshedConflist;
 pub use finding::{Checked, Finding, Report, Severity, by_cause};
-pub use gather::{Patience, gather, gather_settled, gather_some, gather_without_api, observe, observe_answered, reach};
+pub use fsync::{SyncLatency, fsync_findings};
+pub use gather::{
+    Patience, gather, gather_settled, gather_some, gather_without_api, measure_fsync, observe, observe_answered, reach,
+};
 pub use identity::{Contradiction, Mismatch, contradictions};
 pub use kubeconfig::kubeconfig;
 pub use model::{CgroupVersion, Facts, HostCertificates, HostFacts, INOTIFY, RUNTIME_FILES, TIME_UNITS};

@@ -2,6 +2,7 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use provision::cluster::facts::SyncLatency;
 use provision::host::{Query, Script};
 
 use super::scratch_host::{on_scratch_host, text};
@@ -120,4 +121,30 @@ fn files_with_the_same_content_or_another_directory_are_unpacked_without_leftove
         for f in $(find /opt /var/lib/provision -type f | sort); do echo $f $(stat -c %a $f) $(cat $f); done"#,
     );
     assert_eq!(said, "/opt/x/a 755 same\n/opt/x/b 700 same\n/opt/y/c 644 other\n");
+}
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
+fn latency_is_measured_beside_the_data_of_a_member_with_each_dd_and_leaves_no_file() {
+    for tools in [":", "minimal_busybox"] {
+        for (prepare, directory) in [(":", "/var/lib"), ("mkdir -p /var/lib/etcd/member/wal", "/var/lib/etcd")] {
+            let test = format!(
+                r#"{prepare}; {tools}; before=$(find /var/lib)
+                run "$FSYNC" /var/lib/etcd/member/wal; test "$(find /var/lib)" = "$before""#
+            );
+            let latency = SyncLatency::read(&on_scratch_host(&[("FSYNC", &text(Script::Fsync))], &test)).unwrap();
+
+            assert_eq!(latency.directory, directory, "{tools}");
+            assert!((2..=500).contains(&latency.writes) && latency.p99_us > 0, "{tools}: {latency}");
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
+fn measurement_on_a_full_disk_fails_and_leaves_no_file() {
+    let test = r#"mount -o remount,size=8k /var/lib; run "$FSYNC" /var/lib/etcd 2>&1 >/dev/null || ls -A /var/lib"#;
+    let said = on_scratch_host(&[("FSYNC", &text(Script::Fsync))], test);
+
+    assert!(said.contains("No space left") && !said.contains("provision"), "{said}");
 }

@@ -80,6 +80,7 @@ write /etc/provision/cluster /etc/kubernetes/admin.conf $pki/ca.crt $pki/ca.key 
 for script in definitions dry-run release; do covers $script "$(blob)" "$hex" web shop; done
 covers manifest "$(blob damaged)" "$hex"
 covers uninstall-release web shop 1
+covers fsync /var/lib/etcd
 covers encrypted-objects secrets k8s check
 covers install "$(blob damaged)" "$hex" /usr/local/bin/kubelet 0755
 covers unpack "$(blob)" "$hex"
