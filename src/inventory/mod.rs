@@ -34,9 +34,9 @@ pub use addons::catalog_page::{as_toml, component_line, component_page};
 pub(crate) use addons::charts::is_api_version;
 pub use addons::charts::{Chart, ChartFrom, ChartSource, IgnoredImage, RawManifest, Tools};
 pub use addons::checks::ComponentCheck;
-pub use addons::conflicts::Conflict;
 pub use addons::declared::{
-    CpuLevel, HelperImage, HostNeeds, Leftovers, MetricsPort, NeededApi, NeededPackage, Ready, SecretFiles, VolumeDisk,
+    Conflict, CpuLevel, HelperImage, HostNeeds, Leftovers, MetricsPort, NeededApi, NeededPackage, Ready, SecretFiles,
+    VolumeDisk,
 };
 pub use addons::layers::{Components, PlatformComponent};
 pub use addons::objects_chart::OBJECTS_CHART;

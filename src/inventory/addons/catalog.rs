@@ -9,8 +9,7 @@ use serde_json::Value;
 
 use super::charts::{ChartSource, IgnoredImage};
 use super::checks::ComponentCheck;
-use super::conflicts::Conflict;
-use super::declared::{HelperImage, HostNeeds, Leftovers, MetricsPort, NeededApi, Ready, SecretFiles};
+use super::declared::{Conflict, HelperImage, HostNeeds, Leftovers, MetricsPort, NeededApi, Ready, SecretFiles};
 use super::variant::Variant;
 use crate::inventory::security::pod_security::PodSecurity;
 use crate::inventory::upgrade::condition::TurnCondition;

@@ -1,10 +1,8 @@
-//! The conflicts that a component declares: with other settings of the inventory, and with a host.
+//! Evaluates the conflicts that a component declares: with other settings of the inventory, and with a host.
 
-use std::collections::BTreeMap;
-
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::declared::Conflict;
 use super::placeholders::fill;
 use super::platform_charts::placeholders_of;
 use crate::core::version::Release;
@@ -16,26 +14,6 @@ pub(in crate::inventory) const CHART_FACTS: [&str; 4] = ["version", "values-file
 /// What the conditions of a conflict with a `check` can name in addition.
 pub(in crate::inventory) const HOST_FACTS: [&str; 6] =
     ["kernel", "workloads", "multipathd", "node-interface", "default-interface", "on-default-interface"];
-
-/// Something that is known to break a component.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Conflict {
-    /// The conflict exists when all of these facts match, and none of `unless`.
-    pub when: BTreeMap<String, Value>,
-    #[serde(default)]
-    pub unless: BTreeMap<String, Value>,
-    /// What goes wrong. It may have placeholders, like `remedy`.
-    pub message: String,
-    pub remedy: String,
-    /// The key of the inventory at which `validate` shows it. The default is the layer of the component.
-    pub at: Option<String>,
-    /// The preflight check that reports it for each node. Without one, it is a warning about the inventory.
-    pub check: Option<Check>,
-    /// Whether that check refuses a new host. For a node of a running cluster, a conflict is always a warning.
-    #[serde(default)]
-    pub refuses_new_hosts: bool,
-}
 
 impl Inventory {
     /// The conflicts of this `check` that exist for a release, with their placeholders filled. A release of `[[charts]]`

@@ -9,6 +9,8 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::inventory::preflight::Check;
+
 /// What a component needs on each host that runs workloads.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -211,4 +213,24 @@ pub struct HelperImage {
     pub value: String,
     /// What fails when the image is refused.
     pub failure: String,
+}
+
+/// Something that is known to break a component.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Conflict {
+    /// The conflict exists when all of these facts match, and none of `unless`.
+    pub when: BTreeMap<String, Value>,
+    #[serde(default)]
+    pub unless: BTreeMap<String, Value>,
+    /// What goes wrong. It may have placeholders, like `remedy`.
+    pub message: String,
+    pub remedy: String,
+    /// The key of the inventory at which `validate` shows it. The default is the layer of the component.
+    pub at: Option<String>,
+    /// The preflight check that reports it for each node. Without one, it is a warning about the inventory.
+    pub check: Option<Check>,
+    /// Whether that check refuses a new host. For a node of a running cluster, a conflict is always a warning.
+    #[serde(default)]
+    pub refuses_new_hosts: bool,
 }

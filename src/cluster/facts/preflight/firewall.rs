@@ -81,7 +81,6 @@ pub(super) fn dropped_pods(subject: &Subject<'_>, report: &mut Report) {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use crate::cluster::facts::{Facts, HostFacts, preflight};
     use crate::inventory::parse;
 
