@@ -1,6 +1,6 @@
 //! A sample manifest for tests.
 
-use super::manifest::{Artifact, ArtifactKind, BUNDLE_FORMAT, BlobRef, BundleManifest, Member, Verified};
+use super::store::manifest::{Artifact, ArtifactKind, BUNDLE_FORMAT, BlobRef, BundleManifest, Member, Verified};
 use crate::core::Digest;
 use crate::inventory::Arch;
 

@@ -230,7 +230,7 @@ if docker:
 kind = oci + "index.v1+json" if docker else "application/vnd.docker.distribution.manifest.list.v2+json"
 call("PUT", f"{base}/manifests/{tag}", json.dumps({"schemaVersion": 2, "mediaType": kind, "manifests": entries}).encode(), kind)
 END
-haproxy=$(sed -n 's/.*endpoint("docker.io\/\(library\/haproxy:[^"]*\)").*/\1/p' src/bundle/wanted.rs | head -n 1)
+haproxy=$(sed -n 's/.*endpoint("docker.io\/\(library\/haproxy:[^"]*\)").*/\1/p' src/bundle/lock/requirements.rs | head -n 1)
 publish() { # LAYOUT NAME PATH in the registry
     local kind=registry.k8s.io
     [[ $3 != docker/* ]] || kind=docker.io

@@ -195,7 +195,9 @@ fn pure_modules_use_no_io_and_no_clock() {
 #[test]
 fn modules_that_describe_a_bundle_use_no_io_and_no_clock() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/bundle");
-    let mut all = ["licences.rs", "versions.rs", "provenance.rs", "manifest.rs"].map(|f| root.join(f)).to_vec();
+    let mut all = ["documents/licences.rs", "lock/default_versions.rs", "documents/provenance.rs", "store/manifest.rs"]
+        .map(|f| root.join(f))
+        .to_vec();
     sources(&root.join("sbom"), &mut all);
     sources(&root.join("inspect"), &mut all);
     for path in all {

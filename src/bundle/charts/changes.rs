@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::gaps::known_addons;
 use super::rendered::for_each_release;
 use super::yaml::{Node, budget, documents};
-use crate::bundle::store::Bundle;
+use crate::bundle::store::reader::Bundle;
 use crate::core::Digest;
 use crate::core::error::{Error, Result};
 use crate::core::refusal::{lines_up_to, listed_up_to};

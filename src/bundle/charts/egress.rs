@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use super::possible::is_prose;
 use super::rendered::for_each_rendered;
 use super::yaml::{MAX_DEPTH, Node, budget, documents};
-use crate::bundle::store::Bundle;
+use crate::bundle::store::reader::Bundle;
 use crate::core::error::{Context as _, Error, Result};
 use crate::inventory::Inventory;
 

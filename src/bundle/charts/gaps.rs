@@ -8,10 +8,10 @@
 use std::collections::BTreeSet;
 
 use super::helm::{Helm, HelmRelease};
-use crate::bundle::manifest::{Addon, Artifact, ArtifactKind, BundleManifest};
-use crate::bundle::proven::Proven;
-use crate::bundle::store::Bundle;
-use crate::bundle::verify::lacks_image;
+use crate::bundle::store::manifest::{Addon, Artifact, ArtifactKind, BundleManifest};
+use crate::bundle::store::reader::Bundle;
+use crate::bundle::store::verification::lacks_image;
+use crate::bundle::store::verified_copy::Proven;
 use crate::core::Digest;
 use crate::core::error::{Error, Result};
 use crate::core::image::full_name;

@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use super::*;
-use crate::bundle::manifest::{BUNDLE_FORMAT, BlobRef, Verified};
 use crate::bundle::sample::swapping;
+use crate::bundle::store::manifest::{BUNDLE_FORMAT, BlobRef, Verified};
 
 /// The archive of a helm that renders a pod with this image.
 fn helm(image: &str) -> Vec<u8> {

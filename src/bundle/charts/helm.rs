@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 use flate2::read::MultiGzDecoder;
 
 use super::images::{Scan, images_in};
-use crate::bundle::full::Writing as _;
-use crate::bundle::proven::{Proven, create, not_started, private_dir};
+use crate::bundle::build::write_error::Writing as _;
+use crate::bundle::store::verified_copy::{Proven, create, not_started, private_dir};
 use crate::core::error::{Context as _, Error, FailedCommand, Result};
 use crate::core::limits;
 use crate::inventory::{Chart, IgnoredImage};

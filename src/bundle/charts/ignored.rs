@@ -11,7 +11,7 @@ use super::local::read_chart;
 use super::objects::objects_in;
 use super::split::as_yaml;
 use super::yaml::{budget, documents};
-use crate::bundle::archive::archive_members;
+use crate::bundle::build::tar_members::archive_members;
 use crate::core::refusal::listed_up_to;
 use crate::core::{limits, text};
 use crate::inventory::Inventory;

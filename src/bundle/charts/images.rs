@@ -12,7 +12,7 @@ use super::possible::{
 use super::pulls::{Pull, pulls_of};
 use super::table::{Known, known};
 use super::yaml::{MAX_DEPTH, Node, budget, documents};
-use crate::bundle::manifest::{NamedBy, NamedImage};
+use crate::bundle::store::manifest::{NamedBy, NamedImage};
 use crate::core::error::{Error, Result};
 use crate::core::image::full_name;
 use crate::inventory::IgnoredImage;

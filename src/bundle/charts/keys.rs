@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::helm::{Helm, HelmRelease};
 use super::yaml::{Node, budget, documents};
-use crate::bundle::proven::Proven;
+use crate::bundle::store::verified_copy::Proven;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::limits;
 use crate::inventory::Chart;

@@ -7,8 +7,8 @@ use flate2::read::MultiGzDecoder;
 use ignore::gitignore::{Gitignore, GitignoreBuilder};
 use serde::Deserialize;
 
-use crate::bundle::archive::archive_members;
-use crate::bundle::proven::Proven;
+use crate::bundle::build::tar_members::archive_members;
+use crate::bundle::store::verified_copy::Proven;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::limits;
 

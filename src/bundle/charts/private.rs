@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::bundle::archive::archive_members;
+use crate::bundle::build::tar_members::archive_members;
 use crate::core::error::{Error, Result};
 use crate::core::{Digest, limits};
 use crate::inventory::Inventory;

@@ -5,7 +5,7 @@ use std::ops::{Add, AddAssign};
 
 use super::rendered::for_each_rendered;
 use super::yaml::{Node, budget, documents};
-use crate::bundle::store::Bundle;
+use crate::bundle::store::reader::Bundle;
 use crate::core::error::{Context as _, Error, Result};
 use crate::inventory::Inventory;
 

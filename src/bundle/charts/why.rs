@@ -6,10 +6,10 @@ use serde::Serialize;
 
 use super::lock::{of_chart, of_manifest};
 use super::table::{Known as Covered, known};
-use crate::bundle::diff::tagged;
-use crate::bundle::known::Known;
-use crate::bundle::lockfile::Lock;
-use crate::bundle::manifest::{Addon, ArtifactKind, BundleManifest, NamedBy, NamedImage};
+use crate::bundle::documents::diff::tagged;
+use crate::bundle::lock::file::Lock;
+use crate::bundle::store::listing::Known;
+use crate::bundle::store::manifest::{Addon, ArtifactKind, BundleManifest, NamedBy, NamedImage};
 use crate::core::error::{Error, Result};
 use crate::core::image::full_name;
 use crate::core::nearest::nearest;

@@ -11,7 +11,7 @@ use super::replaced::Replaced;
 use super::volume_list::VolumeList;
 use super::volumes::{base_of, list_path, volume_path};
 use super::{write_dir, write_tar};
-use crate::bundle::full::Writing as _;
+use crate::bundle::build::write_error::Writing as _;
 use crate::bundle::progress::reported;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::limits;

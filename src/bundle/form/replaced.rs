@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use super::contents::{Contents, MANIFEST};
 use super::volumes::{list_path, volume_path};
-use crate::bundle::delta_file::DELTA;
+use crate::bundle::store::delta_file::DELTA;
 use crate::core::error::{Context as _, Result};
 use crate::core::{Digest, Event, Sink};
 

@@ -8,7 +8,7 @@ use super::contents::{Contents, Item, MANIFEST, promised};
 use super::pour::{Hashing, pour, same};
 use super::volumes::with_suffix;
 use super::write_tar::sync_parent;
-use crate::bundle::full::Writing as _;
+use crate::bundle::build::write_error::Writing as _;
 use crate::core::blob::Blob;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::hash::hash_now;

@@ -14,7 +14,7 @@ use super::pour::{Hashing, pour};
 use super::tar_index::{BLOCK, END};
 use super::volume_list::{MAX_VOLUMES, VolumeList};
 use super::volumes::{list_path, volume_path, with_suffix};
-use crate::bundle::full::Writing as _;
+use crate::bundle::build::write_error::Writing as _;
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Kind, Result};
 

@@ -8,7 +8,7 @@ use std::path::{Component, Path, PathBuf};
 use serde_json::Value;
 
 use super::compression::{Compression, is_bzip2};
-use crate::bundle::fetch::{cached, into_cache};
+use crate::bundle::download::transfer::{cached, into_cache};
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::{Digest, limits};
 

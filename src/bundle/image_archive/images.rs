@@ -6,9 +6,9 @@ use serde_json::{Value, json};
 
 use super::files::{Files, Stored};
 use super::layers::{Layers, check_count};
-use crate::bundle::layout::OCI_MANIFEST;
-use crate::bundle::lockfile::LockedImage;
-use crate::bundle::platform::{check_os, of_arch};
+use crate::bundle::download::platform::{check_os, of_arch};
+use crate::bundle::lock::file::LockedImage;
+use crate::bundle::store::layout::OCI_MANIFEST;
 use crate::core::Digest;
 use crate::core::error::{Error, Result};
 use crate::core::image::full_name;

@@ -8,8 +8,8 @@ use serde_json::Value;
 
 use super::compression::Compression;
 use super::files::Stored;
-use crate::bundle::fetch::cached;
-use crate::bundle::proven::hash_copy;
+use crate::bundle::download::transfer::cached;
+use crate::bundle::store::verified_copy::hash_copy;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::{Digest, limits};
 

@@ -1,6 +1,6 @@
 //! Compares the name of an image that is needed with the images of the archives. Pure.
 
-use crate::bundle::lockfile::{LockedImage, PATH};
+use crate::bundle::lock::file::{LockedImage, PATH};
 use crate::core::Digest;
 use crate::core::error::{Error, Result};
 use crate::oci::pull::ImageName;

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 
 use super::delta::DeltaContents;
-use crate::bundle::licences::{Labels, LicenceBasis, licence};
-use crate::bundle::manifest::{Artifact, ArtifactKind, BundleManifest, Verified};
+use crate::bundle::documents::licences::{Labels, LicenceBasis, licence};
 use crate::bundle::scan::is_of_scan;
+use crate::bundle::store::manifest::{Artifact, ArtifactKind, BundleManifest, Verified};
 use crate::core::Digest;
 use crate::inventory::Arch;
 

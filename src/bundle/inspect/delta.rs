@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use crate::bundle::delta_file::Base;
 use crate::bundle::form::promised;
-use crate::bundle::store::Bundle;
+use crate::bundle::store::delta_file::Base;
+use crate::bundle::store::reader::Bundle;
 use crate::core::Digest;
 
 /// What a delta has, and what it omits.

@@ -3,8 +3,8 @@
 use serde_json::json;
 
 use super::contents::{Contents, Group, Totals, human, kind_name};
-use crate::bundle::licences::NO_ASSERTION;
-use crate::bundle::manifest::{Verified, arch_name};
+use crate::bundle::documents::licences::NO_ASSERTION;
+use crate::bundle::store::manifest::{Verified, arch_name};
 use crate::core::error::Result;
 use crate::core::page;
 
@@ -68,8 +68,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::bundle::documents::licences::Labels;
     use crate::bundle::inspect::contents;
-    use crate::bundle::licences::Labels;
     use crate::bundle::sample::manifest;
 
     fn page(name: &str, source: &str) -> String {

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use super::contents::{Contents, Group, human, kind_name};
 use super::delta::DeltaContents;
-use crate::bundle::manifest::arch_name;
+use crate::bundle::store::manifest::arch_name;
 
 /// The columns with numbers, which are aligned to the right.
 const RIGHT: &[&str] = &["SIZE", "STORED", "COUNT"];
@@ -89,8 +89,8 @@ fn table(out: &mut String, head: &[&str], rows: Vec<Vec<String>>) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::bundle::documents::licences::Labels;
     use crate::bundle::inspect::contents;
-    use crate::bundle::licences::Labels;
     use crate::bundle::sample::manifest;
 
     #[test]

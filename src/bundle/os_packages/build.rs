@@ -7,10 +7,10 @@ use futures::{StreamExt as _, TryStreamExt as _};
 
 use super::model::{DEB_PACKAGE_TYPE, INDEX_TYPE, LockedPackage, RPM_PACKAGE_TYPE, index_name, package_name};
 use super::{LocalPackage, Request, index_path, local_index};
-use crate::bundle::layout::artifact_manifest;
-use crate::bundle::manifest::{Artifact, ArtifactKind, BlobRef, BundleManifest, Verified};
-use crate::bundle::place::{fetch_into, write_blob};
+use crate::bundle::build::placement::{fetch_into, write_blob};
 use crate::bundle::progress::reported;
+use crate::bundle::store::layout::artifact_manifest;
+use crate::bundle::store::manifest::{Artifact, ArtifactKind, BlobRef, BundleManifest, Verified};
 use crate::core::error::{Error, Result};
 use crate::core::{Event, Outcome, Sink};
 use crate::inventory::{Arch, Inventory, PackageKind, Signed};

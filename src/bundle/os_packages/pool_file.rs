@@ -2,7 +2,7 @@
 
 use sha2::{Digest as _, Sha512};
 
-use crate::bundle::fetch::into_cache;
+use crate::bundle::download::transfer::into_cache;
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::limits;

@@ -8,8 +8,8 @@
 use std::sync::Arc;
 
 use super::{Candidate, Keyring, check_rpm};
-use crate::bundle::fetch::fetch;
-use crate::bundle::proven::Proven;
+use crate::bundle::download::transfer::fetch;
+use crate::bundle::store::verified_copy::Proven;
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
 use crate::oci::http::WebRequest;

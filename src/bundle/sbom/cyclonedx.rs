@@ -5,8 +5,8 @@ use std::collections::HashSet;
 use serde_json::{Value, json};
 
 use super::part::{Part, TOOL, TOOL_VERSION, parts, uuid, verified_by};
-use crate::bundle::licences::{Labels, LicenceBasis};
-use crate::bundle::manifest::{ArtifactKind, BundleManifest};
+use crate::bundle::documents::licences::{Labels, LicenceBasis};
+use crate::bundle::store::manifest::{ArtifactKind, BundleManifest};
 use crate::core::Digest;
 
 /// The bill of materials of a bundle. The same manifest and labels give the same bytes: the serial number comes from

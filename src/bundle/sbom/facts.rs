@@ -54,7 +54,7 @@ fn facts(bill: &Value) -> BTreeSet<[String; 3]> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bundle::licences::Labels;
+    use crate::bundle::documents::licences::Labels;
     use crate::bundle::sample::manifest;
     use crate::bundle::sbom::{cyclonedx, spdx};
 

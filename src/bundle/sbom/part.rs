@@ -2,9 +2,9 @@
 
 use packageurl::PackageUrl;
 
-use crate::bundle::chain::program;
-use crate::bundle::licences::{Labels, Licence, cpe, licence, repository};
-use crate::bundle::manifest::{Artifact, ArtifactKind, BundleManifest, Verified};
+use crate::bundle::documents::licences::{Labels, Licence, cpe, licence, repository};
+use crate::bundle::lock::upgrade_path::program;
+use crate::bundle::store::manifest::{Artifact, ArtifactKind, BundleManifest, Verified};
 use crate::core::Digest;
 use crate::inventory::Arch;
 

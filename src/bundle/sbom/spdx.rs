@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use super::part::{Part, TOOL, TOOL_VERSION, parts, uuid, verified_by};
-use crate::bundle::licences::{Labels, NO_ASSERTION};
-use crate::bundle::manifest::{ArtifactKind, BundleManifest, Member};
+use crate::bundle::documents::licences::{Labels, NO_ASSERTION};
+use crate::bundle::store::manifest::{ArtifactKind, BundleManifest, Member};
 use crate::core::Digest;
 
 /// SPDX requires a time of creation. It is constant, so that the same lock always gives the same bundle.

@@ -5,15 +5,15 @@ use std::sync::Arc;
 
 use super::report::{DATABASE, REPORT, SOURCE, is_of_scan};
 use super::run::Scanned;
-use crate::bundle::documents::renew_documents;
+use crate::bundle::build::placement::write_blob;
+use crate::bundle::build::write_error::Writing as _;
+use crate::bundle::documents::files::renew_documents;
 use crate::bundle::form::{BLOBS, Hashing, Item, MANIFEST, Output, Written, promised, write};
-use crate::bundle::full::Writing as _;
-use crate::bundle::layout::{artifact_manifest, index};
-use crate::bundle::manifest::{Artifact, ArtifactKind, BlobRef, Verified};
-use crate::bundle::place::write_blob;
-use crate::bundle::reach::reached;
-use crate::bundle::signature_files::SIGNATURES;
-use crate::bundle::store::{Bundle, parse_manifest};
+use crate::bundle::signing::files::SIGNATURES;
+use crate::bundle::store::layout::{artifact_manifest, index};
+use crate::bundle::store::manifest::{Artifact, ArtifactKind, BlobRef, Verified};
+use crate::bundle::store::reader::{Bundle, parse_manifest};
+use crate::bundle::store::references::reached;
 use crate::core::error::{Context as _, Result};
 use crate::core::{Blob, Sink};
 

@@ -10,7 +10,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use super::report::Finding;
-use crate::bundle::full::Writing as _;
+use crate::bundle::build::write_error::Writing as _;
 use crate::core::error::{Context as _, Error, FailedCommand, Result};
 use crate::core::limits;
 

@@ -4,7 +4,7 @@ use chrono::NaiveDate;
 use serde::Serialize;
 
 use super::report::{Finding, Report, scanned};
-use crate::bundle::manifest::BundleManifest;
+use crate::bundle::store::manifest::BundleManifest;
 use crate::inventory::{ScanPolicy, ScanWaiver};
 
 /// The result of [`assess`], as lines for people.

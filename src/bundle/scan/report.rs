@@ -5,8 +5,8 @@ use std::fmt::Write as _;
 use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 
-use crate::bundle::manifest::{Artifact, ArtifactKind, BundleManifest};
-use crate::bundle::store::Bundle;
+use crate::bundle::store::manifest::{Artifact, ArtifactKind, BundleManifest};
+use crate::bundle::store::reader::Bundle;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::{Digest, limits};
 use crate::inventory::{Arch, VulnerabilitySeverity as Severity};
@@ -122,7 +122,7 @@ impl Report {
 
 impl std::fmt::Display for Target {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{} for {}", self.name, crate::bundle::manifest::arch_name(self.arch))
+        write!(f, "{} for {}", self.name, crate::bundle::store::manifest::arch_name(self.arch))
     }
 }
 

@@ -10,13 +10,13 @@ use serde_json::json;
 
 use super::grype::{Found, Grype};
 use super::report::{DATABASE, Database, Finding, Report, SCAN_FORMAT, Target, part, scanned};
-use crate::bundle::archive::members;
+use crate::bundle::build::tar_members::members;
+use crate::bundle::build::write_error::Writing as _;
 use crate::bundle::form::{BLOBS, blob_name};
-use crate::bundle::full::Writing as _;
-use crate::bundle::manifest::{Artifact, ArtifactKind};
 use crate::bundle::progress::reported;
-use crate::bundle::proven::hash_copy;
-use crate::bundle::store::Bundle;
+use crate::bundle::store::manifest::{Artifact, ArtifactKind};
+use crate::bundle::store::reader::Bundle;
+use crate::bundle::store::verified_copy::hash_copy;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::{Digest, Outcome, Sink, limits};
 

@@ -7,7 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use blake2::{Blake2b512, Digest as _};
 
-use crate::bundle::trust::{parse_minisig, verify_minisig};
+use crate::bundle::signing::trust::{parse_minisig, verify_minisig};
 use crate::core::error::{Context as _, Error, FailedCommand, Result};
 use crate::core::limits;
 use crate::inventory::PublicKey;

@@ -1,7 +1,7 @@
 //! Verifies detached signatures of files. Files are streamed, because they may be larger than the memory.
 
 use crate::bundle::os_packages::{Keyring, Open};
-use crate::bundle::trust::{parse_minisig, verify_minisig};
+use crate::bundle::signing::trust::{parse_minisig, verify_minisig};
 use crate::core::error::{Error, Result};
 use crate::inventory::PublicKey;
 

@@ -5,7 +5,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
-use crate::bundle::lockfile::LockedFile;
+use crate::bundle::lock::file::LockedFile;
 use crate::core::error::{Error, Result};
 use crate::core::pem::certificate_der;
 use crate::core::{Digest, limits};

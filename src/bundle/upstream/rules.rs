@@ -2,9 +2,9 @@
 
 use super::cosign::{CosignKey, CosignSignature, CosignWorth, cosign_keys, cosign_worth};
 use super::keyless::Keyless;
-use crate::bundle::chain::program;
-use crate::bundle::manifest::ArtifactKind;
+use crate::bundle::lock::upgrade_path::program;
 use crate::bundle::os_packages::Keyring;
+use crate::bundle::store::manifest::ArtifactKind;
 use crate::core::Digest;
 use crate::core::error::{Error, Result};
 use crate::core::limits;
