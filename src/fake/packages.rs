@@ -39,15 +39,22 @@ pub(super) fn install(m: &mut Machine, names: &str, mode: &str, now: u64) -> Out
         if !stored(m, hex) {
             return broken(65, "blob is damaged or missing");
         }
-        let (has, is_library) = (m.packages.contains_key(name), name.starts_with("lib"));
-        if if has { mode != "missing" } else { is_library || names.split(' ').any(|n| n == name) } {
-            if m.held_packages.contains(name) || m.unwanted_packages.contains(name) {
-                return broken(100, "Unable to correct problems, you have held broken packages");
-            }
-            let before = m.packages.insert(name.to_owned(), version.to_owned());
-            needs_reboot |= is_library && before.is_some_and(|before| before != version);
+
+        let is_library = name.starts_with("lib");
+        let is_installed = m.packages.contains_key(name);
+        let is_updated = is_installed && mode != "missing";
+        let is_added = !is_installed && (is_library || names.split(' ').any(|wanted| wanted == name));
+        if !is_updated && !is_added {
+            continue;
         }
+
+        if m.held_packages.contains(name) || m.unwanted_packages.contains(name) {
+            return broken(100, "Unable to correct problems, you have held broken packages");
+        }
+        let before = m.packages.insert(name.to_owned(), version.to_owned());
+        needs_reboot |= is_library && before.is_some_and(|before| before != version);
     }
+
     if mode == "always" || mode == "needed" && needs_reboot {
         m.write(REBOOT_DUE, b"packages\n", 0o644, now);
     }

@@ -43,13 +43,21 @@ pub struct Restore {
 }
 
 pub(super) async fn restore(args: &Restore, global: &Global) -> Result<()> {
-    let (request, inv) = (args.change.request(args.confirm.given())?, load(&args.inputs.inventory.inventory)?);
-    let (env, opening) = (global.env(&inv), Opening::new(args.identity.as_deref(), args.allow_unsigned, &inv));
-    let (backup, bundle) = ((&*args.snapshot, &opening), || content(&args.inputs, &inv));
-    let mut restore = etcd::Restore::new((&env, &inv), backup, args.on.as_deref(), args.force_data_loss, bundle)?;
+    let request = args.change.request(args.confirm.given())?;
+    let inv = load(&args.inputs.inventory.inventory)?;
+    let env = global.env(&inv);
+
+    let options = etcd::RestoreOptions {
+        file: &args.snapshot,
+        opening: &Opening::new(args.identity.as_deref(), args.allow_unsigned, &inv),
+        on: args.on.as_deref(),
+        force_data_loss: args.force_data_loss,
+    };
+    let mut restore = etcd::Restore::new(&env, &inv, &options, || content(&args.inputs, &inv))?;
     restore.allow_other_ca = args.allow_other_ca;
-    let outcome = ops::run(&env, &inv, &request, restore).await?;
-    let Outcome::Done(restored) = outcome else { return Ok(()) };
+
+    let Outcome::Done(restored) = ops::run(&env, &inv, &request, restore).await? else { return Ok(()) };
+
     let Restored { taken_at, aside, .. } = &restored;
     println!(
         "cluster {} is restored to its state of {taken_at}; the previous data of each control plane{} is there in {aside}",

@@ -21,4 +21,4 @@ pub(super) use quorum::may_vote;
 pub use quorum::probe_quorum;
 pub use rebuild::Restored;
 pub use recovery::{Recover, Recovered};
-pub use restore::Restore;
+pub use restore::{Restore, RestoreOptions};

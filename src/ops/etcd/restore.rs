@@ -39,31 +39,52 @@ pub struct Restore {
     bundle: Arc<dyn Content>,
 }
 
+/// What the operator asks of a restore.
+pub struct RestoreOptions<'a> {
+    /// The backup.
+    pub file: &'a Path,
+    /// How the backup is decrypted and verified.
+    pub opening: &'a Opening<'a>,
+    /// The control plane that gets the data; the first one without a name.
+    pub on: Option<&'a str>,
+    /// Whether the data of an etcd with a quorum may be discarded.
+    pub force_data_loss: bool,
+}
+
 impl Restore {
-    /// Opens the backup for a restore on the control plane `on`, or on the first one. `bundle` opens the bundle.
+    /// Opens the backup. `bundle` opens the bundle.
     ///
     /// Errors (`Refused`): the backup is not of this cluster and version, or the cluster cannot be restored from a backup.
     pub fn new(
-        (env, inv): (&Env, &Inventory),
-        (file, opening): (&Path, &Opening<'_>),
-        on: Option<&str>,
-        force_data_loss: bool,
+        env: &Env,
+        inv: &Inventory,
+        options: &RestoreOptions<'_>,
         bundle: impl FnOnce() -> Result<Arc<dyn Content>>,
     ) -> Result<Self> {
         refuse_foreign(inv)?;
-        let chosen = chosen(inv, on)?;
-        let (backup, snapshot, signed) = open(file, opening)?;
+        let chosen = chosen(inv, options.on)?;
+
+        let (backup, snapshot, signed) = open(options.file, options.opening)?;
         fits(&backup.manifest, &backup.configured, inv)?;
         refuse_other_keys(inv, &backup.files)?;
-        let (bundle, of, file) = (bundle()?, &backup.manifest, file.display());
-        let (cluster, taken, node, keys) = (&of.cluster, &of.taken_at, &of.node, of.snapshot.keys);
-        env.console.message(&format!("{file}: {signed}; cluster {cluster}, taken {taken} on {node}, {keys} keys"));
-        let digest = Digest::of(&serde_json::to_vec(of).context(|| "failed to fingerprint the backup".into())?);
+        let bundle = bundle()?;
+
+        let manifest = &backup.manifest;
+        env.console.message(&format!(
+            "{}: {signed}; cluster {}, taken {} on {}, {} keys",
+            options.file.display(),
+            manifest.cluster,
+            manifest.taken_at,
+            manifest.node,
+            manifest.snapshot.keys
+        ));
+
+        let digest = Digest::of(&serde_json::to_vec(manifest).context(|| "failed to fingerprint the backup".into())?);
         Ok(Self {
             chosen,
             source: RestoreSource { backup, snapshot },
             backup: digest,
-            force_data_loss,
+            force_data_loss: options.force_data_loss,
             allow_other_ca: false,
             bundle,
         })

@@ -15,7 +15,7 @@ use provision::fake::{FakeCluster, FakeConnector};
 use provision::inventory::Inventory;
 use provision::ops::certificates::rotation::Wish;
 use provision::ops::certificates::{Csr, Install, Renew, RotateCa, RotateKey};
-use provision::ops::etcd::{Opening, Recover, Restore};
+use provision::ops::etcd::{Opening, Recover, Restore, RestoreOptions};
 use provision::ops::{
     self, Apply, Console, Content, Env, Given, Leave, Operation, Outcome, RemoveChart, Request, Reset,
 };
@@ -329,7 +329,8 @@ impl Operator {
             }
             Command::Restore(file, force, bundle) => {
                 let (env, opening) = (self.env(fake), Opening::new(None, true, inv));
-                run!(Restore::new((&env, inv), (&file, &opening), None, force, || Ok(content(bundle)))?)
+                let options = RestoreOptions { file: &file, opening: &opening, on: None, force_data_loss: force };
+                run!(Restore::new(&env, inv, &options, || Ok(content(bundle)))?)
             }
         })
     }
@@ -396,7 +397,8 @@ pub async fn restore(
     on: Option<&str>,
 ) -> Result<Option<provision::ops::etcd::Restored>> {
     let (env, opening) = (own().env(fake), Opening::new(None, true, inv));
-    let restore = Restore::new((&env, inv), (file, &opening), on, false, || Ok(content(bundle.clone())))?;
+    let options = RestoreOptions { file, opening: &opening, on, force_data_loss: false };
+    let restore = Restore::new(&env, inv, &options, || Ok(content(bundle.clone())))?;
     operate(fake, inv, restore).await
 }
 
