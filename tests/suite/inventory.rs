@@ -421,7 +421,7 @@ proptest! {
     }
 
     #[test]
-    fn sample_with_a_removed_part_produces_valid_diagnostics(at in 0usize..4000, length in 0usize..60, put in "(?s).{0,4}") {
+    fn sample_with_a_removed_part_produces_valid_diagnostics(at in any::<usize>(), length in 0usize..60, put in "(?s).{0,4}") {
         let chars: Vec<char> = inventory::SAMPLE.chars().collect();
         let at = at % chars.len();
         let text: String = chars[..at].iter().copied().chain(put.chars()).chain(chars.iter().copied().skip(at + length)).collect();
@@ -429,7 +429,7 @@ proptest! {
     }
 
     #[test]
-    fn inventory_with_an_arbitrary_value_produces_valid_diagnostics(which in 0usize..200, put in value()) {
+    fn inventory_with_an_arbitrary_value_produces_valid_diagnostics(which in any::<usize>(), put in value()) {
         let full = include_str!("../data/inventory/valid/every-table.toml");
         let lines: Vec<&str> = full.lines().collect();
         let set: Vec<usize> = (0..lines.len()).filter(|i| lines[*i].contains(" = ")).collect();

@@ -76,15 +76,25 @@ fn invalid_yaml_and_invalid_image_references_are_refused() {
         assert_eq!((found[1].image.as_str(), found[1].by), ("docker.io/r/a:latest", NamedBy::Container));
         assert_eq!(found[1].to_string(), format!("{place}[0].image"));
     }
-    assert!(images_in(&"[".repeat(100_000), &[]).is_err());
-    assert!(images_in(&format!("{}{}", "{a: ".repeat(110), "}".repeat(110)), &[]).is_err());
+}
+
+#[test]
+fn valid_yaml_beyond_a_limit_is_refused_with_that_limit() {
+    let report = |yaml: &str| images_in(yaml, &[]).err().map(|error| error.report()).unwrap_or_default();
+    let nested = |open: &str, close: &str, levels| format!("{}x{}", open.repeat(levels), close.repeat(levels));
+
+    assert_eq!(report(&nested("{a: ", "}", 90)), "");
+    for deep in [nested("[", "]", 100_000), nested("{a: ", "}", 110)] {
+        assert!(report(&deep).contains("`nesting`"), "{}", report(&deep));
+    }
+
     // Nested aliases.
     let mut bomb = String::from("a0: &a0 [x, x, x, x, x, x, x, x, x, x]\n");
     for n in 1..12 {
         let before = format!("*a{}, ", n - 1).repeat(10);
         bomb += &format!("a{n}: &a{n} [{before}]\n");
     }
-    assert!(images_in(&bomb, &[]).is_err());
+    assert!(report(&bomb).contains("too large once its aliases are replaced"), "{}", report(&bomb));
 }
 
 #[test]

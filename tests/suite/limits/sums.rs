@@ -1,7 +1,5 @@
 //! Inputs that are each within their limits, and too large or too slow together.
 
-use std::time::{Duration, Instant};
-
 use provision::bundle::os_packages::{Candidate, Checksum, PackageIndex, PoolFile, Preference, Request, resolve};
 use provision::core::{Digest, limits};
 use provision::inventory::PackageKind;
@@ -93,10 +91,22 @@ fn tens_of_thousands_of_packages_with_dependencies_resolve_in_seconds() {
         };
         index.add(package).unwrap();
     }
-    let begun = Instant::now();
+    let before = processor_seconds();
     assert_eq!(
         resolve(&index, &names.iter().map(|n| Request::parse(n)).collect::<Vec<_>>(), false).unwrap().len(),
         60_000
     );
-    assert!(begun.elapsed() < Duration::from_secs(60), "{:?}", begun.elapsed());
+    let used = processor_seconds() - before;
+    assert!(used < 60, "{used} s");
+}
+
+/// The time that this thread has computed, which other work on the machine does not prolong.
+fn processor_seconds() -> u64 {
+    const TICKS_PER_SECOND: u64 = 100;
+    let stat = std::fs::read_to_string("/proc/thread-self/stat").unwrap();
+    let (_, after_name) = stat.rsplit_once(") ").unwrap();
+
+    // The fields 14 and 15 of proc_pid_stat(5): the ticks in user mode and in the kernel.
+    let ticks: u64 = after_name.split(' ').skip(11).take(2).map(|field| field.parse::<u64>().unwrap()).sum();
+    ticks / TICKS_PER_SECOND
 }
