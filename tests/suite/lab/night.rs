@@ -34,8 +34,12 @@ impl<'a> Night<'a> {
         assert_refused(&night.command(&prepare).output().unwrap(), "has 0 of 1 approvals");
         night.run(&approve, 0);
 
-        let pods = "get pods -A -o 'jsonpath={.items[*].status.containerStatuses[*].containerID}'";
+        // The shop has a CronJob and a pod that crashes. On a busy machine, the two components lose their lease and restart.
+        let pods = "get pods -A --field-selector metadata.namespace!=shop,metadata.namespace!=idle \
+                    -l 'component notin (kube-controller-manager,kube-scheduler)' \
+                    -o 'jsonpath={.items[*].status.containerStatuses[*].containerID}'";
         let containers = kubectl(lab, pods);
+        assert!(containers.split(' ').count() > 20, "{containers}");
         let prepared = night.run(&prepare, 0);
         assert!(!prepared.contains("prepared: 0 blobs") && !prepared.contains("itself imports"), "{prepared}");
         assert_eq!(kubectl(lab, pods), containers);
