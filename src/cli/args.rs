@@ -107,7 +107,7 @@ pub enum Command {
     /// Create, verify and inspect bundles
     #[command(subcommand)]
     Bundle(BundleCommand),
-    /// Run read-only checks on the hosts, each with a remedy
+    /// Check the hosts without changing them, with a remedy for each finding
     ///
     /// With a bundle, also list the pods that the next `apply` would lose when it drains nodes.
     Preflight(Inputs),
