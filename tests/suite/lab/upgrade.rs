@@ -84,7 +84,8 @@ pub fn lives(lab: &Lab) {
         assert_eq!(code, -1, "{said}");
     }
 
-    // The page continues on another machine.
+    // The page continues on another machine, which cannot know that the killed run has ended.
+    lab.done(&["lock", "break", "--confirm", "life", "-i", &inventory]);
     night.holds_after_the_control_planes();
     assert_left(lab, &["w1", "w2"]);
 
