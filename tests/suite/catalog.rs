@@ -8,7 +8,7 @@ use std::process::Command;
 use clap::Parser as _;
 use provision::bundle::{Bundle, Lock, NamedBy};
 use provision::cli::args::Cli;
-use provision::inventory::{CatalogEntry, ChartFrom, as_toml, catalog, component_page, load, parse};
+use provision::inventory::{CatalogEntry, ChartFrom, Severity, as_toml, catalog, component_page, load, parse};
 
 use crate::support::manual::{book, same};
 use crate::support::site::{Site, text};
@@ -62,7 +62,8 @@ fn blocks<'a>(page: &'a str, language: &str) -> Vec<&'a str> {
 fn walkthrough_has_a_valid_inventory_and_only_existing_commands() {
     let page = std::fs::read_to_string(book().join("platform/walkthrough.md")).unwrap();
     let printed = blocks(&page, "toml")[0];
-    assert_eq!(parse(printed).err().map(|all| all.len()), Some(2), "the reader must create both keys");
+    let errors = parse(printed).err().unwrap().into_iter().filter(|problem| problem.severity == Severity::Error);
+    assert_eq!(errors.count(), 2, "the reader must create both keys");
     let inventory = printed
         .replace("RWQ...", "RWQW+o4pUlwAC+4VmavCcAf/wMvRpbmOYbB1KQBIGs6o1vTHsRLZ+bgR")
         .replace("age1...", "age1wrw69dgujwnmmmfueed65vqhknlwuajuaep4zqna3ytyz7gpk3ysre6fhg");

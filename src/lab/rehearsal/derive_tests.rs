@@ -274,8 +274,14 @@ fn lab_of_each_sample_needs_exactly_the_parts_of_its_bundle() {
     assert!(samples.len() > 10);
 
     for path in samples {
-        let site = parse_at(&path, &std::fs::read_to_string(&path).unwrap()).unwrap().inventory;
+        let mut site = parse_at(&path, &std::fs::read_to_string(&path).unwrap()).unwrap().inventory;
         let lab = Case::new().of_file(&path).inventory;
+
+        // A lab has no GPU. Without the release of its RuntimeClass, the estate needs no helm.
+        if path.ends_with("estate/production.toml") {
+            assert_eq!((site.charts.len(), lab.charts.len()), (1, 0));
+            site.charts.clear();
+        }
         let parts = |inv: &Inventory| {
             let wanted = wanted(inv).unwrap();
             let files: Vec<_> = wanted.files.into_iter().map(|file| (file.name, file.version, file.arch)).collect();

@@ -9,14 +9,21 @@ use super::{of_kind, product, sources};
 
 /// The file with the list of the built-in components.
 const LIST: &str = "inventory/addons/catalog.rs";
+/// The lab knows which built-in components it can run. That is a property of the lab, and no production code reads it.
+const OF_THE_LAB: &str = "lab/rehearsal/platform.rs";
 /// These programs are also modes of `[endpoint]`.
 const OF_THE_ENDPOINT: [&str; 2] = ["haproxy", "kube-vip"];
 
 /// A file, the component that it may name, and the reason.
 const ALLOWED: &[(&str, &str, &str)] = &[
+    ("cli/examples.rs", "cilium", "an example of a command"),
+    ("cli/examples.rs", "harbor", "an example of a command"),
+    ("cli/init.rs", "cilium", "an example in a hint"),
     ("cluster/facts/preflight/network.rs", "cilium", "the interfaces of any earlier cluster, and a hint"),
     ("cluster/facts/preflight/network.rs", "flannel", "the interfaces of any earlier cluster"),
     ("inventory/addons/platform_charts.rs", "metallb", "an example in a hint"),
+    ("inventory/starter/ansible/groups.rs", "calico", "a group of Kubespray"),
+    ("inventory/starter/sample.rs", "longhorn", "the storage of the production sample"),
     ("inventory/validate/declared.rs", "longhorn", "data that no component may declare as a leftover"),
     ("inventory/validate/drain.rs", "longhorn", "an example in a hint"),
     ("inventory/validate/platform.rs", "cilium", "an example in a hint"),
@@ -50,7 +57,7 @@ fn source_names_components_only_where_a_reason_is_listed() {
     let mut named = BTreeSet::new();
     for path in &files {
         let file = path.strip_prefix(&root).unwrap().to_str().unwrap();
-        if file == LIST || file.starts_with("fake/") || file.ends_with("tests.rs") {
+        if [LIST, OF_THE_LAB].contains(&file) || file.starts_with("fake/") || file.ends_with("tests.rs") {
             continue;
         }
         let code = product(path);

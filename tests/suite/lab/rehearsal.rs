@@ -175,7 +175,7 @@ fn wrong_inputs_are_refused_before_the_lab_needs_a_container_engine() {
         command.args(["lab", "up"]).args(arguments.split(' ')).current_dir(site.path(""));
         command.env("PATH", site.path("none")).env("PROVISION_LAB_DIR", site.path("labs"));
         let out =
-            command.env("PROVISION_INVENTORY", "inventory.toml").env("PROVISION_BUNDLE", "none").output().unwrap();
+            command.env("PROVISION_INVENTORY", "inventory.toml").env("PROVISION_BUNDLE", "bundle").output().unwrap();
         assert!(out.status.code() == Some(code) && text(&out).contains(words), "{arguments}: {}", text(&out));
         assert!(!site.path("labs").exists());
     };
