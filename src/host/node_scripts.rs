@@ -23,10 +23,10 @@ macro_rules! scripts {
                 match self { $(Self::$variant => $name,)* }
             }
 
-            /// The text, for a POSIX shell.
+            /// The text, for a POSIX shell. It begins with `prelude.sh`.
             #[must_use]
             pub fn text(self) -> &'static str {
-                match self { $(Self::$variant => concat!($(include_str!(concat!("../", $file)),)+),)* }
+                match self { $(Self::$variant => concat!(include_str!("prelude.sh"), $(include_str!(concat!("../", $file)),)+),)* }
             }
         }
     };

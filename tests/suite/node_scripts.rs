@@ -238,7 +238,7 @@ fn with_kubectl(text: &str, args: &[&str], dir: &std::path::Path, stdin: &str) -
 
 #[test]
 fn newest_certificate_request_of_each_kubelet_is_found_among_thousands() {
-    const SERVING: &str = include_str!("../../src/cluster/state/certificates/serving.sh");
+    let serving = provision::host::Query::Serving.text();
     let dir = tempfile::tempdir().unwrap();
     let line = |second: u32, name: &str, decided: &str, user: &str| {
         format!("2026-12-23T08:00:{second:02}Z|{name}|{decided}|{user}\n")
@@ -251,7 +251,7 @@ fn newest_certificate_request_of_each_kubelet_is_found_among_thousands() {
     requests += &line(4, "csr-odd", "", "x|system:node:cp1");
     std::fs::write(dir.path().join("requests"), requests).unwrap();
     let nodes = ["cp1=10.0.0.1", "w2=fd00::2", "w3=10.0.0.3", "w.4=10.0.0.4"];
-    let (ok, stdout, stderr) = with_kubectl(SERVING, &nodes, dir.path(), "");
+    let (ok, stdout, stderr) = with_kubectl(serving, &nodes, dir.path(), "");
     assert!(ok, "{stderr}");
     let mut lines: Vec<&str> = stdout.lines().collect();
     lines.sort_unstable();
@@ -269,15 +269,15 @@ fn newest_certificate_request_of_each_kubelet_is_found_among_thousands() {
     ];
     assert_eq!(lines, expected);
     std::fs::remove_file(dir.path().join("requests")).unwrap();
-    assert!(!with_kubectl(SERVING, &nodes, dir.path(), "").0, "without the list there is no answer");
+    assert!(!with_kubectl(serving, &nodes, dir.path(), "").0, "without the list there is no answer");
 }
 
 #[test]
 fn approval_sends_the_checked_request_and_reports_refusals_of_the_api_server() {
-    const APPROVE: &str = include_str!("../../src/action/serving/approve_certificates.sh");
+    let approve = provision::host::Script::ApproveCertificates.text();
     let dir = tempfile::tempdir().unwrap();
     let input = "csr-1 eyJhIjoxfQo=\ncsr-2 eyJhIjoyfQo=\n";
-    let (ok, _, stderr) = with_kubectl(APPROVE, &[], dir.path(), input);
+    let (ok, _, stderr) = with_kubectl(approve, &[], dir.path(), input);
     assert!(ok && stderr.is_empty(), "{stderr}");
     let sent = std::fs::read_to_string(dir.path().join("sent")).unwrap();
     let api = "/apis/certificates.k8s.io/v1/certificatesigningrequests";
@@ -285,7 +285,7 @@ fn approval_sends_the_checked_request_and_reports_refusals_of_the_api_server() {
         assert!(sent.contains(&format!("replace --raw {api}/{name}/approval -f -\n{object}\n")), "{sent}");
     }
     std::fs::write(dir.path().join("conflict"), "").unwrap();
-    let (ok, _, stderr) = with_kubectl(APPROVE, &[], dir.path(), input);
+    let (ok, _, stderr) = with_kubectl(approve, &[], dir.path(), input);
     assert!(!ok);
     assert_eq!(stderr, "csr-1: the object has been modified\ncsr-2: the object has been modified\n");
 }

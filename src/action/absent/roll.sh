@@ -16,6 +16,6 @@ roll() {
         next=$(printf '%s\n' "$all" | grep '^old ' | head -n 1)
         [ -n "$next" ] || return 0
         last=${next##* } next=${next#* }
-        kubectl -n "$1" --request-timeout=20s delete pod "${next% *}" --ignore-not-found --wait=false >/dev/null || last=
+        kube -n "$1" delete pod "${next% *}" --ignore-not-found --wait=false >/dev/null || last=
     done
 }

@@ -3,7 +3,7 @@
 # others have changed are overwritten, as the plan shows. Resources that the file itself defines are served only after
 # some moments, and the pod of a webhook may be Ready before it answers, so the command is
 # repeated.
-export KUBECONFIG=/etc/kubernetes/admin.conf PATH=$PATH:/usr/local/bin
+export KUBECONFIG=/etc/kubernetes/admin.conf
 check "$1" "$2"
 f=$1 digest=$2 record=$4 namespace=${5:-} n=0
 [ -z "$namespace" ] || kubectl get namespace "$namespace" >/dev/null 2>&1 || kubectl create namespace "$namespace" >/dev/null || exit 1

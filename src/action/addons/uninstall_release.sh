@@ -1,5 +1,5 @@
 # Uninstalls the Helm release $1 in the namespace $2, and waits up to $3 seconds until its objects are deleted.
-export KUBECONFIG=/etc/kubernetes/admin.conf PATH=$PATH:/usr/local/bin
+export KUBECONFIG=/etc/kubernetes/admin.conf
 # No plugin or setting of the administrator's.
 HOME=$(mktemp -d /run/provision/helm.XXXXXX) || exit 1
 export HOME

@@ -1,6 +1,6 @@
 # read_values: creates the private directory $t, which is in memory and is removed at the end, and writes each line on
 # standard input, up to an empty one, into a file of it. A line is one file of values in base64. $values has their options.
-export KUBECONFIG=/etc/kubernetes/admin.conf PATH=$PATH:/usr/local/bin
+export KUBECONFIG=/etc/kubernetes/admin.conf
 # shellcheck disable=SC2154 # The caller sets t.
 read_values() {
     umask 077

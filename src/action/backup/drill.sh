@@ -1,7 +1,7 @@
 # Proves the snapshot $2, whose sha256 is $3: restores it below $1, starts an etcd of its own from it there, reads that
 # one and writes to it. $4 is the quota of the cluster's etcd in bytes. Prints `revision=` and `keys=`, or `skipped=` with the
 # reason when this host cannot do it now.
-export PATH=$PATH:/usr/local/bin ETCDCTL_API=3
+export ETCDCTL_API=3
 scratch=$1/scratch
 umask 077
 skip() { printf 'skipped=%s\n' "$*"; exit 0; }

@@ -1,6 +1,5 @@
 # Restarts the kubelet of the node $1, which has lost its client certificate, with the bootstrap token on standard input.
 # The kubelet creates a key and requests a certificate, as in a join.
-export PATH=$PATH:/usr/local/bin
 node=$1 bootstrap=/etc/kubernetes/bootstrap-kubelet.conf certificate=/var/lib/kubelet/pki/kubelet-client-current.pem
 umask 077
 read -r token || exit 1

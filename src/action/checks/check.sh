@@ -1,6 +1,6 @@
 # Runs one check of a component. Arguments: $1 the namespace of the test pods, $2 the timeout in seconds, $3 the kind of
 # the check, then those of its function below. Each line on standard input is an object or a list of objects in JSON.
-export KUBECONFIG=/etc/kubernetes/admin.conf PATH=$PATH:/usr/local/bin
+export KUBECONFIG=/etc/kubernetes/admin.conf
 ns=$1 until=$(($(date +%s) + $2)) kind=$3
 shift 3
 read -r first

@@ -1,4 +1,3 @@
 # Writes the record $3 of passed checks to the releases $2, separated by commas, in the namespace $1. An empty one removes it.
-export KUBECONFIG=/etc/kubernetes/admin.conf PATH=$PATH:/usr/local/bin
-kubectl --request-timeout=60s -n "$1" annotate secrets -l "owner=helm,status=deployed,name in ($2)" --overwrite \
+kube_patiently -n "$1" annotate secrets -l "owner=helm,status=deployed,name in ($2)" --overwrite \
     "provision-checked${3:+=}${3:--}" >/dev/null

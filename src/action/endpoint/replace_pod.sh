@@ -2,7 +2,6 @@
 # $1 its name, $2 the node, $3 a timeout in seconds, $4 the port on which it listens, $5 the path and $6 the mode of its
 # configuration. The last three may be empty. $7 (optional) the manifest of the balancer that it replaces. Standard input has three lines in base64: the manifest, the configuration, and
 # the manifest of the pod $1-next, which listens on the same port meanwhile (SO_REUSEPORT).
-export PATH=$PATH:/usr/local/bin
 name=$1 node=$2 limit=$3 port=$4 config=$5 mode=$6 replaces=$7
 manifest=/etc/kubernetes/manifests/$name.yaml next=/etc/kubernetes/manifests/$name-next.yaml next_config=/etc/provision/$name-next.cfg
 mkdir -p /run/provision /etc/provision "${manifest%/*}" && exec 9>/run/provision/endpoint.lock || exit 1

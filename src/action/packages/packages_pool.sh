@@ -4,7 +4,7 @@
 # The file `list` in the repository has a line for each package with its path, digest, name and version.
 # Fills the pool with links to the content store, and hashes each file again immediately before.
 store=$1 repo=$2 mode=$4 record=$5 due=$6 install='' update=''
-export LC_ALL=C PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+export LC_ALL=C
 umask 022
 remove_tree "$repo/pool" && mkdir -p -- "$repo/pool" || exit 1
 # apt reads as a user of its own.

@@ -1,6 +1,5 @@
 # running GROUP [NAMESPACE...]: prints the ids of the running containers of a group (see `Pods` in power.rs).
 # The group `control-plane` has the static pods of kubeadm and of the endpoint.
-export PATH=$PATH:/usr/local/bin
 of_pods='labels."io.cri-containerd.kind"==container' namespace='labels."io.kubernetes.pod.namespace"'
 listed() { timeout 20 ctr -n k8s.io containers ls -q "$@"; }
 named() {

@@ -1,6 +1,5 @@
 # Removes what a host does not need any more. Each line of standard input is `label IMAGE KEY=VALUE`, `image NAME` or
 # `file PATH`.
-export PATH=$PATH:/usr/local/bin
 while read -r kind name label; do
     case $kind in
     label) ctr -n k8s.io images label "$name" "$label" ;;

@@ -3,7 +3,6 @@
 # After a container has ended several times, the kubelet delays the next one by 10 s, then 20 s, 40 s, up to 5 minutes.
 # A changed manifest is another pod without this delay; kubeadm's own upgrade restarts static pods in this way. Moving
 # the manifest away and back is not enough, because the same text is the same pod.
-export PATH=$PATH:/usr/local/bin
 c=$1 m=/etc/kubernetes/manifests/$1.yaml key=provision.dev/certificates-renewed
 umask 077
 new=$(beside "$m") || exit 1

@@ -2,7 +2,7 @@
 # kubeadm's files, and names on standard output those that do not: "kube-apiserver", "etcd". A client whose only trusted
 # certificate is the one in the file accepts no other from the server.
 # etcd's port for its peers agrees to HTTP/2 and speaks 1.1.
-export PATH=$PATH:/usr/local/bin DISABLE_HTTP2=1
+export DISABLE_HTTP2=1
 case $1 in *:*) a="[$1]" ;; *) a=$1 ;; esac
 ask() { # URL, FILE, CLIENT: whether the server at URL serves the certificate in FILE; CLIENT is a certificate and a key
     p=/etc/kubernetes/pki

@@ -1,6 +1,5 @@
 # Prints what a reset would remove, one thing on each line, then `end`. White space separates the names: $1 files,
 # $2 directories, $3 the paths of the site that stay, and from $4 on the arguments of leftovers.sh.
-export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 spare "$3"
 for f in $1; do ! is_own_file "$f" || echo "file $f"; done
 has_entries() { echo "directory $planned"; }

@@ -2,7 +2,6 @@
 # entry that own_names does not list.
 # $1 (optional) a directory that only root can read: the data of etcd and the certificates are moved there, and "kept"
 # is printed. $2 the paths of the site that stay.
-export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 # The command of an interrupted operation may still run, and must end first.
 mkdir -p /run/provision && exec 9>/run/provision/clear.lock || exit 1
 flock -w 200 9 || { echo 'another run is still clearing this host: wait until it has ended' >&2; exit 1; }

@@ -1,7 +1,6 @@
 # Uninstalls everything that provision installed on this host. Runs after reset.sh.
 # $1 units, $2 files, $3 directories. White space separates the names; no name contains any.
 # $4 the mode of SELinux in the inventory, or nothing. $5 the paths of the site that stay.
-export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 spare "$5"
 for u in $1; do systemctl disable --now "$u" >/dev/null 2>&1; done
 # Firewall rules that were not confirmed have a timer in place of the unit.

@@ -1,7 +1,7 @@
 # Restores $1/snapshot.db to $1/data. Changes nothing that runs.
 # $2 the name of the member, $3 its peer URL, $4 the sha256 of the snapshot. For an etcd with several members, $5
 # is their list and $6 the token that they share. $7 a revision that no client has seen.
-export PATH=$PATH:/usr/local/bin ETCDCTL_API=3
+export ETCDCTL_API=3
 d=$1
 umask 077
 util version >/dev/null || exit

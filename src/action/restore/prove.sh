@@ -1,7 +1,7 @@
 # Proves that a cluster can start from $1/snapshot.db, whose sha256 is $2. Changes nothing that runs.
 # $3 the prefix of the cluster's keys, $4 the quota of etcd in bytes, $5 the file for running_pods.sh if the snapshot is to get
 # the running pods. Then, and when the data fills the quota, this replaces the snapshot, and prints its size and its sha256.
-export PATH=$PATH:/usr/local/bin ETCDCTL_API=3
+export ETCDCTL_API=3
 snapshot=$1/snapshot.db scratch=$1/scratch
 umask 077
 util version >/dev/null || exit

@@ -1,5 +1,4 @@
 # Restores the manifests and the certificate of a control plane from $1. Prints "etcd stays" when it does not restore etcd.
-export PATH=$PATH:/usr/local/bin
 pki=/etc/kubernetes/pki manifests=/etc/kubernetes/manifests
 umask 077
 image() { sed -n 's/^ *image: *//p' "$1"; }

@@ -2,7 +2,6 @@
 # $1 the kubeadm configuration, $2 "yes" for a new certificate of the API server, $3 the components, $4 a directory:
 # $4/before has the files for a rollback. With $5 = upgrade all these components restart, and with "renew" their
 # certificates are renewed too.
-export PATH=$PATH:/usr/local/bin
 config=$1 certificate=$2 components=$3 kept=$4 upgrade=$5
 pki=/etc/kubernetes/pki manifests=/etc/kubernetes/manifests
 umask 077

@@ -1,7 +1,6 @@
 # Applies the configuration of the cluster and new arguments to the kubelet, and rolls both back when it does not start.
 # $1 the node, $2 the arguments, $3 the directory for the rollback, $4 not empty when the cluster signs the serving
 # certificate. In an adoption, further arguments are the files of the unit. Their new content is beside $2.
-export PATH=$PATH:/usr/local/bin
 node=$1 flags=$2 kept=$3 requests=$4 k=/var/lib/kubelet
 umask 077
 [ -z "$requests" ] || keep_serving "$k" || { echo "the kubelet did not create a certificate" >&2; exit 1; }

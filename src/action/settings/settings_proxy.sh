@@ -1,6 +1,6 @@
 # Applies a configuration to kube-proxy, and restarts its pods one after the other.
 # $1 the kubeadm configuration, $2 the mark of the new pods, $3 the timeout in seconds, $4 the skipped nodes.
-export PATH=$PATH:/usr/local/bin KUBECONFIG=/etc/kubernetes/admin.conf
+export KUBECONFIG=/etc/kubernetes/admin.conf
 kept=/var/lib/provision/settings/kube-proxy.yaml
 umask 077
 mkdir -p "${kept%/*}" && echo unfinished | put /dev/stdin "$kept" 600 || exit 1

@@ -1,7 +1,6 @@
 # Changes the settings of containerd.
 # $1 "try" to install the configuration $3 and the unit $4, "back" to roll back, "done" to delete the rollback files; $2
 # the directory of these files.
-export PATH=$PATH:/usr/local/bin
 mode=$1 kept=$2 config=/etc/containerd/config.toml unit=/etc/systemd/system/containerd.service
 umask 077
 # containerd answers, and its CRI plugin accepted the configuration.

@@ -1,3 +1,3 @@
 # Runs $1, the command of a hook in the inventory. $2 the node, $3 the version of Kubernetes.
-export PATH=$PATH:/usr/local/sbin:/usr/local/bin PROVISION_NODE="$2" PROVISION_KUBERNETES="$3"
+export PROVISION_NODE="$2" PROVISION_KUBERNETES="$3"
 exec sh -c "$1" </dev/null

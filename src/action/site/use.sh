@@ -1,5 +1,4 @@
 # What the scripts for a file of the site share. $1 the path, $2 its record.
-export PATH=$PATH:/usr/local/sbin:/usr/local/bin
 path=$1 record=$2
 is_there() { [ -e "$1" ] || [ -L "$1" ]; }
 # copy FROM TO: copies a file or a link atomically, with its owner and mode.

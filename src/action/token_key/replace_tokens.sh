@@ -2,10 +2,9 @@
 # keep such a token. No token is printed or passed to a program as an argument.
 # $1 the id of the new key, $2 the namespace whose tokens are replaced, or "all", $3 the timeout in seconds.
 id=$1 scope=$2
-k="kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=60s"
 # Prints the namespace and the name of each Secret without a token of the new key.
 others() {
-    all=$($k get secrets --all-namespaces --field-selector type=kubernetes.io/service-account-token \
+    all=$(kube_patiently get secrets --all-namespaces --field-selector type=kubernetes.io/service-account-token \
         -o 'jsonpath={range .items[*]}{.metadata.namespace} {.metadata.name} {.data.token}{"\n"}{end}') || return 1
     printf '%s\n' "$all" | while read -r namespace name token; do
         [ -n "$name" ] || continue
@@ -19,7 +18,7 @@ chosen() { printf '%s\n' "$1" | awk -v scope="$scope" 'NF && (scope == "all" || 
 sleep 1.1
 left=$(others) || exit 1
 chosen "$left" | while read -r namespace name; do
-    $k -n "$namespace" patch secret --type merge -p '{"data":{"token":null}}' -- "$name" >&2 </dev/null || exit 1
+    kube_patiently -n "$namespace" patch secret --type merge -p '{"data":{"token":null}}' -- "$name" >&2 </dev/null || exit 1
 done || exit 1
 until=$(($(date +%s) + $3))
 while [ -n "$(chosen "$left")" ]; do

@@ -3,7 +3,7 @@
 # $5 the directory of the patches, $6 the phases of addons to skip, with commas, $7 the phases: "all", only "preflight", or
 # the "rest".
 mode=$1 version=$2 ignore=$3 renewal=$4 patches=$5 skipped=$6 phases=$7
-export KUBECONFIG=/etc/kubernetes/admin.conf PATH=$PATH:/usr/local/bin
+export KUBECONFIG=/etc/kubernetes/admin.conf
 if ! command -v crictl >/dev/null; then
     # kubeadm before 1.31 checks images with crictl. When the bundle has none, a replacement queries containerd and
     # pulls nothing.

@@ -1,10 +1,9 @@
 # Upgrades the add-ons that the cluster has, and waits for their pods.
 # $1 the kubeadm configuration, $2 "yes" for kube-proxy, $3 "yes" for CoreDNS, $4 the timeout for each in seconds,
 # $5 the skipped nodes.
-export PATH=$PATH:/usr/local/bin KUBECONFIG=/etc/kubernetes/admin.conf
-k="kubectl -n kube-system --request-timeout=20s"
+export KUBECONFIG=/etc/kubernetes/admin.conf
 addon() { # PHASE OBJECT SECONDS
-    n=$($k get "$2" --ignore-not-found -o name) || exit 1
+    n=$(kube -n kube-system get "$2" --ignore-not-found -o name) || exit 1
     [ -n "$n" ] || return 0
     kubeadm init phase addon "$1" --config "$config" || exit 1
     case $2 in

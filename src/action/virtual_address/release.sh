@@ -4,7 +4,7 @@
 address=$1 node=$2 stays=$3
 # keepalived and kube-vip add the address without a subnet. Any other one is the site's.
 held() { all=$(ip -o address show) && printf '%s\n' "$all" | awk -v a="$address" '$4 == a "/32" || $4 == a "/128" { print $4, $2 }'; }
-answers() { kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=3s get --raw /readyz >/dev/null 2>&1; }
+answers() { kube_within 3 get --raw /readyz >/dev/null 2>&1; }
 # tasks NAME: prints the running containers of a static pod. The kube-vip for Services is no such pod.
 tasks() {
     for id in $(listed "$of_pods,labels.\"io.kubernetes.pod.name\"==\"$1-$node\""); do

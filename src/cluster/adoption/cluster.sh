@@ -1,6 +1,6 @@
 # Prints the configuration of a kubeadm cluster, its nodes, and the defaults of its kubeadm.
 [ -s /etc/kubernetes/admin.conf ] || { echo "/etc/kubernetes/admin.conf does not exist" >&2; exit 1; }
-get() { kubectl --kubeconfig /etc/kubernetes/admin.conf --cache-dir /dev/null --request-timeout=20s get "$@"; }
+get() { kube --cache-dir /dev/null get "$@"; }
 system() { get -n kube-system --ignore-not-found "$1" -o "jsonpath=$2"; }
 say cluster system configmap/kubeadm-config '{.data.ClusterConfiguration}'
 version=$(printf '%s\n' "$out" | sed -n 's/^kubernetesVersion: *//p')

@@ -1,6 +1,5 @@
 # Prints the upgrade state of this host as key=value lines. A host with admin.conf also prints that of the cluster,
 # unless $1 is "own".
-export PATH=$PATH:/usr/local/bin
 echo "mark=$(cat /var/lib/provision/upgrade/kubeadm 2>/dev/null)"
 if is_in 'active activating' provision-kubeadm-upgrade.service; then echo running=yes; fi
 for c in etcd kube-apiserver kube-controller-manager kube-scheduler; do

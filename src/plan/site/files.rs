@@ -10,7 +10,6 @@ use crate::cluster::kubeadm::Directory;
 use crate::cluster::state::files::template::{renewal_service, renewal_timer};
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::{TIMESYNCD_DROP_IN, UNIT_DIR};
-use crate::host::Script;
 use crate::inventory::{Arch, EndpointMode, Inventory, Node, PackageKind, RegistryMode, Role, SiteFile, selects};
 use crate::plan::certificates::renewal::READ_ONCE;
 use crate::plan::input::{Input, Wanted};
@@ -165,7 +164,7 @@ fn renewal(input: &Input<'_>, node: &Node) -> Result<Vec<Wanted>> {
     let program = format!(
         "# Written by provision\n{}restart() (\n{})\n{}",
         include_str!("../../action/execute/kubeadm_flushed.sh"),
-        Script::StaticPodRestart.text(),
+        include_str!("../../action/execute/restart.sh"),
         include_str!("../certificates/renew_certificates.sh")
     );
     let service = renewal_service(RENEWAL_PROGRAM, delay_s, &components.collect::<Vec<_>>())?;

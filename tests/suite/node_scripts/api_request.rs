@@ -1,8 +1,6 @@
 //! Requests to the API with openssl, against a real TLS server that requires a client certificate.
 
 use provision::core::escape::shell_quote;
-use provision::host::Query;
-
 const SERVER: &str = r#"
 ip link set lo up
 for name in own other; do
@@ -29,7 +27,7 @@ request() { # HOST CA PATH [LINE]
 #[test]
 #[ignore = "needs root or packages: tests/run --cluster"]
 fn kubectl_repeats_a_request_that_failed_and_none_that_timed_out() {
-    let (functions, _) = Query::Api.text().split_once("export PATH").unwrap();
+    let functions = include_str!("../../../src/cluster/api/request.sh");
 
     for (request, printed) in [
         ("127.0.0.1 own /fine", "body\n"),

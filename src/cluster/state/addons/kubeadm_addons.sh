@@ -1,13 +1,12 @@
 # Prints "KIND|NAME|WANTED|READY|SUBJECTS" for each of the objects $2... of kube-system that exists, and `end`. WANTED and
 # READY are numbers of pods, or the addresses of Endpoints that are not ready and ready.
 # Pods are not ready for some seconds after a restart of their kubelet, so this waits up to $1 seconds for the first one.
-export PATH=$PATH:/usr/local/bin
 until=$(($(date +%s) + $1))
 shift
 wanted='{.spec.replicas}{.status.desiredNumberScheduled}{.subsets[*].notReadyAddresses[*].ip}'
 ready='{.status.readyReplicas}{.status.numberReady}{.subsets[*].addresses[*].ip}'
 while :; do
-    all=$(kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=10s -n kube-system get "$@" --ignore-not-found \
+    all=$(kube_briefly -n kube-system get "$@" --ignore-not-found \
         -o "jsonpath={range .items[*]}{.kind}|{.metadata.name}|$wanted|$ready|{.subjects[*].name}{\"\\n\"}{end}") || exit 1
     [ "$(date +%s)" -lt "$until" ] && printf '%s\n' "$all" | grep -qE '^[^|]*[|][^|]*[|][^|0][^|]*[|]0?[|]' || break
     sleep 2

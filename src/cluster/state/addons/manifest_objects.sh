@@ -1,15 +1,13 @@
 # Compares the cluster with the ConfigMap $1, which records the objects of a manifest. Prints `unrecorded`, or "missing KIND
 # NAME" and "unready KIND NAME READY WANTED" for each such object, and then `end`.
-export KUBECONFIG=/etc/kubernetes/admin.conf PATH=$PATH:/usr/local/bin
-k="kubectl --request-timeout=20s"
-record=$($k -n kube-system get configmap "$1" --ignore-not-found -o 'jsonpath={.data.digest}{"\n"}{.data.objects}') || exit 1
+record=$(kube -n kube-system get configmap "$1" --ignore-not-found -o 'jsonpath={.data.digest}{"\n"}{.data.objects}') || exit 1
 [ -n "$record" ] || { printf '%s\n' unrecorded end; exit; }
 recorded=$(printf '%s\n' "$record" | awk 'NF == 4')
 [ -n "$recorded" ] || { echo end; exit; }
 columns=K:.kind,S:.metadata.namespace,N:.metadata.name,R:.status.readyReplicas,W:.spec.replicas
 present=$(printf '%s\n' "$recorded" | awk '{
     printf "{\"apiVersion\":\"%s\",\"kind\":\"%s\",\"metadata\":{\"namespace\":\"%s\",\"name\":\"%s\"}}\n", $1, $2, ($3 == "<none>" ? "" : $3), $4 }' |
-    $k get -f - --ignore-not-found --no-headers -o "custom-columns=$columns,A:.status.numberReady,D:.status.desiredNumberScheduled") || exit 1
+    kube get -f - --ignore-not-found --no-headers -o "custom-columns=$columns,A:.status.numberReady,D:.status.desiredNumberScheduled") || exit 1
 printf '%s\n' "$present" "$recorded" | awk '
     function name(namespace, own) { return (namespace == "<none>" ? "" : namespace "/") own }
     NF == 7 { exists[$1, $2, $3] = 1 }

@@ -2,10 +2,9 @@
 # DaemonSet is not ready, and `end`. Then follow four arguments
 # for each state that must hold: the resource, the name or nothing for all objects, a JSONPath, and its
 # values, separated by `|`.
-export KUBECONFIG=/etc/kubernetes/admin.conf PATH=$PATH:/usr/local/bin
 ns=$1
 shift
-get() { kubectl --request-timeout=20s -n "$ns" get "$@"; }
+get() { kube -n "$ns" get "$@"; }
 # A table has only the metadata of the Secrets, which are large and contain the values.
 said=$(get secrets -l owner=helm -L name,version,status --no-headers --ignore-not-found) || exit 1
 printf '%s\n' "$said" | while read -r _ _ _ _ record; do [ -z "$record" ] || echo "release $record"; done

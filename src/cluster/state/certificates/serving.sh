@@ -4,7 +4,6 @@
 #   unserved NODE WHY
 #   pending NODE NAME BASE64   its newest request, when no decision about it exists, as JSON
 #   waiting COUNT USER         the pending requests of this user
-export PATH=$PATH:/usr/local/bin
 p=/etc/kubernetes/pki
 # What a worker serves becomes part of an error of kubectl. It must stay on its line.
 line() { tr -s '[:space:][:cntrl:]' ' ' | cut -c1-200; }
@@ -21,7 +20,7 @@ served() {
     *) echo "unserved $1 $(printf %s "$said" | line)" ;;
     esac
 }
-get="kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=20s get certificatesigningrequests.v1.certificates.k8s.io"
+get="kube get certificatesigningrequests.v1.certificates.k8s.io"
 all=$($get --field-selector spec.signerName=kubernetes.io/kubelet-serving \
     -o 'jsonpath={range .items[*]}{.metadata.creationTimestamp}|{.metadata.name}|{.status.conditions[*].type}|{.spec.username}{"\n"}{end}') || exit 1
 n=0

@@ -1,6 +1,5 @@
 # Prints the health of the control plane at the address $1: component=ok or component=ERROR. The controller manager and
 # the scheduler listen on loopback only, and report their health without authentication.
-export PATH=$PATH:/usr/local/bin
 case $1 in *:*) a="[$1]" ;; *) a=$1 ;; esac
 ask() {
     if out=$("$@" 2>&1); then echo ok; else printf '%s\n' "$out" | head -n 1; fi

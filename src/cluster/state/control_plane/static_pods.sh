@@ -1,6 +1,5 @@
 # Prints the static pods of node $1 as key=value lines; pods is the list of the kubelet as one line of JSON. It queries
 # the kubelet through the API server, because the status of mirror pods is delayed.
-export PATH=$PATH:/usr/local/bin
 k="api_get /etc/kubernetes/admin.conf 8 /api/v1/nodes/$1/proxy"
 echo "now=$(date +%s)"
 for c in etcd kube-apiserver kube-controller-manager kube-scheduler; do

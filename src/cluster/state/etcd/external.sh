@@ -1,6 +1,5 @@
 # Prints endpoint=version for each endpoint of an unmanaged etcd that answers, when this host has a client.
 # $1 CA, $2 certificate, $3 key (paths on this host), then the endpoints.
-export PATH=$PATH:/usr/local/bin
 ca=$1 cert=$2 key=$3
 shift 3
 for e in "$@"; do

@@ -1,6 +1,5 @@
 # Prints what provision has stored on this host, one thing on each line, then "end". With $1 = node also the images of
 # containerd, and those that its containers use.
-export PATH=$PATH:/usr/local/bin
 files() { [ ! -d "$2" ] || find "$2/" -maxdepth 1 -type f -name "$3" -exec stat -c "$1 %Y %n" {} +; } # KIND DIR NAME
 files blob /var/lib/provision/blobs/sha256 '*' && files snapshot /var/lib/provision/snapshots 'before-*.db' &&
     files rollback /var/lib/provision/upgrade 'before-*' || exit 1

@@ -1,6 +1,5 @@
 # The firewall that decides what comes in to this host, and whether it lets all in: "firewalld", "ufw", "nftables FAMILY
 # TABLE CHAIN", "iptables", or nothing. Only what drops or rejects is named, and not the rules of provision.
-export PATH=$PATH:/usr/sbin:/sbin
 if systemctl is-active --quiet firewalld.service 2>/dev/null; then
     echo firewalld
 elif command -v ufw >/dev/null && grep -qi '^ENABLED=yes' /etc/ufw/ufw.conf 2>/dev/null; then

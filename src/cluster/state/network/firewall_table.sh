@@ -1,5 +1,4 @@
 # Prints "table" when the firewall rules of provision are loaded, and "table same" when they have the version $1.
-export PATH=$PATH:/usr/sbin:/sbin
 command -v nft >/dev/null || exit 0
 tables=$(nft list tables) || exit 1
 printf '%s\n' "$tables" | grep -qx 'table inet provision' || exit 0

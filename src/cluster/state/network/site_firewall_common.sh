@@ -1,6 +1,5 @@
 # Reads and changes the rules of firewalld and ufw. A rule is "source=ADDRESS" or "port=PORT/tcp" for firewalld, and the
 # arguments of the command for ufw. The record has the rules that provision added, each after the name of its firewall.
-export PATH=$PATH:/usr/sbin:/sbin
 added=/etc/provision/firewall-added
 # Prints the rules of the firewall $1. For firewalld, $2 is "--permanent" for those that apply after a boot.
 rules_of() {

@@ -1,6 +1,5 @@
 # Prints the cluster of this host and whether its membership is complete, as key=value lines.
 # $1 the name of its node. Without one, the API is not asked.
-export PATH=$PATH:/usr/local/bin
 yes_no() { if test "$2" "$3"; then echo "$1=yes"; else echo "$1=no"; fi; } # KEY TEST PATH
 yes_no kubelet_conf -s /etc/kubernetes/kubelet.conf
 yes_no bootstrap_conf -s /etc/kubernetes/bootstrap-kubelet.conf

@@ -1,10 +1,8 @@
 # $1 what to find out, then its arguments; prints one word or value, or "none" in place of an empty list.
 # Fails when it cannot read what it needs. A check of a directory that does not exist prints "absent".
-export PATH=$PATH:/usr/local/bin
 argument() { api_flag "$1" | tail -n 1; }
 # Prints each certificate of the file $1 on one line. Fails when it has none.
 certificates() { awk '/^-----END CERT/ { print one; n++ } { gsub(/[ \r]/, ""); one = /^-----BEGIN/ ? "" : one $0 } END { exit !n }' "${1:-/dev/null}"; }
-kube() { kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=60s "$@"; }
 # Prints the lines of $1 as a list of limited length.
 listed() { printf '%s\n' "$1" | awk 'NF && ++n <= 20 { all = all (n > 1 ? ", " : "") $0 } END { print n ? all (n > 20 ? " and " (n - 20) " more" : "") : "none" }'; }
 # Prints the directory in /proc of the program $1.
@@ -39,13 +37,13 @@ kube-proxy-metrics)
     if printf '%s\n' "$open" | grep -vqE '^(0100007F|00000000000000000000000001000000):2809$|^$'; then echo 'every address'; else echo loopback; fi
     ;;
 cluster-admins)
-    kube get clusterrolebindings -o 'go-template={{range .items}}{{if eq .roleRef.name "cluster-admin"}}{{range .subjects}}{{.kind}} {{with .namespace}}{{.}}/{{end}}{{.name}}{{"\n"}}{{end}}{{end}}{{end}}'
+    kube_patiently get clusterrolebindings -o 'go-template={{range .items}}{{if eq .roleRef.name "cluster-admin"}}{{range .subjects}}{{.kind}} {{with .namespace}}{{.}}/{{end}}{{.name}}{{"\n"}}{{end}}{{end}}{{end}}'
     ;;
 default-namespaces)
-    all=$(for n in default kube-public kube-node-lease; do kube -n $n get all -o name || exit 1; done) || exit 1
+    all=$(for n in default kube-public kube-node-lease; do kube_patiently -n $n get all -o name || exit 1; done) || exit 1
     listed "$(printf '%s\n' "$all" | grep -vx service/kubernetes)"
     ;;
-dashboard) all=$(kube get pods --all-namespaces -l k8s-app=kubernetes-dashboard -o name) && listed "$all" ;;
+dashboard) all=$(kube_patiently get pods --all-namespaces -l k8s-app=kubernetes-dashboard -o name) && listed "$all" ;;
 kubectl-minor) kubectl version --client -o json | sed -n 's/.*"gitVersion": "v1\.\([0-9]*\).*/\1/p' ;;
 kubelet-argument)
     kubelet=$(process kubelet)

@@ -1,7 +1,6 @@
 # The cluster's own settings, as this control plane reads them: key=BASE64. $1 names the map with the kubelet's.
-export PATH=$PATH:/usr/local/bin
 # No line of YAML begins with @.
-all=$(kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=10s -n kube-system get configmap kubeadm-config "$1" kube-proxy \
+all=$(kube_briefly -n kube-system get configmap kubeadm-config "$1" kube-proxy \
     --ignore-not-found -o 'jsonpath={range .items[*]}{"\n@"}{.metadata.name}{"\n"}{.data.ClusterConfiguration}{.data.kubelet}{.data.config\.conf}{end}') || exit 1
 say() { # KEY MAP
     printf %s= "$1"

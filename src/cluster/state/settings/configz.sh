@@ -1,3 +1,2 @@
 # Prints the configuration that the kubelet of the node $1 uses, with defaults and arguments.
-export PATH=$PATH:/usr/local/bin
 api_get /etc/kubernetes/admin.conf 8 "/api/v1/nodes/$1/proxy/configz"
