@@ -1,6 +1,6 @@
 //! Helm releases and manifests.
 
-use super::effect::{broken, done};
+use super::effect::{broken, done, named};
 use super::world::World;
 use crate::host::{Output, Query, Script};
 
@@ -77,7 +77,9 @@ impl World {
 
     /// Imitates the script that uninstalls a Helm release.
     pub(super) fn uninstall_release(&mut self, name: &str, args: &[&str]) -> Output {
-        let &[release, namespace, _] = args else { return broken(2, "bad arguments") };
+        let Some([release, namespace, _]) = named(args, ["release", "namespace", "seconds"]) else {
+            return broken(2, "bad arguments");
+        };
         match self.through_helm(name).map(|()| self.releases.remove(&format!("{namespace}/{release}"))) {
             Ok(Some(_)) => done(""),
             Ok(None) => broken(1, "Error: release: not found"),

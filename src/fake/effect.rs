@@ -19,6 +19,12 @@ pub(super) fn wrong_arguments(script: Script, args: &[&str]) -> Output {
     broken(2, format!("the script {} does not take the arguments {args:?}", script.name()))
 }
 
+/// The values of named arguments. `None` unless the script got exactly these names.
+pub(super) fn named<'a, const N: usize>(args: &[&'a str], names: [&str; N]) -> Option<[&'a str; N]> {
+    let value = |name: &&str| args.iter().find_map(|argument| argument.strip_prefix(name)?.strip_prefix('='));
+    names.iter().map(value).collect::<Option<Vec<_>>>()?.try_into().ok().filter(|_| args.len() == N)
+}
+
 /// Scripts that write nothing to the disk of their machine.
 const WITHOUT_DISK: [Script; 16] = [
     Script::RollOut,
@@ -203,9 +209,12 @@ impl World {
     /// A script that concerns more than its own machine.
     fn cluster_script(&mut self, name: &str, script: Script, args: &[&str], now: u64) -> Output {
         match (script, args) {
-            (Script::Clear, [dir, keeps]) => self.sparing(name, keeps, |world| world.clear(name, dir, now)),
-            (Script::ClearPlane, [dir, keeps]) => {
-                self.sparing(name, &format!("{keeps} /var/lib/kubelet/pods"), |world| world.clear(name, dir, now))
+            (Script::Clear | Script::ClearPlane, _) => {
+                let Some([aside, keeps]) = named(args, ["aside", "keeps"]) else {
+                    return wrong_arguments(script, args);
+                };
+                let pods = if script == Script::ClearPlane { " /var/lib/kubelet/pods" } else { "" };
+                self.sparing(name, &format!("{keeps}{pods}"), |world| world.clear(name, aside, now))
             }
             (Script::EtcdProve, [dir, hex, _, _, _]) => self.prove(name, dir, hex, now),
             (Script::ApiAnswers | Script::RollOut | Script::TestPolicies, _) => {
@@ -378,9 +387,9 @@ impl World {
 
 /// Imitates the scripts that remove directories, or everything of provision.
 fn removal(m: &mut Machine, script: Script, args: &[&str]) -> Output {
-    match (script, args) {
-        (Script::RemoveTree, dirs) => dirs.iter().for_each(|dir| m.remove_below(dir)),
-        (_, [units, files, dirs, _, keeps]) => {
+    match (script, named(args, ["units", "files", "dirs", "selinux", "keeps"])) {
+        (Script::RemoveTree, _) => args.iter().for_each(|dir| m.remove_below(dir)),
+        (_, Some([units, files, dirs, _, keeps])) => {
             let spared = m.take_below(keeps);
             m.wipe(units, files, dirs);
             m.files.extend(spared);

@@ -2,7 +2,7 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use super::effect::{broken, done};
+use super::effect::{broken, done, named};
 use super::print;
 use super::world::World;
 use crate::cluster::state::{ETCD_CLIENT, ETCD_UNIT, EtcdHost, SiteMember};
@@ -89,12 +89,13 @@ impl World {
 
     /// Imitates the script that replaces the data of a member.
     pub(super) fn place_member(&mut self, name: &str, args: &[&str], now: u64) -> Output {
-        let (&[dir, aside, ref adopted @ ..], Some(m)) = (args, self.machines.get_mut(name)) else {
+        let values = named(args, ["restored", "aside", "adopted"]);
+        let (Some([dir, aside, adopted]), Some(m)) = (values, self.machines.get_mut(name)) else {
             return broken(2, "bad arguments");
         };
         let Some(data) = m.files.get(&format!("{dir}/data/member")).cloned() else { return broken(1, "no data") };
         m.units.entry(ETCD_UNIT.into()).or_default().active = false;
-        if !adopted.is_empty() {
+        if adopted == "true" {
             m.units.remove(SITE_UNIT);
             m.files.remove(&format!("/etc/systemd/system/{SITE_UNIT}"));
         }

@@ -181,7 +181,10 @@ impl Machine {
 
     /// The lines of `remains.sh`.
     pub(super) fn remains(&self, args: &[String]) -> String {
-        let [files, dirs, keeps, ..] = args else { return String::new() };
+        let value = |name: &str| args.iter().find_map(|argument| argument.strip_prefix(name));
+        let [Some(files), Some(dirs), Some(keeps)] = ["files=", "dirs=", "keeps="].map(value) else {
+            return String::new();
+        };
         let has = |place: &&str| self.files.keys().any(|path| is_below(path, place) && !is_below(path, keeps));
         let files = files.split(' ').filter(has).map(|path| format!("file {path}\n"));
         let dirs = dirs.split(' ').filter(has).map(|dir| format!("directory {dir}\n"));

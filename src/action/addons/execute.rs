@@ -134,8 +134,8 @@ pub(crate) async fn uninstall(ctx: &Context, host: &str, action: &UninstallRelea
     if action.satisfied(&[ctx.probe(host, release.probe(false)).await?]) {
         return Ok(());
     }
-    let command =
-        Command::script(Script::UninstallRelease, &[&release.name, &release.namespace, &timeout_s.to_string()]);
+    let (name, namespace) = (format!("release={}", release.name), format!("namespace={}", release.namespace));
+    let command = Command::script(Script::UninstallRelease, &[&name, &namespace, &format!("seconds={timeout_s}")]);
     ctx.must(host, command.unit(&unit).timeout(time_limit), &action.title()).await.map(drop).map_err(|e| {
         e.hint("an object may wait for a finalizer or a hook: read `kubectl get events` in the namespace, then run the same command again")
     })

@@ -1,7 +1,9 @@
-# Uninstalls the Helm release $1 in the namespace $2, and waits up to $3 seconds until its objects are deleted.
+# Uninstalls a Helm release, and waits until its objects are deleted.
+release='' namespace='' seconds=''
+read_named "$@"
 export KUBECONFIG=/etc/kubernetes/admin.conf
 # No plugin or setting of the administrator's.
 HOME=$(mktemp -d /run/provision/helm.XXXXXX) || exit 1
 export HOME
 trap 'rm -rf "$HOME"' EXIT
-helm uninstall "$1" --namespace "$2" --wait --timeout "$3s" >&2
+helm uninstall "$release" --namespace "$namespace" --wait --timeout "${seconds}s" >&2

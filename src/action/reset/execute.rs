@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::remains::{leftover_arguments, list};
 use crate::action::execute::cluster::{across_failover, kubectl};
 use crate::action::execute::context::Context;
 use crate::action::leave::execute::remove_member;
@@ -70,7 +71,8 @@ pub(crate) async fn clear_with(
     attempted: &str,
     notes: &(dyn Fn(StepNote) + Send + Sync),
 ) -> Result<()> {
-    let output = ctx.script(host, script, &[aside, &keeps.join(" ")], TIMEOUT, attempted).await?;
+    let output =
+        ctx.script(host, script, &[&format!("aside={aside}"), &list("keeps", keeps)], TIMEOUT, attempted).await?;
     if output.text().lines().any(|line| line == "kept") {
         notes(StepNote::Text(format!("the data of etcd that was on {host} is kept in {aside}/etcd")));
     }
@@ -96,9 +98,14 @@ pub(crate) async fn host(ctx: &Context, host: &str, action: &ResetHost, notes: N
     if !leftovers.is_empty() {
         remove_leftovers(ctx, host, leftovers).await?;
     }
-    let (units, files, dirs) = (units.join(" "), files.join(" "), dirs.join(" "));
     let selinux = ctx.inventory.security.selinux.as_ref().map_or("", |selinux| selinux.mode.as_str());
-    let args = [&units, &files, &dirs, selinux, &keeps.join(" ")];
+    let args: [&str; _] = [
+        &list("units", units),
+        &list("files", files),
+        &list("dirs", dirs),
+        &format!("selinux={selinux}"),
+        &list("keeps", keeps),
+    ];
     let printed = ctx.script(host, Script::Uninstall, &args, TIMEOUT, "reset the host").await?.text();
     let staying: Vec<&str> = printed.lines().filter_map(|line| line.strip_prefix("stays ")).collect();
     if !staying.is_empty() {
@@ -115,7 +122,7 @@ async fn has_been_member(ctx: &Context, host: &str) -> Result<bool> {
 }
 
 async fn remove_leftovers(ctx: &Context, host: &str, leftovers: &Leftovers) -> Result<()> {
-    let args = super::remains::leftover_arguments(leftovers);
+    let args = leftover_arguments(leftovers);
     let attempted = "remove what the components left";
     ctx.script(host, Script::RemoveLeftovers, &args.each_ref().map(String::as_str), TIMEOUT, attempted).await.map(drop)
 }

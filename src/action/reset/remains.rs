@@ -17,17 +17,30 @@ pub(super) enum Remnant<'a> {
 }
 
 pub(super) fn probe(reset: &ResetHost) -> Probe {
-    let arguments = [&reset.files, &reset.dirs, &reset.keeps].map(|names| names.join(" "));
+    let arguments = [list("files", &reset.files), list("dirs", &reset.dirs), list("keeps", &reset.keeps)];
     let leftovers = leftover_arguments(&reset.leftovers);
     Query::Remains.probe(&arguments.iter().chain(&leftovers).map(String::as_str).collect::<Vec<_>>())
+}
+
+/// A named argument of a script, with a list as its value.
+pub(super) fn list(name: &str, values: &[impl ToString]) -> String {
+    format!("{name}={}", values.iter().map(ToString::to_string).collect::<Vec<_>>().join(" "))
 }
 
 /// The arguments of `leftovers.sh`.
 pub(super) fn leftover_arguments(leftovers: &Leftovers) -> [String; 8] {
     let Leftovers { links, chains, rule_comments, nft_tables, route_tables, route_protocols, mounts, paths } =
         leftovers;
-    let tables: Vec<String> = route_tables.iter().map(u32::to_string).collect();
-    [links, chains, &tables, route_protocols, mounts, paths, rule_comments, nft_tables].map(|names| names.join(" "))
+    [
+        list("interfaces", links),
+        list("chain_prefixes", chains),
+        list("rule_comments", rule_comments),
+        list("nft_tables", nft_tables),
+        list("route_tables", route_tables),
+        list("route_protocols", route_protocols),
+        list("mounts", mounts),
+        list("paths", paths),
+    ]
 }
 
 /// Reads the answer to [`probe`]. `None` when it is incomplete or has an unknown line.

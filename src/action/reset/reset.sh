@@ -1,11 +1,13 @@
 # Removes what kubeadm created on this host, if anything. Keeps containerd, the binaries, the unit files, and every
 # entry that own_names does not list.
-# $1 (optional) a directory that only root can read: the data of etcd and the certificates are moved there, and "kept"
-# is printed. $2 the paths of the site that stay.
+# With `aside`, a directory that only root can read, the data of etcd and the certificates are moved there, and "kept" is
+# printed. `keeps` has the paths of the site that stay.
+aside='' keeps=''
+read_named "$@"
 # The command of an interrupted operation may still run, and must end first.
 mkdir -p /run/provision && exec 9>/run/provision/clear.lock || exit 1
 flock -w 200 9 || { echo 'another run is still clearing this host: wait until it has ended' >&2; exit 1; }
-spare "$2"
+spare "$keeps"
 # Nothing below unmounts these, so such a mount is reported while the node still runs.
 with_own no_mounts /var/lib/etcd /etc/kubernetes/pki || exit 1
 systemctl stop provision-kubeadm-init.service provision-kubeadm-join.service 2>/dev/null
@@ -34,7 +36,6 @@ if command -v ctr >/dev/null 2>&1 && timeout 10 ctr -n k8s.io namespaces ls >/de
     systemctl -q is-active containerd && systemctl restart containerd
     for i in $(seq 20); do timeout 10 ctr -n k8s.io namespaces ls >/dev/null 2>&1 && break; sleep 0.5; done
 fi
-aside=$1
 set -- /etc/kubernetes /var/lib/kubelet /var/lib/etcd /var/lib/cni /var/log/pods /var/log/containers
 with_own unmount_below /var/lib/kubelet && with_own no_mounts "$@" || exit 1
 # Podman and CRI-O give their namespaces the same names. Those have processes outside the cgroups of pods.

@@ -1,9 +1,11 @@
 # Removes the control plane from this host, and keeps its other pods with their volumes and their network. They run without
 # the kubelet until kubeadm starts it again. The arguments and the output are those of action/reset/reset.sh.
+aside='' keeps=''
+read_named "$@"
 # The command of an interrupted operation may still run, and must end first.
 mkdir -p /run/provision && exec 9>/run/provision/clear.lock || exit 1
 flock -w 200 9 || { echo 'another run is still clearing this host: wait until it has ended' >&2; exit 1; }
-spare "$2"
+spare "$keeps"
 with_own no_mounts /var/lib/etcd /etc/kubernetes && no_mounts /var/lib/kubelet/pki || exit 1
 systemctl stop provision-kubeadm-init.service provision-kubeadm-join.service 2>/dev/null
 systemctl stop kubelet.service 2>/dev/null
@@ -19,7 +21,7 @@ while ids=$(running control-plane) || exit 1; [ -n "$ids" ]; do
     sleep 0.5
 done
 
-with_own remove_tree /etc/kubernetes/manifests && set_aside "$1" || exit 1
+with_own remove_tree /etc/kubernetes/manifests && set_aside "$aside" || exit 1
 with_own all_but_ca /etc/kubernetes /var/lib/etcd || exit 1
 for name in pki config.yaml instance-config.yaml kubeadm-flags.env; do remove_tree /var/lib/kubelet/$name || exit 1; done
 rm -f /etc/provision/joined

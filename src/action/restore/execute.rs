@@ -50,8 +50,9 @@ pub(crate) async fn place(ctx: &Context, host: &str) -> Result<()> {
 }
 
 pub(crate) async fn place_member(ctx: &Context, host: &str, action: &PlaceMember) -> Result<()> {
-    let mut args = vec![ETCD_RESTORE_DIR, &action.aside];
-    args.extend(ctx.inventory.adopt.contains_key(host).then_some("adopted"));
+    let adopted = ctx.inventory.adopt.contains_key(host);
+    let args: [&str; _] =
+        [&format!("restored={ETCD_RESTORE_DIR}"), &format!("aside={}", action.aside), &format!("adopted={adopted}")];
     ctx.script(host, Script::EtcdMemberPlace, &args, TIMEOUT, &action.title()).await.map(drop)
 }
 

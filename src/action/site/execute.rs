@@ -44,8 +44,16 @@ pub(super) async fn place(ctx: &Context, host: &str, file: &PlaceFile) -> Result
             .map(|()| (SITE_STAGE.into(), ""))?,
     };
     let [unit, run] = [&file.restart, &file.run].map(|text| text.as_deref().unwrap_or_default());
-    let args =
-        [&file.path, &record(&file.path), unit, run, &source, digest, &file.owner, &format!("{:04o}", file.mode)];
+    let args: [&str; _] = [
+        &format!("path={}", file.path),
+        &format!("record={}", record(&file.path)),
+        &format!("unit={unit}"),
+        &format!("run={run}"),
+        &format!("from={source}"),
+        &format!("digest={digest}"),
+        &format!("owner={}", file.owner),
+        &format!("mode={:04o}", file.mode),
+    ];
     let placed = ctx.script(host, Script::PlaceFile, &args, TIMEOUT, &format!("write {}", file.path)).await;
     placed
         .map(drop)
@@ -53,7 +61,8 @@ pub(super) async fn place(ctx: &Context, host: &str, file: &PlaceFile) -> Result
 }
 
 fn removal(path: &str) -> Command {
-    Command::script(Script::RemovePlacedFile, &[path, &record(path)]).timeout(TIMEOUT)
+    Command::script(Script::RemovePlacedFile, &[&format!("path={path}"), &format!("record={}", record(path))])
+        .timeout(TIMEOUT)
 }
 
 fn has_line(output: &Output, line: &str) -> bool {

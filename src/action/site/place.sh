@@ -1,11 +1,10 @@
-# Writes a file of the site. $3 the unit, $4 the command, $5 the new content, $6 its sha256 when it is a blob, $7 the
-# owner, $8 the mode.
-unit=$3 run=$4 from=$5 owner=$7 new=
-if [ -n "$6" ]; then check "$from" "$6"; trap 'rm -f -- "$new"' EXIT; else trap 'rm -f -- "$new" "$from"' EXIT; fi
+# Writes a file of the site. `from` has the new content, and `digest` is its sha256 when it is a blob.
+new=
+if [ -n "$digest" ]; then check "$from" "$digest"; trap 'rm -f -- "$new"' EXIT; else trap 'rm -f -- "$new" "$from"' EXIT; fi
 [ ! -d "$path" ] || { echo "$path is a directory" >&2; exit 1; }
 umask 022
 mkdir -p -- "${path%/*}/" "${record%/*}" && chmod 700 "${record%/*}" || exit 1
-new=$(beside "$path") && cp -- "$from" "$new" && chown -- "$owner" "$new" && chmod "$8" "$new" || exit 1
+new=$(beside "$path") && cp -- "$from" "$new" && chown -- "$owner" "$new" && chmod "$mode" "$new" || exit 1
 write_record() { printf '%s\n' "$1" "$owner" "$unit" "$run" | put /dev/stdin "$record" 600; }
 keep() { if is_there "$path"; then copy "$path" "$1"; else rm -f -- "$1"; fi; }
 [ -e "$record" ] || keep "$record,before" || exit 1

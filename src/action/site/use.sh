@@ -1,5 +1,6 @@
-# What the scripts for a file of the site share. $1 the path, $2 its record.
-path=$1 record=$2
+# What the scripts for a file of the site share. The command `run` and the restart of `unit` follow a change of the file.
+path='' record='' unit='' run='' from='' digest='' owner='' mode=''
+read_named "$@"
 is_there() { [ -e "$1" ] || [ -L "$1" ]; }
 # copy FROM TO: copies a file or a link atomically, with its owner and mode.
 copy() {

@@ -1,6 +1,7 @@
 //! Requests to the API with openssl, against a real TLS server that requires a client certificate.
 
 use provision::core::escape::shell_quote;
+
 const SERVER: &str = r#"
 ip link set lo up
 for name in own other; do

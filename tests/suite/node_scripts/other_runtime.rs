@@ -45,7 +45,7 @@ fn uninstall_spares_the_containers_of_another_runtime_and_its_files_are_restored
         write /etc/provision/cluster; rm -f $files /run/units/is-active/*
         for f in $files; do write $f ours; done
         run "$SAVE" $files; run "$FIND"
-        run "$UNINSTALL" '' "$files" /etc/provision; run "$RESTORE" $files
+        run "$UNINSTALL" files="$files" dirs=/etc/provision; run "$RESTORE" $files
         cat /etc/containerd/config.toml /run/containerd/task/f /proc/$shim/comm; readlink /usr/local/bin/ctr
         ip link show veth0a >/dev/null; grep -q '^State:.S' /proc/$shim/status; test ! -e /usr/local/bin/containerd
         run "$FIND""#,

@@ -79,7 +79,7 @@ write /etc/provision/cluster /etc/kubernetes/admin.conf $pki/ca.crt $pki/ca.key 
 
 for script in definitions dry-run release; do covers $script "$(blob)" "$hex" web shop; done
 covers manifest "$(blob damaged)" "$hex"
-covers uninstall-release web shop 1
+covers uninstall-release release=web namespace=shop seconds=1
 covers fsync /var/lib/etcd
 covers encrypted-objects secrets k8s check
 covers install "$(blob damaged)" "$hex" /usr/local/bin/kubelet 0755
@@ -107,8 +107,8 @@ echo disabled >/etc/provision/selinux-before && echo SELINUX=enforcing >/etc/sel
 covers set-selinux ''
 
 write /run/provision/site-file
-covers place-file /etc/containerd/certs.d/site.test/ca.crt $state/site/record '' '' /run/provision/site-file '' 0:0 0644
-covers remove-placed-file /etc/containerd/certs.d/site.test/ca.crt $state/site/record
+covers place-file path=/etc/containerd/certs.d/site.test/ca.crt record=$state/site/record from=/run/provision/site-file owner=0:0 mode=0644
+covers remove-placed-file path=/etc/containerd/certs.d/site.test/ca.crt record=$state/site/record
 printf 'eA==\n\n\n' >/input
 covers replace-endpoint-pod keepalived cp1 0 '' '' ''
 write /etc/kubernetes/manifests/nginx-proxy.yml
@@ -145,7 +145,7 @@ stub etcd ''
 covers etcd-prove $state/etcd-restore "$hex" /registry 1000
 covers etcd-stage $state/etcd-restore cp1 https://192.0.2.1:2380 "$hex"
 write $state/etcd-restore/data/member/db /var/lib/private/provision-etcd/member/db
-covers etcd-member-place $state/etcd-restore $state/before-restore-1
+covers etcd-member-place restored=$state/etcd-restore aside=$state/before-restore-1
 write $pki/rotation-kubernetes/old.key
 covers remove-tree $pki/rotation-kubernetes
 for path in /etc /etc/kubernetes $pki "$pki/site dir" "$pki/site dir/file" $pki/etcd/../site.key /var/lib/etcd/ /opt/cni/bin/site.conf; do
@@ -155,21 +155,22 @@ done
 covers save-runtime /etc/containerd/config.toml
 covers restore-runtime /etc/containerd/config.toml
 write /run/flannel/subnet.env /opt/cni/bin/flannel
-covers remove-leftovers 'flannel.1 site_*' 'FLANNEL- INP ACC' 2005 80 /run/calico/cgroup '/run/flannel /opt/cni/bin/flannel'
+covers remove-leftovers interfaces='flannel.1 site_*' chain_prefixes='FLANNEL- INP ACC' route_tables=2005 route_protocols=80 \
+    mounts=/run/calico/cgroup paths='/run/flannel /opt/cni/bin/flannel'
 
 ip link add cni0 type bridge && iptables-legacy -N KUBE-A && iptables-legacy -A INPUT -j KUBE-A
 stub ctr ''
-covers clear-plane $state/before-restore-1 "$KEEPS"
+covers clear-plane aside=$state/before-restore-1 keeps="$KEEPS"
 rm /usr/local/sbin/ctr /usr/local/sbin/etcd
 write /etc/kubernetes/admin.conf $pki/ca.crt $pki/ca.key /var/lib/kubelet/pki/kubelet.crt
-covers clear $state/before-restore-1 "$KEEPS"
+covers clear aside=$state/before-restore-1 keeps="$KEEPS"
 if [ -z "$SITE_ETCD" ]; then
     write $state/etcd-restore/data/member/db
     covers etcd-place $state/etcd-restore
 fi
-covers clear '' "$KEEPS"
-covers uninstall '' "$FILES" "$DIRS" '' "$KEEPS"
-is "$(run remains "$FILES" "$DIRS" "$KEEPS")" end
+covers clear keeps="$KEEPS"
+covers uninstall files="$FILES" dirs="$DIRS" keeps="$KEEPS"
+is "$(run remains files="$FILES" dirs="$DIRS" keeps="$KEEPS")" end
 for path in $pki/ca.key /etc/kubernetes/admin.conf /etc/provision /opt/cni/bin/bridge /var/lib/kubelet/pki; do [ ! -e $path ]; done
 while IFS= read -r path; do is_named "$path" || echo "$path"; done </planted >/rest && mv /rest /planted
 write /var/lib/provision-lease/lock

@@ -55,8 +55,8 @@ fn volume_that_cannot_be_unmounted_is_named_and_nothing_is_removed() {
     on_node(
         r#"volume '/var/lib/kubelet/pods/1/a b'; touch /etc/kubernetes/pki/ca.key
         echo 'exit 32' >/usr/local/sbin/umount; chmod +x /usr/local/sbin/umount
-        fails '/var/lib/kubelet/pods/1/a b is still mounted' clear ''
-        fails '/var/lib/kubelet/pods/1/a b is still mounted' uninstall '' '' "$DIRS"
+        fails '/var/lib/kubelet/pods/1/a b is still mounted' clear
+        fails '/var/lib/kubelet/pods/1/a b is still mounted' uninstall dirs="$DIRS"
         ls /data/volume/file /etc/kubernetes/pki/ca.key
         /usr/bin/umount '/var/lib/kubelet/pods/1/a b'
         uninstall; ls /data/volume/file; is "$(ls /var/lib)" ''"#,
@@ -126,7 +126,8 @@ fn leftovers_of_a_component_are_removed_and_those_of_others_stay() {
         ip route add default dev other table 2005; ip rule add fwmark 7 table 2005
         mkdir -p /run/own /etc/own; disk /run/own/cgroup; touch /etc/own/pin_a /etc/own/pin_b /etc/own/other
         volume /run/own/volume
-        remove() { run remove-leftovers 'own_*' OWN_ 2005 77 /run/own/cgroup '/run/own /etc/own/pin_* /etc/own/none*'; }
+        remove() { run remove-leftovers interfaces='own_*' chain_prefixes=OWN_ route_tables=2005 route_protocols=77 \
+            mounts=/run/own/cgroup paths='/run/own /etc/own/pin_* /etc/own/none*'; }
         if remove; then exit 1; fi
         ls /data/volume/file; /usr/bin/umount /run/own/volume
         remove; remove
@@ -142,15 +143,15 @@ fn chains_and_routes_that_remain_are_reported_by_the_script_and_by_the_probe() {
     on_node(
         r#"iptables-legacy -N OWN_A; iptables-legacy -N KUBE-A; iptables-legacy -A INPUT -j OWN_A; iptables-legacy -A INPUT -j KUBE-A
         ip link add own0 type bridge; ip link set own0 up; ip route add 192.0.2.0/25 dev own0 proto 77; touch /run/own
-        left() { run remains '' '' '' own0 OWN_ '' 77 '' /run/own | xargs; }
+        left() { run remains interfaces=own0 chain_prefixes=OWN_ route_protocols=77 paths=/run/own | xargs; }
         is "$(left)" 'network KUBE-A leftover own0 leftover routes of protocol 77 leftover OWN_A leftover /run/own end'
         echo 'exit 1' >/usr/local/sbin/iptables-legacy-restore
         echo "case \$* in *flush*) exit 2 ;; esac; exec $(command -v ip) \"\$@\"" >/usr/local/sbin/ip; chmod +x /usr/local/sbin/*
-        fails 'failed to remove the routes of protocol 77' remove-leftovers '' '' '' 77
-        fails 'failed to remove the chain OWN_A' remove-leftovers '' OWN_
-        fails 'failed to remove the chain KUBE-A' uninstall '' '' "$DIRS"
+        fails 'failed to remove the routes of protocol 77' remove-leftovers route_protocols=77
+        fails 'failed to remove the chain OWN_A' remove-leftovers chain_prefixes=OWN_
+        fails 'failed to remove the chain KUBE-A' uninstall dirs="$DIRS"
         rm /usr/local/sbin/ip /usr/local/sbin/iptables-legacy-restore
-        run remove-leftovers own0 OWN_ '' 77 '' /run/own; uninstall; is "$(left)" end"#,
+        run remove-leftovers interfaces=own0 chain_prefixes=OWN_ route_protocols=77 paths=/run/own; uninstall; is "$(left)" end"#,
     );
 }
 
@@ -159,13 +160,13 @@ fn chains_and_routes_that_remain_are_reported_by_the_script_and_by_the_probe() {
 fn mounts_of_the_site_in_our_directories_are_named_and_keep_their_data() {
     on_node(
         r#"volume /var/lib/etcd/member/wal
-        fails '/var/lib/etcd/member/wal is still mounted' clear /var/lib/provision/aside
+        fails '/var/lib/etcd/member/wal is still mounted' clear aside=/var/lib/provision/aside
         [ ! -e /calls ]; umount /var/lib/etcd/member/wal
         for path in /var/lib/kubelet/pods /var/log/pods/a_b_0123456789abcdef0123456789abcdef; do
-            volume $path; fails "$path is still mounted" clear ''; umount $path
+            volume $path; fails "$path is still mounted" clear; umount $path
         done
         echo t >/etc/provision/cluster; volume /etc/provision/audit
-        fails '/etc/provision/audit is still mounted' uninstall '' '' "$DIRS"
+        fails '/etc/provision/audit is still mounted' uninstall dirs="$DIRS"
         ls /etc/provision/cluster
         volume /var/lib/provision/old/nfs
         fails 'old/nfs is still mounted' remove-tree /var/lib/provision/old
@@ -191,7 +192,7 @@ fn etcd_is_restored_on_a_disk_of_its_own() {
         r#"disk /var/lib/etcd; mkdir /var/lib/etcd/member; echo old >/var/lib/etcd/member/db
         echo key >/etc/kubernetes/pki/ca.key
         aside=/var/lib/provision/aside stage=/var/lib/provision/stage
-        is "$(run clear $aside)" kept
+        is "$(run clear aside=$aside)" kept
         is "$(cat $aside/etcd/member/db $aside/pki/ca.key | xargs)" 'old key'
         # The other control planes join with such a disk.
         run kubeadm join --ignore-preflight-errors=Mem
@@ -203,7 +204,7 @@ fn etcd_is_restored_on_a_disk_of_its_own() {
         echo new >$stage/data/member/db; run etcd-place $stage
         is "$(cat /var/lib/etcd/member/db)" new; [ ! -e $stage ]
         run kubeadm join; grep -x 'kubeadm join' /calls
-        run clear $aside; is "$(cat $aside/etcd/member/db $aside/etcd/member.next/db | xargs)" 'old new'"#,
+        run clear aside=$aside; is "$(cat $aside/etcd/member/db $aside/etcd/member.next/db | xargs)" 'old new'"#,
     );
 }
 
@@ -216,13 +217,13 @@ fn files_of_the_site_beside_those_of_kubeadm_survive_a_restore_and_a_reset() {
         touch $site super-admin.conf pki/ca.key pki/etcd/peer.key manifests/etcd.yaml manifests/.kubelet-keep
         mkdir /var/lib/etcd/member; touch /var/lib/etcd/copy.db; cd /
         left() { (cd /etc/kubernetes; find . -type f | sort | xargs); }
-        run clear /var/lib/provision/aside; is "$(left)" "$site"; is "$(ls /var/lib/etcd)" copy.db
+        run clear aside=/var/lib/provision/aside; is "$(left)" "$site"; is "$(ls /var/lib/etcd)" copy.db
         run kubeadm join; grep -x 'kubeadm join --ignore-preflight-errors=DirAvailable--var-lib-etcd' /calls
         echo '# Written by provision' >/etc/kubernetes/manifests/haproxy.yaml
         files='/etc/kubernetes/manifests/haproxy.yaml /etc/kubernetes/manifests/kube-vip.yaml'
-        run remains "$files" "$DIRS" | grep -x 'file /etc/kubernetes/manifests/haproxy.yaml'
-        run uninstall '' "$files" "$DIRS" | grep -x 'stays /etc/kubernetes/cloud.conf'
-        is "$(left)" "$site"; is "$(run remains "$files" "$DIRS")" end"#,
+        run remains files="$files" dirs="$DIRS" | grep -x 'file /etc/kubernetes/manifests/haproxy.yaml'
+        run uninstall files="$files" dirs="$DIRS" | grep -x 'stays /etc/kubernetes/cloud.conf'
+        is "$(left)" "$site"; is "$(run remains files="$files" dirs="$DIRS")" end"#,
     );
 }
 
@@ -233,9 +234,9 @@ fn bind_mount_of_a_directory_with_other_data_loses_only_our_files() {
         r#"bound() {
             mkdir -p /data/pods /data/member /data/postgres; touch /data/postgres/base /data/config.yaml
             for d in kubelet etcd containerd; do mkdir -p /var/lib/$d; /usr/bin/mount --bind /data /var/lib/$d; done
-            uninstall; is "$(ls /data | grep -v lost+found)" postgres; is "$(run remains '' "$DIRS")" end
+            uninstall; is "$(ls /data | grep -v lost+found)" postgres; is "$(run remains dirs="$DIRS")" end
             mkdir /var/lib/provision; /usr/bin/mount --bind /data /var/lib/provision
-            fails '/var/lib/provision is a mount of a directory that may hold other data' uninstall '' '' "$DIRS"
+            fails '/var/lib/provision is a mount of a directory that may hold other data' uninstall dirs="$DIRS"
             ls /data/postgres/base; for d in kubelet etcd containerd provision; do /usr/bin/umount /var/lib/$d; done
             rmdir /var/lib/provision
         }
@@ -279,7 +280,7 @@ fn mode_of_selinux_that_the_site_changed_later_stays() {
         after() {
             mkdir -p /etc/provision; echo disabled >/etc/provision/selinux-before; echo "SELINUX=$1" >/etc/selinux/config
             [ -z "$3" ] || echo "$3" >/etc/provision/selinux-set
-            uninstall "$2" && cut -d= -f2 /etc/selinux/config
+            uninstall selinux="$2" && cut -d= -f2 /etc/selinux/config
         }
         is "$(after enforcing permissive)" enforcing
         is "$(after enforcing '' permissive)" enforcing
@@ -296,7 +297,7 @@ fn rules_of_the_dns_cache_and_the_tables_of_kube_proxy_are_removed() {
         iptables-legacy -t raw -A OUTPUT -d 10.96.0.10 -m comment --comment 'NodeLocal DNS Cache: skip conntrack' -j NOTRACK
         iptables-legacy -t raw -A OUTPUT -d 192.0.2.53 -j NOTRACK
         nft add table ip kube-proxy; nft add table ip site
-        is "$(run remains '' '' '' | grep -c '^network')" 3
+        is "$(run remains | grep -c '^network')" 3
         uninstall
         is "$(iptables-legacy-save | grep '^-A')" '-A OUTPUT -d 192.0.2.53/32 -j NOTRACK'
         is "$(nft list tables | grep -e site -e kube)" 'table ip site'"#,
@@ -310,9 +311,9 @@ fn rules_of_a_component_in_other_chains_and_its_tables_are_removed() {
         r#"iptables-legacy -A FORWARD -m comment --comment own:S93h -m comment --comment 'It was accepted.' -j ACCEPT
         iptables-legacy -A FORWARD -m comment --comment not-own:1 -j DROP
         nft add table arp own; nft add table ip6 own; nft add table ip own-site
-        left() { run remains '' '' '' '' '' '' '' '' '' own: own; }
+        left() { run remains rule_comments=own: nft_tables=own; }
         is "$(left | grep -c '^leftover')" 3
-        run remove-leftovers '' '' '' '' '' '' own: own
+        run remove-leftovers rule_comments=own: nft_tables=own
         is "$(left)" end
         is "$(iptables-legacy-save | grep '^-A')" '-A FORWARD -m comment --comment "not-own:1" -j DROP'
         is "$(nft list tables | grep own)" 'table ip own-site'"#,
@@ -329,4 +330,21 @@ fn disk_of_etcd_gets_its_mode_unless_it_has_files_of_the_site() {
         touch /etc/kubernetes/manifests/etcd.yaml; is "$(mode_after init) $(mode_after join)" '700 700'
         touch /var/lib/etcd/notes; is "$(mode_after join)" 755"#,
     );
+}
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
+fn argument_without_a_known_name_ends_a_script_before_it_removes_anything() {
+    for tools in ["dash", "bash", "busybox"] {
+        let lines = r#"echo x >/var/lib/provision/file
+            for argument in /var/lib/provision dirs =x keep=/data 'a;touch /made;b=' PATH=/data; do
+                for script in clear clear-plane uninstall remove-leftovers etcd-member-place remove-placed-file; do
+                    fails "unknown argument: $argument" $script "$argument"
+                done
+                fails 'unknown argument' uninstall dirs=/var/lib/provision "$argument"
+            done
+            run uninstall files='$(touch /made)'
+            test -s /var/lib/provision/file; test ! -e /made"#;
+        with_tools(tools, "", &[], lines);
+    }
 }

@@ -23,7 +23,7 @@ PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin exec chroot . /usr/bin/da
     run() { script=$1; shift; sh "/scripts/$script" "$@"; }
     # fails TEXT SCRIPT ARGUMENT...
     fails() { text=$1; shift; if run "$@" 2>/said; then return 1; fi; grep -F -- "$text" /said; }
-    uninstall() { run clear "" && run uninstall "" "" "$DIRS" "$@"; }
+    uninstall() { run clear && run uninstall dirs="$DIRS" "$@"; }
     # volume PATH: a directory of the same file system, so that only the list of mounts shows it.
     volume() { mkdir -p /data/volume "$1"; echo data >/data/volume/file; /usr/bin/mount --bind /data/volume "$1"; }
     disk() { mkdir -p "$1"; /usr/bin/mount -t tmpfs -o size=1m none "$1"; mkdir "$1/lost+found"; }

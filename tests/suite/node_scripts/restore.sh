@@ -207,7 +207,7 @@ END
     mkdir -p $volume && mount -t tmpfs none $volume
     for path in $staying $going; do write "$path"; done
 
-    for _ in 1 2; do run "$CLEAR" /var/lib/provision/before-restore-1 '' >&3; done
+    for _ in 1 2; do run "$CLEAR" aside=/var/lib/provision/before-restore-1 >&3; done
     for path in $staying /var/lib/provision/before-restore-1/etcd/member/snap/db; do [ -s "$path" ]; done
     for path in $going; do [ ! -e "$path" ]; done
     cat /run/killed >&3

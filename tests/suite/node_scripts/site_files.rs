@@ -7,9 +7,9 @@ use super::scratch_host::{on_scratch_host, text};
 /// `place TEXT COMMAND [OWNER]` writes /etc/site.conf, and `show` prints its state.
 const FILE: &str = r#"
 record=/var/lib/provision/site/%etc%site.conf
-place() { write /run/new "$1"; run "$PLACE" /etc/site.conf $record '' "$2" /run/new '' "${3:-daemon:daemon}" 0640 2>&1; }
+place() { write /run/new "$1"; run "$PLACE" path=/etc/site.conf record=$record run="$2" from=/run/new owner="${3:-daemon:daemon}" mode=0640 2>&1; }
 show() { echo "$(cat /etc/site.conf) $(stat -c '%U %a' /etc/site.conf) $(head -n 1 $record 2>/dev/null)"; }
-remove() { run "$REMOVE" /etc/site.conf $record >/run/printed; }
+remove() { run "$REMOVE" path=/etc/site.conf record=$record >/run/printed; }
 "#;
 
 fn on_host(test: &str) -> String {
@@ -60,7 +60,8 @@ fn error_of_a_command_or_a_unit_never_quotes_a_private_file() {
     let prepare = r#"write /usr/local/bin/journalctl 'echo rejected; cat /etc/site.conf /etc/site.env'
         write /usr/local/bin/systemctl 'case $1 in restart) [ ! -e /run/broken ] ;; is-active) echo active ;; esac'
         chmod +x /usr/local/bin/*ctl; quoting='[ ! -e /run/broken ] || { journalctl; false; }'
-        put() { write /run/new "$3"; run "$PLACE" "$1" "${record%/*}/$(echo "$1" | tr / %)" "$unit" "$cmd" /run/new '' root "$2"; }"#;
+        put() { write /run/new "$3"; run "$PLACE" path="$1" record="${record%/*}/$(echo "$1" | tr / %)" unit="$unit" run="$cmd" \
+            from=/run/new owner=root mode="$2"; }"#;
     let files = [
         ("put /etc/site.conf 0600 canary", "put /etc/site.conf 0600 canary2"),
         ("put /etc/site.conf 0640 canary", "put /etc/site.conf 0644 public"),
