@@ -4,6 +4,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 # Scripts for nodes are joined from fragments, so a variable is often set in another fragment (SC2034, SC2154).
+# The test node_scripts::lint checks them again as they are joined.
 mapfile -t nodes < <(find src -name '*.sh' | sort)
 mapfile -t tests < <(find tests .ci release vagrant -name '*.sh' | sort)
 shellcheck --severity warning --shell sh --exclude SC2034,SC2154 "${nodes[@]}"

@@ -7,6 +7,7 @@ mod encryption;
 mod endpoint;
 mod etcd_drill;
 mod kills;
+mod lint;
 mod node_name;
 mod other_runtime;
 mod portable;
