@@ -65,7 +65,6 @@ pub use network::firewall::{Allow, Firewall, FirewallMode};
 pub use network::node_local_dns::NODE_LOCAL_DNS;
 pub use network::pod_network::{Cni, CniPlugin, KubeProxy, Network};
 pub use nodes::host::*;
-pub use nodes::name::HostName;
 pub use nodes::selection::HostSelection;
 pub use nodes::skipped::{OUTSIDE_LIMIT, UNREACHABLE, skipped_lines};
 pub use notify::Notify;

@@ -8,7 +8,6 @@ use std::path::PathBuf;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 
-use super::name::HostName;
 use crate::inventory::settings::kubelet::Kubelet;
 use crate::inventory::system::runtimes::ContainerRuntime;
 use crate::inventory::system::tuning::Tuning;
@@ -59,8 +58,7 @@ impl Role {
 pub struct Host {
     /// The node's name in the cluster: a DNS subdomain like "worker-1" or "worker-1.example.internal", at most 63
     /// characters (253 on a host of role "etcd"). A range like "worker-[01-40]" is several hosts.
-    #[schemars(with = "String")]
-    pub name: HostName,
+    pub name: String,
     /// The address at which nodes and `provision` reach the host, or a DNS name that has it. A range of names needs a
     /// range here, like "192.0.2.[11-50]" or "192.0.2.11-192.0.2.50".
     #[schemars(with = "crate::inventory::formats::HostAddress")]

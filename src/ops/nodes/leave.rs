@@ -118,7 +118,7 @@ impl Leave {
     /// The stages until the new node has joined, and those that probably follow.
     fn join_first(&self, site: &Site<'_>, mut state: ClusterState, first: [Stage; 2]) -> Result<[Vec<Stage>; 2]> {
         let new =
-            site.inv.hosts.iter().find(|host| Some(&*host.name) == self.joins.as_ref() && site.inv.has_member_on(host));
+            site.inv.hosts.iter().find(|host| Some(&host.name) == self.joins.as_ref() && site.inv.has_member_on(host));
         if let Some((new, members)) = new.cloned().zip(state.members.as_mut()) {
             members.0.retain(|member| member.name != new.name && member.host != new.address.to_string());
             members.0.push(Member {

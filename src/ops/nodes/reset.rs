@@ -155,7 +155,7 @@ impl Operation for Reset {
         let (mut inv, names) = (run.site.inv.clone(), self.present(run.site.inv));
         // With `--all` no control plane stays that could remove the nodes from the cluster, so the steps see none.
         if self.all {
-            inv.hosts.retain(|h| names.first() == Some(&*h.name));
+            inv.hosts.retain(|h| names.first() == Some(&h.name));
         } else {
             // The steps must neither use the API of these hosts, nor keep their quorum.
             inv.hosts.retain(|host| !abandoned.contains(&host.name));

@@ -74,7 +74,7 @@ pub fn allot(inv: &Inventory, facts: &Facts) -> Result<BTreeMap<String, Vec<IpNe
 
 /// The subnets in the routes to nodes that the inventory does not list. Such a node may be down only for a while.
 fn of_unlisted_nodes<'a>(inv: &Inventory, facts: &Facts, objects: &'a NodeList) -> Vec<(IpNet, &'a str)> {
-    let listed: BTreeSet<&String> = inv.hosts.iter().map(|host| &*host.name).collect();
+    let listed: BTreeSet<&String> = inv.hosts.iter().map(|host| &host.name).collect();
     let mut all = Vec::new();
     for object in objects.iter().filter(|object| !listed.contains(&object.name) && !object.marks.contains_key(LEAVING))
     {

@@ -33,7 +33,7 @@ impl std::fmt::Display for Unlisted {
 /// The Ready nodes and the healthy members of etcd that the inventory does not list, as far as the API reports them.
 #[must_use]
 pub fn unlisted(inv: &Inventory, facts: &Facts) -> Vec<Unlisted> {
-    let names: HashSet<&String> = inv.hosts.iter().map(|host| &*host.name).collect();
+    let names: HashSet<&String> = inv.hosts.iter().map(|host| &host.name).collect();
     let mut all = Vec::new();
     if let Reading::Known(objects) = &facts.nodes {
         for object in objects.iter().filter(|object| object.ready && !names.contains(&object.name)) {

@@ -124,7 +124,7 @@ impl Join<'_> {
         if !inv.endpoint.mode.is_on_every_node() {
             return Ok(None);
         }
-        let Some(join_host) = inv.hosts.iter().find(|host| Some(&*host.name) == self.join_hosts.first()) else {
+        let Some(join_host) = inv.hosts.iter().find(|host| Some(&host.name) == self.join_hosts.first()) else {
             return Ok(None);
         };
 

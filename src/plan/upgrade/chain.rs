@@ -38,7 +38,7 @@ pub fn stage(mut step: Inventory, bundle: &BundleManifest, facts: &Facts) -> Res
         let is_begun = node.marks.get(UPGRADING_TO) == Some(&step.version_name());
         is_begun || version(&node.kubelet_version).is_some_and(|own| own.minor.saturating_add(skew) <= target.minor)
     };
-    let workers: BTreeSet<&String> = step.hosts.iter().filter(|h| h.role.is_worker()).map(|h| &*h.name).collect();
+    let workers: BTreeSet<&String> = step.hosts.iter().filter(|h| h.role.is_worker()).map(|h| &h.name).collect();
     let is_worker = |name: &String| workers.contains(name);
     let names = step.hosts.iter().map(|host| host.name.to_string());
     let chosen: BTreeSet<String> = names.filter(|n| !step.is_outside(n) && (!is_worker(n) || is_due(n))).collect();
