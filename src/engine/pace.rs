@@ -9,7 +9,7 @@ use crate::core::error::{Error, Kind, Result};
 use crate::core::ranges::compress;
 use crate::core::span::{Span, duration_words};
 use crate::core::{Event, PhaseId, Turns};
-use crate::plan::{Estimator, Plan, Segment};
+use crate::plan::{Estimator, Plan, Segment, phase_name};
 
 /// Where a run ends, so that the operator can check the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -113,6 +113,7 @@ pub(super) struct Pacer {
     /// For each segment, its duration with all that follows it. The last entry has only the later stages.
     left: Vec<Span>,
     has_later_stages: bool,
+    phase_names: BTreeMap<PhaseId, &'static str>,
     has_begun: Vec<bool>,
     /// The hosts that this run has begun to change in their present turn, or an earlier run has.
     in_turn: BTreeSet<String>,
@@ -135,10 +136,12 @@ impl Pacer {
             left[place] = *duration + left[place + 1];
         }
 
+        let phases: BTreeSet<PhaseId> = segments.iter().map(|(segment, _)| segment.phase).collect();
         Self {
             pace: pace.clone(),
             has_begun: vec![false; segments.len()],
             has_later_stages: !plan.later.is_empty(),
+            phase_names: phases.into_iter().map(|phase| (phase, phase_name(&plan.steps, phase))).collect(),
             segments,
             left,
             in_turn: BTreeSet::new(),
@@ -237,7 +240,7 @@ impl Pacer {
     fn rest(&self, place: usize) -> String {
         let phases = self.segments[place..].chunk_by(|(one, _), (next, _)| one.phase == next.phase);
         let lines = phases.map(|segments| {
-            let phase = segments[0].0.phase.as_str();
+            let phase = self.phase_names[&segments[0].0.phase];
             let hosts: BTreeSet<&str> = segments.iter().flat_map(|(one, _)| &one.hosts).map(String::as_str).collect();
             if hosts.is_empty() { phase.to_owned() } else { format!("{phase} of {}", compress(hosts)) }
         });
@@ -250,5 +253,21 @@ fn name_of(segment: &Segment) -> String {
     match segment.is_turn() {
         true => format!("the turn of {}", compress(segment.hosts.iter().map(String::as_str))),
         false => format!("the phase {}", segment.phase.as_str()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::action::{Action, Uncordon};
+    use crate::plan::Step;
+
+    #[test]
+    fn what_is_left_of_an_interrupted_turn_is_not_called_an_upgrade() {
+        let uncordon = Action::Uncordon(Uncordon { node: "w1".into(), through: "cp1".into(), ends: true });
+        let plan = Plan::of("shop", vec![Step::new(PhaseId::UpgradeWorker, "w1", "uncordon", uncordon, "")]);
+
+        let rest = Pacer::new(&Pace::default(), &plan).rest(0);
+        assert!(rest.starts_with("finish-worker"), "{rest}");
     }
 }
