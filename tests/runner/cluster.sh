@@ -106,7 +106,7 @@ lab_tests() { # NAMES, separated by white space
     export PROVISION_LAB_PROGRAM=$work/provision PROVISION_LAB_RELEASED=$kept/provision-$release
     [ -e "$PROVISION_LAB_PROGRAM" ] || { cp "$program" "$PROVISION_LAB_PROGRAM" && cp "$suite" "$work/suite"; }
     for name in $1; do
-        if [[ $version = --old && ($name = *_is_adopted_and_* || $name = tutorial::*) ]]; then
+        if [[ $version = --old && ($name = *_is_adopted_and_* || $name = tutorial::* || $name = airgap::*) ]]; then
             closing+="Not run, because it needs Kubernetes 1.31 or later: $name"$'\n'
             continue
         fi

@@ -5,6 +5,7 @@
 
 mod addons;
 mod adopt;
+mod airgap;
 mod approver;
 mod audit;
 mod care;

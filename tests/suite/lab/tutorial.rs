@@ -6,7 +6,7 @@ use regex::Regex;
 
 use super::harness::{Lab, stderr, stdout};
 
-const ROOT: &str = env!("CARGO_MANIFEST_DIR");
+pub(super) const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 /// The line that the script prints before each command.
 const MARK: &str = "#### next command\n";
 
@@ -22,12 +22,12 @@ done
 "#;
 
 /// A command or a block of commands, and the lines of its output that a page shows.
-struct Printed {
-    command: String,
+pub(super) struct Printed {
+    pub command: String,
     output: Vec<String>,
 }
 
-fn printed(page: &str) -> Vec<Printed> {
+pub(super) fn printed(page: &str) -> Vec<Printed> {
     let text = std::fs::read_to_string(format!("{ROOT}/{page}")).unwrap();
     let mut all: Vec<Printed> = Vec::new();
     for (language, block) in text.split("```").skip(1).step_by(2).filter_map(|block| block.split_once('\n')) {
@@ -76,7 +76,7 @@ fn example_of_the_readme_is_a_part_of_the_tutorial() {
 }
 
 /// The settings that containers need, and the pins of the imitation, as a shell line that writes them to `lab.toml`.
-fn settings_of(lab: &Lab) -> String {
+pub(super) fn settings_of(lab: &Lab) -> String {
     let own: toml::Table = std::fs::read_to_string(lab.inventory()).unwrap().parse().unwrap();
     let keys_of = |table: &str, keys: &[&str]| {
         let values = keys.iter().filter_map(|key| Some(format!("{key} = {}\n", own[table].get(key)?)));
@@ -92,17 +92,30 @@ fn settings_of(lab: &Lab) -> String {
     format!("sed {runtime} {kubeadm} \"$PROVISION_TEST_WITH\" | cat - {file} >lab.toml\n")
 }
 
+/// Runs shell lines in a new home directory, while the names of upstream lead to their imitation. Returns what they print.
+pub(super) fn run_with_upstream(lab: &Lab, lines: &str) -> String {
+    let script = format!(
+        "set -euo pipefail; exec 2>&1; export HOME={home}; mkdir -p ~/.ssh ~/bin; cd; cp {key} .ssh\n\
+         ln -s \"$PROVISION_LAB_PROGRAM\" bin/provision; PATH=~/bin:$PATH\n{lines}",
+        home = lab.file("home"),
+        key = lab.file("id_ed25519")
+    );
+    let mut run = Command::new(format!("{ROOT}/tests/lab/upstream.sh"));
+    run.args(["bash", "-c", &script]).env("PROVISION_LAB_PROGRAM", lab.command(&[]).get_program());
+    let out = run.output().unwrap();
+
+    std::fs::write(lab.transcript(), &out.stdout).unwrap();
+    assert!(out.status.success(), "{}{}", stdout(&out), stderr(&out));
+    stdout(&out)
+}
+
 #[test]
 #[ignore = "needs a lab: tests/run --cluster"]
 fn commands_work_as_printed() {
     let lab = Lab::prepare("tutorial", 3, 0);
     let commands = printed("docs/src/tutorial.md");
     let (home, hosts) = (lab.file("home"), ["cp1", "cp2", "cp3"].map(|node| lab.address(node)).join(","));
-    let mut script = format!(
-        "set -euo pipefail; exec 2>&1; export HOME={home}; mkdir -p ~/.ssh ~/bin; cd; cp {key} .ssh\n\
-         ln -s \"$PROVISION_LAB_PROGRAM\" bin/provision; PATH=~/bin:$PATH\n",
-        key = lab.file("id_ed25519")
-    );
+    let mut script = String::new();
     for Printed { command, .. } in &commands {
         script += &format!("printf %s '{MARK}'\n");
         if command.contains("provision init") {
@@ -113,12 +126,7 @@ fn commands_work_as_printed() {
             script += &format!("HOSTS={hosts} VERSION=$PROVISION_TEST_FROM NEXT_VERSION=$PROVISION_TEST_TO\n{IMAGES}");
         }
     }
-    let mut run = Command::new(format!("{ROOT}/tests/lab/upstream.sh"));
-    let out = run.args(["bash", "-c", &script]).env("PROVISION_LAB_PROGRAM", lab.command(&[]).get_program()).output();
-    let out = out.unwrap();
-    std::fs::write(lab.transcript(), &out.stdout).unwrap();
-    let said = stdout(&out);
-    assert!(out.status.success(), "{said}{}", stderr(&out));
+    let said = run_with_upstream(&lab, &script);
     let outputs: Vec<&str> = said.split(MARK).skip(1).collect();
     assert_eq!(outputs.len(), commands.len());
     for (Printed { command, output }, real) in commands.iter().zip(outputs) {
