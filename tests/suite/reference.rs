@@ -11,6 +11,7 @@ use serde_json::Value;
 use crate::support::manual::{book, same};
 
 const GENERATED: &str = "<!-- generated: UPDATE_PAGES=1 cargo test --test suite reference:: -->";
+const HEADER: &str = "| Argument | Meaning |\n|---|---|\n";
 
 /// `provision` and all commands that its help lists, each before its subcommands.
 fn commands() -> Vec<clap::Command> {
@@ -52,20 +53,57 @@ fn argument(arg: &clap::Arg) -> String {
     row(&[&format!("`{short}{arg}`"), &help])
 }
 
-#[test]
-fn command_reference_is_up_to_date() {
-    let mut page =
-        format!("# Commands\n\n{GENERATED}\n\nEvery command also accepts the options of `provision` itself.\n");
-    for (n, mut command) in commands().into_iter().enumerate() {
-        let usage = command.render_usage();
-        let about = command.get_long_about().or(command.get_about()).unwrap();
-        page += &format!("\n## {}\n\n{about}\n\n```text\n{usage}\n```\n", full_name(&command));
-        let own = |arg: &&clap::Arg| !arg.is_hide_set() && arg.get_id() != "help" && (n == 0 || !arg.is_global_set());
-        let rows: String = command.get_arguments().filter(own).map(argument).collect();
-        if !rows.is_empty() {
-            page += &format!("\n| Argument | Meaning |\n|---|---|\n{rows}");
+/// The arguments of a command, without those that it inherits.
+fn own_arguments(command: &clap::Command) -> impl Iterator<Item = &clap::Arg> {
+    let is_root = full_name(command) == "provision";
+    let is_own = move |arg: &&clap::Arg| is_root || !arg.is_global_set();
+    command.get_arguments().filter(|arg| !arg.is_hide_set() && arg.get_id() != "help").filter(is_own)
+}
+
+/// The rows that at least five commands have, by the name of the option. Of two meanings, the more frequent one counts.
+fn common_options() -> BTreeMap<String, String> {
+    let mut counts: BTreeMap<(String, String), usize> = BTreeMap::new();
+    for command in commands() {
+        for (name, arg) in own_arguments(&command).filter_map(|arg| Some((arg.get_long()?, arg))) {
+            *counts.entry((name.to_owned(), argument(arg))).or_default() += 1;
         }
     }
+
+    let mut frequent: Vec<_> = counts.into_iter().filter(|(_, count)| *count >= 5).collect();
+    frequent.sort_by_key(|(_, count)| *count);
+    frequent.into_iter().map(|(option, _)| option).collect()
+}
+
+fn command_section(mut command: clap::Command, common: &BTreeMap<String, String>) -> String {
+    let usage = command.render_usage().to_string();
+    let about = command.get_long_about().or(command.get_about()).unwrap();
+    let mut text = format!("\n## {}\n\n{about}\n", full_name(&command));
+    if usage != format!("Usage: {} [OPTIONS]", full_name(&command)) {
+        text += &format!("\n```text\n{usage}\n```\n");
+    }
+
+    let is_common = |arg: &&clap::Arg| common.values().any(|row| *row == argument(arg));
+    let (shared, own): (Vec<_>, Vec<_>) = own_arguments(&command).partition(is_common);
+    if !own.is_empty() {
+        text += &format!("\n{HEADER}{}", own.into_iter().map(argument).collect::<String>());
+    }
+    if !shared.is_empty() {
+        let names: Vec<String> = shared.iter().map(|arg| format!("`--{}`", arg.get_long().unwrap())).collect();
+        text += &format!("\n[Common options](#common-options): {}\n", names.join(", "));
+    }
+    text
+}
+
+#[test]
+fn command_reference_is_up_to_date() {
+    let common = common_options();
+    let mut page =
+        format!("# Commands\n\n{GENERATED}\n\nEvery command also accepts the options of `provision` itself.\n");
+    page += "\n## Common options\n\nEach command names those of these options that it has.\n\n";
+    page += HEADER;
+    page.extend(common.values().map(String::as_str));
+    page.extend(commands().into_iter().map(|command| command_section(command, &common)));
+
     same(&book().join("reference/commands.md"), &page);
 }
 
