@@ -30,7 +30,7 @@ mod validate;
 mod verify;
 
 pub use addons::catalog::{CatalogEntry, CatalogPart, CatalogSetting, CatalogTest, Tested, catalog};
-pub use addons::catalog_page::{as_toml, component_line, component_page};
+pub use addons::catalog_line::{as_toml, component_line};
 pub(crate) use addons::charts::is_api_version;
 pub use addons::charts::{Chart, ChartFrom, ChartSource, IgnoredImage, RawManifest, Tools};
 pub use addons::checks::ComponentCheck;

@@ -1,5 +1,7 @@
 //! The catalogue: its pages in the manual, the walkthrough, and its real charts.
 
+mod page;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::path::Path;
@@ -8,7 +10,7 @@ use std::process::Command;
 use clap::Parser as _;
 use provision::bundle::{Bundle, Lock, NamedBy};
 use provision::cli::args::Cli;
-use provision::inventory::{CatalogEntry, ChartFrom, Severity, as_toml, catalog, component_page, load, parse};
+use provision::inventory::{CatalogEntry, ChartFrom, Severity, as_toml, catalog, load, parse};
 
 use crate::support::manual::{book, same};
 use crate::support::site::{Site, text};
@@ -42,7 +44,7 @@ fn every_component_has_a_page_that_is_up_to_date() {
             entry.tested.state.tier()
         )
         .unwrap();
-        same(&book().join(format!("platform/{name}.md")), &component_page(entry, others));
+        same(&book().join(format!("platform/{name}.md")), &page::component_page(entry, others));
         assert!(summary.contains(&format!("  - [{name}](platform/{name}.md)\n")), "SUMMARY.md lacks {name}");
     }
     let path = book().join("platform.md");

@@ -2,7 +2,7 @@
 
 mod alternatives;
 pub(super) mod catalog;
-pub(super) mod catalog_page;
+pub(super) mod catalog_line;
 pub(super) mod charts;
 pub(super) mod checks;
 pub(super) mod conflicts;

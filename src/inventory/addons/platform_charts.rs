@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::catalog::{CatalogEntry, CatalogPart, CatalogSetting, catalog};
-use super::catalog_page::as_toml;
+use super::catalog_line::as_toml;
 use super::charts::{Chart, ChartSource};
 use super::layers::{PlatformComponent, class, is_default};
 use super::objects_chart::{KUBE_SYSTEM, objects_chart};

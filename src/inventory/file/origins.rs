@@ -103,7 +103,7 @@ pub fn origins_text(all: &[Origin]) -> String {
             out,
             "{} = {}  # {file}:{line}",
             key(last),
-            crate::inventory::addons::catalog_page::as_toml(value)
+            crate::inventory::addons::catalog_line::as_toml(value)
         );
     }
     out.trim_start().to_owned()

@@ -1,44 +1,9 @@
-//! A component of the catalogue: its line in an inventory, and its page in the manual.
+//! The page of a component in the manual.
 
+use provision::inventory::{CatalogEntry, CatalogSetting, ChartFrom, ComponentCheck, Ready, as_toml, component_line};
 use serde_json::Value;
 
-use super::catalog::{CatalogEntry, CatalogSetting};
-use super::charts::ChartFrom;
-use super::checks::ComponentCheck;
-use super::declared::Ready;
-
-/// The line of `[platform]` that selects the component, with its required settings.
-#[must_use]
-pub fn component_line(entry: &CatalogEntry) -> String {
-    let CatalogEntry { name, layer, settings, .. } = entry;
-    let required: Vec<String> = settings
-        .iter()
-        .filter(|(_, setting)| setting.required)
-        .map(|(name, setting)| format!(", {name} = {}", as_toml(&setting.example)))
-        .collect();
-    if required.is_empty() {
-        format!("{layer} = \"{name}\"")
-    } else {
-        format!("{layer} = {{ name = \"{name}\"{} }}", required.concat())
-    }
-}
-
-/// A value as it is written in an inventory, on one line. JSON and TOML write texts, numbers and booleans in the same
-/// way.
-#[must_use]
-pub fn as_toml(value: &Value) -> String {
-    match value {
-        Value::Array(items) => format!("[{}]", items.iter().map(as_toml).collect::<Vec<_>>().join(", ")),
-        Value::Object(table) => {
-            let parts: Vec<String> = table.iter().map(|(key, value)| format!("{key} = {}", as_toml(value))).collect();
-            format!("{{ {} }}", parts.join(", "))
-        }
-        _ => value.to_string(),
-    }
-}
-
-/// The page of a component in the manual. `others` are all components of its layer, the default one first.
-#[must_use]
+/// `others` are all components of its layer, the default one first.
 pub fn component_page(entry: &CatalogEntry, others: &[&CatalogEntry]) -> String {
     let CatalogEntry { name, title, .. } = entry;
     let mut page = format!("# {name}\n\n{title}.\n\n```toml\n[platform]\n{}\n```\n\n", component_line(entry));
