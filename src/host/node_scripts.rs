@@ -42,12 +42,14 @@ scripts! {
     BootstrapKubelet "bootstrap-kubelet": "action/settings/kubelet_up.sh", "action/bootstrap/kubelet.sh";
     CheckComponent "check-component": "action/checks/check.sh";
     Clear "clear":
+        "action/reset/arguments.sh",
         "host/remove.sh",
         "action/execute/copy_tree.sh",
         "action/reset/data_dirs.sh",
         "action/reset/set_aside.sh",
         "action/reset/reset.sh";
     ClearPlane "clear-plane":
+        "action/reset/arguments.sh",
         "host/remove.sh",
         "action/execute/copy_tree.sh",
         "action/reset/data_dirs.sh",
@@ -186,6 +188,7 @@ scripts! {
         "action/addons/release.sh";
     ReleaseAddress "release-address": "action/power/select.sh", "action/virtual_address/release.sh";
     RemoveLeftovers "remove-leftovers":
+        "action/reset/arguments.sh",
         "host/remove.sh",
         "action/reset/iptables.sh",
         "action/reset/network.sh",
@@ -225,6 +228,7 @@ scripts! {
     TestPolicies "test-policies": "action/network/test_policies.sh";
     TrustPrograms "trust-programs": "host/sha256.sh", "action/files/trust.sh", "action/files/trust_programs.sh";
     Uninstall "uninstall":
+        "action/reset/arguments.sh",
         "host/remove.sh",
         "action/reset/data_dirs.sh",
         "action/reset/shared_files.sh",
@@ -306,6 +310,7 @@ scripts! {
     ReleaseObjects "release-objects": "cluster/state/addons/release_objects.sh";
     Releases "releases": "cluster/state/addons/releases.sh";
     Remains "remains":
+        "action/reset/arguments.sh",
         "host/remove.sh",
         "action/reset/data_dirs.sh",
         "action/reset/iptables.sh",

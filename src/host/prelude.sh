@@ -5,12 +5,4 @@ kube_within() { _seconds=$1; shift; kubectl --kubeconfig /etc/kubernetes/admin.c
 kube_briefly() { kube_within 10 "$@"; }
 kube() { kube_within 20 "$@"; }
 kube_patiently() { kube_within 60 "$@"; }
-# read_named NAME=VALUE...: sets variables that the script has declared before. Any other argument ends the script.
-read_named() {
-    for _argument; do
-        _name=${_argument%%=*}
-        case $_name in "$_argument" | '' | *[!a-z_]*) _name=_invalid ;; esac
-        eval "[ \"\${$_name+declared}\" ]" || { echo "unknown argument: $_argument" >&2; exit 64; }
-        eval "$_name=\${_argument#*=}"
-    done
-}
+refuse_argument() { echo "unknown argument: $1" >&2; exit 64; }

@@ -1,6 +1,13 @@
 # Uninstalls a Helm release, and waits until its objects are deleted.
 release='' namespace='' seconds=''
-read_named "$@"
+for argument; do
+    case $argument in
+    release=*) release=${argument#*=} ;;
+    namespace=*) namespace=${argument#*=} ;;
+    seconds=*) seconds=${argument#*=} ;;
+    *) refuse_argument "$argument" ;;
+    esac
+done
 export KUBECONFIG=/etc/kubernetes/admin.conf
 # No plugin or setting of the administrator's.
 HOME=$(mktemp -d /run/provision/helm.XXXXXX) || exit 1

@@ -1,7 +1,5 @@
-# Removes what the components of the platform left on a host without pods. White space separates the names, and an
-# interface or a path that ends with `*` is a prefix.
-interfaces='' chain_prefixes='' rule_comments='' nft_tables='' route_tables='' route_protocols='' mounts='' paths=''
-read_named "$@"
+# Removes what the components of the platform left on a host without pods. An interface or a path that ends with `*` is
+# a prefix.
 set -f
 remove_routes "$route_tables" "$route_protocols" && remove_links "$interfaces" || exit 1
 for prefix in $chain_prefixes; do remove_chains "$prefix" || exit 1; done

@@ -1,7 +1,4 @@
 # Prints what a reset would remove, one thing on each line, then `end`. The arguments are those of uninstall.sh and leftovers.sh.
-files='' dirs='' keeps=''
-interfaces='' chain_prefixes='' rule_comments='' nft_tables='' route_tables='' route_protocols='' mounts='' paths=''
-read_named "$@"
 spare "$keeps"
 for f in $files; do ! is_own_file "$f" || echo "file $f"; done
 has_entries() { echo "directory $planned"; }

@@ -2,8 +2,6 @@
 # entry that own_names does not list.
 # With `aside`, a directory that only root can read, the data of etcd and the certificates are moved there, and "kept" is
 # printed. `keeps` has the paths of the site that stay.
-aside='' keeps=''
-read_named "$@"
 # The command of an interrupted operation may still run, and must end first.
 mkdir -p /run/provision && exec 9>/run/provision/clear.lock || exit 1
 flock -w 200 9 || { echo 'another run is still clearing this host: wait until it has ended' >&2; exit 1; }

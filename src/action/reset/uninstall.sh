@@ -1,7 +1,5 @@
 # Uninstalls everything that provision installed on this host. Runs after reset.sh.
-# `selinux` is the mode in the inventory, and `keeps` has the paths of the site that stay. White space separates the names.
-units='' files='' dirs='' selinux='' keeps=''
-read_named "$@"
+# It removes `units`, `files` and `dirs`, except the paths of the site in `keeps`. `selinux` is the mode in the inventory.
 spare "$keeps"
 for u in $units; do systemctl disable --now "$u" >/dev/null 2>&1; done
 # Firewall rules that were not confirmed have a timer in place of the unit.

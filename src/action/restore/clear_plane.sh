@@ -1,7 +1,5 @@
 # Removes the control plane from this host, and keeps its other pods with their volumes and their network. They run without
 # the kubelet until kubeadm starts it again. The arguments and the output are those of action/reset/reset.sh.
-aside='' keeps=''
-read_named "$@"
 # The command of an interrupted operation may still run, and must end first.
 mkdir -p /run/provision && exec 9>/run/provision/clear.lock || exit 1
 flock -w 200 9 || { echo 'another run is still clearing this host: wait until it has ended' >&2; exit 1; }

@@ -1,7 +1,14 @@
 # Stops the member of etcd that runs as a unit, keeps its data in the directory `aside`, and moves the data from `restored`
 # into its place. An `adopted` member may still have the unit of Kubespray or KubeKey, whose data stays where it is.
 restored='' aside='' adopted=''
-read_named "$@"
+for argument; do
+    case $argument in
+    restored=*) restored=${argument#*=} ;;
+    aside=*) aside=${argument#*=} ;;
+    adopted=*) adopted=${argument#*=} ;;
+    *) refuse_argument "$argument" ;;
+    esac
+done
 umask 077
 [ -d "$restored/data/member" ] || { echo "$restored has no restored data" >&2; exit 1; }
 if [ "$adopted" = true ] && [ -e /etc/systemd/system/etcd.service ] && [ -s /etc/etcd.env ]; then

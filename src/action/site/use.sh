@@ -1,6 +1,18 @@
 # What the scripts for a file of the site share. The command `run` and the restart of `unit` follow a change of the file.
 path='' record='' unit='' run='' from='' digest='' owner='' mode=''
-read_named "$@"
+for argument; do
+    case $argument in
+    path=*) path=${argument#*=} ;;
+    record=*) record=${argument#*=} ;;
+    unit=*) unit=${argument#*=} ;;
+    run=*) run=${argument#*=} ;;
+    from=*) from=${argument#*=} ;;
+    digest=*) digest=${argument#*=} ;;
+    owner=*) owner=${argument#*=} ;;
+    mode=*) mode=${argument#*=} ;;
+    *) refuse_argument "$argument" ;;
+    esac
+done
 is_there() { [ -e "$1" ] || [ -L "$1" ]; }
 # copy FROM TO: copies a file or a link atomically, with its owner and mode.
 copy() {
