@@ -28,12 +28,13 @@ pub(super) fn in_turn(facts: &Facts) -> BTreeSet<String> {
 /// The line for a run that has ended early. `candidates` are the nodes that it has found or made cordoned, and has not
 /// uncordoned. `None` when none of them is cordoned.
 pub(super) async fn left_cordoned(site: &Site<'_>, candidates: &BTreeSet<String>) -> Option<String> {
-    if candidates.is_empty() {
+    // When the run began without a list of the nodes, an earlier run may have left any of them cordoned.
+    if candidates.is_empty() && site.facts.nodes.is_known() {
         return None;
     }
     let Some(nodes) = nodes_now(site).await else {
         let names = compress(candidates.iter().map(String::as_str));
-        return Some(format!("may be left cordoned, and the API does not answer: {names}"));
+        return (!candidates.is_empty()).then(|| format!("may be left cordoned, and the API does not answer: {names}"));
     };
 
     let held: Vec<&str> = nodes.iter().filter(|node| is_held(node)).map(|node| node.name.as_str()).collect();

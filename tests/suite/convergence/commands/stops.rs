@@ -70,3 +70,15 @@ async fn failed_run_names_the_node_that_it_leaves_cordoned() {
     assert!(operator.text().ends_with("left cordoned: cp1\n"), "{}", operator.text());
     assert!(case.fake.world().nodes["cp1"].unschedulable);
 }
+
+#[tokio::test(start_paused = true)]
+async fn run_that_began_without_an_api_names_the_node_that_an_earlier_run_left_cordoned() {
+    let case = Case::new("start").await;
+    case.fake.world().nodes.entry("w2".into()).and_modify(|node| {
+        node.unschedulable = true;
+        node.marks.insert("cordoned-by".into(), "upgrade".into());
+    });
+
+    let text = interrupted(&case, "after resume/cp1/etcd").await;
+    assert!(text.ends_with("left cordoned: w2\n"), "{text}");
+}
