@@ -1,7 +1,9 @@
 //! The API in memory: objects with paths, field selectors and pages.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
+use chrono::DateTime;
 use serde_json::{Value, json};
 
 use super::effect::{broken, done};
@@ -87,12 +89,22 @@ impl World {
             "pods" => self.pod_items(),
             "replicasets" | "deployments" | "statefulsets" | "jobs" => self.controller_items(request.plural),
             "poddisruptionbudgets" => self.budget_items(),
+            "leases" => vec![self.controllers_lease()],
             "namespaces" if self.test_namespace => vec![json!({ "metadata": { "name": VERIFY_NAMESPACE } })],
             "serviceaccounts" if self.test_namespace => {
                 vec![json!({ "metadata": { "namespace": VERIFY_NAMESPACE, "name": "default" } })]
             }
             _ => Vec::new(),
         }
+    }
+
+    fn controllers_lease(&self) -> Value {
+        let renewed_s = if self.seconds < self.leaderless_until_s { 0 } else { self.seconds };
+        let renewed = DateTime::UNIX_EPOCH + Duration::from_secs(renewed_s);
+        json!({
+            "metadata": { "namespace": "kube-system", "name": "kube-controller-manager" },
+            "spec": { "renewTime": renewed.to_rfc3339() },
+        })
     }
 
     /// Answers a PUT on the machine `name`.

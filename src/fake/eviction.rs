@@ -56,7 +56,16 @@ impl World {
         }
     }
 
+    /// Without a controller manager, a pod that ends stays in its Services and gets no successor.
+    pub(super) fn check_leader(&mut self, pod: &str) {
+        if self.seconds < self.leaderless_until_s {
+            self.violations.push(format!("{pod} was ended while no controller manager led"));
+        }
+    }
+
     fn end_pod(&mut self, pod: &str, uid: &str, is_eviction: bool) -> Result<(), String> {
+        self.check_leader(pod);
+
         let application = application_of(pod).to_owned();
         let needed = self.applications.min_available.get(&application);
         if is_eviction && self.stuck.contains(pod) {

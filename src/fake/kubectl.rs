@@ -28,6 +28,7 @@ impl World {
                 done("")
             }
             ["-n", "kube-system", "delete", "pod", pod, ..] => {
+                self.check_leader(pod);
                 self.dns.delete(pod);
                 done("")
             }

@@ -61,6 +61,8 @@ pub struct World {
     pub addon_edits: super::kubeadm_addons::AddonEdits,
     /// The time of the machines in seconds. Every call takes one second, and a probe of static pods takes longer.
     pub seconds: u64,
+    /// The time before which no controller manager leads.
+    pub leaderless_until_s: u64,
     /// The seconds that a probe of static pods takes. By default, a kubelet has restarted its pods after one probe.
     pub static_pods_probe_s: Option<u64>,
     /// Control planes whose kubelet has another minor version than before: the times at which it begins and ends to

@@ -6,6 +6,7 @@ use tokio::time::Instant;
 
 use crate::action::execute::cluster::kubectl;
 use crate::action::execute::context::Context;
+use crate::action::execute::controllers::wait_for_leader;
 use crate::action::{Spec as _, SpreadDns};
 use crate::cluster::kubeadm::MARK_PREFIX;
 use crate::cluster::state::network::dns::{dns_pods, dns_probe};
@@ -29,6 +30,7 @@ pub(crate) async fn spread(
     let timeout_s = action.timeout_s;
     available(ctx, host, timeout_s).await?;
     let Some(before) = read_placement(ctx, host, action).await? else { return Ok(()) };
+    wait_for_leader(ctx, host, notes).await?;
     // The pod answers for five more seconds, but the Deployment replaces it at once.
     let delete = kubectl(["-n", NAMESPACE, "delete", "pod", &before.pod, "--ignore-not-found", "--wait=false"]);
     ctx.must(host, delete, &format!("delete the pod {}", before.pod)).await?;

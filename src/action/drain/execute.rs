@@ -8,6 +8,7 @@ use super::marks::{self, Marks};
 use super::{availability, conditions, surge};
 use crate::action::execute::api::Wait;
 use crate::action::execute::context::Context;
+use crate::action::execute::controllers::wait_for_leader;
 use crate::action::{Drain, Evacuate, Notes, network};
 use crate::cluster::api::{Pod, pods_of_node};
 use crate::cluster::drain::disturbed::Record;
@@ -259,6 +260,14 @@ async fn empty(
     record: &Record,
     limits: Limits,
 ) -> Result<Option<Error>> {
+    if !pods.is_empty() {
+        // After a request to stop, the drain evicts nothing.
+        match turn.ctx.stop.run_until_cancelled(wait_for_leader(turn.ctx, turn.through, turn.notes)).await {
+            Some(Err(error)) if error.kind() == Kind::Failed => return Ok(Some(error)),
+            waited => waited.unwrap_or(Ok(()))?,
+        }
+    }
+
     // Test pods that an earlier run kept for inspection have no controller, so they would block the drain.
     if pods.iter().any(|pod| pod.namespace == VERIFY_NAMESPACE) {
         network::namespace::remove(turn.ctx, turn.through).await?;

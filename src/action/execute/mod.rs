@@ -5,6 +5,7 @@ pub(crate) mod backup_data;
 pub(super) mod ca;
 pub(super) mod cluster;
 pub(super) mod context;
+pub(super) mod controllers;
 pub(super) mod daemon_set;
 pub(super) mod etcd_util;
 pub(super) mod left_over;

@@ -36,6 +36,21 @@ async fn coredns_pods_on_one_node_are_spread_after_a_fault_at_any_call() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn coredns_pod_is_deleted_only_while_a_controller_manager_leads() {
+    let inv = inventory();
+    let bundle = bundle(&inv);
+    let fake = undisturbed(&inv, &bundle).await;
+    all_on(&fake, "w1");
+
+    let now_s = fake.world().seconds;
+    fake.world().leaderless_until_s = now_s + 150;
+    apply_once(&fake, &inv, &bundle).await.unwrap();
+
+    assert_sound(&fake, "a new leader");
+    assert_eq!(fake.world().dns.nodes(), 2);
+}
+
+#[tokio::test(start_paused = true)]
 async fn coredns_pods_are_not_moved_when_no_other_node_can_run_them() {
     let inv = inventory();
     let bundle = bundle(&inv);

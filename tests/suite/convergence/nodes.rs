@@ -93,6 +93,16 @@ async fn node_remove_removes_a_worker_and_a_control_plane() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn node_remove_evicts_only_while_a_controller_manager_leads() {
+    let (fake, bundle) = whole().await;
+    let now_s = fake.world().seconds;
+    fake.world().leaderless_until_s = now_s + 150;
+
+    remove(&fake, &bundle, &["w1"]).await.unwrap_or_else(|e| panic!("{}", e.report()));
+    assert_removed(&fake, &inventory("-"), &bundle, "w1", "a new leader").await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn node_remove_is_refused_for_a_node_with_pods_without_a_controller() {
     let (fake, bundle) = whole().await;
     fake.world().bare.insert("web-1".into());

@@ -4,7 +4,7 @@ use provision::core::error::Kind;
 use provision::inventory::{LostPods, Unfinished};
 use provision::plan::render;
 
-use super::upgrade::{assert_at, assert_upgraded, at, before};
+use super::upgrade::{assert_at, assert_upgraded, at, before, to_be_upgraded, with_two_workers};
 use crate::support::world::{apply_once, assert_sound, bundle, converge, copy, planned, snapshot};
 
 #[tokio::test(start_paused = true)]
@@ -24,6 +24,39 @@ async fn upgrade_pauses_and_uncordons_the_node_when_a_pod_is_not_evicted() {
     fake.world().stuck.clear();
     converge(&fake, &inv, &bundle, 1).await.unwrap();
     assert_upgraded(&fake, "after the pause");
+}
+
+#[tokio::test(start_paused = true)]
+async fn upgrade_pauses_before_its_first_eviction_while_no_controller_manager_leads() {
+    let (fake, inv, bundle) = before().await;
+    fake.world().leaderless_until_s = u64::MAX;
+
+    let said = apply_once(&fake, &inv, &bundle).await.unwrap_err().report();
+    assert!(said.contains("no controller manager renews") && said.contains("is schedulable again"), "{said}");
+    assert!(fake.world().nodes.values().all(|node| !node.unschedulable));
+    assert_sound(&fake, "no leader");
+
+    fake.world().leaderless_until_s = 0;
+    converge(&fake, &inv, &bundle, 1).await.unwrap();
+    assert_upgraded(&fake, "with a leader");
+}
+
+#[tokio::test(start_paused = true)]
+async fn lease_that_nobody_renews_stops_no_upgrade_of_a_cluster_without_leader_election() {
+    let [old, new] = ["1.35.6", "1.36.3"].map(|version| {
+        let mut inv = with_two_workers(version);
+        inv.controller_manager.extra_args.insert("leader-elect".into(), "false".into());
+        inv
+    });
+    let (fake, bundle) = to_be_upgraded(&old, &new, &[("web-1", "w1")]).await;
+    let lease = serde_json::json!({
+        "metadata": { "namespace": "kube-system", "name": "kube-controller-manager" },
+        "spec": { "renewTime": "2020-01-01T00:00:00.000000Z" },
+    });
+    fake.world().objects.insert("leases", vec![lease]);
+
+    apply_once(&fake, &new, &bundle).await.unwrap_or_else(|e| panic!("{}", e.report()));
+    assert_at(&fake, "v1.36.3", "no election");
 }
 
 #[tokio::test(start_paused = true)]

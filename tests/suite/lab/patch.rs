@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use super::harness::{Lab, patience};
-use super::load::{Reader, deploy};
+use super::harness::{Lab, patience, stderr, stdout};
+use super::load::{Reader, deploy, kubectl};
 use crate::packages::repository::{Debs, Key};
 use crate::support::server::Server;
 
@@ -143,5 +143,34 @@ pub fn reboots_every_node_once() {
             "grep -x 2 /usr/share/pt/linux-image-pt && dpkg -s linux-image-pt-2 && grep -x in /root/balancer",
         );
     }
+    drain_waits_for_a_controller_manager(lab);
     lab.settled();
+}
+
+/// After the reboot of its leader, a cluster has no controller manager for up to half a minute. Whether that meets a
+/// drain above is chance, so this stops all of them for that long.
+fn drain_waits_for_a_controller_manager(lab: &Lab) {
+    let inventory = lab.inventory();
+    let reader = Reader::start(deploy(lab, 1));
+    let node = kubectl(lab, "get pods -l app=web -o jsonpath='{.items[0].spec.nodeName}'");
+    let node = node.trim();
+
+    let signal = |name: &str| {
+        for plane in ["cp1", "cp2", "cp3"] {
+            lab.must(plane, &format!("pkill -{name} -x kube-controller"));
+        }
+    };
+    signal("STOP");
+    let drained = std::thread::scope(|scope| {
+        let drain =
+            scope.spawn(|| lab.provision(&["node", "drain", node, "--reason", "a test", "-y", "-i", &inventory]));
+        std::thread::sleep(patience(30));
+        signal("CONT");
+        drain.join().unwrap()
+    });
+
+    let said = stdout(&drained) + &stderr(&drained);
+    assert!(drained.status.success() && said.contains("no controller manager renews"), "{said}");
+    reader.had_no_failure();
+    lab.done(&["node", "uncordon", node, "-y", "-i", &inventory]);
 }
