@@ -106,9 +106,9 @@ fn inventory_of_kubespray_is_named_once() {
 /// The arguments of kubeadm that name no path, port, address, network or identity on which anything else depends.
 const FREE: &str = "allow-privileged authorization-mode enable-admission-plugins kubelet-preferred-address-types \
     requestheader-extra-headers-prefix requestheader-group-headers requestheader-username-headers service-account-issuer \
-    shutdown-send-retry-after cluster-name controllers leader-elect use-service-account-credentials client-cert-auth \
-    peer-client-cert-auth feature-gates snapshot-count watch-progress-notify-interval experimental-initial-corrupt-check \
-    experimental-watch-progress-notify-interval";
+    shutdown-delay-duration shutdown-send-retry-after cluster-name controllers leader-elect \
+    use-service-account-credentials client-cert-auth peer-client-cert-auth feature-gates snapshot-count \
+    watch-progress-notify-interval experimental-initial-corrupt-check experimental-watch-progress-notify-interval";
 
 /// The lab's kubeadm of each version.
 fn kubeadms() -> Vec<(String, PathBuf)> {

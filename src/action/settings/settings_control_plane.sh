@@ -47,7 +47,7 @@ case " $changed " in
 *" etcd "*)
     # A kubelet that uses the local API server (always from 1.35 on) would wait for it, while that server waits for
     # etcd. So the API server completes its requests and stops first.
-    if [ -n "$upgrade" ] || grep -q "server: https://$own:" /etc/kubernetes/kubelet.conf; then end kube-apiserver 10; fi
+    if [ -n "$upgrade" ] || grep -q "server: https://$own:" /etc/kubernetes/kubelet.conf; then end kube-apiserver 15; fi
     ;;
 esac
 # The grace period of the kubelet is 30 s.

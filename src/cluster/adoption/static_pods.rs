@@ -47,8 +47,8 @@ const OF_CAS: [&str; 8] = [
     "usr-local-share-ca-certificates",
     "usr-share-ca-certificates",
 ];
-/// The one argument that provision adds.
-const RETRY_AFTER: &str = "shutdown-send-retry-after";
+/// The arguments that provision adds to the API server.
+const ADDED: [&str; 2] = ["shutdown-send-retry-after", "shutdown-delay-duration"];
 
 fn merge_key(list: &str) -> Option<&'static str> {
     MERGED.iter().find(|(name, _)| *name == list).map(|(_, key)| *key)
@@ -111,7 +111,8 @@ pub fn take_arguments(draft: &mut Draft, running: &Manifests, created: &Manifest
         draft.set(&[table, "extra_args"], own);
     }
     let what = format!(
-        "kube-apiserver restarts with --{RETRY_AFTER}, and with the names of all control planes in its certificate"
+        "kube-apiserver restarts with --{}, and with the names of all control planes in its certificate",
+        ADDED.join(" and --")
     );
     draft.changed("", what, "one API server at a time is unavailable; with one control plane, so is the API");
 }
@@ -187,7 +188,7 @@ pub fn compare_pods(draft: &mut Draft, host: &str, running: &Manifests, created:
                 _ if is_secret_key(&name) || value.to_string().contains('@') => "set".to_owned(),
                 _ => value.to_string(),
             };
-            if name != RETRY_AFTER || !has.is_null() {
+            if !ADDED.contains(&name.as_str()) || !has.is_null() {
                 draft.refuse(
                     host,
                     format!("--{name} of {component} is {}, and would be {}", shown(has), shown(gets)),

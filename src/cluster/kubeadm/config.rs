@@ -219,6 +219,17 @@ pub(super) fn api_server_args(inv: &Inventory) -> BTreeMap<String, String> {
     args
 }
 
+/// Returns the arguments with which kubeadm writes the pod of the API server.
+///
+/// An API server can be back in 2 s, and answers 403 until it has read the roles. The load balancer needs up to 4 s to
+/// take it out, so the old one serves that long with a failing `/readyz`. The delay is no setting that a plan compares,
+/// because it is not worth a restart of its own.
+fn written_api_server_args(inv: &Inventory) -> BTreeMap<String, String> {
+    let mut args = api_server_args(inv);
+    args.entry("shutdown-delay-duration".to_owned()).or_insert_with(|| "5s".to_owned());
+    args
+}
+
 /// Returns the arguments of the controller manager, without those that kubeadm sets.
 pub(super) fn controller_manager_args(inv: &Inventory) -> BTreeMap<String, String> {
     let mut args = BTreeMap::new();
@@ -295,7 +306,7 @@ fn cluster_configuration(inv: &Inventory, images: &ClusterImages, api: KubeadmAp
         },
         api_server: Component {
             cert_sans: sans.into_iter().collect(),
-            ..component(api_server_args(inv), &inv.apiserver)
+            ..component(written_api_server_args(inv), &inv.apiserver)
         },
         controller_manager: component(controller_manager_args(inv), &inv.controller_manager),
         scheduler: component(inv.scheduler.extra_args.clone(), &inv.scheduler),
@@ -369,19 +380,34 @@ pub(crate) fn merge(base: &mut Value, over: Map<String, Value>) {
 mod tests {
     use super::*;
 
+    fn inventory(version: &str, extra_args: &str) -> Inventory {
+        let text = format!(
+            "[cluster]\nname = \"t\"\nversion = \"{version}\"\n[endpoint]\nmode = \"external\"\nhost = \"api.example\"\n[apiserver.extra_args]\n{extra_args}\n\
+             [[hosts]]\nname = \"cp1\"\naddress = \"192.0.2.1\"\nrole = \"control-plane\"\n"
+        );
+        crate::inventory::parse(&text).unwrap_or_else(|e| panic!("{e:?}")).inventory
+    }
+
     #[test]
     fn shutdown_send_retry_after_is_set_if_supported_and_not_overridden() {
         let args = |version: &str, more: &str| {
-            let text = format!(
-                "[cluster]\nname = \"t\"\nversion = \"{version}\"\n[endpoint]\nmode = \"external\"\nhost = \"api.example\"\n[apiserver.extra_args]\n{more}\n\
-                 [[hosts]]\nname = \"cp1\"\naddress = \"192.0.2.1\"\nrole = \"control-plane\"\n"
-            );
-            let inv = crate::inventory::parse(&text).unwrap_or_else(|e| panic!("{e:?}")).inventory;
-            api_server_args(&inv).get("shutdown-send-retry-after").cloned()
+            api_server_args(&inventory(version, more)).get("shutdown-send-retry-after").cloned()
         };
         assert_eq!(args("1.20.2", ""), None);
         assert_eq!(args("1.24.0", "").as_deref(), Some("true"));
         let own = "shutdown-send-retry-after = \"false\"";
         assert_eq!(args("1.36.3", own).as_deref(), Some("false"), "the inventory overrides the default");
+    }
+
+    #[test]
+    fn shutdown_delay_is_written_but_compared_only_if_the_inventory_sets_it() {
+        let name = "shutdown-delay-duration";
+        let default = inventory("1.36.3", "");
+        assert_eq!(written_api_server_args(&default)[name], "5s");
+        assert_eq!(api_server_args(&default).get(name), None);
+
+        let own = inventory("1.36.3", "shutdown-delay-duration = \"20s\"");
+        assert_eq!(written_api_server_args(&own)[name], "20s");
+        assert_eq!(api_server_args(&own)[name], "20s");
     }
 }
