@@ -19,9 +19,9 @@ use crate::core::StepNote;
 use crate::core::error::{Error, Kind, Result};
 use crate::core::kubernetes::VERIFY_NAMESPACE;
 use crate::core::refusal::listed;
-use crate::inventory::Unfinished;
+use crate::inventory::{EndpointMode, Unfinished};
 
-/// How long the only API server must have run before a drain, in seconds.
+/// How long an API server whose clients have no other must have run before a drain, in seconds.
 const WATCHES_RESUME_S: u64 = 90;
 
 /// Begins the turn of a node, as soon as the storage and the other nodes allow it.
@@ -200,18 +200,33 @@ async fn wait_for_successors(turn: NodeTurn<'_>, record: &Record) -> Result<()> 
     Ok(())
 }
 
-/// Waits after a restart of the only API server. Its clients resume their watches up to a minute after it answers again,
-/// and until then an ingress controller sends requests to evicted pods. Static pods that keep restarting delay a drain,
-/// and do not prevent it.
+/// Waits after a restart of an API server whose clients have no other. They resume their watches up to a minute after it
+/// answers again, and until then kube-proxy or an ingress controller sends requests to evicted pods. Static pods that keep
+/// restarting delay a drain, and do not prevent it.
 async fn watches_resume(ctx: &Context, through: &str, node: &str, notes: Notes<'_>) -> Result<()> {
-    if ctx.inventory.control_planes().len() > 1 || node == through {
-        return Ok(());
+    let planes = ctx.inventory.control_planes();
+    if planes.len() <= 1 && node != through {
+        notes(StepNote::Text(format!("waiting until the only API server has run for {WATCHES_RESUME_S} s")));
+        let waited = wait_for_uptime(ctx, through).await;
+        return waited.or_else(|e| if e.kind() == Kind::Failed { Ok(()) } else { Err(e) });
     }
-    notes(StepNote::Text(format!("waiting until the only API server has run for {WATCHES_RESUME_S} s")));
-    let wait = Wait::seconds(WATCHES_RESUME_S).until(|| check_uptime(ctx, through));
+
+    // In the mode `local`, the clients on a control plane use only its own API server.
+    let has_workloads = planes.iter().all(|plane| plane.name != node || plane.role.runs_workloads());
+    if planes.len() > 1 && ctx.inventory.endpoint.mode == EndpointMode::Local && has_workloads {
+        notes(StepNote::Text(format!("waiting until each API server has run for {WATCHES_RESUME_S} s")));
+        for plane in planes.iter().filter(|plane| plane.name != node) {
+            // A control plane that is down has no clients.
+            _ = wait_for_uptime(ctx, &plane.name).await;
+        }
+    }
+    Ok(())
+}
+
+async fn wait_for_uptime(ctx: &Context, plane: &str) -> Result<()> {
+    let wait = Wait::seconds(WATCHES_RESUME_S).until(|| check_uptime(ctx, plane));
     // After a request to stop, the drain evicts nothing.
-    let waited = ctx.stop.run_until_cancelled(wait).await.unwrap_or(Ok(()));
-    waited.or_else(|e| if e.kind() == Kind::Failed { Ok(()) } else { Err(e) })
+    ctx.stop.run_until_cancelled(wait).await.unwrap_or(Ok(()))
 }
 
 async fn check_uptime(ctx: &Context, plane: &str) -> Result<()> {
