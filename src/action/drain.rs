@@ -13,6 +13,7 @@ mod reading;
 mod remaining;
 mod requests;
 mod surge;
+mod watches;
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};

@@ -51,8 +51,8 @@ impl World {
 
         let restarted =
             |plane: &String| plane != node && self.resyncs.get(plane).is_some_and(|(_, to)| self.seconds < to + 60);
-        if self.etcd.len() == 1 && self.etcd.keys().any(restarted) {
-            self.violations.push(format!("{node} was drained before the clients of the only API server watched again"));
+        if (self.etcd.len() == 1 && self.etcd.keys().any(restarted)) || self.sole_api_servers.iter().any(restarted) {
+            self.violations.push(format!("{node} was drained before the clients of an API server watched again"));
         }
     }
 

@@ -30,6 +30,12 @@ impl World {
         }
     }
 
+    /// Restarts an API server whose clients have no other.
+    pub fn restart_sole_api_server(&mut self, name: &str) {
+        self.resyncs.insert(name.to_owned(), (self.seconds, self.seconds));
+        self.sole_api_servers.insert(name.to_owned());
+    }
+
     /// Whether the machine's kubelet is restarting its static pods.
     pub(super) fn resyncs_now(&self, name: &str) -> bool {
         self.resyncs.get(name).is_some_and(|(from, to)| (*from..*to).contains(&self.seconds))

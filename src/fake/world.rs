@@ -63,6 +63,8 @@ pub struct World {
     pub seconds: u64,
     /// The time before which no controller manager leads.
     pub leaderless_until_s: u64,
+    /// The control planes whose API server has clients that cannot use another one, although the cluster has several.
+    pub(super) sole_api_servers: BTreeSet<String>,
     /// The seconds that a probe of static pods takes. By default, a kubelet has restarted its pods after one probe.
     pub static_pods_probe_s: Option<u64>,
     /// Control planes whose kubelet has another minor version than before: the times at which it begins and ends to

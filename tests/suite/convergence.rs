@@ -59,6 +59,7 @@ mod units;
 mod unreadable;
 mod upgrade;
 mod upgrade_drains;
+mod watches;
 
 use proptest::prelude::*;
 use provision::action::{self, Action};

@@ -5,8 +5,7 @@ use std::collections::BTreeSet;
 use super::applications::NodeTurn;
 use super::eviction::{self, Limits};
 use super::marks::{self, Marks};
-use super::{availability, conditions, surge};
-use crate::action::execute::api::Wait;
+use super::{availability, conditions, surge, watches};
 use crate::action::execute::context::Context;
 use crate::action::execute::controllers::wait_for_leader;
 use crate::action::{Drain, Evacuate, Notes, network};
@@ -14,15 +13,11 @@ use crate::cluster::api::{Pod, pods_of_node};
 use crate::cluster::drain::disturbed::Record;
 use crate::cluster::drain::forecast::Scope;
 use crate::cluster::drain::targets::Targets;
-use crate::cluster::state::control_plane::static_pods::{static_pods_probes, unsettled};
 use crate::core::StepNote;
 use crate::core::error::{Error, Kind, Result};
 use crate::core::kubernetes::VERIFY_NAMESPACE;
 use crate::core::refusal::listed;
-use crate::inventory::{EndpointMode, Unfinished};
-
-/// How long an API server whose clients have no other must have run before a drain, in seconds.
-const WATCHES_RESUME_S: u64 = 90;
+use crate::inventory::Unfinished;
 
 /// Begins the turn of a node, as soon as the storage and the other nodes allow it.
 pub(crate) async fn begin_turn(turn: NodeTurn<'_>, version: &str) -> Result<()> {
@@ -91,7 +86,7 @@ pub(crate) async fn cancel(ctx: &Context, through: &str, node: &str, undo: fn(&m
 pub(crate) async fn drain(ctx: &Context, action: &Drain, notes: Notes<'_>) -> Result<()> {
     let Drain { node, through, timeout_s, grace_s, unfinished } = action;
     let turn = NodeTurn { ctx, through, node, notes };
-    watches_resume(ctx, through, node, notes).await?;
+    watches::wait(turn).await?;
 
     if !ctx.turns().records.contains_key(node) {
         resume(turn).await?;
@@ -144,7 +139,7 @@ pub(crate) async fn evacuate(ctx: &Context, through: &str, action: &Evacuate, no
     let Evacuate { node, timeout_s, grace_s, unfinished } = action;
     let turn = NodeTurn { ctx, through, node, notes };
     let record = begin_removal(turn).await?;
-    watches_resume(ctx, through, node, notes).await?;
+    watches::wait(turn).await?;
 
     let limits = Limits { timeout_s: *timeout_s, grace_s: *grace_s, is_forced: *unfinished == Unfinished::Force };
     let moved = async {
@@ -198,40 +193,6 @@ async fn wait_for_successors(turn: NodeTurn<'_>, record: &Record) -> Result<()> 
         }
     }
     Ok(())
-}
-
-/// Waits after a restart of an API server whose clients have no other. They resume their watches up to a minute after it
-/// answers again, and until then kube-proxy or an ingress controller sends requests to evicted pods. Static pods that keep
-/// restarting delay a drain, and do not prevent it.
-async fn watches_resume(ctx: &Context, through: &str, node: &str, notes: Notes<'_>) -> Result<()> {
-    let planes = ctx.inventory.control_planes();
-    if planes.len() <= 1 && node != through {
-        notes(StepNote::Text(format!("waiting until the only API server has run for {WATCHES_RESUME_S} s")));
-        let waited = wait_for_uptime(ctx, through).await;
-        return waited.or_else(|e| if e.kind() == Kind::Failed { Ok(()) } else { Err(e) });
-    }
-
-    // In the mode `local`, the clients on a control plane use only its own API server.
-    let has_workloads = planes.iter().all(|plane| plane.name != node || plane.role.runs_workloads());
-    if planes.len() > 1 && ctx.inventory.endpoint.mode == EndpointMode::Local && has_workloads {
-        notes(StepNote::Text(format!("waiting until each API server has run for {WATCHES_RESUME_S} s")));
-        for plane in planes.iter().filter(|plane| plane.name != node) {
-            // A control plane that is down has no clients.
-            _ = wait_for_uptime(ctx, &plane.name).await;
-        }
-    }
-    Ok(())
-}
-
-async fn wait_for_uptime(ctx: &Context, plane: &str) -> Result<()> {
-    let wait = Wait::seconds(WATCHES_RESUME_S).until(|| check_uptime(ctx, plane));
-    // After a request to stop, the drain evicts nothing.
-    ctx.stop.run_until_cancelled(wait).await.unwrap_or(Ok(()))
-}
-
-async fn check_uptime(ctx: &Context, plane: &str) -> Result<()> {
-    let answers = ctx.host(plane)?.probe(&static_pods_probes(plane)).await?;
-    unsettled(&answers, WATCHES_RESUME_S).map_or(Ok(()), |why| Err(Error::failed(why)))
 }
 
 /// Cordons a node that leaves, and records the applications that must move.
