@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::time::Duration;
 
 use proptest::prelude::*;
 use provision::core::Digest;
@@ -199,6 +200,23 @@ async fn old_encryption_key_is_kept_while_a_secret_is_encrypted_with_it() {
     fake.world().values.refused = false;
     rotate(&fake, dir.path()).await.unwrap();
     assert_ended(&fake, dir.path(), "accepted").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn key_rotation_waits_for_a_control_plane_that_restarts() {
+    const SCHEDULER: &str = "/etc/kubernetes/manifests/kube-scheduler.yaml";
+    let dir = directory();
+    let fake = running(dir.path()).await;
+    let manifest = fake.world().machines.get_mut("cp2").unwrap().files.remove(SCHEDULER).unwrap();
+
+    let restart = async {
+        tokio::time::sleep(Duration::from_secs(30)).await;
+        fake.world().machines.get_mut("cp2").unwrap().files.insert(SCHEDULER.into(), manifest);
+    };
+    let (rotated, ()) = tokio::join!(rotate(&fake, dir.path()), restart);
+
+    rotated.unwrap_or_else(|e| panic!("{}", e.report()));
+    assert_ended(&fake, dir.path(), "after a restart").await;
 }
 
 #[tokio::test(start_paused = true)]

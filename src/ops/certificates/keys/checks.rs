@@ -1,6 +1,7 @@
 //! The checks before a key of all API servers is rotated.
 
-use crate::action::execute::{Context, is_healthy};
+use crate::action::WaitControlPlane;
+use crate::action::execute::{Context, becomes_healthy};
 use crate::cluster::facts::Facts;
 use crate::cluster::rotation::{continue_with, unfinished};
 use crate::cluster::state::plain_version;
@@ -46,10 +47,10 @@ pub(in crate::ops::certificates) fn refuse_others(inv: &Inventory, facts: &Facts
     Ok(())
 }
 
-/// Refuses a cluster with a control plane that is not healthy.
+/// Refuses a cluster with a control plane that is not healthy now or soon. A restart continues after its run was interrupted.
 pub(super) async fn refuse_unhealthy(ctx: &Context) -> Result<()> {
     for plane in ctx.inventory.control_planes() {
-        if !is_healthy(ctx, &plane).await? {
+        if !becomes_healthy(ctx, &WaitControlPlane::of(&plane, 0)).await? {
             return Err(Error::refused("the control plane is not healthy; nothing was changed")
                 .on(plane.name)
                 .hint("repair it first: `provision status` shows more"));
