@@ -1,7 +1,7 @@
 //! The wait before a drain for the clients of an API server that has restarted.
 //!
-//! A client that has no other API server resumes its watches up to a minute after its own answers again. Until then,
-//! kube-proxy or an ingress controller sends requests to evicted pods.
+//! A client that has only one API server resumes its watches up to a minute after that server answers again. Until
+//! then, kube-proxy or an ingress controller sends requests to evicted pods.
 
 use super::applications::NodeTurn;
 use crate::action::execute::api::Wait;

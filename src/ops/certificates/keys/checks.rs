@@ -47,7 +47,8 @@ pub(in crate::ops::certificates) fn refuse_others(inv: &Inventory, facts: &Facts
     Ok(())
 }
 
-/// Refuses a cluster with a control plane that is not healthy now or soon. A restart continues after its run was interrupted.
+/// Refuses a cluster with a control plane that is not healthy and does not become healthy soon. After an interrupted
+/// rotation, one of them may still be restarting.
 pub(super) async fn refuse_unhealthy(ctx: &Context) -> Result<()> {
     for plane in ctx.inventory.control_planes() {
         if !becomes_healthy(ctx, &WaitControlPlane::of(&plane, 0)).await? {
