@@ -9,6 +9,7 @@ use super::Step;
 use crate::action::{self, Action};
 use crate::cluster::facts::Facts;
 use crate::core::PhaseId;
+use crate::core::kubernetes::LOCAL_CONTROLLERS;
 use crate::core::version::KubeVersion;
 use crate::inventory::Inventory;
 
@@ -32,6 +33,7 @@ pub struct Violation {
 /// - `no-minor-skipped`: no control plane is upgraded by more than one minor version.
 /// - `images-before-kubeadm`: a host has all its images before kubeadm runs on it.
 /// - `cordon-ends`: every node that is cordoned is uncordoned later, or taken out for a repair.
+/// - `controllers-follow`: after a step that restarts an API server, one restarts the controllers of its host.
 /// - `no-secrets`: no step shows a private key.
 #[must_use]
 pub fn lint(inv: &Inventory, facts: &Facts, steps: &[Step]) -> Vec<Violation> {
@@ -44,6 +46,7 @@ pub fn lint(inv: &Inventory, facts: &Facts, steps: &[Step]) -> Vec<Violation> {
     no_minor_skipped(facts, steps, &mut found);
     images_before_kubeadm(steps, &mut found);
     cordon_ends(steps, &mut found);
+    controllers_follow(steps, &mut found);
     no_secrets(steps, &mut found);
     found
 }
@@ -116,6 +119,23 @@ fn cordon_ends(steps: &[Step], found: &mut Vec<Violation>) {
         open.into_iter()
             .map(|(node, step)| violation("cordon-ends", step, format_args!("no later step uncordons {node}"))),
     );
+}
+
+/// The scripts of settings and kubeadm's upgrade restart the controllers within their own step.
+fn controllers_follow(steps: &[Step], found: &mut Vec<Violation>) {
+    let mut stale: BTreeMap<(&str, &str), &Step> = BTreeMap::new();
+    for step in steps {
+        let Action::RestartStaticPods(action::RestartStaticPods { components, .. }) = &step.action else { continue };
+
+        stale.retain(|(host, controller), _| *host != step.host || !components.iter().any(|own| own == controller));
+        if components.iter().any(|component| component == "kube-apiserver") {
+            stale.extend(LOCAL_CONTROLLERS.map(|controller| ((step.host.as_str(), controller), step)));
+        }
+    }
+
+    for ((_, controller), step) in stale {
+        found.push(violation("controllers-follow", step, format_args!("no later step restarts {controller}")));
+    }
 }
 
 fn no_secrets(steps: &[Step], found: &mut Vec<Violation>) {
@@ -263,6 +283,24 @@ mod tests {
         let mut early = steps[0].clone();
         early.phase = PhaseId::Prepare;
         assert_eq!(rules(&[early]), ["images-before-kubeadm"]);
+    }
+
+    #[test]
+    fn api_server_that_restarts_without_its_controllers_is_reported() {
+        let breaks = |restarts: &[(&str, &[&str])]| {
+            let restart = |(number, (node, components)): (usize, &(&str, &[&str]))| {
+                let components = components.iter().map(|name| (*name).to_owned()).collect();
+                let action = action::RestartStaticPods { components, recreate: true, signer: None };
+                step(&format!("control/{node}/{number}"), Action::RestartStaticPods(action), &[])
+            };
+            rules(&Vec::from_iter(restarts.iter().enumerate().map(restart))).contains(&"controllers-follow")
+        };
+        let server: (&str, &[&str]) = ("cp1", &["kube-apiserver"]);
+
+        assert!(!breaks(&[server, ("cp1", &LOCAL_CONTROLLERS)]));
+        assert!(breaks(&[server, ("cp1", &["kube-controller-manager"])]));
+        assert!(breaks(&[server, ("cp2", &LOCAL_CONTROLLERS)]));
+        assert!(breaks(&[("cp1", &LOCAL_CONTROLLERS), server]));
     }
 
     #[test]

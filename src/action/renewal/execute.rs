@@ -17,6 +17,7 @@ use crate::action::{
 use crate::cluster::kubeadm::{Authority, certificates, signed_for, upload_certs_document};
 use crate::cluster::state::certs_probe;
 use crate::core::error::{Error, Result};
+use crate::core::kubernetes::LOCAL_CONTROLLERS;
 use crate::core::node_paths::{CLUSTER_CA_KEY, SETTINGS_STAGE};
 use crate::core::pem::certificate_der;
 use crate::host::{Command, Script};
@@ -101,7 +102,9 @@ pub(crate) async fn serve(ctx: &Context, host: &str, action: &ServeCertificates)
         whole.execute(ctx, host, &|_| {}).await?;
     }
     if old.lines().any(|line| line == "kube-apiserver") {
-        recreate_pod(ctx, host, "kube-apiserver", &[]).await?;
+        for component in ["kube-apiserver"].into_iter().chain(LOCAL_CONTROLLERS) {
+            recreate_pod(ctx, host, component, &[]).await?;
+        }
     }
     Ok(())
 }

@@ -28,5 +28,6 @@ for f in "$1/etcd.yaml" "$1"/kube-*.yaml; do
     [ -e "$f" ] || continue
     name=${f##*/}
     [ "$name" != etcd.yaml ] || may_restore_etcd "$1" || { echo "etcd stays"; continue; }
-    put "$f" "$manifests/$name" && end "${name%.yaml}" 30 || exit 1
+    put "$f" "$manifests/$name" || exit 1
+    for c in $(with_controllers "${name%.yaml}"); do end "$c" 30; done
 done

@@ -41,6 +41,8 @@ for c in $components; do
     [ -n "$upgrade" ] || [ "$now" != "$sum" ] || [ "$now" != "$(sha256sum <"$kept/before/$c.yaml")" ] || [ "$c$certificate" = kube-apiserveryes ] || continue
     changed="$changed $c"
 done
+# shellcheck disable=SC2086 # A list of components.
+changed=" $(with_controllers $changed)"
 own=$(sed -n 's/^ *- --advertise-address=//p' "$manifests/kube-apiserver.yaml")
 case $own in *:*) own="[$own]" ;; esac
 case " $changed " in

@@ -25,3 +25,13 @@ end() { # COMPONENT SECONDS: ends its containers; what does not end in that time
         done
     done
 }
+# COMPONENT...: prints them, and first the controllers of this host if their API server or its etcd is among them.
+# LOCAL_CONTROLLERS in src/core/kubernetes/component.rs has the reason.
+with_controllers() {
+    case " $* " in *" etcd "* | *" kube-apiserver "*)
+        for _c in kube-controller-manager kube-scheduler; do
+            case " $* " in *" $_c "*) ;; *) printf '%s ' "$_c" ;; esac
+        done ;;
+    esac
+    echo "$*"
+}

@@ -4,6 +4,7 @@ use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::kubeadm::{Authority, authority};
+use crate::core::kubernetes::LOCAL_CONTROLLERS;
 use crate::core::node_paths::ROTATIONS;
 
 /// A CA that kubeadm created, with all certificates that it signs.
@@ -83,9 +84,8 @@ impl ClusterCa {
     #[must_use]
     pub fn components(self) -> &'static [&'static [&'static str]] {
         match self {
-            Self::Kubernetes => &[&["kube-apiserver"], &["kube-controller-manager", "kube-scheduler"]],
-            Self::FrontProxy => &[&["kube-apiserver"], &["kube-controller-manager"]],
-            Self::Etcd => &[&["etcd"], &["kube-apiserver"]],
+            Self::Kubernetes | Self::FrontProxy => &[&["kube-apiserver"], &LOCAL_CONTROLLERS],
+            Self::Etcd => &[&["etcd"], &["kube-apiserver"], &LOCAL_CONTROLLERS],
         }
     }
 }

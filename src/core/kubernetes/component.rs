@@ -4,6 +4,13 @@ use std::fmt;
 
 use serde::Deserialize;
 
+/// The components that use only the API server of their own host, and so restart with it.
+///
+/// The watches of client-go wait up to a minute before each new try, and longer after each restart within two minutes
+/// (`NewReflectorWithOptions` in tools/cache/reflector.go). A controller manager that keeps its Lease meanwhile sees no
+/// heartbeats, and declares healthy nodes dead. One that starts reads everything again.
+pub const LOCAL_CONTROLLERS: [&str; 2] = ["kube-controller-manager", "kube-scheduler"];
+
 /// A component that has flags and feature gates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(rename_all = "kebab-case")]

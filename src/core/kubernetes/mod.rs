@@ -8,7 +8,7 @@ mod gates;
 mod removals;
 mod sysctls;
 
-pub use component::Component;
+pub use component::{Component, LOCAL_CONTROLLERS};
 pub use etcd::{external_etcd_floor, floor_before, stacked_etcd_floor};
 pub use flags::{UnknownFlag, unknown_flag};
 pub use gates::{GateFault, gate_fault, kubeadm_gate_fault, locked_between};

@@ -82,3 +82,20 @@ run "$SETTINGS" back /run/kept 2>/dev/null; ls /etc/containerd/conf.d; cat /etc/
     let said = on_scratch_host(&[("SETTINGS", &text(Script::RuntimeSettings))], test);
     assert_eq!(said, "gpu.toml.newer\nsite.toml\nversion = 3\n");
 }
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
+fn controllers_restart_with_their_api_server_in_a_change_and_in_its_rollback() {
+    let test = r##"
+program ctr 'for last; do :; done
+case $* in
+*"containers ls"*) name=${last#*==}; echo "${name%%,*}-$(cat /run/id)" ;;
+*"tasks ls"*) for c in kube-apiserver kube-controller-manager kube-scheduler; do
+    grep -qsx "$c-$(cat /run/id)" /run/killed || echo "$c-$(cat /run/id) 1 RUNNING"; done ;;
+*"tasks kill"*) echo "$last" >>/run/killed ;;
+esac'
+program systemctl '[ "$1" != start ] || echo $(($(cat /run/id) + 1)) >/run/id'
+run "$CHANGE" /run/config no kube-apiserver $kept ''; run "$BACK" $kept/before; sed 's/-[0-9]*$//' /run/killed
+"##;
+    assert_eq!(on_control_plane(test), "kube-controller-manager\nkube-scheduler\nkube-apiserver\n".repeat(2));
+}

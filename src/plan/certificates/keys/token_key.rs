@@ -7,6 +7,7 @@ use crate::cluster::rotation::{RotationPhase, Workloads};
 use crate::cluster::token_key::{Change, REACHED, TokenKeyState, changes, path};
 use crate::core::PhaseId;
 use crate::core::error::Result;
+use crate::core::kubernetes::LOCAL_CONTROLLERS;
 use crate::inventory::{Inventory, Node};
 use crate::plan::drain::turn::{Basis, Part, Turn};
 use crate::plan::model::Step;
@@ -55,20 +56,23 @@ fn turn<'a>(inv: &'a Inventory, node: &'a Node, phase: RotationPhase) -> Turn<'a
     let id = |what: &str| format!("{}-{what}", phase.word());
     let check = Action::CheckControlPlanes(action::CheckControlPlanes {});
     let write = Action::WriteTokenKeys(action::WriteTokenKeys { phase });
-    let restart = |component: &str, why: &str| {
-        let restart = action::RestartStaticPods { components: vec![component.into()], recreate: true, signer: None };
-        Part::new(id(component), Action::RestartStaticPods(restart), why)
+    let restart = |components: &[&str], why: &str| {
+        let names = components.iter().map(|name| (*name).to_owned()).collect();
+        let restart = action::RestartStaticPods { components: names, recreate: true, signer: None };
+        Part::new(id(components[0]), Action::RestartStaticPods(restart), why)
     };
-    let mut changes = vec![
+    let why_controllers = match phase {
+        RotationPhase::Trust => "they would miss changes for a minute after the restart of their API server",
+        RotationPhase::Switch => {
+            "the controller manager signs the tokens in Secrets, and reads the key only at the start"
+        }
+        RotationPhase::Drop => "they may have tokens of the old key",
+    };
+    let changes = vec![
         Part::new(id("keys"), write, "all control planes complete a phase before the next one starts"),
-        restart("kube-apiserver", "it reads the keys only at the start"),
+        restart(&["kube-apiserver"], "it reads the keys only at the start"),
+        restart(&LOCAL_CONTROLLERS, why_controllers),
     ];
-    let manager = match phase {
-        RotationPhase::Trust => None,
-        RotationPhase::Switch => Some("it signs the tokens in Secrets, and reads the key only at the start"),
-        RotationPhase::Drop => Some("its controllers may have tokens of the old key"),
-    };
-    changes.extend(manager.map(|why| restart("kube-controller-manager", why)));
     let record = action::WriteFile { path: path(REACHED), content: format!("{}\n", phase.word()), mode: 0o600 };
     let why = "a run that continues the rotation starts here";
     Turn {
