@@ -5,6 +5,8 @@ pub(super) mod availability;
 mod conditions;
 mod eviction;
 pub(super) mod execute;
+mod losses;
+mod lost_nodes;
 pub(super) mod marks;
 pub(super) mod outages;
 mod progress;

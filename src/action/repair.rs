@@ -4,14 +4,14 @@ use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
 use super::drain::applications::NodeTurn;
-use super::drain::execute::cancel;
+use super::drain::execute::{cancel, takes_turn_back};
 use super::drain::marks::{self, Marks};
 use super::execute::Context;
 use super::{Notes, Spec};
 use crate::cluster::state::control_plane::cluster::{node_object, node_probe};
 use crate::cluster::state::is_marked;
 use crate::cluster::state::nodes::repair::Repair;
-use crate::core::error::{Kind, Result};
+use crate::core::error::Result;
 use crate::core::state::user_and_host;
 use crate::host::{Answer, Probe};
 
@@ -45,7 +45,7 @@ impl Spec for TakeOut {
     async fn execute(&self, ctx: &Context, _: &str, notes: Notes<'_>) -> Result<()> {
         let Self { node, through, reason } = self;
         match wait_for_successors(NodeTurn { ctx, through, node, notes }).await {
-            Err(error) if error.kind() == Kind::Failed => {
+            Err(error) if takes_turn_back(&error) => {
                 cancel(ctx, through, node, Marks::end_turn).await?;
                 return Err(error.hint(format!("{node} is not taken out, and is schedulable again")));
             }
@@ -64,7 +64,7 @@ async fn wait_for_successors(turn: NodeTurn<'_>) -> Result<()> {
     let waiting = turn.ctx.turns().announced.waiting.clone();
 
     record.0.retain(|entry| !entry.is_daemon() && !waiting.contains(&entry.application.to_string()));
-    turn.require_return(&record).await
+    turn.unless_taken_back(&record, turn.require_return(&record)).await
 }
 
 /// Uncordon a node that was taken out, and remove the record of its repair.

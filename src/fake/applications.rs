@@ -26,7 +26,8 @@ pub struct Applications {
     pub denial: Option<String>,
     /// How long a new pod is not ready, in seconds of the world.
     pub start_s: u64,
-    pub(super) ready_at: BTreeMap<String, u64>,
+    /// By pod, the second of the world from which it is ready.
+    pub ready_at: BTreeMap<String, u64>,
     /// The pods that are released from their ReplicaSet. Their successors have the same names.
     pub released: BTreeMap<String, Released>,
     /// The fewest ready pods that each application had after an eviction.

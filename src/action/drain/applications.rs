@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::lost_nodes::{how_to_continue, lost_nodes, lost_words};
 use super::marks;
 use super::progress::Progress;
 use super::readiness::{Shortfall, last_event, measure, shortfall};
@@ -173,7 +174,12 @@ impl<'a> NodeTurn<'a> {
             message += &format!("\n  pod {}: {}", pod.full_name(), pod.problem.as_deref().unwrap_or("not ready"));
         }
 
-        let mut error = Error::failed(format!("{message}\n  last event: {event}")).hint(
+        message += &format!("\n  last event: {event}");
+        if let Some(lost) = lost_nodes(self.ctx, self.through, node).await.ok().filter(|lost| !lost.is_empty()) {
+            return Error::failed(format!("{message}\n  {}", lost_words(&lost))).hint(how_to_continue(&lost));
+        }
+
+        let mut error = Error::failed(message).hint(
             "repair the application, then run the same command again: it waits for the application, and continues",
         );
         if shortfall.waiting.is_empty() {

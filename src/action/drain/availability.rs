@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::applications::NodeTurn;
+use super::lost_nodes::{SHARED_FOR, remember_serving};
 use super::marks::{self, Marks};
 use crate::action::execute::context::Context;
 use crate::action::{Spec as _, WaitControlPlane};
@@ -18,8 +19,6 @@ use crate::inventory::{CniPlugin, Inventory, Node};
 
 /// How long a control plane may need to restart a component by itself.
 const RECOVERY: Duration = Duration::from_secs(60);
-/// How long a list of nodes is used for further cordons.
-const SHARED_FOR: Duration = Duration::from_secs(5);
 
 /// Cordons a node for its upgrade, unless its pool would have too few workers then. This is checked again here, because
 /// workers may have failed since the plan was created.
@@ -36,6 +35,7 @@ pub(crate) async fn cordon(turn: NodeTurn<'_>, version: &str) -> Result<()> {
         None => (Instant::now(), list(ctx, through, node).await?),
     };
     may_go(ctx, &objects, node)?;
+    remember_serving(ctx, &objects);
 
     // A node that is not Ready serves nothing, and its turn may be the repair.
     if objects.iter().any(|object| object.name == node && object.ready) {

@@ -9,6 +9,7 @@ use tokio::time::Instant;
 
 use super::applications::NodeTurn;
 use super::availability;
+use super::losses::LossCheck;
 use super::progress::Progress;
 use super::reading::{Endangered, Setting};
 use super::remaining::Remaining;
@@ -93,11 +94,14 @@ enum Round {
 impl Emptying<'_> {
     async fn run(&mut self) -> Result<Option<Error>> {
         let turn = self.setting.turn;
-        let mut verb = Verb::Evict;
+        let (mut verb, mut losses) = (Verb::Evict, LossCheck::of(turn));
 
         loop {
             if turn.ctx.stop.is_cancelled() {
                 return Ok(Some(turn.taken_back()));
+            }
+            if let Some(error) = losses.second_failure(self.setting.record).await? {
+                return Ok(Some(error));
             }
 
             let remaining = match self.round(verb).await {

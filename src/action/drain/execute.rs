@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::applications::NodeTurn;
 use super::eviction::{self, Limits};
+use super::lost_nodes::remember_serving;
 use super::marks::{self, Marks};
 use super::{availability, conditions, surge, watches};
 use crate::action::execute::context::Context;
@@ -86,17 +87,15 @@ pub(crate) async fn cancel(ctx: &Context, through: &str, node: &str, undo: fn(&m
 pub(crate) async fn drain(ctx: &Context, action: &Drain, notes: Notes<'_>) -> Result<()> {
     let Drain { node, through, timeout_s, grace_s, unfinished } = action;
     let turn = NodeTurn { ctx, through, node, notes };
-    watches::wait(turn).await?;
-
     if !ctx.turns().records.contains_key(node) {
         resume(turn).await?;
     }
 
-    let pods = to_evict(turn).await?;
-    let targets = match rehearse(turn, &pods, false).await {
-        Ok(targets) => targets,
+    let record = turn.record().await?;
+    let (pods, targets) = match prepare(turn, &record, false).await {
+        Ok(prepared) => prepared,
         // After a lost connection the engine repeats this step, which needs the cordon.
-        Err(error) if error.kind() != Kind::Failed => return Err(error),
+        Err(error) if !takes_turn_back(&error) => return Err(error),
         Err(error) => {
             cancel(ctx, through, node, Marks::end_turn).await?;
             return Err(error.hint(format!("{node} is schedulable again; run the same command again after the repair")));
@@ -104,7 +103,7 @@ pub(crate) async fn drain(ctx: &Context, action: &Drain, notes: Notes<'_>) -> Re
     };
 
     let limits = Limits { timeout_s: *timeout_s, grace_s: *grace_s, is_forced: *unfinished == Unfinished::Force };
-    let Some(error) = empty(turn, &pods, &targets, &turn.record().await?, limits).await? else { return Ok(()) };
+    let Some(error) = empty(turn, &pods, &targets, &record, limits).await? else { return Ok(()) };
     // Nothing that runs on the node was changed yet, so the node can serve until the cause is removed.
     cancel(ctx, through, node, Marks::end_turn).await.map_err(|e| {
         Error::unreachable("the API does not answer").source(e).hint(format!(
@@ -123,6 +122,7 @@ async fn resume(turn: NodeTurn<'_>) -> Result<()> {
     let NodeTurn { ctx, through, node, .. } = turn;
     let mut record = turn.measure().await?;
     record.include(turn.record().await?, true);
+    remember_serving(ctx, &availability::list(ctx, through, node).await?);
 
     let change = |marks: &mut Marks| {
         marks.cordon(&ctx.inventory.version_name());
@@ -139,12 +139,10 @@ pub(crate) async fn evacuate(ctx: &Context, through: &str, action: &Evacuate, no
     let Evacuate { node, timeout_s, grace_s, unfinished } = action;
     let turn = NodeTurn { ctx, through, node, notes };
     let record = begin_removal(turn).await?;
-    watches::wait(turn).await?;
 
     let limits = Limits { timeout_s: *timeout_s, grace_s: *grace_s, is_forced: *unfinished == Unfinished::Force };
     let moved = async {
-        let pods = to_evict(turn).await?;
-        let targets = rehearse(turn, &pods, true).await?;
+        let (pods, targets) = prepare(turn, &record, true).await?;
         match empty(turn, &pods, &targets, &record, limits).await? {
             None => wait_for_successors(turn, &record).await.map(|()| None),
             blocked => Ok(blocked),
@@ -157,7 +155,7 @@ pub(crate) async fn evacuate(ctx: &Context, through: &str, action: &Evacuate, no
             let attempted = format!("record that the applications of {node} are back");
             return marks::edit(ctx, through, node, &attempted, &Marks::forget_applications).await;
         }
-        Err(error) if error.kind() == Kind::Failed => {
+        Err(error) if takes_turn_back(&error) => {
             cancel(ctx, through, node, Marks::stay).await?;
             return Err(error.hint(format!("{node} stays in the cluster and is schedulable again")));
         }
@@ -173,7 +171,7 @@ pub(crate) async fn evacuate(ctx: &Context, through: &str, action: &Evacuate, no
 /// Waits until the applications of a leaving node are back. A successor that has returned to it ends with the node, so
 /// its application counts as down unless it has another pod.
 async fn wait_for_successors(turn: NodeTurn<'_>, record: &Record) -> Result<()> {
-    turn.require_return(record).await?;
+    turn.unless_taken_back(record, turn.require_return(record)).await?;
 
     let returned = turn.measure().await?;
     let ending: Vec<_> = returned.0.iter().filter(|entry| !entry.is_daemon() && entry.here > 0).collect();
@@ -199,7 +197,9 @@ async fn wait_for_successors(turn: NodeTurn<'_>, record: &Record) -> Result<()> 
 async fn begin_removal(turn: NodeTurn<'_>) -> Result<Record> {
     let NodeTurn { ctx, through, node, .. } = turn;
     conditions::wait(turn).await?;
-    turn.wait_for_earlier_turns(&availability::list(ctx, through, node).await?).await?;
+    let objects = availability::list(ctx, through, node).await?;
+    turn.wait_for_earlier_turns(&objects).await?;
+    remember_serving(ctx, &objects);
 
     let mut record = turn.measure().await?;
     record.include(turn.record().await?, true);
@@ -211,6 +211,26 @@ async fn begin_removal(turn: NodeTurn<'_>) -> Result<Record> {
     };
     marks::edit(ctx, through, node, &format!("cordon the leaving {node}"), &change).await?;
     Ok(record)
+}
+
+/// Whether the node returns to service after this error, while its host is unchanged.
+pub(crate) fn takes_turn_back(error: &Error) -> bool {
+    matches!(error.kind(), Kind::Failed | Kind::Interrupted)
+}
+
+/// The waits and the checks before the first eviction. Returns the pods to evict, and where they can start.
+async fn prepare(turn: NodeTurn<'_>, record: &Record, leaves: bool) -> Result<(Vec<Pod>, Targets)> {
+    let prepared = async {
+        watches::wait(turn).await?;
+        let pods = to_evict(turn).await?;
+        let targets = rehearse(turn, &pods, leaves).await?;
+
+        if !pods.is_empty() {
+            wait_for_leader(turn.ctx, turn.through, turn.notes).await?;
+        }
+        Ok((pods, targets))
+    };
+    turn.unless_taken_back(record, prepared).await
 }
 
 /// Rehearses the drain of these pods again, because the cluster may have changed since the plan. Returns the nodes and
@@ -236,14 +256,6 @@ async fn empty(
     record: &Record,
     limits: Limits,
 ) -> Result<Option<Error>> {
-    if !pods.is_empty() {
-        // After a request to stop, the drain evicts nothing.
-        match turn.ctx.stop.run_until_cancelled(wait_for_leader(turn.ctx, turn.through, turn.notes)).await {
-            Some(Err(error)) if error.kind() == Kind::Failed => return Ok(Some(error)),
-            waited => waited.unwrap_or(Ok(()))?,
-        }
-    }
-
     // Test pods that an earlier run kept for inspection have no controller, so they would block the drain.
     if pods.iter().any(|pod| pod.namespace == VERIFY_NAMESPACE) {
         network::namespace::remove(turn.ctx, turn.through).await?;

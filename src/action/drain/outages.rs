@@ -1,4 +1,4 @@
-//! The times during which applications had no ready pod, as far as the drains and the waits of a run have seen them.
+//! The times during which applications had no ready pod, as far as a run has seen them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,6 +16,9 @@ const LISTED: usize = 10;
 pub(crate) struct Outages {
     /// The UIDs of the evicted pods, which an older reading still shows as ready.
     evicted: BTreeSet<String>,
+    last_evictions: BTreeMap<Application, Instant>,
+    /// Their pods do not serve, whatever the API says.
+    pub(super) lost_nodes: BTreeSet<String>,
     open: BTreeMap<Application, Instant>,
     ended: BTreeMap<Application, Duration>,
 }
@@ -23,11 +26,28 @@ pub(crate) struct Outages {
 impl Outages {
     pub(super) fn evicted(&mut self, pod: &Pod) {
         self.evicted.insert(pod.uid.clone());
+        self.last_evictions.insert(pod.application(), Instant::now());
+    }
+
+    /// Records the present pods of an application that had one on a node which has been silent for this time.
+    pub(super) fn observe_after_loss(&mut self, application: &Application, pods: &[&Pod], silence: Duration) {
+        let lost = Instant::now().checked_sub(silence).unwrap_or_else(Instant::now);
+        let begun = self.last_evictions.get(application).map_or(lost, |evicted| lost.max(*evicted));
+
+        let open = self.open.entry(application.clone()).or_insert(begun);
+        *open = begun.min(*open);
+        self.observe(application, pods);
+    }
+
+    /// The applications that had no ready pod at their last reading.
+    pub(crate) fn open(&self) -> Vec<Application> {
+        self.open.keys().cloned().collect()
     }
 
     /// Records the present pods of an application that has served.
-    pub(super) fn observe(&mut self, application: &Application, pods: &[&Pod]) {
-        let serving: Vec<&&Pod> = pods.iter().filter(|pod| pod.serves() && !self.evicted.contains(&pod.uid)).collect();
+    pub(crate) fn observe(&mut self, application: &Application, pods: &[&Pod]) {
+        let is_gone = |pod: &Pod| self.evicted.contains(&pod.uid) || self.lost_nodes.contains(&pod.node);
+        let serving: Vec<&&Pod> = pods.iter().filter(|pod| pod.serves() && !is_gone(pod)).collect();
         if serving.is_empty() {
             self.open.entry(application.clone()).or_insert_with(Instant::now);
             return;

@@ -18,10 +18,9 @@ pub(super) async fn wait(turn: NodeTurn<'_>) -> Result<()> {
     let wait = Wait::seconds(RESUME_S).noting(turn.notes);
 
     for plane in sole_api_servers(&turn.ctx.inventory).iter().filter(|plane| plane.name != turn.node) {
-        // After a request to stop, the drain evicts nothing.
-        match turn.ctx.stop.run_until_cancelled(wait.until(|| check_uptime(turn, &plane.name))).await {
-            Some(Err(error)) if error.kind() == Kind::Failed => break,
-            waited => waited.unwrap_or(Ok(()))?,
+        match wait.until(|| check_uptime(turn, &plane.name)).await {
+            Err(error) if error.kind() == Kind::Failed => break,
+            waited => waited?,
         }
     }
     Ok(())

@@ -68,6 +68,8 @@ pub(crate) struct Turns {
     pub records: BTreeMap<String, Record>,
     /// The nodes that provision may have cordoned, and has not uncordoned.
     pub cordoned: BTreeSet<String>,
+    /// The nodes that took pods at the last cordon.
+    pub serving: BTreeSet<String>,
     /// The applications that were evicted, and are back.
     pub moved: BTreeSet<Application>,
     /// The pauses that the plan has shown.

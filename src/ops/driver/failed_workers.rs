@@ -135,5 +135,9 @@ fn may_cut_off(step: &Step) -> bool {
 /// Whether a step can fail because another node is down. The next plan has it again.
 fn needs_other_nodes(step: &Step) -> bool {
     let is_check = step.phase == PhaseId::Verify || matches!(step.action, Action::WaitComponent(_));
-    is_check || matches!(step.action, Action::Cordon(_) | Action::ApproveServing(_) | Action::LoadFirewall(_))
+    is_check
+        || matches!(
+            step.action,
+            Action::Cordon(_) | Action::Drain(_) | Action::ApproveServing(_) | Action::LoadFirewall(_)
+        )
 }

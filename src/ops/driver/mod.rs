@@ -3,6 +3,7 @@
 pub(super) mod consent;
 pub(super) mod content;
 mod cordoned;
+mod downtime;
 pub(super) mod env;
 pub(super) mod exercise;
 pub(super) mod failed_workers;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::cordoned::{in_turn, left_cordoned};
+use super::downtime::end_outages;
 use super::env::{Env, FACTS};
 use super::fleet::{Need, skip_absent};
 use super::identity::{protect_unlisted, unmatched};
@@ -289,6 +290,7 @@ async fn execute<O: Operation>(
         permit.complete(hosts, true).await.map(|()| Outcome::Done(done))
     };
     let result = work.await;
+    Box::pin(end_outages(site, &recorder)).await;
 
     let cordoned = match &result {
         Ok(_) => None,
