@@ -266,7 +266,7 @@ impl Error {
     fn chain(&self) -> String {
         use std::fmt::Write as _;
         let mut out = String::new();
-        let _ = writeln!(out, "Error: {self}");
+        let _ = writeln!(out, "{}: {self}", if self.kind() == Kind::Paused { "Paused" } else { "Error" });
         if let Some(command) = &self.0.command {
             let _ = writeln!(out, "  command: {}", command.line);
             let _ = writeln!(out, "  ended:   {}", command.ended);

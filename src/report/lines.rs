@@ -194,7 +194,8 @@ impl Lines {
     }
 
     fn step_ended(&mut self, step: &str, host: &str, outcome: &Outcome, seconds: f64) -> Vec<String> {
-        self.ended += 1;
+        // A stop skips the later steps while the present one still runs.
+        self.ended += usize::from(self.verbose || !matches!(outcome, Outcome::Skipped { .. }));
         self.host_width = self.host_width.max(host.len());
         let (notable, how) = match outcome {
             Outcome::Unchanged => {
@@ -431,7 +432,7 @@ mod tests {
         run(&mut lines, "images/w9/b", "import b", Outcome::Skipped { why: "interrupted".into() }, 0.0);
 
         let ended = lines.take(&Event::PhaseEnded { phase: PhaseId::Images, seconds: 2.0 });
-        assert_eq!(ended, ["[11/11] images  w[0-8] have their images (9 imported)"]);
+        assert_eq!(ended, ["[10/11] images  w[0-8] have their images (9 imported)"]);
     }
 
     #[test]

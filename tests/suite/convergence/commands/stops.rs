@@ -82,3 +82,15 @@ async fn run_that_began_without_an_api_names_the_node_that_an_earlier_run_left_c
     let text = interrupted(&case, "after resume/cp1/etcd").await;
     assert!(text.ends_with("left cordoned: w2\n"), "{text}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn steps_that_a_stop_skips_do_not_count_as_done() {
+    let case = Case::new("reboot").await;
+    let shown = Arc::new(Shown::interrupting_at("after reboot/cp1/cordon"));
+    case.with(&Operator { shown: Arc::clone(&shown), ..Operator::default() }, Request::default()).await.unwrap_err();
+
+    let (log, steps) = (shown.events.log(false), shown.steps().len());
+    let numbers =
+        log.lines().filter_map(|line| line.strip_prefix('[')?.split_once('/')?.0.trim().parse::<usize>().ok());
+    assert!(numbers.max().is_some_and(|last| last < steps / 2), "{log}");
+}

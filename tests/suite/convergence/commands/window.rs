@@ -45,6 +45,7 @@ fn assert_paused(result: Result<()>, parts: &[&str]) -> Error {
     let report = error.report();
 
     assert!(error.kind().exit_code() == 6 && parts.iter().all(|part| report.contains(part)), "{report}");
+    assert!(report.starts_with("Paused: "), "{report}");
     error
 }
 
