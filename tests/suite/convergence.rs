@@ -46,6 +46,7 @@ mod restorable;
 mod rotation;
 mod runtime;
 mod scale;
+mod second_failure;
 mod secrets;
 mod selinux;
 mod serving;

@@ -50,6 +50,7 @@ mod release;
 mod repair;
 mod rotation;
 mod scenario;
+mod second_failure;
 mod secrets;
 mod serving;
 mod settings;
@@ -59,7 +60,7 @@ mod tenants;
 mod tokens;
 mod tutorial;
 mod upgrade;
-mod watch;
+mod watcher;
 mod way_back;
 
 use harness::{Lab, same, stderr, stdout, wait_for};

@@ -1,13 +1,12 @@
 //! A cluster that plain kubeadm built is adopted under load, and then upgraded.
 
 use std::process::Command;
-use std::sync::atomic::Ordering;
 
 use serde_json::Value;
 use toml::Table;
 
 use super::harness::{Ends, Lab, patience, same, stderr, stdout};
-use super::load::{Load, Reader, deploy, kubectl};
+use super::load::{kubectl, watched};
 use super::release;
 
 const SCHEDULER: &str = "/etc/kubernetes/manifests/kube-scheduler.yaml";
@@ -167,9 +166,7 @@ pub fn adopted_and_upgraded(lab: &Lab) {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/lab/plain_kubeadm.sh");
     assert!(Command::new(script).args([&lab.file(""), &endpoint]).status().unwrap().success());
     write_site(lab);
-    let load = Load::start(lab);
-    // Unlike the reader of the load, this one tolerates no failure.
-    let reader = Reader::start(deploy(lab, 1));
+    let watcher = watched(lab);
     let all = review_leaves_no_trace(lab);
     let all = all.each_ref().map(String::as_str);
 
@@ -202,6 +199,5 @@ pub fn adopted_and_upgraded(lab: &Lab) {
     let versions = kubectl(lab, "get nodes -o 'jsonpath={.items[*].status.nodeInfo.kubeletVersion}'");
     assert_eq!(versions, vec![format!("v{to}"); 5].join(" "));
     has_settings_of_the_site(lab);
-    load.end();
-    assert_eq!(reader.failed.load(Ordering::Relaxed), 0, "requests failed");
+    watcher.end();
 }

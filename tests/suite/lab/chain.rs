@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::Command;
 
 use super::harness::{Lab, patience, stderr, stdout};
-use super::load::{Load, kubectl};
+use super::load::{kubectl, watched};
 
 const VERSIONS: [&str; 3] = ["1.32.3", "1.33.4", "1.34.3"];
 
@@ -32,7 +32,7 @@ pub fn drains_each_worker_once() {
     let (also, with) = (format!("{through},{to}"), site.path().to_str().unwrap());
     let lab = Lab::prepare_from("chain", 3, 2, &["--source", &source(), "--also", &also, "--with", with]);
     lab.applied();
-    let load = Load::start(&lab);
+    let watcher = watched(&lab);
     let (inventory, bundle) = (lab.file(&format!("{to}/inventory.toml")), lab.file(&format!("{to}/bundle")));
     let (both, plan) = (["-i", &inventory, "-b", &bundle], lab.file("chain.json"));
     lab.done(&[&["apply", "--save-plan", &plan][..], &both].concat());
@@ -40,7 +40,7 @@ pub fn drains_each_worker_once() {
     let (code, said) = lab.disturbed(&saved, "upgrade-control-plane/cp3/kubeadm-upgrade", 0, |c| c.kill().unwrap());
     assert_eq!(code, -1, "{said}");
     lab.done(&[&["apply"][..], &saved].concat());
-    load.end();
+    watcher.end();
     for node in lab.nodes() {
         let drained = if node.starts_with("cp") { &[from, through][..] } else { &[from] };
         let wanted: String = drained.iter().map(|version| format!("Kubernetes v{version}\n")).collect();

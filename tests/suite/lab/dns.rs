@@ -9,7 +9,7 @@ const KUBECTL: &str = "kubectl --kubeconfig /etc/kubernetes/admin.conf";
 const API: (&str, &str) = ("kubernetes.default.svc.cluster.local", "10.96.0.1");
 
 /// Whether the source of the lab has CoreDNS. Debian's has none.
-fn is_installed(lab: &Lab) -> bool {
+pub fn is_installed(lab: &Lab) -> bool {
     !std::fs::read_to_string(lab.inventory()).unwrap().contains("addon/coredns")
 }
 

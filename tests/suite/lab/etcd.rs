@@ -7,7 +7,7 @@ use std::process::Command;
 use super::harness::{Lab, concurrently, stderr, stdout};
 use super::load::kubectl;
 use super::network::change;
-use super::watch::Watch;
+use super::watcher::Watcher;
 
 /// The key with which the API servers encrypt Secrets, in base64.
 pub const SECRETS_KEY: &str = "cHJvdmlzaW9uIGxhYjogMzIgYnl0ZXMgb2YgYSBrZXk=";
@@ -328,13 +328,13 @@ pub fn certificates_are_renewed(lab: &Lab) {
         lab.exec(node, running).1
     };
     let ran = ["cp1", "cp2", "cp3"].map(servers);
-    let watch = Watch::start(lab);
+    let watcher = Watcher::start(lab);
     let renewed = "find /etc/kubernetes/pki/apiserver.crt -newer /run/begun | grep .";
     lab.must("cp1", "touch /run/begun");
     let renew = ["certs", "renew", "--yes", "-i", inventory];
     lab.killed_at(&renew, "cp1", "the first control plane's new certificates", renewed);
     lab.done(&renew);
-    watch.end();
+    watcher.end();
     assert_eq!(["cp1", "cp2", "cp3"].map(servers), ran, "etcd or an API server was restarted");
     for ((path, old), new) in paths.iter().zip(before).zip(expiries(lab, paths)) {
         assert_eq!(new.len(), 3, "{path}");

@@ -185,6 +185,10 @@ impl Lab {
         let (said, code, took) = (stderr(out) + &stdout(out), out.status.code().unwrap_or(-1), took.as_secs_f32());
         let text =
             format!("$ provision {}\n{said}[exit {code} after {took:.1} s]\n\n", args.join(" ")).replace(&here, "");
+        self.add_to_transcript(&text);
+    }
+
+    pub fn add_to_transcript(&self, text: &str) {
         let mut file = std::fs::OpenOptions::new().create(true).append(true).open(self.transcript()).unwrap();
         std::io::Write::write_all(&mut file, text.as_bytes()).unwrap();
     }
@@ -369,14 +373,12 @@ impl Lab {
     }
 
     fn container(&self, node: &str) -> String {
-        format!("provision-{}-{node}", self.name)
+        container_of(self.name, node)
     }
 
     /// The process id of a node's first process on this machine.
     pub fn pid(&self, node: &str) -> String {
-        let out = podman(&["inspect", "--format", "{{.State.Pid}}", &self.container(node)]);
-        assert!(out.status.success(), "{}", stderr(&out));
-        stdout(&out).trim().to_owned()
+        pid_of(self.name, node).unwrap_or_else(|| panic!("{node} does not run")).to_string()
     }
 
     /// Runs a shell line on a node without the use of `provision`. Returns whether it succeeded, and its output.
@@ -472,6 +474,13 @@ cat /proc/sys/net/ipv4/ip_forward /proc/sys/net/bridge/bridge-nf-call-iptables
         all.sort();
         all
     }
+
+    /// The same with the journals of other machines, whose state is in a directory of the lab.
+    pub fn journals_of_all_operators(&self) -> Vec<PathBuf> {
+        let entries = |dir: &Path| std::fs::read_dir(dir).into_iter().flatten().map(|entry| entry.unwrap().path());
+        let states = entries(&self.dir).chain([self.home.join("state")]);
+        states.flat_map(|state| entries(&state.join("journal").join(self.name))).collect()
+    }
 }
 
 impl Drop for Lab {
@@ -483,6 +492,16 @@ impl Drop for Lab {
             let _ = self.command(&["lab", "down", "--name", self.name]).output();
         }
     }
+}
+
+fn container_of(lab: &str, node: &str) -> String {
+    format!("provision-{lab}-{node}")
+}
+
+/// The process id of a node's first process on this machine. `None` when the node is off or does not exist.
+pub fn pid_of(lab: &str, node: &str) -> Option<u32> {
+    let out = podman(&["inspect", "--format", "{{.State.Pid}}", &container_of(lab, node)]);
+    stdout(&out).trim().parse().ok().filter(|pid| *pid != 0)
 }
 
 fn field(host: &str, key: &str) -> String {

@@ -13,7 +13,7 @@ use super::network::table;
 use super::{approver, dns, release, site, tenants};
 
 /// tests/runner/kept.sh has these two names too.
-const NAME: &str = "life";
+pub const NAME: &str = "life";
 /// It exists when the installation has ended, and lists the files that the lab had then.
 const INSTALLED: &str = "installed";
 
@@ -23,7 +23,7 @@ const NEXT_INVENTORY: &str = "next.toml";
 /// The directory of a backup from that time.
 const FIRST_BACKUP: &str = "first-backup";
 
-fn home() -> PathBuf {
+pub fn home() -> PathBuf {
     std::env::var_os("PROVISION_LAB_KEPT").expect("PROVISION_LAB_KEPT is not set: use tests/run --scenario").into()
 }
 
@@ -50,10 +50,15 @@ pub fn create() -> Lab {
     lab
 }
 
-/// From now on, scenarios can use the lab.
-pub fn mark_as_installed(lab: &Lab) {
+/// Keeps the inventories of both versions, so that later changes of one can be applied to the other.
+pub fn keep_inventories(lab: &Lab) {
     std::fs::copy(lab.inventory(), home().join(FIRST_INVENTORY)).unwrap();
     std::fs::copy(next_inventory(lab), home().join(NEXT_INVENTORY)).unwrap();
+}
+
+/// From now on, scenarios can use the lab.
+pub fn mark_as_installed(lab: &Lab) {
+    keep_inventories(lab);
     etcd::backup_in(lab, &home().join(FIRST_BACKUP).to_string_lossy());
 
     // After an upgrade, this directory has the files of the first version.
@@ -80,8 +85,6 @@ pub fn open() -> Lab {
     let installed = read(INSTALLED);
     let lab = Lab::kept_in(&home(), NAME, Os::Site);
 
-    // A scenario that failed may have left its clients.
-    lab.exec("w1", "systemctl stop lab-writer lab-watcher; systemctl reset-failed lab-writer lab-watcher");
     let (code, steps) = lab.plan();
     if code != 0 {
         println!("-- this build or the last scenario requires changes: {:?}", lab.changes(&steps));

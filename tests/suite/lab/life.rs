@@ -36,8 +36,9 @@ fn install() {
 fn upgrade() {
     kept::scenario(|lab| {
         kept::update_next_inventory(lab);
-        upgrade::lives(lab);
+        let watcher = upgrade::lives(lab);
         approver::apply_and_end_rule(lab);
+        watcher.end();
     });
 }
 

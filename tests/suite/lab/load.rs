@@ -1,4 +1,4 @@
-//! Clients that request a workload over HTTP and write to the API, while a cluster is changed.
+//! A workload with a budget, and a client that requests it over HTTP.
 
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
@@ -8,12 +8,11 @@ use std::time::Duration;
 
 use super::harness::{Lab, wait_for};
 use super::release;
+use super::watcher::{Watcher, applications};
 
 const WORKLOAD: &str = include_str!("../../lab/web.yaml");
 
 const ANSWER: Duration = Duration::from_secs(5);
-
-const WRITER: &str = include_str!("../../lab/writer.sh");
 
 /// A workload of two replicas behind a Service, and a disruption budget that keeps this number of them, as objects for
 /// the lab's version.
@@ -36,15 +35,6 @@ impl Reader {
 
     /// The same like a load balancer that omits nodes while they are out of service.
     pub fn through(nodes: Vec<SocketAddr>, serves: impl Fn(&SocketAddr) -> bool + Send + 'static) -> Self {
-        Self::waiting(ANSWER, nodes, serves)
-    }
-
-    /// The same with another time limit for each request.
-    pub fn waiting(
-        limit: Duration,
-        nodes: Vec<SocketAddr>,
-        serves: impl Fn(&SocketAddr) -> bool + Send + 'static,
-    ) -> Self {
         let this = Self { stop: Arc::default(), succeeded: Arc::default(), failed: Arc::default() };
         let (stop, succeeded, failed) = (Arc::clone(&this.stop), Arc::clone(&this.succeeded), Arc::clone(&this.failed));
         std::thread::spawn(move || {
@@ -55,7 +45,7 @@ impl Reader {
                 if !serves(node) {
                     continue;
                 }
-                match ask_within(*node, limit) {
+                match ask(*node) {
                     Ok(()) => succeeded.fetch_add(1, Ordering::Relaxed),
                     Err(e) => {
                         println!("   {node} did not answer: {e}");
@@ -85,7 +75,7 @@ pub fn ask(node: SocketAddr) -> std::io::Result<()> {
     ask_within(node, ANSWER)
 }
 
-fn ask_within(node: SocketAddr, limit: Duration) -> std::io::Result<()> {
+pub fn ask_within(node: SocketAddr, limit: Duration) -> std::io::Result<()> {
     let mut stream = TcpStream::connect_timeout(&node, limit)?;
     stream.set_read_timeout(Some(limit))?;
     stream.write_all(b"GET /hostname HTTP/1.0\r\nHost: web\r\n\r\n")?;
@@ -122,50 +112,9 @@ pub fn deploy(lab: &Lab, available: u32) -> Vec<SocketAddr> {
     addresses
 }
 
-/// The workload with a reader, and a writer on w1.
-pub struct Load<'a> {
-    lab: &'a Lab,
-    reader: Reader,
-}
-
-impl<'a> Load<'a> {
-    pub fn start(lab: &'a Lab) -> Self {
-        let addresses = deploy(lab, 1);
-        // Removes what an earlier client left.
-        lab.must("w1", "cd /run && rm -f stop writes failed");
-        kubectl(lab, "delete configmap probe --ignore-not-found");
-        let (ok, admin) = lab.exec("cp1", "cat /etc/kubernetes/admin.conf");
-        assert!(ok);
-        lab.must(
-            "w1",
-            &format!(
-                "umask 077; cat >/run/admin.conf <<'EOF'\n{admin}\nEOF\ncat >/run/writer.sh <<'EOF'\n{WRITER}\nEOF"
-            ),
-        );
-        lab.must(
-            "w1",
-            "systemd-run --quiet --unit lab-writer --setenv=PATH=\"$PATH:/usr/local/bin\" sh /run/writer.sh openssl",
-        );
-        Self { lab, reader: Reader::start(addresses) }
-    }
-
-    /// Stops the clients, and checks that requests did not fail and that no write was lost.
-    pub fn end(self) {
-        let Self { lab, reader } = self;
-        lab.must("w1", "touch /run/stop");
-        lab.until("w1", "the end of the writer", 60, "! systemctl is-active lab-writer");
-        let (_, writes) = lab.exec("w1", "cat /run/writes");
-        println!("{}", lab.exec("w1", "cat /run/failed 2>/dev/null").1);
-        let (succeeded, failed) = (reader.succeeded.load(Ordering::Relaxed), reader.failed.load(Ordering::Relaxed));
-        println!(
-            "   asked {succeeded} times, {failed} failed; writes (succeeded, at the second try, lost): {}",
-            writes.trim()
-        );
-        // The target is no failed request, as on a machine without other load. One in a thousand is allowed for a machine
-        // that pauses.
-        assert!(succeeded > 200 && failed * 1000 <= succeeded, "{failed} of {} requests failed", succeeded + failed);
-        let counts: Vec<u32> = writes.split_whitespace().map(|count| count.parse().expect(&writes)).collect();
-        assert!(counts[2] == 0, "writes were lost: {writes}");
-        assert!(counts[0] > counts[1], "most writes failed at the first try: {writes}");
-    }
+/// Starts the workload, and a watcher that requests it too.
+pub fn watched(lab: &Lab) -> Watcher<'_> {
+    applications::create(lab);
+    deploy(lab, 1);
+    Watcher::start(lab).with_budgeted_workload()
 }

@@ -4,9 +4,10 @@
 use std::process::Output;
 
 use super::harness::{Lab, patience, stderr, stdout};
-use super::load::{Reader, answers, deploy, workload};
+use super::load::{watched, workload};
 use super::network::{change, table};
 use super::release;
+use super::watcher::Watcher;
 
 /// The lab's inventory without these hosts, and with a drain that ends soon after the grace period of a pod, which is
 /// 10 s.
@@ -120,10 +121,7 @@ fn a_worker_goes(lab: &Lab, inventory: &str) {
     let places =
         || kubectl(lab, "cp1", "get pods -l app=web -o 'jsonpath={range .items[*]}{.spec.nodeName}{\"\\n\"}{end}'");
     assert_eq!(names(&places()), ["w1", "w2"]);
-    let doors: Vec<_> =
-        ["cp2", "cp3", "w1"].iter().map(|n| format!("{}:30080", lab.address(n)).parse().unwrap()).collect();
-    answers(&doors);
-    let reader = Reader::start(doors);
+    let watcher = Watcher::start(lab).with_budgeted_workload();
     let bundle = lab.bundle();
     let remove = ["node", "remove", "w2", "--confirm", "w2", "-i", inventory, "-b", &bundle];
     let out = lab.provision(&remove);
@@ -151,7 +149,7 @@ fn a_worker_goes(lab: &Lab, inventory: &str) {
     lab.lacks("w2", "/etc/kubernetes /var/lib/kubelet /etc/provision /usr/local/bin/kubelet");
     lab.must("w1", &format!("routes=$(ip route) && ! echo \"$routes\" | grep 'via {} '", lab.address("w2")));
     kubectl(lab, "cp1", "rollout status deploy/web --timeout=300s");
-    reader.had_no_failure();
+    watcher.end();
 }
 
 /// A new host with this last byte of its address replaces the second worker, and the workload answers all the time.
@@ -159,7 +157,7 @@ pub fn worker_is_replaced(lab: &Lab, old: &str, new: &str, last: u8) {
     println!("-- {new} replaces {old}");
     kubectl(lab, "cp1", "delete configmap before --ignore-not-found");
     kubectl(lab, "cp1", "create configmap before");
-    let doors = deploy(lab, 1).into_iter().filter(|door| door.ip().to_string() != lab.address(old)).collect();
+    let watcher = watched(lab);
 
     let address = format!("{}.{last}", lab.address("cp1").rsplit_once('.').unwrap().0);
     let host_key = lab.start(new, &address, provision::lab::Os::Site);
@@ -172,7 +170,6 @@ pub fn worker_is_replaced(lab: &Lab, old: &str, new: &str, last: u8) {
     });
     lab.answers(new);
 
-    let reader = Reader::start(doors);
     let replace = [old, new, "--confirm", old, "-i", &lab.inventory(), "-b", &lab.bundle()];
     let report = lab.json("node replace", &replace, &[0]);
     assert!(report["joined"] == new && report["removed"][0]["host"] == "reset", "{report:#}");
@@ -182,5 +179,5 @@ pub fn worker_is_replaced(lab: &Lab, old: &str, new: &str, last: u8) {
     lab.destroy(old);
     is_settled(lab, &lab.inventory(), "cp1", &["cp1", "cp2", "cp3", "w1", new]);
     kubectl(lab, "cp1", "rollout status deploy/web --timeout=300s");
-    reader.had_no_failure();
+    watcher.end();
 }

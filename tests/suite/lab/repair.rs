@@ -1,14 +1,14 @@
 //! `node drain` and `node uncordon`, while a client requests a workload.
 
 use super::harness::{Lab, stdout};
-use super::load::{Reader, deploy, kubectl};
+use super::load::{kubectl, watched};
 
 fn is_cordoned(lab: &Lab) -> bool {
     kubectl(lab, "get node w2 -o 'jsonpath={.spec.unschedulable}'").trim() == "true"
 }
 
 pub fn worker_is_taken_out_and_returns(lab: &Lab) {
-    let (inventory, reader) = (lab.inventory(), Reader::start(deploy(lab, 1)));
+    let (inventory, watcher) = (lab.inventory(), watched(lab));
 
     lab.done(&["node", "drain", "w2", "--reason", "the memory is replaced", "-y", "-i", &inventory]);
     assert_eq!(kubectl(lab, "get pods -l app=web --field-selector spec.nodeName=w2 -o name").trim(), "");
@@ -20,5 +20,5 @@ pub fn worker_is_taken_out_and_returns(lab: &Lab) {
 
     lab.done(&["node", "uncordon", "w2", "-y", "-i", &inventory]);
     assert!(!is_cordoned(lab));
-    reader.had_no_failure();
+    watcher.end();
 }

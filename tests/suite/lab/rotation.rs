@@ -4,7 +4,7 @@ use super::approver::assert_refused;
 use super::etcd::SECRETS_KEY;
 use super::harness::{Lab, stderr, stdout};
 use super::load::kubectl;
-use super::watch::Watch;
+use super::watcher::Watcher;
 
 /// Rotates the cluster's CA while a client writes and watches. The kubeconfig of the client is replaced twice, like
 /// those of people. In between, the command is killed, and other changes are refused.
@@ -19,7 +19,7 @@ pub fn another_ca(lab: &Lab) {
     lab.must("cp1", "cp /etc/kubernetes/admin.conf /run/old.conf");
     let out = lab.provision(&["certs", "rotate-ca", "-i", &inventory, "--confirm", "wrong"]);
     assert_eq!(out.status.code(), Some(5), "{}", stderr(&out));
-    let watch = Watch::start(lab);
+    let watcher = Watcher::start(lab);
     let begun = std::time::Instant::now();
     through(&["--until", "trust"]);
     for node in lab.nodes() {
@@ -33,15 +33,13 @@ pub fn another_ca(lab: &Lab) {
     }
     let out = lab.provision(&["etcd", "snapshot", "-i", &inventory, "-o", &lab.file("backups")]);
     assert_eq!(out.status.code(), Some(5), "{}{}", stdout(&out), stderr(&out));
-    watch.follow();
     // The command is killed when half of the control planes have switched.
     let switched = "grep switch /etc/kubernetes/pki/rotation-kubernetes/reached";
     let switch = [&command[..], &["--until", "switch"]].concat();
     lab.killed_at(&switch, "cp1", "the switch of the first control plane", switched);
     through(&["--until", "switch"]);
-    watch.follow();
     through(&[]);
-    watch.end();
+    watcher.end();
     println!("   rotated in {} s", begun.elapsed().as_secs());
     let new = authority("cp1");
     assert!(new.matches("BEGIN").count() == 1 && new != old, "{new}");
@@ -90,7 +88,7 @@ pub fn another_key(lab: &Lab) {
             lab.until("cp1", &format!("{plane} to read the Secret {name}"), 60, &read);
         }
     };
-    let watch = Watch::start(lab);
+    let watcher = Watcher::start(lab);
     let begun = std::time::Instant::now();
     let dir = "/etc/kubernetes/pki/rotation-encryption-key";
     let switched = format!(
@@ -105,7 +103,7 @@ pub fn another_key(lab: &Lab) {
     assert_eq!(out.status.code(), Some(5), "{}{}", stdout(&out), stderr(&out));
     assert!(stderr(&out).contains("rotate-encryption-key"), "{}", stderr(&out));
     lab.done(&command);
-    watch.end();
+    watcher.end();
     println!("   rotated in {} s", begun.elapsed().as_secs());
     for name in ["kept", "between"] {
         readable(name);
@@ -124,6 +122,15 @@ pub fn another_key(lab: &Lab) {
     }
     assert!(lab.applied().ends_with("no changes\n"));
     lab.settled();
+}
+
+/// A client of one API server waits longer after each restart before it resumes its watches.
+pub fn keys_are_rotated_in_quick_succession(lab: &Lab) {
+    let watcher = Watcher::start(lab);
+    for _ in 0..2 {
+        lab.done(&["certs", "rotate-encryption-key", "-i", &lab.inventory(), "--confirm", lab.name()]);
+    }
+    watcher.end();
 }
 
 /// The switch is refused while the API reports the dead w2 as Ready. Then w2 is cordoned before the workload restarts.

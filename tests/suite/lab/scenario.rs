@@ -3,7 +3,7 @@
 
 use super::harness::concurrently;
 use super::load::kubectl;
-use super::{addons, etcd, kept, nodes, repair, settings, tenants, way_back};
+use super::{addons, etcd, kept, nodes, repair, rotation, second_failure, settings, tenants, way_back};
 use crate::released::fields;
 
 /// The commands that only read, encrypted Secrets, and the repair of addons.
@@ -91,6 +91,19 @@ fn renewal() {
 #[ignore = "needs a lab: tests/run --cluster"]
 fn repair() {
     kept::scenario(repair::worker_is_taken_out_and_returns);
+}
+
+/// Each API server restarts six times within a few minutes.
+#[test]
+#[ignore = "needs a lab: tests/run --cluster"]
+fn restarts() {
+    kept::scenario(rotation::keys_are_rotated_in_quick_succession);
+}
+
+#[test]
+#[ignore = "needs a lab: tests/run --cluster"]
+fn second_failure() {
+    kept::scenario(second_failure::drain_is_taken_back_when_the_other_worker_is_lost);
 }
 
 /// What a drain refuses to lose, what it waits for, and storage that is not healthy.

@@ -2,7 +2,7 @@
 
 use super::approver;
 use super::harness::{Lab, stderr, stdout};
-use super::load::{Load, kubectl};
+use super::load::{kubectl, watched};
 use super::network::{change, table};
 
 /// Changes one argument and one name of the API servers, and one setting of the kubelets. The same approved plan ends
@@ -11,7 +11,7 @@ pub fn are_rolled_under_load(lab: &Lab) {
     println!("-- settings under load");
     approver::require(lab, &lab.inventory());
     approver::apply(lab, "approvals.json");
-    let load = Load::start(lab);
+    let watcher = watched(lab);
 
     // Each run needs other values than the one before.
     let max_pods = if allocatable_pods(lab)[0] == 97 { 96 } else { 97 };
@@ -36,7 +36,7 @@ pub fn are_rolled_under_load(lab: &Lab) {
     }
     assert_eq!(allocatable_pods(lab), [max_pods; 5]);
     assert!(lab.applied().ends_with("no changes\n"));
-    load.end();
+    watcher.end();
 }
 
 /// For each node, the number of pods that it accepts.

@@ -1,10 +1,9 @@
 //! This build takes over a cluster that a release installed. `PROVISION_LAB_RELEASED` is the program of that release.
 
 use std::process::{Command, Stdio};
-use std::time::Duration;
 
 use super::harness::{Lab, stderr, stdout};
-use super::load::{Load, kubectl};
+use super::load::{kubectl, watched};
 
 const KUBELET_FILES: &str = "/etc/systemd/system/kubelet.service /etc/systemd/system/kubelet.service.d/*.conf";
 const OTHER_FILES: &str =
@@ -14,7 +13,7 @@ pub fn under_load(lab: &Lab) {
     println!("-- the release installs");
     released(lab, &["apply", "-y", "-i", &lab.inventory(), "-b", &lab.bundle()]);
     add_comments(lab, KUBELET_FILES);
-    let load = Load::start(lab);
+    let watcher = watched(lab);
     let before = running(lab);
 
     println!("-- this build applies");
@@ -29,9 +28,7 @@ pub fn under_load(lab: &Lab) {
     println!("-- other comments");
     add_comments(lab, &format!("{KUBELET_FILES} {OTHER_FILES}"));
     lab.settled();
-    // The reader needs this time for its minimum of requests, and the API to report a restarted container.
-    std::thread::sleep(Duration::from_secs(25));
-    load.end();
+    watcher.end();
     assert_eq!(running(lab), before, "something was restarted");
 }
 

@@ -2,7 +2,6 @@
 
 pub mod fates;
 mod harm;
-pub mod unguarded;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;

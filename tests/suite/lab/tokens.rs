@@ -2,7 +2,7 @@
 
 use super::harness::{Lab, stderr, stdout, wait_for};
 use super::load::kubectl;
-use super::watch::Watch;
+use super::watcher::Watcher;
 
 const OBJECTS: &str = r#"
 apiVersion: v1
@@ -65,7 +65,7 @@ pub fn key_is_rotated(lab: &Lab) -> Vec<String> {
     let old = tokens(lab);
     let inventory = lab.inventory();
     let command = ["certs", "rotate-service-account-key", "-i", &inventory, "--confirm", "secrets"];
-    let watch = Watch::start(lab);
+    let watcher = Watcher::start(lab);
     let begun = std::time::Instant::now();
     lab.done(&[&command[..], &["--until", "trust"]].concat());
     let dir = "/etc/kubernetes/pki/rotation-service-account-key";
@@ -82,7 +82,7 @@ pub fn key_is_rotated(lab: &Lab) -> Vec<String> {
     old.iter().for_each(|token| is_accepted(lab, token, true));
 
     lab.done(&[&command[..], &["--workloads", "restart"]].concat());
-    watch.end();
+    watcher.end();
     println!("   rotated in {} s", begun.elapsed().as_secs());
     let new = tokens(lab);
     old.iter().for_each(|token| is_accepted(lab, token, false));

@@ -4,9 +4,9 @@ use std::process::Command;
 
 use super::approver::{self, assert_refused};
 use super::harness::{Lab, patience, stderr, stdout};
-use super::load::{Load, deploy, kubectl};
+use super::load::{deploy, kubectl, watched};
 use super::night::{Night, remove_slow_pod};
-use super::tenants::unguarded::Unguarded;
+use super::watcher::{Watcher, applications};
 use super::{dns, record, release};
 
 /// The name and the kubelet version of every node, and whether it is schedulable.
@@ -52,8 +52,9 @@ pub fn add_gates(inventory: &str) {
     std::fs::write(inventory, text).unwrap();
 }
 
-/// Upgrades the running cluster of a lab, which then has the inventory and the bundle of the new version.
-pub fn lives(lab: &Lab) {
+/// Upgrades the running cluster of a lab, which then has the inventory and the bundle of the new version. The caller
+/// ends the watcher, and can use the time that it still needs.
+pub fn lives(lab: &Lab) -> Watcher<'_> {
     let [from, to] = release::upgrade();
     let inventory = lab.file(&format!("{to}/inventory.toml"));
     record::cluster(lab);
@@ -64,13 +65,12 @@ pub fn lives(lab: &Lab) {
     let both = ["-i", &inventory, "-b", &bundle];
 
     // The disruption budget requires all replicas, so no drain can succeed, and nothing is started.
-    Unguarded::create(lab);
+    applications::create(lab);
     deploy(lab, 2);
     let out = lab.provision(&[&["plan"][..], &both].concat());
     assert_eq!(out.status.code(), Some(5), "{}{}", stdout(&out), stderr(&out));
     assert!(stderr(&out).contains("default/web"), "{}", stderr(&out));
-    let load = Load::start(lab);
-    let unguarded = Unguarded::request(lab);
+    let watcher = watched(lab);
     let night = Night::prepared(lab);
     let plan = night.plan();
     let old = ["apply", "-i", &lab.inventory(), "-b", &lab.bundle()];
@@ -119,7 +119,7 @@ pub fn lives(lab: &Lab) {
 
     let printed = night.continues_in_the_next_window();
     assert!(printed.contains("applications moved, and all are back"), "{printed}");
-    unguarded.served_all_the_time(&printed);
+    applications::have_moved_without_downtime(lab, &printed);
     assert_left(lab, &[]);
     remove_slow_pod(lab);
 
@@ -134,7 +134,7 @@ pub fn lives(lab: &Lab) {
     assert_refused(&lab.provision(&[&old[..], &["--yes"]].concat()), "approvals.json on cp1 requires 1 approvals");
     night.has_evidence();
     record::cluster(lab);
-    load.end();
     dns::has_entry(lab);
     lab.continue_with(&to);
+    watcher
 }

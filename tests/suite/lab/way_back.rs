@@ -3,7 +3,7 @@
 use super::approver::assert_refused;
 use super::harness::{Lab, stderr, stdout};
 use super::load::kubectl;
-use super::tenants::unguarded::Unguarded;
+use super::watcher::{Watcher, applications};
 use super::{etcd, kept, release};
 
 const KUBECTL: &str = "kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=20s";
@@ -90,8 +90,7 @@ pub fn upgrade_is_taken_back(lab: &Lab) {
         restore(lab, &kept::first_backup());
     }
 
-    Unguarded::create(lab);
-    let applications = Unguarded::request_through(lab, &["w1", "w2"]);
+    let watcher = Watcher::start(lab);
     kubectl(lab, "delete --ignore-not-found configmap/after-backup");
     let backup = etcd::backup_in(lab, &lab.file("backups"));
 
@@ -108,7 +107,8 @@ pub fn upgrade_is_taken_back(lab: &Lab) {
     assert_versions(lab, &first);
     lab.fails("cp1", &format!("{KUBECTL} get configmap after-backup"), "not found");
     lab.lacks("cp1", "/var/lib/provision/running-pods");
-    applications.served_all_the_time(&printed);
+    applications::have_moved_without_downtime(lab, &printed);
+    watcher.end();
 }
 
 /// Restores a backup over the running cluster, and returns the log.

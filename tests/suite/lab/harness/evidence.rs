@@ -6,9 +6,12 @@ use super::{Lab, stdout};
 
 impl Lab {
     pub(super) fn keep_evidence(&self) {
-        let to = Path::new("lab-evidence").join(self.name);
-        let _ = std::fs::remove_dir_all(&to);
-        std::fs::create_dir_all(&to).unwrap();
+        self.keep_evidence_in(&Path::new("lab-evidence").join(self.name));
+    }
+
+    pub fn keep_evidence_in(&self, to: &Path) {
+        let _ = std::fs::remove_dir_all(to);
+        std::fs::create_dir_all(to).unwrap();
         let keep = |name: String, text: String| std::fs::write(to.join(name), text).unwrap();
         for node in self.nodes() {
             for (what, line) in [
