@@ -12,6 +12,10 @@ test:
 test-cluster:
     tests/run --cluster
 
+# Random commands with faults on a real cluster, under the watcher; the shape is `workers` or `both`
+walk SEED STEPS SHAPE="workers":
+    tests/run --walk {{SEED}} {{STEPS}} {{SHAPE}}
+
 # The packages of the last commit for amd64 and arm64, in target/dist
 release:
     release/build.sh

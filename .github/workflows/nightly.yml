@@ -27,3 +27,27 @@ jobs:
         with:
           name: evidence-${{ matrix.part }}
           path: lab-evidence
+  walk:
+    strategy:
+      fail-fast: false
+      matrix:
+        shape: [workers, both]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 240
+    # tests/run needs Debian 12, and podman needs a file system that is no overlay.
+    container:
+      image: rust:1-bookworm
+      options: --privileged --cgroupns=host --volume /var/lib/containers
+    steps:
+      - uses: actions/checkout@v4
+      - uses: mamba-org/setup-micromamba@v2
+      - run: rustup component add clippy rustfmt
+      # The id of the run is a new seed each night, and also that of the random tests in memory.
+      - run: PROPTEST_RNG_SEED=$((GITHUB_RUN_ID % 1000000)) tests/run --topic invariants
+      - if: ${{ !cancelled() }}
+        run: tests/run --walk "$GITHUB_RUN_ID" 40 ${{ matrix.shape }}
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: evidence-walk-${{ matrix.shape }}
+          path: lab-evidence

@@ -3,6 +3,8 @@
 
 export CARGO_TERM_COLOR=never
 hash=$(git rev-parse HEAD 2>/dev/null || printf %040d 0)
+# A new seed finds new faults, which must not fail the CI of an unrelated commit.
+[ -n "${CI:-}" ] || : "${PROPTEST_RNG_SEED:=$RANDOM}"
 export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-4}
 export PROVISION_TEST_SEED=${PROVISION_TEST_SEED:-$hash}
 export PROVISION_TEST_CALLS=${PROVISION_TEST_CALLS:-32:$((0x${hash:0:7} % 32))}
@@ -51,7 +53,8 @@ slowness() {
 prepare_build() {
     PROVISION_TEST_SLOWNESS=${PROVISION_TEST_SLOWNESS:-$(slowness)}
     export PROVISION_TEST_SLOWNESS
-    echo "To repeat this run: PROVISION_TEST_CALLS=$PROVISION_TEST_CALLS PROVISION_TEST_SEED=$PROVISION_TEST_SEED"
+    echo "To repeat this run: PROVISION_TEST_CALLS=$PROVISION_TEST_CALLS PROVISION_TEST_SEED=$PROVISION_TEST_SEED" \
+        "PROPTEST_RNG_SEED=$PROPTEST_RNG_SEED"
     echo "Waits in tests are $PROVISION_TEST_SLOWNESS times as long as on the machine they were chosen on."
 
     clippy-driver --version >/dev/null || { echo "tests/run needs clippy: rustup component add clippy rustfmt" >&2; exit 1; }
@@ -70,7 +73,8 @@ build() { # TARGETS, as an argument of Cargo
     [ -x "$suite" ] || { echo "the tests were not built" >&2; exit 1; }
     program=${suite%/deps/*}/provision
     program=$(realpath "$program")
-    # A lab test that is not in the table would never run. That of kube-vip needs an image that the runner cannot get.
-    diff <("$suite" --ignored --list --format terse | sed -n '/^lab::kube_vip::/d; s/^lab::\(.*\): test$/\1/p' | sort) <(lab_test_names | sort) ||
+    # A lab test that is not in the table would never run. That of kube-vip needs an image that the runner cannot get,
+    # and the walk has an option of its own.
+    diff <("$suite" --ignored --list --format terse | sed -n '/^lab::kube_vip::/d; /^lab::walk::/d; s/^lab::\(.*\): test$/\1/p' | sort) <(lab_test_names | sort) ||
         { echo "tests/runner/lab_tests.txt does not name the tests of tests/suite/lab.rs" >&2; exit 1; }
 }

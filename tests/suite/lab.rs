@@ -60,6 +60,7 @@ mod tenants;
 mod tokens;
 mod tutorial;
 mod upgrade;
+mod walk;
 mod watcher;
 mod way_back;
 

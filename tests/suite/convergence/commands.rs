@@ -6,7 +6,7 @@ mod failed_reads;
 mod fields;
 mod harm;
 mod interrupted;
-mod list;
+pub mod list;
 mod mistakes;
 mod output;
 mod prepared;

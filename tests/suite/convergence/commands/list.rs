@@ -57,6 +57,11 @@ pub fn all_cases() -> impl Iterator<Item = &'static str> {
     CHANGING.iter().flat_map(|changing| changing.cases).copied()
 }
 
+/// The commands that have cases. The walk on a real cluster draws from them.
+pub fn changing_commands_with_cases() -> impl Iterator<Item = &'static str> {
+    CHANGING.iter().map(|changing| changing.command)
+}
+
 /// The command that a case must run.
 pub fn command_of(case: &str) -> &'static str {
     CHANGING.iter().find(|changing| changing.cases.contains(&case)).unwrap().command

@@ -1,0 +1,155 @@
+//! What an operator does before and after each changing command. A command that is not named here runs without arguments.
+
+use clap::CommandFactory as _;
+use provision::cli::args::Cli;
+
+use super::operator::Operator;
+use super::{Dice, site};
+use crate::convergence::commands::list::changing_commands_with_cases;
+use crate::lab::network::{change, table};
+use crate::lab::{etcd, kept, release};
+
+/// The command of a step. Each round has all commands in another order, and `apply` once for each kind of change.
+pub fn drawn(dice: Dice<'_>) -> &'static str {
+    let mut round: Vec<&str> = changing_commands_with_cases().chain(["apply"; 2]).collect();
+    let (number, place) = ((dice.step - 1) / round.len(), (dice.step - 1) % round.len());
+
+    for last in (1..round.len()).rev() {
+        round.swap(last, Dice { step: number, ..dice }.below(&format!("order {last}"), last + 1));
+    }
+    round[place]
+}
+
+/// The words of a command with the options that it needs without a terminal. `name` is what its question asks for.
+pub fn line(operator: &Operator<'_>, command: &str, arguments: &[&str], name: &str) -> Vec<String> {
+    let (lab, root) = (operator.lab, Cli::command());
+    let definition = command.split(' ').fold(&root, |parent, word| parent.find_subcommand(word).unwrap());
+    let mut words: Vec<String> = command.split(' ').chain(arguments.iter().copied()).map(str::to_owned).collect();
+
+    for option in definition.get_arguments().filter_map(clap::Arg::get_long) {
+        match option {
+            _ if arguments.contains(&format!("--{option}").as_str()) => {}
+            "inventory" => words.extend(["-i".to_owned(), lab.inventory()]),
+            "bundle" => words.extend(["-b".to_owned(), lab.bundle()]),
+            "confirm" => words.extend(["--confirm".to_owned(), name.to_owned()]),
+            "yes" => words.push("-y".to_owned()),
+            _ => {}
+        }
+    }
+    words
+}
+
+pub fn perform(operator: &mut Operator<'_>, command: &str) {
+    let (lab, dice) = (operator.lab, operator.dice);
+    let (cluster, nodes) = (lab.name(), lab.nodes());
+    let node = &dice.pick("node", &nodes);
+
+    match command {
+        "apply" => apply(operator),
+        "reset" => {
+            operator.run_with_fault(command, &["--host", node], node);
+            operator.run("apply", &[], cluster);
+        }
+        "node remove" => {
+            operator.run_with_fault(command, &[node], node);
+            operator.run("apply", &[], cluster);
+        }
+        "node replace" => {
+            // The helpers of the lab use cp1.
+            let old = &dice.pick("node", &nodes[1..]);
+            let new = site::add_successor(lab, old);
+            operator.run_with_fault(command, &[old, &new], old);
+            site::discard(lab, old);
+        }
+        "node reboot" => operator.run_with_fault(command, &[node, &dice.pick("second node", &nodes)], cluster),
+        "node drain" => {
+            operator.run_with_fault(command, &[node, "--reason", "a walk"], cluster);
+            operator.run("node uncordon", &[node], cluster);
+        }
+        "node uncordon" => {
+            operator.run("node drain", &[node, "--reason", "a walk"], cluster);
+            operator.run_with_fault(command, &[node], cluster);
+        }
+        "etcd restore" => restore(operator),
+        "etcd recover" => recover(operator),
+        "cluster stop" => {
+            operator.run_with_fault(command, &[], cluster);
+            operator.run("cluster start", &[], cluster);
+        }
+        "cluster start" => {
+            operator.run("cluster stop", &[], cluster);
+            operator.run_with_fault(command, &[], cluster);
+        }
+        "certs rotate-ca" => {
+            let ca = dice.pick("CA", &["kubernetes", "front-proxy", "etcd"]);
+            operator.run_with_fault(command, &["--ca", ca, "--workloads", "restart"], cluster);
+        }
+        "certs rotate-service-account-key" => operator.run_with_fault(command, &["--workloads", "restart"], cluster),
+        // The lab has no release, and no external CA.
+        "chart remove" => operator.run_in_vain(command, &["shop/none"], "shop/none"),
+        "certs csr" => operator.run_in_vain(command, &[], cluster),
+        _ => operator.run_with_fault(command, &[], cluster),
+    }
+}
+
+/// The first `apply` of a lab is its upgrade, with a hold. The others change a setting.
+fn apply(operator: &mut Operator<'_>) {
+    let (lab, dice) = (operator.lab, operator.dice);
+
+    if std::fs::exists(kept::next_inventory(lab)).unwrap() {
+        kept::update_next_inventory(lab);
+        lab.continue_with(&release::upgrade()[1]);
+        operator.run_with_fault("apply", &["--hold-after", dice.pick("hold", &["control-planes", "canary"])], "");
+        return operator.run("apply", &[], "");
+    }
+
+    change(lab, |all| {
+        let (settings, value) = match dice.pick("setting", &["apiserver", "kubelet"]) {
+            "apiserver" => {
+                (&mut all["apiserver"]["extra_args"], format!("max-requests-inflight = '{}'", 400 + dice.step))
+            }
+            _ => (&mut all["kubelet"]["config"], format!("registryBurst = {}", 10 + dice.step)),
+        };
+        settings.as_table_mut().unwrap().extend(table(&value));
+    });
+    operator.run_with_fault("apply", &[], "");
+}
+
+fn restore(operator: &mut Operator<'_>) {
+    let lab = operator.lab;
+    let backups = tempfile::tempdir().unwrap();
+    let (backup, key) = (etcd::backup_in(lab, &backups.path().to_string_lossy()), kept::keys().secret());
+
+    let arguments = [&backup, "--identity", &key, "--allow-unsigned", "--force-data-loss"];
+    operator.run_with_fault("etcd restore", &arguments, lab.name());
+}
+
+/// Two control planes lose their power. They return after the recovery, and join as new ones.
+fn recover(operator: &mut Operator<'_>) {
+    let lab = operator.lab;
+    let mut lost: Vec<String> = lab.nodes().into_iter().filter(|node| node.starts_with("cp")).collect();
+    lost.remove(operator.dice.below("survivor", lost.len()));
+    lost.sort();
+    let names = lost.join(",");
+
+    lost.iter().for_each(|node| operator.machines.cut_power(node, None));
+    // The last member needs a moment to notice that it has no quorum.
+    operator.machines.wait(10);
+    operator.run_with_fault("etcd recover", &["--gone", &names], lab.name());
+
+    operator.machines.restore_power();
+    operator.run("reset", &["--host", &lost[0], "--host", &lost[1]], &names);
+    operator.run("apply", &[], "");
+}
+
+#[test]
+fn each_round_of_a_walk_has_every_changing_command_and_the_seed_selects_their_order() {
+    let length = changing_commands_with_cases().count() + 2;
+    let round = |seed, first: usize| Vec::from_iter((first..first + length).map(|step| drawn(Dice { seed, step })));
+
+    for order in [round("a", 1), round("a", 1 + length), round("b", 1)] {
+        assert!(changing_commands_with_cases().all(|command| order.contains(&command)), "{order:?}");
+    }
+    assert_eq!(round("a", 1), round("a", 1));
+    assert!(round("a", 1) != round("b", 1) && round("a", 1) != round("a", 1 + length));
+}
