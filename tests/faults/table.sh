@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Prints the faults that had an effect in the tests of the last run, and how often the operation survived: by operation,
-# and by fault. It fails when a fault was not survived. docs/src/faults.md has the method.
+# and by fault. It fails when a fault was not survived. docs/faults.md has the method.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 rows=${CARGO_TARGET_DIR:-target}/faults
