@@ -80,6 +80,8 @@ async fn etcd_and_api_server_that_still_serve_the_old_certificate_are_restarted(
         "served-certificates",
         "static-pod-recreate etcd",
         "static-pod-recreate kube-apiserver",
+        "static-pod-recreate kube-controller-manager",
+        "static-pod-recreate kube-scheduler",
     ]);
     assert_eq!(steps(&cluster), wanted);
 }
