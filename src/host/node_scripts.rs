@@ -223,7 +223,7 @@ scripts! {
     StoredResources "stored-resources": "action/encryption/execute/resources.sh";
     Swapoff "swapoff": "action/system/swapoff.sh";
     Sysctl "sysctl": "action/system/sysctl.sh";
-    Systemctl "systemctl": "action/units/systemctl.sh";
+    Systemctl "systemctl": "action/settings/static_pod_tasks.sh", "action/units/static_pods.sh", "action/units/systemctl.sh";
     TestPodNetwork "test-pod-network": "action/network/test_pod_network.sh";
     TestPolicies "test-policies": "action/network/test_policies.sh";
     TrustPrograms "trust-programs": "host/sha256.sh", "action/files/trust.sh", "action/files/trust_programs.sh";

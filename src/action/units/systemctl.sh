@@ -8,6 +8,7 @@ case $3 in
     stop) systemctl stop "$u" ;;
     run | start)
         [ "$3" = run ] || ! systemctl is-active --quiet "$u" || exit 0
+        [ "$u" != kubelet.service ] || end_static_pods_before_new_kubelet
         systemctl reset-failed "$u" 2>/dev/null
         systemctl restart "$u" || { journalctl --no-pager -n 15 -u "$u" >&2 2>/dev/null; exit 1; }
         # A service that dies right after its start is not started.

@@ -1,4 +1,5 @@
-//! The rollback of a control plane never starts an older etcd on data that a newer one may have changed.
+//! How the static pods of a control plane end, and that their rollback never starts an older etcd on data that a newer one
+//! may have changed.
 
 use provision::host::Script;
 
@@ -30,9 +31,23 @@ back() { run "$BACK" $kept/before; sed -n 's/.*etcd://p' $manifests/etcd.yaml; c
 "##;
 
 fn on_control_plane(test: &str) -> String {
-    let (change, back) = (text(Script::ControlPlaneSettings), text(Script::SettingsBack));
-    on_scratch_host(&[("CHANGE", &change), ("BACK", &back)], &format!("{CONTROL_PLANE}{test}"))
+    let [change, back, systemctl] = [Script::ControlPlaneSettings, Script::SettingsBack, Script::Systemctl].map(text);
+    on_scratch_host(
+        &[("CHANGE", &change), ("BACK", &back), ("SYSTEMCTL", &systemctl)],
+        &format!("{CONTROL_PLANE}{test}"),
+    )
 }
+
+/// A containerd with a container for each component, which lists those that it kills in /run/killed.
+const RECORDS_KILLS: &str = r##"
+program ctr 'for last; do :; done
+case $* in
+*"containers ls"*) name=${last#*==}; echo "${name%%,*}-$(cat /run/id)" ;;
+*"tasks ls"*) for c in etcd kube-apiserver kube-controller-manager kube-scheduler; do
+    grep -qsx "$c-$(cat /run/id)" /run/killed || echo "$c-$(cat /run/id) 1 RUNNING"; done ;;
+*"tasks kill"*) echo "$last" >>/run/killed ;;
+esac'
+"##;
 
 const WRITES: &str = "export starts='echo migrated >/var/lib/etcd/member/snap/db'";
 
@@ -87,15 +102,29 @@ run "$SETTINGS" back /run/kept 2>/dev/null; ls /etc/containerd/conf.d; cat /etc/
 #[ignore = "needs root or packages: tests/run --cluster"]
 fn controllers_restart_with_their_api_server_in_a_change_and_in_its_rollback() {
     let test = r##"
-program ctr 'for last; do :; done
-case $* in
-*"containers ls"*) name=${last#*==}; echo "${name%%,*}-$(cat /run/id)" ;;
-*"tasks ls"*) for c in kube-apiserver kube-controller-manager kube-scheduler; do
-    grep -qsx "$c-$(cat /run/id)" /run/killed || echo "$c-$(cat /run/id) 1 RUNNING"; done ;;
-*"tasks kill"*) echo "$last" >>/run/killed ;;
-esac'
 program systemctl '[ "$1" != start ] || echo $(($(cat /run/id) + 1)) >/run/id'
 run "$CHANGE" /run/config no kube-apiserver $kept ''; run "$BACK" $kept/before; sed 's/-[0-9]*$//' /run/killed
 "##;
-    assert_eq!(on_control_plane(test), "kube-controller-manager\nkube-scheduler\nkube-apiserver\n".repeat(2));
+    assert_eq!(
+        on_control_plane(&format!("{RECORDS_KILLS}{test}")),
+        "kube-controller-manager\nkube-scheduler\nkube-apiserver\n".repeat(2)
+    );
+}
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
+fn static_pods_end_in_order_only_before_a_kubelet_of_another_minor_version() {
+    let test = format!(
+        r##"{RECORDS_KILLS}
+program kubelet 'echo "Kubernetes $(cat /run/version)"'
+program systemctl '[ "$1" != show ] || echo ../run/kubelet'
+write /run/kubelet/exe '#!/bin/sh
+echo Kubernetes v1.33.4'; chmod +x /run/kubelet/exe
+for version in v1.33.9 v1.34.3; do
+    write /run/version $version; : >/run/killed; run "$SYSTEMCTL" kubelet.service yes run; echo $version; sed 's/-[0-9]*$//' /run/killed
+done
+"##
+    );
+    let ended = "kube-controller-manager\nkube-scheduler\nkube-apiserver\netcd\n";
+    assert_eq!(on_control_plane(&test), format!("v1.33.9\nv1.34.3\n{ended}"));
 }
