@@ -62,7 +62,9 @@ impl History<'_> {
     fn is_explained(&self, one: &Observed, is_announced: &dyn Fn(Effect<'_>) -> bool) -> bool {
         let is_absent = |node: &str| is_announced(Effect::Absence(node));
         let restarts = |node: &str| is_announced(Effect::Restarts(node));
-        let is_in_turn = |node: &str| is_absent(node) || restarts(node) && self.is_cordoned(node, one.at);
+        // The gate of a wave runs on a control plane, and rolls its workers back.
+        let has_turn = |node: &str| restarts(node) || self.control_planes.iter().any(|plane| restarts(plane));
+        let is_in_turn = |node: &str| is_absent(node) || has_turn(node) && self.is_cordoned(node, one.at);
 
         let disturbed = self.control_planes.iter().filter(|plane| is_absent(plane) || restarts(plane)).count();
         // Only a fault of the test makes two of three control planes unavailable: plans change one at a time.
@@ -107,7 +109,9 @@ impl History<'_> {
                 effects
             }
             PhaseId::Leave | PhaseId::Reset if !step.title.contains("drain") => vec![absence(&step.node)],
-            PhaseId::JoinControlPlane | PhaseId::JoinWorker => vec![(Effect::Absence(&step.node), begin..=end)],
+            PhaseId::JoinControlPlane | PhaseId::JoinWorker if step.name == "kubeadm" => {
+                vec![(Effect::Absence(&step.node), begin..=end)]
+            }
             _ if step.name == "reboot" => vec![(Effect::Absence(&step.node), begin..=end)],
             _ if step.disrupts() => vec![(Effect::Restarts(&step.node), begin..=end)],
             _ => Vec::new(),
