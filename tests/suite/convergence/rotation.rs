@@ -48,6 +48,12 @@ pub fn inventory() -> Inventory {
 /// A cluster with all certificates that the CA signed.
 pub async fn running_cluster(inv: &Inventory) -> FakeCluster {
     let fake = undisturbed(inv, &bundle(inv)).await;
+    add_certificates(&fake, inv);
+    fake
+}
+
+/// Gives all nodes the certificates that kubeadm creates and the machines in memory omit.
+pub fn add_certificates(fake: &FakeCluster, inv: &Inventory) {
     let kubeconfig = |name: &str, own: bool| {
         let cert = STANDARD.encode(leaf(name, "system:nodes"));
         let user = if own {
@@ -86,8 +92,6 @@ pub async fn running_cluster(inv: &Inventory) -> FakeCluster {
         }
     }
     world.accounts = CA.into();
-    drop(world);
-    fake
 }
 
 /// A context for single steps.

@@ -38,8 +38,8 @@ fn refused_tokens(world: &World) -> Vec<String> {
     refused.then(|| "an API server refuses tokens that are in use".to_owned()).into_iter().collect()
 }
 
-pub async fn running(inv: &Inventory) -> FakeCluster {
-    let fake = undisturbed(inv, &bundle(inv)).await;
+/// Gives the control planes the keys of service accounts that they have before a rotation.
+pub fn add_old_keys(fake: &FakeCluster) {
     let mut world = fake.world();
     for name in PLANES {
         let machine = world.machines.get_mut(name).unwrap();
@@ -48,8 +48,12 @@ pub async fn running(inv: &Inventory) -> FakeCluster {
         world.load_token_keys(name);
     }
     world.account_tokens.old_secrets.insert("kube-system".into());
-    world.watch = Watch::new(|world, _| refused_tokens(world));
-    drop(world);
+}
+
+pub async fn running(inv: &Inventory) -> FakeCluster {
+    let fake = undisturbed(inv, &bundle(inv)).await;
+    add_old_keys(&fake);
+    fake.world().watch = Watch::new(|world, _| refused_tokens(world));
     fake
 }
 
