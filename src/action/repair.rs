@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
 use super::drain::applications::NodeTurn;
-use super::drain::execute::{cancel, takes_turn_back};
+use super::drain::execute::{cancel, takes_turn_back, wait_for_successors};
 use super::drain::marks::{self, Marks};
 use super::execute::Context;
 use super::{Notes, Spec};
@@ -44,7 +44,8 @@ impl Spec for TakeOut {
     }
     async fn execute(&self, ctx: &Context, _: &str, notes: Notes<'_>) -> Result<()> {
         let Self { node, through, reason } = self;
-        match wait_for_successors(NodeTurn { ctx, through, node, notes }).await {
+        let turn = NodeTurn { ctx, through, node, notes };
+        match wait_for_successors(turn, &turn.record().await?).await {
             Err(error) if takes_turn_back(&error) => {
                 cancel(ctx, through, node, Marks::end_turn).await?;
                 return Err(error.hint(format!("{node} is not taken out, and is schedulable again")));
@@ -56,15 +57,6 @@ impl Spec for TakeOut {
         let repair = Repair { by: format!("{user} on {machine}"), reason: reason.clone() };
         marks::edit(ctx, through, node, &format!("take {node} out"), &|marks| marks.take_out(&repair)).await
     }
-}
-
-/// The plan has shown the applications that run with fewer pods until the node returns, so nothing waits for them.
-async fn wait_for_successors(turn: NodeTurn<'_>) -> Result<()> {
-    let mut record = turn.record().await?;
-    let waiting = turn.ctx.turns().announced.waiting.clone();
-
-    record.0.retain(|entry| !entry.is_daemon() && !waiting.contains(&entry.application.to_string()));
-    turn.unless_taken_back(&record, turn.require_return(&record)).await
 }
 
 /// Uncordon a node that was taken out, and remove the record of its repair.

@@ -40,8 +40,18 @@ pub struct Applications {
     pub failing_kubelet: Option<String>,
     /// The error of kubectl with which the API refuses new pods.
     pub refusal: Option<String>,
-    /// Dry runs pass in spite of the refusal.
+    /// The error of kubectl with which the API refuses a change of a running pod.
+    pub update_refusal: Option<String>,
+    /// Dry runs pass in spite of these refusals.
     pub passes_dry_runs: bool,
+    /// The applications in which only the oldest pod is ready, each with fields of the status of the others.
+    pub leaders: BTreeMap<String, Value>,
+    /// The applications whose workload an operator owns.
+    pub operators: BTreeSet<String>,
+    /// The applications for whose new pods the scheduler has no node.
+    pub unschedulable: BTreeSet<String>,
+    /// By application, the node that the scheduler selects even when it is cordoned.
+    pub preferred: BTreeMap<String, String>,
     /// The metrics of the deprecated APIs that they use.
     pub deprecated_apis: String,
 }
@@ -82,7 +92,17 @@ impl World {
         let Applications { unready, failing_kubelet, ready_at, .. } = &self.applications;
         let fails = failing_kubelet.as_ref().is_some_and(|version| *version == self.kubelet_version(node));
         let starts = ready_at.get(pod).is_some_and(|second| self.seconds < *second);
-        !(node.is_empty() || unready.contains(pod) || fails || starts)
+        !(node.is_empty() || unready.contains(pod) || fails || starts || self.standby_status(pod).is_some())
+    }
+
+    /// The status of a pod that waits for the leader of its application: a released pod, or else the least evicted one.
+    fn standby_status(&self, pod: &str) -> Option<&Value> {
+        let Applications { leaders, released, evictions, .. } = &self.applications;
+        let status = leaders.get(application_of(pod))?;
+
+        let is_mate = |other: &&String| application_of(other) == application_of(pod);
+        let oldest = self.pods.keys().filter(is_mate).min_by_key(|other| evictions.get(*other));
+        (released.keys().any(|other| is_mate(&other)) || oldest.is_some_and(|oldest| oldest != pod)).then_some(status)
     }
 
     pub(super) fn ready_pods(&self, application: &str) -> usize {
@@ -121,7 +141,7 @@ impl World {
                 "labels": { "app": application, TEMPLATE_HASH: "h" },
             },
             "spec": spec,
-            "status": with_fields(json!({ "conditions": [condition] }), self.applications.statuses.get(name)),
+            "status": with_fields(json!({ "conditions": [condition] }), self.standby_status(name).or(self.applications.statuses.get(name))),
         })
     }
 
@@ -157,8 +177,10 @@ impl World {
             if plural == "deployments" {
                 spec["strategy"] = json!({ "rollingUpdate": { "maxSurge": "25%", "maxUnavailable": "25%" } });
             }
+            let operator = json!({ "apiVersion": "example.org/v1", "kind": "Storage", "name": name });
+            let operators = Vec::from_iter(self.applications.operators.contains(name).then_some(operator));
             json!({
-                "metadata": { "namespace": "default", "name": format!("{name}{hash}") },
+                "metadata": { "namespace": "default", "name": format!("{name}{hash}"), "ownerReferences": operators },
                 "spec": with_fields(spec, workloads.get(name)),
             })
         };
@@ -185,7 +207,11 @@ impl World {
         self.through_admin(name)?;
         let [pods, _, path] = args else { return Err("bad arguments".into()) };
 
-        match self.applications.refusal.as_ref().filter(|_| !self.applications.passes_dry_runs) {
+        let Applications { refusal, update_refusal, passes_dry_runs, .. } = &self.applications;
+        let is_update = path == "release";
+        let (refusal, path) = if is_update { (update_refusal, "") } else { (refusal, path.as_str()) };
+
+        match refusal.as_ref().filter(|_| !passes_dry_runs) {
             Some(refusal) if !path.is_empty() => Err(refusal.clone()),
             None if path.is_empty() => {
                 let pods = pods.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
@@ -207,6 +233,14 @@ impl World {
         let open: Vec<&String> =
             workers.filter(|(name, node)| !node.unschedulable && self.ready(name)).map(|(name, _)| name).collect();
         for (number, (pod, node)) in self.pods.iter_mut().filter(|(_, node)| node.is_empty()).enumerate() {
+            if self.applications.unschedulable.contains(application_of(pod)) {
+                continue;
+            }
+            if let Some(preferred) = self.applications.preferred.get(application_of(pod)) {
+                node.clone_from(preferred);
+                continue;
+            }
+
             let spec = self.applications.spec_of(pod);
             let only = spec.and_then(|spec| spec["nodeSelector"]["kubernetes.io/hostname"].as_str());
             if let Some(only) =

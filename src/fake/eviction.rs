@@ -110,6 +110,10 @@ impl World {
 
     /// Answers a PUT of a pod, which releases it from its ReplicaSet or returns it.
     pub(super) fn put_pod(&mut self, pod: &str, object: &Value) -> Output {
+        if let Some(refusal) = &self.applications.update_refusal {
+            return broken(1, refusal);
+        }
+
         let is_released = object["metadata"]["labels"][RELEASED].is_string();
         if object["metadata"]["ownerReferences"][0]["controller"] != json!(!is_released) {
             self.violations.push(format!("the label and the controller of {pod} disagree"));

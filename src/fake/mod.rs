@@ -38,6 +38,7 @@ mod upgrade;
 mod watch;
 mod world;
 
+pub use applications::Released;
 pub use call::Call;
 pub use care::{Containers, Database};
 pub use dns::Dns;

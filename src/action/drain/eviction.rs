@@ -17,10 +17,11 @@ use super::requests::{MOST_PODS, Verb, end_pods};
 use super::surge;
 use crate::cluster::api::{Failure, Pod};
 use crate::cluster::drain::disturbed::Record;
-use crate::cluster::drain::floor::{Candidate, Decision, decide};
+use crate::cluster::drain::floor::{Candidate, Decision, Way, decide};
 use crate::cluster::drain::rules::Rules;
 use crate::cluster::drain::targets::Targets;
 use crate::cluster::kubeadm::CORDONED_BY;
+use crate::core::StepNote;
 use crate::core::error::{Error, Kind, Result};
 
 /// The pause before another request for the same pod.
@@ -34,6 +35,8 @@ pub(super) struct Limits {
     pub grace_s: Option<u32>,
     /// Whether the pods that remain at the time limit are deleted.
     pub is_forced: bool,
+    /// Whether the node stays in the cluster.
+    pub returns: bool,
 }
 
 /// Evicts these pods of the node. `Some` is the error when pods remain: it says why each one does.
@@ -46,7 +49,8 @@ pub(super) async fn empty(
 ) -> Result<Option<Error>> {
     let leaving: BTreeSet<String> = pods.iter().map(|pod| pod.uid.clone()).collect();
     let announced = turn.ctx.turns().announced.clone();
-    let setting = Setting { turn, leaving, rules: Rules::of(&turn.ctx.inventory), targets, record, announced };
+    let is_down = limits.returns && targets.is_down(turn.node);
+    let setting = Setting { turn, leaving, rules: Rules::of(&turn.ctx.inventory), targets, record, announced, is_down };
 
     let mut emptying = Emptying {
         setting: &setting,
@@ -55,6 +59,7 @@ pub(super) async fn empty(
         progress: Progress::new(limits.timeout_s),
         requests: BTreeMap::new(),
         accepted: BTreeSet::new(),
+        unreleasable: BTreeMap::new(),
     };
     let blocked = emptying.run().await?;
 
@@ -75,6 +80,8 @@ struct Emptying<'a> {
     requests: BTreeMap<String, Request>,
     /// The UIDs of the pods whose eviction the API has accepted.
     accepted: BTreeSet<String>,
+    /// By UID, why the API refuses to release a pod from its ReplicaSet.
+    unreleasable: BTreeMap<String, String>,
 }
 
 struct Request {
@@ -161,12 +168,16 @@ impl Emptying<'_> {
         let setting = self.setting;
         let reading = setting.read().await?;
         let terminating = setting.terminating(&reading);
-        let candidates = match setting.candidates(&reading) {
+        let mut candidates = match setting.candidates(&reading) {
             Ok(candidates) => candidates,
             Err(endangered) => return Ok(Round::Endangered(endangered)),
         };
         if candidates.is_empty() && terminating.is_empty() {
             return Ok(Round::Empty);
+        }
+
+        for candidate in candidates.iter_mut().filter(|one| self.unreleasable.contains_key(&one.pod.uid)) {
+            candidate.way = Way::Evicted;
         }
 
         self.note_progress(&candidates, &terminating);
@@ -218,6 +229,7 @@ impl Emptying<'_> {
         let mut is_busy = false;
         for (pod, failure) in to_end.iter().zip(end_pods(turn, verb, &to_end, self.limits.grace_s).await?) {
             if failure.is_none() && self.accepted.insert(pod.uid.clone()) {
+                self.report_pause(pod, candidates);
                 let mut turns = turn.ctx.turns();
                 turns.evictions += 1;
                 turns.outages.evicted(pod);
@@ -233,6 +245,10 @@ impl Emptying<'_> {
         for (pod, result) in to_release.iter().zip(join_all(releases).await) {
             match result {
                 Ok(()) => is_busy |= self.progress.reach(format!("released {}", pod.uid)),
+                Err(error) if surge::refusal(&error).is_some() => {
+                    self.unreleasable.extend(surge::refusal(&error).map(|why| (pod.uid.clone(), why)));
+                    is_busy = true;
+                }
                 Err(error) if error.kind() == Kind::Failed => {
                     let failure = Some(Failure { code: None, message: error.in_short() });
                     self.requests.insert(pod.uid.clone(), Request { sent: Instant::now(), failure });
@@ -241,6 +257,17 @@ impl Emptying<'_> {
             }
         }
         Ok(is_busy)
+    }
+
+    /// Reports an evicted pod whose successor could not be ready first.
+    fn report_pause(&self, pod: &Pod, candidates: &[Candidate<'_>]) {
+        let yields = candidates.iter().any(|one| one.pod.uid == pod.uid && one.yields_to_standby(Utc::now()));
+        let waits = yields.then_some("that pod runs and waits, and their strategy allows this");
+
+        if let Some(why) = self.unreleasable.get(&pod.uid).map(String::as_str).or(waits) {
+            let text = format!("Warning: {} is evicted before another pod is ready: {why}", pod.full_name());
+            (self.setting.turn.notes)(StepNote::Text(text));
+        }
     }
 
     /// The pods with this decision whose last request is long enough ago. Those without a request come first.

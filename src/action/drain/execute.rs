@@ -102,7 +102,8 @@ pub(crate) async fn drain(ctx: &Context, action: &Drain, notes: Notes<'_>) -> Re
         }
     };
 
-    let limits = Limits { timeout_s: *timeout_s, grace_s: *grace_s, is_forced: *unfinished == Unfinished::Force };
+    let limits =
+        Limits { timeout_s: *timeout_s, grace_s: *grace_s, is_forced: *unfinished == Unfinished::Force, returns: true };
     let Some(error) = empty(turn, &pods, &targets, &record, limits).await? else { return Ok(()) };
     // Nothing that runs on the node was changed yet, so the node can serve until the cause is removed.
     cancel(ctx, through, node, Marks::end_turn).await.map_err(|e| {
@@ -140,7 +141,12 @@ pub(crate) async fn evacuate(ctx: &Context, through: &str, action: &Evacuate, no
     let turn = NodeTurn { ctx, through, node, notes };
     let record = begin_removal(turn).await?;
 
-    let limits = Limits { timeout_s: *timeout_s, grace_s: *grace_s, is_forced: *unfinished == Unfinished::Force };
+    let limits = Limits {
+        timeout_s: *timeout_s,
+        grace_s: *grace_s,
+        is_forced: *unfinished == Unfinished::Force,
+        returns: false,
+    };
     let moved = async {
         let (pods, targets) = prepare(turn, &record, true).await?;
         match empty(turn, &pods, &targets, &record, limits).await? {
@@ -168,10 +174,13 @@ pub(crate) async fn evacuate(ctx: &Context, through: &str, action: &Evacuate, no
         .hint(format!("{node} stays in the cluster and is schedulable again; the evicted pods run on other nodes")))
 }
 
-/// Waits until the applications of a leaving node are back. A successor that has returned to it ends with the node, so
-/// its application counts as down unless it has another pod.
-async fn wait_for_successors(turn: NodeTurn<'_>, record: &Record) -> Result<()> {
-    turn.unless_taken_back(record, turn.require_return(record)).await?;
+/// Waits until the applications of a node that leaves or is turned off are back. The plan has shown those that run with
+/// fewer pods, so nothing waits for them. A successor that has returned to the node ends with it, so its application counts
+/// as down unless it has another pod.
+pub(crate) async fn wait_for_successors(turn: NodeTurn<'_>, record: &Record) -> Result<()> {
+    let (mut record, waiting) = (record.clone(), turn.ctx.turns().announced.waiting.clone());
+    record.0.retain(|entry| !entry.is_daemon() && !waiting.contains(&entry.application.to_string()));
+    turn.unless_taken_back(&record, turn.require_return(&record)).await?;
 
     let returned = turn.measure().await?;
     let ending: Vec<_> = returned.0.iter().filter(|entry| !entry.is_daemon() && entry.here > 0).collect();
@@ -181,7 +190,10 @@ async fn wait_for_successors(turn: NodeTurn<'_>, record: &Record) -> Result<()> 
 
     let names: Vec<String> = ending.iter().map(|entry| entry.application.to_string()).collect();
     let names = listed(names.iter().map(String::as_str));
-    (turn.notes)(StepNote::Text(format!("Warning: pods of {names} have returned to {}, and end with it", turn.node)));
+    (turn.notes)(StepNote::Text(format!(
+        "Warning: pods of {names} have returned to {}, and end when it stops",
+        turn.node
+    )));
 
     let mut turns = turn.ctx.turns();
     for entry in ending {

@@ -27,6 +27,8 @@ pub(super) struct Setting<'a> {
     pub targets: &'a Targets,
     pub record: &'a Record,
     pub announced: Announced,
+    /// Whether the node is not Ready. Its pods then end only when its kubelet is back.
+    pub is_down: bool,
 }
 
 pub(super) struct Reading {
@@ -77,8 +79,12 @@ impl Setting<'_> {
         Ok(Namespace { pods, related })
     }
 
-    /// The pods that have been deleted, in either of the two lists of the reading.
+    /// The pods that have been deleted and will end, in either of the two lists of the reading.
     pub(super) fn terminating<'r>(&self, reading: &'r Reading) -> Vec<&'r Pod> {
+        if self.is_down {
+            return Vec::new();
+        }
+
         let of_namespaces = reading.namespaces.iter().flat_map(|namespace| &namespace.pods);
         let deleted = of_namespaces.filter(|pod| pod.is_deleted && self.leaving.contains(&pod.uid));
 
@@ -123,13 +129,14 @@ impl Setting<'_> {
         }
 
         let name = application.to_string();
-        Ok(if outlook.fate == Fate::Finishes {
+        // No kubelet would report the end of a Job.
+        Ok(if outlook.fate == Fate::Finishes && !self.is_down {
             Way::Awaited
         } else if !has_floor {
             Way::Evicted
         } else if outlook.is_tied || self.announced.waiting.contains(&name) {
             Way::Paused
-        } else if outlook.no_surge.is_none() && !self.announced.at_quota.contains(&name) {
+        } else if outlook.no_surge.is_none() && !self.announced.without_surge.contains(&name) {
             Way::Surged
         } else {
             Way::Evicted

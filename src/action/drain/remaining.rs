@@ -16,6 +16,8 @@ const FOR_FLOOR: &str = "repair the application or give its new pod a node, then
                          outage, delete the pod with kubectl, or add the application to upgrade.exempt";
 const FOR_DENIAL: &str = "run more replicas or allow one disruption in the budget, then run the same command again; \
                           upgrade.drain.unfinished = \"force\" deletes such pods";
+const FOR_TERMINATING: &str = "check the kubelet and the finalizers of these pods, then run the same command again; on a \
+                               node that is NotReady, a drain does not wait for their end";
 const FOR_OPERATOR: &str = "read the log of the operator that keeps the pod, then run the same command again; \
                             upgrade.drain.unfinished = \"force\" does not delete such a pod";
 
@@ -47,6 +49,7 @@ impl Remaining {
         let reason = (!pods.is_empty()).then(|| "evicted pods are terminating".to_owned());
         Self {
             pods: pods.iter().map(|pod| pod.full_name()).collect(),
+            hints: reason.iter().map(|_| FOR_TERMINATING).collect(),
             reasons: reason.into_iter().collect(),
             declared_s: pods.iter().map(|pod| grace_s.map_or(pod.grace_s, u64::from)).max().unwrap_or(0),
             is_stalled: !pods.is_empty(),

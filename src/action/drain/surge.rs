@@ -7,13 +7,19 @@
 use serde_json::Value;
 
 use super::applications::NodeTurn;
-use crate::cluster::api::{Pod, RELEASED, Resource, TEMPLATE_HASH, pods_of_node};
-use crate::core::error::Result;
+use crate::cluster::api::{Failure, Pod, RELEASED, Resource, TEMPLATE_HASH, excerpt, pods_of_node};
+use crate::core::error::{Error, Result};
 
 /// Releases a pod from its ReplicaSet.
 pub(super) async fn release(turn: NodeTurn<'_>, pod: &Pod) -> Result<()> {
     let attempted = format!("release {} from its ReplicaSet", pod.full_name());
     set_control(turn, pod, false, &attempted).await
+}
+
+/// Why a release has failed, if a policy or a webhook has refused it. A further try would fail too.
+pub(super) fn refusal(error: &Error) -> Option<String> {
+    let failure = Failure::read(&error.failed_command()?.stderr_tail);
+    failure.is_of_admission().then(|| excerpt(&failure.message))
 }
 
 /// Returns the released pods of the node to their ReplicaSets, each of which then removes one pod.

@@ -23,7 +23,7 @@ pub use names::names;
 pub use path::{ApiPath, Resource};
 pub use placement::{NodeSelector, Placement, Taint};
 pub use pod::{
-    Application, ImageSource, Pod, PodImage, RELEASED, Reference, Requests, TEMPLATE_HASH, pods_of_namespace,
+    Application, ImageSource, Pod, PodImage, RELEASED, Reference, Requests, Spread, TEMPLATE_HASH, pods_of_namespace,
     pods_of_node,
 };
 pub use response::{Failure, Page, excerpt, items};

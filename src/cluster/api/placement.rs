@@ -30,6 +30,12 @@ impl Placement {
         self.allows_with(node, taints.iter().filter(|taint| !taint.key.starts_with(OF_CONDITIONS)))
     }
 
+    /// Whether its selectors allow the node, whatever taints that has.
+    #[must_use]
+    pub fn selects(&self, node: &Metadata) -> bool {
+        self.allows_with(node, std::iter::empty())
+    }
+
     fn allows_with<'a>(&self, node: &Metadata, taints: impl Iterator<Item = &'a Taint>) -> bool {
         let mut binding = taints.filter(|taint| taint.effect != "PreferNoSchedule");
 

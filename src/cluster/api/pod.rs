@@ -50,9 +50,13 @@ pub struct Pod {
     pub is_static: bool,
     pub is_deleted: bool,
     pub has_ended: bool,
+    /// Whether its phase is Pending. No budget protects such a pod.
+    pub is_pending: bool,
     pub is_ready: bool,
     /// When it became ready, by the clock of its node.
     pub ready_since: Option<DateTime<Utc>>,
+    /// Since when all its containers run and have passed their startup probes.
+    pub running_since: Option<DateTime<Utc>>,
     /// Whether the scheduler has found no node for it.
     pub is_unschedulable: bool,
     /// Whether a container has crashed, or cannot be created or pulled.
@@ -67,10 +71,12 @@ pub struct Pod {
     pub problem: Option<String>,
     /// How long its probes allow it to start, in seconds.
     pub start_s: u64,
+    /// How long it is not ready at least, because its probes begin later, in seconds.
+    pub delay_s: u64,
     /// Its grace period, in seconds.
     pub grace_s: u64,
-    /// Whether `activeDeadlineSeconds` ends it.
-    pub has_deadline: bool,
+    /// Its `activeDeadlineSeconds`.
+    pub deadline_s: Option<u64>,
     /// Whether it has a volume on disk that is deleted with it.
     pub has_local_data: bool,
     /// The files and directories of its node that it may write.
@@ -79,6 +85,8 @@ pub struct Pod {
     pub has_host_ports: bool,
     /// Whether it must not share a node with another replica.
     pub avoids_replicas: bool,
+    /// The topology spread that the scheduler enforces for its replicas.
+    pub spreads: Vec<Spread>,
     /// The Secrets and ConfigMaps without which it does not start.
     pub references: Vec<Reference>,
     /// Whether it mounts the token and the CA of its service account.
@@ -90,6 +98,16 @@ pub struct Pod {
     /// Whether it has a priority with which it may preempt ordinary pods.
     pub has_priority: bool,
     pub placement: Placement,
+}
+
+/// A topology spread constraint with `DoNotSchedule`.
+#[derive(Debug)]
+pub struct Spread {
+    /// The label of nodes whose values are the domains.
+    pub key: String,
+    pub max_skew: usize,
+    /// Whether a node counts only if the pod tolerates its taints. By default, a cordoned node remains a domain.
+    pub honors_taints: bool,
 }
 
 /// An object in the namespace of a pod.
@@ -166,6 +184,14 @@ impl Pod {
         self.serves()
             && self.restarted.is_none_or(|time| is_older(time, STABLE_S))
             && self.ready_since.is_none_or(|time| is_older(time, min_ready_s))
+    }
+
+    /// Whether it runs without a fault, and stays unready for longer than a start takes, like the standby of a leader.
+    #[must_use]
+    pub fn is_standby(&self, now: DateTime<Utc>) -> bool {
+        let running_s = self.running_since.and_then(|time| u64::try_from((now - time).num_seconds()).ok());
+        let has_started = running_s.is_some_and(|seconds| seconds >= self.delay_s.saturating_add(STABLE_S));
+        has_started && !self.is_ready && !self.is_failing && !self.is_deleted
     }
 
     /// The workload that it is a replica of. A pod without a controller is its own.

@@ -53,6 +53,12 @@ impl Failure {
         }
     }
 
+    /// Whether the validation, a policy or a webhook has refused the object.
+    #[must_use]
+    pub fn is_of_admission(&self) -> bool {
+        self.code.is_some_and(|code| matches!(code, 400 | 403 | 422) || self.message.contains("webhook"))
+    }
+
     /// The failure of a request that was a probe, if it failed.
     #[must_use]
     pub fn of(answer: &Answer) -> Option<Self> {

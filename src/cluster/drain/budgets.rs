@@ -37,6 +37,8 @@ pub struct Budget {
     pub is_declared: bool,
     /// The names of the pods, each with its node.
     pub pods: BTreeMap<String, String>,
+    /// The names of those that the API evicts in any case, because they are not healthy.
+    pub unprotected: BTreeSet<String>,
 }
 
 impl Budget {
@@ -52,6 +54,20 @@ impl Budget {
     /// Whether no pod may be evicted even when all are healthy.
     pub fn never_allows(&self) -> bool {
         self.expected > 0 && self.needed() >= self.expected
+    }
+
+    /// Whether it allows no disruption at any number of replicas. Kubernetes documents that as the way to say that the
+    /// owner must be asked first.
+    pub fn is_closed_on_purpose(&self) -> bool {
+        match (self.max_unavailable, self.min_available) {
+            (Some(away), _) => matches!(away, Amount::Count(0) | Amount::Percent(0)),
+            (None, stay) => matches!(stay, Some(Amount::Percent(100..))),
+        }
+    }
+
+    /// The pods that it keeps from being evicted, each with its node.
+    pub fn protected(&self) -> impl Iterator<Item = (&String, &String)> {
+        self.pods.iter().filter(|(pod, _)| !self.unprotected.contains(*pod))
     }
 
     /// Whether an operator may open it.
@@ -121,6 +137,7 @@ struct BudgetSpec {
     min_available: Option<WrittenAmount>,
     max_unavailable: Option<WrittenAmount>,
     selector: Option<Selector>,
+    unhealthy_pod_eviction_policy: String,
 }
 
 #[derive(Deserialize, Default)]
@@ -143,6 +160,11 @@ pub(super) fn budgets(page: &Page<Object>, pods: &[Pod]) -> Vec<Budget> {
         let every = page.api_version != "policy/v1beta1";
         let selects = |labels| spec.selector.as_ref().is_some_and(|s| (every || !s.is_empty()) && s.matches(labels));
         let near = evicted.get(object.metadata.namespace.as_str()).into_iter().flatten();
+        let selected: Vec<&&Pod> = near.filter(|pod| selects(&pod.labels)).collect();
+        // `canIgnorePDB` and `Create` in pkg/registry/core/pod/storage/eviction.go of kubernetes/kubernetes.
+        let is_unprotected =
+            |pod: &Pod| pod.is_pending || !pod.is_ready && spec.unhealthy_pod_eviction_policy == "AlwaysAllow";
+
         Budget {
             namespace: object.metadata.namespace.clone(),
             name: object.metadata.name.clone(),
@@ -154,7 +176,8 @@ pub(super) fn budgets(page: &Page<Object>, pods: &[Pod]) -> Vec<Budget> {
             allowed: status.disruptions_allowed,
             managed: !object.metadata.owner_references.is_empty(),
             is_declared: false,
-            pods: near.filter(|p| selects(&p.labels)).map(|p| (p.name.clone(), p.node.clone())).collect(),
+            pods: selected.iter().map(|pod| (pod.name.clone(), pod.node.clone())).collect(),
+            unprotected: selected.iter().filter(|pod| is_unprotected(pod)).map(|pod| pod.name.clone()).collect(),
         }
     };
     page.items.iter().map(read).collect()

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::path::Path;
 
+use super::budgets::Budget;
 use super::related::Related;
 use super::rules::{Rules, is_exempt};
 use super::targets::Targets;
@@ -135,7 +136,9 @@ impl Fates<'_> {
         if pod.is_controlled_by("Job.batch") {
             let has_retries = self.related.workloads.get(&application).is_some_and(|job| job.has_retries);
             return match has_retries {
-                true if pod.is_failing || is_exempt(inv, &application) => Fate::Moves,
+                // It has done no work, and will do none on this node.
+                _ if pod.is_failing && !pod.has_started => Fate::Moves,
+                true if pod.is_failing && !pod.is_ready || is_exempt(inv, &application) => Fate::Moves,
                 false if is_exempt(inv, &application) => Fate::Lost,
                 _ => Fate::Finishes,
             };
@@ -146,7 +149,7 @@ impl Fates<'_> {
             _ if was_guarded || self.related.budgets.of(pod).is_some() => Fate::Operator,
             _ if is_exempt(inv, &application) => Fate::Lost,
             Some(fate) => fate,
-            None if pod.has_deadline => Fate::Finishes,
+            None if pod.deadline_s.is_some() => Fate::Finishes,
             None => Fate::Lost,
         }
     }
@@ -203,6 +206,8 @@ impl Fates<'_> {
             Some("it returns to its node")
         } else if !self.related.workloads.get(&application).is_some_and(|workload| workload.may_surge) {
             Some("its strategy allows no second pod")
+        } else if self.related.budgets.of(pod).is_some_and(Budget::is_closed_on_purpose) {
+            Some("its budget allows no disruption")
         } else if !pod.claims.iter().all(is_shared) {
             Some("its volume allows no second pod")
         } else if pod.has_host_ports {

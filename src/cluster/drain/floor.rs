@@ -31,6 +31,17 @@ pub struct Candidate<'a> {
     pub replicas: Option<Replicas<'a>>,
 }
 
+impl Candidate<'_> {
+    /// Whether it is the only ready pod, another one runs and waits for it, and their own rollout would end it now.
+    #[must_use]
+    pub fn yields_to_standby(&self, now: DateTime<Utc>) -> bool {
+        let Some(Replicas { pods, workload: Some(workload), .. }) = &self.replicas else { return false };
+        let is_only = pods.iter().filter(|pod| pod.serves()).map(|pod| &pod.uid).eq([&self.pod.uid]);
+
+        workload.may_end_all && is_only && pods.iter().any(|pod| pod.is_standby(now))
+    }
+}
+
 /// How a pod leaves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Way {
@@ -162,7 +173,7 @@ impl Round<'_> {
             return Decision::Wait(Obstacle::OtherPods);
         }
 
-        if let Some(replicas) = replicas.as_ref().filter(|_| pod.serves()) {
+        if let Some(replicas) = replicas.as_ref().filter(|_| pod.serves() && !candidate.yields_to_standby(self.now)) {
             let others = self.available(replicas, &pod.node).filter(|other| other.uid != pod.uid);
             let others: Vec<String> = others.map(|other| other.uid.clone()).collect();
             let available = others.len();

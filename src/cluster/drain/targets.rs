@@ -80,12 +80,15 @@ impl Node {
     /// A cordon of provision ends with the turn of the node.
     fn accepts_pods(&self) -> bool {
         let is_in_turn = self.metadata.annotations.contains_key(&format!("{MARK_PREFIX}{CORDONED_BY}"));
-        let is_ready = self.status.conditions.iter().any(|condition| condition.is("Ready", "True"));
-        is_ready && (!self.spec.unschedulable || is_in_turn)
+        self.is_ready() && (!self.spec.unschedulable || is_in_turn)
     }
 
     pub fn matches(&self, pod: &Pod) -> bool {
         pod.placement.allows(&self.metadata, &self.spec.taints)
+    }
+
+    pub fn is_ready(&self) -> bool {
+        self.status.conditions.iter().any(|condition| condition.is("Ready", "True"))
     }
 
     pub fn allocatable(&self) -> Requests {
@@ -140,6 +143,16 @@ impl Targets {
         move |node| node.matches(pod) && ties.iter().all(|tie| tie.matches(&node.metadata))
     }
 
+    /// All nodes, whether they accept pods or not.
+    pub fn all(&self) -> impl Iterator<Item = &Node> {
+        self.nodes.iter().chain(&self.others)
+    }
+
+    /// Whether the cluster reports this node as not Ready.
+    pub fn is_down(&self, node: &str) -> bool {
+        self.all().any(|one| one.metadata.name == node && !one.is_ready())
+    }
+
     /// Whether the pod may run on no other node, even if all nodes were healthy and schedulable.
     pub fn is_tied(&self, pod: &Pod) -> bool {
         self.ever_allowed(pod).all(|node| node.metadata.name == pod.node)
@@ -157,7 +170,7 @@ impl Targets {
 
     fn ever_allowed<'a>(&'a self, pod: &'a Pod) -> impl Iterator<Item = &'a Node> {
         let ties = self.ties(pod);
-        self.nodes.iter().chain(&self.others).filter(move |node| {
+        self.all().filter(move |node| {
             pod.placement.allows_when_healthy(&node.metadata, &node.spec.taints)
                 && ties.iter().all(|tie| tie.matches(&node.metadata))
         })

@@ -17,6 +17,10 @@ pub struct Workload {
     pub max_unavailable: usize,
     /// Whether its own rolling update starts a pod before it ends one.
     pub may_surge: bool,
+    /// Whether its own rollout may end all old pods before a new one is ready.
+    pub may_end_all: bool,
+    /// Whether another object owns it, as with the workloads that an operator creates.
+    pub has_operator: bool,
     pub min_ready_s: u64,
     /// Whether a Job would start another pod after one more failure.
     pub has_retries: bool,
@@ -44,6 +48,8 @@ struct Spec {
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 struct Strategy {
+    #[serde(rename = "type")]
+    kind: String,
     /// The API adds it to every Deployment whose strategy is not `Recreate`.
     rolling_update: RollingUpdate,
 }
@@ -69,9 +75,13 @@ impl Object {
         let unavailable = strategy.rolling_update.max_unavailable.as_ref().and_then(WrittenAmount::amount);
         let count = |number: u64| usize::try_from(number).unwrap_or(usize::MAX);
 
+        let max_unavailable = unavailable.map_or(0, |amount| amount.rounded_down(*replicas));
+
         Workload {
             replicas: count(*replicas),
-            max_unavailable: count(unavailable.map_or(0, |amount| amount.rounded_down(*replicas))),
+            max_unavailable: count(max_unavailable),
+            may_end_all: strategy.kind == "Recreate" || max_unavailable >= (*replicas).max(1),
+            has_operator: !self.metadata.owner_references.is_empty(),
             may_surge: surge.is_some_and(|amount| amount.rounded_up(*replicas) > 0),
             min_ready_s: *min_ready_seconds,
             has_retries: self.status.failed < *backoff_limit,

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
-use super::{Reference, Requests};
+use super::{Reference, Requests, Spread};
 use crate::bundle::thousandths;
 use crate::cluster::api::meta::{Labels, Selector};
 use crate::cluster::api::placement::{NodeSelector, Toleration};
@@ -19,10 +19,11 @@ pub(super) struct Spec {
     pub restart_policy: String,
     pub priority: i64,
     pub termination_grace_period_seconds: i64,
-    pub active_deadline_seconds: Option<IgnoredAny>,
+    pub active_deadline_seconds: Option<u64>,
     pub node_selector: Labels,
     pub affinity: Affinity,
     pub tolerations: Vec<Toleration>,
+    topology_spread_constraints: Vec<Constraint>,
     host_network: bool,
     containers: Vec<Container>,
     init_containers: Vec<Container>,
@@ -161,6 +162,16 @@ struct PodTerm {
     topology_key: String,
 }
 
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct Constraint {
+    max_skew: usize,
+    topology_key: String,
+    when_unsatisfiable: String,
+    label_selector: Option<Selector>,
+    node_taints_policy: String,
+}
+
 impl Spec {
     pub(super) fn all_containers(&self) -> impl Iterator<Item = &Container> {
         self.init_containers.iter().chain(&self.containers)
@@ -190,6 +201,25 @@ impl Spec {
     pub(super) fn start_s(&self) -> u64 {
         let slowest = self.containers.iter().map(Container::start_s).max().unwrap_or(0);
         self.init_containers.iter().map(Container::start_s).fold(slowest, u64::saturating_add)
+    }
+
+    /// The longest delay before a probe on which the readiness depends.
+    pub(super) fn delay_s(&self) -> u64 {
+        let probes = self.all_containers().flat_map(|container| [&container.startup_probe, &container.readiness_probe]);
+        probes.map(|probe| probe.initial_delay_seconds).max().unwrap_or(0)
+    }
+
+    /// The hard constraints that count pods with these labels.
+    pub(super) fn spreads(&self, labels: &Labels) -> Vec<Spread> {
+        let hard = self.topology_spread_constraints.iter().filter(|one| one.when_unsatisfiable == "DoNotSchedule");
+        let own = hard.filter(|one| one.label_selector.as_ref().is_some_and(|selector| selector.matches(labels)));
+
+        own.map(|one| Spread {
+            key: one.topology_key.clone(),
+            max_skew: one.max_skew,
+            honors_taints: one.node_taints_policy == "Honor",
+        })
+        .collect()
     }
 
     /// A directory in memory has no data that would survive a reboot. Meshes add one to each pod.

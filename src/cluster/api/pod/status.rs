@@ -36,6 +36,8 @@ struct ContainerStatus {
     #[serde(rename = "imageID")]
     image_id: String,
     restart_count: u64,
+    /// Whether it has passed its startup probe.
+    started: Option<bool>,
     state: State,
     last_state: State,
 }
@@ -66,6 +68,17 @@ impl Status {
 
     pub(super) fn has_ended(&self) -> bool {
         matches!(self.phase.as_str(), "Succeeded" | "Failed")
+    }
+
+    pub(super) fn is_pending(&self) -> bool {
+        self.phase == "Pending"
+    }
+
+    pub(super) fn running_since(&self) -> Option<DateTime<Utc>> {
+        let start = |container: &ContainerStatus| {
+            container.state.running.as_ref()?.started_at.filter(|_| container.started != Some(false))
+        };
+        self.container_statuses.iter().map(start).collect::<Option<Vec<_>>>()?.into_iter().max()
     }
 
     pub(super) fn is_ready(&self) -> bool {

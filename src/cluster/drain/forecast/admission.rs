@@ -3,11 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use serde_json::json;
+
 use super::model::{Cause, Forecast, Outcome};
 use super::scope::Disturbed;
 use super::templates::{Successor, Successors};
 use crate::bundle::thousandths;
-use crate::cluster::api::{Api, Application, Failure, Resource, excerpt};
+use crate::cluster::api::{Api, Application, Failure, Pod, Resource, excerpt};
 use crate::core::error::{Error, Result};
 use crate::core::refusal::listed;
 use crate::host::{Query, timed};
@@ -42,15 +44,15 @@ pub async fn dry_run(api: Api<'_>, namespace: &str, pod: &str, user: &str) -> Re
         return Ok(Verdict::Admitted);
     }
 
-    let Failure { code, message } = Failure::read(answer.transcript().1);
-    match code {
+    let failure = Failure::read(answer.transcript().1);
+    let message = &failure.message;
+    match failure.code {
         Some(400) if message.contains("does not support dry run") => Ok(Verdict::Unknown),
         // The API finds the running member of this name only after the admission.
         Some(409) if message.contains("already exists") => Ok(Verdict::Admitted),
-        Some(403) if is_freed_by_old_pod(&message) => Ok(Verdict::AdmittedAlone),
-        Some(400 | 403 | 422) => Ok(Verdict::Refused(excerpt(&message))),
-        Some(_) if message.contains("webhook") => Ok(Verdict::Refused(excerpt(&message))),
-        _ => Err(Error::failed(format!("failed to try a new pod in the namespace {namespace}: {}", excerpt(&message)))
+        Some(403) if is_freed_by_old_pod(message) => Ok(Verdict::AdmittedAlone),
+        _ if failure.is_of_admission() => Ok(Verdict::Refused(excerpt(message))),
+        _ => Err(Error::failed(format!("failed to try a new pod in the namespace {namespace}: {}", excerpt(message)))
             .on(api.0.name())),
     }
 }
@@ -129,6 +131,28 @@ pub(super) async fn evaluate(
         forecast.unevaluated.push(format!("whether the API admits the new pods of {names}"));
     }
     Ok(at_quota)
+}
+
+/// The applications of these pods that a drain cannot release from their ReplicaSets, because the API refuses a change of
+/// their labels. What does not end in time counts as allowed: the drain notices a refusal too.
+pub(super) async fn unreleasable(api: Api<'_>, pods: &[&Pod]) -> Result<BTreeSet<Application>> {
+    let mut refused = BTreeSet::new();
+    for batch in pods.chunks(BATCH) {
+        let object = |pod: &&Pod| json!({ "apiVersion": "v1", "kind": "Pod", "metadata": { "namespace": pod.namespace, "name": pod.name } });
+        let input: String = batch.iter().map(|pod| format!("{}\n", object(pod))).collect();
+
+        let answer = api.probe(Query::DryRun.probe(&[&input, "", "release"])).await?;
+        let output = answer
+            .output()
+            .map_err(|cause| Error::failed("failed to try the release of pods").on(api.0.name()).source(cause))?;
+        if output.lines().any(|line| line == "late") {
+            break;
+        }
+
+        let allowed: BTreeSet<&str> = output.lines().filter_map(|line| line.strip_prefix("pod/")).collect();
+        refused.extend(batch.iter().filter(|pod| !allowed.contains(pod.name.as_str())).map(|pod| pod.application()));
+    }
+    Ok(refused)
 }
 
 /// The names whose pods the API admits in all namespaces that have one. kubectl does not name the pod of an error, so the

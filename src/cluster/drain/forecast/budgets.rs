@@ -30,8 +30,7 @@ impl Blocking<'_> {
 
         for budget in budgets.iter().filter(|budget| !budget.is_declared) {
             let pods: Vec<(String, &String)> = budget
-                .pods
-                .iter()
+                .protected()
                 .filter(|(_, node)| drained.contains(*node))
                 .map(|(pod, node)| (comment(&format!("{}/{pod}", budget.namespace)), node))
                 .collect();
@@ -80,7 +79,8 @@ fn risk(budget: &Budget, nodes: BTreeSet<String>, reason: String, remedy: &str) 
 
 /// The risk of a budget that never allows an eviction, and has a pod on one of the nodes in `drained`.
 fn closed(budget: &Budget, drained: &BTreeSet<String>) -> Option<Risk> {
-    let nodes: BTreeSet<String> = budget.pods.values().filter(|node| drained.contains(*node)).cloned().collect();
+    let nodes: BTreeSet<String> =
+        budget.protected().map(|(_, node)| node).filter(|node| drained.contains(*node)).cloned().collect();
     if nodes.is_empty() || !budget.never_allows() {
         return None;
     }
@@ -102,7 +102,7 @@ fn closed(budget: &Budget, drained: &BTreeSet<String>) -> Option<Risk> {
 fn overlapping(budgets: &[Budget], drained: &BTreeSet<String>) -> Vec<Risk> {
     let mut owners: BTreeMap<(&str, &str), Vec<&Budget>> = BTreeMap::new();
     for budget in budgets {
-        for (pod, _) in budget.pods.iter().filter(|(_, node)| drained.contains(*node)) {
+        for (pod, _) in budget.protected().filter(|(_, node)| drained.contains(*node)) {
             owners.entry((&budget.namespace, pod)).or_default().push(budget);
         }
     }

@@ -2,11 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-use super::model::{Cause, Forecast, Outcome, PodFate, Risk};
+use super::model::{Cause, Forecast, Outcome, PodFate, Risk, WorstCase};
 use super::scope::Scope;
 use crate::cluster::api::{Application, Pod};
 use crate::cluster::drain::fate::{Fates, Loss};
 use crate::inventory::{Drain, Fate, Unfinished};
+
+/// A pod that declares no more than these seconds is not named as the worst case.
+const ORDINARY_S: u64 = 300;
 
 /// What the plan says about a pod besides its fate.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -33,8 +36,7 @@ pub(super) fn evaluate(
         let fate = if waits { Fate::Returns } else { outlook.fate };
         *counts.entry((fate, pod.application())).or_default() += 1;
 
-        let declared_s = forecast.declared_s.entry(pod.node.clone()).or_default();
-        *declared_s = declared_period_s(&fates.rules.inv.upgrade.drain, pod, fate).max(*declared_s);
+        add_periods(&fates.rules.inv.upgrade.drain, pod, fate, forecast);
 
         let refused = outlook.refused.into_iter().map(Remark::Refused);
         let accepted = outlook.accepted.into_iter().map(Remark::Accepted);
@@ -56,11 +58,21 @@ pub(super) fn evaluate(
     }
 }
 
-/// How long a drain may wait for the pod, without any fault.
-fn declared_period_s(policy: &Drain, pod: &Pod, fate: Fate) -> u64 {
-    match fate {
-        Fate::Finishes => policy.finish_limit_s(),
-        _ => policy.grace_s.map_or(pod.grace_s, u64::from).saturating_add(pod.start_s),
+/// Adds how long a drain is expected to wait for the pod, and how long it may wait without any fault.
+fn add_periods(policy: &Drain, pod: &Pod, fate: Fate, forecast: &mut Forecast) {
+    let (expected_s, declared_s) = match fate {
+        Fate::Finishes => (policy.finish_limit_s().min(pod.deadline_s.unwrap_or(u64::MAX)), policy.finish_limit_s()),
+        _ => (pod.delay_s, policy.grace_s.map_or(pod.grace_s, u64::from).saturating_add(pod.start_s)),
+    };
+
+    for (by_node, seconds) in [(&mut forecast.expected_s, expected_s), (&mut forecast.declared_s, declared_s)] {
+        let longest_s = by_node.entry(pod.node.clone()).or_default();
+        *longest_s = seconds.max(*longest_s);
+    }
+
+    let longest_s = forecast.worst_case.as_ref().map_or(ORDINARY_S, |worst| worst.seconds);
+    if fate != Fate::Finishes && declared_s > longest_s {
+        forecast.worst_case = Some(WorstCase { pod: pod.full_name(), node: pod.node.clone(), seconds: declared_s });
     }
 }
 

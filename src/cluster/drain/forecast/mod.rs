@@ -11,10 +11,11 @@ mod rehearsal;
 mod removed_apis;
 mod scheduling;
 mod scope;
+mod spread;
 mod templates;
 
 pub use admission::{Verdict, dry_run};
-pub use model::{Announced, Cause, Forecast, Outcome, PodFate, Risk};
+pub use model::{Announced, Cause, Forecast, Outcome, PodFate, Risk, WorstCase};
 pub use rehearsal::Rehearsal;
 pub use removed_apis::{removed_apis, removed_apis_probe};
 pub use scope::{Restarts, Scope};

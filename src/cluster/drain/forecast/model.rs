@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::core::error::Error;
 use crate::core::ranges::compress;
 use crate::core::refusal::lines_up_to;
+use crate::core::span::duration_words;
 use crate::inventory::Fate;
 
 /// How many risks an error lists.
@@ -32,6 +33,27 @@ pub struct Forecast {
     /// By drained node, the longest time that one of its pods declares to end and to start again, in seconds.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub declared_s: BTreeMap<String, u64>,
+    /// By drained node, the longest time that one of its pods is expected to need, in seconds.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub expected_s: BTreeMap<String, u64>,
+    /// The pod that declares the longest time, if that is long.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub worst_case: Option<WorstCase>,
+}
+
+/// How long the grace period and the probes of a pod allow it to take. No estimate includes that.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct WorstCase {
+    pub pod: String,
+    pub node: String,
+    pub seconds: u64,
+}
+
+impl fmt::Display for WorstCase {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} on {} may take {} to end and to start again", self.pod, self.node, duration_words(self.seconds))
+    }
 }
 
 /// The pods of an application that have one fate.
@@ -48,8 +70,8 @@ pub struct PodFate {
 pub struct Announced {
     /// Their successors wait for the drained node.
     pub waiting: BTreeSet<String>,
-    /// Their quota admits the successor only after the old pod has ended.
-    pub at_quota: BTreeSet<String>,
+    /// The API admits their successor only after the old pod has ended.
+    pub without_surge: BTreeSet<String>,
 }
 
 /// One reason why an application will or may be down.
@@ -77,6 +99,8 @@ pub enum Outcome {
     MayStayDown,
     MayBlockDrain,
     Pauses,
+    /// Its last ready pod leaves first if the others wait for that.
+    MayPause,
     /// Some of its pods wait for their node, and others serve.
     Shrinks,
     LosesData,
@@ -124,6 +148,7 @@ impl fmt::Display for Risk {
             Outcome::MayStayDown => "may stay down",
             Outcome::MayBlockDrain => "may block the drain",
             Outcome::Pauses => "pauses",
+            Outcome::MayPause => "may pause",
             Outcome::Shrinks => "runs with fewer pods",
             Outcome::LosesData => "loses data",
             Outcome::Awaited => "is awaited",
@@ -168,7 +193,7 @@ impl Forecast {
         for risk in self.risks.iter().filter(|risk| matches!(risk.outcome, Outcome::Pauses | Outcome::Shrinks)) {
             match risk.cause {
                 cause if cause.waits_for_node() => announced.waiting.insert(risk.application.clone()),
-                Cause::Admission => announced.at_quota.insert(risk.application.clone()),
+                Cause::Admission => announced.without_surge.insert(risk.application.clone()),
                 _ => continue,
             };
         }

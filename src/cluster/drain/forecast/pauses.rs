@@ -14,25 +14,33 @@ pub(super) struct Pauses<'a> {
     pub scope: &'a Scope,
     /// The applications whose quota has no space for a further pod.
     pub at_quota: &'a BTreeSet<Application>,
+    /// The applications whose pods the API does not let leave their ReplicaSets.
+    pub unreleasable: BTreeSet<Application>,
 }
 
 impl Pauses<'_> {
     /// Whether the only replica of the application gets its successor first.
     pub(super) fn surges(&self, disturbed: &Disturbed<'_>) -> bool {
-        disturbed.replicas.len() == 1
+        // A pod that a killed run has released and its successor are one replica.
+        disturbed.replicas.iter().filter(|pod| !pod.is_released).count() <= 1
             && !self.at_quota.contains(&disturbed.application)
+            && !self.unreleasable.contains(&disturbed.application)
             && self.fates.outlook(disturbed.newest, false).no_surge.is_none()
     }
 
     /// The risk of an application that has too few ready pods to lose one. Only a StatefulSet counts its broken pods.
     pub(super) fn at_floor(&self, disturbed: &Disturbed<'_>) -> Option<Risk> {
-        let wanted = self.fates.related.workloads.get(&disturbed.application)?.replicas;
-        let ready = disturbed.replicas.len();
+        let workload = self.fates.related.workloads.get(&disturbed.application)?;
+        let (wanted, ready) = (workload.replicas, disturbed.replicas.len());
         let is_set = disturbed.application.is("StatefulSet");
 
         let is_unguarded = |pod: &&Pod| self.scope.evicts(pod) && self.fates.related.budgets.of(pod).is_none();
         if ready >= wanted || !(is_set || ready == 1) || !disturbed.pods.iter().any(is_unguarded) {
             return None;
+        }
+
+        if workload.may_end_all && !disturbed.has_failing_pod {
+            return Some(may_pause(disturbed));
         }
 
         // A member that is not failing may be starting.
@@ -63,6 +71,14 @@ impl Pauses<'_> {
                 let reason = "it has one replica, and its quota allows no second pod".to_owned();
                 return Some(disturbed.risk(Outcome::Pauses, Cause::Admission, reason, "raise the quota by one pod"));
             }
+            if self.unreleasable.contains(&disturbed.application) {
+                let reason =
+                    "it has one replica, and the API refuses the change of a label by which it would get a second pod";
+                return Some(disturbed.risk(Outcome::Pauses, Cause::Admission, reason.to_owned(), TWO_REPLICAS));
+            }
+            if self.fates.related.workloads.get(&disturbed.application).is_some_and(|workload| workload.may_end_all) {
+                return Some(may_pause(disturbed));
+            }
         }
 
         let reason = "its pods tolerate the cordon, so they may return to the drained node".to_owned();
@@ -71,4 +87,9 @@ impl Pauses<'_> {
             .tolerates_cordon()
             .then(|| disturbed.risk(Outcome::Pauses, Cause::ToleratesCordon, reason, remedy))
     }
+}
+
+fn may_pause(disturbed: &Disturbed<'_>) -> Risk {
+    let reason = "its only ready pod leaves first if another one runs and waits for it, as its strategy allows";
+    disturbed.risk(Outcome::MayPause, Cause::Floor, reason.to_owned(), "run at least two replicas that are both ready")
 }

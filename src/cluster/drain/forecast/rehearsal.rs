@@ -48,12 +48,27 @@ impl Rehearsal<'_> {
 
         let mut forecast = Forecast::default();
         let disturbed = self.disturbed(&pods, &mut forecast);
-        let starts = self.starts(&disturbed, &targets, &pods, &mut forecast).await?;
+        let mut starts = self.starts(&disturbed, &targets, &pods, &mut forecast).await?;
 
         let rules = Rules::of(self.inv);
         let related = Related::read(self.api, &rules, &pods, &evicted).await?;
         let fates = Fates { rules: &rules, targets: &targets, related: &related };
-        self.add_evictions(&fates, &disturbed, &evicted, &starts, &mut forecast);
+
+        for (application, unplaced) in &mut starts.unplaced {
+            if related.workloads.get(application).is_some_and(|workload| workload.has_operator) {
+                unplaced.leave_to_operator();
+            }
+            forecast.risks.extend(unplaced.risks.iter().cloned());
+        }
+
+        let mut pauses =
+            Pauses { fates: &fates, scope: self.scope, at_quota: &starts.at_quota, unreleasable: BTreeSet::new() };
+        let surging = disturbed
+            .iter()
+            .filter(|one| self.scope.evicts(one.newest) && !one.newest.is_released && pauses.surges(one));
+        pauses.unreleasable = admission::unreleasable(self.api, &Vec::from_iter(surging.map(|one| one.newest))).await?;
+
+        self.add_evictions(&pauses, &disturbed, &evicted, &starts, &mut forecast);
 
         self.add_conditions(&mut forecast).await?;
         forecast.risks.sort_by_key(|risk| (!risk.refused, risk.outcome));
@@ -65,7 +80,9 @@ impl Rehearsal<'_> {
     pub(crate) async fn of_node(&self, pods: &[Pod], targets: &Targets) -> Result<Forecast> {
         let mut forecast = Forecast::default();
         let disturbed = self.disturbed(pods, &mut forecast);
-        self.starts(&disturbed, targets, pods, &mut forecast).await?;
+        let starts = self.starts(&disturbed, targets, pods, &mut forecast).await?;
+
+        forecast.risks.extend(starts.unplaced.into_values().flat_map(|unplaced| unplaced.risks));
         Ok(forecast)
     }
 
@@ -84,7 +101,7 @@ impl Rehearsal<'_> {
         disturbed
     }
 
-    /// Adds the applications whose new pods do not start, or wait for a node.
+    /// Adds the applications whose new pods do not start, and returns those that wait for a node.
     async fn starts(
         &self,
         all: &[Disturbed<'_>],
@@ -104,8 +121,14 @@ impl Rehearsal<'_> {
 
         let refused = forecast.refused_applications();
         movable.retain(|one| !refused.contains(&one.application.to_string()));
-        let unplaced = Scheduling::new(self.scope, targets, pods).unplaced(&movable);
-        forecast.risks.extend(unplaced.values().flat_map(|one| one.risks.iter().cloned()));
+        let is_pinned = |one: &mut &Disturbed<'_>| {
+            self.scope.evicts(one.newest)
+                && successors.get(&one.application).is_some_and(|successor| successor.is_pinned)
+        };
+        let pinned: Vec<_> = movable.extract_if(.., is_pinned).collect();
+
+        let mut unplaced = Scheduling::new(self.scope, targets, pods).unplaced(&movable);
+        unplaced.extend(pinned.iter().map(|one| (one.application.clone(), Unplaced::pinned(self.scope, one))));
 
         Ok(Starts { at_quota, unplaced })
     }
@@ -113,13 +136,13 @@ impl Rehearsal<'_> {
     /// Adds what the evictions themselves cause, and what keeps them from happening.
     fn add_evictions(
         &self,
-        fates: &Fates<'_>,
+        pauses: &Pauses<'_>,
         disturbed: &[Disturbed<'_>],
         evicted: &[&Pod],
         starts: &Starts,
         forecast: &mut Forecast,
     ) {
-        let pauses = Pauses { fates, scope: self.scope, at_quota: &starts.at_quota };
+        let fates = pauses.fates;
         let refused = forecast.refused_applications();
         let is_forced = self.inv.upgrade.drain.unfinished == Unfinished::Force;
 
@@ -127,7 +150,7 @@ impl Rehearsal<'_> {
         for one in disturbed.iter().filter(|one| !one.newest.belongs_to_node()) {
             let unplaced = starts.unplaced.get(&one.application);
             if unplaced.is_none() && pauses.surges(one) {
-                surging.insert(one.newest.full_name());
+                surging.extend(one.pods.iter().map(|pod| pod.full_name()));
             }
             if refused.contains(&one.application.to_string()) {
                 continue;

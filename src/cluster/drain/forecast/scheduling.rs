@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use super::model::{Cause, Outcome, Risk};
 use super::scope::{Disturbed, Scope};
+use super::spread::Domains;
 use crate::cluster::api::{Application, Pod, Requests};
 use crate::cluster::drain::targets::{Node, Targets};
 
-pub(super) const UNEVALUATED: &str =
-    "most affinity between pods, topology spread, host ports, preemption, claims of devices, and limits of volumes";
+pub(super) const UNEVALUATED: &str = "most affinity between pods, spread across applications, host ports, preemption, claims of devices, and limits of volumes";
 
 /// Why a pod has to wait.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -17,6 +17,8 @@ enum Obstacle {
     Volume,
     /// It must not share a node with another replica.
     Replica,
+    /// Its topology spread counts the drained node.
+    Spread,
     /// It fits on no other node.
     Size,
     /// It fits on none after the pods that have moved before it. The scheduler may find a better order.
@@ -59,6 +61,31 @@ pub(super) struct Scheduling<'a> {
     cursor: usize,
     /// The nodes of the applications whose replicas avoid each other.
     occupied: HashSet<(usize, &'a str)>,
+    /// For the applications with a hard topology spread, their replicas on each node.
+    spread: HashMap<usize, BTreeMap<&'a str, usize>>,
+}
+
+impl Unplaced {
+    /// The pods of an application whose template has a `nodeName`, which no cordon keeps from that node.
+    pub(super) fn pinned(scope: &Scope, disturbed: &Disturbed<'_>) -> Self {
+        let leaves = scope.leaving.contains(&disturbed.newest.node);
+        let outcome = if leaves { Outcome::StaysDown } else { Outcome::Pauses };
+
+        let (reason, remedy) = ("its template names the node".to_owned(), "remove `nodeName` from the template");
+        let pods = disturbed.pods.iter().map(|pod| pod.full_name()).collect();
+        Self { risks: vec![disturbed.risk(outcome, Cause::Placement, reason, remedy)], pods }
+    }
+
+    /// An operator has a workload for each node, as Rook has for each disk, and expects that nodes are away.
+    pub(super) fn leave_to_operator(&mut self) {
+        for risk in
+            self.risks.iter_mut().filter(|risk| risk.outcome == Outcome::Pauses && risk.cause == Cause::Placement)
+        {
+            risk.outcome = Outcome::Shrinks;
+            risk.reason = "its operator keeps it on this node".to_owned();
+            risk.remedy = "check that the operator tolerates the absence of this node".to_owned();
+        }
+    }
 }
 
 impl<'a> Scheduling<'a> {
@@ -82,7 +109,7 @@ impl<'a> Scheduling<'a> {
         for target in &mut nodes {
             target.free.clone_from(&target.free_before);
         }
-        Self { scope, targets, nodes, index_of, cursor: 0, occupied: HashSet::new() }
+        Self { scope, targets, nodes, index_of, cursor: 0, occupied: HashSet::new(), spread: HashMap::new() }
     }
 
     /// Moves the evicted pods, and returns those that have to wait. A pod that reaches a node of a later wave moves again.
@@ -94,9 +121,12 @@ impl<'a> Scheduling<'a> {
             // Like the scheduler, prefer the nodes that the last wave has emptied.
             self.cursor = self.nodes.partition_point(|target| target.wave < wave.checked_sub(1));
 
+            let mut returning = Vec::new();
             for placed in pods {
+                self.count(placed, -1);
                 match self.place(placed, wave) {
                     Ok(node) => {
+                        self.count(Placed { node, ..placed }, 1);
                         if let Some(later) = self.scope.waves.get(node).filter(|later| **later > wave) {
                             by_wave.entry(*later).or_default().push(Placed { node, ..placed });
                         }
@@ -104,9 +134,11 @@ impl<'a> Scheduling<'a> {
                     Err(obstacle) => {
                         let outcome = self.outcome(placed, wave, obstacle);
                         waiting.entry((placed.application, outcome, obstacle)).or_default().push(placed);
+                        returning.push(placed);
                     }
                 }
             }
+            returning.into_iter().for_each(|placed| self.count(placed, 1));
         }
 
         let mut unplaced: BTreeMap<Application, Unplaced> = BTreeMap::new();
@@ -126,12 +158,23 @@ impl<'a> Scheduling<'a> {
             for &pod in disturbed.replicas.iter().filter(|pod| pod.avoids_replicas) {
                 self.occupied.insert((application, &pod.node));
             }
+            for &pod in disturbed.replicas.iter().filter(|pod| !pod.spreads.is_empty()) {
+                self.count(Placed { application, pod, node: &pod.node }, 1);
+            }
             for &pod in disturbed.pods.iter().filter(|pod| self.scope.evicts(pod)) {
                 let wave = self.scope.waves.get(&pod.node).copied().unwrap_or(0);
                 by_wave.entry(wave).or_default().push(Placed { application, pod, node: &pod.node });
             }
         }
         by_wave
+    }
+
+    /// Adds a pod to the topology spread of its application, or removes it.
+    fn count(&mut self, Placed { application, pod, node }: Placed<'a>, change: isize) {
+        if !pod.spreads.is_empty() {
+            let replicas = self.spread.entry(application).or_default().entry(node).or_default();
+            *replicas = replicas.saturating_add_signed(change);
+        }
     }
 
     /// Moves a pod to a node outside its wave, and returns that node.
@@ -158,6 +201,11 @@ impl<'a> Scheduling<'a> {
         let from_cursor =
             self.nodes.iter().enumerate().skip(self.cursor).chain(self.nodes.iter().enumerate().take(self.cursor));
 
+        let is_cordoned = |node: &str| self.scope.waves.get(node) == Some(&wave);
+        let replicas = self.spread.get(&application);
+        let domains =
+            replicas.map(|replicas| Domains::of(pod, self.targets, replicas, is_cordoned)).unwrap_or_default();
+
         let mut obstacle = Obstacle::Placement;
         for (index, target) in from_cursor.filter(|(_, target)| target.wave != Some(wave) && target.node.matches(pod)) {
             obstacle = obstacle.max(if !is_allowed(target.node) {
@@ -165,6 +213,8 @@ impl<'a> Scheduling<'a> {
             } else if pod.avoids_replicas && self.occupied.contains(&(application, target.node.metadata.name.as_str()))
             {
                 Obstacle::Replica
+            } else if !domains.iter().all(|domains| domains.allow(target.node)) {
+                Obstacle::Spread
             } else if fits(&target.free, pod) {
                 return Ok(index);
             } else if fits(&target.free_before, pod) {
@@ -183,6 +233,8 @@ impl<'a> Scheduling<'a> {
 
         match obstacle {
             _ if ignores_cordon || self.nodes.iter().any(returns) => Outcome::Pauses,
+            // The domain of a node that leaves ends with its node object.
+            Obstacle::Spread => Outcome::Pauses,
             Obstacle::Volume => Outcome::StaysDown,
             _ if self.scope.adds_node => Outcome::MayStayDown,
             Obstacle::Crowd => Outcome::MayStayDown,
@@ -225,6 +277,11 @@ fn describe(
             Cause::Placement,
             "each other node that the pods may use has a replica already",
             "add a node, or make the anti-affinity of the pods a preference",
+        ),
+        Obstacle::Spread => (
+            Cause::Placement,
+            "the topology spread allows no further pod on the other nodes",
+            "set `nodeTaintsPolicy: Honor` in the constraint, so that a cordoned node does not count",
         ),
         Obstacle::Volume => (
             Cause::Volume,

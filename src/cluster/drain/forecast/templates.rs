@@ -73,6 +73,8 @@ pub(super) struct Successor {
     pub name: String,
     /// It may contain secrets.
     pub json: String,
+    /// Whether its template has a `nodeName`.
+    pub is_pinned: bool,
     /// What it needs, and its controller does not create.
     pub references: Vec<Reference>,
     /// Its images that the running pod does not have.
@@ -134,6 +136,7 @@ impl Controller {
         Some(Successor {
             creator: format!("system:serviceaccount:kube-system:{}", kind.account),
             name: pod.name,
+            is_pinned: !pod.node.is_empty(),
             json: object.to_string(),
             references,
             new_images: outdated.map(|running| new_images(pod.images, running)).unwrap_or_default(),
