@@ -28,7 +28,7 @@ pub(super) fn estimator(site: &Site<'_>, plan: &Plan) -> Arc<Estimator> {
     let mut estimator = Estimator { concurrency: site.env.probing.concurrency, ..Estimator::default() };
     if !plan.steps.is_empty() {
         estimator.durations = durations(site.env, &plan.cluster);
-        estimator.durations.declared_s.extend(plan.forecast.iter().flat_map(|forecast| forecast.declared_s.clone()));
+        estimator.durations.expected_s.extend(plan.forecast.iter().flat_map(|forecast| forecast.expected_s.clone()));
     }
     Arc::new(estimator)
 }

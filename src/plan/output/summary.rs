@@ -17,6 +17,8 @@ pub(in crate::plan) fn facts(plan: &Plan) -> Vec<(&'static str, String)> {
     let mut all = plan.heading();
     all.extend(plan.kubernetes.as_ref().map(|of| ("Kubernetes", versions(of))));
     all.extend(plan.estimate.as_ref().map(|estimate| ("Time", estimate.summary())));
+    let worst_case = plan.forecast.as_ref().and_then(|forecast| forecast.worst_case.as_ref());
+    all.extend(worst_case.map(|worst_case| ("Worst case", worst_case.to_string())));
     all.extend(skipped_lines(&plan.skipped).into_iter().map(|line| ("Skipped", line)));
     all
 }

@@ -61,8 +61,8 @@ impl Samples {
 #[derive(Debug, Clone, Default)]
 pub struct Durations {
     samples: HashMap<Like, Samples>,
-    /// By node, how long its pods declare that they may need to end and to start elsewhere.
-    pub declared_s: BTreeMap<String, u64>,
+    /// By node, how long its drain is expected to wait for a Job, or for the probes of a new pod.
+    pub expected_s: BTreeMap<String, u64>,
 }
 
 impl Durations {
@@ -100,9 +100,8 @@ impl Durations {
             None => defaults::seconds(&step.action),
         };
 
-        // The drain of another node says nothing about the pods of this one.
-        let declared = if on_this_host.is_some() { 0.0 } else { self.declared(step) };
-        range.start..range.end + declared
+        // A journal says nothing about the pods that the node has now.
+        range.start..range.end.max(range.start + self.expected(step))
     }
 
     /// The time of a blob depends on its size, and files are written in batches whose steps all record the whole time.
@@ -113,12 +112,12 @@ impl Durations {
         self.samples.get(&Like::of(&step.id, step.action.is_change())?.1)
     }
 
-    fn declared(&self, step: &Step) -> f64 {
+    fn expected(&self, step: &Step) -> f64 {
         let node = match &step.action {
             Action::Drain(drain) => &drain.node,
             Action::Evacuate(evacuate) => &evacuate.node,
             _ => return 0.0,
         };
-        self.declared_s.get(node).map_or(0.0, |seconds| (*seconds as f64).min(LONGEST_S))
+        self.expected_s.get(node).map_or(0.0, |seconds| (*seconds as f64).min(LONGEST_S))
     }
 }

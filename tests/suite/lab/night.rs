@@ -21,10 +21,10 @@ pub struct Night<'a> {
 }
 
 impl<'a> Night<'a> {
-    /// Runs the section "Before". w2 gets a pod that declares a start of three hours, so its turn fits only into the second
+    /// Runs the section "Before". w2 gets a build that may take three hours, so its turn fits only into the second
     /// window.
     pub fn prepared(lab: &'a Lab) -> Self {
-        start_slow_pod(lab);
+        start_build(lab);
         let night = Self { lab, begin: Utc::now() + TimeDelta::seconds(90) };
         let [save, approve, prepare] = night.printed("Before");
 
@@ -140,31 +140,20 @@ impl<'a> Night<'a> {
     }
 }
 
-/// The pod starts at once, and is bound to no node.
-fn start_slow_pod(lab: &Lab) {
-    let labels = json!({ "app": "slow" });
-    let on_w2 = json!({ "key": "kubernetes.io/hostname", "operator": "In", "values": ["w2"] });
-    let preferred = json!([{ "weight": 100, "preference": { "matchExpressions": [on_w2] } }]);
+/// A drain waits for this pod, which never ends by itself.
+fn start_build(lab: &Lab) {
     let container = json!({
-        "name": "slow", "image": "docker.io/library/busybox:1.36", "imagePullPolicy": "Never",
-        "command": ["/bin/sh", "-c", "exec busybox httpd -f -p 8080 -h /etc"],
-        "startupProbe": { "tcpSocket": { "port": 8080 }, "periodSeconds": 2, "failureThreshold": 5400 },
+        "name": "build", "image": "docker.io/library/busybox:1.36", "imagePullPolicy": "Never",
+        "command": ["/bin/sleep", "99999"],
     });
-    let pod = json!({
-        "terminationGracePeriodSeconds": 1, "containers": [container],
-        "affinity": { "nodeAffinity": { "preferredDuringSchedulingIgnoredDuringExecution": preferred } },
-    });
-    let template = json!({ "metadata": { "labels": labels }, "spec": pod });
-    let spec = json!({ "selector": { "matchLabels": labels }, "template": template });
-    let deployment =
-        json!({ "apiVersion": "apps/v1", "kind": "Deployment", "metadata": { "name": "slow" }, "spec": spec });
+    let spec = json!({ "nodeName": "w2", "restartPolicy": "Never", "terminationGracePeriodSeconds": 1, "containers": [container] });
+    let pod = json!({ "apiVersion": "v1", "kind": "Pod", "metadata": { "name": "build" }, "spec": spec });
 
-    remove_slow_pod(lab);
-    kubectl(lab, &format!("create -f - <<'EOF'\n{deployment}\nEOF"));
-    kubectl(lab, "rollout status deploy/slow --timeout=300s");
-    assert_eq!(kubectl(lab, "get pods -l app=slow -o 'jsonpath={.items[*].spec.nodeName}'").trim(), "w2");
+    end_build(lab);
+    kubectl(lab, &format!("create -f - <<'EOF'\n{pod}\nEOF"));
+    kubectl(lab, "wait pod/build --for=condition=Ready --timeout=300s");
 }
 
-pub fn remove_slow_pod(lab: &Lab) {
-    kubectl(lab, "delete deployment slow --ignore-not-found --cascade=foreground");
+pub fn end_build(lab: &Lab) {
+    kubectl(lab, "delete pod build --ignore-not-found");
 }

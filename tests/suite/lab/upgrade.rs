@@ -5,7 +5,7 @@ use std::process::Command;
 use super::approver::{self, assert_refused};
 use super::harness::{Lab, patience, stderr, stdout};
 use super::load::{deploy, kubectl, watched};
-use super::night::{Night, remove_slow_pod};
+use super::night::{Night, end_build};
 use super::watcher::{Watcher, applications};
 use super::{dns, record, release};
 
@@ -45,7 +45,7 @@ pub fn add_gates(inventory: &str) {
     // slow machine does not prolong.
     let gate_s = patience(40).as_secs().max(90);
     text += &format!(
-        "\n[upgrade]\nsoak_s = 5\ngate_timeout_s = {gate_s}\n[upgrade.drain]\ntimeout_s = {}\n\
+        "\n[upgrade]\nsoak_s = 5\ngate_timeout_s = {gate_s}\n[upgrade.drain]\ntimeout_s = {}\nfinish_s = 10800\n\
              [[upgrade.gates]]\nname = \"site\"\ncommand = \"test ! -e /run/gate-closed\"\n",
         patience(120).as_secs()
     );
@@ -117,11 +117,11 @@ pub fn lives(lab: &Lab) -> Watcher<'_> {
     assert_left(lab, &["w2"]);
     night.shows_what_is_left();
 
+    end_build(lab);
     let printed = night.continues_in_the_next_window();
     assert!(printed.contains("applications moved, and all are back"), "{printed}");
     applications::have_moved_without_downtime(lab, &printed);
     assert_left(lab, &[]);
-    remove_slow_pod(lab);
 
     let proxy =
         kubectl(lab, "-n kube-system get daemonset kube-proxy -o 'jsonpath={.spec.template.spec.containers[0].image}'");
