@@ -96,9 +96,13 @@ impl<'a> Watcher<'a> {
         self
     }
 
-    /// Cuts the power of a node. This explains its absence, and failed requests until the node is Ready again.
+    /// The test is about to break a node. That explains its absence, and failed requests until it is Ready again.
+    pub fn expect_failure_of(&self, node: &str) {
+        self.shared.record(Utc::now(), Observation::Fault { node: node.to_owned() });
+    }
+
     pub fn power_off(&self, node: &str) {
-        self.shared.record(Utc::now(), Observation::PowerCut { node: node.to_owned() });
+        self.expect_failure_of(node);
         self.lab.power_off(node);
     }
 

@@ -54,8 +54,8 @@ pub enum Observation {
         namespace: String,
         container: String,
     },
-    /// The test has cut the power.
-    PowerCut {
+    /// The test has broken the node, or cut its power.
+    Fault {
         node: String,
     },
     /// The drain of `node` still ran long after the cluster had noticed the loss of another node.
@@ -82,7 +82,7 @@ impl fmt::Display for Observation {
             Self::Cordoned { node } => write!(f, "{node} is cordoned"),
             Self::Uncordoned { node } => write!(f, "{node} is uncordoned"),
             Self::Restarted { node, namespace, container } => write!(f, "{namespace}/{container} restarted on {node}"),
-            Self::PowerCut { node } => write!(f, "the test cut the power of {node}"),
+            Self::Fault { node } => write!(f, "the test has broken {node}"),
             Self::DrainContinued { node, lost } => write!(f, "the drain of {node} continued although {lost} is lost"),
         }
     }

@@ -90,7 +90,7 @@ impl History<'_> {
             | Observation::Ready { .. }
             | Observation::Cordoned { .. }
             | Observation::Uncordoned { .. }
-            | Observation::PowerCut { .. } => true,
+            | Observation::Fault { .. } => true,
         }
     }
 
@@ -105,6 +105,9 @@ impl History<'_> {
                 let end = end.max(step.end_of_run + SETTLING);
                 let mut effects =
                     vec![(Effect::NoApi, begin..=end), (Effect::LostWrites, self.backup_before(step)..=end)];
+                // The pods of a control plane end with it, unless its step says that they keep running.
+                let ends_pods = step.title.ends_with("clear the old control plane");
+                effects.extend(ends_pods.then_some((Effect::LostPods, begin..=step.end_of_run)));
                 effects.extend(self.control_planes.iter().map(|plane| (Effect::Absence(plane), begin..=end)));
                 effects
             }
@@ -119,7 +122,7 @@ impl History<'_> {
     }
 
     fn of_fault<'s>(&self, one: &'s Observed) -> Vec<(Effect<'s>, Period)> {
-        let Observation::PowerCut { node } = &one.what else { return Vec::new() };
+        let Observation::Fault { node } = &one.what else { return Vec::new() };
         // A request that was sent before may still wait for its answer.
         let period = one.at - ROUNDING..=self.return_of(node, one.at);
         vec![(Effect::Absence(node), period.clone()), (Effect::LostPods, period)]
@@ -258,7 +261,7 @@ mod tests {
     #[test]
     fn power_cut_explains_failed_requests_until_the_node_is_back_but_no_drain_that_continues() {
         let observed = || {
-            let (cut, back) = (Observation::PowerCut { node: "w2".into() }, Observation::Ready { node: "w2".into() });
+            let (cut, back) = (Observation::Fault { node: "w2".into() }, Observation::Ready { node: "w2".into() });
             vec![
                 (1, cut),
                 (20, failed_through("cp1")),
