@@ -34,6 +34,7 @@ mod lease;
 mod monitoring;
 mod names;
 mod nodes;
+mod ordinary;
 mod other_runtime;
 mod patch;
 mod platform;

@@ -106,6 +106,12 @@ fn second_failure() {
     kept::scenario(second_failure::drain_is_taken_back_when_the_other_worker_is_lost);
 }
 
+#[test]
+#[ignore = "needs a lab: tests/run --cluster"]
+fn ordinary() {
+    kept::scenario(tenants::ordinary::are_drained);
+}
+
 /// What a drain refuses to lose, what it waits for, and storage that is not healthy.
 #[test]
 #[ignore = "needs a lab: tests/run --cluster"]

@@ -2,6 +2,7 @@
 
 pub mod fates;
 mod harm;
+pub mod ordinary;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
