@@ -217,13 +217,19 @@ scripts! {
     SignCertificates "sign-certificates": "action/execute/program.sh";
     SiteFirewall "site-firewall": "cluster/state/network/site_firewall_common.sh", "action/firewall/site_firewall.sh";
     Snapshot "snapshot": "host/remove.sh", "cluster/state/etcd/access.sh", "action/upgrade/snapshot.sh";
-    StaticPodRecreate "static-pod-recreate": "host/remove.sh", "action/renewal/recreate_static_pod.sh";
+    StaticPodRecreate "static-pod-recreate":
+        "host/remove.sh",
+        "action/settings/static_pod_tasks.sh",
+        "action/renewal/recreate_static_pod.sh";
     StaticPodRestart "static-pod-restart": "action/execute/restart.sh";
     StopContainers "stop-containers": "action/power/select.sh", "action/power/stop.sh";
     StoredResources "stored-resources": "action/encryption/execute/resources.sh";
     Swapoff "swapoff": "action/system/swapoff.sh";
     Sysctl "sysctl": "action/system/sysctl.sh";
-    Systemctl "systemctl": "action/settings/static_pod_tasks.sh", "action/units/static_pods.sh", "action/units/systemctl.sh";
+    Systemctl "systemctl":
+        "action/settings/static_pod_tasks.sh",
+        "action/units/static_pods.sh",
+        "action/units/systemctl.sh";
     TestPodNetwork "test-pod-network": "action/network/test_pod_network.sh";
     TestPolicies "test-policies": "action/network/test_policies.sh";
     TrustPrograms "trust-programs": "host/sha256.sh", "action/files/trust.sh", "action/files/trust_programs.sh";

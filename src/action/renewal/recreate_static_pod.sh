@@ -6,9 +6,7 @@
 c=$1 m=/etc/kubernetes/manifests/$1.yaml key=provision.dev/certificates-renewed
 umask 077
 new=$(beside "$m") || exit 1
-ids() { ctr -n k8s.io containers ls -q "labels.\"io.kubernetes.container.name\"==$c,labels.\"io.kubernetes.pod.namespace\"==kube-system"; }
-runs() { ctr -n k8s.io tasks ls | grep -q "^$1 .*RUNNING"; }
-old=$(ids) || exit 1
+old=$(ids "$c") || exit 1
 # A kubelet that has read no pods from the API since its start removes no pod, so it never starts the successor either.
 # It also waits up to a minute for each of its requests to an API server without etcd.
 alone='' tries=400
@@ -27,12 +25,20 @@ signer=
 [ -z "$2" ] || signer="s|\( --cluster-signing-cert-file=\).*|\1$2|;s|\( --cluster-signing-key-file=\).*|\1$3|"
 sed -e "$signer" -e "\\|^    $key: |d" -e "\\|$at|a\\$put" "$m" >"$new" || exit 1
 [ "$(grep -c "^    $key: " "$new")" = 1 ] || { echo "$m is not as kubeadm writes it; it was not changed" >&2; rm -f "$new"; exit 1; }
+if [ "$c$alone" = etcd ]; then
+    # The kubelet would wait for its own API server, and that one for etcd, until the node is NotReady.
+    trap 'systemctl start kubelet' EXIT
+    trap 'exit 1' HUP INT TERM PIPE
+    systemctl stop kubelet || exit 1
+    for ended in $(with_controllers kube-apiserver etcd); do end "$ended" 15; done
+fi
 sync "$new" && mv -T -- "$new" "$m" || exit 1
 # The rollback files of an interrupted change of settings contain the previous certificates.
 remove_tree /var/lib/provision/settings/before
+[ "$c$alone" != etcd ] || systemctl start kubelet || exit 1
 n=0
 while :; do
-    for i in $(ids); do
+    for i in $(ids "$c"); do
         case " $(echo $old) " in *" $i "*) ;; *) runs "$i" && exit 0 ;; esac
     done
     n=$((n + 1))

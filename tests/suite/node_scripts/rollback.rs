@@ -31,11 +31,10 @@ back() { run "$BACK" $kept/before; sed -n 's/.*etcd://p' $manifests/etcd.yaml; c
 "##;
 
 fn on_control_plane(test: &str) -> String {
-    let [change, back, systemctl] = [Script::ControlPlaneSettings, Script::SettingsBack, Script::Systemctl].map(text);
-    on_scratch_host(
-        &[("CHANGE", &change), ("BACK", &back), ("SYSTEMCTL", &systemctl)],
-        &format!("{CONTROL_PLANE}{test}"),
-    )
+    let scripts = [Script::ControlPlaneSettings, Script::SettingsBack, Script::Systemctl, Script::StaticPodRecreate];
+    let [change, back, systemctl, recreate] = scripts.map(text);
+    let scripts = [("CHANGE", &*change), ("BACK", &back), ("SYSTEMCTL", &systemctl), ("RECREATE", &recreate)];
+    on_scratch_host(&scripts, &format!("{CONTROL_PLANE}{test}"))
 }
 
 /// A containerd with a container for each component, which lists those that it kills in /run/killed.
@@ -127,4 +126,18 @@ done
     );
     let ended = "kube-controller-manager\nkube-scheduler\nkube-apiserver\netcd\n";
     assert_eq!(on_control_plane(&test), format!("v1.33.9\nv1.34.3\n{ended}"));
+}
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
+fn etcd_that_serves_is_created_again_while_the_kubelet_and_the_api_server_are_stopped() {
+    let test = r##"
+program kubectl :
+program systemctl 'echo "$*" >>/run/killed; [ "$1" != start ] || echo 2 >/run/id'
+write $manifests/etcd.yaml metadata:
+(sleep 3; echo 2 >/run/id) >/dev/null &
+run "$RECREATE" etcd; wait; sed 's/-[0-9]*$//' /run/killed | uniq
+"##;
+    let ended = "kube-controller-manager\nkube-scheduler\nkube-apiserver\netcd\n";
+    assert_eq!(on_control_plane(&format!("{RECORDS_KILLS}{test}")), format!("stop kubelet\n{ended}start kubelet\n"));
 }
