@@ -47,7 +47,7 @@ impl Spec for TakeOut {
         let turn = NodeTurn { ctx, through, node, notes };
         match wait_for_successors(turn, &turn.record().await?).await {
             Err(error) if takes_turn_back(&error) => {
-                cancel(ctx, through, node, Marks::end_turn).await?;
+                cancel(turn, Marks::end_turn).await?;
                 return Err(error.hint(format!("{node} is not taken out, and is schedulable again")));
             }
             other => other?,

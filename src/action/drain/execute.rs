@@ -62,9 +62,16 @@ pub(crate) async fn end_turn(ctx: &Context, through: &str, node: &str) -> Result
 
 /// Returns the node of a failed turn or removal to service. While one of its applications is missing, their record stays,
 /// and the next turn waits for them.
-pub(crate) async fn cancel(ctx: &Context, through: &str, node: &str, undo: fn(&mut Marks)) -> Result<()> {
-    let turn = NodeTurn { ctx, through, node, notes: &|_| {} };
-    surge::return_released(turn).await?;
+pub(crate) async fn cancel(turn: NodeTurn<'_>, undo: fn(&mut Marks)) -> Result<()> {
+    let NodeTurn { ctx, through, node, notes } = turn;
+    match surge::return_released(turn).await {
+        // A webhook that fails may need this node to start again.
+        Err(error) if error.kind() == Kind::Failed => notes(StepNote::Text(format!(
+            "Warning: a pod of {node} may stay released, and serves until the next drain: {}",
+            error.in_short()
+        ))),
+        returned => returned?,
+    }
 
     let are_back = match turn.record().await {
         Ok(record) => matches!(turn.missing_after(0, &record).await, Ok(None)),
@@ -97,7 +104,7 @@ pub(crate) async fn drain(ctx: &Context, action: &Drain, notes: Notes<'_>) -> Re
         // After a lost connection the engine repeats this step, which needs the cordon.
         Err(error) if !takes_turn_back(&error) => return Err(error),
         Err(error) => {
-            cancel(ctx, through, node, Marks::end_turn).await?;
+            cancel(turn, Marks::end_turn).await?;
             return Err(error.hint(format!("{node} is schedulable again; run the same command again after the repair")));
         }
     };
@@ -106,7 +113,7 @@ pub(crate) async fn drain(ctx: &Context, action: &Drain, notes: Notes<'_>) -> Re
         Limits { timeout_s: *timeout_s, grace_s: *grace_s, is_forced: *unfinished == Unfinished::Force, returns: true };
     let Some(error) = empty(turn, &pods, &targets, &record, limits).await? else { return Ok(()) };
     // Nothing that runs on the node was changed yet, so the node can serve until the cause is removed.
-    cancel(ctx, through, node, Marks::end_turn).await.map_err(|e| {
+    cancel(turn, Marks::end_turn).await.map_err(|e| {
         Error::unreachable("the API does not answer").source(e).hint(format!(
             "{node} stays cordoned: run the same command again when the API answers, or `kubectl uncordon {node}`"
         ))
@@ -162,14 +169,12 @@ pub(crate) async fn evacuate(ctx: &Context, through: &str, action: &Evacuate, no
             return marks::edit(ctx, through, node, &attempted, &Marks::forget_applications).await;
         }
         Err(error) if takes_turn_back(&error) => {
-            cancel(ctx, through, node, Marks::stay).await?;
+            cancel(turn, Marks::stay).await?;
             return Err(error.hint(format!("{node} stays in the cluster and is schedulable again")));
         }
         Err(error) => return Err(error),
     };
-    cancel(ctx, through, node, Marks::stay)
-        .await
-        .map_err(|e| Error::unreachable("the API does not answer").source(e))?;
+    cancel(turn, Marks::stay).await.map_err(|e| Error::unreachable("the API does not answer").source(e))?;
     Err(error
         .hint(format!("{node} stays in the cluster and is schedulable again; the evicted pods run on other nodes")))
 }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::action::drain::applications::NodeTurn;
 use crate::action::drain::availability;
 use crate::action::drain::marks::Marks;
 use crate::action::execute::cluster::{UPGRADE_PAUSE, kubectl};
@@ -245,7 +246,7 @@ async fn try_back(ctx: &Context, through: &str, node: &str, version: &str) -> Re
     loop {
         let answers = ctx.host(through)?.probe(&[node_probe(node)]).await?;
         if let Some(found) = node_object(&answers, node).filter(|n| n.ready && n.kubelet_version == before.trim()) {
-            drain::execute::cancel(ctx, through, node, Marks::end_turn).await?;
+            drain::execute::cancel(NodeTurn { ctx, through, node, notes: &|_| {} }, Marks::end_turn).await?;
             return Ok(found.kubelet_version);
         }
         if Instant::now() >= until {

@@ -119,7 +119,15 @@ impl Run<'_> {
             }
             new.insert(step.host.clone());
         }
-        let serves = nodes.iter().any(|n| n.role.runs_workloads() && !is_silent(&n.name) && !new.contains(&n.name));
+
+        // A drain that was taken back begins again only if its pods have another host.
+        let drains = plan.steps.iter().filter(|step| failed.contains(step.id.as_str())).map(|step| &step.action);
+        let drained = Vec::from_iter(drains.filter_map(|action| match action {
+            Action::Drain(drain) => Some(&drain.node),
+            _ => None,
+        }));
+        let is_away = |name: &String| is_silent(name) || new.contains(name) || drained.contains(&name);
+        let serves = nodes.iter().any(|node| node.role.runs_workloads() && !is_away(&node.name));
         let is_explained = !(failed.is_empty() || silent.is_empty() && new.is_empty());
         Ok((serves && is_explained).then(|| new.into_iter().collect()))
     }

@@ -10,6 +10,7 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use super::forecast::with_web;
+use super::upgrade::{to_be_upgraded, with_two_workers};
 use crate::support::operator::{Command, Operator, Shown};
 use crate::support::world::{assert_sound, bundle, copy};
 
@@ -102,6 +103,48 @@ async fn drain_is_taken_back_when_an_application_is_down_and_only_this_node_coul
         "{}",
         error.report()
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn node_returns_to_service_although_the_lost_node_had_the_webhook_for_its_released_pod() {
+    let ((fake, inv), operator) = (slow_to_start().await, Operator::default());
+    fake.world().pods.remove("web-2");
+    let fail = async {
+        while fake.world().applications.released.is_empty() {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        let mut world = fake.world();
+        world.die("w2");
+        world.applications.update_refusal = Some("Error from server (InternalError): failed calling webhook".into());
+    };
+
+    let (result, ()) = tokio::join!(operator.run(&fake, &inv, &DRAIN), fail);
+
+    let (report, log) = (result.unwrap_err().report(), operator.shown.events.log(false));
+    assert!(report.contains("w2 is not Ready") && !fake.world().nodes["w1"].unschedulable, "{report}");
+    assert!(log.contains("a pod of w1 may stay released"), "{log}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn run_that_skips_lost_workers_does_not_drain_the_last_one_again() {
+    let mut inv = with_two_workers("1.36.3");
+    inv.upgrade.drain.timeout_s = 60;
+    let (fake, new) = to_be_upgraded(&with_two_workers("1.36.2"), &inv, &[("web-1", "w1"), ("web-2", "w1")]).await;
+    fake.world().applications.start_s = 100;
+    let operator = Operator { skip_unreachable: true, ..Operator::default() };
+    let fail = async {
+        while fake.world().applications.evictions.is_empty() {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        fake.world().die("w2");
+    };
+
+    let apply = Command::Apply(new);
+    let (result, ()) = tokio::join!(operator.run(&fake, &inv, &apply), fail);
+
+    let report = result.unwrap_err().report();
+    assert!(report.contains("the drain of w1 is taken back") && !fake.world().nodes["w1"].unschedulable, "{report}");
+    assert!(!operator.text().contains("Skipped: w2"), "{}", operator.text());
 }
 
 #[tokio::test(start_paused = true)]
