@@ -16,6 +16,8 @@ const FOR_FLOOR: &str = "repair the application or give its new pod a node, then
                          outage, delete the pod with kubectl, or add the application to upgrade.exempt";
 const FOR_DENIAL: &str = "run more replicas or allow one disruption in the budget, then run the same command again; \
                           upgrade.drain.unfinished = \"force\" deletes such pods";
+const FOR_CLOSED: &str = "ask the owner, and allow one disruption in the budget, then run the same command again; \
+                          upgrade.drain.unfinished = \"force\" deletes such pods";
 const FOR_TERMINATING: &str = "check the kubelet and the finalizers of these pods, then run the same command again; on a \
                                node that is NotReady, a drain does not wait for their end";
 const FOR_OPERATOR: &str = "read the log of the operator that keeps the pod, then run the same command again; \
@@ -86,7 +88,11 @@ impl Remaining {
             Decision::Wait(Obstacle::Floor { available, needed }) => self.add_floor(candidate, *available, *needed),
             Decision::Wait(Obstacle::Budget) | Decision::Evict | Decision::Release => {
                 self.add_denial(candidate, failure);
-                self.hints.insert(if has_operator { FOR_OPERATOR } else { FOR_DENIAL });
+                self.hints.insert(match budget {
+                    _ if has_operator => FOR_OPERATOR,
+                    Some(budget) if budget.is_closed_on_purpose() => FOR_CLOSED,
+                    _ => FOR_DENIAL,
+                });
             }
         }
         self.pods.push(name);

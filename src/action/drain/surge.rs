@@ -19,7 +19,7 @@ pub(super) async fn release(turn: NodeTurn<'_>, pod: &Pod) -> Result<()> {
 /// Why a release has failed, if a policy or a webhook has refused it. A further try would fail too.
 pub(super) fn refusal(error: &Error) -> Option<String> {
     let failure = Failure::read(&error.failed_command()?.stderr_tail);
-    failure.is_of_admission().then(|| excerpt(&failure.message))
+    failure.is_denial().then(|| excerpt(&failure.message))
 }
 
 /// Returns the released pods of the node to their ReplicaSets, each of which then removes one pod.

@@ -55,6 +55,8 @@ pub struct Pod {
     pub is_ready: bool,
     /// When it became ready, by the clock of its node.
     pub ready_since: Option<DateTime<Utc>>,
+    /// When it was created or stopped being ready, if it is not ready.
+    pub unready_since: Option<DateTime<Utc>>,
     /// Since when all its containers run and have passed their startup probes.
     pub running_since: Option<DateTime<Utc>>,
     /// Whether the scheduler has found no node for it.
@@ -191,7 +193,10 @@ impl Pod {
     pub fn is_standby(&self, now: DateTime<Utc>) -> bool {
         let running_s = self.running_since.and_then(|time| u64::try_from((now - time).num_seconds()).ok());
         let has_started = running_s.is_some_and(|seconds| seconds >= self.delay_s.saturating_add(STABLE_S));
-        has_started && !self.is_ready && !self.is_failing && !self.is_deleted
+        // The kubelet may write the first status of a pod a moment after its start.
+        let has_served =
+            self.running_since.zip(self.unready_since).is_some_and(|(run, end)| (end - run).num_seconds() > 10);
+        has_started && !has_served && !self.is_ready && !self.is_failing && !self.is_deleted
     }
 
     /// The workload that it is a replica of. A pod without a controller is its own.

@@ -55,8 +55,14 @@ impl Failure {
 
     /// Whether the validation, a policy or a webhook has refused the object.
     #[must_use]
+    pub fn is_denial(&self) -> bool {
+        matches!(self.code, Some(400 | 403 | 422))
+    }
+
+    /// Whether the object was refused, or a webhook did not answer.
+    #[must_use]
     pub fn is_of_admission(&self) -> bool {
-        self.code.is_some_and(|code| matches!(code, 400 | 403 | 422) || self.message.contains("webhook"))
+        self.is_denial() || self.code.is_some() && self.message.contains("webhook")
     }
 
     /// The failure of a request that was a probe, if it failed.

@@ -38,7 +38,7 @@ impl Candidate<'_> {
         let Some(Replicas { pods, workload: Some(workload), .. }) = &self.replicas else { return false };
         let is_only = pods.iter().filter(|pod| pod.serves()).map(|pod| &pod.uid).eq([&self.pod.uid]);
 
-        workload.may_end_all && is_only && pods.iter().any(|pod| pod.is_standby(now))
+        workload.may_end_all && is_only && pods.iter().any(|pod| pod.node != self.pod.node && pod.is_standby(now))
     }
 }
 

@@ -1,5 +1,7 @@
 //! What Kubernetes would refuse, a drain refuses. What `kubectl drain` completes, it completes.
 
+use std::time::Duration;
+
 use chrono::{TimeDelta, Utc};
 use provision::core::error::Kind;
 use provision::fake::{FakeCluster, World};
@@ -116,6 +118,45 @@ async fn leader_leaves_before_its_standby_is_ready_only_where_its_own_rollout_wo
 }
 
 #[tokio::test(start_paused = true)]
+async fn replica_that_has_served_and_fails_its_probe_is_no_standby() {
+    let (fake, inv) = one_replica().await;
+    {
+        let mut world = fake.world();
+        let ago = |minutes| Utc::now() - TimeDelta::minutes(minutes);
+        let status = json!({
+            "containerStatuses": [{ "state": { "running": { "startedAt": ago(600) } } }],
+            "conditions": [{ "type": "Ready", "status": "False", "lastTransitionTime": ago(1) }],
+        });
+        place(&mut world, &[("web-2", "w2")]);
+        world.applications.unready.insert("web-2".into());
+        world.applications.statuses.insert("web-2".into(), status);
+        world.applications.workloads.insert("web".into(), json!({ "strategy": { "type": "Recreate" } }));
+    }
+
+    let operator = Operator::default();
+    let _ = operator.run(&fake, &inv, &DRAIN).await;
+
+    let text = operator.text() + &operator.shown.events.log(false);
+    assert!(text.contains("web") && !text.contains("that pod runs and waits"), "{text}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn node_is_not_removed_when_no_other_one_has_the_label_of_a_hard_spread() {
+    let (fake, inv) = one_replica().await;
+    let constraint = json!({
+        "maxSkew": 1, "topologyKey": "zone", "whenUnsatisfiable": "DoNotSchedule",
+        "labelSelector": { "matchLabels": { "app": "web" } },
+    });
+    set_spec(&mut fake.world(), json!({ "topologySpreadConstraints": [constraint] }));
+    fake.world().nodes.get_mut("w1").unwrap().labels.insert("zone".into(), "a".into());
+
+    let removal = Command::Leave(vec!["w1".into()], None, crate::support::world::bundle(&inv));
+    let error = run(&fake, &inv, &removal).await.unwrap_err();
+
+    assert!(error.kind() == Kind::Refused && error.report().contains("would stay down"), "{}", error.report());
+}
+
+#[tokio::test(start_paused = true)]
 async fn hard_spread_is_announced_and_the_node_is_drained_and_removed() {
     let (start, inv) = with_web().await;
     label_nodes(&mut start.world());
@@ -185,6 +226,17 @@ async fn storage_node_is_taken_out_although_an_operator_keeps_its_deployments_th
 }
 
 #[tokio::test(start_paused = true)]
+async fn node_is_not_taken_out_when_the_only_other_node_for_the_pod_of_an_operator_is_cordoned() {
+    let (fake, inv) = one_replica().await;
+    fake.world().applications.operators.insert("web".into());
+    fake.world().nodes.get_mut("w2").unwrap().unschedulable = true;
+
+    let error = run(&fake, &inv, &DRAIN).await.unwrap_err();
+
+    assert!(error.kind() == Kind::Refused && error.report().contains("would stay down"), "{}", error.report());
+}
+
+#[tokio::test(start_paused = true)]
 async fn budget_that_allows_no_disruption_at_any_number_of_replicas_is_not_opened_by_a_second_pod() {
     for limit in [json!({ "maxUnavailable": 0 }), json!({ "maxUnavailable": "0%" }), json!({ "minAvailable": "100%" })]
     {
@@ -192,9 +244,12 @@ async fn budget_that_allows_no_disruption_at_any_number_of_replicas_is_not_opene
         add_budget(&mut fake.world(), "web", limit, [1, 1, 0]);
         fake.world().stuck.insert("web-1".into());
 
-        operator.run(&fake, &inv, &DRAIN).await.unwrap_err();
+        let report = operator.run(&fake, &inv, &DRAIN).await.unwrap_err().report();
 
         assert!(operator.text().contains("poddisruptionbudget/web on w1 blocks the drain"), "{}", operator.text());
+        for text in [operator.text(), report] {
+            assert!(text.contains("ask the owner") && !text.contains("Hint: run "), "{text}");
+        }
         assert!(!fake.world().log.iter().any(|line| line.contains("ReplicaSet")), "the pod was released");
     }
 }
@@ -253,6 +308,25 @@ async fn pod_whose_labels_a_policy_protects_is_evicted_without_a_surge() {
         );
         assert_eq!(fake.world().pods["web-1"], "w2");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_replica_waits_for_a_webhook_that_is_down_for_a_moment() {
+    let (fake, inv) = one_replica().await;
+    let down = "Error from server (InternalError): Internal error occurred: failed calling webhook \"policy\": EOF";
+    fake.world().applications.update_refusal = Some(down.into());
+    fake.world().applications.passes_dry_runs = true;
+    let repair = async {
+        while !fake.world().nodes["w1"].unschedulable {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+        tokio::time::sleep(Duration::from_secs(20)).await;
+        fake.world().applications.update_refusal = None;
+    };
+
+    let (text, ()) = tokio::join!(shown_by(&fake, &inv, &DRAIN), repair);
+
+    assert_eq!(fake.world().applications.fewest_ready["web"], 1, "{text}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -89,6 +89,10 @@ impl Status {
         self.condition("Ready", "True")?.last_transition_time
     }
 
+    pub(super) fn unready_since(&self) -> Option<DateTime<Utc>> {
+        self.condition("Ready", "False")?.last_transition_time
+    }
+
     pub(super) fn is_unschedulable(&self) -> bool {
         self.condition("PodScheduled", "False").is_some()
     }

@@ -30,6 +30,7 @@ impl From<Pod> for super::Pod {
             running_since: status.running_since(),
             is_ready: status.is_ready(),
             ready_since: status.ready_since(),
+            unready_since: status.unready_since(),
             is_unschedulable: status.is_unschedulable(),
             is_failing: status.is_failing(),
             has_started: status.has_started(),

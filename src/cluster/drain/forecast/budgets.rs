@@ -95,7 +95,11 @@ fn closed(budget: &Budget, drained: &BTreeSet<String>) -> Option<Risk> {
         let remedy = "check that the operator can move the pod, which usually needs a second instance";
         return Some(Risk { outcome: Outcome::MayBlockDrain, ..risk(budget, nodes, reason, remedy) });
     }
-    Some(risk(budget, nodes, reason, "run one more pod or set maxUnavailable: 1, at least during the change"))
+    let remedy = match budget.is_closed_on_purpose() {
+        true => "ask the owner, and replace the limit of the budget by maxUnavailable: 1 during the change",
+        false => "run one more pod or set maxUnavailable: 1, at least during the change",
+    };
+    Some(risk(budget, nodes, reason, remedy))
 }
 
 /// The risks of pods with several budgets, which the API server never evicts.

@@ -7,7 +7,7 @@ export KUBECONFIG=/etc/kubernetes/admin.conf
 if [ "$2" = release ]; then
     { timeout 20 kubectl label --overwrite --dry-run=server -o name -f "$INPUT" pod-template-hash- provision.dev/released=tried 2>&1 ||
         [ $? = 1 ] || echo late; } |
-        sed -nE '/^(pod\/|late$)/p; s/.*(server .* was refused|Unable to connect|NotFound|Timeout|ServiceUnavailable|etcdserver).*/late/p'
+        sed -nE '/^(pod\/|late$)/p; s/.*(server .* was refused|Unable to connect|NotFound|Timeout|ServiceUnavailable|etcdserver|failed calling).*/late/p'
 elif [ -n "$2" ]; then
     kubectl --as="$1" --request-timeout=40s create --validate=false --raw "$2?dryRun=All" -f "$INPUT" >/dev/null || exit
 else

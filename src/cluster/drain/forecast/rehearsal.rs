@@ -55,7 +55,9 @@ impl Rehearsal<'_> {
         let fates = Fates { rules: &rules, targets: &targets, related: &related };
 
         for (application, unplaced) in &mut starts.unplaced {
-            if related.workloads.get(application).is_some_and(|workload| workload.has_operator) {
+            let is_tied = |one: &Disturbed<'_>| one.application == *application && targets.is_tied(one.newest);
+            let has_operator = related.workloads.get(application).is_some_and(|workload| workload.has_operator);
+            if has_operator && (unplaced.is_pinned || disturbed.iter().any(is_tied)) {
                 unplaced.leave_to_operator();
             }
             forecast.risks.extend(unplaced.risks.iter().cloned());

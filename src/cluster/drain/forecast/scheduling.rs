@@ -17,12 +17,12 @@ enum Obstacle {
     Volume,
     /// It must not share a node with another replica.
     Replica,
-    /// Its topology spread counts the drained node.
-    Spread,
     /// It fits on no other node.
     Size,
     /// It fits on none after the pods that have moved before it. The scheduler may find a better order.
     Crowd,
+    /// It fits, but its topology spread counts the drained node.
+    Spread,
 }
 
 /// The pods of an application whose successors find no node.
@@ -31,6 +31,8 @@ pub(super) struct Unplaced {
     pub risks: Vec<Risk>,
     /// Their full names.
     pub pods: Vec<String>,
+    /// Whether their template names the node.
+    pub is_pinned: bool,
 }
 
 /// A pod on the node that it has reached when that node is drained.
@@ -73,7 +75,7 @@ impl Unplaced {
 
         let (reason, remedy) = ("its template names the node".to_owned(), "remove `nodeName` from the template");
         let pods = disturbed.pods.iter().map(|pod| pod.full_name()).collect();
-        Self { risks: vec![disturbed.risk(outcome, Cause::Placement, reason, remedy)], pods }
+        Self { risks: vec![disturbed.risk(outcome, Cause::Placement, reason, remedy)], pods, is_pinned: true }
     }
 
     /// An operator has a workload for each node, as Rook has for each disk, and expects that nodes are away.
@@ -206,17 +208,21 @@ impl<'a> Scheduling<'a> {
         let domains =
             replicas.map(|replicas| Domains::of(pod, self.targets, replicas, is_cordoned)).unwrap_or_default();
 
+        let has_domains = |node: &Node| pod.spreads.iter().all(|spread| node.metadata.labels.contains_key(&spread.key));
+        let matches = |node: &Node| node.matches(pod) && has_domains(node);
+
         let mut obstacle = Obstacle::Placement;
-        for (index, target) in from_cursor.filter(|(_, target)| target.wave != Some(wave) && target.node.matches(pod)) {
+        for (index, target) in from_cursor.filter(|(_, target)| target.wave != Some(wave) && matches(target.node)) {
             obstacle = obstacle.max(if !is_allowed(target.node) {
                 Obstacle::Volume
             } else if pod.avoids_replicas && self.occupied.contains(&(application, target.node.metadata.name.as_str()))
             {
                 Obstacle::Replica
-            } else if !domains.iter().all(|domains| domains.allow(target.node)) {
-                Obstacle::Spread
             } else if fits(&target.free, pod) {
-                return Ok(index);
+                if domains.iter().all(|domains| domains.allow(target.node)) {
+                    return Ok(index);
+                }
+                Obstacle::Spread
             } else if fits(&target.free_before, pod) {
                 Obstacle::Crowd
             } else {
