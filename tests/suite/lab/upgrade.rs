@@ -2,6 +2,8 @@
 
 use std::process::Command;
 
+use provision::core::node_paths::LEASE_DIR;
+
 use super::approver::{self, assert_refused};
 use super::harness::{Lab, patience, stderr, stdout};
 use super::load::{deploy, kubectl, watched};
@@ -86,6 +88,8 @@ pub fn lives(lab: &Lab) -> Watcher<'_> {
 
     // The page continues on another machine, which cannot know that the killed run has ended.
     lab.done(&["lock", "break", "--confirm", "life", "-i", &inventory]);
+    // It is refused until the restart of the kubelet, which the killed run has begun, has ended.
+    lab.must("cp1", &format!("flock -w 120 {LEASE_DIR}/busy true"));
     night.holds_after_the_control_planes();
     assert_left(lab, &["w1", "w2"]);
 
