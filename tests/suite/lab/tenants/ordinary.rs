@@ -3,7 +3,7 @@
 use chrono::{SecondsFormat, TimeDelta, Utc};
 
 use super::{KUBECTL, POLICIES_SINCE};
-use crate::lab::harness::{Lab, concurrently, patience, stderr, stdout, wait_for};
+use crate::lab::harness::{Lab, patience, stderr, stdout};
 use crate::lab::load::kubectl;
 use crate::lab::network::{changed, table};
 use crate::lab::release;
@@ -131,11 +131,8 @@ fn node_without_a_kubelet_reboots(lab: &Lab, watcher: &Watcher<'_>) {
     lab.must("w2", "systemctl stop kubelet");
     kubectl(lab, "wait node/w2 --for=condition=Ready=Unknown --timeout=180s");
 
-    // A container that reboots only stops.
-    let power_on = || {
-        wait_for("the reboot of w2", 120, || if lab.runs("w2") { Err("it runs".into()) } else { Ok(()) });
-        lab.power_on("w2");
-    };
-    concurrently(&[&power_on, &|| drop(lab.done(&["node", "reboot", "w2", "-y", "-i", &lab.inventory()]))]);
+    let before = lab.pid("w2");
+    lab.done(&["node", "reboot", "w2", "-y", "-i", &lab.inventory()]);
+    assert_ne!(lab.pid("w2"), before);
     own(lab, "rollout status deployment/spread --timeout=120s");
 }
