@@ -122,6 +122,9 @@ pub struct Change {
     /// No turn begins that is not expected to finish before this time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub window_end: Option<DateTime<Utc>>,
+    /// The end of the approval: no window of the change may end later. Without it, a change that has begun may always continue.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub valid_until: Option<DateTime<Utc>>,
 }
 
 impl Change {
@@ -192,6 +195,13 @@ impl Plan {
             lines.extend(change.not_before.as_ref().map(|at| ("Not before", time(at))));
             lines.extend(change.not_after.as_ref().map(|at| ("Not after", time(at))));
             lines.extend(change.window_end.as_ref().map(|at| ("Window ends", time(at))));
+            let continues = "the operator may continue the change in later windows, and pause it";
+            lines.extend(
+                change
+                    .valid_until
+                    .as_ref()
+                    .map(|at| ("Valid until", format!("{} (until then, {continues})", time(at)))),
+            );
         }
         lines
     }

@@ -149,7 +149,7 @@ pub struct ChangeArgs {
     #[arg(long, value_name = "FILE")]
     pub save_plan: Option<PathBuf>,
     /// Carry out or continue this saved plan, without a confirmation; refuse a step that it does not have
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["save_plan", "ticket", "not_before", "not_after"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["save_plan", "ticket", "not_before", "not_after", "valid_until"])]
     pub plan: Option<PathBuf>,
     /// Send the bundle, import new images and run all checks, without a window or an approval; disturb nothing
     #[arg(long, conflicts_with_all = ["save_plan", "hold_after"])]
@@ -189,22 +189,26 @@ pub struct Window {
     /// The change must not begin after this time
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub not_after: Option<DateTime<Utc>>,
-    /// Begin no turn that is not expected to finish before this time, and end with exit code 6 if work is left
+    /// Start only waves that should finish by this time, and end with exit code 6 if work is left
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub window_end: Option<DateTime<Utc>>,
+    /// The end of the approval of a saved plan, also when its change has begun [default: 30 days after its first window]
+    #[arg(long, value_name = "TIME", value_parser = time)]
+    pub valid_until: Option<DateTime<Utc>>,
 }
 
 impl Window {
     /// Errors (`Usage`): the change window ends before it begins.
     pub fn change(&self) -> Result<Change> {
-        let Self { ticket, not_before, not_after, window_end } = self.clone();
-        for (option, end) in [("--not-after", not_after), ("--window-end", window_end)] {
+        let Self { ticket, not_before, not_after, window_end, valid_until } = self.clone();
+        for (option, end) in [("--not-after", not_after), ("--window-end", window_end), ("--valid-until", valid_until)]
+        {
             if not_before.zip(end).is_some_and(|(begin, end)| begin >= end) {
                 let message = format!("the change window ends before it begins: check --not-before and {option}");
                 return Err(Error::new(Kind::Usage, message));
             }
         }
-        Ok(Change { ticket, not_before, not_after, window_end })
+        Ok(Change { ticket, not_before, not_after, window_end, valid_until })
     }
 }
 

@@ -76,6 +76,7 @@ impl<'a> Permit<'a> {
             refuse_stale(&other_inputs(&saved.plan, frame))?;
             permit.refuse_used()?;
         }
+        permit.refuse_expired()?;
         Ok(permit)
     }
 
@@ -121,6 +122,7 @@ impl<'a> Permit<'a> {
         }
         let Some(saved) = &self.saved else { return Ok(()) };
         self.refuse_used()?;
+        self.refuse_expired()?;
         refuse_stale(&other_hosts(&saved.plan, frame, self.on_hosts.progress(&saved.digest) == Progress::New))?;
         self.closed_window().map_or(Ok(()), Err)
     }
@@ -173,6 +175,20 @@ impl<'a> Permit<'a> {
         Some(Error::refused(message).hint("apply the plan within its window, or create and approve a new plan"))
     }
 
+    /// Errors (`Refused`): the run, or its window, is after the date that the approvers have signed.
+    fn refuse_expired(&self) -> Result<()> {
+        let (change, now) = (self.change(), self.env.now());
+        let Some(last) = change.valid_until else { return Ok(()) };
+
+        let (why, hint) = match change.window_end {
+            _ if now > last => (format!("it is {}", time(now)), NEW_PLAN),
+            Some(end) if end > last => (format!("the window ends at {}", time(end)), "pass an earlier --window-end"),
+            _ => return Ok(()),
+        };
+        Err(Error::refused(format!("the plan is valid until {}, and {why}; nothing was changed", time(last)))
+            .hint(hint))
+    }
+
     /// Errors (`Refused`): a plan is saved for a window that has passed, so it could never run.
     fn refuse_passed_window(&self) -> Result<()> {
         let now = self.env.now();
@@ -202,7 +218,8 @@ impl<'a> Permit<'a> {
             _ => "continues the saved plan".into(),
         });
         let window = change.window_end.map(|end| format!("the window ends at {}", time(end)));
-        ticket.into_iter().chain(continues).chain(window).chain(self.replaced_signers.clone()).collect()
+        let valid = change.valid_until.map(|end| format!("the plan is valid until {}", time(end)));
+        ticket.into_iter().chain(continues).chain(window).chain(valid).chain(self.replaced_signers.clone()).collect()
     }
 
     /// Records that the change of the saved plan has begun, or with `closing` that it is [`Progress::Closing`].

@@ -65,14 +65,15 @@ impl Record {
     }
 
     /// Ends the unfinished plans that this command undoes. The approval of a failed stop would otherwise still hold when
-    /// the cluster serves again.
+    /// the cluster serves again, and that of an upgrade after its rollback.
     pub(super) fn abandon_opposite(&mut self, command: &str) {
-        let opposite = match command {
-            "cluster start" => "cluster stop",
-            "cluster stop" => "cluster start",
-            _ => return,
+        let is_undone = |other: &str| match command {
+            "cluster start" => other == "cluster stop",
+            "cluster stop" => other == "cluster start",
+            "etcd restore" => other != command,
+            _ => false,
         };
-        for entry in self.plans.iter_mut().filter(|entry| entry.command == opposite) {
+        for entry in self.plans.iter_mut().filter(|entry| is_undone(&entry.command)) {
             entry.progress = Progress::Used;
         }
     }

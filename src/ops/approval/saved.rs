@@ -17,16 +17,20 @@ const MAX_FILES: usize = 100;
 
 /// How long a plan without the end of a window is valid, unless it records the state of its hosts.
 const VALID: TimeDelta = TimeDelta::days(7);
+/// How long after its first window a change may continue, unless the plan has a date for that.
+const CONTINUES: TimeDelta = TimeDelta::days(30);
 
 /// Writes a plan for its approvers, and returns it as it is in the file.
 pub(in crate::ops) fn save(mut plan: Plan, path: &Path, now: DateTime<Utc>) -> Result<Plan> {
     plan.subject.iter_mut().for_each(|subject| subject.saved = Some(now));
-    if plan.inputs.hosts.is_empty() {
-        let change = plan.change.get_or_insert_default();
-        if change.last_start().is_none() {
-            change.not_after = Some(change.not_before.unwrap_or(now) + VALID);
-        }
+
+    let change = plan.change.get_or_insert_default();
+    let begin = change.not_before.unwrap_or(now);
+    if plan.inputs.hosts.is_empty() && change.last_start().is_none() {
+        change.not_after = Some(change.valid_until.into_iter().fold(begin + VALID, DateTime::min));
     }
+    change.valid_until.get_or_insert(change.not_after.max(change.window_end).unwrap_or(begin) + CONTINUES);
+
     let text = serde_json::to_string_pretty(&plan).context(|| "failed to write the plan".into())?;
     // The plan shows weak points of the cluster, so only the owner may read it.
     write_private(path, (text + "\n").as_bytes())?;

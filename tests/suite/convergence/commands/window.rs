@@ -9,10 +9,11 @@ use provision::engine::{Hold, Journal};
 use provision::ops::{Request, SavedPlan};
 use provision::plan::{Change, Estimate};
 
-use super::Case;
 use super::list::all_cases;
+use super::{Case, names, write_backup};
+use crate::convergence::upgrade;
 use crate::support::operator::{Command, Operator};
-use crate::support::world::{assert_sound, copy, snapshot};
+use crate::support::world::{assert_sound, copy, need, snapshot};
 
 const SOAK_S: u64 = 3600;
 
@@ -230,5 +231,40 @@ async fn containerd_gets_its_settings_in_the_turn_of_the_upgrade_unless_the_kube
             steps.iter().filter(|step| step.id.contains("/w2/containerd")).map(|step| step.phase.as_str()).collect();
         assert_eq!(phases, [phase]);
         assert_ne!(case.fake.world().machines["w2"].text("/etc/containerd/config.toml"), "edited");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn approval_of_a_change_that_has_begun_ends_at_the_date_that_the_plan_shows() {
+    let (case, first) = (slow("upgrade").await, Utc::now());
+    let text = case.save_with(Request { change: until(first + TimeDelta::minutes(100)), ..Request::default() }).await;
+    assert_paused(case.carry_out(&Operator::default()).await, &["the turn of w2, w3 may take"]);
+    let on_day = |day| Operator { now: Some(first + TimeDelta::days(day)), ..Operator::default() };
+    let until_day =
+        |day| Request { saved: Some(case.file()), change: until(first + TimeDelta::days(day)), ..Request::default() };
+
+    case.assert_refused("is valid until", case.with(&on_day(1), until_day(9000))).await;
+    case.assert_refused("is valid until", case.with(&on_day(31), until_day(32))).await;
+    assert!(text.contains("Valid until: ") && text.contains("in later windows"), "{text}");
+
+    case.with(&on_day(28), until_day(29)).await.unwrap();
+    assert_eq!(case.upgraded().len(), 7);
+}
+
+#[tokio::test(start_paused = true)]
+async fn restore_ends_the_approval_of_the_change_that_it_takes_back() {
+    let (case, operator) = (Case::new("upgrade").await, Operator::default());
+    let (old, backup) = (upgrade::at("1.36.2"), case.dir.path().join("backup.tar"));
+    write_backup(&backup, &old).await;
+    case.save().await;
+    let held = Request { saved: Some(case.file()), hold: Some(Hold::ControlPlanes), ..Request::default() };
+    assert_paused(case.with(&operator, held).await, &["holds after the control planes"]);
+
+    need(&case.fake, &old, &upgrade::older(&old));
+    case.fake.world().may_go.extend(names(&["cp1", "cp2", "cp3"]));
+    operator.run(&case.fake, &old, &Command::Restore(backup, true, upgrade::older(&old))).await.unwrap();
+
+    for operator in [&operator, &Operator::default()] {
+        case.assert_refused("is used up", case.carry_out(operator)).await;
     }
 }
