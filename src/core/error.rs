@@ -169,7 +169,7 @@ impl Error {
         self
     }
 
-    /// Records that the host has proved its identity, and only the login failed.
+    /// Records that the host answers, and only its key or the login was refused.
     #[must_use]
     pub fn of_login(mut self) -> Self {
         self.0.is_refused_login = true;

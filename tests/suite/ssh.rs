@@ -125,6 +125,7 @@ async fn only_known_host_keys_are_trusted() {
     pinned_wrong.ssh.host_key = Some(other.host_key.clone());
     let error = refused(&pinned_wrong, "/nonexistent".into()).await;
     assert_eq!(error.kind(), Kind::Unreachable);
+    assert!(error.is_refused_login(), "a host with another key runs, and so may its member of etcd");
     assert!(error.report().contains("HAS CHANGED") && error.report().contains(&sshd.host_key), "{}", error.report());
 
     let mut unpinned = node(&sshd);

@@ -257,6 +257,9 @@ impl SshConnector {
             let limit = if proxy.is_some() { deadline } else { deadline.or_after(self.options.connect_timeout) };
             let closed = match (self.start(trust.clone(), stream, &shown, end.node, limit).await, proxy) {
                 (Ok(Started::Verified(handle, guard)), proxy) => return Ok((handle, guard, proxy)),
+                (Ok(Started::Refused(Refusal::Final(error))), _) if end.node == end.machine => {
+                    return Err(error.of_login());
+                }
                 (Ok(Started::Refused(Refusal::Final(error))), _) | (Err(error), None) => return Err(error),
                 (Ok(Started::Refused(Refusal::OfCertificate)), _) => {
                     trust = trust.without_certificates();
