@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 
-use super::shared::{ChangeArgs, Global, Inputs, LimitArg, YesArg, content, load};
+use super::shared::{BackupArg, ChangeArgs, Global, Inputs, LimitArg, YesArg, content, load};
 use crate::core::error::Result;
 use crate::ops::{self, Outcome};
 use crate::report::Format;
@@ -18,6 +18,9 @@ pub struct Apply {
     /// The hosts
     #[command(flatten)]
     hosts: LimitArg,
+    /// The backup
+    #[command(flatten)]
+    backup: BackupArg,
     /// The confirmation
     #[command(flatten)]
     confirm: YesArg,
@@ -29,7 +32,10 @@ pub struct Apply {
 pub(super) async fn apply(args: &Apply, global: &Global) -> Result<ExitCode> {
     let (request, inv) = (args.change.request(args.confirm.given())?, load(&args.inputs.inventory.inventory)?);
     let request = ops::Request { limit: args.hosts.limit.clone(), ..request };
-    let outcome = ops::run(&global.env(&inv), &inv, &request, ops::Apply(content(&args.inputs, &inv)?)).await?;
+    let mut env = global.env(&inv);
+    env.skips_backup = args.backup.no_backup;
+
+    let outcome = ops::run(&env, &inv, &request, ops::Apply(content(&args.inputs, &inv)?)).await?;
     match (outcome, global.format) {
         (Outcome::Unchanged | Outcome::Done(0), Format::Text) => println!("no changes"),
         (Outcome::Unchanged | Outcome::Done(0), Format::Json) => eprintln!("no changes"),

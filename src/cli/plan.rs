@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use clap::{Args, Subcommand};
 
 use self::saved::{Approve, Show};
-use super::shared::{Global, Inputs, LimitArg, Window, content, load};
+use super::shared::{BackupArg, Global, Inputs, LimitArg, Window, content, load};
 use crate::core::error::Result;
 use crate::ops::{self, Apply, Outcome, Request};
 
@@ -27,6 +27,9 @@ pub struct Plan {
     /// The hosts
     #[command(flatten)]
     hosts: LimitArg,
+    /// The backup
+    #[command(flatten)]
+    backup: BackupArg,
     /// Save the plan as JSON
     #[arg(short, long, visible_alias = "save-plan", value_name = "FILE")]
     out: Option<PathBuf>,
@@ -58,7 +61,10 @@ pub(super) async fn plan(args: &Plan, global: &Global) -> Result<ExitCode> {
     let (save, limit) = (args.out.clone(), args.hosts.limit.clone());
     let request = Request { dry_run: true, save, change: args.window.change()?, limit, ..Request::default() };
     let inv = load(&args.inputs.inventory.inventory)?;
-    let outcome = ops::run(&global.env(&inv), &inv, &request, Apply(content(&args.inputs, &inv)?)).await?;
+    let mut env = global.env(&inv);
+    env.skips_backup = args.backup.no_backup;
+
+    let outcome = ops::run(&env, &inv, &request, Apply(content(&args.inputs, &inv)?)).await?;
     let mut is_pending = false;
     if let Outcome::Planned { plan, round_trips } = outcome {
         round_trips

@@ -13,6 +13,7 @@ use async_trait::async_trait;
 
 use super::addons::changes::describe_upgrades;
 use super::driver::failed_workers::SETTLE;
+use super::etcd::{back_up_before_upgrade, rollback_warning};
 use super::{Consent, Content, Env, Hosts, Need, Operation, Run, Site};
 use crate::cluster::facts::{Facts, gather_settled};
 use crate::cluster::state::Membership;
@@ -79,8 +80,9 @@ impl Operation for Apply {
     }
 
     async fn plan(&self, site: &Site<'_>) -> Result<(Plan, Option<bool>)> {
-        if let Some(plan) = catch_up(site, self.0.manifest()).await? {
+        if let Some(mut plan) = catch_up(site, self.0.manifest()).await? {
             let continues = plan.kubernetes.is_some();
+            plan.warnings.extend(rollback_warning(site, &plan));
             return Ok((plan, Some(continues)));
         }
         if !site.facts.nodes.is_known() {
@@ -95,7 +97,8 @@ impl Operation for Apply {
         if let Some(last) = all.last_mut() {
             describe_upgrades(site.inv, &self.0, site.hosts, last).await;
         }
-        let (continues, plan) = (all.len() > 1, joined(all));
+        let (continues, mut plan) = (all.len() > 1, joined(all));
+        plan.warnings.extend(rollback_warning(site, &plan));
         // Without steps, the journal still keeps the drift.
         let is_needed = continues || !plan.steps.is_empty() || !plan.drift.is_empty();
         Ok((plan, is_needed.then_some(continues)))
@@ -114,6 +117,8 @@ impl Operation for Apply {
             run.execute(plan).await?;
             return nothing_is_left(&run.settled(run.site.inv, SETTLE).await?).map(|()| plan.steps.len());
         }
+        Box::pin(back_up_before_upgrade(run, plan)).await?;
+
         let (inv, mut result) = (&mut run.site.inv.clone(), run.execute(plan).await);
         let (mut plan, mut continues, mut count) = (Cow::Borrowed(plan), continues, 0);
         // Certificates, each version on the way, and the last one.

@@ -96,6 +96,14 @@ pub struct LimitArg {
     pub limit: Vec<String>,
 }
 
+/// The backup with which an upgrade begins.
+#[derive(Debug, Clone, Args)]
+pub struct BackupArg {
+    /// Begin an upgrade without the backup for its rollback
+    #[arg(long)]
+    pub no_backup: bool,
+}
+
 /// Source of the password of a secret key; without it, provision prompts for the password.
 #[derive(Debug, Clone, Args)]
 pub struct PasswordArg {

@@ -7,7 +7,9 @@ mod inputs;
 mod output;
 mod overwrite;
 
-pub(super) use args::{ChangeArgs, ConfirmArg, Global, Inputs, InventoryArg, LimitArg, PasswordArg, Window, YesArg};
+pub(super) use args::{
+    BackupArg, ChangeArgs, ConfirmArg, Global, Inputs, InventoryArg, LimitArg, PasswordArg, Window, YesArg,
+};
 pub(super) use bundle::{BundleArg, bundle_path, path_in};
 pub(super) use console::{Terminal, sink};
 pub(super) use inputs::{bundle_of, closed, content, load, open_bundle, open_for, reached, refuse_lacking};

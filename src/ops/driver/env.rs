@@ -72,6 +72,8 @@ pub struct Env {
     pub replace_signers: Option<String>,
     /// `--skip-unreachable`
     pub skip_unreachable: bool,
+    /// `--no-backup`
+    pub skips_backup: bool,
     opened_key: OnceLock<Arc<SigningKey>>,
     is_announcing: AtomicBool,
 }
@@ -93,6 +95,7 @@ impl Env {
             without_approval: None,
             replace_signers: None,
             skip_unreachable: false,
+            skips_backup: false,
             opened_key: OnceLock::new(),
             is_announcing: AtomicBool::new(false),
         }

@@ -139,6 +139,7 @@ async fn plan_without_steps(env: &Env, inv: &Inventory, request: &Request, opera
     let mut arguments = operation.arguments();
     arguments.extend(request.limit.iter().map(|hosts| format!("--limit {hosts}")));
     arguments.extend(env.skip_unreachable.then(|| "--skip-unreachable".into()));
+    arguments.extend(env.skips_backup.then(|| "--no-backup".into()));
 
     let bundle_signers = operation.bundle().map(|bundle| bundle_signers(env, inv, &*bundle)).transpose()?;
     frame.subject = Some(Subject { command, arguments, build, bundle_signers, ..Subject::default() });

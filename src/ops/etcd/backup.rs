@@ -1,5 +1,6 @@
 //! Writes a backup to a directory, and removes older ones.
 
+pub(super) mod before_upgrade;
 pub(super) mod file;
 pub(super) mod newest;
 pub(super) mod signer;

@@ -9,6 +9,7 @@ mod rebuild;
 mod recovery;
 mod restore;
 
+pub(super) use backup::before_upgrade::{back_up_before_upgrade, rollback_warning};
 pub use backup::file::Opening;
 pub use backup::newest::fetch_newest;
 pub use backup::signer::{signers, signing_key};

@@ -99,7 +99,10 @@ fn apply(operator: &mut Operator<'_>) {
     if std::fs::exists(kept::next_inventory(lab)).unwrap() {
         kept::update_next_inventory(lab);
         lab.continue_with(&release::upgrade()[1]);
-        operator.run_with_fault("apply", &["--hold-after", dice.pick("hold", &["control-planes", "canary"])], "");
+        // The fault comes in the first plan of a run, which is that of the backup if there is one.
+        let mut arguments = vec!["--hold-after", dice.pick("hold", &["control-planes", "canary"])];
+        arguments.extend(dice.pick("backup", &[None, Some("--no-backup"), Some("--no-backup")]));
+        operator.run_with_fault("apply", &arguments, "");
         return operator.run("apply", &[], "");
     }
 
