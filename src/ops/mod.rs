@@ -15,6 +15,7 @@ pub mod journal;
 pub mod kubeconfig;
 pub mod lock;
 mod nodes;
+mod pending;
 pub mod power;
 mod send;
 pub mod support;

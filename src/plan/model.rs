@@ -10,6 +10,7 @@ use super::timing::model::Estimate;
 use crate::action::{Action, Disruption, Gate, Impact, WaitGates};
 use crate::cluster::drain::forecast::Forecast;
 use crate::core::{Digest, Drift, PhaseId, Turns};
+use crate::inventory::Inventory;
 
 /// The version of the plan format that this program writes and reads.
 pub const PLAN_FORMAT: u32 = 2;
@@ -177,6 +178,17 @@ impl Plan {
             }
         }
         Self { steps, ..self.clone() }
+    }
+
+    /// The plan without the phases that this run leaves to `apply`. Their files are still sent, because a control plane
+    /// needs them to compare objects.
+    #[must_use]
+    pub fn without_pending(&self, inv: &Inventory) -> Self {
+        let phase_of = |step: &Step| match step.action {
+            Action::CheckComponent(_) => PhaseId::Addons,
+            _ => step.phase,
+        };
+        self.only(|step| !inv.selection.is_pending(phase_of(step)) || step.action.is_upload())
     }
 
     /// What the plan is for and when it may run, as lines with a name and a value.

@@ -1,6 +1,8 @@
-//! The hosts that one run selects and skips.
+//! The hosts that one run selects and skips, and the phases that it leaves to `apply`.
 
 use std::collections::{BTreeMap, BTreeSet};
+
+use crate::core::PhaseId;
 
 /// The state of a run, as opposed to the content of the inventory file. No digest or schema includes it. The default
 /// selects every host.
@@ -8,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct HostSelection {
     limit: Option<BTreeSet<String>>,
     skipped: BTreeMap<String, String>,
+    pending: BTreeSet<PhaseId>,
 }
 
 impl HostSelection {
@@ -21,6 +24,17 @@ impl HostSelection {
     #[must_use]
     pub fn skipped(&self) -> &BTreeMap<String, String> {
         &self.skipped
+    }
+
+    /// Whether the changes of this phase are left to a later `apply`.
+    #[must_use]
+    pub fn is_pending(&self, phase: PhaseId) -> bool {
+        self.pending.contains(&phase)
+    }
+
+    /// Leaves the changes of these phases to a later `apply`.
+    pub(crate) fn leave_pending(&mut self, phases: impl IntoIterator<Item = PhaseId>) {
+        self.pending.extend(phases);
     }
 
     /// Replaces the limit. This skips no host.
@@ -40,6 +54,6 @@ impl HostSelection {
 
     /// A selection without a limit that skips these hosts.
     pub(super) fn skipping(skipped: BTreeMap<String, String>) -> Self {
-        Self { limit: None, skipped }
+        Self { skipped, ..Self::default() }
     }
 }

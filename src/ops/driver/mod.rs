@@ -14,6 +14,7 @@ pub(super) mod notify;
 pub(super) mod operation;
 pub(super) mod outage;
 mod prepare;
+pub(super) mod quorum;
 pub(super) mod recorder;
 pub(super) mod request;
 pub(super) mod run;

@@ -11,6 +11,7 @@ use super::fleet::{Need, skip_absent};
 use super::identity::{protect_unlisted, unmatched};
 use super::operation::Operation;
 use super::prepare::prepare;
+use super::quorum::repair_warning;
 use super::recorder::Recorder;
 use super::request::Request;
 use super::site::Site;
@@ -215,6 +216,7 @@ async fn lint(site: &Site<'_>, operation: &impl Operation, plan: &mut Plan) -> R
     protect_unlisted(site, plan, operation.leaving()).await?;
     hold_absent(inv, facts, &mut plan.steps);
     refuse_broken(inv, facts, &plan.steps)?;
+    plan.warnings.extend(repair_warning(site, &plan.steps));
 
     if let Some(bundle) = operation.bundle() {
         env.announced("the package managers of the hosts", simulate_packages(site, &*bundle, plan)).await?;
@@ -284,7 +286,14 @@ async fn execute<O: Operation>(
     recorder.skips(&plan.skipped);
     recorder.announces(plan);
 
-    let run = Run { site, recorder: &recorder, permit, bundle: operation.bundle(), has_stages: operation.has_stages() };
+    let run = Run {
+        site,
+        recorder: &recorder,
+        permit,
+        bundle: operation.bundle(),
+        has_stages: operation.has_stages(),
+        deferred: Default::default(),
+    };
     let work = async {
         permit.begin(hosts, false).await?;
         let done = operation.execute(&run, plan, planned).await?;

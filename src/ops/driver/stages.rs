@@ -1,5 +1,6 @@
 //! The execution of an operation in stages: a later stage is planned when the earlier ones have changed the hosts.
 
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -14,7 +15,7 @@ use crate::inventory::Inventory;
 use crate::ops::apply::chain::{joined, stages};
 use crate::ops::approval::Permit;
 use crate::ops::survey::{Hosts, refuse_broken, survey};
-use crate::plan::{Coverage, Plan, StepId};
+use crate::plan::{Coverage, Plan, Step, StepId};
 
 /// The phases that no other phase depends on. A later `apply` can run them.
 const DEFERRABLE: [PhaseId; 5] =
@@ -28,6 +29,8 @@ pub struct Run<'a> {
     pub(in crate::ops) bundle: Option<Arc<dyn Content>>,
     /// See [`crate::ops::Operation::has_stages`].
     pub(in crate::ops) has_stages: bool,
+    /// The phases that were reported as left to `apply`.
+    pub(in crate::ops) deferred: RefCell<BTreeSet<PhaseId>>,
 }
 
 impl Run<'_> {
@@ -59,7 +62,7 @@ impl Run<'_> {
         self.execute(&plan.only(|step| last.contains(&step.id))).await
     }
 
-    /// Plans what makes the hosts of this inventory match it now.
+    /// Plans what makes the hosts of this inventory match it now, apart from what the run leaves pending.
     pub(in crate::ops) async fn survey(&self, inv: &Inventory) -> Result<Plan> {
         let Site { env, hosts, .. } = *self.site;
         let bundle = self.bundle.as_ref().ok_or_else(|| Error::failed("the command has no bundle"))?;
@@ -68,7 +71,12 @@ impl Run<'_> {
         let waits = |reason: &str| env.console.message(reason);
         let planning = async {
             if !self.has_stages {
-                return survey(inv, bundle.manifest(), &own, env.probing, waits).await;
+                let all = survey(inv, bundle.manifest(), &own, env.probing, waits).await?;
+                let is_change =
+                    |step: &&Step| step.action.is_change() && !step.action.is_upload() && step.phase != PhaseId::Prune;
+                let phases = all.steps.iter().filter(is_change).map(|step| step.phase);
+                self.report_deferred(phases.filter(|phase| inv.selection.is_pending(*phase)));
+                return Ok(all.without_pending(inv));
             }
             let facts = gather_settled(inv, &own, env.probing.concurrency, env.probing.patience, waits).await?;
             let plan = joined(stages(inv, bundle.manifest(), &own, &facts, env.probing).await?);
@@ -77,17 +85,22 @@ impl Run<'_> {
         self.recorder.unless_stopped(planning).await
     }
 
+    fn report_deferred(&self, phases: impl Iterator<Item = PhaseId>) {
+        for phase in phases.filter(|phase| self.deferred.borrow_mut().insert(*phase)) {
+            let phase = phase.as_str();
+            self.site
+                .env
+                .warn(format!("the plan does not show the pending steps of {phase}; `provision apply` runs them"));
+        }
+    }
+
     /// Executes a later stage. Settings and charts that the saved plan does not show are omitted.
     pub(in crate::ops) async fn execute_later(&self, inv: &Inventory, plan: &Plan) -> Result<()> {
         let coverage = self.site.saved.map(Coverage::of);
         let unseen = plan.steps.iter().filter(|step| coverage.as_ref().is_some_and(|c| !c.allows(step)));
         let deferred: BTreeSet<PhaseId> = unseen.map(|step| step.phase).filter(|p| DEFERRABLE.contains(p)).collect();
-        for phase in &deferred {
-            let phase = phase.as_str();
-            self.site.env.warn(format!(
-                "the saved plan does not show the pending steps of {phase}; `provision apply` runs them"
-            ));
-        }
+        self.report_deferred(deferred.iter().copied());
+
         let plan = plan.only(|step| !deferred.contains(&step.phase));
         if plan.steps.is_empty() {
             return Ok(());

@@ -8,10 +8,13 @@ use serde::Serialize;
 use super::reset::{refuse_foreign, refuse_host_links, refuse_skipped};
 use crate::cluster::facts::{ClusterState, Contradiction, Finding, Mismatch, cluster_state, preflight};
 use crate::cluster::kubeadm::Member;
+use crate::cluster::state::plain_version;
 use crate::core::PhaseId;
 use crate::core::Reading;
 use crate::core::error::Result;
 use crate::inventory::{Inventory, Node};
+use crate::ops::driver::quorum::refuse_during_repair;
+use crate::ops::pending::{ApiServers, TURNS_OF_WORKERS, upgrade_warning};
 use crate::ops::survey::assembled;
 use crate::ops::{Consent, Content, Env, Hosts, Need, Operation, Progress, Run, Site, refuse};
 use crate::plan::{
@@ -34,6 +37,8 @@ pub struct Stages {
     first: Vec<Stage>,
     /// Whether the new node joins in these stages. The old one then leaves in others.
     joins_first: bool,
+    /// The phases that are left to `apply`.
+    pending: Vec<PhaseId>,
 }
 
 /// What happened to the host of a removed node.
@@ -96,9 +101,30 @@ impl Leave {
         removal(site.inv, state, &names)
     }
 
+    /// The phases that do not depend on the list of nodes. An upgrade is one of them once it has begun, but a host joins
+    /// only API servers of its own version.
+    fn pending(&self, site: &Site<'_>, state: &ClusterState) -> Vec<PhaseId> {
+        let servers = ApiServers::of(&self.rest, site.facts);
+        let is_half_done = servers == ApiServers::PartlyUpgraded && self.joins.is_none();
+        let is_plane = |name: &String| {
+            state.has_control_plane(name)
+                || site.inv.hosts.iter().any(|host| host.name == *name && !site.inv.may_skip(name))
+        };
+        let are_workers = self.joins.is_none() && !self.names.iter().any(is_plane);
+
+        let mut phases = vec![PhaseId::Addons];
+        if is_half_done || servers == ApiServers::AtVersion {
+            phases.extend(TURNS_OF_WORKERS);
+        }
+        if is_half_done || are_workers {
+            phases.extend([PhaseId::Dns, PhaseId::SettingsControlPlane]);
+        }
+        phases
+    }
+
     /// The steps that make the other hosts match the inventory `stay`, as far as they are known before any change.
     ///
-    /// Errors (`Refused`): a check of these hosts fails, or the inventory has an upgrade or another new host.
+    /// Errors (`Refused`): a check of these hosts fails, or the inventory has another new host or an upgrade that cannot wait.
     async fn foresee(&self, site: &Site<'_>, stay: &Inventory) -> Result<Plan> {
         let hosts = site.hosts;
         let mut facts = site.env.gather(stay, hosts).await?;
@@ -132,17 +158,18 @@ impl Leave {
         Ok([first.into(), self.removal(site, &state)?])
     }
 
-    async fn carry_out(&self, run: &Run<'_>, stages: Vec<Stage>) -> Result<()> {
+    async fn carry_out(&self, run: &Run<'_>, stages: Vec<Stage>, pending: &[PhaseId]) -> Result<()> {
         let inv = run.site.inv;
         for stage in stages {
             match stage {
                 Stage::Steps(steps) if steps.is_empty() => {}
                 Stage::Steps(steps) => run.execute(&Plan::of(&inv.cluster.name, steps)).await?,
                 Stage::Settle { without: gone } => {
-                    let rest = without(inv, &gone)?;
+                    let mut rest = without(inv, &gone)?;
+                    rest.selection.leave_pending(pending.iter().copied());
                     let plan = run.survey(&rest).await?;
                     beyond(&plan.steps, self.joins.as_deref())?;
-                    run.execute_later(&rest, &plan.only(is_about_nodes)).await?;
+                    run.execute_later(&rest, &plan).await?;
                 }
             }
         }
@@ -150,11 +177,24 @@ impl Leave {
     }
 }
 
-/// Charts, manifests and the checks of components do not depend on the list of nodes. Their files do: a control plane
-/// needs them to compare objects.
-fn is_about_nodes(step: &Step) -> bool {
-    let is_check = matches!(step.action, crate::action::Action::CheckComponent(_));
-    (step.phase != PhaseId::Addons || step.action.is_upload()) && !is_check
+/// The warnings about the changes of the inventory `stay` that the command does not make. `all` has them.
+fn pending_warnings(site: &Site<'_>, stay: &Inventory, all: &Plan) -> Result<Vec<String>> {
+    let nodes = site.facts.nodes.require()?.iter().filter(|node| stay.hosts.iter().any(|host| host.name == node.name));
+    let behind = nodes.filter(|node| plain_version(&node.kubelet_version) != stay.version_name());
+    let has = |phase| {
+        stay.selection.is_pending(phase) && all.steps.iter().any(|step| step.phase == phase && !step.action.is_upload())
+    };
+
+    let warnings = [
+        upgrade_warning(stay, behind.map(|node| node.name.as_str())),
+        has(PhaseId::Addons)
+            .then(|| "charts and manifests stay as they are; only `provision apply` changes them".into()),
+        [PhaseId::Dns, PhaseId::SettingsControlPlane, PhaseId::SettingsWorker]
+            .into_iter()
+            .any(has)
+            .then(|| "changed settings stay pending until `provision apply`".into()),
+    ];
+    Ok(warnings.into_iter().flatten().collect())
 }
 
 #[async_trait(?Send)]
@@ -212,9 +252,10 @@ impl Operation for Leave {
         refuse_foreign(inv, site.facts, &self.nodes(inv))?;
         refuse_host_links(inv, site.facts, &self.nodes(inv))?;
         let state = self.state(site, self.joins.is_some()).await?;
+        let pending = self.pending(site, &state);
         let replaced = self.names.first().zip(self.joins.as_ref());
         let order = replaced.map(|(old, new)| may_replace(inv, &state, old, new).map(|()| order(inv, &state, old)));
-        let (stay, [first, then]) = match order.transpose()? {
+        let (mut stay, [first, then]) = match order.transpose()? {
             Some(Order::JoinFirst { without: gone, first }) => {
                 let stay = without(inv, &gone)?;
                 (stay, self.join_first(site, state, [Stage::Steps(first), Stage::Settle { without: gone }])?)
@@ -225,8 +266,11 @@ impl Operation for Leave {
                 (self.rest(inv), [self.removal(site, &state)?, Vec::new()])
             }
         };
+        self.names.iter().try_for_each(|name| refuse_during_repair(site, name))?;
+
+        stay.selection.leave_pending(pending.iter().copied());
         let foreseen = self.foresee(site, &stay).await?;
-        let mut plan = Plan { later: foreseen.only(is_about_nodes).steps, ..Plan::of(&inv.cluster.name, Vec::new()) };
+        let mut plan = Plan { later: foreseen.without_pending(&stay).steps, ..Plan::of(&inv.cluster.name, Vec::new()) };
         for stage in first.iter().chain(&then) {
             if let Stage::Steps(steps) = stage {
                 let new: Vec<Step> =
@@ -240,10 +284,8 @@ impl Operation for Leave {
             true => format!("{new} joins the cluster in place of {names}"),
             false => format!("{new} joins the cluster first, and {names} leaves once {new} is healthy"),
         }));
-        if !foreseen.steps.iter().all(is_about_nodes) {
-            plan.warnings.push("charts and manifests stay as they are; only `provision apply` changes them".into());
-        }
-        Ok((plan, Some(Stages { first, joins_first: !then.is_empty() })))
+        plan.warnings.extend(pending_warnings(site, &stay, &foreseen)?);
+        Ok((plan, Some(Stages { first, joins_first: !then.is_empty(), pending })))
     }
 
     fn question(&self, _: &Site<'_>, plan: &Plan, _: &Stages) -> Option<String> {
@@ -252,11 +294,11 @@ impl Operation for Leave {
 
     async fn execute(self, run: &Run<'_>, _: &Plan, stages: Stages) -> Result<Self::Done> {
         let site = run.site;
-        self.carry_out(run, stages.first).await?;
+        self.carry_out(run, stages.first, &stages.pending).await?;
         if let Some((old, new)) = self.names.first().zip(self.joins.as_ref()).filter(|_| stages.joins_first) {
             let state = self.state(site, false).await?;
             has_joined(site.inv, &state, old, new)?;
-            self.carry_out(run, self.removal(site, &state)?).await?;
+            self.carry_out(run, self.removal(site, &state)?, &stages.pending).await?;
         }
         let fate = |name: &String| match (site.inv.hosts.iter().any(|h| h.name == *name), site.hosts.contains_key(name))
         {

@@ -5,17 +5,18 @@ use std::collections::BTreeSet;
 use async_trait::async_trait;
 
 use crate::action::Action;
-use crate::cluster::facts::{Facts, observe};
-use crate::cluster::state::etcd::space::member_hosts;
-use crate::cluster::state::plain_version;
-use crate::core::Reading;
+use crate::cluster::facts::observe;
+use crate::cluster::kubeadm::NodeObject;
+use crate::cluster::state::{is_marked, plain_version};
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::{REBOOT_DUE, REBOOTING};
 use crate::core::ranges::compress;
 use crate::host::{Answer, Probe};
 use crate::inventory::{Inventory, Role};
 use crate::ops::driver::exercise::refuse_restoring;
+use crate::ops::driver::quorum::{refuse_during_repair, refuse_unless_spared};
 use crate::ops::earlier_change::refuse_earlier_change;
+use crate::ops::pending::ApiServers;
 use crate::ops::{Consent, Env, Hosts, Need, Operation, Progress, Run, Site};
 use crate::plan::{Plan, Reboots, Step, reboot_steps};
 
@@ -136,23 +137,28 @@ impl Operation for Reboot {
         let api_host =
             api_host.ok_or_else(|| Error::refused("no control plane answers; nothing was changed").hint(status))?;
         let (names, nodes) = (self.present(inv), facts.nodes.require()?);
+        let Interrupted { begun, rebooted } = &self.interrupted(site, &names).await?;
+
+        // A node may wait for its turn in an upgrade. The reboot must not end a turn that `apply` has begun.
+        let is_upgrading = ApiServers::of(inv, facts) != ApiServers::Unchanged;
+        let awaits_turn = |node: &NodeObject| is_upgrading && (!is_marked(node) || begun.contains(&node.name));
+        let is_fit =
+            |node: &NodeObject| plain_version(&node.kubelet_version) == inv.version_name() || awaits_turn(node);
         for name in &names {
             let is_ours = facts.hosts.get(name).is_some_and(|h| h.state.claim.as_ref() == Some(&inv.cluster.name));
-            if !is_ours
-                || nodes.named(name).is_none_or(|node| plain_version(&node.kubelet_version) != inv.version_name())
-            {
+            if !is_ours || !nodes.named(name).is_some_and(is_fit) {
                 let message = "the host is not a node with the version of the inventory; nothing was changed";
                 return Err(Error::refused(message).on(name).hint("run `provision apply` first"));
             }
         }
         refuse_earlier_change(site, names.iter()).await?;
-        let Interrupted { begun, rebooted } = &self.interrupted(site, &names).await?;
+
         let mut own = inv.clone();
         own.selection.limit_to(self.names.clone());
         let inv = &own;
         let (mark, timeout_s) = (&self.mark(), self.timeout_s);
         let steps = reboot_steps(&Reboots { inv, facts, nodes, api_host, mark, begun, rebooted, timeout_s });
-        refuse_loss_of_quorum(inv, facts, &steps)?;
+        refuse_loss_of_quorum(site, &steps)?;
         let mut plan = Plan::of(&inv.cluster.name, steps);
         if !rebooted.is_empty() {
             plan.warnings.push(format!(
@@ -186,22 +192,16 @@ fn continues_s(site: &Site<'_>) -> u64 {
     CONTINUES_S.saturating_add(age_s.unwrap_or(0))
 }
 
-/// Errors (`Refused`): etcd cannot spare the first of its hosts that reboots. A wait for etcd precedes the later ones.
-fn refuse_loss_of_quorum(inv: &Inventory, facts: &Facts, steps: &[Step]) -> Result<()> {
-    let hosts = member_hosts(inv);
-    let mut unchecked = steps.iter().take_while(|step| !matches!(step.action, Action::WaitEtcdMembers(_)));
-    let is_member = |step: &&Step| hosts.len() > 1 && hosts.iter().any(|host| host.name == step.host);
-    let Some(first) = unchecked.find(|step| matches!(step.action, Action::Reboot(_)) && is_member(step)) else {
-        return Ok(());
-    };
-    let why = match &facts.members {
-        Reading::Unknown(_) => "etcd does not answer".to_owned(),
-        Reading::Known(members) => match members.names(false).find(|name| *name != first.host) {
-            Some(other) => format!("etcd's member {other} is not healthy"),
-            None => return Ok(()),
-        },
-    };
-    Err(Error::refused(format!("{why}, so etcd cannot spare this host; nothing was changed"))
-        .on(&first.host)
-        .hint("repair etcd first (see `provision status`); the host of the only unhealthy member may reboot alone"))
+/// Errors (`Refused`): etcd cannot spare one of its hosts that reboots. A wait for etcd precedes all but the first.
+fn refuse_loss_of_quorum(site: &Site<'_>, steps: &[Step]) -> Result<()> {
+    let mut is_checked = false;
+    for step in steps {
+        match step.action {
+            Action::WaitEtcdMembers(_) => is_checked = true,
+            Action::Reboot(_) if is_checked => refuse_during_repair(site, &step.host)?,
+            Action::Reboot(_) => refuse_unless_spared(site, &step.host)?,
+            _ => {}
+        }
+    }
+    Ok(())
 }

@@ -9,7 +9,10 @@ use crate::cluster::state::{is_marked, plain_version};
 use crate::core::error::{Error, Kind, Result};
 use crate::core::escape::{shell_quote, visible};
 use crate::inventory::{Inventory, Node};
+use crate::ops::driver::env::together;
 use crate::ops::driver::exercise::refuse_restoring;
+use crate::ops::driver::quorum::refuse_unless_spared;
+use crate::ops::pending::ApiServers;
 use crate::ops::{Consent, Env, Hosts, Need, Operation, Run, Site};
 use crate::plan::{Plan, bring_back_steps, take_out_steps};
 
@@ -28,24 +31,6 @@ impl DrainNode {
             return Err(Error::new(Kind::Usage, message));
         }
         Ok(Self { node: node_named(inv, name)?, reason: reason.to_owned() })
-    }
-
-    /// The host will be turned off, so only one control plane or host of etcd may be out at a time.
-    fn refuse_second_control_plane(&self, site: &Site<'_>) -> Result<()> {
-        let Site { inv, facts, .. } = *site;
-        let is_essential = |name: &str| inv.hosts.iter().any(|host| host.name == name) && !inv.may_skip(name);
-        if !is_essential(&self.node.name) {
-            return Ok(());
-        }
-
-        let mut others = facts.nodes.require()?.iter().filter(|other| other.name != self.node.name);
-        let Some(other) = others.find(|other| is_essential(&other.name) && Repair::of(other).is_some()) else {
-            return Ok(());
-        };
-        let message = format!("{} is out for a repair, so the cluster cannot spare this host", other.name);
-        Err(Error::refused(format!("{message}; nothing was changed"))
-            .on(&self.node.name)
-            .hint(format!("run `provision node uncordon {}` first", other.name)))
     }
 
     fn warnings(&self, inv: &Inventory, is_ready: bool) -> Vec<String> {
@@ -80,13 +65,10 @@ impl Operation for DrainNode {
     }
 
     async fn connect(&self, env: &Env, inv: &Inventory) -> Result<Hosts> {
-        let mut hosts = env.connect(&other_planes(inv, &self.node)).await?;
-
         // The node may need its repair because it does not answer.
-        let (own, errors) = env.connect_some(std::slice::from_ref(&self.node)).await;
-        errors.iter().for_each(|error| env.warn(error.in_short()));
-        hosts.extend(own);
-        Ok(hosts)
+        let mut nodes = other_planes(inv, &self.node);
+        nodes.push(self.node.clone());
+        connect_answering(env, &nodes).await
     }
 
     async fn plan(&self, site: &Site<'_>) -> Result<(Plan, Option<()>)> {
@@ -96,7 +78,7 @@ impl Operation for DrainNode {
             return Ok(site.unchanged());
         }
 
-        self.refuse_second_control_plane(site)?;
+        refuse_unless_spared(site, &self.node.name)?;
         let drains = object.ready && repair.is_none();
         if drains {
             refuse_unfinished_upgrade(site, object)?;
@@ -155,9 +137,9 @@ impl Operation for UncordonNode {
                 .hint("remove that key, run `provision apply`, and then this command again"));
         }
 
-        let mut nodes = other_planes(inv, &self.0);
-        nodes.push(self.0.clone());
-        env.connect(&nodes).await
+        let (others, errors) = env.connect_some(&other_planes(inv, &self.0)).await;
+        errors.iter().for_each(|error| env.warn(error.in_short()));
+        Ok(env.connect(std::slice::from_ref(&self.0)).await?.into_iter().chain(others).collect())
     }
 
     fn need(&self, worker: &str) -> Need {
@@ -171,9 +153,11 @@ impl Operation for UncordonNode {
         }
 
         let name = &self.0.name;
-        if is_marked(object) || plain_version(&object.kubelet_version) != site.inv.version_name() {
+        if is_marked(object) || has_missed_upgrade(site, object)? {
             let message = "the node has missed a change, or its turn has not ended; nothing was changed";
-            return Err(Error::refused(message).on(name).hint("run `provision apply` first"));
+            return Err(Error::refused(message)
+                .on(name)
+                .hint("run `provision apply` first, or use the inventory that the cluster runs"));
         }
         if Repair::of(object).is_none() {
             return Err(Error::refused("the node is cordoned, but not by provision; nothing was changed")
@@ -203,6 +187,27 @@ fn node_named(inv: &Inventory, name: &str) -> Result<Node> {
 
 fn other_planes(inv: &Inventory, node: &Node) -> Vec<Node> {
     inv.control_planes().into_iter().filter(|plane| plane.name != node.name).collect()
+}
+
+/// Errors: none of the hosts answers.
+async fn connect_answering(env: &Env, nodes: &[Node]) -> Result<Hosts> {
+    let (hosts, errors) = env.connect_some(nodes).await;
+    if hosts.is_empty() {
+        return Err(together(errors, nodes.len()));
+    }
+
+    errors.iter().for_each(|error| env.warn(error.in_short()));
+    Ok(hosts)
+}
+
+/// Whether the node has another version than the inventory, unless it waits for its turn with nodes that are in service.
+fn has_missed_upgrade(site: &Site<'_>, object: &NodeObject) -> Result<bool> {
+    let Site { inv, facts, .. } = *site;
+    let mut in_service = facts.nodes.require()?.iter().filter(|other| other.ready && !other.unschedulable);
+    let waits = ApiServers::of(inv, facts) != ApiServers::Unchanged
+        && in_service.any(|other| other.kubelet_version == object.kubelet_version);
+
+    Ok(plain_version(&object.kubelet_version) != inv.version_name() && !waits)
 }
 
 /// The control plane that answers for the cluster, and the node object.

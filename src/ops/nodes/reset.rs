@@ -9,6 +9,7 @@ use crate::cluster::facts::{Contradiction, Facts, Mismatch};
 use crate::cluster::state::Membership;
 use crate::core::error::{Error, Kind, Result};
 use crate::inventory::{Inventory, Node};
+use crate::ops::driver::quorum::refuse_during_repair;
 use crate::ops::{Consent, Env, Hosts, Need, Operation, Run, Site, Triage};
 use crate::plan::{Plan, reset_plan};
 
@@ -125,6 +126,7 @@ impl Operation for Reset {
         } else {
             quorum::refuse_during_restore(site, &members, self.force_data_loss)?;
             quorum::check(site, &members, &[names.clone(), abandoned.clone()].concat(), self.force_data_loss).await?;
+            members.iter().filter(|_| !self.force_data_loss).try_for_each(|name| refuse_during_repair(site, name))?;
         }
         if !abandoned.is_empty() {
             plan.warnings.push(format!("what was written only to the etcd on {} is lost", abandoned.join(", ")));

@@ -2,6 +2,7 @@
 
 use super::builder::{Builder, Need, NodeSteps, Stage};
 use super::join_order::join_all;
+use crate::core::PhaseId;
 use crate::core::error::Result;
 use crate::inventory::Role;
 use crate::plan::addons::addon_steps;
@@ -83,7 +84,10 @@ pub(super) fn dns(plan: &mut Builder<'_>) -> Result<()> {
 /// Upgrades the control planes one at a time, and then the workers in waves.
 pub(super) fn upgrade(plan: &mut Builder<'_>) -> Result<()> {
     let after = plan.after(EARLIER_STAGES);
-    plan.add(Stage::Upgrade, upgrade_steps(plan.input, plan.api_host()?, &after)?);
+    let is_pending = plan.input.inv.selection.is_pending(PhaseId::UpgradeWorker);
+    let steps = if is_pending { Vec::new() } else { upgrade_steps(plan.input, plan.api_host()?, &after)? };
+
+    plan.add(Stage::Upgrade, steps);
     Ok(())
 }
 

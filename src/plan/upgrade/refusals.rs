@@ -9,10 +9,10 @@ use crate::cluster::facts::Facts;
 use crate::cluster::kubeadm::CLUSTER_ADMINS_SINCE;
 use crate::cluster::state::network::dns::{Author, CoreDns};
 use crate::cluster::state::{is_marked, plain_version};
-use crate::core::Refusal;
 use crate::core::error::{Error, Result};
 use crate::core::escape::visible;
 use crate::core::version::{KubeVersion, Release};
+use crate::core::{PhaseId, Refusal};
 use crate::inventory::{EtcdMode, Inventory};
 use crate::plan::nodes::absent::without_proxy;
 use crate::plan::parts::Parts;
@@ -26,7 +26,8 @@ pub(crate) fn refuse_upgrade(inv: &Inventory, bundle: &BundleManifest, facts: &F
     let objects: Vec<_> = nodes.present(inv).collect();
     let target: KubeVersion = inv.cluster.version.parsed()?;
     let running = running(inv, bundle, facts)?;
-    if objects.iter().all(|o| plain_version(&o.kubelet_version) == wanted) {
+    let is_pending = inv.selection.is_pending(PhaseId::UpgradeWorker);
+    if is_pending || objects.iter().all(|o| plain_version(&o.kubelet_version) == wanted) {
         // Kubernetes stays at its version, or there is no cluster yet. The plan may still install another etcd.
         let found: Vec<_> = etcd_refusals(&running, target, inv).into_iter().map(|r| (r.reason, r.way_out)).collect();
         return refuse("the etcd of the inventory", &found);

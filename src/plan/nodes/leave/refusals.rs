@@ -218,6 +218,7 @@ pub fn beyond(steps: &[Step], joins: Option<&str>) -> Result<()> {
             step.phase.as_str(),
             step.host
         ))
-        .hint("run `provision apply` first, or run this command with an inventory without these changes")),
+        .hint("run `provision apply` first, or run this command with an inventory without these changes")
+        .hint("while the control planes are upgraded, `provision node remove` removes a lost one before its successor is listed")),
     }
 }
