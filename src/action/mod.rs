@@ -104,7 +104,7 @@ pub use repair::{BringBack, TakeOut};
 pub use reset::{ResetHost, ResetPartial};
 pub use restore::{
     ClearControlPlane, ForgetLostNodes, InitialCluster, MISSED_RESTORE, PlaceBackup, PlaceMember, PublishEndpoint,
-    RestartOlderPods, RestoreTokenKey, StageSnapshot,
+    RegisterNode, RestartOlderPods, RestoreTokenKey, StageSnapshot,
 };
 pub use rotation::{CheckControlPlanes, PublishCas, RecordPhase, RemoveOldCa, RestartKubelet, StoreCas, WriteTrust};
 pub use selinux::{RestoreSelinux, SetSelinux};
@@ -288,6 +288,7 @@ actions! {
     RestoreTokenKey: Quiet, Repeat;
     ForgetLostNodes: Membership, Repeat;
     PublishEndpoint: Quiet, Repeat;
+    RegisterNode: RestartsService, Repeat;
     RestartOlderPods: RestartsService, Repeat;
     CompactEtcd: Quiet, Repeat;
     DefragmentEtcd: RestartsService, Repeat;

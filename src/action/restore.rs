@@ -171,6 +171,24 @@ impl Spec for PublishEndpoint {
     }
 }
 
+/// Restart the kubelet if the restored cluster lacks its node, because a kubelet registers only when it starts.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RegisterNode {
+    /// The control plane that reads the node object.
+    pub through: String,
+}
+
+#[async_trait]
+impl Spec for RegisterNode {
+    fn title(&self) -> String {
+        "restart the kubelet if the backup lacks its node".to_owned()
+    }
+    async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
+        execute::register(ctx, host, &self.through, notes).await
+    }
+}
+
 /// Restart the owners of pods in kube-system that may use the API and are older than the restore.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

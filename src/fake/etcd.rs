@@ -61,9 +61,21 @@ impl World {
             return broken(1, "etcd has no namespaces after the restore");
         }
 
-        let Some(freed) = file.content.strip_suffix(WITH_ALARM).map(<[u8]>::to_vec) else { return done("keys=1\n") };
+        let Some(freed) = file.content.strip_suffix(WITH_ALARM).map(<[u8]>::to_vec) else {
+            return done("running=1\nkeys=1\n");
+        };
         m.write(&path, &freed, 0o600, now);
-        done(format!("freed=yes\nkeys=1\nsize={}\nsha256={}\n", freed.len(), Digest::of(&freed).hex()))
+        done(format!("running=1\nfreed=yes\nkeys=1\nsize={}\nsha256={}\n", freed.len(), Digest::of(&freed).hex()))
+    }
+
+    /// Returns the output of the probe `running-pods`.
+    pub(super) fn running_pods(&self, name: &str) -> String {
+        let calico = if self.releases.contains_key("tigera-operator/calico") { "yes" } else { "no" };
+        if self.etcd_up(name) {
+            format!("etcd=yes\nencrypted=no\ncalico={calico}\nvolumes=no\n")
+        } else {
+            "etcd=no\n".into()
+        }
     }
 
     /// Imitates the script that creates the data of etcd from a snapshot.

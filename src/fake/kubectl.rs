@@ -39,6 +39,9 @@ impl World {
             ["-n", "kube-system", "patch", "deployment", "coredns", ..] => self.restart_dns(),
             ["-n", "kube-system", "rollout", "status", "deployment/coredns", ..] => self.dns_status(),
             ["-n", "kube-system", "logs", "-l", "k8s-app=kube-dns", ..] => done("[FATAL] plugin/loop: Loop detected\n"),
+            ["get", "node", node, "--ignore-not-found", "-o", "name", ..] => {
+                done(if self.nodes.contains_key(*node) { format!("node/{node}\n") } else { String::new() })
+            }
             ["get", "nodes", "-o", "json", ..] => done(self.nodes_json("")),
             ["delete", "pods", "--all-namespaces", "--field-selector", field, ..] => {
                 let node = field.trim_start_matches("spec.nodeName=");
@@ -61,6 +64,7 @@ impl World {
                 self.dns.leave(node);
                 done("")
             }
+            ["annotate", "node", _, "--overwrite", socket] if socket.contains("/cri-socket=") => done(""),
             ["label", "node", node, "--overwrite", pairs @ ..] => {
                 let Some(record) = self.nodes.get_mut(*node) else { return broken(1, "not found") };
                 for (key, value) in pairs.iter().filter_map(|p| p.split_once('=')) {

@@ -112,6 +112,7 @@ impl World {
             Query::Etcd => self.etcd_json(name),
             Query::EtcdSpace | Query::Containers | Query::Stored | Query::Remains => Ok(self.care(name, query, args)),
             Query::EtcdQuorum => Ok(self.etcd_quorum(name)),
+            Query::RunningPods => Ok(self.running_pods(name)),
             Query::Identity => Ok(self.identity(name, arg, &words.collect::<Vec<_>>())),
             Query::Vitals => Ok(self.vitals(name)),
             Query::Survivor => Ok(self.survivor(name)),

@@ -3,6 +3,7 @@
 use chrono::DateTime;
 
 use super::world::World;
+use crate::core::JOINED_FILE;
 use crate::core::version::KubeVersion;
 use crate::host::{Probe, Query};
 
@@ -23,6 +24,12 @@ impl World {
         if let Some(m) = self.machines.get_mut(name) {
             m.start("kubelet.service", now);
         }
+        let is_worker =
+            self.machines.get(name).is_some_and(|m| m.has(JOINED_FILE) && !m.has("/etc/kubernetes/admin.conf"));
+        if is_worker && self.cluster_up() {
+            self.nodes.entry(name.to_owned()).or_default();
+        }
+
         let minor = |v: &str| v.trim_start_matches('v').parse::<KubeVersion>().map(|v| v.minor).ok();
         if !first && self.etcd.contains_key(name) && minor(&before) != minor(&self.kubelet_version(name)) {
             let from = self.seconds + RESYNC_AFTER;

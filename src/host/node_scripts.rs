@@ -327,6 +327,7 @@ scripts! {
     Rotation "rotation": "cluster/state/certificates/kubeconfigs.sh", "cluster/state/certificates/rotation.sh";
     Runtimes "runtimes": "cluster/state/system/other_runtimes.sh", "cluster/state/system/runtimes.sh";
     Selinux "selinux": "cluster/state/system/selinux_common.sh", "cluster/state/system/selinux.sh";
+    RunningPods "running-pods": "cluster/state/etcd/access.sh", "cluster/state/etcd/running_pods.sh";
     Serving "serving": "cluster/state/certificates/serving.sh";
     SimulateDeb "simulate-deb": "cluster/state/system/simulate_deb.sh";
     SimulateRpm "simulate-rpm": "cluster/state/system/simulate_rpm.sh";

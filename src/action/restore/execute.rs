@@ -6,16 +6,19 @@
 
 use std::time::Duration;
 
-use crate::action::execute::cluster::kubectl;
+use tokio::time::Instant;
+
+use crate::action::execute::cluster::{UPGRADE_PAUSE, kubectl};
 use crate::action::execute::context::{Context, RestoreSource};
 use crate::action::execute::older_pods::{older_pods, restart_owners};
 use crate::action::leave::execute::forget;
 use crate::action::reset::execute::clear_with;
+use crate::action::units::execute::restart_unit;
 use crate::action::{
     ClearControlPlane, ForgetLostNodes, Notes, PlaceMember, PublishEndpoint, RestartOlderPods, Spec as _,
 };
 use crate::backup::is_key;
-use crate::cluster::kubeadm::NodeObject;
+use crate::cluster::kubeadm::{NodeObject, cri_socket};
 use crate::cluster::rotation::Behind;
 use crate::cluster::state::SERVICE_ACCOUNTS;
 use crate::core::StepNote;
@@ -25,6 +28,8 @@ use crate::host::Script;
 use crate::inventory::EtcdMode;
 
 const TIMEOUT: Duration = Duration::from_secs(600);
+/// Before this minor version, kubeadm reads the socket of the runtime from an annotation that only its join writes.
+const SOCKET_ON_THE_HOST_SINCE: u32 = 34;
 
 pub(super) fn source(ctx: &Context) -> Result<&RestoreSource> {
     ctx.restore.as_ref().ok_or_else(|| Error::failed("the step needs a backup, and none was opened"))
@@ -99,6 +104,36 @@ fn lost(nodes: &[NodeObject], restored: &str, bare: &[String]) -> Vec<String> {
 pub(crate) async fn publish_endpoint(ctx: &Context, host: &str, action: &PublishEndpoint) -> Result<()> {
     let attempted = action.title();
     ctx.script(host, Script::ClusterInfo, &[&action.url], TIMEOUT, &attempted).await.map(drop)
+}
+
+pub(crate) async fn register(ctx: &Context, host: &str, through: &str, notes: Notes<'_>) -> Result<()> {
+    let is_registered = async || {
+        let get = kubectl(["get", "node", host, "--ignore-not-found", "-o", "name", "--request-timeout=20s"]);
+        Ok::<_, Error>(!ctx.must(through, get, &format!("read node {host}")).await?.text().trim().is_empty())
+    };
+
+    if !is_registered().await? {
+        notes(StepNote::Text(format!("the backup lacks {host}: waiting until it has registered again")));
+        restart_unit(ctx, host, "kubelet.service").await?;
+
+        let timeout_s = ctx.inventory.verify.timeout_s;
+        let until = Instant::now() + Duration::from_secs(timeout_s);
+        while !is_registered().await? {
+            if Instant::now() >= until {
+                let message = format!("the kubelet has not registered its node after {timeout_s} s");
+                return Err(Error::failed(message).on(host).hint("read `journalctl -u kubelet` on the host"));
+            }
+            tokio::time::sleep(UPGRADE_PAUSE).await;
+        }
+    }
+
+    let version = ctx.inventory.cluster.version.parsed()?;
+    if version.minor < SOCKET_ON_THE_HOST_SINCE {
+        let socket = format!("kubeadm.alpha.kubernetes.io/cri-socket={}", cri_socket(version));
+        let annotate = kubectl(["annotate", "node", host, "--overwrite", &socket]);
+        ctx.must(through, annotate, &format!("annotate node {host}")).await?;
+    }
+    Ok(())
 }
 
 /// Whether `provision` restarts the pod. The user decides when the others restart.

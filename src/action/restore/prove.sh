@@ -17,7 +17,7 @@ trap end_trial EXIT
 trap 'exit 143' HUP INT TERM
 start_trial "$snapshot" "$3"
 rewritten=${5:-}
-[ -z "${5:-}" ] || keep_running_pods "$3" "$5"
+[ -z "${5:-}" ] || keep_running_pods "$3" "$5" "$2"
 if is_full "$(stat -c %s -- "$snapshot")" "$4"; then
     free_space "$4"
     echo freed=yes

@@ -15,8 +15,13 @@ owned_objects() {
     return 0
 }
 
-# keep_running_pods PREFIX FILE: replaces these objects by those of the etcd that serves. The file keeps them for a run that
-# finds this etcd cleared. Prints `running=` with their number, or `running=unknown`.
+# Prints the uids of the owners of the object whose value, in base64, is $1.
+owners_of() {
+    printf %s "$1" | base64 -d | grep -aoE '"f:ownerReferences":[{]("[.]":[{][}],)?("k:[^}]*[}]":[{][}],?)*' | grep -oE "$uid"
+}
+
+# keep_running_pods PREFIX FILE DIGEST: replaces these objects by those of the etcd that serves. The file keeps them for a run
+# with the same snapshot that finds this etcd cleared. Prints `running=` with their number, or `running=unknown`.
 keep_running_pods() {
     export LC_ALL=C
     # The name of this managed field has three forms in base64, which depend on its position.
@@ -24,17 +29,28 @@ keep_running_pods() {
     saved_namespaces=$(trial get "$1/namespaces/" --prefix --keys-only | sed -n 's,.*/,,p')
 
     if serving --command-timeout=5s get health --consistency=s >&2 && owned_objects serving "$1" >running; then
-        sort -o running running && mv -fT -- running "$2" || exit 1
+        { echo "$3" && sort running; } >copy && mv -fT -- copy "$2" || exit 1
     fi
-    [ -s "$2" ] || { echo running=unknown; return; }
+    [ -s "$2" ] && [ "$(head -n 1 "$2")" = "$3" ] || { echo running=unknown; return; }
+    tail -n +2 "$2" >running
     owned_objects trial "$1" >saved && sort -o saved saved || fail "failed to list the pods of the snapshot"
 
-    cut -d' ' -f1 "$2" | sort >running-keys
+    cut -d' ' -f1 running | sort >running-keys
     cut -d' ' -f1 saved | sort | comm -23 - running-keys | while read -r key; do
         trial del -- "$(echo "$key" | base64 -d)" >/dev/null </dev/null || exit 1
     done || fail "failed to remove the ended pods from the snapshot"
-    comm -13 saved "$2" | while read -r key value; do
-        printf %s "$value" | base64 -d | trial put -- "$(echo "$key" | base64 -d)" >/dev/null || exit 1
-    done || fail "failed to write the running pods into the snapshot"
-    echo "running=$(wc -l <"$2")"
+
+    # An owner that was created after the backup has a uid that the snapshot cannot contain. A ReplicaSet comes before its
+    # pods, and makes its own uid known.
+    uid='[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}'
+    grep -aoE "$uid" "$snapshot" | sort -u >known
+    : >omitted
+    comm -13 saved running | while read -r key value; do echo "$(echo "$key" | base64 -d) $value"; done | sort -r >changed
+    while read -r key value; do
+        if owners_of "$value" | grep -qvxF -f known; then echo "$key" >>omitted && continue; fi
+        printf %s "$value" | base64 -d >object && trial put -- "$key" <object >/dev/null ||
+            fail "failed to write the running pods into the snapshot"
+        case $key in "$1"/replicasets/*) grep -aoE "$uid" object >>known || : ;; esac
+    done <changed
+    echo "running=$(($(wc -l <running) - $(wc -l <omitted)))"
 }

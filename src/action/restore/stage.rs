@@ -7,6 +7,7 @@ use crate::action::execute::backup_data::{Proved, Rewritten};
 use crate::action::execute::{Context, RestoreSource, fetch_to_file, send, snapshot_script};
 use crate::action::{Notes, StageSnapshot};
 use crate::backup::ENCRYPTION_CONFIG;
+use crate::cluster::state::etcd::running_pods::{EXACT_HINT, key_prefix};
 use crate::cluster::state::etcd::space::quota;
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::{ETCD_RESTORE_DIR, RUNNING_PODS};
@@ -45,8 +46,7 @@ pub(super) async fn stage(ctx: &Context, host: &str, action: &StageSnapshot, not
 }
 
 async fn prove(ctx: &Context, host: &str, digest: &Digest, keeps_pods: bool, notes: Notes<'_>) -> Result<Proved> {
-    let prefix = ctx.inventory.apiserver.extra_args.get("etcd-prefix").map_or("registry", |own| own.trim_matches('/'));
-    let prefix = if prefix.is_empty() { String::new() } else { format!("/{prefix}") };
+    let prefix = key_prefix(&ctx.inventory);
     let running_pods = if keeps_pods { RUNNING_PODS } else { "" };
     let args = [ETCD_RESTORE_DIR, digest.hex(), &prefix, &quota(&ctx.inventory).to_string(), running_pods];
     let attempted = "start a cluster from the snapshot";
@@ -64,10 +64,10 @@ async fn prove(ctx: &Context, host: &str, digest: &Digest, keeps_pods: bool, not
     }));
 
     if keeps_pods {
-        notes(StepNote::Text(match value("running").and_then(|count| count.parse::<u64>().ok()) {
-            Some(count) => format!("it now has the {count} pods, ReplicaSets and EndpointSlices that run"),
-            None => "Warning: the running pods cannot be read here, so the workers start those of the backup".into(),
-        }));
+        let count: u64 = value("running").and_then(|count| count.parse().ok()).ok_or_else(|| {
+            Error::failed("failed to copy the running pods into the snapshot").on(host).hint(EXACT_HINT)
+        })?;
+        notes(StepNote::Text(format!("it now has the {count} pods, ReplicaSets and EndpointSlices that run")));
     }
     if value("freed").is_some() {
         notes(StepNote::Text(

@@ -48,7 +48,7 @@ pub(super) async fn recover(args: Recover, global: &Global) -> Result<()> {
     if global.format == Format::Json {
         println!(
             "{:#}",
-            json!({ "from": from, "copy": RECOVERY_DIR, "lost": lost, "replaced": restored.replaced, "older_workloads": restored.older })
+            json!({ "from": from, "copy": RECOVERY_DIR, "lost": lost, "replaced": restored.replaced, "older_workloads": restored.older, "skipped": restored.skipped })
         );
         return Ok(());
     }

@@ -7,6 +7,7 @@ use clap::Args;
 use crate::cli::shared::{ChangeArgs, ConfirmArg, Global, Inputs, content, load};
 use crate::core::error::Result;
 use crate::core::escape::visible;
+use crate::core::ranges::compress;
 use crate::ops::etcd::{self, Opening, Restored};
 use crate::ops::{self, Outcome};
 
@@ -34,6 +35,12 @@ pub struct Restore {
     /// Restore a backup with another CA than the hosts, such as one from before a rotation
     #[arg(long)]
     allow_other_ca: bool,
+    /// Also return components that cannot be rolled back, such as Longhorn, to the version of the backup
+    #[arg(long)]
+    allow_older_components: bool,
+    /// Restore only the backup: a rollback of an upgrade otherwise keeps the running pods, to avoid downtime
+    #[arg(long)]
+    exact: bool,
     /// The confirmation
     #[command(flatten)]
     confirm: ConfirmArg,
@@ -55,6 +62,8 @@ pub(super) async fn restore(args: &Restore, global: &Global) -> Result<()> {
     };
     let mut restore = etcd::Restore::new(&env, &inv, &options, || content(&args.inputs, &inv))?;
     restore.allow_other_ca = args.allow_other_ca;
+    restore.allow_older_components = args.allow_older_components;
+    restore.is_exact = args.exact;
 
     let Outcome::Done(restored) = ops::run(&env, &inv, &request, restore).await? else { return Ok(()) };
 
@@ -69,7 +78,7 @@ pub(super) async fn restore(args: &Restore, global: &Global) -> Result<()> {
 }
 
 /// Prints what is left to the operator after the control planes were rebuilt.
-pub(super) fn print_follow_up(Restored { older, replaced, .. }: &Restored) {
+pub(super) fn print_follow_up(Restored { older, replaced, skipped, .. }: &Restored) {
     let names = if replaced.is_empty() { String::new() } else { format!(" ({})", visible(&replaced.join(", "))) };
     println!(
         "wipe the previous machine of each replaced control plane{names} before it starts again: it has valid keys, and \
@@ -79,6 +88,13 @@ pub(super) fn print_follow_up(Restored { older, replaced, .. }: &Restored) {
         println!(
             "these workloads may have read a later state of the API: restart those that watch it\n  {}",
             older.join("\n  ")
+        );
+    }
+    if !skipped.is_empty() {
+        let names = compress(skipped.iter().map(String::as_str));
+        println!(
+            "NOT RESTORED: {names}; run `provision apply` when such a worker answers, and `provision reset --host NAME` \
+             before that if it does not become Ready"
         );
     }
 }

@@ -14,6 +14,7 @@ use super::wire::{
 use crate::core::Digest;
 use crate::core::error::{Context as _, Result};
 use crate::core::escape::environment_word;
+use crate::core::version::KubeVersion;
 use crate::core::version::KubeadmApi;
 use crate::inventory::{self, CgroupDriver, CniPlugin, EtcdAccess, EtcdMode, Inventory, Node, Role};
 
@@ -150,12 +151,7 @@ fn registration(inv: &Inventory, node: &Node, api: KubeadmApi) -> Result<NodeReg
     }
     Ok(NodeRegistration {
         name: node.name.clone(),
-        // kubeadm before 1.24 requires a path, later versions a URL.
-        cri_socket: if version.minor < 24 {
-            "/run/containerd/containerd.sock".into()
-        } else {
-            "unix:///run/containerd/containerd.sock".into()
-        },
+        cri_socket: cri_socket(version).into(),
         taints,
         // kubeadm writes the arguments into one environment variable, separated by blanks, and systemd splits it into
         // words.
@@ -374,6 +370,11 @@ pub(crate) fn merge(base: &mut Value, over: Map<String, Value>) {
             }
         }
     }
+}
+
+/// The socket of containerd. kubeadm before 1.24 requires a path, later versions a URL.
+pub(crate) fn cri_socket(version: KubeVersion) -> &'static str {
+    if version.minor < 24 { "/run/containerd/containerd.sock" } else { "unix:///run/containerd/containerd.sock" }
 }
 
 #[cfg(test)]

@@ -27,7 +27,7 @@ pub use authority::{Stranger, strangers};
 pub use certificates::{Certificate, Validity, certificates, days_left, validity};
 pub(crate) use certificates::{blocks as pem_blocks, unreadable};
 pub use cluster_status::{names_endpoint, without_endpoint};
-pub(crate) use config::{API_PORT, merge};
+pub(crate) use config::{API_PORT, cri_socket, merge};
 pub use config::{
     ClusterImages, NodePrefixes, init_documents, join_document, settings_documents, upload_certs_document,
 };

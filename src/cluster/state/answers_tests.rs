@@ -35,6 +35,7 @@ fn case(query: Query) -> (Reader, &'static str) {
             (|a| etcd_host(a, &Answer::printed("now=1")).is_ok(), "data=no\nformed=no\nunit=no\nactive=no")
         }
         Query::EtcdQuorum => (|a| a.output().is_ok_and(|o| member_state(o) != MemberState::Unknown), "running=no"),
+        Query::RunningPods => (|a| etcd::running_pods::Obstacle::read(a).is_ok(), "etcd=no"),
         Query::EtcdSpace => (|a| super::etcd::space::EtcdSpace::read(a).is_ok(), "end=yes"),
         Query::Stored => (|a| super::files::stored::Stored::read(a).is_ok(), "end"),
         Query::ExternalEtcd => (|a| external_etcd(a).is_ok(), ""),

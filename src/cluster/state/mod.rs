@@ -17,7 +17,7 @@ pub mod system;
 pub(crate) mod upgrade;
 
 pub(crate) use addons::releases::RELEASE_LABEL;
-pub use addons::releases::{left_over_releases, release_mark, releases_probe};
+pub use addons::releases::{left_over_releases, release_mark, releases_probe, updated_releases};
 pub use addons::workloads::{Workload, Workloads};
 pub(crate) use certificates::external::place_words;
 pub use certificates::external::{NodeKeys, SERVICE_ACCOUNTS, node_keys, node_keys_probe};

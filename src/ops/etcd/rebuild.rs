@@ -11,6 +11,7 @@ use crate::core::error::{Error, Kind, Result};
 use crate::core::node_paths::{BEFORE_RESTORE, RESTORING};
 use crate::inventory::{Check, EtcdMode, Inventory, Node};
 use crate::ops::driver::failed_workers::{FAILED, SETTLE};
+use crate::ops::pending::TURNS_OF_WORKERS;
 use crate::ops::{Env, Hosts, Need, Progress, Run, Site, Triage, refuse};
 use crate::plan::{Plan, Step};
 
@@ -33,6 +34,8 @@ pub struct Restored {
     pub older: Vec<String>,
     /// The control planes of the backup whose previous machines may still have its keys and data.
     pub replaced: Vec<String>,
+    /// The workers that the run has skipped.
+    pub skipped: Vec<String>,
 }
 
 /// Executes the plan that restores the control plane `chosen`, and joins the other hosts of `inv`.
@@ -53,6 +56,7 @@ pub(super) async fn rebuild(
     Box::pin(restore(run, inv, ctx, plan)).await?;
 
     // The other control planes join, and the cluster is tested.
+    inv.selection.leave_pending(not_shown(site.saved.unwrap_or(plan)));
     let mut rest = settled(run, inv).await?;
     if rest.steps.iter().any(|step| step.phase == PhaseId::UpgradeWorker) {
         // The API must be highly available again before the first worker is drained.
@@ -70,7 +74,16 @@ pub(super) async fn rebuild(
     // Without a worker that kept running, nothing has seen a later state.
     let had_workers = site.saved.unwrap_or(plan).steps.iter().any(|s| matches!(s.action, Action::RestartOlderPods(_)));
     let older = if had_workers { older_workloads(&site.probes(), &chosen.name, &taken_at).await? } else { Vec::new() };
-    Ok(Restored { taken_at, aside, older, replaced: replaced.get().cloned().unwrap_or_default() })
+    let skipped = run.recorder.skipped().into_keys().collect();
+    Ok(Restored { taken_at, aside, older, replaced: replaced.get().cloned().unwrap_or_default(), skipped })
+}
+
+/// The phases that the later stages leave to `apply`, because the plan that was shown does not have them.
+fn not_shown(plan: &Plan) -> Vec<PhaseId> {
+    let lacks = |phase| plan.later.iter().all(|step| step.phase != phase || step.action.is_upload());
+    let turns = TURNS_OF_WORKERS.into_iter().filter(|_| lacks(PhaseId::UpgradeWorker));
+
+    turns.chain([PhaseId::SettingsWorker, PhaseId::Addons].into_iter().filter(|phase| lacks(*phase))).collect()
 }
 
 /// The large futures are boxed, because a debug build has a copy of each in the frames of all its callers.

@@ -158,13 +158,15 @@ impl Operation for Recover {
             age::refuse_newer_backup(site, &survivors, source)?;
         }
 
-        let (rest, keys) = (without_lost(site)?, holder_of_keys(site, &survivors, source)?);
+        let (mut rest, keys) = (without_lost(site)?, holder_of_keys(site, &survivors, source)?);
         may_start_over(&rest, site.facts)?;
         refuse_other_settings(site, &keys.name).await?;
 
         let sources =
             Sources { data: source.node.name.clone(), snapshot: self.snapshot.clone(), keys: keys.name.clone() };
         let aside = aside(site);
+        // The data has the charts and manifests that ran.
+        rest.selection.leave_pending([PhaseId::Addons]);
         let recovery = Recovery { first: first(&rest, keys), planned_at: time_of(site, &aside), rest, sources };
         if let Some(plan) = closing {
             return Ok((plan, Some(recovery)));
@@ -176,6 +178,7 @@ impl Operation for Recover {
             taken_at: planned_at,
             snapshot: None,
             aside: &aside,
+            is_exact: false,
             concurrency: site.env.probing.concurrency,
         };
         let mut plan = restoration(rest, self.bundle.manifest(), site.hosts, site.facts, wish).await?;

@@ -1,5 +1,6 @@
 //! Restores the control planes from a backup.
 
+mod components;
 mod later;
 mod newer_workers;
 pub(super) mod plan;
@@ -25,6 +26,7 @@ use crate::core::error::{Context as _, Error, Kind, Result};
 use crate::inventory::{Inventory, Node};
 use crate::ops::{Consent, Content, Env, Hosts, Need, Operation, Run, Site, refuse_other_keys};
 use crate::plan::Plan;
+use components::older_components;
 use plan::{Restoration, restoration};
 
 /// `provision etcd restore`
@@ -36,6 +38,10 @@ pub struct Restore {
     force_data_loss: bool,
     /// Whether the hosts may have another CA than the backup.
     pub allow_other_ca: bool,
+    /// Whether components that cannot be rolled back may return to the backup.
+    pub allow_older_components: bool,
+    /// Whether a rollback omits the pods that run now.
+    pub is_exact: bool,
     bundle: Arc<dyn Content>,
 }
 
@@ -86,6 +92,8 @@ impl Restore {
             backup: digest,
             force_data_loss: options.force_data_loss,
             allow_other_ca: false,
+            allow_older_components: false,
+            is_exact: false,
             bundle,
         })
     }
@@ -102,9 +110,15 @@ impl Operation for Restore {
 
     fn arguments(&self) -> Vec<String> {
         let backup = format!("(backup of {}, {})", self.source.backup.manifest.taken_at, self.backup);
-        let force = self.force_data_loss.then(|| "--force-data-loss".into());
-        let other_ca = self.allow_other_ca.then(|| "--allow-other-ca".into());
-        [backup, format!("--on {}", self.chosen.name)].into_iter().chain(force).chain(other_ca).collect()
+        let flags = [
+            (self.force_data_loss, "--force-data-loss"),
+            (self.allow_other_ca, "--allow-other-ca"),
+            (self.allow_older_components, "--allow-older-components"),
+            (self.is_exact, "--exact"),
+        ];
+
+        let given = flags.into_iter().filter(|(is_given, _)| *is_given).map(|(_, flag)| flag.to_owned());
+        [backup, format!("--on {}", self.chosen.name)].into_iter().chain(given).collect()
     }
 
     fn bundle(&self) -> Option<Arc<dyn Content>> {
@@ -160,16 +174,19 @@ impl Operation for Restore {
         if !self.force_data_loss {
             refuse_newer_data(site, &backup.taken_at).await?;
         }
+        let components = older_components(site, &backup.taken_at, self.allow_older_components).await?;
 
         let wish = Restoration {
             chosen: &self.chosen,
             taken_at: &backup.taken_at,
             snapshot: Some(&backup.snapshot.digest),
             aside: &aside(site),
+            is_exact: self.is_exact,
             concurrency: site.env.probing.concurrency,
         };
         let mut plan = restoration(inv, self.bundle.manifest(), site.hosts, facts, wish).await?;
         plan.warnings.extend(newer_data(inv, facts).filter(|_| facts.rebuild(inv) != Some(Rebuild::Restore)));
+        plan.warnings.extend(components);
         Ok((plan, Some(())))
     }
 

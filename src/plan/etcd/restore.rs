@@ -94,6 +94,8 @@ pub struct Restore<'a> {
     pub remaining: &'a [String],
     /// Those of them whose kubelet is newer than the backup, with its version.
     pub newer: &'a BTreeMap<String, KubeVersion>,
+    /// Whether the cluster gets only the objects of the snapshot.
+    pub is_exact: bool,
     /// Whether the etcd of the bundle increases the revision in a restore.
     pub bumps_revision: bool,
 }
@@ -115,15 +117,24 @@ impl Restore<'_> {
         self.rebuild() == Rebuild::Restore && !self.newer.is_empty()
     }
 
+    /// The host on which the snapshot gets the pods that run now. `None` when it stays as it is.
+    #[must_use]
+    pub fn copies_pods_on(&self) -> Option<String> {
+        let first = self.stages().into_iter().next().map(|node| node.name);
+        first.filter(|_| self.goes_back() && !self.is_exact)
+    }
+
     /// The warning of a restore that takes an upgrade back.
     #[must_use]
     pub fn return_of_workers(&self) -> Option<String> {
         let (workers, version) = (compress(self.newer.keys().map(String::as_str)), &self.inv.cluster.version);
+        let pods = match self.is_exact {
+            true => "All pods that the backup lacks stop at once, so applications have downtime",
+            false => "The pods keep running, although the backup may lack them; --exact restores only the backup",
+        };
+
         self.goes_back().then(|| {
-            format!(
-                "{workers}: the kubelet is newer than the backup. The pods keep running, and the workers return to \
-                 {version} in waves after the control planes"
-            )
+            format!("{workers}: the kubelet is newer than the backup, and will return to {version} in waves after the control planes. {pods}")
         })
     }
 
@@ -221,7 +232,7 @@ impl Steps {
                 snapshot: restore.snapshot.cloned(),
                 peer: peer_url(node),
                 cluster: cluster.clone(),
-                keeps_pods: restore.goes_back(),
+                keeps_pods: restore.copies_pods_on().is_some(),
             };
             let why = "a snapshot that cannot be restored is detected before the old data is moved";
             self.add(PhaseId::Restore, &node.name, "snapshot", Action::StageSnapshot(stage), why);
@@ -247,6 +258,10 @@ impl Steps {
             if !(restore.goes_back() && restore.bumps_revision) {
                 let restart = Action::RenewKubelet(action::RenewKubelet { paths: Vec::new() });
                 steps.add(phase, host, "kubelet", restart, "it has seen later revisions than etcd has now");
+            }
+            if restore.rebuild() == Rebuild::Restore {
+                let register = Action::RegisterNode(action::RegisterNode { through: name.to_owned() });
+                steps.add(phase, host, "registered", register, "the worker may have joined after the backup");
             }
             if let Some(version) = restore.newer.get(host) {
                 let wait = Action::WaitNodeVersion(action::WaitNodeVersion {

@@ -21,6 +21,8 @@ const ALLOWED: &[(&str, &str, &str)] = &[
     ("cli/init.rs", "cilium", "an example in a hint"),
     ("cluster/facts/preflight/network.rs", "cilium", "the interfaces of any earlier cluster, and a hint"),
     ("cluster/facts/preflight/network.rs", "flannel", "the interfaces of any earlier cluster"),
+    ("cluster/state/etcd/running_pods.rs", "calico", "its keys in etcd, also when the site has installed it"),
+    ("cluster/state/etcd/running_pods.sh", "calico", "its keys in etcd, also when the site has installed it"),
     ("inventory/addons/platform_charts.rs", "metallb", "an example in a hint"),
     ("inventory/starter/ansible/groups.rs", "calico", "a group of Kubespray"),
     ("inventory/starter/sample.rs", "longhorn", "the storage of the production sample"),

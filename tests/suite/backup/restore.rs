@@ -44,6 +44,7 @@ fn steps(ctx: &Context, chosen: usize, backup: &BackupManifest, remaining: &[&st
         bare: &[],
         remaining: &remaining,
         newer: &Default::default(),
+        is_exact: false,
         bumps_revision: true,
     };
     restore_steps(&restore, Vec::new(), Vec::new())

@@ -9,6 +9,7 @@ mod interrupted;
 pub mod list;
 mod mistakes;
 mod output;
+mod pending;
 mod prepared;
 mod repair;
 mod safeguards;

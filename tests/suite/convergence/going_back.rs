@@ -2,16 +2,20 @@
 
 use provision::action::Action;
 use provision::bundle::ArtifactKind;
+use provision::engine::Hold;
 use provision::fake::FakeCluster;
 use provision::inventory::Inventory;
 use provision::ops::Request;
+use provision::ops::etcd::{Opening, Restore, RestoreOptions};
 
 use super::commands::write_backup;
 use super::identity::assert_refused;
 use super::upgrade::{older, to_be_upgraded, with_two_workers};
-use crate::support::operator::{Command, Operator, dry_run, run};
-use crate::support::world::{apply_once, need};
+use crate::support::operator::{Command, Operator, Shown, content, dry_run, run};
+use crate::support::running_cluster::add_keys;
+use crate::support::world::{INVENTORY, apply_once, copy, need, read};
 
+const UNENCRYPTED: &str = "[backup]\nallow_unencrypted = \"I accept backups that anybody can read\"\n";
 const NODES: [&str; 5] = ["cp1", "cp2", "cp3", "w1", "w2"];
 
 struct Upgraded {
@@ -101,4 +105,79 @@ async fn apply_returns_a_worker_that_the_restore_has_skipped() {
     fake.world().dead.remove("w2");
     apply_once(&fake, &old, &older(&old)).await.unwrap_or_else(|error| panic!("{}", error.report()));
     assert_returned(&fake);
+}
+
+#[tokio::test(start_paused = true)]
+async fn worker_that_joined_after_the_backup_registers_again_and_returns() {
+    let Upgraded { fake, old, restore, dir: _dir } = upgraded().await;
+    let cluster = fake.clone();
+    let shown = Shown::after_plan(move || _ = cluster.world().nodes.remove("w2"));
+    let operator = Operator { shown: shown.into(), ..Operator::default() };
+
+    operator.run(&fake, &old, &restore).await.unwrap_or_else(|error| panic!("{}", error.report()));
+    assert!(!operator.text().contains("skipped"), "{}", operator.text());
+    assert_returned(&fake);
+}
+
+#[tokio::test(start_paused = true)]
+async fn rollback_that_cannot_keep_the_running_pods_is_refused_and_runs_with_the_flag_of_its_hint() {
+    let Upgraded { fake, old, restore, dir } = upgraded().await;
+    let with_calico = copy(&fake);
+    let release = with_calico.world().releases["shop/hello"].clone();
+    with_calico.world().releases.insert("tigera-operator/calico".into(), release);
+    assert_refused(&with_calico, &old, &restore, &["Calico", "--exact"]).await;
+
+    fake.world().machines.get_mut("cp1").unwrap().files.remove("/etc/kubernetes/manifests/etcd.yaml");
+    assert_refused(&fake, &old, &restore, &["cp1", "--exact", "--on"]).await;
+
+    let (operator, opening) = (Operator::default(), Opening::new(None, true, &old));
+    let options =
+        RestoreOptions { file: &dir.path().join("backup.tar"), opening: &opening, on: None, force_data_loss: true };
+    let mut exact = Restore::new(&operator.env(&fake), &old, &options, || Ok(content(older(&old)))).unwrap();
+    exact.is_exact = true;
+    Box::pin(operator.operate(&fake, &old, &Request::default(), exact)).await.unwrap();
+
+    assert!(operator.text().contains("applications have downtime"), "{}", operator.text());
+    assert!(!fake.world().log.iter().any(|line| line.contains("etcd-prove") && line.contains("/running-pods")));
+    assert_returned(&fake);
+}
+
+#[tokio::test(start_paused = true)]
+async fn upgrade_writes_the_backup_that_its_printed_command_restores() {
+    let with_backups = |version| {
+        let mut inv = with_two_workers(version);
+        inv.backup = read(&format!("{INVENTORY}{UNENCRYPTED}")).backup;
+        inv
+    };
+    let (old, new, operator) = (with_backups("1.36.2"), with_backups("1.36.3"), Operator::default());
+    let (fake, parts) = to_be_upgraded(&old, &new, &[]).await;
+    add_keys(&fake);
+
+    let warnings = dry_run(&fake, &with_two_workers("1.36.3"), &Command::Apply(parts.clone())).await.unwrap().warnings;
+    assert!(warnings.iter().any(|warning| warning.contains("cannot be rolled back")), "{warnings:?}");
+
+    // A run that continues the upgrade writes no second backup.
+    let held = Request { hold: Some(Hold::ControlPlanes), ..Request::default() };
+    operator.request(&fake, &new, &Command::Apply(parts.clone()), &held).await.unwrap_err();
+    operator.run(&fake, &new, &Command::Apply(parts)).await.unwrap_or_else(|error| panic!("{}", error.report()));
+    let printed = operator.text();
+    let [_, command] = printed.split("to roll back to 1.36.2: provision etcd restore ").collect::<Vec<_>>()[..] else {
+        panic!("{printed}")
+    };
+
+    need(&fake, &old, &older(&old));
+    fake.world().may_go.extend(["cp1", "cp2", "cp3"].map(str::to_owned));
+    let restore = Command::Restore(command.split(' ').next().unwrap().into(), true, older(&old));
+    run(&fake, &old, &restore).await.unwrap_or_else(|error| panic!("{}", error.report()));
+    assert_returned(&fake);
+}
+
+#[tokio::test(start_paused = true)]
+async fn component_that_cannot_be_rolled_back_and_has_changed_needs_consent() {
+    let Upgraded { fake, mut old, restore, dir: _dir } = upgraded().await;
+    old.platform = read(&format!("{INVENTORY}[platform]\nstorage = \"longhorn\"\n")).platform;
+    let release = fake.world().releases["shop/hello"].clone();
+    fake.world().releases.insert("longhorn-system/longhorn".into(), release);
+
+    assert_refused(&fake, &old, &restore, &["returns longhorn", "--allow-older-components"]).await;
 }

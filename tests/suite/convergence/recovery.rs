@@ -20,7 +20,7 @@ pub const STACKED: &str = "/var/lib/etcd/member";
 const OF_UNIT: &str = "/var/lib/provision-etcd/member";
 
 /// Destroys machines, and gives the newest data to the member of another one. Longer data is newer.
-fn lose(fake: &FakeCluster, lost: &[&str], survivor: &str, path: &str) {
+pub fn lose(fake: &FakeCluster, lost: &[&str], survivor: &str, path: &str) {
     add_keys(fake);
     let mut world = fake.world();
     for name in lost {

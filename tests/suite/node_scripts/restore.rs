@@ -24,7 +24,8 @@ fn run(programs: &str, function: &str) -> String {
         Script::EtcdStage,
     ]
     .map(text);
-    let variables: [(&str, &str); 10] = [
+    let variables: [(&str, &str); 11] = [
+        ("OBSTACLES", Query::RunningPods.text()),
         ("CLEAR", &*clear),
         ("COPY", &copy),
         ("DRILL", &drill),
@@ -93,6 +94,21 @@ fn running_pods_of_controllers_replace_those_of_the_snapshot() {
     let keys = "configmaps/default/settings endpointslices/default/web namespaces/default pods/default/bare \
                 pods/default/member pods/default/successor replicasets/default/web\n";
     assert_eq!(with_each_etcd("running_pods"), [keys; 2]);
+}
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
+fn running_pods_whose_owner_is_newer_than_the_snapshot_are_not_copied() {
+    let keys = "deployments/default/web namespaces/default pods/default/web replicasets/default/web\n";
+    assert_eq!(with_each_etcd("later_owners"), [keys; 2]);
+}
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
+fn obstacles_to_the_copy_of_the_running_pods_are_read_from_etcd() {
+    let reports =
+        "etcd=yes encrypted=no calico=no volumes=no\netcd=yes encrypted=yes calico=yes volumes=yes\netcd=no\n";
+    assert_eq!(with_each_etcd("obstacles"), [reports; 2]);
 }
 
 #[test]

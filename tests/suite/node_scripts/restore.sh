@@ -143,9 +143,55 @@ running_pods() {
     etcdctl get /registry/configmaps/default/settings | grep -x of-the-backup
     etcdctl get /registry/ --prefix --keys-only | sed -n 's,^/registry/,,p' | xargs >&3
 
+    # The copy of an abandoned attempt is not for another snapshot.
+    cp backup.db first.db && etcdctl snapshot save backup.db
     stop
+    prove | grep -x running=unknown
+
+    cp first.db backup.db
     rm /var/lib/provision/running-pods
     prove | grep -x running=unknown
+}
+
+later_owners() {
+    write_client
+    uid() { echo "0000000$1-aaaa-bbbb-cccc-dddddddddddd"; }
+    # object KEY UID OWNER
+    object() {
+        printf 'k8s\0%s\n{"f:metadata":{"f:ownerReferences":{".":{},"k:{\\"uid\\":\\"%s\\"}":{}}}}' "$(uid "$2")" "$(uid "$3")" |
+            etcdctl put "/registry/$1"
+    }
+
+    start_cluster
+    etcdctl put /registry/deployments/default/web "$(uid 1)"
+    mkdir -p $d && etcdctl snapshot save $d/snapshot.db
+
+    object replicasets/default/web 2 1
+    object pods/default/web 3 2
+    object replicasets/default/later 4 9
+    object pods/default/later 5 4
+    object pods/default/of-a-later-job 6 8
+    run "$PROVE" $d "$(digest)" /registry 40000000 /var/lib/provision/running-pods | grep -x running=2
+
+    stop
+    run "$STAGE" $d cp $peer "$(digest)"
+    start $d/data
+    etcdctl get /registry/ --prefix --keys-only | sed -n 's,^/registry/,,p' | xargs >&3
+}
+
+obstacles() {
+    write_client
+    report() { run "$OBSTACLES" /registry | xargs >&3; }
+
+    start_cluster
+    printf 'k8s\0plain' | etcdctl put /registry/pods/default/web
+    report
+    etcdctl put /registry/pods/default/web k8s:enc:aescbc:v1:key:1
+    etcdctl put /registry/crd.projectcalico.org/ipamblocks/10-244-0-0-26 block
+    etcdctl put /registry/volumeattachments/csi-1 attachment
+    report
+    stop
+    report
 }
 
 revisions() {

@@ -3,6 +3,8 @@
 use base64::Engine as _;
 
 use super::manifest_objects::manifest_record;
+use chrono::{DateTime, Utc};
+
 use crate::core::Digest;
 use crate::host::{Answer, Command, Probe, Query, Script};
 use crate::inventory::{Chart, Inventory};
@@ -74,12 +76,38 @@ pub fn left_over_releases(answer: &Answer, inv: &Inventory) -> Vec<String> {
         .collect()
 }
 
+/// The releases, as `namespace/name`, that were changed after `since`, or at an unreadable time. `None` when the answer
+/// to [`releases_probe`] cannot be read.
+#[must_use]
+pub fn updated_releases(answer: &Answer, since: DateTime<Utc>) -> Option<Vec<String>> {
+    let releases: Vec<serde_json::Value> = serde_json::from_str(answer.output().ok()?).ok()?;
+    let is_newer = |release: &&serde_json::Value| {
+        // The name of the time zone follows its offset.
+        let time = DateTime::parse_and_remainder(release["updated"].as_str().unwrap_or_default(), "%F %T%.f %z");
+        !time.is_ok_and(|(time, _)| time <= since)
+    };
+
+    let name =
+        |release: &serde_json::Value| Some(format!("{}/{}", release["namespace"].as_str()?, release["name"].as_str()?));
+    releases.iter().filter(is_newer).map(name).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn shell_answer(stdout: &str) -> Answer {
         Answer::Shell { code: 0, stdout: stdout.into(), stderr: String::new() }
+    }
+
+    #[test]
+    fn releases_that_changed_after_a_time_are_listed() {
+        let list = r#"[{"name":"old","namespace":"a","updated":"2027-01-05 03:59:59.123456789 +0200 EET"},
+            {"name":"new","namespace":"a","updated":"2027-01-05 02:00:01 +0000 UTC"},{"name":"unknown","namespace":"a"}]"#;
+        let since = "2027-01-05T02:00:00Z".parse().unwrap_or_default();
+
+        assert_eq!(updated_releases(&shell_answer(list), since), Some(vec!["a/new".into(), "a/unknown".into()]));
+        assert_eq!(updated_releases(&shell_answer(""), since), None);
     }
 
     #[test]

@@ -3,5 +3,6 @@
 pub mod cluster_id;
 pub(crate) mod external;
 mod protobuf;
+pub(crate) mod running_pods;
 pub mod space;
 pub mod survivor;

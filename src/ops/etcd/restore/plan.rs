@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::later::refuse_later_stage;
 use super::newer_workers::{Kubelets, installed_kubelets, refuse_kubelets, with_node_objects};
-use super::pods::stopped_pods;
+use super::pods::{refuse_running_pods, stopped_pods};
 use crate::action::Action;
 use crate::bundle::{ArtifactKind, BundleManifest};
 use crate::cluster::facts::{Adoption, Facts, observe};
@@ -15,6 +15,7 @@ use crate::core::{Digest, PhaseId};
 use crate::host::Probe;
 use crate::inventory::{Inventory, Node};
 use crate::ops::Hosts;
+use crate::ops::pending::upgrade_warning;
 use crate::plan::{
     Desired, Observations, Plan, Restore, Step, after_clearing, assemble, desired, led_by, of_host, questions,
     restore_steps, without_control_planes,
@@ -34,6 +35,8 @@ pub(in crate::ops::etcd) struct Restoration<'a> {
     pub snapshot: Option<&'a Digest>,
     /// The directory in which every control plane keeps its previous data.
     pub aside: &'a str,
+    /// Whether the cluster gets only the objects of the snapshot, also when an upgrade is taken back.
+    pub is_exact: bool,
     /// How many hosts are probed at the same time.
     pub concurrency: usize,
 }
@@ -80,7 +83,7 @@ pub(in crate::ops::etcd) async fn restoration(
     let before = before.steps.into_iter().chain(etcd).collect();
     let init = of_host(assemble(&leading, &after_clearing(&answers)), name, |p| p == PhaseId::Init);
 
-    let all = Plan::of(&inv.cluster.name, assemble(&leading, &answers));
+    let all = Plan::of(&inv.cluster.name, assemble(&leading, &answers)).without_pending(inv);
     refuse_later_stage(inv, bundle, facts, &all.steps)?;
     let is_later = |step: &Step| match step.phase {
         PhaseId::UpgradeWorker => true,
@@ -88,12 +91,16 @@ pub(in crate::ops::etcd) async fn restoration(
         phase => phase > PhaseId::Init || step.host != name && !prepares(step),
     };
 
-    let Restoration { chosen, taken_at, snapshot, aside, .. } = wish;
+    let Restoration { chosen, taken_at, snapshot, aside, is_exact, .. } = wish;
     let (bare, remaining, newer) = (&names(bare), &remaining, &newer);
     let bumps_revision = bumps_revision(inv, bundle);
-    let restore = Restore { inv, chosen, taken_at, snapshot, aside, bare, remaining, newer, bumps_revision };
+    let restore = Restore { inv, chosen, taken_at, snapshot, aside, bare, remaining, newer, is_exact, bumps_revision };
+    refuse_running_pods(&restore, hosts, facts.rebuild(inv).is_some()).await?;
+
     let mut warnings = stopped_pods(&restore, hosts).await;
     warnings.extend(restore.return_of_workers());
+    let older = kubelets.iter().filter(|(_, version)| **version < target && newer.is_empty());
+    warnings.extend(upgrade_warning(inv, older.map(|(name, _)| name.as_str())));
 
     let steps = restore_steps(&restore, before, init);
     Ok(Plan { later: all.only(is_later).steps, warnings, ..Plan::of(&inv.cluster.name, steps) })

@@ -77,6 +77,7 @@ fn restore_moves_old_data_of_the_chosen_control_plane_last() -> Result<()> {
         bare: &[],
         remaining: &remaining,
         newer: &BTreeMap::new(),
+        is_exact: false,
         bumps_revision: true,
     };
     let steps = restore_steps(&restore, of(|p| p < PhaseId::Init), of(|p| p == PhaseId::Init));
@@ -85,7 +86,8 @@ fn restore_moves_old_data_of_the_chosen_control_plane_last() -> Result<()> {
     let wanted = "restore/cp1/snapshot restore/cp0/begun restore/cp0/old-data restore/cp2/begun restore/cp2/old-data \
                   restore/cp1/begun restore/cp1/old-data restore/cp1/data \
                   init/cp1/endpoint init/cp1/kubeadm init/cp1/joined reconnect/cp1/lost-nodes reconnect/cp1/endpoint \
-                  reconnect/w0/kubelet reconnect/cp1/older-pods reconnect/cp0/recovered reconnect/cp1/recovered \
+                  reconnect/w0/kubelet reconnect/w0/registered \
+                  reconnect/cp1/older-pods reconnect/cp0/recovered reconnect/cp1/recovered \
                   reconnect/cp2/recovered reconnect/cp0/ended reconnect/cp2/ended reconnect/cp1/ended";
     assert_eq!(ids.join(" "), wanted);
     // Each of these needs the one before it, so none starts after a failure.
