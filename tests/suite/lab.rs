@@ -24,6 +24,7 @@ mod firewall;
 mod fleet;
 mod gateway;
 mod harness;
+mod held_upgrade;
 mod install;
 mod journals;
 mod kept;

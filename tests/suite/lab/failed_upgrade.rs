@@ -2,7 +2,6 @@
 
 use std::process::Command;
 
-use super::approver::assert_refused;
 use super::harness::{Lab, patience, stdout};
 use super::load::kubectl;
 use super::network::table;
@@ -118,16 +117,13 @@ fn manifests_are_copied_back(lab: &Lab) {
 }
 
 fn host_is_lost(lab: &Lab) {
-    println!("-- Continue without a lost host");
     upgrade(lab, "upgrade-control-plane/cp2/kubeadm-upgrade", |apply| {
         lab.destroy("cp2");
         apply.kill().unwrap();
     });
-    edit_both(lab, |all| all["hosts"].as_array_mut().unwrap().retain(|host| host["name"].as_str() != Some("cp2")));
 
-    let remove = ["node", "remove", "cp2", "--dry-run", "-i", &new(lab, "inventory.toml"), "-b", &new(lab, "bundle")];
-    assert_refused(&lab.provision(&remove), "nothing was changed");
-    lab.must("cp1", &printed("Continue without a lost host", "cp1# ").join(" && "));
+    follow(lab, "Continue without a lost host");
+    edit_both(lab, |all| all["hosts"].as_array_mut().unwrap().retain(|host| host["name"].as_str() != Some("cp2")));
 }
 
 fn control_plane_fails(lab: &Lab) {

@@ -67,6 +67,13 @@ fn rollback() {
     kept::scenario(way_back::upgrade_is_taken_back);
 }
 
+/// It leaves the lab upgraded.
+#[test]
+#[ignore = "needs a lab: tests/run --cluster"]
+fn held_upgrade() {
+    kept::scenario(super::held_upgrade::is_rolled_back_and_survives_repairs);
+}
+
 /// A worker is replaced by another kind of host, and that one by a new host with the first name and address.
 #[test]
 #[ignore = "needs a lab: tests/run --cluster"]

@@ -84,11 +84,7 @@ pub fn alarm_ends_with_the_restore(lab: &Lab) {
 /// The lab is upgraded, and returns to its first version while applications without a budget are requested.
 pub fn upgrade_is_taken_back(lab: &Lab) {
     let [first, next] = release::upgrade();
-    if !std::fs::exists(kept::next_inventory(lab)).unwrap() {
-        println!("-- the upgraded lab returns to its installation");
-        kept::continue_with_first_version(lab);
-        restore(lab, &kept::first_backup());
-    }
+    return_to_installation(lab);
 
     let watcher = Watcher::start(lab);
     kubectl(lab, "delete --ignore-not-found configmap/after-backup");
@@ -111,8 +107,16 @@ pub fn upgrade_is_taken_back(lab: &Lab) {
     watcher.end();
 }
 
+pub fn return_to_installation(lab: &Lab) {
+    if !std::fs::exists(kept::next_inventory(lab)).unwrap() {
+        println!("-- the upgraded lab returns to its installation");
+        kept::continue_with_first_version(lab);
+        restore(lab, &kept::first_backup());
+    }
+}
+
 /// Restores a backup over the running cluster, and returns the log.
-fn restore(lab: &Lab, backup: &str) -> String {
+pub fn restore(lab: &Lab, backup: &str) -> String {
     let (inventory, bundle, key) = (lab.inventory(), lab.bundle(), kept::keys().secret());
     let command = ["etcd", "restore", backup, "--identity", &key, "--allow-unsigned", "--force-data-loss"];
 
