@@ -22,6 +22,7 @@ mod scratch_host;
 mod selinux;
 mod site;
 mod site_files;
+mod upgrade;
 
 use std::process::Command;
 

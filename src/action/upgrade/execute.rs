@@ -118,8 +118,9 @@ async fn phases(ctx: &Context, host: &str, action: &KubeadmUpgrade, phases: &str
     let renewal = if ctx.inventory.certificates.is_external() { "no" } else { "" };
     let patches = Directory::patches(&ctx.inventory).filter(|_| *control_plane).map(|dir| dir.path).unwrap_or_default();
     let skipped = if *control_plane { skipped_addons(ctx, version) } else { String::new() };
+    let plane = if *control_plane { host } else { "" };
     let command =
-        Command::script(Script::KubeadmUpgrade, &[mode, version, &ignore, renewal, &patches, &skipped, phases])
+        Command::script(Script::KubeadmUpgrade, &[mode, version, plane, &ignore, renewal, &patches, &skipped, phases])
             .timeout(KUBEADM_TIMEOUT)
             .unit(UNIT);
     let only = if phases == "preflight" { &["phase", phases][..] } else { &[] };

@@ -1,8 +1,8 @@
 # Runs `kubeadm upgrade` and records its success, which nothing else shows on a worker.
-# $1 "apply" or "node", $2 the version, $3 the preflight errors to ignore, $4 "no" to keep the certificates,
-# $5 the directory of the patches, $6 the phases of addons to skip, with commas, $7 the phases: "all", only "preflight", or
-# the "rest".
-mode=$1 version=$2 ignore=$3 renewal=$4 patches=$5 skipped=$6 phases=$7
+# $1 "apply" or "node", $2 the version, $3 the name of the node if it is a control plane, $4 the preflight errors to ignore,
+# $5 "no" to keep the certificates, $6 the directory of the patches, $7 the phases of addons to skip, with commas, $8 the
+# phases: "all", only "preflight", or the "rest".
+mode=$1 version=$2 plane=$3 ignore=$4 renewal=$5 patches=$6 skipped=$7 phases=$8
 export KUBECONFIG=/etc/kubernetes/admin.conf
 if ! command -v crictl >/dev/null; then
     # kubeadm before 1.31 checks images with crictl. When the bundle has none, a replacement queries containerd and
@@ -31,6 +31,16 @@ esac
 [ -z "$skipped" ] || set -- "$@" "--skip-phases=$skipped"
 [ "$renewal" != no ] || set -- "$@" --certificate-renewal=false
 [ -z "$patches" ] || set -- "$@" "--patches=$patches"
+# The kubelet of a control plane reaches only its own API server, which has no etcd for up to a minute while kubeadm
+# replaces that. The node would become NotReady, and the Services would drop its pods. The endpoint reaches another server.
+renew_lease() {
+    while sleep 10 && kill -0 $$; do
+        systemctl -q is-active kubelet.service || continue
+        kubectl --request-timeout=5s -n kube-node-lease patch lease "$plane" --type=merge \
+            -p "{\"spec\":{\"renewTime\":\"$(date -u +%Y-%m-%dT%H:%M:%S).000000Z\"}}"
+    done
+}
+if [ -n "$plane" ] && [ "$phases" = all ]; then renew_lease </dev/null >/dev/null 2>&1 & fi
 case $mode in
 apply) kubeadm upgrade apply "$version" --yes "$@" ;;
 node) kubeadm upgrade node "$@" ;;
@@ -41,6 +51,9 @@ for gone in 24:network-plugin 24:cni-bin-dir 27:container-runtime 35:pod-infra-c
     [ "${minor%%.*}" -ge "${gone%:*}" ] && grep -qs -e "--${gone#*:}=" "$flags" || continue
     text=$(sed "s/ *--${gone#*:}=[^ \"]*//" "$flags") && printf '%s\n' "$text" | put /dev/stdin "$flags" 644 || exit 1
 done
+# kubeadm leaves a copy of etcd's data, with all Secrets, in each upgrade. The names end with the time, and the newest stays.
+set -- /etc/kubernetes/tmp/kubeadm-backup-etcd-*
+while [ $# -gt 1 ]; do remove_tree "$1" && shift || exit 1; done
 # The rollback files of an interrupted change of settings belong to the previous version.
 remove_tree /var/lib/provision/settings/before
 m=/var/lib/provision/upgrade/kubeadm

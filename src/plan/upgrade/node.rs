@@ -8,7 +8,7 @@ use crate::cluster::kubeadm::{ControlPlaneSettings, ImageNames, settings_documen
 use crate::cluster::state::plain_version;
 use crate::core::PhaseId;
 use crate::core::error::Result;
-use crate::inventory::{HookTime, Node};
+use crate::inventory::{EtcdMode, HookTime, Node};
 use crate::plan::desired::When;
 use crate::plan::drain::turn::{Basis, EtcdWait, Hooks, Part, Release, Turn, etcd_members};
 use crate::plan::input::{Input, control_plane_settings, ignored_checks};
@@ -213,7 +213,10 @@ impl<'a> Upgrade<'a> {
             (_, true) => "upgrades this control plane after the first one",
             _ => "upgrades the configuration of the kubelet",
         };
-        parts.push(Part::new("kubeadm-upgrade", action, why));
+        let is_stacked = node.role.is_control_plane() && self.input.inv.etcd.mode == EtcdMode::Stacked;
+        let copies =
+            if is_stacked { "; of kubeadm's copies of etcd in /etc/kubernetes/tmp, only the newest stays" } else { "" };
+        parts.push(Part::new("kubeadm-upgrade", action, format!("{why}{copies}")));
         Ok(parts)
     }
 
