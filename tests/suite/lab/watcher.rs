@@ -52,6 +52,8 @@ struct State {
     observed: Vec<Observed>,
     /// What has been reported as a finding.
     findings: Vec<Observed>,
+    /// How many observations have their verdict. A later one would lack the control planes that have left since.
+    judged: usize,
     nodes: BTreeMap<String, objects::Node>,
     /// By the name of its target, how many requests were answered.
     answers: BTreeMap<&'static str, usize>,
@@ -113,7 +115,7 @@ impl<'a> Watcher<'a> {
 
         let control_planes = state.nodes.iter().filter(|(_, node)| node.is_control_plane).map(|(name, _)| name.clone());
         let history = History { steps: &steps, observed: &state.observed, control_planes: control_planes.collect() };
-        let is_new = |one: &Observed| !state.findings.contains(one);
+        let is_new = |one: &Observed| !state.findings.contains(one) && !state.observed[..state.judged].contains(one);
         let mut unexplained = history.unexplained();
         unexplained.retain(is_new);
 
@@ -121,6 +123,7 @@ impl<'a> Watcher<'a> {
         self.lab.add_to_transcript(&timeline);
         let report = (!unexplained.is_empty()).then(|| format!("{}\n{timeline}", timeline::summary(&unexplained)));
         state.findings.extend(unexplained);
+        state.judged = state.observed.len();
         report
     }
 
