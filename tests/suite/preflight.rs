@@ -156,3 +156,27 @@ async fn slow_or_unmeasured_disk_of_etcd_is_a_warning_and_apply_does_not_measure
         }
     }
 }
+
+#[test]
+fn short_delay_of_a_shutdown_and_a_kernel_without_ipv6_are_warnings_where_they_matter() {
+    const LIMIT: &str = "site.shutdown_delay=/etc/systemd/logind.conf.d/z.conf:InhibitDelayMaxSec=30";
+    let period = |period: &str| {
+        severities(&format!("kubelet.config.shutdownGracePeriod = '{period}'"), LIMIT, "limits the delay")
+    };
+    assert_eq!([period("1m"), period("30s")], [[Some(Severity::Warning); 2], [None; 2]]);
+
+    let with = |more: &str| severities(more, "site.no_ipv6=yes", "has no IPv6");
+    assert_eq!([with("platform.ingress = 'haproxy'"), with("")], [[Some(Severity::Warning); 2], [None; 2]]);
+}
+
+#[test]
+fn forbidden_module_refuses_a_new_host_and_is_a_warning_while_it_is_loaded() {
+    for (state, severity) in [("loadable", Severity::Error), ("present", Severity::Warning)] {
+        let site = Site::read("site.forbidden_module=overlay /etc/modprobe.d/cis.conf");
+        let host = HostFacts { site, modules: [("overlay".into(), state.into())].into(), ..HostFacts::default() };
+
+        let findings = check_facts(&inventory(""), &facts(host)).findings;
+        let finding = findings.iter().find(|finding| finding.message.contains("cis.conf forbids")).unwrap();
+        assert_eq!(finding.severity, severity);
+    }
+}

@@ -57,18 +57,21 @@ fail() {
 }
 write() { { [ -z "$config" ] || put "$t/config" "$config" "$mode"; } && put "$t/manifest" "$manifest" 0600 || exit 1; }
 
+# Not every host has cmp.
+is_same() { [ -e "$2" ] && [ "$(cat "$1")" = "$(cat "$2")" ]; }
+
 old=$(serving "$name")
 if answers; then answered=yes; else answered=; fi
 # The second file exists while a replacement may have to be rolled back. It has the path of the previous balancer, and
 # whether the API answered through it.
 saved=/etc/provision/replaced-balancer.yaml unfinished=/etc/provision/replacing-balancer
-if [ -n "$replaces" ] && [ -e "$replaces" ] && ! cmp -s "$t/manifest" "$replaces" && [ ! -e $unfinished ]; then
+if [ -n "$replaces" ] && [ -e "$replaces" ] && ! is_same "$t/manifest" "$replaces" && [ ! -e $unfinished ]; then
     put "$replaces" $saved && echo "$replaces $answered" >"$t/unfinished" && put "$t/unfinished" $unfinished 0600 || exit 1
 fi
 if [ "$name" = haproxy ] && [ -e $unfinished ]; then
     read -r replaces answered <$unfinished || exit 1
     # That balancer does not share its port, so the node lacks the API for some seconds.
-    [ "$replaces" = "$manifest" ] && ! cmp -s "$t/manifest" "$manifest" || old=
+    [ "$replaces" = "$manifest" ] && ! is_same "$t/manifest" "$manifest" || old=
     [ "$limit" -lt 60 ] || limit=60
     write && { [ "$replaces" = "$manifest" ] || rm -f "$replaces"; } || exit 1
     if ! await started "$name" "$old" || { [ -n "$answered" ] && ! await answers; }; then
@@ -80,11 +83,11 @@ if [ "$name" = haproxy ] && [ -e $unfinished ]; then
     fi
     rm -f $unfinished || exit 1
     old=
-elif cmp -s "$t/manifest" "$manifest"; then
+elif is_same "$t/manifest" "$manifest"; then
     old=
 elif [ -s "$t/next" ] && [ -n "$old" ]; then
     # An interrupted run may have left another one.
-    before=$(cmp -s "$t/next" "$next" || serving "$name-next")
+    before=$(is_same "$t/next" "$next" || serving "$name-next")
     put "$t/config" "$next_config" "$mode" && put "$t/next" "$next" 0600 || exit 1
     if ! await started "$name-next" "$before"; then
         (fail "$name-next" "$name does not start with the new configuration and image; the running one was not changed")

@@ -65,6 +65,16 @@ pub struct Site {
     pub default_apparmor: bool,
     /// Whether multipathd runs or can start, and its blacklist lacks the iSCSI disks of a storage.
     pub multipath: bool,
+    /// Whether the kernel has no IPv6.
+    pub no_ipv6: bool,
+    /// By module, the file that keeps modprobe from loading it.
+    pub forbidden_modules: BTreeMap<String, String>,
+    /// The file that overrides how long the kubelet may delay a shutdown, with its seconds.
+    pub shutdown_delay: Option<(String, u64)>,
+    /// The addresses with a limited lifetime. Unknown on a node that has joined.
+    pub leased: BTreeSet<IpAddr>,
+    /// The program whose rules reject all forwarded packets. Unknown on a node that has joined.
+    pub rejects_forwarding: Option<String>,
 }
 
 /// A file system.
@@ -204,6 +214,18 @@ impl Site {
                 "unprivileged" => site.unprivileged = true,
                 "default_apparmor" => site.default_apparmor = true,
                 "multipath" => site.multipath = true,
+                "no_ipv6" => site.no_ipv6 = true,
+                "forbidden_module" => {
+                    site.forbidden_modules
+                        .extend(value.split_once(' ').map(|(module, file)| (module.into(), file.into())));
+                }
+                "shutdown_delay" => {
+                    let setting = value.split_once(":InhibitDelayMaxSec=");
+                    site.shutdown_delay =
+                        setting.and_then(|(file, s)| Some((file.into(), s.trim().trim_end_matches('s').parse().ok()?)));
+                }
+                "leased" => site.leased.extend(value.parse::<IpAddr>()),
+                "rejects_forwarding" => site.rejects_forwarding = Some(value.into()),
                 _ => {}
             }
         }

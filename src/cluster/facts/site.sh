@@ -39,6 +39,24 @@ site() {
         grep -Hs '^manage_etc_hosts *:' /etc/cloud/cloud.cfg /etc/cloud/cloud.cfg.d/*.cfg /var/lib/cloud/instance/vendor-cloud-config.txt \
             /var/lib/cloud/instance/cloud-config.txt | tail -n 1 | grep -iE ': *.?(true|yes|on|template)' | sed 's/:.*//; s/^/site.cloud_init_hosts=/'
     if starts nm-cloud-setup.timer || starts nm-cloud-setup; then echo site.cloud_setup=yes; fi
+    [ -d /proc/sys/net/ipv6 ] || echo site.no_ipv6=yes
+    grep -HsE '^install +[a-z0-9_-]+ +(/usr)?/bin/(false|true)' /etc/modprobe.d/*.conf /usr/lib/modprobe.d/*.conf | head -n 200 |
+        while IFS=': ' read -r file _ module _; do
+            # The line does not concern a module that is built in, which has no state.
+            { [ -d "/sys/module/$module" ] && [ ! -e "/sys/module/$module/initstate" ]; } || echo "site.forbidden_module=$module $file"
+        done
+    # The last of the files by name decides, and the kubelet writes 99-kubelet.conf.
+    grep -Hs '^InhibitDelayMaxSec=' /etc/systemd/logind.conf.d/*.conf /usr/lib/systemd/logind.conf.d/*.conf |
+        LC_ALL=C awk -F'[/:]' '$(NF - 1) > "99-kubelet.conf" && $(NF - 1) > last { last = $(NF - 1); line = $0 }
+            END { if (last != "") print "site.shutdown_delay=" line }'
+    [ -e /etc/provision/joined ] || before_join
+}
+# What only a host without Kubernetes shows clearly.
+before_join() {
+    ip -o addr show scope global dynamic 2>/dev/null | head -n 200 | while read -r _ _ _ address _; do echo "site.leased=${address%/*}"; done
+    if iptables-save 2>/dev/null | grep -qE '^-A FORWARD -j (REJECT|DROP)'; then echo site.rejects_forwarding=iptables; fi
+    nft list chains 2>/dev/null | awk '$1 == "table" { other = $2 == "inet" && $3 !~ /^(provision|firewalld)/ }
+        other && /hook forward .*policy drop/ { print "site.rejects_forwarding=nftables"; exit }'
 }
 starts() { { [ "$may_run" != no ] && systemctl -q is-active "$1" 2>/dev/null; } || is_enabled "$1"; }
 # Its socket starts a stopped multipathd again. Red Hat enables both units, which do nothing without the configuration.

@@ -448,7 +448,7 @@ pub fn has_all(wanted: &Value, have: &Value) -> bool {
 }
 
 /// Parses a duration as Go writes it, like `1m30s` or `1.5s`. Returns nanoseconds.
-fn duration(text: &str) -> Option<u128> {
+pub(crate) fn duration(text: &str) -> Option<u128> {
     const UNITS: [(&str, u128); 7] = [
         ("ns", 1),
         ("us", 1_000),

@@ -226,3 +226,32 @@ fn trust_file_follows_installation_upgrade_and_rollback() {
     let entry = |rest: &str| format!("filedb /usr/local/bin/kubelet {rest}\n");
     assert_eq!(said, entry("19 OLD") + &entry("20 NEW") + "v1\n" + &entry("19 OLD") + "# Written by provision\n");
 }
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
+fn lease_and_rules_that_reject_forwarding_are_reported_on_a_new_host() {
+    let has = |prepare: &str, check: &str, words: &str| said(prepare, check).iter().any(|line| line.contains(words));
+    let nftables =
+        "nft add table inet site; nft add chain inet site out '{ type filter hook forward priority 0; policy drop; }'";
+
+    assert!(has("ip addr change 192.0.2.1/24 dev eth0 valid_lft 3600 preferred_lft 3600", "address", "is a lease"));
+    assert!(has("iptables -A FORWARD -j REJECT", "firewall", "iptables reject forwarded packets"));
+    assert!(has(nftables, "firewall", "nftables reject forwarded packets"));
+
+    assert!(!has("", "address", "is a lease"));
+    assert!(!has("iptables -A FORWARD -s 198.51.100.0/24 -j REJECT", "firewall", "forwarded"));
+}
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
+fn forbidden_module_and_the_last_limit_of_a_shutdown_are_read() {
+    let found = site(
+        "rm -rf /etc/modprobe.d /usr/lib/modprobe.d /usr/lib/systemd/logind.conf.d
+        write /etc/modprobe.d/cis.conf 'install example /bin/false\nblacklist other'
+        write /etc/systemd/logind.conf.d/10-early.conf InhibitDelayMaxSec=5
+        write /usr/lib/systemd/logind.conf.d/unattended.conf InhibitDelayMaxSec=30",
+    );
+
+    assert_eq!(found.forbidden_modules, [("example".into(), "/etc/modprobe.d/cis.conf".into())].into());
+    assert_eq!(found.shutdown_delay, Some(("/usr/lib/systemd/logind.conf.d/unattended.conf".into(), 30)));
+}

@@ -1,7 +1,9 @@
 //! Reports programs of the site that restrict the node, or undo its settings at boot. Pure.
 
 use super::Subject;
-use crate::cluster::facts::finding::Report;
+use crate::cluster::facts::finding::{Report, Severity};
+use crate::cluster::kubeadm::duration;
+use crate::cluster::state::ModuleState;
 
 pub(super) fn fapolicyd(subject: &Subject<'_>, report: &mut Report) {
     let site = &subject.host.site;
@@ -54,6 +56,63 @@ pub(super) fn cloud_setup(subject: &Subject<'_>, report: &mut Report) {
         report.warning(
             "nm-cloud-setup is enabled, and its routing rules can take precedence over the routes to pods",
             "run `systemctl disable --now nm-cloud-setup.service nm-cloud-setup.timer`, and reboot the host",
+        );
+    }
+}
+
+/// A module that is loaded now may be forbidden from the next boot on.
+pub(super) fn forbidden_modules(subject: &Subject<'_>, report: &mut Report) {
+    let host = subject.host;
+    for (module, file) in host.site.forbidden_modules.iter().filter(|(module, _)| host.modules.contains_key(*module)) {
+        let (severity, effect) = match host.module(module) {
+            ModuleState::Present => (Severity::Warning, "so the node will not work after a reboot"),
+            _ => (subject.for_new_hosts, "which the node needs"),
+        };
+        report.add(
+            severity,
+            format!("{file} forbids the kernel module {module}, {effect}"),
+            format!("remove the lines for {module} from that file"),
+        );
+    }
+}
+
+pub(super) fn leased_address(subject: &Subject<'_>, report: &mut Report) {
+    for address in subject.node.addresses().filter(|address| subject.host.site.leased.contains(address)) {
+        report.warning(
+            format!("{address} is a lease, such as one of DHCP, and the node does not work with another address"),
+            "configure the address on the host, or reserve it in the DHCP server",
+        );
+    }
+}
+
+/// firewalld and ufw have findings of their own.
+pub(super) fn rejected_forwarding(subject: &Subject<'_>, report: &mut Report) {
+    let host = subject.host;
+    if let Some(program) = host.site.rejects_forwarding.as_ref().filter(|_| host.network.firewall.is_none()) {
+        report.warning(
+            format!("the rules of {program} reject forwarded packets, so pods may not reach each other"),
+            "accept the packets from and to network.pods in the chain for forwarding, also in the saved rules",
+        );
+    }
+}
+
+pub(super) fn no_ipv6(subject: &Subject<'_>, report: &mut Report) {
+    if subject.host.site.no_ipv6 && subject.inv.platform.entries().next().is_some() {
+        report.warning(
+            "the kernel has no IPv6, and a component that listens on [::] does not start without it",
+            "remove ipv6.disable=1 from the command line of the kernel; the sysctl disable_ipv6 does no harm",
+        );
+    }
+}
+
+pub(super) fn shutdown_delay(subject: &Subject<'_>, report: &mut Report) {
+    let wanted = subject.inv.kubelet.config.get("shutdownGracePeriod").and_then(|period| period.as_str());
+    let Some((period, (file, limit_s))) = wanted.zip(subject.host.site.shutdown_delay.as_ref()) else { return };
+
+    if duration(period).is_some_and(|nanoseconds| nanoseconds / 1_000_000_000 > u128::from(*limit_s)) {
+        report.warning(
+            format!("{file} limits the delay of a shutdown to {limit_s} s, and shutdownGracePeriod is {period}"),
+            "raise InhibitDelayMaxSec in a file of the same name in /etc/systemd/logind.conf.d",
         );
     }
 }
