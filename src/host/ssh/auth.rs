@@ -19,7 +19,7 @@ use super::certificate;
 use super::deadline::{Deadline, silent};
 use super::key_file;
 use super::login::{Login, lost};
-use super::login_password::with_password;
+use super::login_password::{named, with_password};
 use super::trust::Verifier;
 use crate::core::error::{Error, Result};
 use crate::core::text;
@@ -42,13 +42,17 @@ pub(super) async fn login(session: &mut Handle<Verifier>, login: &Login<'_>, dea
         (None, None) => return deadline.wait(with_defaults(session, login, &at_agent), silent).await?,
         (None, Some(password)) => (password, None),
         (Some(path), password) => {
-            let mut tried = deadline.wait(with_file(session, login, path, &at_agent), silent).await??;
-            match (tried.answer.take(), password) {
+            let tried = deadline.wait(with_file(session, login, path, &at_agent), silent).await??;
+            match (&tried.answer, password) {
                 (Some(AuthResult::Success), _) => return Ok(()),
                 (Some(AuthResult::Failure { remaining_methods, .. }), Some(password)) => {
-                    (password, Some(remaining_methods))
+                    (password, Some(remaining_methods.clone()))
                 }
-                _ => return Err(tried.explain(denied(login, &format!("the key {}", expand_home(path).display())))),
+                _ => {
+                    return Err(
+                        tried.explain(login, denied(login, &format!("the key {}", expand_home(path).display())))
+                    );
+                }
             }
         }
     };
@@ -138,8 +142,15 @@ struct Tried {
 }
 
 impl Tried {
-    /// Adds what is known about the certificates to an error.
-    fn explain(self, error: Error) -> Error {
+    /// Adds what is known about the certificates to an error, unless the key was accepted.
+    fn explain(self, login: &Login<'_>, error: Error) -> Error {
+        if let Some(AuthResult::Failure { partial_success: true, remaining_methods }) = &self.answer {
+            let (user, methods) = (login.user, named(remaining_methods));
+            return Error::unreachable(format!("the SSH server accepted the key of {user}, and asks for a second factor: {methods}"))
+                .on(login.node)
+                .hint("for a password, set password_env, password_file or password_prompt beside key_file")
+                .hint("for a one-time code, log in once with `ssh -M`, and use that connection in a ProxyCommand of ssh_config");
+        }
         self.hints.into_iter().fold(error, Error::hint)
     }
 }
@@ -186,7 +197,9 @@ impl Offers {
                 }
             };
             let answer = login.answered(&key, answer.map_err(|e| lost(login, e))?);
-            if tried.answer.insert(answer).success() || session.is_closed() {
+            let is_accepted =
+                !matches!(tried.answer.insert(answer), AuthResult::Failure { partial_success: false, .. });
+            if is_accepted || session.is_closed() {
                 break;
             }
         }
@@ -329,7 +342,7 @@ async fn with_agent(session: &mut Handle<Verifier>, login: &Login<'_>, at_agent:
         return Ok(());
     }
     let error = agent_denied(login, tried.offered, all, session.is_closed());
-    Err(tried.explain(error))
+    Err(tried.explain(login, error))
 }
 
 /// The error when the server accepts none of the agent's keys. `offered` is the number of keys that were tried.

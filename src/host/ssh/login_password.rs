@@ -100,7 +100,7 @@ async fn interactive(
     Err(refused(login, password))
 }
 
-fn named(methods: &MethodSet) -> String {
+pub(super) fn named(methods: &MethodSet) -> String {
     let names: Vec<&str> = methods.iter().map(Into::into).collect();
     if names.is_empty() { "nothing more".into() } else { names.join(", ") }
 }

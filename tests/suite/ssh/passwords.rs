@@ -56,6 +56,10 @@ async fn login_with_a_password_works_for_each_authentication_method() {
     let mut node = with_password(&admin, "both", PASSWORD);
     node.ssh.key_file = Some(admin.sshd.file("good"));
     assert_eq!(user_of(&node).await, "0\n");
+
+    node.ssh.password = None;
+    let report = super::refused(&node, "/nonexistent".into()).await.report();
+    assert!(report.contains("asks for a second factor") && !report.contains("authorized_keys"), "{report}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
