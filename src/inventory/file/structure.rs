@@ -222,9 +222,11 @@ impl<'s> Walk<'s> {
             return Some(json!(text));
         }
         let near = nearest(text, choices).map_or(String::new(), |n| format!("did you mean \"{n}\"? "));
+        let is_plugin = self.path.iter().map(ToString::to_string).eq(["cni", "plugin"]);
+        let others = if is_plugin { "; for another pod network, set `cni` in [platform]" } else { "" };
         self.say(
             format!("\"{}\" is not one of the choices here", shown(text)),
-            format!("{near}one of {}", quoted(choices)),
+            format!("{near}one of {}{others}", quoted(choices)),
         );
         None
     }

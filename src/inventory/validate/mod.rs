@@ -26,6 +26,7 @@ mod hidden;
 mod hosts;
 mod image_patterns;
 mod images;
+mod kubelet_keys;
 mod kubernetes;
 mod network;
 mod new_cluster;

@@ -2,8 +2,9 @@
 
 use super::{
     arguments, backup, certificates, chain, charts, cluster, component_files, dns, dual_stack, endpoint, examples,
-    firewall, git, hidden, hosts, images, kubernetes, network, owned, packages, platform, pools, registry, runtime,
-    secrets, security, site, site_files, sources, spans, spread, trust, tuning, upgrade, upstream, weak,
+    firewall, git, hidden, hosts, images, kubelet_keys, kubernetes, network, owned, packages, platform, pools,
+    registry, runtime, secrets, security, site, site_files, sources, spans, spread, trust, tuning, upgrade, upstream,
+    weak,
 };
 use crate::inventory::file::tree::Finding;
 use crate::inventory::model::Inventory;
@@ -25,6 +26,7 @@ pub(crate) fn validate(inventory: &Inventory, json: &serde_json::Value) -> Vec<F
     kubernetes::check(inventory, &mut found);
     endpoint::check(inventory, &mut found);
     examples::check(inventory, json, &mut found);
+    kubelet_keys::check(json, &mut found);
     network::check(inventory, &mut found);
     dns::check(inventory, &mut found);
     dual_stack::check(inventory, &mut found);
