@@ -34,7 +34,7 @@ use crate::core::version::PROGRAM_VERSION;
 #[command(name = "provision", version = PROGRAM_VERSION, disable_help_subcommand = true, max_term_width = 110)]
 #[command(
     after_help = "Exit codes: 0 done or nothing to do; 1 failed; 2 changes pending; 3 bad inventory, lock or bundle; \
-4 host unreachable or not trusted; 5 refused by a safeguard; 64 wrong usage; 130 interrupted."
+4 host unreachable or not trusted; 5 refused by a safeguard; 6 paused at a hold or at the end of a window; 64 wrong usage; 130 interrupted."
 )]
 pub struct Cli {
     /// Settings of every command.

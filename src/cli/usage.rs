@@ -66,6 +66,8 @@ pub(super) fn with_help(root: clap::Command) -> clap::Command {
     // A command inherits only the global options that it lacks, so it keeps these hidden copies and passes them on.
     let root = root.mut_subcommands(|command| command.args(globals.iter().map(|arg| arg.clone().hide(true))));
 
+    let root = without_unused_options(root);
+
     // Unlike `after_help`, the text of a template is not wrapped, so an example can be copied from a narrow terminal.
     with_groups(with_examples(root, "", &|command, examples| {
         command.help_template(format!(
@@ -74,6 +76,21 @@ pub(super) fn with_help(root: clap::Command) -> clap::Command {
              {heading}Options of every command:{heading:#} --format, -v and others, which `provision --help` lists"
         ))
     }))
+}
+
+/// Hides the options of every change where the command has no use for them. Scripts may still pass them.
+fn without_unused_options(parent: clap::Command) -> clap::Command {
+    parent.mut_subcommands(|command| {
+        let has_bundle = command.get_arguments().any(|arg| arg.get_id() == "bundle");
+        let has_waves = ["apply", "reboot"].contains(&command.get_name()) || command.get_name().starts_with("rotate-");
+
+        let command = command.mut_args(|arg| match arg.get_id().as_str() {
+            "prepare" => arg.hide(!has_bundle),
+            "hold_after" => arg.hide(!has_waves),
+            _ => arg,
+        });
+        without_unused_options(command)
+    })
 }
 
 /// Calls `add` with each command below `parent` and its examples. `prefix` is empty, or the name of `parent` and a space.

@@ -221,6 +221,12 @@ impl Window {
 }
 
 fn time(text: &str) -> std::result::Result<DateTime<Utc>, String> {
-    let parsed = DateTime::parse_from_rfc3339(text).map(|at| at.to_utc());
-    parsed.map_err(|_| "write it like 2027-01-31T02:00:00Z or 2027-01-31T02:00:00+01:00".to_owned())
+    let with_offset =
+        text.strip_suffix('Z').map_or_else(|| text.to_owned(), |time| format!("{time}+00")).replacen(' ', "T", 1);
+    let parse = |format| DateTime::parse_from_str(&with_offset, format);
+    let parsed = DateTime::parse_from_rfc3339(text)
+        .or_else(|_| parse("%FT%T%#z"))
+        .or_else(|_| parse("%FT%R%#z"))
+        .map(|at| at.to_utc());
+    parsed.map_err(|_| "write it with its time zone, like 2027-01-31T02:00:00Z or 2027-01-31T02:00+01:00".to_owned())
 }

@@ -41,7 +41,9 @@ pub(super) fn warn_of_short_window(site: &Site<'_>, plan: &Plan) {
     let now = site.env.now();
     let begin = change.not_before.map_or(now, |begin| begin.max(now));
     let window_s = u64::try_from((end - begin).num_seconds()).unwrap_or(0);
-    if window_s < estimate.total.most_s {
+    if end < now {
+        site.env.warn(format!("the window has ended: {} is in the past", end.format("%F %R UTC")));
+    } else if window_s < estimate.total.most_s {
         site.env.warn(format!("the window has {} min, so the change may need another one", window_s / 60));
     }
 }
