@@ -40,11 +40,12 @@ pub(super) fn inventory(
     let _ = write!(
         out,
         "{HEADER}`{name}`: {hosts} on this machine.\n\n\
-         [cluster]\nname = \"{name}\"\nversion = {version}\n\n\
+         [cluster]\nname = \"{name}\"\nversion = {version}\n{arch}\n\
          [network]\npods = [\"10.244.0.0/16\"]\nservices = [\"10.96.0.0/16\"]\n\n\
          # Test pods may run as root.\n[security]\nprofile = \"hardened\"\npod_security = \"baseline\"\nencryption = {encryption}\n\n\
          [endpoint]\nmode = {mode}\n",
         name = options.name,
+        arch = if cfg!(target_arch = "aarch64") { "arch = [\"arm64\"]\n" } else { "" },
         hosts = if options.vm { "virtual machines" } else { "containers" },
         version = toml_string(version),
         encryption = toml_string(&made.encryption_file().to_string_lossy()),
