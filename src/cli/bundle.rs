@@ -1,6 +1,7 @@
 //! `provision bundle`
 
 pub(super) mod args;
+mod build;
 mod delta;
 mod diff;
 mod extract;
@@ -19,12 +20,9 @@ use std::process::ExitCode;
 
 use self::args::BundleCommand;
 use self::verify::Requirements;
-use super::shared::{Global, load, path_in, sink};
-use crate::bundle;
-use crate::bundle::{Lock, Maker, addon_gaps, closure};
+use super::shared::{Global, load, path_in};
 use crate::core::error::{Error, Result};
 use crate::inventory::Inventory;
-use crate::report::streams::{field, path_field};
 
 pub(super) async fn bundle(command: BundleCommand, global: &Global) -> Result<ExitCode> {
     match command {
@@ -36,36 +34,7 @@ pub(super) async fn bundle(command: BundleCommand, global: &Global) -> Result<Ex
         }
         BundleCommand::Outdated { inventory, lock } => outdated::show(&load(&inventory.inventory)?, &lock).await?,
         BundleCommand::Extract { program, inputs, out } => extract::extract(&program, &inputs, out.as_deref())?,
-        BundleCommand::Build { inventory, lock, out, builder, from } => {
-            let inv = load(&inventory.inventory)?;
-            let locked = Lock::load(&lock)?;
-            warn_of_other_directory(&inventory.inventory, &out.out, "bundle", "--out");
-            let earlier = bundle::fill_cache(&from, &locked, sink(global).as_ref()).await?;
-            bundle::keep_local(&inv, &locked).await?;
-            bundle::ignored_files(&inv).iter().for_each(|warning| eprintln!("warning: {warning}"));
-            bundle::keep_archives(&inv, &locked, sink(global).as_ref()).await?;
-            bundle::keep_program(&locked).await?;
-            let out = pack::output(&out)?;
-            let maker = Maker { sources: &inv.sources, builder: &builder };
-            let made = bundle::build(&locked, &earlier, &maker, &out, global.transfers_at_once(), sink(global)).await;
-            let made = made.map_err(with_hint_for_withdrawn)?;
-            let mut missing = closure(&inv, &made);
-            missing.extend(
-                addon_gaps(&inv, &made, &made.addons).into_iter().chain(bundle::missing_patch_images(&inv, &made)),
-            );
-            if !missing.is_empty() {
-                return Err(Error::invalid(format!(
-                    "the lock lacks what the inventory specifies:\n  {}",
-                    missing.join("\n  ")
-                ))
-                .hint("run `provision bundle lock --keep`: it pins only what is new"));
-            }
-            let bytes: u64 = made.artifacts.iter().map(|a| a.size).sum();
-            path_field("bundle", &out.place);
-            field("digest", made.digest().to_string());
-            field("bytes", bytes);
-            println!("{}: {} artifacts, {} MB", out.place.display(), made.artifacts.len(), bytes.div_ceil(1_000_000));
-        }
+        BundleCommand::Build(args) => build::build(&args, global).await?,
         BundleCommand::Pack { bundle, out, split } => pack::pack(&bundle.path(None)?, out, split, global).await?,
         BundleCommand::Unpack { bundle, out } => pack::unpack(&bundle.path(None)?, out, global).await?,
         BundleCommand::Delta { have, bundle, out } => delta::delta(&have, &bundle.path(None)?, &out, global).await?,
@@ -107,12 +76,6 @@ fn warn_of_other_directory(inventory: &Path, out: &Path, default: &str, option: 
             beside.display()
         );
     }
-}
-
-/// Registries answer 401 or 403 for a repository that was deleted.
-fn with_hint_for_withdrawn(error: Error) -> Error {
-    let is_gone = [401, 403, 404, 410].iter().any(|status| error.report().contains(&format!(" answered {status}")));
-    if is_gone { bundle::suggest_earlier(error) } else { error }
 }
 
 /// Adds a hint for the inventory of a lab with its own download site, which has ended.

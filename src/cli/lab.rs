@@ -72,7 +72,7 @@ async fn write_bundle(inv: &Inventory, to: &LabState, signer: &LabState, global:
     std::fs::write(to.lock(), lock.to_toml()?).context(|| "failed to write the lab's lock".into())?;
     let maker = Maker { sources: &inv.sources, builder: "lab" };
     let out = Output { place: to.bundle(), form: Form::Directory };
-    bundle::build(&lock, &[], &maker, &out, global.transfers_at_once(), sink(global)).await?;
+    bundle::build(&lock, &[], &maker, &out, global.transfers_at_once(), sink(global), |_| Ok(())).await?;
     Bundle::open(&to.bundle())?.verify(sink(global).as_ref()).await?;
     lab::sign(signer, &to.bundle())
 }

@@ -9,6 +9,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use super::placement::{fetch_into, write_blob};
 use super::tar_members::members;
 use super::write_error::Writing as _;
+use crate::bundle::Bundle;
 use crate::bundle::charts::{add_addons, addons};
 use crate::bundle::documents::files::{Maker, write_documents};
 use crate::bundle::download::cache::cache_dir;
@@ -19,6 +20,7 @@ use crate::bundle::lock::creation::is_archive;
 use crate::bundle::lock::file::{Lock, LockedFile, LockedImage};
 use crate::bundle::os_packages::add_packages;
 use crate::bundle::progress::reported;
+use crate::bundle::signing::files::SIGNATURES;
 use crate::bundle::store::layout::{artifact_manifest, index, listed};
 use crate::bundle::store::manifest::{Artifact, ArtifactKind, BUNDLE_FORMAT, BlobRef, BundleManifest, Verified};
 use crate::bundle::upstream::add_signatures;
@@ -35,7 +37,7 @@ const STAGING: &str = "staging-";
 /// same bytes.
 ///
 /// All data is streamed, so memory use does not depend on the size of the bundle. An existing bundle at `out` is
-/// replaced only when the new one is complete. `earlier` are the artifacts of the bundles that have filled the cache.
+/// replaced only when the new one is complete, and `accept` has no error for it. `earlier` are the artifacts of the bundles that have filled the cache.
 pub async fn build(
     lock: &Lock,
     earlier: &[Artifact],
@@ -43,6 +45,7 @@ pub async fn build(
     out: &Output,
     concurrency: usize,
     sink: Arc<dyn Sink>,
+    accept: impl FnOnce(&BundleManifest) -> Result<()>,
 ) -> Result<BundleManifest> {
     out.check()?;
     let staging = Staging::new(out)?;
@@ -82,6 +85,8 @@ pub async fn build(
     };
     let canonical = manifest.to_canonical_json();
     manifest = serde_json::from_str(&canonical).context(|| "failed to read bundle.json back".into())?;
+    accept(&manifest)?;
+
     let size_of = |a: &Artifact| {
         let path = partial.join("blobs/sha256").join(a.manifest.hex());
         std::fs::metadata(&path).map(|m| m.len()).context(|| format!("failed to access {}", path.display()))
@@ -95,8 +100,23 @@ pub async fn build(
         tokio::fs::write(&path, &text).await.writing(&path, Some(text.len() as u64))?;
     }
     write_documents(&partial, maker).await?;
+    keep_signatures(&out.place, &manifest, &partial)?;
     staged(&partial, out, sink).await?;
     Ok(manifest)
+}
+
+/// Copies the signatures of the bundle at `place` into `partial` if they are for the same manifest.
+fn keep_signatures(place: &Path, manifest: &BundleManifest, partial: &Path) -> Result<()> {
+    let same = Bundle::open(place).ok().filter(|old| old.digest() == manifest.digest());
+    let dir = partial.join(SIGNATURES);
+
+    for (name, signature) in same.and_then(|old| old.signatures().ok()).unwrap_or_default() {
+        std::fs::create_dir_all(&dir).writing(&dir, None)?;
+        // A tar may have any name here.
+        let path = dir.join(name.replace('/', "-"));
+        std::fs::write(&path, signature).writing(&path, None)?;
+    }
+    Ok(())
 }
 
 /// The directory in which the layout is assembled. For a bundle that is a directory, it is next to the final place. For

@@ -76,23 +76,7 @@ pub enum BundleCommand {
         out: Option<PathBuf>,
     },
     /// Fetch what is locked and write the bundle
-    Build {
-        /// The inventory (its `[sources]`)
-        #[command(flatten)]
-        inventory: InventoryArg,
-        /// The lock
-        #[arg(short, long, value_name = "FILE", default_value = "bundle.lock.toml")]
-        lock: PathBuf,
-        /// The bundle
-        #[command(flatten)]
-        out: OutArg,
-        /// The builder for the provenance, preferably a URI, like that of the job
-        #[arg(long, value_name = "ID", default_value = "unknown")]
-        builder: String,
-        /// Copy what is locked from this earlier bundle, for example when upstream has withdrawn it; repeat it for several
-        #[arg(long, value_name = "BUNDLE")]
-        from: Vec<PathBuf>,
-    },
+    Build(BuildArgs),
     /// Write a bundle or a delta as one tar, or as volumes of a tar
     Pack {
         /// The bundle or delta, in any form
@@ -262,6 +246,35 @@ pub struct Scan {
     /// The scanner
     #[arg(long, value_name = "PATH", default_value = "grype")]
     pub grype: PathBuf,
+}
+
+/// The arguments of `bundle build`.
+#[derive(Debug, Args)]
+pub struct BuildArgs {
+    /// The inventory (its `[sources]`)
+    #[command(flatten)]
+    pub inventory: InventoryArg,
+    /// The lock
+    #[arg(short, long, value_name = "FILE", default_value = "bundle.lock.toml")]
+    pub lock: PathBuf,
+    /// Create the lock first when there is none, as `bundle lock` does
+    #[arg(long)]
+    pub lock_if_missing: bool,
+    /// The bundle
+    #[command(flatten)]
+    pub out: OutArg,
+    /// The builder for the provenance, preferably a URI, like that of the job
+    #[arg(long, value_name = "ID", default_value = "unknown")]
+    pub builder: String,
+    /// Copy what is locked from this earlier bundle, for example when upstream has withdrawn it; repeat it for several
+    #[arg(long, value_name = "BUNDLE")]
+    pub from: Vec<PathBuf>,
+    /// Sign the bundle with this secret key, as `bundle sign` does
+    #[arg(long, value_name = "FILE")]
+    pub key: Option<PathBuf>,
+    /// The key's password
+    #[command(flatten)]
+    pub password: PasswordArg,
 }
 
 /// The arguments of `bundle lock`.

@@ -12,6 +12,7 @@ use crate::core::error::Result;
 pub(super) async fn delta(have: &[PathBuf], bundle: &Path, out: &OutArg, global: &Global) -> Result<()> {
     let out = output(out)?;
     let (delta, written) = bundle::delta(have, bundle, &out, sink(global)).await?;
+    super::trust::warn_if_refused(&out.place)?;
     print_result(&out, written);
     match delta {
         Some(delta) => {

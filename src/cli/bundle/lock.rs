@@ -25,9 +25,7 @@ pub(super) async fn lock(inv: &Inventory, args: &LockArgs, global: &Global) -> R
 
     let path = &args.lock;
     let old = previous(path)?;
-    let mut made = resolve(inv, old.as_ref(), args, global).await?;
-    store(inv, &mut made, old.as_ref(), args)?;
-    warn(inv, &made)?;
+    let made = create(inv, old.as_ref(), args, global).await?;
 
     let known = Known::Lock(made.clone());
     if let Some(old) = old {
@@ -52,6 +50,13 @@ pub(super) async fn lock(inv: &Inventory, args: &LockArgs, global: &Global) -> R
     .collect();
     println!("{}: {} files, {} images{more}", path.display(), made.files.len(), made.images.len());
     Ok(())
+}
+
+/// Pins everything, and writes the lock in place of `old`.
+pub(super) async fn create(inv: &Inventory, old: Option<&Lock>, args: &LockArgs, global: &Global) -> Result<Lock> {
+    let mut made = resolve(inv, old, args, global).await?;
+    store(inv, &mut made, old, args)?;
+    warn(inv, &made).map(|()| made)
 }
 
 /// Only a missing lock counts as lost. Without the old pins, other bytes for a locked version would be accepted.

@@ -28,6 +28,7 @@ pub(super) fn output(arg: &OutArg) -> Result<Output> {
 pub(super) async fn pack(bundle: &Path, out: PathBuf, split: Option<u64>, global: &Global) -> Result<()> {
     let out = Output { place: out, form: split.map_or(Form::Tar, Form::Volumes) };
     let written = bundle::pack(bundle, &out, sink(global)).await?;
+    super::trust::warn_if_refused(&out.place)?;
     print_result(&out, written);
     Ok(())
 }

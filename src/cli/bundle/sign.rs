@@ -1,6 +1,6 @@
 //! `provision bundle keygen` and `provision bundle sign`
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use chrono::{NaiveDate, Utc};
 use secrecy::{ExposeSecret as _, SecretString};
@@ -11,9 +11,18 @@ use crate::bundle;
 use crate::bundle::{Bundle, SigningKey};
 use crate::cli::shared::{Global, PasswordArg, sink};
 use crate::core::error::{Context as _, Error, Kind, Result};
+use crate::inventory::PublicKey;
 use crate::report::streams::{field, path_field};
 
-pub(super) async fn keygen(name: &Path, password: &PasswordArg) -> Result<()> {
+/// A key pair that was written.
+pub(in crate::cli) struct NewKey {
+    pub public: PublicKey,
+    pub secret_file: PathBuf,
+    pub public_file: PathBuf,
+}
+
+/// Prompts for the password unless an option gives it.
+pub(in crate::cli) async fn create_key(name: &Path, password: &PasswordArg) -> Result<NewKey> {
     let secret = match given(password)? {
         Some(secret) => secret,
         None => {
@@ -25,19 +34,34 @@ pub(super) async fn keygen(name: &Path, password: &PasswordArg) -> Result<()> {
         }
     };
     let name = name.to_owned();
-    let (public, secret_path, public_path) = blocking(move || bundle::keygen(&name, &secret)).await?;
-    path_field("secret_file", &secret_path);
-    path_field("public_file", &public_path);
+    let (public, secret_file, public_file) = blocking(move || bundle::keygen(&name, &secret)).await?;
+    path_field("secret_file", &secret_file);
+    path_field("public_file", &public_file);
     field("key", public.to_string());
+    Ok(NewKey { public, secret_file, public_file })
+}
+
+pub(super) async fn keygen(name: &Path, password: &PasswordArg) -> Result<()> {
+    let NewKey { public, secret_file, public_file } = create_key(name, password).await?;
 
     println!(
         "{}: the secret key {}: anyone with this file and its password can sign as you",
-        secret_path.display(),
+        secret_file.display(),
         public.id()
     );
-    println!("{}: the public key, for [[trust.signers]] or [[backup.signers]] of inventories:", public_path.display());
-    println!("key = \"{public}\"");
+    print_signer(&public_file, &public);
     Ok(())
+}
+
+/// Ends with lines that can be appended to an inventory.
+fn print_signer(file: &Path, key: &PublicKey) {
+    let name = toml::Value::from(file.file_stem().unwrap_or_default().to_string_lossy().as_ref());
+
+    println!(
+        "{}: the public key. For approvals or backups, use it in trust.approvers or backup.signers. For bundles:",
+        file.display()
+    );
+    println!("[[trust.signers]]\nname = {name}\nkey = \"{key}\"");
 }
 
 /// Converts the public key of an HSM or of Vault.
@@ -47,8 +71,7 @@ pub(super) fn import(from: &Path, name: &Path) -> Result<()> {
     path_field("public_file", &path);
     field("key", public.to_string());
 
-    println!("{}: the public key, for [[trust.signers]] or [[trust.approvers]] of inventories:", path.display());
-    println!("key = \"{public}\"");
+    print_signer(&path, &public);
     Ok(())
 }
 
@@ -59,9 +82,19 @@ pub(super) async fn sign(dir: &Path, key: &KeyArg, expires: Option<NaiveDate>, g
     let opened = Bundle::open(dir)?;
     // The password comes first, so that the user does not wait for the verification before a typing error is reported.
     let key = signing_key(key).await?;
+    sign_with(&key, &opened, expires, global).await
+}
+
+pub(super) async fn sign_with(
+    key: &SigningKey,
+    opened: &Bundle,
+    expires: Option<NaiveDate>,
+    global: &Global,
+) -> Result<()> {
+    let dir = opened.place();
     // A damaged bundle must not be signed.
     opened.verify(sink(global).as_ref()).await?;
-    let written = key.sign(&opened, dir, expires)?;
+    let written = key.sign(opened, dir, expires)?;
     path_field("signature", &written);
     field("key", key.public().to_string());
 

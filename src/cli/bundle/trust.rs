@@ -8,6 +8,7 @@ use crate::bundle::scan::{Assessment, Report, assess};
 use crate::bundle::{
     Bundle, CheckedSignature, Policy, SignatureStatus, Verdict, absent, check_signatures, count, decide,
 };
+use crate::cli::shared::path_in;
 use crate::core::error::{Error, Result};
 use crate::core::refusal::lines_up_to;
 use crate::inventory::Inventory;
@@ -86,7 +87,7 @@ pub(super) fn refused(dir: &Path, seen: &[CheckedSignature], policy: &Policy) ->
         error.hint("copy the bundle again from its medium; if this does not help, contact its signers")
     } else if policy.trusts_nobody() {
         error
-            .hint("add [[trust.signers]] with name and key (the .pub file) to the inventory")
+            .hint("add [[trust.signers]] to the inventory, with a `name`, and the second line of the .pub file as `key`")
             .hint("to use a bundle without signatures, for tests only, set [trust] allow_unsigned_bundle = \"I accept unsigned bundles\"")
     } else {
         error.hint("let the missing signers check and sign the bundle: `provision bundle sign BUNDLE --key FILE`")
@@ -109,4 +110,27 @@ pub(super) fn line(seen: &CheckedSignature) -> String {
 /// Replaces control characters, because anyone may have written this text.
 pub(super) fn printable(text: &str) -> String {
     text.chars().map(|c| if c.is_control() { '?' } else { c }).take(200).collect()
+}
+
+/// Warns of a bundle that is about to leave for a site which will refuse it. Without a valid inventory in the working
+/// directory, only a bundle without any signature gets the warning.
+pub(super) fn warn_if_refused(path: &Path) -> Result<()> {
+    let bundle = Bundle::open_any(path)?;
+    let inventory = path_in("PROVISION_INVENTORY").unwrap_or_else(|| "inventory.toml".into());
+
+    let why = match inventory.is_file().then(|| crate::inventory::load(&inventory)) {
+        Some(Ok(loaded)) => {
+            let policy = Policy::of(&loaded.inventory.trust)?;
+            let is_refused = decide(&signatures_of(&bundle, &policy)?, &policy) == Verdict::Refused;
+            is_refused.then(|| format!("is not signed as {} requires", inventory.display()))
+        }
+        _ => bundle.signatures()?.is_empty().then(|| "is not signed".to_owned()),
+    };
+    if let Some(why) = why {
+        eprintln!(
+            "warning: the bundle {} {why}; run `provision bundle sign` first, or the site refuses it",
+            path.display()
+        );
+    }
+    Ok(())
 }

@@ -27,6 +27,16 @@ impl Inventory {
         all.map(|path| self.locate(path)).chain(self.private_files()).collect()
     }
 
+    /// The paths on this machine of the files that `apply` reads, apart from included inventories and the keys of logins.
+    #[must_use]
+    pub fn files_for_the_site(&self) -> BTreeSet<PathBuf> {
+        let of_components = self.components().into_iter().flat_map(|(.., of)| &of.files).map(|file| &file.source);
+        let secrets = self.charts.iter().flat_map(|chart| &chart.secrets).flat_map(|secret| secret.files.values());
+
+        let all = self.files_read.keys().chain(of_components).chain(secrets).chain(&self.registry.ca_file);
+        all.map(|path| self.locate(path)).chain(self.values_files()).collect()
+    }
+
     /// The paths on this machine of all files that may have a secret.
     #[must_use]
     pub fn private_files(&self) -> BTreeSet<PathBuf> {

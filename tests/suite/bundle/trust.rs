@@ -37,7 +37,6 @@ fn signed_bundle_is_kept_by_each_command_that_replaces_it() {
 
     for (create, replace) in [
         ("unpack bundle -o old", "build --lock next.toml -o old"),
-        ("unpack bundle -o same", "build -i first.toml -o same"),
         ("unpack bundle -o base", "merge base delta.tar -o base"),
         ("unpack bundle -o dir", "unpack next -o dir"),
         ("pack bundle -o one.tar", "build --lock next.toml -o one.tar"),
@@ -167,4 +166,48 @@ fn plan_show_counts_the_approvals_and_names_the_missing_ones() {
 
     plan(0, "approve plan.json --key risk");
     assert!(plan(0, strict).contains("  2 of 2 approvals\n"));
+}
+
+#[test]
+fn signed_bundle_stays_signed_after_a_refused_build_and_after_one_with_the_same_bytes() {
+    let site = site();
+    run(&site, 0, "sign bundle --key release.key");
+    let signed = tree(&site.path("bundle"));
+
+    for (code, line) in [(3, "build"), (0, "build -i first.toml")] {
+        assert!(!run(&site, code, line).contains("is kept as"), "{line}");
+        assert_eq!(tree(&site.path("bundle")), signed, "{line}");
+    }
+}
+
+#[test]
+fn build_creates_a_missing_lock_signs_and_lists_what_to_carry() {
+    let site = site();
+    require_signature(&site);
+    run(&site, 3, "build --lock new.toml -o new");
+    run(&site, 64, "build --lock new.toml --lock-if-missing --key release.key -o new.tar");
+    assert!(!site.path("new.toml").exists());
+
+    let printed = run(&site, 0, "build --lock new.toml --lock-if-missing --key release.key -o new");
+    assert!(printed.contains("Carry these to the site:\n  new\n  inventory.toml\n  this binary"), "{printed}");
+    run(&site, 0, "verify new -i inventory.toml --strict");
+
+    // A lock that exists is never replaced.
+    run(&site, 3, "build --lock-if-missing -o other");
+}
+
+#[test]
+fn tar_and_delta_that_the_site_would_refuse_get_a_warning() {
+    let site = site();
+    run(&site, 0, "build --lock next.toml -o next");
+    let warnings = |number: u32| {
+        let lines = [format!("pack next -o {number}.tar"), format!("delta --have bundle next -o delta{number}.tar")];
+        lines.map(|line| run(&site, 0, &line).contains("is not signed"))
+    };
+
+    assert_eq!(warnings(1), [false; 2]);
+    require_signature(&site);
+    assert_eq!(warnings(2), [true; 2]);
+    run(&site, 0, "sign next --key release.key");
+    assert_eq!(warnings(3), [false; 2]);
 }
