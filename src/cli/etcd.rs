@@ -2,7 +2,7 @@
 
 mod defrag;
 mod drill;
-mod keygen;
+pub(super) mod keygen;
 mod recover;
 mod restore;
 mod signers;

@@ -4,6 +4,7 @@
 const EXAMPLES: &[(&str, &str)] = &[
     ("init", "Write a commented sample to inventory.toml"),
     ("init --name shop --hosts 192.0.2.11,192.0.2.12,192.0.2.13 --user admin", "Describe an HA cluster of three hosts"),
+    ("init --hosts hosts.csv --user admin --keygen", "Read the hosts from a file, and create the key that signs"),
     ("init --from-ansible inventory.ini", "Convert an inventory of Kubespray"),
     ("host-keys", "Compare the fingerprints of new hosts, and record their keys"),
     ("adopt 192.0.2.11 --user admin", "Write the inventory of the cluster that has this control plane"),
@@ -18,6 +19,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("bundle lock --keep", "Pin only what is new in the inventory"),
     ("bundle lock --update packages", "Update the OS packages, and keep all other pins"),
     ("bundle build", "Download what is locked into the directory bundle"),
+    ("bundle build --lock-if-missing --key release.key", "Lock, build and sign the first bundle"),
     ("bundle build -o bundle.tar --split 4GiB", "Write volumes that fit on FAT32"),
     ("bundle sign --key release.key", "Sign the directory bundle"),
     ("bundle sign -b bundle-next --key release.key --expires 2027-01-31", "Sign another bundle for a limited time"),

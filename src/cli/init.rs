@@ -2,13 +2,16 @@
 
 mod ansible_files;
 mod args;
+mod host_list;
 
-use std::io::{ErrorKind, Write as _};
+use std::io::{ErrorKind, IsTerminal as _, Write as _};
 use std::net::IpAddr;
 use std::path::Path;
 
 use self::args::Draft;
 pub(super) use self::args::Init;
+use super::bundle::sign::create_key;
+use super::shared::ask;
 use crate::bundle::write_new;
 use crate::core::error::{Context as _, Error, Kind, Result};
 use crate::core::escape::shell_quote;
@@ -25,12 +28,12 @@ const KEY_FILE: &str = "encryption.yaml";
 const IGNORED: [&str; 8] =
     ["/encryption.yaml*", "/*.key", "/kubeconfig", "/kubectl", "/backups/", "/bundle/", "/bundle-*/", "/*.tar"];
 
-/// Writes an inventory, a new key for Secrets and a `.gitignore`, and prints the next commands.
+/// Writes an inventory, a `.gitignore`, and a new key for Secrets or one for signatures, and prints the next commands.
 ///
 /// Errors: the inventory exists (`Refused`), or would not be valid (`Invalid`). No file is written then, except a
 /// converted inventory: no option corrects that, so the user has to edit it.
-pub(super) fn init(args: &Init) -> Result<()> {
-    let dir = &args.dir;
+pub(super) async fn init(mut args: Init) -> Result<()> {
+    let dir = &args.dir.clone();
     if dir.to_string_lossy().parse::<IpAddr>().is_ok() && !dir.is_dir() {
         let address = dir.display();
         return Err(Error::new(Kind::Usage, format!("{address} is an address, and this argument is a directory"))
@@ -38,18 +41,37 @@ pub(super) fn init(args: &Init) -> Result<()> {
     }
 
     let path = dir.join(FILE);
-    let Draft { text, notes } = args.draft()?;
-    std::fs::create_dir_all(dir).context(|| format!("failed to create the directory {}", dir.display()))?;
-    let parsed = parse_at(&path, &text);
-    if let Err(problems) = &parsed
-        && args.from_ansible.is_none()
-    {
-        return Err(invalid(&path, &text, problems).hint("correct the options; no file was written"));
+    let exists = || {
+        Error::refused(format!("{} already exists", path.display()))
+            .hint("edit it, or name another directory: provision init DIR")
+    };
+    let is_new = path.symlink_metadata().is_err();
+    if is_new && args.is_sample() && std::io::stdin().is_terminal() && std::io::stdout().is_terminal() {
+        args.ask(ask)?;
     }
 
+    let mut draft = args.draft()?;
+    std::fs::create_dir_all(dir).context(|| format!("failed to create the directory {}", dir.display()))?;
+    if let Err(problems) = parse_at(&path, &draft.text)
+        && args.from_ansible.is_none()
+    {
+        return Err(invalid(&path, &draft.text, &problems).hint("correct the options; no file was written"));
+    }
+    if !is_new {
+        return Err(exists());
+    }
+
+    if args.keygen {
+        let key = create_key(&dir.join("release"), &args.password).await?;
+        println!("wrote {}: the key that signs bundles; keep it secret, on this machine", key.secret_file.display());
+        args.signer.push(key.public_file);
+        draft = args.draft()?;
+    }
+    let Draft { text, notes } = draft;
+    let parsed = parse_at(&path, &text);
+
     write_new(&path, text.as_bytes(), 0o644).map_err(|e| match e.kind() {
-        ErrorKind::AlreadyExists => Error::refused(format!("{} already exists", path.display()))
-            .hint("edit it, or name another directory: provision init DIR"),
+        ErrorKind::AlreadyExists => exists(),
         _ => Error::failed(format!("failed to write {}", path.display())).source(e),
     })?;
     println!("wrote {}", path.display());
@@ -60,7 +82,7 @@ pub(super) fn init(args: &Init) -> Result<()> {
 
     // The file of an earlier inventory here may be the key of a cluster.
     let key = dir.join(KEY_FILE);
-    if !key.exists() {
+    if !key.exists() && !args.keygen {
         write_private(&key, encryption_configuration()?.expose().as_bytes())?;
         println!("wrote {}: the key that encrypts Secrets in etcd; keep it secret, and keep a copy", key.display());
     }
@@ -75,7 +97,7 @@ pub(super) fn init(args: &Init) -> Result<()> {
             .hint(format!("the file was written: correct these lines in it, then run `provision validate -i {file}`"))
     })?;
 
-    print_next(args, &loaded.inventory);
+    print_next(&args, &loaded.inventory);
     Ok(())
 }
 
@@ -93,14 +115,14 @@ fn ignore_secrets(path: &Path) -> std::io::Result<()> {
 }
 
 fn print_next(args: &Init, inv: &Inventory) {
-    print!("{}", inv.notes_on_packages());
+    print!("{}{}", inv.notes_on_packages(), inv.note_on_workloads());
+    println!("Note: {}", inv.permanent_choices());
     if inv.backup.schedule.is_none() {
         println!("Note: this inventory schedules no backups; set `recipients` and `schedule` in [backup]");
     }
     if inv.platform.cni.is_none() && inv.cni.plugin == CniPlugin::Bridge {
         println!(
-            "Note: the pod network bridge enforces no network policies, and cannot be replaced after the installation; \
-             for policies, set cni = \"cilium\" in [platform]"
+            "Note: the pod network bridge enforces no network policies; for policies, set cni = \"cilium\" in [platform]"
         );
     }
     if args.from_ansible.is_some() {
@@ -111,8 +133,12 @@ fn print_next(args: &Init, inv: &Inventory) {
     if args.dir != Path::new(".") {
         println!("  cd {}", shell_quote(&args.dir.to_string_lossy()));
     }
+    if args.keygen {
+        println!("  provision bundle build --lock-if-missing --key release.key\n  provision apply --first-run");
+        return;
+    }
     if inv.trust.signers.is_empty() {
-        println!("  provision bundle keygen -o release    (and add the key that it prints to [trust])");
+        println!("  provision bundle keygen -o release    (and append the last three lines that it prints to {FILE})");
     }
     for command in
         ["validate", "bundle lock", "bundle build", "bundle sign bundle --key release.key", "host-keys", "apply"]

@@ -60,7 +60,7 @@ fn run(cli: Cli) -> Result<ExitCode> {
     let result = runtime.block_on(async move {
         match cli.command {
             Command::HostKeys(args) => super::host_keys::host_keys(&args, &global).await.map(|()| ExitCode::SUCCESS),
-            Command::Init(args) => init::init(&args).map(|()| ExitCode::SUCCESS),
+            Command::Init(args) => init::init(args).await.map(|()| ExitCode::SUCCESS),
             Command::Adopt(args) => super::adopt::adopt(&args, &global).await,
             Command::Catalog(CatalogCommand::List(own)) => catalog::list(&own, &global),
             Command::Catalog(CatalogCommand::Show { name, own }) => catalog::show(&name, &own, &global),

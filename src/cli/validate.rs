@@ -139,7 +139,7 @@ fn summary(path: &Path, inventory: &Inventory) -> String {
 
 /// Lines about what is valid, and may surprise later.
 fn notes(inventory: &Inventory) -> String {
-    let mut notes = never_run(inventory) + &inventory.notes_on_packages();
+    let mut notes = never_run(inventory) + &inventory.notes_on_packages() + inventory.note_on_workloads();
     notes.extend(crate::bundle::unfixed_versions(inventory).iter().map(|warning| format!("Note: {warning}\n")));
 
     if let Ok(version) = inventory.cluster.version.parsed() {

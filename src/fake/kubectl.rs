@@ -14,6 +14,9 @@ impl World {
             return broken(1, "Unable to connect to the server");
         }
         match args {
+            ["get", "node", node, "--ignore-not-found", "-o", "name", ..] => {
+                done(if self.nodes.contains_key(*node) { format!("node/{node}\n") } else { String::new() })
+            }
             ["get", "node", node, ..] => {
                 done(if self.nodes.contains_key(*node) { format!("node/{node}\n") } else { String::new() })
             }
@@ -39,9 +42,6 @@ impl World {
             ["-n", "kube-system", "patch", "deployment", "coredns", ..] => self.restart_dns(),
             ["-n", "kube-system", "rollout", "status", "deployment/coredns", ..] => self.dns_status(),
             ["-n", "kube-system", "logs", "-l", "k8s-app=kube-dns", ..] => done("[FATAL] plugin/loop: Loop detected\n"),
-            ["get", "node", node, "--ignore-not-found", "-o", "name", ..] => {
-                done(if self.nodes.contains_key(*node) { format!("node/{node}\n") } else { String::new() })
-            }
             ["get", "nodes", "-o", "json", ..] => done(self.nodes_json("")),
             ["delete", "pods", "--all-namespaces", "--field-selector", field, ..] => {
                 let node = field.trim_start_matches("spec.nodeName=");

@@ -1,5 +1,6 @@
 //! Settings that depend on several tables of the inventory.
 
+use crate::inventory::CniPlugin;
 use std::path::PathBuf;
 
 use super::EndpointMode;
@@ -23,6 +24,33 @@ impl Inventory {
             ("controller_manager", "the controller manager", &self.controller_manager),
             ("scheduler", "the scheduler", &self.scheduler),
         ]
+    }
+
+    /// A sentence with the settings that a running cluster cannot change.
+    #[must_use]
+    pub fn permanent_choices(&self) -> String {
+        let list =
+            |networks: &[ipnet::IpNet]| networks.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ");
+        let etcd = if self.etcd.mode == EtcdMode::Stacked { "on the control planes" } else { "external" };
+        let own_network = if self.cni.plugin == CniPlugin::Bridge { "bridge" } else { "none" };
+        let pod_network = self.platform.pod_network().map_or(own_network, |entry| entry.name.as_str());
+
+        format!(
+            "these choices cannot be changed after the installation: pods in {}, Services in {}, the domain {}, the API at {}, etcd {etcd}, and the pod network {pod_network}",
+            list(&self.network.pods),
+            list(&self.network.services),
+            self.network.domain,
+            self.api_endpoint().authority()
+        )
+    }
+
+    /// A line of `init` and `validate` when no host accepts the pods of applications, or nothing.
+    #[must_use]
+    pub fn note_on_workloads(&self) -> &'static str {
+        if self.hosts.iter().any(|host| host.role.runs_workloads()) {
+            return "";
+        }
+        "Note: no node accepts the pods of applications; add workers, or give the control planes role = \"both\"\n"
     }
 
     /// The file with the keys with which the API servers encrypt objects in etcd. `None` when `apply` copies no such file.

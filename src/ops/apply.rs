@@ -15,6 +15,7 @@ use super::addons::changes::describe_upgrades;
 use super::driver::failed_workers::SETTLE;
 use super::etcd::{back_up_before_upgrade, rollback_warning};
 use super::{Consent, Content, Env, Hosts, Need, Operation, Run, Site};
+use crate::action::Action;
 use crate::cluster::facts::{Facts, gather_settled};
 use crate::cluster::state::Membership;
 use crate::core::Reading;
@@ -99,6 +100,10 @@ impl Operation for Apply {
         }
         let (continues, mut plan) = (all.len() > 1, joined(all));
         plan.warnings.extend(rollback_warning(site, &plan));
+        if plan.steps.iter().any(|step| matches!(step.action, Action::KubeadmInit(_))) {
+            plan.warnings.push(site.inv.permanent_choices());
+        }
+
         // Without steps, the journal still keeps the drift.
         let is_needed = continues || !plan.steps.is_empty() || !plan.drift.is_empty();
         Ok((plan, is_needed.then_some(continues)))

@@ -21,6 +21,7 @@ mod etcd;
 mod external;
 mod failed_upgrade;
 mod firewall;
+mod first_run;
 mod fleet;
 mod gateway;
 mod harness;

@@ -10,8 +10,8 @@ use crate::bundle::write_new;
 use crate::core::error::{Error, Result};
 use crate::report::streams::{field, path_field};
 
-/// Writes a file as `age-keygen` does, and prints its public key.
-pub(super) fn keygen(out: &Path) -> Result<()> {
+/// Writes a file as `age-keygen` does, and returns its public key.
+pub(in crate::cli) fn write_identity(out: &Path) -> Result<String> {
     let identity = age::x25519::Identity::generate();
     let recipient = identity.to_public().to_string();
 
@@ -19,10 +19,15 @@ pub(super) fn keygen(out: &Path) -> Result<()> {
     write_new(out, text.as_bytes(), 0o600).map_err(|e| match e.kind() {
         ErrorKind::AlreadyExists => {
             Error::refused(format!("{} already exists, and backups may need it", out.display()))
-                .hint("name another file with --out")
+                .hint("move it, or name another file")
         }
         _ => Error::failed(format!("failed to write {}", out.display())).source(e),
     })?;
+    Ok(recipient)
+}
+
+pub(super) fn keygen(out: &Path) -> Result<()> {
+    let recipient = write_identity(out)?;
 
     eprintln!("wrote {}: no backup can be restored without it. Its public key, for backup.recipients:", out.display());
     println!("{recipient}");

@@ -7,9 +7,11 @@ use clap::{ArgGroup, Args, ValueEnum};
 use ipnet::IpNet;
 use toml::{Table, Value};
 
-use super::ansible_files;
+use super::{ansible_files, host_list};
 use crate::cli::bundle::verify::read_key;
+use crate::cli::shared::PasswordArg;
 use crate::core::error::{Context as _, Error, Kind, Result};
+use crate::core::escape::visible;
 use crate::core::ranges;
 use crate::core::version::DEFAULT_VERSION;
 use crate::inventory::starter::{Converted, NewHost, Starter};
@@ -25,7 +27,7 @@ enum InitProfile {
 }
 
 /// `provision init`
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 #[command(group(ArgGroup::new("planes").multiple(true)))]
 pub struct Init {
     /// The directory of the new inventory
@@ -38,7 +40,7 @@ pub struct Init {
     /// With "production": free addresses for Services of the type LoadBalancer, as networks or FIRST-LAST, with commas
     #[arg(long, value_name = "ADDRESSES", value_delimiter = ',', value_parser = pool)]
     load_balancer_pool: Vec<String>,
-    /// Control planes that also run applications: ADDRESS, NAME=ADDRESS or a range like 192.0.2.[11-13], with commas
+    /// Control planes that also run applications: ADDRESS, NAME=ADDRESS, a range like 192.0.2.[11-13], or a list or CSV file, with commas
     #[arg(long, value_name = "HOSTS", value_delimiter = ',', group = "planes")]
     hosts: Vec<String>,
     /// Control planes without applications
@@ -62,9 +64,15 @@ pub struct Init {
     /// The name of the cluster
     #[arg(long, default_value = "my-cluster", requires = "planes")]
     name: String,
+    /// Create release.key, which signs bundles, and schedule backups; leave the keys of the site to `apply --first-run`
+    #[arg(long, requires = "planes")]
+    pub keygen: bool,
+    /// The password of that key
+    #[command(flatten)]
+    pub password: PasswordArg,
     /// The .pub file of `provision bundle keygen` whose signature a bundle needs
     #[arg(long, value_name = "FILE", requires = "planes")]
-    signer: Vec<PathBuf>,
+    pub signer: Vec<PathBuf>,
     /// The public key of `provision etcd keygen` that encrypts backups
     #[arg(long, value_name = "KEY", requires = "planes")]
     backup_recipient: Vec<String>,
@@ -88,6 +96,29 @@ impl Init {
         self.hosts.is_empty() && self.control_planes.is_empty() && self.from_ansible.is_none()
     }
 
+    /// Asks for the hosts, and then for the other options that a cluster needs. Without hosts, the result is the sample.
+    pub(super) fn ask(&mut self, answer: impl Fn(&str) -> Result<String>) -> Result<()> {
+        let list = |text: String| text.split([',', ' ']).filter(|word| !word.is_empty()).map(str::to_owned).collect();
+        self.hosts = list(answer("Control planes, as addresses with commas or as a file (none for a sample): ")?);
+        if self.hosts.is_empty() {
+            return Ok(());
+        }
+
+        self.workers = list(answer("Workers (none if the control planes run the applications): ")?);
+        if !self.workers.is_empty() {
+            self.control_planes = std::mem::take(&mut self.hosts);
+        }
+        self.user = Some(answer("User for SSH [root]: ")?).filter(|user| !user.is_empty());
+        let name = answer(&format!("Name of the cluster [{}]: ", self.name))?;
+        if !name.is_empty() {
+            self.name = name;
+        }
+
+        let keygen = answer("Create the key that signs bundles? [Y/n] ")?;
+        self.keygen = !keygen.to_lowercase().starts_with('n');
+        Ok(())
+    }
+
     pub(super) fn draft(&self) -> Result<Draft> {
         let is_production = self.profile == InitProfile::Production;
         if !is_production && !self.load_balancer_pool.is_empty() {
@@ -98,7 +129,15 @@ impl Init {
             .hint("add --profile production"));
         }
 
-        let Converted { hosts, network, mut notes, comment } = self.hosts_and_network()?;
+        let Converted { hosts, network, version, mut notes, comment } = self.hosts_and_network()?;
+        if let Some(version) = version.filter(|version| version.trim_start_matches('v') != self.version) {
+            notes.push(format!(
+                "kube_version is {}, and the inventory has {}; --version selects another one",
+                visible(&version),
+                self.version
+            ));
+        }
+
         let text = match (self.is_sample(), self.profile) {
             (true, InitProfile::Cluster) => SAMPLE.to_owned(),
             (true, InitProfile::Production) => self.with_pool(&production_sample()),
@@ -133,8 +172,13 @@ impl Init {
             return convert_ansible(path, &login);
         }
 
-        let hosts = self.listed_hosts()?.into_iter().map(|host| NewHost { settings: login.clone(), ..host });
-        Ok(Converted { hosts: hosts.collect(), ..Converted::default() })
+        let mut listed = Converted::default();
+        for (words, role) in [(&self.control_planes, "control-plane"), (&self.hosts, "both"), (&self.workers, "worker")]
+        {
+            words.iter().try_for_each(|word| add_argument(&mut listed, word, role))?;
+        }
+        listed.hosts.iter_mut().for_each(|host| host.settings.clone_from(&login));
+        Ok(listed)
     }
 
     /// The keys for SSH that the options set.
@@ -156,35 +200,42 @@ impl Init {
             image_archives: self.image_archive.clone(),
             signers: self.signer.iter().map(|file| signer(file)).collect::<Result<_>>()?,
             backup_recipients: self.backup_recipient.clone(),
+            schedules_backups: self.keygen,
             network,
             hosts,
         })
     }
-
-    fn listed_hosts(&self) -> Result<Vec<NewHost>> {
-        let mut planes = Vec::new();
-        add_hosts(&mut planes, &self.control_planes, "control-plane")?;
-        add_hosts(&mut planes, &self.hosts, "both")?;
-
-        let mut workers = Vec::new();
-        add_hosts(&mut workers, &self.workers, "worker")?;
-        Ok([planes, workers].concat())
-    }
 }
 
-/// A host without a name is numbered, like `cp2` or `w1`.
-fn add_hosts(hosts: &mut Vec<NewHost>, words: &[String], role: &'static str) -> Result<()> {
-    let prefix = if role == "worker" { "w" } else { "cp" };
-    for word in words {
-        if let Some((name, address)) = word.split_once('=') {
-            hosts.push(NewHost { name: name.into(), address: address.into(), role, ..NewHost::default() });
-            continue;
-        }
+/// Adds the hosts of one argument. A file may give them other roles.
+fn add_argument(all: &mut Converted, word: &str, role: &'static str) -> Result<()> {
+    if !host_list::is_file(word) {
+        let (name, address) = word.split_once('=').map_or((None, word), |(name, address)| (Some(name), address));
+        return add_hosts(&mut all.hosts, name, address, role);
+    }
 
-        let range = ranges::expand(word).map_err(|why| Error::new(Kind::Usage, format!("{word}: {why}")))?;
-        for address in range.unwrap_or_else(|| vec![word.clone()]) {
-            hosts.push(NewHost { name: format!("{prefix}{}", hosts.len() + 1), address, role, ..NewHost::default() });
-        }
+    let list = host_list::read(word)?;
+    if !list.unused.is_empty() {
+        all.notes.push(format!("these columns of {word} are not used: {}", visible(&list.unused.join(", "))));
+    }
+    list.hosts
+        .iter()
+        .try_for_each(|host| add_hosts(&mut all.hosts, host.name.as_deref(), &host.address, host.role.unwrap_or(role)))
+}
+
+/// Adds a host, or those of a range. One without a name is numbered, like `cp2` or `w1`.
+fn add_hosts(hosts: &mut Vec<NewHost>, name: Option<&str>, address: &str, role: &'static str) -> Result<()> {
+    if let Some(name) = name {
+        hosts.push(NewHost { name: name.into(), address: address.into(), role, ..NewHost::default() });
+        return Ok(());
+    }
+
+    let is_worker = role == "worker";
+    let range = ranges::expand(address).map_err(|why| Error::new(Kind::Usage, format!("{address}: {why}")))?;
+    for address in range.unwrap_or_else(|| vec![address.to_owned()]) {
+        let number = hosts.iter().filter(|host| (host.role == "worker") == is_worker).count() + 1;
+        let name = format!("{}{number}", if is_worker { "w" } else { "cp" });
+        hosts.push(NewHost { name, address, role, ..NewHost::default() });
     }
     Ok(())
 }

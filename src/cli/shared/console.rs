@@ -56,6 +56,15 @@ pub(in crate::cli) fn sink(global: &Global) -> Arc<dyn Sink> {
     reporter(global.format, detail, std::io::stderr().is_terminal())
 }
 
+/// Prints a question, and returns the next line of standard input.
+pub(in crate::cli) fn ask(question: &str) -> Result<String> {
+    print_verbatim(Stream::Error, question);
+    let _ = std::io::stderr().flush();
+    let mut line = String::new();
+    std::io::stdin().lock().read_line(&mut line).context(|| "failed to read the answer".into())?;
+    Ok(line.trim().to_owned())
+}
+
 impl Console for Terminal {
     fn message(&self, line: &str) {
         eprintln!("{line}");
@@ -92,11 +101,7 @@ impl Console for Terminal {
     }
 
     fn answer(&self, question: &str) -> Result<String> {
-        print_verbatim(Stream::Error, question);
-        let _ = std::io::stderr().flush();
-        let mut line = String::new();
-        std::io::stdin().lock().read_line(&mut line).context(|| "failed to read the answer".into())?;
-        Ok(line.trim().to_owned())
+        ask(question)
     }
 
     fn password(&self, key: &Path) -> Result<SecretString> {

@@ -11,7 +11,7 @@ pub(super) use args::{
     BackupArg, ChangeArgs, ConfirmArg, Global, Inputs, InventoryArg, LimitArg, PasswordArg, Window, YesArg,
 };
 pub(super) use bundle::{BundleArg, bundle_path, path_in};
-pub(super) use console::{Terminal, sink};
+pub(super) use console::{Terminal, ask, sink};
 pub(super) use inputs::{bundle_of, closed, content, load, open_bundle, open_for, reached, refuse_lacking};
 pub(super) use output::write_whole;
 pub(super) use overwrite::Paths;

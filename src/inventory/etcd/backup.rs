@@ -1,11 +1,16 @@
 //! `[backup]`: who can read a backup, and how many are kept.
 
+use std::io::ErrorKind;
+use std::path::PathBuf;
 use std::str::FromStr as _;
 
 use age::x25519;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::core::error::{Error, Result};
+use crate::core::{Digest, text};
+use crate::inventory::Inventory;
 use crate::inventory::bundle::trust::Signer;
 use crate::inventory::validate::longest_interval_s;
 
@@ -17,6 +22,10 @@ pub struct Backup {
     /// The age public keys, like "age1...", that a backup is encrypted to. The owner of any of these keys can read the
     /// backup.
     pub recipients: Vec<String>,
+    /// A file with further recipients, one on each line, relative to the inventory. Only commands for the cluster need it,
+    /// so the site can create its key: `apply --first-run` does that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub recipients_file: Option<PathBuf>,
     /// Allows backups without encryption, which anyone who has the file can read. Each run prints a warning.
     pub allow_unencrypted: Option<UnencryptedBackup>,
     /// How many backups of the cluster to keep in a directory. Older ones are deleted after the new backup is verified.
@@ -41,6 +50,7 @@ impl Default for Backup {
     fn default() -> Self {
         Self {
             recipients: Vec::new(),
+            recipients_file: None,
             allow_unencrypted: None,
             keep: 7,
             schedule: None,
@@ -52,6 +62,12 @@ impl Default for Backup {
 }
 
 impl Backup {
+    /// Whether backups are encrypted, also when the file of the recipients is not on this machine.
+    #[must_use]
+    pub fn is_encrypted(&self) -> bool {
+        !self.recipients.is_empty() || self.recipients_file.is_some()
+    }
+
     /// Whether control planes can restore snapshots into an etcd of their own.
     #[must_use]
     pub fn drills(&self) -> bool {
@@ -62,6 +78,36 @@ impl Backup {
     #[must_use]
     pub fn longest_interval_s(&self) -> u64 {
         self.schedule.as_deref().map_or(0, longest_interval_s)
+    }
+}
+
+impl Inventory {
+    /// The path of `backup.recipients_file`, if this machine lacks the file.
+    #[must_use]
+    pub fn missing_recipients_file(&self) -> Option<PathBuf> {
+        let file = self.backup.recipients_file.as_ref().filter(|file| !self.files_read.contains_key(*file));
+        file.map(|file| self.locate(file))
+    }
+
+    /// Adds the recipients of `backup.recipients_file`, if it exists.
+    pub(in crate::inventory) fn read_recipients_file(&mut self) -> Result<()> {
+        let Some(file) = self.backup.recipients_file.clone() else { return Ok(()) };
+        let path = self.locate(&file);
+        let unreadable = || Error::invalid(format!("failed to read the recipients in {}", path.display()));
+        let text = match text::read(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
+            other => other.map_err(|error| unreadable().source(error))?,
+        };
+
+        let keys: Vec<&str> =
+            text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
+        // The file may be the secret key, so the error shows no line.
+        if keys.is_empty() || keys.iter().any(|key| recipient(key).is_none()) {
+            return Err(unreadable().hint("write one public key of age on each line: it begins with age1"));
+        }
+        self.backup.recipients.extend(keys.into_iter().map(str::to_owned));
+        self.files_read.insert(file, Digest::of(text.as_bytes()));
+        Ok(())
     }
 }
 

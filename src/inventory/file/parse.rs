@@ -92,6 +92,7 @@ pub fn load(path: &Path) -> Result<Loaded> {
         return Err(error);
     }
     loaded.inventory.files_read = files_read.take();
+    loaded.inventory.read_recipients_file()?;
     for chart in &mut loaded.inventory.charts {
         for values in &chart.values_files {
             let values = dir.join(expand_home(values));

@@ -26,6 +26,8 @@ pub struct Starter {
     /// The name and the public key of each signer of bundles.
     pub signers: Vec<(String, String)>,
     pub backup_recipients: Vec<String>,
+    /// Whether backups are scheduled. Without recipients, the site creates their key.
+    pub schedules_backups: bool,
     /// The keys of `[network]`.
     pub network: Table,
     pub hosts: Vec<NewHost>,
@@ -60,6 +62,11 @@ impl Starter {
         }
         if !self.backup_recipients.is_empty() {
             text += &format!("\n[backup]\n{}", line("recipients", self.backup_recipients.clone()));
+        } else if self.schedules_backups {
+            text += &format!("\n[backup]\n{}", line("recipients_file", "backup.pub"));
+        }
+        if self.schedules_backups {
+            text += &line("schedule", "02:30");
         }
         for (name, key) in &self.signers {
             text += &format!("\n[[trust.signers]]\n{}{}", line("name", &**name), line("key", &**key));

@@ -49,7 +49,7 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
             ));
         }
     }
-    if !backup.recipients.is_empty() && backup.allow_unencrypted.is_some() {
+    if backup.is_encrypted() && backup.allow_unencrypted.is_some() {
         found.push(Finding::error(
             at(["backup", "allow_unencrypted"]),
             "backups cannot be both encrypted and readable by anybody",
@@ -91,7 +91,7 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
             "remove this line; its owner creates the backups",
         );
     }
-    if backup.recipients.is_empty() && backup.allow_unencrypted.is_none() {
+    if !backup.is_encrypted() && backup.allow_unencrypted.is_none() {
         wrong(
             "a backup contains every secret of the cluster, and no recipient is set to encrypt it to",
             "add recipients = [\"age1...\"]: `provision etcd keygen` creates a key and prints the recipient",

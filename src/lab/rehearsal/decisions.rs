@@ -69,6 +69,7 @@ const DECISIONS: &[(&str, &str, Decision)] = &[
 
     ("backup", "allow_unencrypted drill keep schedule", Keep),
     ("backup", "recipients", Replace(OWN_KEY)),
+    ("backup", "recipients_file", Omit(OWN_KEY)),
     ("backup", "export", Omit(COMMAND)),
     ("backup", "signers", Omit(PEOPLE)),
 

@@ -86,7 +86,7 @@ fn replace_keys(draft: &mut Draft<'_>, files: &StandIns<'_>) -> Result<()> {
     if site.security.encryption.is_some() || site.apiserver.extra_args.contains_key("encryption-provider-config") {
         draft.set("security.encryption", files.encryption()?, OWN_KEY);
     }
-    if !site.backup.recipients.is_empty() {
+    if site.backup.is_encrypted() {
         draft.set("backup.recipients", vec![files.backup_recipient()?], &format!("{OWN_KEY}, backup.key"));
     }
     Ok(())

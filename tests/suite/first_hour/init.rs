@@ -148,3 +148,92 @@ fn production_profile_names_its_disks_and_its_backups_and_needs_a_real_pool() {
     assert!(home.read("inventory.toml").contains(r#"pools = ["10.0.0.64/27", "10.0.0.100-10.0.0.110"]"#));
     assert!(!printed.contains("example") && !home.run(0, "validate").contains("for examples"), "{printed}");
 }
+
+#[test]
+fn hosts_of_a_spreadsheet_keep_their_names_and_roles() {
+    let home = Home::new();
+    home.write("hosts.csv", "\u{feff}Name;IP;Role;Rack\r\nA;192.0.2.1;master;1\r\n;192.0.2.2;worker;2\r\n");
+    assert!(home.run(0, "init --hosts hosts.csv").contains("these columns of hosts.csv are not used: Rack"));
+    assert_eq!(hosts(&home), ["a ControlPlane 192.0.2.1 root@192.0.2.1:22", "w1 Worker 192.0.2.2 root@192.0.2.2:22"]);
+
+    home.write("wrong.txt", "192.0.2.1\n192.0.2.2 192.0.2.3\n");
+    assert!(home.run(3, "init new --hosts wrong.txt").contains("line 2"));
+    assert!(home.run(3, "init new --hosts missing.txt").contains("missing.txt"));
+    assert!(!home.0.path().join("new").exists());
+}
+
+#[test]
+fn keygen_trusts_its_key_and_leaves_the_secrets_of_the_site_to_the_first_run() {
+    let home = Home::new();
+    home.write("password", "a long password");
+    home.run(3, "init --hosts 192.0.2.1,192.0.2.1 --keygen --password-file password");
+    assert_eq!(home.read("release.key"), "");
+
+    let printed = home.run(0, "init --hosts 192.0.2.1 --keygen --password-file password");
+    let inv = home.inventory().inventory;
+    assert!(
+        printed.contains("cannot be changed after the installation") && printed.contains("--first-run"),
+        "{printed}"
+    );
+    assert!(home.read("release.pub").contains(&inv.trust.signers[0].key) && inv.backup.schedule.is_some());
+    assert_eq!([home.read("encryption.yaml"), home.read("backup.pub")], ["", ""]);
+    assert!(home.run(3, "etcd snapshot").contains("backup.pub"));
+
+    let recipient = String::from_utf8(home.output("etcd keygen -o backup.key").stdout).unwrap();
+    home.write("backup.pub", &home.read("backup.key"));
+    assert!(!home.run(3, "validate").contains("AGE-SECRET"));
+    home.write("backup.pub", &recipient);
+    assert_eq!(home.inventory().inventory.backup.recipients, [recipient.trim()]);
+}
+
+#[test]
+fn questions_on_a_terminal_give_the_inventory() {
+    let home = Home::new();
+    home.write("answers", "192.0.2.1, 192.0.2.2,192.0.2.3\n192.0.2.[4-5]\nadmin\nshop\nn\n");
+    let mut terminal = std::process::Command::new("script");
+    terminal.args(["-qec", &format!("{} init", env!("CARGO_BIN_EXE_provision")), "/dev/null"]).current_dir(&home.0);
+    let out = terminal.stdin(std::fs::File::open(home.0.path().join("answers")).unwrap()).output().unwrap();
+    assert!(out.status.success(), "{}", crate::support::site::text(&out));
+
+    assert_eq!(
+        hosts(&home)[2..4],
+        ["cp3 ControlPlane 192.0.2.3 admin@192.0.2.3:22", "w1 Worker 192.0.2.4 admin@192.0.2.4:22"]
+    );
+    assert_eq!((home.inventory().inventory.cluster.name.as_str(), home.read("release.key").as_str()), ("shop", ""));
+}
+
+#[test]
+fn last_lines_of_keygen_can_be_appended_to_an_inventory() {
+    let home = Home::new();
+    home.write("password", "a long password");
+    home.run(0, "init --hosts 192.0.2.1");
+    let printed = String::from_utf8(home.output("bundle keygen -o release --password-file password").stdout).unwrap();
+
+    let lines: Vec<&str> = printed.lines().collect();
+    home.write("inventory.toml", &(home.read("inventory.toml") + &lines[lines.len() - 3..].join("\n")));
+    assert_eq!(home.inventory().inventory.trust.signers[0].name, "release");
+}
+
+#[test]
+fn likely_mistakes_of_a_first_inventory_are_named() {
+    let home = Home::new();
+    home.write("hosts.ini", "[kube_control_plane]\na ansible_host=192.0.2.1\n[all:vars]\nkube_version=v1.34.3\n");
+    assert!(home.run(0, "init --from-ansible hosts.ini").contains("kube_version is v1.34.3"));
+    assert!(home.run(0, "validate").contains("no node accepts the pods of applications"));
+
+    home.write("inventory.toml", &(home.read("inventory.toml") + "[cni]\nplugin = 'calico'\n"));
+    assert!(home.run(3, "validate").contains("[platform]"));
+}
+
+#[test]
+fn times_without_seconds_or_a_colon_are_accepted_and_those_without_a_zone_are_not() {
+    let home = Home::new();
+    for (time, code) in [
+        ("2037-01-07T04:00Z", 3),
+        ("2037-01-07T04:00:00+0100", 3),
+        ("2037-01-07T04:00+01:00", 3),
+        ("2037-01-07T04:00", 64),
+    ] {
+        home.run(code, &format!("plan --window-end {time}"));
+    }
+}

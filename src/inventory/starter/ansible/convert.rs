@@ -23,6 +23,8 @@ pub struct Converted {
     pub hosts: Vec<NewHost>,
     /// The keys of `[network]`.
     pub network: Table,
+    /// The value of `kube_version`.
+    pub version: Option<String>,
     /// Sentences about what was changed or not used.
     pub notes: Vec<String>,
     /// A comment that lists the variables which are not converted.
@@ -131,6 +133,8 @@ pub(super) fn convert(groups: &Groups, options: &Table, working_dir: &Path) -> R
     }
 
     let network = layout.order.first().map(|first| network(&variables_of(first))).unwrap_or_default();
+    let version = layout.order.first().map(|first| variables_of(first));
+    let version = version.and_then(|variables| variables.text(&variables.get("kube_version")?.data));
     let used_hosts: BTreeSet<&str> = layout.order.iter().copied().chain(jump.and(bastion)).collect();
     let unused = Unused::of(groups, &used_hosts);
 
@@ -139,7 +143,7 @@ pub(super) fn convert(groups: &Groups, options: &Table, working_dir: &Path) -> R
     notes.extend(notes_on_names(groups, &layout, &used_hosts));
     notes.extend(notes_on_defaults(&hosts, &without_ip));
     notes.extend(logins.notes().chain(unused.notes()));
-    Ok(Converted { hosts, network, notes, comment: unused.comment() })
+    Ok(Converted { hosts, network, version, notes, comment: unused.comment() })
 }
 
 /// The name in lower case, with a dash for each character that the name of a node cannot have.
