@@ -305,7 +305,7 @@ fn registry_login_is_sent_and_never_printed_or_stored() {
     }
 }
 
-/// A kubelet of 1 GiB needs no more memory than one of 8 MB: less than 100 MB in both cases.
+/// A kubelet of 1 GiB needs no more memory than one of 8 MB: less than 25 MiB beside the program in both cases.
 #[test]
 fn build_and_verify_use_constant_memory_for_a_large_bundle() {
     if crate::support::memory::passed_in_own_process() {
@@ -319,7 +319,7 @@ fn build_and_verify_use_constant_memory_for_a_large_bundle() {
     let build = peak_mib(&site, &["build", "-o", "bundle"]);
     let verify = peak_mib(&site, &["verify", "bundle", "-i", "inventory.toml"]);
     println!("peak memory with a bundle of 1 GiB: build {build} MiB, verify {verify} MiB");
-    assert!(build < 95 && verify < 95, "build {build} MiB, verify {verify} MiB");
+    assert!(build < 25 && verify < 25, "build {build} MiB, verify {verify} MiB");
 }
 
 #[test]

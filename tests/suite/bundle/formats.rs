@@ -258,7 +258,7 @@ fn skopeo_reads_a_bundle_as_tar_and_as_directory() {
     }
 }
 
-/// A kubelet of 1 GiB is packed, split, verified in place and unpacked with less than 95 MiB.
+/// A kubelet of 1 GiB is packed, split, verified in place and unpacked with less than 25 MiB beside the program.
 #[test]
 fn tar_and_volume_commands_use_constant_memory_for_a_large_bundle() {
     if crate::support::memory::passed_in_own_process() {
@@ -277,5 +277,5 @@ fn tar_and_volume_commands_use_constant_memory_for_a_large_bundle() {
         peak_mib(&site, &["unpack", "set.tar", "--out", "dir"]),
     ];
     println!("peak MiB with 1 GiB: build tar, verify tar, split, verify volumes, unpack: {peaks:?}");
-    assert!(peaks.iter().all(|p| *p < 95), "{peaks:?}");
+    assert!(peaks.iter().all(|p| *p < 25), "{peaks:?}");
 }

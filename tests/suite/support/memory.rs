@@ -4,29 +4,42 @@ use std::process::{Command, ExitStatus, Stdio};
 
 use crate::support::site::Site;
 
-/// Runs `provision bundle ARGS` and returns its peak memory in MiB.
+/// Runs `provision bundle ARGS` and returns its peak memory in MiB, without the pages of the program itself. How many of
+/// these are mapped depends on the page cache, and differs by 20 MiB between runs.
 pub fn peak_mib(site: &Site, args: &[&str]) -> u64 {
-    let (ended, peak) = peak_kib(site.command("cache", args).stdout(Stdio::null()).stderr(Stdio::null()));
+    let program_kib = std::fs::metadata(env!("CARGO_BIN_EXE_provision")).unwrap().len() / 1024;
+    let mut command = site.command("cache", args);
+    let (ended, [peak, of_files]) =
+        peaks_kib(command.stdout(Stdio::null()).stderr(Stdio::null()), ["VmHWM:", "RssFile:"]);
+
     assert!(ended.success(), "{args:?}");
     assert!(peak > 0, "never seen running");
-    peak / 1024
+    peak.saturating_sub(of_files.min(program_kib)) / 1024
 }
 
 /// Runs a command whose output goes to no pipe. Returns how it ended, and its peak memory in KiB.
 pub fn peak_kib(command: &mut Command) -> (ExitStatus, u64) {
+    let (ended, [peak]) = peaks_kib(command, ["VmHWM:"]);
+    (ended, peak)
+}
+
+/// The highest value of each of these fields of the status of the process.
+fn peaks_kib<const N: usize>(command: &mut Command, fields: [&str; N]) -> (ExitStatus, [u64; N]) {
     let mut child = command.spawn().unwrap();
     let status = format!("/proc/{}/status", child.id());
-    let mut peak = 0;
-    let ended = loop {
+    let mut peaks = [0; N];
+
+    loop {
         let text = std::fs::read_to_string(&status).unwrap_or_default();
-        let line = text.lines().find_map(|l| l.strip_prefix("VmHWM:")).unwrap_or_default();
-        peak = line.trim().trim_end_matches(" kB").parse().unwrap_or(peak);
+        for (field, peak) in fields.iter().zip(&mut peaks) {
+            let value = text.lines().find_map(|line| line.strip_prefix(field)).unwrap_or_default();
+            *peak = value.trim().trim_end_matches(" kB").parse().unwrap_or(0).max(*peak);
+        }
         if let Some(ended) = child.try_wait().unwrap() {
-            break ended;
+            return (ended, peaks);
         }
         std::thread::sleep(std::time::Duration::from_millis(5));
-    };
-    (ended, peak)
+    }
 }
 
 /// Runs the calling test in a new process without other tests, and returns true. In that process it returns false.
