@@ -1,6 +1,7 @@
 //! The cause of an outage of the API, and the next command.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 use serde::Serialize;
 
@@ -9,6 +10,7 @@ use crate::cluster::facts::remedy_of_silence;
 use crate::cluster::kubeadm::MemberState;
 use crate::cluster::state::control_plane::vitals::{Vitals, Voters};
 use crate::cluster::state::etcd::space::member_hosts;
+use crate::inventory::Node;
 
 /// Why the API answers no control plane, or not all with the same data.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -64,6 +66,21 @@ pub(super) fn outage(seen: &StatusInput<'_>) -> Option<Outage> {
     })
 }
 
+/// `None` unless a member is stopped that listens on an address which its host no longer has.
+fn of_new_addresses(seen: &StatusInput<'_>, vitals: &BTreeMap<IpAddr, Vitals>) -> Option<Outage> {
+    let moved = |node: &Node| {
+        let former = vitals.get(&node.address)?.listens.filter(|address| !address.is_unspecified())?;
+        let has_it =
+            former == node.address || seen.facts.hosts.get(&node.name)?.addresses.contains(&former.to_string());
+        (!has_it).then(|| format!("{} had {former}", node.name))
+    };
+    let moved: Vec<String> = member_hosts(seen.inv).iter().filter_map(moved).collect();
+
+    let next = "give the hosts their former addresses, and list these in the inventory";
+    (!moved.is_empty())
+        .then(|| Outage::new(format!("etcd cannot start on hosts with new addresses: {}", moved.join(", ")), next))
+}
+
 /// `None` when a member has a leader, or the state of the members is unknown.
 fn of_etcd(seen: &StatusInput<'_>) -> Option<Outage> {
     let hosts = member_hosts(seen.inv);
@@ -73,6 +90,10 @@ fn of_etcd(seen: &StatusInput<'_>) -> Option<Outage> {
     }
     if hosts.is_empty() || vitals.values().any(|host| host.member == MemberState::Led) {
         return None;
+    }
+
+    if let Some(outage) = of_new_addresses(seen, &vitals) {
+        return Some(outage);
     }
 
     let listed = vitals.values().map(|host| &host.voters).find(|voters| !voters.is_empty()).cloned();

@@ -49,7 +49,10 @@ async fn recover(fake: &FakeCluster, inv: &Inventory, command: &Command, host: &
 
 /// The status as the command creates it.
 pub async fn status(fake: &FakeCluster, inv: &Inventory) -> Status {
-    let triage = Triage::connect(&Operator::default().env(fake), inv).await;
+    status_of(&Triage::connect(&Operator::default().env(fake), inv).await, inv).await
+}
+
+async fn status_of(triage: &Triage, inv: &Inventory) -> Status {
     let facts = &triage.gather(inv, 5).await.0;
     let answers = &triage.observe(questions(inv, facts), 5).await.unwrap();
     Status::new(StatusInput {
@@ -234,4 +237,18 @@ async fn host_that_denies_the_login_is_no_lost_member() {
     assert!(next.contains("repair the login to cp1") && !next.contains("--gone"), "{next}");
     let report = run(&fake, &inv, &Command::Recover(&["cp1", "cp3"], bundle(&inv))).await.unwrap_err().report();
     assert!(report.contains("its member of etcd is not lost"), "{report}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn status_names_the_former_address_of_a_member_that_cannot_start() {
+    let (fake, inv) = (with_one_survivor().await, inventory());
+    let mut triage = Triage::connect(&Operator::default().env(&fake), &inv).await;
+
+    for (address, cause) in [("10.9.9.12", "new addresses: cp2 had 10.9.9.12"), ("192.168.10.12", "no quorum")] {
+        let vitals = format!("api=no\ndata=yes\nrunning=no\nlistens=https://{address}:2380\n");
+        triage.vitals.insert("cp2".into(), Answer::printed(vitals));
+
+        let outage = status_of(&triage, &inv).await.outage.unwrap();
+        assert!(outage.cause.ends_with(cause), "{outage:?}");
+    }
 }

@@ -26,6 +26,8 @@ pub struct Vitals {
     pub is_empty: bool,
     /// The list of its member. Empty when that does not answer.
     pub voters: Voters,
+    /// The address on which its member would listen. `None` while that runs.
+    pub listens: Option<IpAddr>,
 }
 
 impl Vitals {
@@ -44,6 +46,7 @@ impl Vitals {
             has_data: fields.flag("data")?,
             is_empty: fields.has("empty", "yes"),
             voters: read_voters(&fields.optional("members").unwrap_or_default()),
+            listens: fields.optional("listens").and_then(|url| host_of(&url).parse().ok()),
         })
     }
 }

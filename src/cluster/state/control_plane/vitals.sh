@@ -22,5 +22,6 @@ if member_runs; then
     status=$(own_member --command-timeout=4s endpoint status -w json 2>/dev/null) && echo "status=$status"
 else
     echo running=no
+    echo "listens=$(peer_url)"
 fi
 wait

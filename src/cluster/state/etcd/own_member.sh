@@ -12,10 +12,13 @@ database() {
 }
 # Prints the members in a database, which has them as text, and may also have some that were removed.
 members_in() { tr -c '[:print:]' '\n' <"$1" | grep -o '{"id":[0-9]*,"peerURLs":\["[^}\]*}' | sort -u | head -n 100; }
+peer_url() {
+    sed -n 's/.*--listen-peer-urls=\([^ ,"]*\).*/\1/p' /etc/systemd/system/provision-etcd.service \
+        /etc/kubernetes/manifests/etcd.yaml 2>/dev/null | head -n 1
+}
 # Prints its own list of all members as JSON. The port for peers agrees to HTTP/2 and speaks 1.1.
 own_list() {
-    url=$(sed -n 's/.*--listen-peer-urls=\([^ ,"]*\).*/\1/p' /etc/systemd/system/provision-etcd.service \
-        /etc/kubernetes/manifests/etcd.yaml 2>/dev/null | head -n 1)
+    url=$(peer_url)
     if [ -s "$m/peer.crt" ]; then keys=$m; else keys=$p; fi
     [ -n "$url" ] && DISABLE_HTTP2=1 timeout 5 kubectl --kubeconfig /dev/null --server "$url" --certificate-authority "$keys/ca.crt" \
         --client-certificate "$keys/peer.crt" --client-key "$keys/peer.key" get --raw /members 2>/dev/null </dev/null
