@@ -37,5 +37,6 @@ impl ApiServers {
 /// The warning about the nodes that keep another version than that of the inventory.
 pub(super) fn upgrade_warning<'a>(inv: &Inventory, nodes: impl IntoIterator<Item = &'a str>) -> Option<String> {
     let (nodes, version) = (compress(nodes), &inv.cluster.version);
-    (!nodes.is_empty()).then(|| format!("the change of {nodes} to {version} stays pending until `provision apply`"))
+    (!nodes.is_empty())
+        .then(|| format!("the change of {nodes} to {version} stays pending until `provision apply`, which drains them"))
 }

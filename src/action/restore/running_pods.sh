@@ -4,11 +4,12 @@
 serving() { etcdctl $a --command-timeout=30s "$@"; }
 
 # owned_objects CLIENT PREFIX: prints the key and the value, in base64, of each pod, ReplicaSet and EndpointSlice that a
-# controller has created, in the namespaces of the snapshot. An encrypted object does not show that, and is omitted.
+# controller has created, in the namespaces of the snapshot. An encrypted object does not show that, so one fails this function.
 owned_objects() {
     for namespace in $saved_namespaces; do
         for resource in pods replicasets endpointslices; do
             "$1" get "$2/$resource/$namespace/" --prefix --consistency=s -w json >objects || return 1
+            ! grep -qF '"value":"azhzOmVuY' objects || return 1
             tr '{' '\n' <objects | sed -n 's/^"key":"\([^"]*\)".*"value":"\([^"]*\)".*/\1 \2/p' | grep -F -f has-owner
         done
     done

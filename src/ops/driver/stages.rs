@@ -21,6 +21,9 @@ use crate::plan::{Coverage, Plan, Step, StepId};
 const DEFERRABLE: [PhaseId; 5] =
     [PhaseId::Dns, PhaseId::SettingsControlPlane, PhaseId::SettingsWorker, PhaseId::Addons, PhaseId::Prune];
 
+/// These phases have steps after a change of the control planes, although nothing differs from the inventory.
+const UNCOMPARED: [PhaseId; 2] = [PhaseId::Addons, PhaseId::Prune];
+
 /// The only way in which an operation executes steps.
 pub struct Run<'a> {
     pub site: &'a Site<'a>,
@@ -72,8 +75,7 @@ impl Run<'_> {
         let planning = async {
             if !self.has_stages {
                 let all = survey(inv, bundle.manifest(), &own, env.probing, waits).await?;
-                let is_change =
-                    |step: &&Step| step.action.is_change() && !step.action.is_upload() && step.phase != PhaseId::Prune;
+                let is_change = |step: &&Step| step.action.is_change() && !UNCOMPARED.contains(&step.phase);
                 let phases = all.steps.iter().filter(is_change).map(|step| step.phase);
                 self.report_deferred(phases.filter(|phase| inv.selection.is_pending(*phase)));
                 return Ok(all.without_pending(inv));

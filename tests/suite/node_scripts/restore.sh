@@ -151,6 +151,10 @@ running_pods() {
     cp first.db backup.db
     rm /var/lib/provision/running-pods
     prove | grep -x running=unknown
+
+    start /var/lib/etcd
+    etcdctl put /registry/pods/default/encrypted k8s:enc:aescbc:v1:key:1
+    prove | grep -x running=unknown
 }
 
 later_owners() {
