@@ -122,7 +122,8 @@ fn print_next(args: &Init, inv: &Inventory) {
     }
     if inv.platform.cni.is_none() && inv.cni.plugin == CniPlugin::Bridge {
         println!(
-            "Note: the pod network bridge enforces no network policies; for policies, set cni = \"cilium\" in [platform]"
+            "Note: the pod network bridge enforces no network policies, and cannot be replaced after the installation; \
+             for policies, set cni = \"cilium\" in [platform]"
         );
     }
     if args.from_ansible.is_some() {

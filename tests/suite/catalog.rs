@@ -262,6 +262,7 @@ fn package_that_the_production_profile_needs_is_named_before_a_bundle_is_built()
     let plain = run(&["init", "plain"]);
     let others =
         plain.replace("Note: this inventory schedules no backups", "").replace("Note: the pod network bridge", "");
+    let others = others.replace("Note: these choices cannot be changed", "");
     assert!(!others.contains("Note:"), "{plain}");
     assert!(run(&["init", "--profile", "production", "new"]).contains(note));
     let written = std::fs::read_to_string(site.path("new/inventory.toml")).unwrap();

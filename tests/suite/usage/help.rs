@@ -67,6 +67,16 @@ fn every_command_has_examples_that_the_parser_accepts() {
     }
 }
 
+/// All commands that change a cluster accept these two options, and few can do anything with them.
+fn is_used(command: &str, option: &str) -> bool {
+    let is_one_of = |names: &[&str]| names.iter().any(|name| command.starts_with(&format!("provision {name}")));
+    match option {
+        "hold-after" => is_one_of(&["apply", "node reboot", "certs rotate-"]),
+        "prepare" => is_one_of(&["apply", "node remove", "node replace", "etcd restore", "etcd recover"]),
+        _ => true,
+    }
+}
+
 #[test]
 fn every_help_has_its_own_options_first_and_one_last_line_for_the_global_ones() {
     let (mut parser, root) = (Cli::parser(), Cli::command());
@@ -87,10 +97,9 @@ fn every_help_has_its_own_options_first_and_one_last_line_for_the_global_ones() 
                 options.lines().any(|line| line.get(6..).and_then(|rest| rest.split(' ').next()) == Some(&option))
             };
             assert!(!globals.iter().copied().any(lists), "{help}");
-            assert!(
-                command.get_arguments().filter(|arg| !arg.is_hide_set()).filter_map(Arg::get_long).all(lists),
-                "{help}"
-            );
+            for long in command.get_arguments().filter(|arg| !arg.is_hide_set()).filter_map(Arg::get_long) {
+                assert_eq!(lists(long), is_used(&name, long), "--{long}: {help}");
+            }
         }
     }
 }
