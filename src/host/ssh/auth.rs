@@ -10,7 +10,7 @@ use russh::keys::agent::client::AgentClient;
 use russh::keys::signature::Signer as _;
 use russh::keys::ssh_encoding::Encode as _;
 use russh::keys::{Certificate, HashAlg, PrivateKey, PublicKey};
-use russh::{AgentAuthError, Signer};
+use russh::{AgentAuthError, MethodKind, Signer};
 use secrecy::ExposeSecret;
 use secrecy::zeroize::Zeroizing;
 use tokio::net::UnixStream;
@@ -197,9 +197,14 @@ impl Offers {
                 }
             };
             let answer = login.answered(&key, answer.map_err(|e| lost(login, e))?);
-            let is_accepted =
-                !matches!(tried.answer.insert(answer), AuthResult::Failure { partial_success: false, .. });
-            if is_accepted || session.is_closed() {
+            // A server may require two keys.
+            let wants_other_key = match tried.answer.insert(answer) {
+                AuthResult::Success => false,
+                AuthResult::Failure { partial_success, remaining_methods } => {
+                    !*partial_success || remaining_methods.contains(&MethodKind::PublicKey)
+                }
+            };
+            if !wants_other_key || session.is_closed() {
                 break;
             }
         }

@@ -100,3 +100,16 @@ async fn encrypted_or_public_key_file_is_used_through_the_agent_without_other_ke
         assert!(connected.is_ok(), "{}: {:?}", file.display(), connected.err().map(|e| e.report()));
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root or packages: tests/run --cluster"]
+async fn server_that_requires_two_keys_gets_both_of_the_agent() {
+    let sshd = Sshd::start_with("AuthenticationMethods publickey,publickey\nUsePAM no\n");
+    let keys = ["good", "stranger"].map(|name| sshd.file(name));
+    let public = keys.each_ref().map(|key| std::fs::read_to_string(key.with_extension("pub")).unwrap());
+    std::fs::write(sshd.file("authorized"), public.concat()).unwrap();
+
+    let agent = Agent::with_strangers(&sshd, 0);
+    keys.iter().for_each(|key| agent.add(key));
+    by_agent(&sshd, &agent).await.unwrap_or_else(|error| panic!("{}", error.report()));
+}
