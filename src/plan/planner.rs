@@ -30,7 +30,7 @@ use super::upgrade::refusals::refuse_upgrade;
 use super::upgrade::steps::upgrading;
 use crate::bundle::BundleManifest;
 use crate::cluster::facts::Facts;
-use crate::core::error::{Error, Result};
+use crate::core::error::Result;
 use crate::inventory::Inventory;
 
 /// Every action that the hosts of the inventory may need. Each action comes after those that it depends on.
@@ -64,11 +64,7 @@ pub fn desired(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Resul
 }
 
 fn refuse_unsafe_changes(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Result<()> {
-    if let Some(file) = inv.missing_recipients_file() {
-        return Err(Error::invalid(format!("backups need the file {}; nothing was changed", file.display()))
-            .hint("copy it beside the inventory; for a new cluster, `provision apply --first-run` creates it"));
-    }
-
+    inv.require_recipients_file()?;
     refuse_immutable(inv, facts)?;
     refuse_new_etcd_directory(inv, facts)?;
     refuse_other_etcd(inv, facts)?;

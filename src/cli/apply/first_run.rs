@@ -21,6 +21,11 @@ pub(super) async fn prepare(env: &Env, inv: &Inventory, global: &Global, yes: bo
 
     let encryption = inv.encryption_file().filter(|file| file.content.is_none()).map(|file| inv.locate(&file.source));
     let recipients = inv.missing_recipients_file();
+    // Backups of an earlier cluster may need that key.
+    if recipients.as_ref().is_some_and(|file| identity_beside(file).exists()) {
+        inv.require_recipients_file()?;
+    }
+
     let Some(missing) = encryption.as_ref().or(recipients.as_ref()) else { return Ok(()) };
     refuse_cluster(env, inv, missing).await?;
 

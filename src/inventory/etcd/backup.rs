@@ -89,6 +89,15 @@ impl Inventory {
         file.map(|file| self.locate(file))
     }
 
+    /// Errors (`Invalid`): this machine lacks `backup.recipients_file`.
+    pub fn require_recipients_file(&self) -> Result<()> {
+        let Some(file) = self.missing_recipients_file() else { return Ok(()) };
+
+        Err(Error::invalid(format!("backups need the file {}; nothing was changed", file.display()))
+            .hint("copy it beside the inventory, or write the age1... of the first line of your secret key into it")
+            .hint("for a new cluster, `provision apply --first-run` creates both"))
+    }
+
     /// Adds the recipients of `backup.recipients_file`, if it exists.
     pub(in crate::inventory) fn read_recipients_file(&mut self) -> Result<()> {
         let Some(file) = self.backup.recipients_file.clone() else { return Ok(()) };

@@ -145,10 +145,7 @@ async fn ca_ids(ctx: &Context, facts: &Facts) -> Result<Vec<String>> {
 /// build etcd.
 fn may_write(env: &Env, inv: &Inventory) -> Result<Vec<age::x25519::Recipient>> {
     refuse_foreign(inv)?;
-    if let Some(file) = inv.missing_recipients_file() {
-        return Err(Error::invalid(format!("the backup needs the file {}", file.display()))
-            .hint("copy it beside the inventory"));
-    }
+    inv.require_recipients_file()?;
     if inv.backup.recipients.is_empty() {
         if inv.backup.allow_unencrypted.is_none() {
             return Err(Error::refused(
