@@ -22,8 +22,13 @@ fn other_in_repair<'a>(site: &Site<'a>, host: &str) -> Option<&'a str> {
 ///
 /// Errors (`Refused`): another control plane is out for a repair, and this one still serves.
 pub(in crate::ops) fn refuse_during_repair(site: &Site<'_>, host: &str) -> Result<()> {
-    let is_down =
+    let is_ill =
         matches!(&site.facts.members, Reading::Known(members) if members.names(false).any(|name| name == host));
+    let is_ready =
+        matches!(&site.facts.nodes, Reading::Known(nodes) if nodes.named(host).is_some_and(|node| node.ready));
+    let has_member = member_hosts(site.inv).iter().any(|member| member.name == host);
+    let is_down = if has_member { is_ill } else { !is_ready };
+
     let Some(other) = other_in_repair(site, host).filter(|_| !is_down) else { return Ok(()) };
 
     let message = format!("{other} is out for a repair, so the cluster cannot spare this host; nothing was changed");

@@ -10,6 +10,7 @@ use provision::ops::Request;
 use provision::plan::without;
 
 use super::{Case, DRAIN, names, write_backup};
+use crate::convergence::external;
 use crate::convergence::recovery::{STACKED, lose};
 use crate::support::operator::{Command, Operator, Shown, dry_run, run};
 use crate::support::world::{assert_sound, bundle, copy, plan_ids};
@@ -187,4 +188,20 @@ async fn control_plane_that_etcd_cannot_spare_is_refused_in_the_plan_of_each_com
     for command in &absences {
         dry_run(&case.fake, &case.inv, command).await.unwrap_or_else(|error| panic!("{}", error.report()));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn lost_control_planes_without_members_are_removed_although_one_is_out_for_a_repair() {
+    let mut inv = external::inventory();
+    for number in [3, 4] {
+        let mut host = inv.hosts.iter().find(|host| host.role.is_control_plane()).unwrap().clone();
+        (host.name, host.address) = (format!("plane{number}"), format!("192.168.10.9{number}").parse().unwrap());
+        inv.hosts.push(host);
+    }
+    let parts = external::parts(&inv);
+    let fake = external::installed_cluster(&inv, &parts).await;
+
+    succeeds(run(&fake, &inv, &Command::Drain("plane3", "fan")).await, "the drain");
+    ["plane3", "plane4"].iter().for_each(|name| switch_off(&fake, name));
+    succeeds(run(&fake, &inv, &Command::Leave(names(&["plane3", "plane4"]), None, parts)).await, "the removal");
 }
