@@ -65,7 +65,14 @@ async fn prove(ctx: &Context, host: &str, digest: &Digest, keeps_pods: bool, not
 
     if keeps_pods {
         let count: u64 = value("running").and_then(|count| count.parse().ok()).ok_or_else(|| {
-            Error::failed("failed to copy the running pods into the snapshot").on(host).hint(EXACT_HINT)
+            let cause = if value("skipped").is_some() {
+                "the bundle lacks the program etcd"
+            } else {
+                "etcd does not answer, or has one of them encrypted"
+            };
+            Error::failed(format!("failed to copy the running pods into the snapshot: {cause}"))
+                .on(host)
+                .hint(EXACT_HINT)
         })?;
         notes(StepNote::Text(format!("it now has the {count} pods, ReplicaSets and EndpointSlices that run")));
     }

@@ -56,7 +56,10 @@ pub(super) async fn rebuild(
     Box::pin(restore(run, inv, ctx, plan)).await?;
 
     // The other control planes join, and the cluster is tested.
-    inv.selection.leave_pending(not_shown(site.saved.unwrap_or(plan)));
+    // The adoption of a worker is among its settings, and needs no drain.
+    let adopts = site.facts.hosts.iter().any(|(name, host)| inv.may_skip(name) && host.adoption.is_pending());
+    let pending = not_shown(site.saved.unwrap_or(plan)).into_iter();
+    inv.selection.leave_pending(pending.filter(|phase| !adopts || *phase != PhaseId::SettingsWorker));
     let mut rest = settled(run, inv).await?;
     if rest.steps.iter().any(|step| step.phase == PhaseId::UpgradeWorker) {
         // The API must be highly available again before the first worker is drained.

@@ -139,6 +139,7 @@ async fn member_that_awaits_its_takeover_is_recovered() {
     let (fake, inv, parts) = unfinished_adoption::interrupted().await;
     lose(&fake, &["cp1", "cp2"], "cp3", STACKED);
     recover(&fake, &inv, &Command::Recover(&["cp1", "cp2"], parts.clone()), "cp3", OF_UNIT).await;
+    assert!(!fake.world().machines["w1"].has(provision::cluster::facts::ADOPTING_FILE));
     converge(&fake, &without(&inv, &["cp1".into(), "cp2".into()]).unwrap(), &parts, 1).await.unwrap();
 }
 

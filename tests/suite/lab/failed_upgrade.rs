@@ -105,7 +105,7 @@ fn installed(lab: &Lab) {
 
 fn manifests_are_copied_back(lab: &Lab) {
     println!("-- Continue");
-    upgrade(lab, "snapshot/cp1/", |apply| {
+    upgrade(lab, "snapshot/cp1/etcd", |apply| {
         break_api_server(lab, "cp1");
         lab.until("cp1", "the end of the old API server", 180, "! pgrep -x kube-apiserver");
         apply.kill().unwrap();

@@ -190,7 +190,7 @@ obstacles() {
     start_cluster
     printf 'k8s\0plain' | etcdctl put /registry/pods/default/web
     report
-    etcdctl put /registry/pods/default/web k8s:enc:aescbc:v1:key:1
+    etcdctl put /registry/replicasets/default/web k8s:enc:aescbc:v1:key:1
     etcdctl put /registry/crd.projectcalico.org/ipamblocks/10-244-0-0-26 block
     etcdctl put /registry/volumeattachments/csi-1 attachment
     report

@@ -4,14 +4,15 @@ prefix=${1:-}
 # first RESOURCE [OPTION]: prints the first object of a resource.
 # shellcheck disable=SC2086 # These are arguments.
 first() { etcdctl $a --command-timeout=5s get "$prefix/$1/" --prefix --limit=1 --consistency=s ${2:-} 2>/dev/null; }
+copied() { first pods --write-out=json && first replicasets --write-out=json && first endpointslices --write-out=json; }
 
-if ! pods=$(first pods --write-out=json) || ! blocks=$(first crd.projectcalico.org/ipamblocks --keys-only) ||
+if ! objects=$(copied) || ! blocks=$(first crd.projectcalico.org/ipamblocks --keys-only) ||
     ! volumes=$(first volumeattachments --keys-only); then
     echo etcd=no
     exit 0
 fi
 echo etcd=yes
 # This is `k8s:enc` in base64.
-case $pods in *'"value":"azhzOmVuY'*) echo encrypted=yes ;; *) echo encrypted=no ;; esac
+case $objects in *'"value":"azhzOmVuY'*) echo encrypted=yes ;; *) echo encrypted=no ;; esac
 if [ -n "$blocks" ]; then echo calico=yes; else echo calico=no; fi
 if [ -n "$volumes" ]; then echo volumes=yes; else echo volumes=no; fi

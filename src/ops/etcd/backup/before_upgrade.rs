@@ -53,8 +53,13 @@ pub(in crate::ops) async fn back_up_before_upgrade(run: &Run<'_>, plan: &Plan) -
     let out = env.state_dir()?.join("before-upgrade").join(path_part(&inv.cluster.name)?);
     let (ctx, recipients) = (run.context(inv), may_write(env, inv)?);
     let written = write((env, &ctx), run.recorder, &out, &recipients, (None, false)).await;
-    let (file, manifest, _) =
-        written.map_err(|error: Error| error.hint("to upgrade without a backup, pass --no-backup"))?;
+    let hint = match run.site.saved {
+        Some(_) => {
+            "remove the cause, and run the same command again; a plan without the backup needs --no-backup and new approvals"
+        }
+        None => "to upgrade without a backup, pass --no-backup",
+    };
+    let (file, manifest, _) = written.map_err(|error: Error| error.hint(hint))?;
 
     let identity = if recipients.is_empty() { "" } else { " --identity KEY" };
     let text = format!(
