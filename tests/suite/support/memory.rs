@@ -23,7 +23,7 @@ pub fn peak_kib(command: &mut Command) -> (ExitStatus, u64) {
     (ended, peak)
 }
 
-/// The highest value of each of these fields of the status of the process.
+/// The highest value of each of these fields of the status of the process. The first must be one that never falls.
 fn peaks_kib<const N: usize>(command: &mut Command, fields: [&str; N]) -> (ExitStatus, [u64; N]) {
     let mut child = command.spawn().unwrap();
     let status = format!("/proc/{}/status", child.id());
@@ -31,10 +31,14 @@ fn peaks_kib<const N: usize>(command: &mut Command, fields: [&str; N]) -> (ExitS
 
     loop {
         let text = std::fs::read_to_string(&status).unwrap_or_default();
-        for (field, peak) in fields.iter().zip(&mut peaks) {
+        let now = fields.map(|field| {
             let value = text.lines().find_map(|line| line.strip_prefix(field)).unwrap_or_default();
-            *peak = value.trim().trim_end_matches(" kB").parse().unwrap_or(0).max(*peak);
-        }
+            value.trim().trim_end_matches(" kB").parse().unwrap_or(0)
+        });
+
+        // Until it has started its program, the process has the memory of its parent.
+        let is_new_program = (1..peaks[0]).contains(&now[0]);
+        peaks = std::array::from_fn(|at| if is_new_program { now[at] } else { now[at].max(peaks[at]) });
         if let Some(ended) = child.try_wait().unwrap() {
             return (ended, peaks);
         }
