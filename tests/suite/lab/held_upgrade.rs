@@ -82,7 +82,7 @@ fn rollback_keeps_the_later_worker_and_ends_the_approval(lab: &Lab, backup: &str
     println!("-- the rollback");
     kept::continue_with_first_version(lab);
     let printed = way_back::restore(lab, backup);
-    assert!(printed.contains("the backup lacks w0") && !printed.contains("skipped"), "{printed}");
+    assert!(printed.contains("and the running pods") && !printed.contains("skipped"), "{printed}");
     assert_workers(lab, &[&first, &first, &first]);
     lab.settled();
 
