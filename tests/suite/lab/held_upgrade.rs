@@ -14,12 +14,13 @@ const LOST: [&str; 2] = ["cp2", "cp3"];
 /// It leaves the lab upgraded.
 pub fn is_rolled_back_and_survives_repairs(lab: &Lab) {
     way_back::return_to_installation(lab);
+    // The backup must have the applications of the watcher.
+    let mut watcher = Watcher::start(lab);
     let backup = etcd::backup_in(lab, &lab.file("backups"));
     add_worker(lab);
 
-    let watcher = Watcher::start(lab);
     rollback_keeps_the_later_worker_and_ends_the_approval(lab, &backup);
-    watcher.end();
+    let of_rollback = watcher.findings().inspect(|findings| println!("{findings}"));
 
     println!("-- the upgrade holds again, and a worker is removed");
     let [first, next] = release::upgrade();
@@ -31,7 +32,6 @@ pub fn is_rolled_back_and_survives_repairs(lab: &Lab) {
     lab.destroy(LATER);
     assert_workers(lab, &[&first, &first]);
 
-    let watcher = Watcher::start(lab);
     recover(lab, &watcher);
     assert_workers(lab, &[&first, &first]);
 
@@ -42,6 +42,7 @@ pub fn is_rolled_back_and_survives_repairs(lab: &Lab) {
     lab.applied();
     assert_workers(lab, &[&next, &next]);
     watcher.end();
+    assert!(of_rollback.is_none(), "the watcher has findings in the rollback: see above");
 }
 
 fn add_worker(lab: &Lab) {

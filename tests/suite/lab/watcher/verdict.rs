@@ -148,11 +148,15 @@ impl History<'_> {
         own.filter(is_of_start).last().unwrap_or(first).end_of_run + SETTLING
     }
 
-    /// The start of the last backup before a restore, or of the recovery, which keeps every confirmed write.
+    /// The start of the last backup before a restore, or of the recovery, which keeps every confirmed write. The tests
+    /// restore their own backups, and not those of an upgrade.
     fn backup_before(&self, restore: &Step) -> DateTime<Utc> {
+        let upgrades = self.steps.iter().filter(|step| step.phase == PhaseId::UpgradeControlPlane);
+        let is_of_upgrade = |step: &Step| upgrades.clone().any(|upgrade| upgrade.end_of_run == step.end_of_run);
+
         let backups =
             self.steps.iter().filter(|step| step.phase == PhaseId::Snapshot && step.started < restore.started);
-        backups.map(|step| step.started).max().unwrap_or(restore.started)
+        backups.filter(|step| !is_of_upgrade(step)).map(|step| step.started).max().unwrap_or(restore.started)
     }
 
     fn is_cordoned(&self, node: &str, at: DateTime<Utc>) -> bool {
