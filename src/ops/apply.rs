@@ -14,12 +14,13 @@ use async_trait::async_trait;
 use super::addons::changes::describe_upgrades;
 use super::driver::failed_workers::SETTLE;
 use super::etcd::{back_up_before_upgrade, rollback_warning};
+use super::pending::{ApiServers, is_before_drains};
 use super::{Consent, Content, Env, Hosts, Need, Operation, Run, Site};
 use crate::action::Action;
 use crate::cluster::facts::{Facts, gather_settled};
 use crate::cluster::state::Membership;
-use crate::core::Reading;
 use crate::core::error::{Error, Result};
+use crate::core::{PhaseId, Reading};
 use crate::inventory::{Inventory, Node, OUTSIDE_LIMIT};
 use crate::plan::{Plan, interrupted_takeover_steps, refuse_missing_files};
 use catch_up::catch_up;
@@ -99,6 +100,11 @@ impl Operation for Apply {
             describe_upgrades(site.inv, &self.0, site.hosts, last).await;
         }
         let (continues, mut plan) = (all.len() > 1, joined(all));
+        if !continues && lacks_control_plane_in_upgrade(site, &plan) {
+            let later = plan.only(|step| !is_before_drains(step)).steps;
+            return Ok((Plan { later, ..plan.only(is_before_drains) }, Some(true)));
+        }
+
         plan.warnings.extend(rollback_warning(site, &plan));
         if plan.steps.iter().any(|step| matches!(step.action, Action::KubeadmInit(_))) {
             plan.warnings.push(site.inv.permanent_choices());
@@ -144,4 +150,13 @@ impl Operation for Apply {
     fn has_stages(&self) -> bool {
         true
     }
+}
+
+/// Whether a control plane joins while only workers await their upgrade, as after a recovery. It joins first, because the
+/// API must be highly available during the drains, and a budget may need the pods of that host.
+fn lacks_control_plane_in_upgrade(site: &Site<'_>, plan: &Plan) -> bool {
+    let joins = plan.steps.iter().any(|step| matches!(&step.action, Action::KubeadmJoin(join) if join.control_plane));
+    let has = |phase| plan.steps.iter().any(|step| step.phase == phase);
+
+    joins && has(PhaseId::UpgradeWorker) && ApiServers::of(site.inv, site.facts) == ApiServers::AtVersion
 }

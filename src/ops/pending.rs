@@ -5,9 +5,15 @@ use crate::cluster::state::plain_version;
 use crate::core::PhaseId;
 use crate::core::ranges::compress;
 use crate::inventory::Inventory;
+use crate::plan::Step;
 
 /// The phases that drain workers. The nodes that have not had their turn still need what `prune` would remove.
 pub(super) const TURNS_OF_WORKERS: [PhaseId; 3] = [PhaseId::UpgradeWorker, PhaseId::SettingsWorker, PhaseId::Prune];
+
+/// Whether a step belongs to the join of the control planes, when the turns of the workers follow it.
+pub(super) fn is_before_drains(step: &Step) -> bool {
+    step.phase <= PhaseId::Label && !matches!(step.phase, PhaseId::UpgradeWorker | PhaseId::SettingsWorker)
+}
 
 /// How far the API servers are on their way to the version of the inventory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -11,7 +11,7 @@ use crate::core::error::{Error, Kind, Result};
 use crate::core::node_paths::{BEFORE_RESTORE, RESTORING};
 use crate::inventory::{Check, EtcdMode, Inventory, Node};
 use crate::ops::driver::failed_workers::{FAILED, SETTLE};
-use crate::ops::pending::TURNS_OF_WORKERS;
+use crate::ops::pending::{TURNS_OF_WORKERS, is_before_drains};
 use crate::ops::{Env, Hosts, Need, Progress, Run, Site, Triage, refuse};
 use crate::plan::{Plan, Step};
 
@@ -93,10 +93,6 @@ fn not_shown(plan: &Plan) -> Vec<PhaseId> {
 async fn complete(run: &Run<'_>, inv: &mut Inventory, plan: &Plan) -> Result<()> {
     let result = Box::pin(run.execute_later(inv, plan)).await;
     Box::pin(run.converge(inv, Need::Optional, plan, result)).await
-}
-
-fn is_before_drains(step: &Step) -> bool {
-    step.phase <= PhaseId::Label && !matches!(step.phase, PhaseId::UpgradeWorker | PhaseId::SettingsWorker)
 }
 
 /// The members whose quorum cannot be the work of the restore or the recovery that has begun. On hosts of etcd, each can.

@@ -205,3 +205,16 @@ async fn lost_control_planes_without_members_are_removed_although_one_is_out_for
     ["plane3", "plane4"].iter().for_each(|name| switch_off(&fake, name));
     succeeds(run(&fake, &inv, &Command::Leave(names(&["plane3", "plane4"]), None, parts)).await, "the removal");
 }
+
+#[tokio::test(start_paused = true)]
+async fn control_plane_that_was_reset_in_a_held_upgrade_joins_before_the_first_drain() {
+    let (case, operator) = (unfinished(Upgrade::HeldAfterControlPlanes).await, Operator::default());
+    succeeds(run(&case.fake, &case.inv, &Command::Reset(Some(names(&["cp3"])))).await, "the reset");
+
+    case.save().await;
+    succeeds(case.carry_out(&operator).await, "apply");
+    let events = serde_json::to_string(&*operator.shown.events.0.lock().unwrap()).unwrap();
+    let order = ["join-control-plane/cp3/kubeadm", "upgrade-worker/w1/cordon"];
+    assert!(order.map(|step| events.rfind(step).unwrap_or_else(|| panic!("{step}"))).is_sorted());
+    assert_completes(&case, &[], "the rest").await;
+}
