@@ -109,6 +109,8 @@ pub const SNAPSHOT_DIR: &str = "/var/lib/provision/snapshots";
 pub const UNIT_DIR: &str = "/etc/systemd/system";
 /// The path of containerd's unit.
 pub const CONTAINERD_UNIT: &str = "/etc/systemd/system/containerd.service";
+/// The limits that containers inherit. Every drop-in of the site is read after this one.
+pub const CONTAINERD_LIMITS: &str = "/etc/systemd/system/containerd.service.d/00-provision.conf";
 /// The unit that writes a scheduled backup.
 pub const SNAPSHOT_SERVICE_FILE: &str = "/etc/systemd/system/provision-etcd-snapshot.service";
 /// The timer of scheduled backups on a control plane.
@@ -133,6 +135,8 @@ pub const ETCD_DATA_DIR: &str = "/var/lib/etcd";
 pub const ETCD_MANIFEST: &str = "/etc/kubernetes/manifests/etcd.yaml";
 /// The path of etcd's binary.
 pub const ETCD_PROGRAM: &str = "/usr/local/bin/etcd";
+/// The etcd of the bundle on a member during a restore, until the snapshot is proved and the member gets that program.
+pub const ETCD_TRIAL_PROGRAM: &str = "/usr/local/bin/provision-etcd-trial";
 /// The path of this program on a host that serves the registry or creates backups.
 pub const PROVISION_PROGRAM: &str = "/usr/local/bin/provision";
 /// The directory of the kubelet's certificates.
@@ -203,6 +207,7 @@ pub const REBOOTING: &str = "/var/lib/provision/rebooting";
 /// All files that provision writes to a host outside its own directories.
 pub const INSTALLED_FILES: &[&str] = &[
     "/etc/systemd/system/containerd.service",
+    CONTAINERD_LIMITS,
     "/etc/systemd/system/kubelet.service",
     "/etc/systemd/system/kubelet.service.d/10-kubeadm.conf",
     "/etc/systemd/system/provision-pod-routes.service",
@@ -235,6 +240,7 @@ pub const INSTALLED_FILES: &[&str] = &[
     "/usr/local/bin/crictl",
     "/etc/systemd/system/provision-etcd.service",
     "/usr/local/bin/etcd",
+    ETCD_TRIAL_PROGRAM,
     "/usr/local/bin/etcdctl",
     "/usr/local/bin/etcdutl",
     "/usr/local/bin/helm",

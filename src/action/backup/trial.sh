@@ -22,13 +22,20 @@ end_trial() {
     remove_tree "$scratch"
 }
 
+# Prints the etcd that belongs to the installed tools. During a restore, the program of a member may have another version.
+trial_program() {
+    aside=/usr/local/bin/provision-etcd-trial
+    version=$($aside --version 2>/dev/null | sed -n 's/^etcd Version: //p')
+    if etcdctl version 2>/dev/null | grep -qxF "etcdctl version: $version"; then echo $aside; else echo etcd; fi
+}
+
 # launch_trial SIZE [ARGUMENT...]: starts etcd on $scratch/data, whose database has this size, and sets $etcd to its process.
 launch_trial() {
     room=$(($1 + 2147483648))
     shift
     # Sockets in this directory, and no port: every user of the host could read the cluster's secrets there. This is the only
     # form of such an address that etcd 3.4 accepts. `timeout` ends etcd also when this shell was killed.
-    env -i PATH="$PATH" GOMAXPROCS=1 timeout -k 5 1700 etcd --name drill --data-dir="$scratch/data" \
+    env -i PATH="$PATH" GOMAXPROCS=1 timeout -k 5 1700 "$(trial_program)" --name drill --data-dir="$scratch/data" \
         --listen-client-urls unix://client:1 --advertise-client-urls unix://client:1 --listen-peer-urls unix://peer:1 \
         --initial-advertise-peer-urls unix://peer:1 --initial-cluster drill=unix://peer:1 --quota-backend-bytes=$room "$@" \
         >log 2>&1 </dev/null 9<&- &

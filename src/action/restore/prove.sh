@@ -6,7 +6,7 @@ snapshot=$1/snapshot.db scratch=$1/scratch
 umask 077
 util version >/dev/null || exit
 [ "$(sha256sum <"$snapshot" | cut -c1-64)" = "$2" ] || { echo "the snapshot changed during the transfer" >&2; exit 65; }
-if ! command -v etcd >/dev/null; then
+if ! command -v "$(trial_program)" >/dev/null; then
     grep -qF -e "$3/namespaces/" "$snapshot" || fail "the snapshot has no namespaces: it is not the data of a cluster"
     echo 'skipped=yes'
     exit 0

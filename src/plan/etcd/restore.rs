@@ -10,7 +10,7 @@ use crate::action;
 use crate::action::Action;
 use crate::cluster::facts::{ADOPTING_FILE, Facts, Rebuild};
 use crate::cluster::state::NodeState;
-use crate::core::node_paths::{RECOVERY_PENDING, RESTORING, RUNNING_PODS};
+use crate::core::node_paths::{ETCD_PROGRAM, ETCD_TRIAL_PROGRAM, RECOVERY_PENDING, RESTORING, RUNNING_PODS};
 use crate::core::ranges::compress;
 use crate::core::version::KubeVersion;
 use crate::core::{Digest, JOINED_FILE, PhaseId};
@@ -153,7 +153,9 @@ pub fn restore_steps(restore: &Restore<'_>, before: Vec<Step>, init: Vec<Step>) 
     let Restore { inv, chosen, .. } = restore;
     let (name, planes) = (chosen.name.as_str(), inv.control_planes());
     let mut steps = Steps::default();
-    let (etcd, before): (Vec<Step>, Vec<Step>) = before.into_iter().partition(|step| step.phase == PhaseId::Etcd);
+    let (etcd, mut before): (Vec<Step>, Vec<Step>) = before.into_iter().partition(|step| step.phase == PhaseId::Etcd);
+    let of_members = before.iter_mut().filter(|step| inv.etcd.runs_on(&step.host));
+    let programs: Vec<Step> = of_members.filter_map(divert_etcd_program).collect();
     steps.previous = before.iter().map(|s| s.id.clone()).collect();
     steps.all = before;
     let phase = PhaseId::Restore;
@@ -182,6 +184,11 @@ pub fn restore_steps(restore: &Restore<'_>, before: Vec<Step>, init: Vec<Step>) 
     for node in inv.etcd_nodes() {
         let place = Action::PlaceMember(action::PlaceMember { aside: restore.aside.to_owned() });
         steps.add(phase, &node.name, "member", place, &format!("the previous data is kept in {}", restore.aside));
+    }
+    for step in programs {
+        steps.add(phase, &step.host, "etcd-program", step.action, &step.reason);
+        let trial = Action::RemoveFile(action::RemoveFile { path: ETCD_TRIAL_PROGRAM.into() });
+        steps.add(phase, &step.host, "trial-program", trial, "the member has this program now");
     }
     for step in etcd {
         let what = format!("etcd-{}", step.id.what());
@@ -217,6 +224,16 @@ pub fn restore_steps(restore: &Restore<'_>, before: Vec<Step>, init: Vec<Step>) 
         steps.add(PhaseId::Reconnect, &node.name, "ended", mark, "the control plane is restored");
     }
     steps.all
+}
+
+/// Makes a step that installs etcd put that program aside, and returns the step as it was. A member must keep its program
+/// until the snapshot is proved, because an etcd does not start from the data of a newer minor version.
+fn divert_etcd_program(step: &mut Step) -> Option<Step> {
+    let original = step.clone();
+    let Action::UnpackBlob(archive) = &mut step.action else { return None };
+
+    archive.members.iter_mut().find(|member| member.path == ETCD_PROGRAM)?.path = ETCD_TRIAL_PROGRAM.into();
+    Some(original)
 }
 
 impl Steps {

@@ -90,6 +90,18 @@ fn copy_of_a_killed_member_has_the_writes_that_only_its_log_has() {
 
 #[test]
 #[ignore = "needs root or packages: tests/run --cluster"]
+fn copy_without_a_replay_of_the_log_says_so() {
+    assert_eq!(with_each_etcd("unread_log"), ["log=unread\n"; 2]);
+}
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
+fn snapshot_is_proved_with_the_etcd_of_the_installed_tools() {
+    assert_eq!(with_each_etcd("other_program"), ["keys=1\nkeys=1\n"; 2]);
+}
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn running_pods_of_controllers_replace_those_of_the_snapshot() {
     let keys = "configmaps/default/settings endpointslices/default/web namespaces/default pods/default/bare \
                 pods/default/member pods/default/successor replicasets/default/web\n";

@@ -110,6 +110,29 @@ killed_member() {
     etcdctl get /registry/configmaps/ --prefix --print-value-only | grep -c acknowledged >&3
 }
 
+unread_log() {
+    start_cluster
+    stop
+    run "$COPY" $d '' >&3
+    rm -f /usr/bin/etcd /usr/local/bin/etcd
+    run "$COPY" $d '' >&3
+}
+
+other_program() {
+    start_cluster
+    stop
+    run "$COPY" $d ''
+    aside=/usr/local/bin/provision-etcd-trial
+    prove() { run "$PROVE" $d "$(digest)" /registry 4000000 >&3; }
+
+    # An abandoned restore has left the program of another bundle.
+    printf '#!/bin/sh\necho etcd Version: 9.0.0\n' >$aside && chmod +x $aside
+    prove
+
+    mv $aside newer && cp "$(command -v etcd)" $aside && cp newer /usr/local/bin/etcd
+    prove
+}
+
 running_pods() {
     write_client
     owned() { printf 'k8s\0%s{"f:ownerReferences":{}}\n\n' "$2" | etcdctl put "/registry/$1"; }
