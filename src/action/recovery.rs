@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::execute::{Context, snapshot_script};
 use super::{Notes, Spec};
 use crate::backup::pki_files;
+use crate::core::StepNote;
 use crate::core::error::Result;
 use crate::core::node_paths::RECOVERY_DIR;
 use crate::host::Script;
@@ -31,12 +32,16 @@ impl Spec for CopyEtcdData {
     fn title(&self) -> String {
         format!("copy {} to {RECOVERY_DIR}", self.snapshot.as_deref().unwrap_or("etcd's data"))
     }
-    async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
+    async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
         let args = [RECOVERY_DIR, self.snapshot.as_deref().unwrap_or_default()];
         let copied = snapshot_script(ctx, host, Script::CopyEtcdData, &args, TIMEOUT, &self.title()).await;
-        copied
-            .map(drop)
-            .map_err(|error| error.hint("if the data is damaged, name another member with --from, or restore a backup"))
+        let hint = "if the data is damaged, name another member with --from, or restore a backup";
+
+        if copied.map_err(|error| error.hint(hint))?.text().lines().any(|line| line == "log=unread") {
+            let warning = "Warning: the write-ahead log of the member was not replayed, so its last writes may be lost";
+            notes(StepNote::Text(warning.into()));
+        }
+        Ok(())
     }
 }
 

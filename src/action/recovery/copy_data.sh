@@ -16,7 +16,7 @@ append_checksum() {
 
 # A member that was killed has its last writes only in its log. A temporary etcd applies them to a copy of its directory.
 save_with_log() (
-    command -v etcd >/dev/null && end_trial && mkdir -p -- "$scratch/data" && cd -- "$scratch" || exit 1
+    command -v "$(trial_program)" >/dev/null && end_trial && mkdir -p -- "$scratch/data" && cd -- "$scratch" || exit 1
     cp -a -- "${db%/snap/db}" data/member || exit 1
     launch_trial "$(stat -c %s -- "$db")" --force-new-cluster
 
@@ -33,6 +33,7 @@ if [ -n "$db" ]; then
     if [ -z "${2:-}" ] && member_runs && own_member --command-timeout=4s endpoint status >/dev/null 2>&1; then
         own_member snapshot save "$part" >&2 || exit 1
     elif [ -n "${2:-}" ] || member_runs || ! save_with_log; then
+        [ -n "${2:-}" ] || echo log=unread
         cp -- "$db" "$part" || exit 1
         [ "$(sha256sum <"$db")" = "$(sha256sum <"$part")" ] || { echo "$db changed during the copy: stop etcd" >&2; exit 1; }
         append_checksum || exit 1

@@ -27,7 +27,7 @@ use crate::core::error::{Error, Result};
 use crate::core::node_paths::BEFORE_RESTORE;
 use crate::inventory::{EndpointMode, Inventory, Node};
 use crate::ops::{Consent, Content, Env, Hosts, Need, Operation, Run, Site, refuse_other_keys};
-use crate::plan::{Plan, Sources, recovery_steps, without};
+use crate::plan::{Plan, Sources, Step, recovery_steps, without};
 use survivors::{Remaining, Survivors};
 
 /// `provision etcd recover`
@@ -197,7 +197,8 @@ impl Operation for Recover {
     }
 
     async fn execute(self, run: &Run<'_>, plan: &Plan, recovery: Recovery) -> Result<Recovered> {
-        let copies = plan.only(|step| step.phase == PhaseId::Snapshot);
+        let is_of_copies = |step: &Step| step.phase <= PhaseId::Snapshot;
+        let copies = plan.only(is_of_copies);
         let mut source = None;
         if !copies.steps.is_empty() {
             run.execute(&copies).await?;
@@ -205,7 +206,7 @@ impl Operation for Recover {
         }
 
         let Recovery { rest, sources, first, planned_at } = recovery;
-        let restore = plan.only(|step| step.phase != PhaseId::Snapshot);
+        let restore = plan.only(|step| !is_of_copies(step));
         let restored = rebuild(run, rest, &restore, &first, source, planned_at).await?;
         Ok(Recovered { from: sources.data, lost: lost(run.site), restored })
     }

@@ -16,10 +16,15 @@ pub struct Sources {
     pub keys: String,
 }
 
-/// Adds the copies before the steps of a restore.
+/// Adds the copies to the steps of a restore. They follow its preparation, which installs the etcd that replays the log of
+/// a killed member.
 #[must_use]
-pub fn recovery_steps(sources: &Sources, restore: Vec<Step>) -> Vec<Step> {
-    let mut steps = Steps::default();
+pub fn recovery_steps(sources: &Sources, mut preparation: Vec<Step>) -> Vec<Step> {
+    let first = preparation.iter().position(|step| step.phase == PhaseId::Restore).unwrap_or_default();
+    let restore = preparation.split_off(first);
+    let mut steps = Steps::following(&preparation.iter().map(|step| step.id.clone()).collect::<Vec<_>>());
+    steps.all = preparation;
+
     let copy = Action::CopyEtcdData(CopyEtcdData { snapshot: sources.snapshot.clone() });
     steps.add(PhaseId::Snapshot, &sources.data, "data", copy, "the cluster is rebuilt from this copy");
     steps.add(PhaseId::Snapshot, &sources.keys, "keys", Action::CopyKeys(CopyKeys {}), "the workers trust these CAs");

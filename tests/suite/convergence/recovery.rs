@@ -126,6 +126,18 @@ async fn member_with_the_newest_data_is_the_source_although_it_is_stopped() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn etcd_is_installed_before_the_data_is_copied() {
+    let (fake, inv, operator) = (with_one_survivor().await, inventory(), Operator::default());
+    let mut parts = bundle(&inv);
+    let with_program = external::parts(&inv).artifacts.into_iter().find(|artifact| artifact.name == "etcd").unwrap();
+    *parts.artifacts.iter_mut().find(|artifact| artifact.name == "etcd").unwrap() = with_program;
+
+    operator.run(&fake, &inv, &Command::Recover(&["cp1", "cp3"], parts)).await.unwrap();
+    let events = serde_json::to_string(&*operator.shown.events.0.lock().unwrap()).unwrap();
+    assert!(events.rfind("runtime/cp2/etcd\"").unwrap() < events.find("snapshot/cp2/data").unwrap());
+}
+
+#[tokio::test(start_paused = true)]
 async fn etcd_on_its_own_hosts_is_recovered() {
     let inv = external::inventory();
     let parts = external::parts(&inv);
