@@ -2,18 +2,21 @@
 
 use provision::action::Action;
 use provision::bundle::ArtifactKind;
+use provision::core::node_paths::{ETCD_PROGRAM, ETCD_TRIAL_PROGRAM};
 use provision::engine::Hold;
-use provision::fake::FakeCluster;
+use provision::fake::{FakeCluster, Read, Spoil, SpoiledRead};
+use provision::host::Query;
 use provision::inventory::Inventory;
 use provision::ops::Request;
 use provision::ops::etcd::{Opening, Restore, RestoreOptions};
 
 use super::commands::write_backup;
+use super::external;
 use super::identity::assert_refused;
 use super::upgrade::{older, to_be_upgraded, with_two_workers};
 use crate::support::operator::{Command, Operator, Shown, content, dry_run, run};
 use crate::support::running_cluster::add_keys;
-use crate::support::world::{INVENTORY, apply_once, copy, need, read};
+use crate::support::world::{INVENTORY, apply_once, copy, need, plan_ids, read};
 
 const UNENCRYPTED: &str = "[backup]\nallow_unencrypted = \"I accept backups that anybody can read\"\n";
 const NODES: [&str; 5] = ["cp1", "cp2", "cp3", "w1", "w2"];
@@ -180,4 +183,37 @@ async fn component_that_cannot_be_rolled_back_and_has_changed_needs_consent() {
     fake.world().releases.insert("longhorn-system/longhorn".into(), release);
 
     assert_refused(&fake, &old, &restore, &["returns longhorn", "--allow-older-components"]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn member_on_its_own_host_keeps_its_program_until_the_snapshot_is_proved() {
+    let (inv, dir) = (external::inventory(), tempfile::tempdir().unwrap());
+    let (parts, file) = (external::parts(&inv), dir.path().join("backup.tar"));
+    let fake = external::installed_cluster(&inv, &parts).await;
+    write_backup(&file, &inv).await;
+    let members = ["e1", "e2", "e3"];
+    for name in members {
+        fake.world().machines.get_mut(name).unwrap().write(ETCD_PROGRAM, b"newer", 0o755, 1);
+    }
+    fake.world().may_go.extend(["cp1", "e1", "e2", "e3"].map(str::to_owned));
+    let restore = Command::Restore(file, true, parts.clone());
+
+    let operator =
+        Operator { shown: Shown::interrupting_at("after restore/e1/snapshot").into(), ..Operator::default() };
+    operator.run(&fake, &inv, &restore).await.unwrap_err();
+    assert_eq!(members.map(|name| fake.world().machines[name].text(ETCD_PROGRAM)), ["newer"; 3]);
+
+    run(&fake, &inv, &restore).await.unwrap_or_else(|error| panic!("{}", error.report()));
+    assert_eq!(plan_ids(&fake, &inv, &parts).await.unwrap(), [""; 0]);
+    assert!(!fake.world().machines.values().any(|machine| machine.has(ETCD_TRIAL_PROGRAM)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn plan_names_a_worker_whose_version_cannot_be_read() {
+    let Upgraded { fake, old, restore, dir: _dir } = upgraded().await;
+    let read = Read::Query(Query::KubeletVersion);
+    fake.world().reads.spoiled = Some(SpoiledRead { read, host: Some("w2".into()), how: Spoil::Fail });
+
+    let warnings = dry_run(&fake, &old, &restore).await.unwrap().warnings.join("\n");
+    assert!(warnings.contains("w2: failed to read the version of the kubelet"), "{warnings}");
 }

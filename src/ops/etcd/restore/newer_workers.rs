@@ -9,6 +9,7 @@ use crate::cluster::facts::{Facts, NodeList};
 use crate::cluster::kubeadm::NodeObject;
 use crate::core::Reading;
 use crate::core::error::{Error, Result};
+use crate::core::ranges::compress;
 use crate::core::version::KubeVersion;
 use crate::host::Query;
 use crate::inventory::Inventory;
@@ -27,6 +28,15 @@ pub(super) async fn installed_kubelets(hosts: &Hosts, workers: &[String], at_onc
 
     let all = futures::stream::iter(workers.iter().map(read)).buffer_unordered(at_once.max(1));
     all.filter_map(std::future::ready).collect().await
+}
+
+/// The warning about the workers that [`installed_kubelets`] has omitted.
+pub(super) fn unknown_kubelets(workers: &[String], installed: &Kubelets) -> Option<String> {
+    let names = compress(workers.iter().filter(|name| !installed.contains_key(*name)).map(String::as_str));
+
+    (!names.is_empty()).then(|| {
+        format!("{names}: failed to read the version of the kubelet; if it is newer than the data, its pods may stop")
+    })
 }
 
 /// Errors (`Refused`): a kubelet must not run with the API servers of the inventory, and the restore does not change it.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::later::refuse_later_stage;
-use super::newer_workers::{Kubelets, installed_kubelets, refuse_kubelets, with_node_objects};
+use super::newer_workers::{Kubelets, installed_kubelets, refuse_kubelets, unknown_kubelets, with_node_objects};
 use super::pods::{refuse_running_pods, stopped_pods};
 use crate::action::Action;
 use crate::bundle::{ArtifactKind, BundleManifest};
@@ -99,6 +99,7 @@ pub(in crate::ops::etcd) async fn restoration(
 
     let mut warnings = stopped_pods(&restore, hosts).await;
     warnings.extend(restore.return_of_workers());
+    warnings.extend(unknown_kubelets(remaining, &kubelets));
     let older = kubelets.iter().filter(|(_, version)| **version < target && newer.is_empty());
     warnings.extend(upgrade_warning(inv, older.map(|(name, _)| name.as_str())));
 
