@@ -43,7 +43,16 @@ impl Env {
             let error = together(errors, nodes.len());
             let hint =
                 "to continue without a worker, set `maintenance = \"REASON\"` for its host, or pass --skip-unreachable";
-            return Err(if are_workers { error.hint(hint) } else { error });
+            let of_member =
+                "if a control plane of a running cluster is lost for good, run `provision node remove NAME`";
+            // A restore has another remedy.
+            let is_removable = need != Need::Optional && inv.control_planes().len() > 1 && !error.is_refused_login();
+
+            return Err(match (are_workers, is_removable) {
+                (true, _) => error.hint(hint),
+                (false, true) => error.hint(of_member),
+                (false, false) => error,
+            });
         }
         within_share(inv, &errors, need)?;
         for error in errors.iter().chain(&outside) {

@@ -11,7 +11,7 @@ use crate::cluster::kubeadm::Member;
 use crate::cluster::state::plain_version;
 use crate::core::PhaseId;
 use crate::core::Reading;
-use crate::core::error::Result;
+use crate::core::error::{Error, Result};
 use crate::inventory::{Inventory, Node};
 use crate::ops::driver::quorum::refuse_during_repair;
 use crate::ops::pending::{ApiServers, TURNS_OF_WORKERS, upgrade_warning};
@@ -122,6 +122,20 @@ impl Leave {
         phases
     }
 
+    /// The hint for an upgrade that this command cannot leave pending. `apply` refuses it too while a node is broken.
+    fn way_around_upgrade(&self, servers: ApiServers) -> Option<String> {
+        match (servers, &self.joins) {
+            (ApiServers::Unchanged, _) => {
+                Some("run this command with the inventory and the bundle of the version that the cluster runs".into())
+            }
+            (ApiServers::PartlyUpgraded, Some(new)) => Some(format!(
+                "run `provision node remove {}` with an inventory without {new}, then list {new} and run `provision apply`",
+                self.names.join(" ")
+            )),
+            _ => None,
+        }
+    }
+
     /// The steps that make the other hosts match the inventory `stay`, as far as they are known before any change.
     ///
     /// Errors (`Refused`): a check of these hosts fails, or the inventory has another new host or an upgrade that cannot wait.
@@ -135,7 +149,9 @@ impl Leave {
         // Findings about the nodes that leave do not matter.
         let about = |f: &Finding| !self.names.contains(&f.host);
         refuse(&preflight(stay, &facts).into_iter().filter(about).collect::<Vec<_>>())?;
-        let wanted = desired(stay, self.bundle.manifest(), &facts)?;
+        let way_out = self.way_around_upgrade(ApiServers::of(stay, &facts));
+        let wanted =
+            desired(stay, self.bundle.manifest(), &facts).map_err(|e| way_out.into_iter().fold(e, Error::hint))?;
         let (steps, _) = assembled(&wanted, &questions(&wanted), hosts, &facts, site.env.probing).await?;
         beyond(&steps, self.joins.as_deref())?;
         Ok(Plan::of(&stay.cluster.name, steps))

@@ -2,6 +2,7 @@
 
 mod approvals;
 mod continued;
+mod dead_ends;
 mod failed_reads;
 mod fields;
 mod harm;

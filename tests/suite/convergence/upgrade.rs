@@ -469,3 +469,19 @@ async fn failed_upgrade_reports_the_log_of_the_failed_container() {
     assert!(shown.contains("did not complete: try 2 of 3") && shown.contains("try 3 of 3"), "{shown}");
     assert_at(&fake, "v1.36.3", "repaired");
 }
+
+#[tokio::test(start_paused = true)]
+async fn running_cluster_gets_the_limit_of_open_files_without_a_restart() {
+    use provision::core::node_paths::CONTAINERD_LIMITS;
+
+    let inv = world::inventory();
+    let (fake, parts) = (undisturbed(&inv, &bundle(&inv)).await, bundle(&inv));
+    fake.world().machines.get_mut("w1").unwrap().files.remove(CONTAINERD_LIMITS).unwrap();
+    fake.world().log.clear();
+
+    converge(&fake, &inv, &parts, 1).await.unwrap();
+    let world = fake.world();
+    assert!(world.machines["w1"].text(CONTAINERD_LIMITS).contains("\nLimitNOFILE=1048576\n"));
+    let calls: Vec<&String> = world.log.iter().filter(|line| line.contains("containerd.service yes")).collect();
+    assert!(matches!(calls[..], [call] if call.contains("yes start")), "{calls:?}");
+}

@@ -90,6 +90,8 @@ pub struct Shown {
     pub text: Mutex<String>,
     pub events: Arc<Events>,
     plan: Mutex<Option<Plan>>,
+    /// The ids of the steps in the first plan, with those of its later stages.
+    pub ids: Mutex<Vec<String>>,
     interrupts: bool,
     /// Where the user presses Ctrl-C.
     interrupts_at: Option<String>,
@@ -191,7 +193,9 @@ impl Console for Shown {
 
     fn plan(&self, plan: &Plan, _: bool) -> Result<()> {
         *self.text.lock().unwrap() += &render(plan, false);
-        *self.plan.lock().unwrap() = Some(plan.clone());
+        if self.plan.lock().unwrap().replace(plan.clone()).is_none() {
+            *self.ids.lock().unwrap() = plan.steps.iter().chain(&plan.later).map(|step| step.id.to_string()).collect();
+        }
         self.after_plan.iter().for_each(|event| event());
         Ok(())
     }

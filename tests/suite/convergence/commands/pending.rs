@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use provision::core::Event;
 use provision::core::error::{Kind, Result};
+use provision::core::{Event, Outcome};
 use provision::engine::Hold;
 use provision::fake::FakeCluster;
 use provision::ops::Request;
@@ -17,7 +17,7 @@ use crate::support::world::{assert_sound, bundle, copy, plan_ids};
 
 /// The places at which an upgrade can rest.
 #[derive(Debug, Clone, Copy, PartialEq)]
-enum Upgrade {
+pub(super) enum Upgrade {
     AfterFirstControlPlane,
     HeldAfterControlPlanes,
     HeldAfterCanary,
@@ -27,7 +27,7 @@ const UNFINISHED: [Upgrade; 3] =
     [Upgrade::AfterFirstControlPlane, Upgrade::HeldAfterControlPlanes, Upgrade::HeldAfterCanary];
 
 /// The inventory also has a setting that no worker has got yet.
-async fn unfinished(upgrade: Upgrade) -> Case {
+pub(super) async fn unfinished(upgrade: Upgrade) -> Case {
     let (mut case, mut operator) = (Case::new("upgrade").await, Operator::default());
     let hold = match upgrade {
         Upgrade::HeldAfterControlPlanes => Some(Hold::ControlPlanes),
@@ -60,7 +60,19 @@ fn started_turns(operator: &Operator) -> Vec<String> {
     started.filter(|step| phases.iter().any(|phase| step.starts_with(phase))).collect()
 }
 
-fn switch_off(fake: &FakeCluster, name: &str) {
+/// The steps that have changed a host, and that the plan has not shown.
+fn changes_beside_the_plan(operator: &Operator) -> Vec<String> {
+    let shown = operator.shown.ids.lock().unwrap();
+    let events = operator.shown.events.0.lock().unwrap();
+    let changed = events.iter().filter_map(|event| match event {
+        Event::StepEnded { step, outcome: Outcome::Changed, .. } => Some(step.clone()),
+        _ => None,
+    });
+
+    changed.filter(|step| !shown.contains(step)).collect()
+}
+
+pub(super) fn switch_off(fake: &FakeCluster, name: &str) {
     let mut world = fake.world();
     world.die(name);
     world.machines.get_mut(name).unwrap().dead = true;
@@ -101,6 +113,12 @@ async fn no_other_command_than_apply_continues_an_upgrade_or_changes_the_setting
 
             let result = case.run_on(&operator, &fake, &case.inv, &command).await;
             assert_eq!(started_turns(&operator), [""; 0], "{words}");
+            let mut beside = changes_beside_the_plan(&operator);
+            // The plan of a replacement says in one line that the other hosts then forget the old node. A control plane that
+            // a restore joins still has its mark when the plan is made.
+            let forgets = |step: &str| step.ends_with("/routes-file") || step.starts_with("endpoint/");
+            beside.retain(|step| !(words.starts_with("node replace") && forgets(step) || step.ends_with("/joined")));
+            assert_eq!(beside, [""; 0], "{words}");
             if ["node remove cp2", "etcd recover", "etcd restore --force-data-loss"].contains(&words) {
                 succeeds(result, words);
             }
