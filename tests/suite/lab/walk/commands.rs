@@ -39,7 +39,47 @@ pub fn line(operator: &Operator<'_>, command: &str, arguments: &[&str], name: &s
     words
 }
 
+/// What is unfinished when a step begins.
+#[derive(Clone, Copy, PartialEq)]
+enum State {
+    Settled,
+    /// The upgrade of the lab has been sent to the hosts.
+    Prepared,
+    /// A node that runs applications is out for a repair.
+    Repair,
+}
+
+/// Runs the command of a step. Some steps begin in another state, from which a repair must be possible.
 pub fn perform(operator: &mut Operator<'_>, command: &str) {
+    let (lab, dice) = (operator.lab, operator.dice);
+    let next = kept::next_inventory(lab);
+
+    match dice.pick("state", &[State::Settled, State::Settled, State::Prepared, State::Repair]) {
+        State::Prepared if std::fs::exists(&next).unwrap() => {
+            kept::update_next_inventory(lab);
+            let bundle = next.replace("inventory.toml", "bundle");
+            operator.run("apply", &["--prepare", "--inventory", &next, "--bundle", &bundle], "");
+        }
+        State::Repair => {
+            let node = lab.nodes().pop().unwrap();
+            operator.run("node drain", &[&node, "--reason", "a walk"], lab.name());
+            repair(operator, &node);
+            operator.run("node uncordon", &[&node], lab.name());
+        }
+        State::Settled | State::Prepared => {}
+    }
+    run_command(operator, command);
+}
+
+/// One of the commands that no state may prevent.
+fn repair(operator: &mut Operator<'_>, node: &str) {
+    match operator.dice.pick("repair", &["node reboot", "certs renew"]) {
+        "node reboot" => operator.run("node reboot", &[node], operator.lab.name()),
+        command => operator.run(command, &[], operator.lab.name()),
+    }
+}
+
+fn run_command(operator: &mut Operator<'_>, command: &str) {
     let (lab, dice) = (operator.lab, operator.dice);
     let (cluster, nodes) = (lab.name(), lab.nodes());
     let node = &dice.pick("node", &nodes);
@@ -92,18 +132,27 @@ pub fn perform(operator: &mut Operator<'_>, command: &str) {
     }
 }
 
-/// The first `apply` of a lab is its upgrade, with a hold. The others change a setting.
+/// The first `apply` of a lab is its upgrade, with a hold after which it continues or is rolled back. On an upgraded lab,
+/// it changes a setting.
 fn apply(operator: &mut Operator<'_>) {
     let (lab, dice) = (operator.lab, operator.dice);
 
     if std::fs::exists(kept::next_inventory(lab)).unwrap() {
+        let backups = tempfile::tempdir().unwrap();
+        let backup =
+            dice.pick("rollback", &[false, true]).then(|| etcd::backup_in(lab, &backups.path().to_string_lossy()));
+
         kept::update_next_inventory(lab);
         lab.continue_with(&release::upgrade()[1]);
         // The fault comes in the first plan of a run, which is that of the backup if there is one.
         let mut arguments = vec!["--hold-after", dice.pick("hold", &["control-planes", "canary"])];
         arguments.extend(dice.pick("backup", &[None, Some("--no-backup"), Some("--no-backup")]));
         operator.run_with_fault("apply", &arguments, "");
-        return operator.run("apply", &[], "");
+        repair(operator, &lab.nodes().pop().unwrap());
+        let Some(backup) = backup else { return operator.run("apply", &[], "") };
+
+        kept::continue_with_first_version(lab);
+        return restore_from(operator, &backup);
     }
 
     change(lab, |all| {
@@ -119,12 +168,13 @@ fn apply(operator: &mut Operator<'_>) {
 }
 
 fn restore(operator: &mut Operator<'_>) {
-    let lab = operator.lab;
     let backups = tempfile::tempdir().unwrap();
-    let (backup, key) = (etcd::backup_in(lab, &backups.path().to_string_lossy()), kept::keys().secret());
+    restore_from(operator, &etcd::backup_in(operator.lab, &backups.path().to_string_lossy()));
+}
 
-    let arguments = [&backup, "--identity", &key, "--allow-unsigned", "--force-data-loss"];
-    operator.run_with_fault("etcd restore", &arguments, lab.name());
+fn restore_from(operator: &mut Operator<'_>, backup: &str) {
+    let arguments = [backup, "--identity", &kept::keys().secret(), "--allow-unsigned", "--force-data-loss"];
+    operator.run_with_fault("etcd restore", &arguments, operator.lab.name());
 }
 
 /// Two control planes lose their power. They return after the recovery, and join as new ones.
