@@ -14,13 +14,14 @@ use crate::cluster::state::nodes::repair::Repair;
 use crate::cluster::state::{Membership, is_marked};
 use crate::core::Reading;
 use crate::core::drift::{Drift, DriftKind};
-use crate::core::node_paths::{BEFORE_KUBELET, MANIFEST_DIR};
+use crate::core::node_paths::{BEFORE_KUBELET, CONTAINERD_LIMITS, MANIFEST_DIR};
 use crate::inventory::{EndpointMode, EtcdMode, Inventory, Node, Role};
 
 /// A certificate with fewer days left is reported, because the next change window may be further away than that.
 const CERTIFICATE_DAYS: u32 = 30;
-/// The drop-ins that provision writes together with `kubelet.service`.
-const OWN_DROP_INS: [&str; 2] = ["/etc/systemd/system/kubelet.service.d/10-kubeadm.conf", BEFORE_KUBELET];
+/// The drop-ins that provision writes together with `kubelet.service` and `containerd.service`.
+const OWN_DROP_INS: [&str; 3] =
+    ["/etc/systemd/system/kubelet.service.d/10-kubeadm.conf", BEFORE_KUBELET, CONTAINERD_LIMITS];
 /// Prefixes of the taints that Kubernetes and its cloud controllers set and remove.
 const SYSTEM_TAINTS: [&str; 2] = ["node.kubernetes.io/", "node.cloudprovider.kubernetes.io/"];
 

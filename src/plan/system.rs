@@ -30,7 +30,8 @@ use crate::cluster::state::files::template;
 use crate::cluster::state::network::before_kubelet;
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::{
-    BEFORE_KUBELET, CLAIM_FILE, CONTAINERD_CONFIG, CONTAINERD_PROGRAM, CONTAINERD_UNIT, REGISTRY_CA, UNIT_DIR,
+    BEFORE_KUBELET, CLAIM_FILE, CONTAINERD_CONFIG, CONTAINERD_LIMITS, CONTAINERD_PROGRAM, CONTAINERD_UNIT, REGISTRY_CA,
+    UNIT_DIR,
 };
 use crate::core::{Digest, PhaseId};
 use crate::inventory::{Arch, Inventory, Node, Profile};
@@ -60,6 +61,11 @@ pub(super) fn kubelet_unit(active: bool) -> Action {
         active: active.then_some(true),
         started_after: vec!["/usr/local/bin/kubelet".into(), format!("{UNIT_DIR}/kubelet.service"), dropin],
     })
+}
+
+/// A unit that runs, and is not restarted for its files.
+fn running_unit(name: &str) -> Action {
+    Action::Unit(action::Unit { name: name.into(), enabled: true, active: Some(true), started_after: Vec::new() })
 }
 
 /// The steps of a host that runs etcd and no part of Kubernetes.
@@ -399,13 +405,22 @@ fn runtime(input: &Input<'_>, node: &Node, steps: &mut HostSteps<'_>) -> Result<
         };
         add(&format!("mirror-{registry}"), action, "containerd must pull images from these mirrors");
     }
+    let limits = file(CONTAINERD_LIMITS, template::containerd_limits()?);
+    add("containerd-limits", limits, "containers inherit the limit of open files from containerd's next start on");
+    let with_limits = vec![step_id(PhaseId::Runtime, node, "containerd-limits")];
     if at_once {
         add(unit.0, unit.1, unit.2);
         add("containerd-service", containerd_service(), "containerd must run with the installed files");
+        steps.when(When::DriftOrWith(with_limits));
+    } else {
+        add("containerd-reload", running_unit("containerd.service"), "systemd must read the limits");
+        steps.when(When::AlwaysWith(with_limits));
     }
     if adopts(input.facts, node) {
         return Ok(());
     }
+
+    let mut add = |what: &str, action: Action, why: &str| steps.add(PhaseId::Runtime, what, action, why);
     for (what, file, why) in kubelet_files(inv, node)? {
         add(what, Action::WriteFile(file), why);
     }
@@ -418,9 +433,7 @@ fn runtime(input: &Input<'_>, node: &Node, steps: &mut HostSteps<'_>) -> Result<
     // systemd must read the drop-in. A kubelet that serves needs it only at its next start, and any other one restarts.
     let with_drop_in = When::DriftOrWith(vec![StepId::new(PhaseId::Runtime, &node.name, "kubelet-before")]);
     if has_kubelet_turn(input, node) {
-        let name = "kubelet.service".into();
-        let start = action::Unit { name, enabled: true, active: Some(true), started_after: Vec::new() };
-        add("kubelet-service", Action::Unit(start), "the kubelet must run");
+        add("kubelet-service", running_unit("kubelet.service"), "the kubelet must run");
         steps.when(with_drop_in);
         return Ok(());
     }

@@ -46,6 +46,7 @@ with_content remove_planned $dirs || exit 1
 remove_empty $dirs
 # Directories that other software may use are removed only when they are empty.
 for d in /etc/systemd/system/kubelet.service.d /etc/systemd/networkd.conf.d /etc/kubernetes/manifests /etc/kubernetes /etc/cni/net.d /etc/cni /opt/cni/bin /opt/cni \
+    /etc/systemd/system/containerd.service.d \
     /etc/containerd/certs.d /etc/containerd /etc/modules-load.d /etc/provision /opt/containerd/bin /opt/containerd/lib \
     /opt/containerd /usr/libexec/kubernetes/kubelet-plugins/volume/exec /usr/libexec/kubernetes/kubelet-plugins/volume \
     /usr/libexec/kubernetes/kubelet-plugins /usr/libexec/kubernetes /lib/modules /run/netns /run/nri; do remove_empty "$d"; done

@@ -41,6 +41,7 @@ const TEMPLATES: &[(&str, Kind, &str)] = &[
     template!("hosts.toml", Toml),
     template!("containerd.service", Unit),
     template!("kubelet.service", Unit),
+    template!("00-provision.conf", Unit),
     template!("10-kubeadm.conf", Unit),
     template!("20-provision.conf", Unit),
     template!("haproxy.cfg", Haproxy),

@@ -109,6 +109,11 @@ pub fn containerd_unit() -> Result<String> {
     render("containerd.service", json!({}))
 }
 
+/// The drop-in with containerd's limits. A change of its unit would restart containerd on every node of a cluster.
+pub fn containerd_limits() -> Result<String> {
+    render("00-provision.conf", json!({}))
+}
+
 /// `kubelet.service`
 pub fn kubelet_unit() -> Result<String> {
     render("kubelet.service", json!({}))
