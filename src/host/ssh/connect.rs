@@ -1,6 +1,7 @@
 //! SSH connections, directly, through jump hosts or through a command. The host key of every end is verified, and every
 //! wait has a limit.
 
+mod shared_jumps;
 pub(super) mod unknown_keys;
 
 use std::net::SocketAddr;
@@ -17,6 +18,7 @@ use tokio::sync::Semaphore;
 use tokio_io_timeout::TimeoutWriter;
 use tokio_util::sync::DropGuard;
 
+use self::shared_jumps::SharedJumps;
 use super::algorithms::{none_in_common, preferred};
 use super::auth::login;
 use super::deadline::{Cuttable, Deadline, silent};
@@ -101,6 +103,7 @@ pub struct SshConnector {
     starts: Semaphore,
     pub(super) passwords: Passwords,
     pub(super) link: Link,
+    jumps: SharedJumps,
 }
 
 /// An authenticated connection to a verified host. It keeps the connections to its jump hosts open.
@@ -112,7 +115,7 @@ pub(super) struct Session {
     pub(super) host_key: Option<String>,
     /// Whether a login on this connection has started `/bin/sh`.
     pub(super) reaches_sh: AtomicBool,
-    _jumps: Vec<Session>,
+    _jumps: Vec<Arc<Session>>,
     _proxy: Option<Proxy>,
 }
 
@@ -153,6 +156,7 @@ impl SshConnector {
             starts: Semaphore::new(MAX_STARTS),
             passwords: Passwords::default(),
             link: Link::default(),
+            jumps: SharedJumps::default(),
         })
     }
 
@@ -164,12 +168,21 @@ impl SshConnector {
     pub(super) async fn open(&self, node: &str, target: &SshTarget) -> Result<Session> {
         let _permit = self.starts.acquire().await.map_err(|e| Error::failed("the connector is closed").source(e))?;
         let passphrase = passphrase(node, target)?;
-        let mut hops: Vec<Session> = Vec::new();
+        let mut hops: Vec<Arc<Session>> = Vec::new();
         for (index, jump) in target.jumps.iter().enumerate() {
             let name = format!("{node} (jump host {})", jump.address);
             let end = jump_end(&name, target, jump, passphrase.clone());
             let before = target.jumps.get(index.wrapping_sub(1)).map(|j| j.address.as_str());
-            hops.push(self.open_end(hops.last().map(|hop| &hop.handle).zip(before), &end).await?);
+            let login = async {
+                let session = self.open_end(hops.last().map(|hop| &hop.handle).zip(before), &end).await?;
+                Ok(Arc::new(Session { _jumps: hops.clone(), ..session }))
+            };
+
+            let hop = match end.password {
+                Some(_) => self.jumps.open(&target.jumps[..=index], end.user, login).await?,
+                None => login.await?,
+            };
+            hops.push(hop);
         }
         let end = host_end(node, target, passphrase);
         let last = target.jumps.last().map(|j| j.address.as_str());

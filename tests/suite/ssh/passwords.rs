@@ -76,6 +76,16 @@ async fn login_to_a_jump_host_with_a_password_works() {
         ..through(&admin.sshd)
     }];
     assert_eq!(user_of(&node).await, "0\n");
+
+    // The password may be a one-time code, so the hosts of one command share a login, also one after the other.
+    let logins = || std::fs::read_to_string(admin.sshd.file("log")).unwrap().matches("Accepted password").count();
+    let connector = SshConnector::new(SshOptions { known_hosts: "/nonexistent".into(), ..SshOptions::default() });
+    let nodes: Vec<Node> = (0..6).map(|n| Node { name: format!("w{n}"), ..node.clone() }).collect();
+    let before = logins();
+    for _ in 0..2 {
+        futures::future::try_join_all(nodes.iter().map(|node| connector.connect(node))).await.unwrap();
+    }
+    assert_eq!(logins(), before + 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
