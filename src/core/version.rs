@@ -26,7 +26,7 @@ pub struct KubeVersion {
 /// The oldest supported minor version of Kubernetes.
 pub const OLDEST_MINOR: u32 = 20;
 /// The version of a new inventory. Its minor version is the newest that has run on a cluster of provision.
-pub const DEFAULT_VERSION: KubeVersion = KubeVersion { major: 1, minor: 36, patch: 6 };
+pub const DEFAULT_VERSION: KubeVersion = KubeVersion { major: 1, minor: 36, patch: 7 };
 /// The newest supported minor version of Kubernetes.
 pub const NEWEST_MINOR: u32 = 37;
 

@@ -17,7 +17,7 @@ const SCRIPT: &str = include_str!("debian.sh");
 /// The version of Kubernetes in Debian's source package.
 const DEBIAN_VERSION: &str = "1.20.2";
 /// The version of Kubernetes that a lab with internet access installs.
-const UPSTREAM_VERSION: &str = "1.36.6";
+const UPSTREAM_VERSION: &str = "1.36.7";
 
 /// A source of Kubernetes.
 #[derive(Debug, Clone, PartialEq, Eq)]

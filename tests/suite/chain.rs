@@ -42,7 +42,7 @@ fn bundle_has_the_parts_of_each_version_and_a_new_lock_keeps_them() {
     site.ok("c", &["build"]);
     site.ok("c", &["verify", "bundle", "-i", "inventory.toml"]);
     let bundle = Bundle::open(&site.path("bundle")).unwrap();
-    for (version, etcd) in [("1.35.6", "3.6.6-0"), ("1.36.2", "3.6.8-0")] {
+    for (version, etcd) in [("1.35.6", "3.6.8-0"), ("1.36.2", "3.6.8-0")] {
         let images = [format!("etcd:{etcd}"), format!("kube-proxy:v{version}"), "pause:3.10.2".into()];
         let wanted =
             [vec![format!("kubelet {version}")], images.map(|i| format!("registry.k8s.io/{i}")).into()].concat();

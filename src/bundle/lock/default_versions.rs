@@ -101,6 +101,20 @@ mod tests {
     }
 
     #[test]
+    fn no_default_from_kubernetes_1_26_on_lacks_a_listed_security_fix() -> Result<()> {
+        for minor in 26..=NEWEST_MINOR {
+            let defaults = versions(minor)?;
+            for (name, default) in
+                [("containerd", &defaults.containerd), ("etcd", &defaults.etcd), ("runc", &defaults.runc)]
+            {
+                let release = default.parse().unwrap_or_else(|e| panic!("{e}"));
+                assert_eq!(missing_fix(name, default, release), None, "{name} of 1.{minor}");
+            }
+        }
+        Ok(())
+    }
+
+    #[test]
     fn default_component_versions_match_each_kubernetes_minor_version() {
         let containerd = |minor| versions(minor).map(|v| v.containerd.clone()).unwrap_or_else(|e| panic!("{e}"));
         assert_eq!(containerd(99), "2.3.7");
@@ -110,7 +124,7 @@ mod tests {
         // The etcd versions of kubeadm, by minor version.
         let etcd = |minor| versions(minor).map(|v| v.etcd.clone()).unwrap_or_else(|e| panic!("{e}"));
         for (minor, line) in
-            [(21, "3.4."), (22, "3.5.26"), (33, "3.5.26"), (34, "3.6."), (35, "3.6.6"), (36, "3.6.16"), (37, "3.7.")]
+            [(21, "3.4."), (22, "3.5.26"), (33, "3.5.26"), (34, "3.6.16"), (35, "3.6.16"), (36, "3.6.16"), (37, "3.7.")]
         {
             assert!(etcd(minor).starts_with(line), "{minor}: {}", etcd(minor));
         }

@@ -186,7 +186,10 @@ fn lock_with_the_defaults_of_the_last_release_stays() {
     let said = lock(&site, &[]).split_whitespace().collect::<Vec<_>>().join(" ");
 
     assert_eq!(locked(&site), ["2.3.6", "3.6.11", "3.6.11"]);
-    assert!(said.contains("is 2.3.7: ") && said.contains("is 3.6.16, which has security fixes"), "{said}");
+    assert!(
+        ["2.3.7", "3.6.16"].iter().all(|default| said.contains(&format!("is {default}, which has security fixes"))),
+        "{said}"
+    );
 }
 
 #[test]

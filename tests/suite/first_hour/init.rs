@@ -105,7 +105,7 @@ fn bad_input_writes_no_inventory() {
         (64, "init --load-balancer-pool 10.0.0.64/27", "--profile production"),
         (64, "init --profile production --load-balancer-pool 10.0.0.9-10.0.0.1", "10.0.0.64/27"),
         (3, "init --hosts 192.0.2.300", "192.0.2.300"),
-        (3, "init --hosts 192.0.2.1 --version 1.36", "1.36.6"),
+        (3, "init --hosts 192.0.2.1 --version 1.36", "1.36.7"),
         (3, "init --from-ansible template", "ansible_port of node2 is a template"),
         (3, "init --from-ansible empty", "has no host"),
     ] {
