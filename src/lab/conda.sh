@@ -17,21 +17,13 @@ conda() { # PACKAGE...: installs them in $dir/.conda
 }
 
 debian=$dir/.debian
-apt() {
-    apt-get -qq -o "Dir::Etc::sourcelist=$debian/sources.list" -o Dir::Etc::sourceparts=- -o "Dir::State::lists=$debian/lists" \
-        -o "Dir::Cache=$debian/cache" -o APT::Sandbox::User=root "$@" >&2
-}
 if [ ! -e "$debian/.ready" ]; then
     say "fetch etcd and containerd of Debian 13 (once)"
-    rm -rf "$debian" && mkdir -p "$debian/lists/partial" "$debian/cache/archives/partial"
+    rm -rf "$debian"
+    # Ubuntu has no mirror of Debian, and then mmdebstrap chooses it.
     # shellcheck disable=SC2016 # apt-get expands it
-    mirror=$(apt-get indextargets --no-release-info --format '$(REPO_URI)' 'Identifier: Packages' | grep -m 1 '/debian/$') ||
-        { echo "apt has no address of Debian's packages" >&2; exit 1; }
-    echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $suite main" >"$debian/sources.list"
-    apt update
-    (cd "$debian" && apt download etcd-server etcd-client containerd)
-    for package in "$debian"/*.deb; do dpkg-deb -x "$package" "$debian"; done
-    rm -rf "$debian"/*.deb "$debian/lists" "$debian/cache"
+    mirror=$(apt-get indextargets --no-release-info --format '$(REPO_URI)' 'Identifier: Packages' | grep -m 1 '/debian/$') || mirror=
+    mmdebstrap --variant=extract --include=etcd-server,etcd-client,containerd "$suite" "$debian" ${mirror:+"$mirror"} >&2
     touch "$debian/.ready"
 fi
 

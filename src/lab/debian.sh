@@ -19,12 +19,24 @@ mkdir -p "$cache"
 export LC_ALL=C DEBIAN_FRONTEND=noninteractive
 suite=bookworm
 keyring=/usr/share/keyrings/debian-archive-keyring.gpg
-mirror=$(sed -n 's/^URIs: *\([^ ]*\).*/\1/p; s/^deb \(\[[^]]*\] \)\?\([^ ]*\) .*/\2/p' /etc/apt/sources.list /etc/apt/sources.list.d/debian.sources 2>/dev/null | grep -m1 debian) ||
-    { echo "lab: no Debian mirror in /etc/apt/sources.list or sources.list.d/debian.sources" >&2; exit 1; }
+mirror_in() { sed -n 's/^URIs: *\([^ ]*\).*/\1/p; s/^deb \(\[[^]]*\] \)\?\([^ ]*\) .*/\2/p' "$@" 2>/dev/null | grep -m1 debian; }
+# Ubuntu has none, and then mmdebstrap chooses it.
+mirror=$(mirror_in /etc/apt/sources.list /etc/apt/sources.list.d/debian.sources) || mirror=
 say() { echo "lab: $*" >&2; }
 # Two runs with one cache would remove each other's partial files.
 exec 9>"$lock"
 flock -n 9 || { say "wait for another \`lab up\` that makes the same parts"; flock 9; }
+
+# The root file system with Debian's binary packages.
+if [ ! -e "$base/.ready" ]; then
+    say "install containerd, runc, CNI plugins, etcd, haproxy, keepalived, busybox into a root file system (1 minute, once)"
+    rm -rf "$base"
+    mmdebstrap --variant=minbase --skip=check/empty \
+        --include=containerd,runc,containernetworking-plugins,etcd-server,etcd-client,haproxy,keepalived,busybox,iptables,conntrack,ipset,kmod \
+        "$suite" "$base" ${mirror:+"$mirror"} >&2
+    touch "$base/.ready"
+fi
+mirror=${mirror:-$(mirror_in "$base/etc/apt/sources.list")}
 
 # 1. Kubernetes, from Debian's source package: it is the whole vendored tree.
 bins=$cache/kubernetes-$version
@@ -68,15 +80,7 @@ if [ ! -e "$bins/.ready" ]; then
     rm -rf "$bins" && mv "$bins.partial" "$bins"
 fi
 
-# 2. Everything else, from Debian's binary packages in one root file system.
-if [ ! -e "$base/.ready" ]; then
-    say "install containerd, runc, CNI plugins, etcd, haproxy, keepalived, busybox into a root file system (1 minute, once)"
-    rm -rf "$base"
-    mmdebstrap --variant=minbase --skip=check/empty \
-        --include=containerd,runc,containernetworking-plugins,etcd-server,etcd-client,haproxy,keepalived,busybox,iptables,conntrack,ipset,kmod \
-        "$suite" "$base" "$mirror" >&2
-    touch "$base/.ready"
-fi
+# 2. Everything else, from that root file system and from DIST.
 parts=$cache/parts-$recipe
 if [ ! -e "$parts/.ready" ]; then
     rm -rf "$parts" && cp -a "$base" "$parts" && rm "$parts/.ready"
