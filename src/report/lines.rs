@@ -317,8 +317,14 @@ fn is_trouble(event: &Event) -> bool {
 
 /// The line for the start of a phase. Each step of a lab's creation counts as a phase.
 fn phase_line(event: &Event) -> Option<String> {
+    // A host is prepared for its join before the first control plane starts.
+    const OF_KUBEADM: [PhaseId; 3] = [PhaseId::Init, PhaseId::JoinControlPlane, PhaseId::JoinWorker];
+
     let title = match event {
-        Event::PhaseStarted { phase, .. } => spec(*phase).title,
+        Event::PhaseStarted { phase, .. } if !OF_KUBEADM.contains(phase) => spec(*phase).title,
+        Event::StepStarted { step, .. } if what(step) == "kubeadm" => {
+            spec(OF_KUBEADM.into_iter().find(|id| id.as_str() == phase(step))?).title
+        }
         Event::StepStarted { step, title, .. } if phase(step) == "lab" => title,
         _ => return None,
     };

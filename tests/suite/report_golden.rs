@@ -96,6 +96,20 @@ fn report_by_phase_has_one_line_for_each_phase_and_keeps_failures() {
 }
 
 #[test]
+fn report_by_phase_names_a_join_when_kubeadm_starts() {
+    let buffer = Buffer::default();
+    let sink = Plain::by_phase(Box::new(buffer.clone()));
+    for phase in [PhaseId::JoinWorker, PhaseId::Init] {
+        sink.event(&Event::PhaseStarted { phase, steps: 2 });
+    }
+    for step in ["join-worker/w1/endpoint", "init/cp1/kubeadm", "join-worker/w1/kubeadm"] {
+        sink.event(&Event::StepStarted { step: step.into(), host: "-".into(), title: String::new() });
+    }
+
+    assert_eq!(buffer.text(), "lab: start the first control plane\nlab: join the workers\n");
+}
+
+#[test]
 fn json_report_has_one_event_per_line_and_reads_back() -> Result<(), serde_json::Error> {
     let one = Buffer::default();
     let json = Json::new(Box::new(one.clone()));
