@@ -77,6 +77,27 @@ async fn write_bundle(inv: &Inventory, to: &LabState, signer: &LabState, global:
     lab::sign(signer, &to.bundle())
 }
 
+/// Makes the bundle of a new lab and those of the versions `also`. Returns the inventory of the first one.
+async fn make_bundles(files: LabFiles, options: &LabOptions, also: &[String], global: &Global) -> Result<Inventory> {
+    let LabFiles { made, state, upstream } = files;
+    let inv = load(&state.inventory())?;
+    make_bundle(&inv, &state, &state, global).await?;
+    let ports = upstream.as_ref().map(|u| u.ports);
+    // Nothing is downloaded after this point. The upstream stops before the first node changes.
+    if let Some(upstream) = upstream {
+        upstream.stop().await?;
+    }
+    for (at, version) in also.iter().enumerate() {
+        let versions = (version.as_str(), &also[..at]);
+        let (other, upstream) = lab::another(options, &state, &made, versions, ports, sink(global).as_ref()).await?;
+        make_bundle(&load(&other.inventory())?, &other, &state, global).await?;
+        if let Some(upstream) = upstream {
+            upstream.stop().await?;
+        }
+    }
+    Ok(inv)
+}
+
 /// Creates a lab. The bundle and the cluster are created by the same code as for every user.
 async fn lab_up(up: &LabUp, global: &Global) -> Result<ExitCode> {
     let options = LabOptions {
@@ -91,25 +112,13 @@ async fn lab_up(up: &LabUp, global: &Global) -> Result<ExitCode> {
         with: up.with.clone(),
         images: up.images.clone(),
         os: up.os,
+        node_image: up.node_image.clone(),
         vm: up.vm,
     };
     let begun = Instant::now();
-    let LabFiles { made, state, upstream } = lab::prepare(&options, sink(global).as_ref()).await?;
-    let inv = load(&state.inventory())?;
-    make_bundle(&inv, &state, &state, global).await?;
-    let ports = upstream.as_ref().map(|u| u.ports);
-    // Nothing is downloaded after this point. The upstream stops before the first node changes.
-    if let Some(upstream) = upstream {
-        upstream.stop().await?;
-    }
-    for (at, version) in up.also.iter().enumerate() {
-        let versions = (version.as_str(), &up.also[..at]);
-        let (other, upstream) = lab::another(&options, &state, &made, versions, ports, sink(global).as_ref()).await?;
-        make_bundle(&load(&other.inventory())?, &other, &state, global).await?;
-        if let Some(upstream) = upstream {
-            upstream.stop().await?;
-        }
-    }
+    let files = lab::prepare(&options, sink(global).as_ref()).await?;
+    let state = files.state.clone();
+    let inv = lab::or_remove_nodes(&up.name, make_bundles(files, &options, &up.also, global).await).await?;
 
     let bundle = if up.no_apply { Bundle::open(&state.bundle())? } else { open_bundle(&state.bundle(), &inv)? };
     let lab = Prepared { name: &up.name, state, inv, bundle: Arc::new(bundle) };

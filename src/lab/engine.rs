@@ -4,13 +4,6 @@ use super::process::run;
 use crate::core::error::Result;
 use crate::core::programs::is_installed;
 
-/// Docker mounts these files, and a host has ordinary ones. Its own name server would reach the internet.
-const OWN_FILES: &str = r#"for f in hosts hostname resolv.conf; do umount /etc/$f; done
-[ -s /etc/hosts ] || printf '127.0.0.1 localhost\n::1 localhost\n' >/etc/hosts
-uname -n >/etc/hostname
-[ -L /etc/resolv.conf ] || echo 'nameserver 198.51.100.53' >/etc/resolv.conf
-exec "$@""#;
-
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Engine {
     Podman,
@@ -55,11 +48,6 @@ impl Engine {
     /// For a node that manages its name servers itself.
     pub(super) fn without_dns(self) -> &'static [&'static str] {
         self.select(&["--dns=none"], &[])
-    }
-
-    /// What runs before the first process of a node.
-    pub(super) fn entrypoint(self) -> &'static [&'static str] {
-        self.select(&[], &["sh", "-c", OWN_FILES, "sh"])
     }
 
     /// Removes containers without a shutdown.

@@ -250,6 +250,7 @@ mod tests {
             with: None,
             images: None,
             os: super::super::node::Os::default(),
+            node_image: None,
             vm,
         };
         let node = |name: &str, address: &str, role: &str| MadeNode {

@@ -29,5 +29,5 @@ pub use part::part;
 pub use rehearsal::{Change, Rehearsal, RehearsalOptions};
 pub use source::Source;
 pub use state::{LabState, lab_dir};
-pub use up::{LabFiles, another, prepare, sign};
+pub use up::{LabFiles, another, or_remove_nodes, prepare, sign};
 pub use upstream::Upstream;

@@ -25,6 +25,8 @@ pub struct LabOptions {
     pub images: Option<PathBuf>,
     /// The operating system of the nodes.
     pub os: Os,
+    /// An image of the user for the nodes, in place of that of `os`.
+    pub node_image: Option<String>,
     /// Whether the nodes are virtual machines and not containers.
     pub vm: bool,
 }

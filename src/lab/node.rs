@@ -1,6 +1,7 @@
 //! Nodes that are containers with Debian, systemd and sshd.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use super::engine::Engine;
 use super::kernel::{Kernel, allow_forwarding, end_forwarding};
@@ -19,6 +20,13 @@ const PACKAGES: &str = "systemd,systemd-sysv,dbus,openssh-server,sudo,iproute2,i
 const SITE_PACKAGES: &str = "firewalld,network-manager,ufw,systemd-resolved,tcsh,sudo-rs,rust-coreutils";
 /// Each node needs its own SSH host keys and machine ID, and no node may use the terminal of this machine.
 const CUSTOMIZE: &str = "--customize-hook=rm -f \"$1\"/etc/ssh/ssh_host_* \"$1\"/etc/machine-id; : >\"$1\"/etc/machine-id; ln -s /dev/null \"$1\"/etc/systemd/system/getty@.service";
+
+/// On a machine with cgroup v1, systemd 256 and later start only with these arguments.
+const INIT_WITH_CGROUP_V1: [&str; 2] = ["systemd.unified_cgroup_hierarchy=0", "SYSTEMD_CGROUP_ENABLE_LEGACY_FORCE=1"];
+/// The defaults of podman exceed what a process without `CAP_SYS_RESOURCE` may set.
+const LIMITS: [&str; 2] = ["--ulimit=nofile=20000:20000", "--ulimit=nproc=20000:20000"];
+/// Prints the programs that an image lacks to be a node.
+const LACKING: &str = r#"for p in /sbin/init systemctl sshd ssh-keygen sudo useradd mount; do command -v "$p" >/dev/null || echo "$p"; done"#;
 
 /// The operating system of the nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum, serde::Serialize, serde::Deserialize)]
@@ -74,17 +82,6 @@ impl Os {
         let site = if self == Self::Site { SITE_PACKAGES } else { "" };
         [PACKAGES, site, more].into_iter().filter(|names| !names.is_empty()).collect::<Vec<_>>().join(",")
     }
-
-    /// Arguments for the init of the node on a machine with cgroup v1. systemd 256 and later start there only with
-    /// these.
-    fn init_arguments(self, cgroup_v1: bool) -> &'static [&'static str] {
-        match self {
-            Self::Debian13 | Self::Site if cgroup_v1 => {
-                &["systemd.unified_cgroup_hierarchy=0", "SYSTEMD_CGROUP_ENABLE_LEGACY_FORCE=1"]
-            }
-            Self::Debian12 | Self::Debian13 | Self::Site => &[],
-        }
-    }
 }
 
 /// The tag of an image. It depends on the content, so that an image with other packages is never used by mistake.
@@ -111,6 +108,20 @@ pub(super) async fn image(os: Os, sink: &dyn Sink) -> Result<()> {
     let tar = tar.to_string_lossy();
     let import = ["import", &*tar, &name];
     part(sink, "-", "import the node image", engine(&import, "", "import the node image")).await.map(drop)
+}
+
+/// Errors: the engine cannot get this image of the user, or it cannot be a node (`Invalid`).
+pub(super) async fn check_image(image: &str) -> Result<()> {
+    let options = ["run", "--rm", "--network=none", "--user=root", "--entrypoint=sh"];
+    let run = [&options[..], &LIMITS, &[image, "-c", LACKING]].concat();
+    let lacking = engine(&run, "", &format!("run the image {image}")).await?;
+
+    if lacking.is_empty() {
+        return Ok(());
+    }
+    let programs = lacking.split_whitespace().collect::<Vec<_>>().join(", ");
+    Err(Error::invalid(format!("the image {image} lacks {programs}; no node was started"))
+        .hint("add the packages of systemd, the OpenSSH server and sudo to the image"))
 }
 
 /// Creates a tar with the root file system of a server and the packages `more`, if it does not exist. Returns its path.
@@ -177,6 +188,8 @@ pub struct NewNode<'a> {
     pub public_key: &'a str,
     /// The operating system.
     pub os: Os,
+    /// An image of the user, in place of that of `os`.
+    pub image: Option<&'a str>,
 }
 
 /// Starts a node without Kubernetes. Returns its SSH host key, which is new each time.
@@ -190,7 +203,7 @@ pub async fn start(node: &NewNode<'_>) -> Result<String> {
     engine(&["volume", "create", "--label", &label, &volume], "", "create a node's volume").await?;
     let network = format!("provision-{}", node.lab);
     // /var is a volume because overlayfs cannot be stacked.
-    let (mount, image) = (format!("{volume}:/var"), image_name(node.os));
+    let (mount, image) = (format!("{volume}:/var"), node.image.map_or_else(|| image_name(node.os), str::to_owned));
     let mut args = vec![
         "run",
         "-d",
@@ -207,10 +220,8 @@ pub async fn start(node: &NewNode<'_>) -> Result<String> {
         "--tmpfs=/run:rw,nosuid,nodev,exec,mode=755",
         "--tmpfs=/run/lock:rw,nosuid,nodev",
         "--tmpfs=/tmp:rw,nosuid,nodev,exec,mode=1777",
-        "--ulimit",
-        "nofile=20000:20000",
-        "--ulimit",
-        "nproc=20000:20000",
+        "--user=root",
+        "--entrypoint=sh",
         // A node runs as many processes as a server, which is more than podman allows for a container.
         "--pids-limit=-1",
         "--network",
@@ -222,6 +233,7 @@ pub async fn start(node: &NewNode<'_>) -> Result<String> {
     ];
     let site = (node.os == Os::Site).then(|| SiteHost::of(node.name));
     let kind = Engine::of_machine();
+    args.extend(LIMITS);
     args.extend(kind.node_options());
     match site {
         // The engine starts the container again after `systemctl reboot`.
@@ -230,15 +242,32 @@ pub async fn start(node: &NewNode<'_>) -> Result<String> {
         None => args.extend(["--dns=198.51.100.53", "--dns-search=."]),
     }
 
-    args.push(&image);
-    args.extend(kind.entrypoint());
+    args.extend([&image, "-c", include_str!("boot.sh"), "sh"]);
     if let Some(host) = site {
         args.extend(["sh", "-c", include_str!("site.sh"), "sh", host.name(), node.address]);
     }
     args.push("/sbin/init");
-    args.extend(node.os.init_arguments(!Kernel::read().has_cgroup_v2));
+    if !Kernel::read().has_cgroup_v2 {
+        args.extend(INIT_WITH_CGROUP_V1);
+    }
     engine(&args, "", &format!("start node {}", node.name)).await?;
+    wait_for_init(&container).await?;
     set_up(node, site).await
+}
+
+/// Waits until systemd has left the root cgroup of a node. With cgroup v2, a command that the engine starts earlier would
+/// stay in that cgroup, and keep systemd from enabling its controllers. [`set_up`] reports a systemd that does not start.
+async fn wait_for_init(container: &str) -> Result<()> {
+    let pid = engine(&["inspect", "-f", "{{.State.Pid}}", container], "", "find the first process of a node").await?;
+    let path = format!("/proc/{}/cgroup", pid.trim());
+
+    for _ in 0..600 {
+        if !std::fs::read_to_string(&path).is_ok_and(|cgroups| !cgroups.contains("/init.scope")) {
+            break;
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    Ok(())
 }
 
 /// Waits for systemd, and creates the account and the host keys. Returns the host key that the node offers.
@@ -252,7 +281,8 @@ async fn set_up(node: &NewNode<'_>, site: Option<SiteHost>) -> Result<String> {
         cat >/home/admin/.ssh/authorized_keys; chown admin:admin /home/admin/.ssh/authorized_keys; chmod 600 /home/admin/.ssh/authorized_keys\n\
         echo 'admin ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/admin\n\
         echo '127.0.1.1 '$(uname -n) >>/etc/hosts\n\
-        systemctl reset-failed ssh 2>/dev/null || true; systemctl restart ssh\n\
+        unit=ssh; systemctl cat ssh >/dev/null 2>&1 || unit=sshd\n\
+        systemctl reset-failed $unit 2>/dev/null || true; systemctl -q is-enabled $unit || systemctl -q enable $unit; systemctl restart $unit\n\
         cut -d' ' -f1,2 /etc/ssh/ssh_host_$1_key.pub\n";
     let kind = if site == Some(SiteHost::Rhel) { "ecdsa" } else { "ed25519" };
     let key = engine(

@@ -9,7 +9,7 @@ use super::inventory::inventory;
 use super::kernel::{Kernel, load_modules};
 use super::model::{LabOptions, Made, MadeNode};
 use super::needs::ensure;
-use super::node::{NewNode, Os, image, list, network, reach, remove, start};
+use super::node::{NewNode, Os, check_image, image, list, network, reach, remove, start};
 use super::part::part;
 use super::process::run;
 use super::resources::{Wanted, check};
@@ -76,12 +76,22 @@ pub async fn prepare(options: &LabOptions, sink: &dyn Sink) -> Result<LabFiles> 
 
     let state = LabState::create(&options.name)?;
     let signer = signer(&state)?;
-    let nodes = create_nodes(options, &state, sink).await?;
+    let nodes = or_remove_nodes(&options.name, create_nodes(options, &state, sink).await).await?;
     let made = Made { nodes, key_file: state.key().to_string_lossy().into_owned(), signer };
 
     let local = parts.as_ref().zip(upstream.as_ref());
-    write_inventory(&state, options, (&version, &[]), &made, local)?;
+    or_remove_nodes(&options.name, write_inventory(&state, options, (&version, &[]), &made, local)).await?;
     Ok(LabFiles { made, state, upstream })
+}
+
+/// Removes the nodes of a new lab if `result` is an error, so that `lab up` can be repeated. They have no cluster yet.
+pub async fn or_remove_nodes<T>(name: &str, result: Result<T>) -> Result<T> {
+    let Err(error) = result else { return result };
+
+    Err(error.hint(match remove(name).await {
+        Ok(()) => "the lab has no nodes now: remove the cause, and run the same command again".to_owned(),
+        Err(_) => format!("remove the nodes with `provision lab down --name {name}`"),
+    }))
 }
 
 /// Errors (`Usage`): no lab can have these options.
@@ -149,7 +159,8 @@ pub(super) async fn create_nodes(options: &LabOptions, state: &LabState, sink: &
     let nodes: Vec<MadeNode> = futures::stream::iter(options.nodes(hosts.prefix()).into_iter().map(|node| {
         let (public_key, lab, hosts) = (public_key.as_str(), options.name.as_str(), &hosts);
         async move {
-            let new = NewNode { lab, name: &node.name, address: &node.address, public_key, os: options.os };
+            let (os, image) = (options.os, options.node_image.as_deref());
+            let new = NewNode { lab, name: &node.name, address: &node.address, public_key, os, image };
             let host_key = hosts.start(&new, sink).await?;
             Ok::<_, Error>(MadeNode { host_key, ..node })
         }
@@ -178,7 +189,10 @@ impl Hosts {
         if options.vm {
             return vm::Shared::prepare(&options.name, options.os, sink).await.map(Self::Machines);
         }
-        image(options.os, sink).await?;
+        match &options.node_image {
+            Some(own) => check_image(own).await?,
+            None => image(options.os, sink).await?,
+        }
         load_modules().await;
         network(&options.name).await.map(Self::Containers)
     }

@@ -57,6 +57,9 @@ pub struct LabUp {
     /// The operating system of the nodes
     #[arg(long, value_enum, value_name = "OS", default_value_t)]
     pub os: crate::lab::Os,
+    /// A container image of your own Linux for the nodes, with systemd, sshd and sudo
+    #[arg(long, value_name = "IMAGE", conflicts_with_all = ["os", "vm"])]
+    pub node_image: Option<String>,
     /// Use virtual machines instead of containers, as root, with qemu: for cgroup v2, a kernel per node, reboots
     #[arg(long)]
     pub vm: bool,

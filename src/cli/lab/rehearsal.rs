@@ -30,6 +30,7 @@ pub(super) async fn lab_up(up: &LabUp, site: &Path, global: &Global) -> Result<E
         workers: up.workers,
         with: up.with.clone(),
         os: up.os,
+        node_image: up.node_image.clone(),
         vm: up.vm,
     };
     let mut rehearsal = Rehearsal::open(site, bundle.manifest(), options).await?;

@@ -85,15 +85,16 @@ pub(super) fn adapt_registry(draft: &mut Draft<'_>) {
     }
 }
 
-/// Keeps the packages if they are for the release of Debian that the nodes have.
+/// Keeps the packages if they are for the release of Debian that the nodes have. An image of the user is the site's Linux.
 pub(super) fn adapt_packages(draft: &mut Draft<'_>) {
     let (key, options) = ("packages.repository", draft.target.options);
     let suite = options.os.suite();
     let is_of_nodes = |repository: &Value| repository["suite"].as_str().is_some_and(|own| own.starts_with(suite));
-    let fits = draft.items(key).iter().any(is_of_nodes);
+    let is_of_site = options.node_image.is_some() && !draft.items(key).is_empty();
+    let fits = is_of_site || draft.items(key).iter().any(is_of_nodes);
 
     let reason = format!("the nodes have Debian {suite} (--os), and install only its packages");
-    draft.retain(key, |repository| fits && repository["type"] == "deb", &reason);
+    draft.retain(key, |repository| is_of_site || fits && repository["type"] == "deb", &reason);
     for repository in draft.tables_mut(key) {
         repository.insert("url".into(), json!("https://site.invalid"));
     }

@@ -141,7 +141,8 @@ struct Lab {
 impl Case {
     fn new() -> Self {
         let (name, os) = ("test".to_owned(), Os::default());
-        let asked = RehearsalOptions { name, control_planes: None, workers: None, with: None, os, vm: false };
+        let asked =
+            RehearsalOptions { name, control_planes: None, workers: None, with: None, os, node_image: None, vm: false };
         let [site, lab] = [(); 2].map(|()| tempfile::tempdir().unwrap());
         Self { site, lab, asked, with: None, can_serve_images: false }
     }
@@ -370,6 +371,9 @@ fn packages_are_kept_only_for_the_release_of_the_nodes() {
     let lab = case.of(&site);
     assert_eq!(lab.inventory.packages.repository[0].names, ["socat"]);
     lab.assert_lists(&[("replaced", "packages.repository.debian.url"), ("added", "packages.reboot")]);
+
+    (case.asked.os, case.asked.node_image) = (Os::default(), Some("site/linux".into()));
+    assert_eq!(case.of(&site).inventory.packages.repository[0].names, ["socat"]);
 }
 
 #[test]

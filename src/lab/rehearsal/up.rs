@@ -16,7 +16,7 @@ use crate::lab::kernel::Kernel;
 use crate::lab::model::{LabOptions, Made, MadeNode};
 use crate::lab::node::Os;
 use crate::lab::state::{LabState, lab_dir};
-use crate::lab::up::{check_options, count, create_nodes, has_nodes, prepare_machine};
+use crate::lab::up::{check_options, count, create_nodes, has_nodes, or_remove_nodes, prepare_machine};
 use crate::report::streams::{Stream, print};
 
 /// The network of nodes that do not exist yet.
@@ -35,6 +35,8 @@ pub struct RehearsalOptions {
     pub with: Option<PathBuf>,
     /// The operating system of the nodes.
     pub os: Os,
+    /// An image of the user for the nodes, in place of that of `os`.
+    pub node_image: Option<String>,
     /// Whether the nodes are virtual machines and not containers.
     pub vm: bool,
 }
@@ -47,6 +49,8 @@ struct Record {
     control_planes: u8,
     workers: u8,
     os: Os,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    node_image: Option<String>,
     vm: bool,
     nodes: Vec<MadeNode>,
 }
@@ -79,8 +83,8 @@ impl Rehearsal {
         if state.rehearsal().exists() && has_nodes(&asked.name).await? {
             let record = Record::read(&state)?;
             record.refuse_other_lab(&site, &asked)?;
-            let Record { control_planes, workers, os, vm, .. } = record;
-            options = LabOptions { control_planes, workers, os, vm, ..options };
+            let Record { control_planes, workers, os, node_image, vm, .. } = record;
+            options = LabOptions { control_planes, workers, os, node_image, vm, ..options };
             nodes = Some(record.nodes);
         }
         check_options(&options)?;
@@ -107,9 +111,10 @@ impl Rehearsal {
         print(Stream::Error, format_args!("lab: {size} of Kubernetes {} like {}\n", cluster.version, cluster.name));
 
         let state = LabState::create(&options.name)?;
-        let nodes = create_nodes(options, &state, sink).await?;
+        let nodes = or_remove_nodes(&options.name, create_nodes(options, &state, sink).await).await?;
         let &LabOptions { control_planes, workers, os, vm, .. } = options;
-        let record = Record { cluster: cluster.name.clone(), control_planes, workers, os, vm, nodes };
+        let node_image = options.node_image.clone();
+        let record = Record { cluster: cluster.name.clone(), control_planes, workers, os, node_image, vm, nodes };
         record.write(&state)?;
         self.nodes = Some(record.nodes);
         Ok(())
@@ -147,6 +152,7 @@ pub(super) fn lab_options(site: &Site, asked: &RehearsalOptions) -> LabOptions {
         with: asked.with.clone(),
         images: None,
         os: asked.os,
+        node_image: asked.node_image.clone(),
         vm: asked.vm,
     }
 }
@@ -169,6 +175,7 @@ impl Record {
         let has_other_nodes = asked.control_planes.is_some_and(|count| count != self.control_planes)
             || asked.workers.is_some_and(|count| count != self.workers)
             || asked.os != Os::default() && asked.os != self.os
+            || asked.node_image.is_some() && asked.node_image != self.node_image
             || asked.vm && !self.vm;
         let difference = if self.cluster != site.inventory.cluster.name {
             format!("for the cluster `{}`", self.cluster)

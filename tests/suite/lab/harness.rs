@@ -509,6 +509,6 @@ fn field(host: &str, key: &str) -> String {
     line.split('"').nth(1).unwrap().to_owned()
 }
 
-fn podman(args: &[&str]) -> Output {
+pub fn podman(args: &[&str]) -> Output {
     Command::new("podman").args(["--runtime", "runc"]).args(args).output().unwrap()
 }
