@@ -1,9 +1,12 @@
 #!/usr/bin/env bash
-# tests/nightly.sh [defaults] [upgrade] [production]
+# tests/nightly.sh [defaults] [upgrade] [docker] [ubuntu] [rocky] [production]
 #
 # What needs internet access, with upstream's own sites. It needs root on a Debian or Ubuntu that you can discard.
 #   defaults    a signed bundle for the inventory of `provision init`
 #   upgrade     a lab with every default, and its upgrade to the next minor version
+#   docker      a lab of three control planes on Docker
+#   ubuntu      a lab whose nodes have Ubuntu 24.04; it needs Docker
+#   rocky       the same with Rocky Linux 9
 #   production  the platform of `provision init --profile production` on four virtual machines; it needs KVM
 # PROVISION_LAB_PROGRAM: the program to test; by default, it is built
 # PROVISION_TEST_FROM, PROVISION_TEST_TO: the versions of Kubernetes; by default, 1.35.6 and that of `provision init`
@@ -11,8 +14,8 @@
 # PROVISION_TEST_MIRROR: the address of a mirror of Debian, for `production`
 set -euo pipefail
 cd "$(dirname "$0")/.."
-[ $# -gt 0 ] || set -- defaults upgrade production
-for part; do [[ $part =~ ^(defaults|upgrade|production)$ ]] || { sed -n '2,/^set /s/^# \?//p' tests/nightly.sh >&2; exit 64; }; done
+[ $# -gt 0 ] || set -- defaults upgrade docker ubuntu rocky production
+for part; do [[ $part =~ ^(defaults|upgrade|docker|ubuntu|rocky|production)$ ]] || { sed -n '2,/^set /s/^# \?//p' tests/nightly.sh >&2; exit 64; }; done
 provision=${PROVISION_LAB_PROGRAM:+$(realpath "$PROVISION_LAB_PROGRAM")}
 if [ -z "$provision" ]; then
     # Nodes run the program too, and their C library may be older than that of this machine.
@@ -85,6 +88,24 @@ upgrade() {
     cd "$work"
     "$provision" lab down --name nightly
 }
+
+on_docker() { # OPTION OF `lab up`...
+    export PROVISION_LAB_ENGINE=docker
+    "$provision" lab up --name nightly --source "upstream:$to" --workers 1 "$@"
+    cd "$lab"
+    is_settled
+    cd "$work"
+    "$provision" lab down --name nightly
+    unset PROVISION_LAB_ENGINE
+}
+with_linux() { # IMAGE INSTALL: a lab of this image, after the command INSTALL has added what every host has
+    printf 'FROM %s\nRUN %s systemd openssh-server sudo iptables nftables ethtool socat kmod\n' "$1" "$2" |
+        command docker build --tag provision-nightly -
+    on_docker --control-planes 1 --node-image provision-nightly
+}
+docker() { on_docker --control-planes 3; }
+ubuntu() { with_linux ubuntu:24.04 'apt-get update && apt-get install -y --no-install-recommends systemd-sysv dbus iproute2 conntrack procps'; }
+rocky() { with_linux rockylinux/rockylinux:9 'dnf install -y iproute conntrack-tools procps-ng libseccomp'; }
 
 production() {
     "$provision" init --profile production "$work/production"

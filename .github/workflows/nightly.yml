@@ -10,8 +10,9 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [defaults, upgrade, production]
-    runs-on: ubuntu-24.04
+        # `production` needs a mirror of Debian, and more memory than the default runner of a private repository has.
+        part: ${{ fromJSON(vars.DEBIAN_MIRROR && vars.LARGE_RUNNER && '["defaults", "upgrade", "docker", "ubuntu", "rocky", "production"]' || '["defaults", "upgrade", "docker", "ubuntu", "rocky"]') }}
+    runs-on: ${{ matrix.part == 'production' && vars.LARGE_RUNNER || 'ubuntu-24.04' }}
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v4
@@ -36,7 +37,7 @@ jobs:
     timeout-minutes: 240
     # tests/run needs Debian 12, and podman needs a file system that is no overlay.
     container:
-      image: rust:1-bookworm
+      image: rust:1.95-bookworm
       options: --privileged --cgroupns=host --volume /var/lib/containers
     steps:
       - uses: actions/checkout@v4
