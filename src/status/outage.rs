@@ -76,7 +76,11 @@ fn of_new_addresses(seen: &StatusInput<'_>, vitals: &BTreeMap<IpAddr, Vitals>) -
     };
     let moved: Vec<String> = member_hosts(seen.inv).iter().filter_map(moved).collect();
 
-    let next = "give the hosts their former addresses, and list these in the inventory";
+    let members: Vec<String> = member_hosts(seen.inv).into_iter().map(|node| node.name).collect();
+    let next = format!(
+        "give the hosts their former addresses; or, to keep the new ones, run `provision etcd recover --gone {}`",
+        members.join(",")
+    );
     (!moved.is_empty())
         .then(|| Outage::new(format!("etcd cannot start on hosts with new addresses: {}", moved.join(", ")), next))
 }

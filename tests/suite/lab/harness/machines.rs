@@ -61,8 +61,18 @@ impl Lab {
     /// Starts a host, and returns its host key.
     pub fn start(&self, name: &str, address: &str, os: Os) -> String {
         let public_key = &std::fs::read_to_string(self.file("id_ed25519.pub")).unwrap();
-        block_on(provision::lab::start(&provision::lab::NewNode { lab: self.name, name, address, public_key, os }))
-            .unwrap()
+        let node = provision::lab::NewNode { lab: self.name, name, address, public_key, os, image: None };
+        block_on(provision::lab::start(&node)).unwrap()
+    }
+
+    /// Gives a node that is off another address. Its disk stays as it is.
+    pub fn rewire(&self, node: &str, address: &str) {
+        let (network, container) = (format!("provision-{}", self.name), self.container(node));
+
+        for change in [&["disconnect"][..], &["connect", "--ip", address]] {
+            let out = podman(&[&["network"], change, &[&network, &container]].concat());
+            assert!(out.status.success(), "{}", stderr(&out));
+        }
     }
 }
 
