@@ -85,13 +85,6 @@ impl KubeVersion {
         self.major == server.major && self <= server.max_patch() && server.minor - self.minor.min(server.minor) <= most
     }
 
-    /// Whether a kubectl of this version is supported with an API server of version `server`: at most one minor version
-    /// apart.
-    #[must_use]
-    pub fn kubectl_may_speak_to(self, server: Self) -> bool {
-        self.major == server.major && self.minor.abs_diff(server.minor) <= 1
-    }
-
     /// Whether a control plane can be upgraded from this version to `next`: no downgrade, and no skipped minor version.
     #[must_use]
     pub fn may_upgrade_to(self, next: Self) -> bool {
@@ -213,13 +206,6 @@ mod tests {
                 prop_assert!(a <= b && b - a <= 3);
             }
             prop_assert!(!version(b + 1, 0).kubelet_may_join(server));
-        }
-
-        #[test]
-        fn kubectl_may_differ_by_at_most_one_minor(a in 20u32..38, b in 20u32..38, p in 0u32..20) {
-            let (kubectl, server) = (version(a, p), version(b, 0));
-            prop_assert_eq!(kubectl.kubectl_may_speak_to(server), a == b || a + 1 == b || b + 1 == a);
-            prop_assert_eq!(kubectl.kubectl_may_speak_to(server), server.kubectl_may_speak_to(kubectl));
         }
 
         #[test]

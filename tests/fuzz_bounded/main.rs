@@ -140,7 +140,7 @@ fn valid_tar() -> Vec<u8> {
 fn unchanged_sample_inputs_are_accepted() {
     assert!(BundleManifest::from_json(&valid_manifest(), "m").is_ok());
     assert!(Lock::from_toml(&valid_lock(), "l").is_ok());
-    assert_eq!(index_digests(&valid_index()).unwrap().len(), 1);
+    assert_eq!(index_digests(valid_index().as_bytes()).unwrap(), vec![Digest::of(b"x"); 2]);
     assert_eq!(find_checksum(&valid_checksums(), "kubeadm").unwrap(), Digest::of(b"b"));
     let names: Vec<String> = archive(&gzip(&valid_tar())).into_iter().map(|m| m.path).collect();
     assert_eq!(names, ["bin/containerd".to_owned(), "d/".repeat(80) + "long", "pax/name".to_owned()]);
@@ -199,7 +199,7 @@ proptest! {
         let text = as_text(&bytes);
         manifest(&text);
         lock(&text);
-        let _ = index_digests(&text);
+        let _ = index_digests(text.as_bytes());
         checksum(&text);
         provenance(&text);
         archive(&bytes);
@@ -221,7 +221,7 @@ proptest! {
             manifest(&read.to_canonical_json());
         }
         lock(&as_text(&l));
-        let _ = index_digests(&as_text(&i));
+        let _ = index_digests(&i);
         checksum(&as_text(&c));
         provenance(&as_text(&p));
     }
@@ -242,7 +242,7 @@ fn deeply_nested_input_is_refused_without_a_stack_overflow() {
         let deep = open.repeat(100_000);
         manifest(&deep);
         lock(&deep);
-        assert!(index_digests(&deep).is_err());
+        assert!(index_digests(deep.as_bytes()).is_err());
         provenance(&deep);
     }
 }

@@ -21,7 +21,7 @@ use crate::bundle::lock::file::{Lock, LockedFile, LockedImage};
 use crate::bundle::os_packages::add_packages;
 use crate::bundle::progress::reported;
 use crate::bundle::signing::files::SIGNATURES;
-use crate::bundle::store::layout::{artifact_manifest, index, listed};
+use crate::bundle::store::layout::{artifact_manifest, index, index_digests};
 use crate::bundle::store::manifest::{Artifact, ArtifactKind, BUNDLE_FORMAT, BlobRef, BundleManifest, Verified};
 use crate::bundle::upstream::add_signatures;
 use crate::core::error::{Context as _, Error, Result};
@@ -230,8 +230,7 @@ async fn pinned_index(
     if let Some(said) = locked.index_size.filter(|said| *said != size) {
         return Err(Error::invalid(format!("the index of {} has {size} bytes, the lock pins {said}", locked.name)));
     }
-    let json: serde_json::Value = serde_json::from_slice(&pulled.bytes).context(pulling)?;
-    if !listed(&json).contains(manifest) {
+    if !index_digests(&pulled.bytes).context(pulling)?.contains(manifest) {
         return Err(Error::invalid(format!("the index that {} pins does not list {manifest}", locked.name))
             .hint("run `provision bundle lock` again: the lock was edited"));
     }

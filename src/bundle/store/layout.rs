@@ -1,6 +1,5 @@
 //! The OCI image layout of a bundle, which skopeo, oras and podman can read.
 
-use std::collections::BTreeSet;
 use std::path::Path;
 
 use serde_json::{Value, json};
@@ -8,7 +7,7 @@ use serde_json::{Value, json};
 use super::manifest::{Artifact, ArtifactKind, BlobRef};
 use crate::bundle::build::placement::write_blob;
 use crate::core::Digest;
-use crate::core::error::{Context as _, Error, Result};
+use crate::core::error::{Context as _, Result};
 
 /// The media type of an OCI image manifest.
 pub(crate) const OCI_MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
@@ -75,20 +74,11 @@ pub(crate) fn listed(index: &Value) -> Vec<Digest> {
     entries.filter_map(|e| e.get("digest")?.as_str()?.parse().ok()).collect()
 }
 
-/// The digests of the manifests that an `index.json` lists.
+/// The digests of the manifests that the index of an image lists, as a registry returned it.
 ///
-/// Errors (`Invalid`): no valid JSON, no list of manifests, an entry without a sha256 digest.
-pub fn index_digests(text: &str) -> Result<BTreeSet<Digest>> {
-    #[derive(serde::Deserialize)]
-    struct Index {
-        manifests: Vec<Entry>,
-    }
-    #[derive(serde::Deserialize)]
-    struct Entry {
-        digest: Digest,
-    }
-    let index: Index = serde_json::from_str(text).map_err(|e| Error::invalid("index.json is broken").source(e))?;
-    Ok(index.manifests.into_iter().map(|entry| entry.digest).collect())
+/// Errors: no valid JSON.
+pub fn index_digests(index: &[u8]) -> serde_json::Result<Vec<Digest>> {
+    Ok(listed(&serde_json::from_slice(index)?))
 }
 
 /// The name of an artifact in `index.json`.
