@@ -25,7 +25,9 @@ end_trial() {
 # Prints the etcd that belongs to the installed tools. During a restore, the program of a member may have another version.
 trial_program() {
     aside=/usr/local/bin/provision-etcd-trial
-    version=$($aside --version 2>/dev/null | sed -n 's/^etcd Version: //p')
+    [ -x $aside ] || { echo etcd; return; }
+
+    version=$($aside --version | sed -n 's/^etcd Version: //p')
     if etcdctl version 2>/dev/null | grep -qxF "etcdctl version: $version"; then echo $aside; else echo etcd; fi
 }
 
