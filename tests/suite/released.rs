@@ -28,7 +28,7 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-const RELEASES: [&str; 5] = ["483a6ce", "778f2da", "a95370ed", "b1935ead", "e9d001ee"];
+const RELEASES: [&str; 6] = ["483a6ce", "778f2da", "a95370ed", "b1935ead", "e9d001ee", "1ded94a1"];
 
 /// The directories of this release and of the later ones. There is at least one.
 fn since(first: &str) -> Vec<PathBuf> {
