@@ -87,8 +87,10 @@ fn machine(lab: &Lab, name: &str) -> Value {
     let uid = kubectl(lab, &format!("-n fates get machine {name} -o 'jsonpath={{.metadata.uid}}'"));
 
     let mut pod = object("v1", "Pod", name, run_once());
-    let owner =
-        json!({ "apiVersion": "lab.example.org/v1", "kind": "Machine", "name": name, "uid": uid, "controller": true });
+    let owner = merged(
+        json!({ "apiVersion": "lab.example.org/v1", "kind": "Machine", "name": name, "uid": uid }),
+        json!({ "controller": true, "blockOwnerDeletion": true }),
+    );
     pod["metadata"]["ownerReferences"] = json!([owner]);
     pod
 }
