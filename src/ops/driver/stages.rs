@@ -87,6 +87,11 @@ impl Run<'_> {
         self.recorder.unless_stopped(planning).await
     }
 
+    /// Whether the run has found changes of this phase, and leaves them to `apply`.
+    pub(in crate::ops) fn has_deferred(&self, phase: PhaseId) -> bool {
+        self.deferred.borrow().contains(&phase)
+    }
+
     fn report_deferred(&self, phases: impl Iterator<Item = PhaseId>) {
         for phase in phases.filter(|phase| self.deferred.borrow_mut().insert(*phase)) {
             let phase = phase.as_str();

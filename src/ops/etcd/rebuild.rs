@@ -1,14 +1,15 @@
 //! Rebuilds the control planes from a snapshot: what a restore and a recovery have in common.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use crate::action::Action;
 use crate::action::execute::{Context, RestoreSource, older_workloads};
 use crate::cluster::facts::{Facts, Finding, Severity, gather_some, preflight};
 use crate::cluster::state::Membership;
-use crate::core::PhaseId;
 use crate::core::error::{Error, Kind, Result};
 use crate::core::node_paths::{BEFORE_RESTORE, RESTORING};
+use crate::core::{PhaseId, Reading};
 use crate::inventory::{Check, EtcdMode, Inventory, Node};
 use crate::ops::driver::failed_workers::{FAILED, SETTLE};
 use crate::ops::pending::{TURNS_OF_WORKERS, is_before_drains};
@@ -61,6 +62,13 @@ pub(super) async fn rebuild(
     let pending = not_shown(site.saved.unwrap_or(plan)).into_iter();
     inv.selection.leave_pending(pending.filter(|phase| !adopts || *phase != PhaseId::SettingsWorker));
     let mut rest = settled(run, inv).await?;
+    if run.has_deferred(PhaseId::SettingsWorker) && Box::pin(has_moved_workers(run, inv)).await {
+        run.site.env.warn(
+            "the cluster has workers at their former addresses: `provision apply` moves them, and tests the network",
+        );
+        inv.selection.leave_pending([PhaseId::Verify]);
+        rest = rest.without_pending(inv);
+    }
     if rest.steps.iter().any(|step| step.phase == PhaseId::UpgradeWorker) {
         // The API must be highly available again before the first worker is drained.
         complete(run, inv, &rest.only(is_before_drains)).await?;
@@ -79,6 +87,20 @@ pub(super) async fn rebuild(
     let older = if had_workers { older_workloads(&site.probes(), &chosen.name, &taken_at).await? } else { Vec::new() };
     let skipped = run.recorder.skipped().into_keys().collect();
     Ok(Restored { taken_at, aside, older, replaced: replaced.get().cloned().unwrap_or_default(), skipped })
+}
+
+/// Whether the cluster has a worker at an address that the inventory does not list. No test of the network can pass there.
+async fn has_moved_workers(run: &Run<'_>, inv: &Inventory) -> bool {
+    let (facts, _) = gather_some(inv, run.site.hosts, run.site.env.probing.concurrency).await;
+    // Without an answer, the tests run.
+    let Reading::Known(objects) = &facts.nodes else { return false };
+
+    inv.workers().iter().any(|node| {
+        let former = objects.iter().find(|object| object.name == node.name).and_then(|object| object.address.as_ref());
+        former
+            .and_then(|former| former.parse().ok())
+            .is_some_and(|former: IpAddr| node.addresses().all(|own| own != former))
+    })
 }
 
 /// The phases that the later stages leave to `apply`, because the plan that was shown does not have them.

@@ -31,7 +31,7 @@ fn move_hosts(lab: &Lab) {
 #[test]
 #[ignore = "needs a lab: tests/run --cluster"]
 fn cluster_with_new_addresses_is_recovered_as_printed() {
-    let lab = Lab::prepare("shop", 3, 1);
+    let lab = Lab::prepare("shop", 3, 2);
     lab.applied();
     deploy(&lab, 1);
     kubectl(&lab, "create configmap before-the-move");
@@ -43,12 +43,7 @@ fn cluster_with_new_addresses_is_recovered_as_printed() {
 
     for command in commands {
         println!("-- {command}");
-        let consent: &[&str] = match command.split(' ').next().unwrap() {
-            "etcd" => &["--confirm", lab.name()],
-            "reset" => &["--confirm", "w1"],
-            "apply" => &["--yes"],
-            _ => &[],
-        };
+        let consent: &[&str] = if command == "apply" { &["--yes"] } else { &["--confirm", lab.name()] };
         lab.done(&[&command.split(' ').collect::<Vec<_>>(), consent, &["-i", &lab.inventory()]].concat());
     }
 
