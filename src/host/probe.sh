@@ -62,17 +62,25 @@ file() {
     elif [ -d "$2" ]; then echo "$1 dir $s"
     else echo "$1 other $s"; fi
 }
+# has_read UNIT PATHS: whether our drop-ins are among those that systemd has read. NeedDaemonReload misses a new directory at first.
+has_read() {
+    for drop_in in "/etc/systemd/system/$1.d"/*-provision.conf; do
+        case " $2 " in *" $drop_in "*) ;; *) [ ! -e "$drop_in" ] || return 1 ;; esac
+    done
+}
 # show UNIT: sets l, a, e, r and m to its properties.
 show() {
-    l='' a='' e='' r='' m=0
+    l='' a='' e='' r='' m=0 is_stale=''
     while IFS='=' read -r k v; do
         case $k in
             LoadState) l=$v ;; ActiveState) a=$v ;; UnitFileState) e=$v ;; NeedDaemonReload) r=$v ;;
             ExecMainStartTimestampMonotonic) m=${v:-0} ;;
+            DropInPaths) has_read "$1" "$v" || is_stale=yes ;;
         esac
     done <<EOF
-$(systemctl show -p LoadState -p ActiveState -p UnitFileState -p NeedDaemonReload -p ExecMainStartTimestampMonotonic "$1" 2>/dev/null)
+$(systemctl show -p LoadState -p ActiveState -p UnitFileState -p NeedDaemonReload -p ExecMainStartTimestampMonotonic -p DropInPaths "$1" 2>/dev/null)
 EOF
+    r=${is_stale:-$r}
 }
 unit() {
     show "$2"
