@@ -42,6 +42,9 @@ pub fn arrive(lab: &Lab, quorum: [&str; 3]) {
     start_webhook(lab);
 
     create(lab, &quorum.map(local_volume).concat());
+    // A pod that the scheduler has seen with an unbound claim may wait five minutes for its next attempt.
+    create(lab, &[0, 1, 2].map(claim_of_quorum).concat());
+    lab.until("cp1", "the claims", 90, &format!("[ $({KUBECTL} -n shop get pvc | grep -c ' Bound ') = 3 ]"));
     create(lab, &release::objects(include_str!("tenants/shop.yaml"), release::minor(lab)));
 
     let idle = json!({
@@ -71,6 +74,13 @@ fn local_volume(node: &str) -> String {
         "nodeAffinity": { "required": { "nodeSelectorTerms": [term] } },
     });
     json!({ "apiVersion": "v1", "kind": "PersistentVolume", "metadata": { "name": node }, "spec": spec }).to_string()
+}
+
+fn claim_of_quorum(ordinal: u8) -> String {
+    let metadata =
+        json!({ "name": format!("data-quorum-{ordinal}"), "namespace": "shop", "labels": { "app": "quorum" } });
+    let spec = json!({ "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": "1Mi" } } });
+    json!({ "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": spec }).to_string()
 }
 
 /// Waits until the applications that can work have all their pods.
