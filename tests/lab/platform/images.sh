@@ -24,6 +24,8 @@ debian() { # SUITE PACKAGE PROGRAM: unpacks the package with the C library of it
         echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $1 main" >"$apt/sources.list"
     fi
     local options=(-qq -o "Dir::Etc::sourcelist=$apt/sources.list" -o Dir::Etc::sourceparts=- -o "Dir::State::lists=$apt/lists" -o "Dir::Cache=$apt/cache" -o APT::Sandbox::User=root)
+    # apt would prefer a newer version that this machine has installed, which the suite lacks.
+    options+=(-o Dir::State::status=/dev/null)
     apt-get "${options[@]}" update
     local libraries=$work/root/lib/x86_64-linux-gnu
     mkdir -p "$work/unpacked" "$work/root/bin" "$work/root/lib64" "$libraries"
