@@ -45,6 +45,7 @@ bench-more:
     tests/bench/fleet.sh
     tests/bench/changes.sh
     tests/bench/drain.sh
+    tests/bench/one_node.sh
     tests/bench/bundle.sh
 
 # The diagrams of the manual; needs Graphviz
