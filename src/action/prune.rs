@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::execute::Context;
 use super::{Notes, Spec};
-use crate::cluster::api::{images_by_node, named_images};
+use crate::cluster::api::{NamedImages, Resource, named_images};
 use crate::cluster::kubeadm::{NodeObject, UPGRADING_TO};
 use crate::cluster::state::files::stored::{IMPORTED, Stored, Surplus, blob_named};
 use crate::cluster::state::{node_objects, nodes_probe, plain_version};
@@ -33,25 +33,13 @@ pub struct Prune {
 }
 
 impl Prune {
-    /// An image for other pools is not misplaced while its pod may move to the host, where it could not start without it.
-    async fn with_misplaced(&self, ctx: &Context, host: &str, pool: Option<String>, stored: Stored) -> Result<Stored> {
-        let images = &ctx.inventory.images;
-        if images.only.is_empty() {
-            return Ok(stored);
-        }
+    async fn named_images(&self, ctx: &Context) -> Result<NamedImages> {
+        let (api, images) = (ctx.api(&self.api_host)?, &ctx.inventory.images);
+        let nodes = if images.only.is_empty() { Vec::new() } else { api.list(&Resource::NODES.all()).await? };
 
         // Only the host knows which image a digest names.
         let is_selected = |image: &str| image.parse::<Digest>().is_ok() || images.is_for_other_pools(image, None);
-        let read = async || {
-            let all = images_by_node(ctx.api(&self.api_host)?, is_selected).await;
-            all.map_err(|error| error.hint(NOTHING_REMOVED))
-        };
-        let needed = ctx.images_by_node.get_or_try_init(read).await?.get(host);
-
-        let is_needed = |image: &str| needed.is_some_and(|needed| needed.contains(image));
-        Ok(stored.with_misplaced(|name, digest| {
-            images.is_for_other_pools(name, pool.as_ref()) && !is_needed(name) && !is_needed(&digest.to_string())
-        }))
+        named_images(api, &nodes, is_selected).await
     }
 
     /// The probe for the names in the content store.
@@ -101,13 +89,17 @@ impl Spec for Prune {
         }
         let node = ctx.inventory.nodes().into_iter().find(|node| node.name == host);
         let stored = Stored::read(&ctx.probe(host, Stored::probe(node.is_some())).await?).map_err(|e| e.on(host))?;
-        let stored = self.with_misplaced(ctx, host, node.and_then(|node| node.pool), stored).await?;
+        let named = ctx.named_images.get_or_try_init(|| self.named_images(ctx)).await;
+        let named = named.map_err(|error| error.hint(NOTHING_REMOVED))?;
 
-        let named = async || {
-            let named = named_images(ctx.api(&self.api_host)?).await;
-            named.map_err(|error| error.hint(NOTHING_REMOVED))
+        // An image for other pools is not misplaced while its pod may move to the host, where it could not start without it.
+        let pool = node.and_then(|node| node.pool);
+        let is_needed = |image: &str| named.by_node.get(host).is_some_and(|needed| needed.contains(image));
+        let is_misplaced = |name: &str, digest: &Digest| {
+            let is_for_others = ctx.inventory.images.is_for_other_pools(name, pool.as_ref());
+            is_for_others && !is_needed(name) && !is_needed(&digest.to_string())
         };
-        let surplus = stored.with_named(ctx.named_images.get_or_try_init(named).await?).surplus(&self.keep);
+        let surplus = stored.with_misplaced(is_misplaced).with_named(&named.all).surplus(&self.keep);
         let command = Command::script(Script::Prune, &[]).stdin(order(&surplus)).timeout(TIMEOUT);
         ctx.must(host, command, &self.title()).await?;
         let (files, images) = (surplus.files.len(), surplus.images.len());

@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 use super::backup_data::{BackupData, Proved};
 use crate::action::drain::outages::Outages;
 use crate::backup::Backup;
-use crate::cluster::api::Application;
+use crate::cluster::api::{Application, NamedImages};
 use crate::cluster::drain::disturbed::Record;
 use crate::cluster::drain::floor::Ledger;
 use crate::cluster::drain::forecast::Announced;
@@ -51,9 +51,7 @@ pub struct Context {
     /// A node whose upgrade has not ended, as read before the first host is pruned.
     pub(crate) behind: tokio::sync::OnceCell<Option<String>>,
     /// The images that pods and controllers name, as read before the first host is pruned.
-    pub(crate) named_images: tokio::sync::OnceCell<BTreeSet<String>>,
-    /// By node, the images of pools whose pods may move there, as read at the same time.
-    pub(crate) images_by_node: tokio::sync::OnceCell<BTreeMap<String, BTreeSet<String>>>,
+    pub(crate) named_images: tokio::sync::OnceCell<NamedImages>,
     /// The repository in which `bundle push` puts each blob.
     pub(crate) repositories: BTreeMap<Digest, String>,
     /// Shared by all plans of an operation.
@@ -120,7 +118,6 @@ impl Context {
             cordoning: Default::default(),
             behind: Default::default(),
             named_images: Default::default(),
-            images_by_node: Default::default(),
             repositories: BTreeMap::new(),
             turns: Arc::default(),
             stop: CancellationToken::new(),

@@ -47,47 +47,44 @@ impl Object {
     }
 }
 
-/// Visits the specification of each pod, and that in the template of each controller.
-async fn visit_pod_specs(api: Api<'_>, mut visit: impl FnMut(PodSpec) + Send) -> Result<()> {
-    for resource in WITH_IMAGES {
-        let keep = |page: Page<Object>| page.items.into_iter().map(Object::into_pod_spec).for_each(&mut visit);
-        api.pages(&resource.all(), keep).await?;
-    }
-    Ok(())
+/// The images of the cluster's pods and controllers, each with its [`full_name`].
+#[derive(Default)]
+pub struct NamedImages {
+    pub all: BTreeSet<String>,
+    /// Those of the selected images that a pod may need on a node, also one that a controller creates later.
+    pub by_node: BTreeMap<String, BTreeSet<String>>,
 }
 
-fn images_of(spec: &PodSpec) -> impl Iterator<Item = String> {
-    spec.all_containers().map(|container| full_name(&container.image))
-}
-
-/// The [`full_name`] of each image of the cluster's pods and controllers.
-pub async fn named_images(api: Api<'_>) -> Result<BTreeSet<String>> {
-    let mut names = BTreeSet::new();
-    visit_pod_specs(api, |spec| names.extend(images_of(&spec))).await?;
-    Ok(names)
-}
-
-/// By node, those of the selected images that a pod may need there, also one that a controller creates later.
-pub async fn images_by_node(
-    api: Api<'_>,
-    is_selected: impl Fn(&str) -> bool + Sync,
-) -> Result<BTreeMap<String, BTreeSet<String>>> {
-    let nodes: Vec<Node> = api.list(&Resource::NODES.all()).await?;
-
-    let mut all: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    let keep = |spec: PodSpec| {
-        let images: Vec<String> = images_of(&spec).filter(|image| is_selected(image)).collect();
-        if images.is_empty() {
+impl NamedImages {
+    fn add(&mut self, spec: PodSpec, nodes: &[Node], is_selected: impl Fn(&str) -> bool) {
+        let images: Vec<String> = spec.all_containers().map(|container| full_name(&container.image)).collect();
+        let selected: Vec<String> = images.iter().filter(|image| is_selected(image)).cloned().collect();
+        self.all.extend(images);
+        if selected.is_empty() {
             return;
         }
 
         let placement = spec.into_placement();
         for node in nodes.iter().filter(|node| placement.allows_when_healthy(&node.metadata, &node.spec.taints)) {
-            all.entry(node.metadata.name.clone()).or_default().extend(images.iter().cloned());
+            self.by_node.entry(node.metadata.name.clone()).or_default().extend(selected.iter().cloned());
         }
-    };
-    visit_pod_specs(api, keep).await?;
-    Ok(all)
+    }
+}
+
+/// Reads the specification of each pod, and that in the template of each controller.
+pub async fn named_images(
+    api: Api<'_>,
+    nodes: &[Node],
+    is_selected: impl Fn(&str) -> bool + Sync,
+) -> Result<NamedImages> {
+    let mut named = NamedImages::default();
+    for resource in WITH_IMAGES {
+        let keep = |page: Page<Object>| {
+            page.items.into_iter().for_each(|object| named.add(object.into_pod_spec(), nodes, &is_selected));
+        };
+        api.pages(&resource.all(), keep).await?;
+    }
+    Ok(named)
 }
 
 /// The name that containerd has for the reference in a pod, or the digest when the reference has one.

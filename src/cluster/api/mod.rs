@@ -18,7 +18,7 @@ mod response;
 pub use amount::{Amount, WrittenAmount};
 pub use client::Api;
 pub use extensions::{dead_api_services, dead_webhooks};
-pub use images::{full_name, images_by_node, named_images};
+pub use images::{NamedImages, full_name, named_images};
 pub(in crate::cluster) use meta::has_all;
 pub use meta::{Condition, Labels, Metadata, Owner, Selector};
 pub use names::names;

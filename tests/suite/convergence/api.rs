@@ -73,7 +73,7 @@ async fn images_evidence_and_dead_extensions_are_read_and_are_unknown_without_an
 
     let api = Api(&*hosts["cp1"]);
     assert_eq!(
-        Vec::from_iter(named_images(api).await.unwrap()),
+        Vec::from_iter(named_images(api, &[], |_| false).await.unwrap().all),
         ["docker.io/library/job:latest", "r:5/x:1", "r:5/x:2"]
     );
     let answers = answer_pod_checks(api, &mut checks()).await;
@@ -82,7 +82,7 @@ async fn images_evidence_and_dead_extensions_are_read_and_are_unknown_without_an
     assert!(dead.len() == 2 && dead[0].contains("a/gone") && dead[1].contains("v1.metrics"), "{dead:?}");
 
     let without_credentials = Api(&*hosts["w1"]);
-    assert!(named_images(without_credentials).await.is_err());
+    assert!(named_images(without_credentials, &[], |_| false).await.is_err());
     assert!(answer_pod_checks(without_credentials, &mut checks()).await.is_empty());
     assert!(dead_extensions(without_credentials).await[0].starts_with("unknown"));
 }
