@@ -81,12 +81,51 @@ fn changes(name: &str, before: Option<&Node>, now: &Node, reason: &str) -> Vec<(
     changes
 }
 
-/// Records each container that starts in a pod in which it has been ready before.
+/// The target whose requests a pod answers.
+fn target_of(metadata: &Value) -> Option<&str> {
+    match metadata["namespace"].as_str()? {
+        "watched" => metadata["labels"]["app"].as_str(),
+        "kube-system" if metadata["labels"]["k8s-app"] == "kube-dns" => Some("DNS"),
+        _ => None,
+    }
+}
+
+/// The node of each pod of a target, by the uid of the pod.
+#[derive(Default)]
+struct Placement(BTreeMap<String, String>);
+
+impl Placement {
+    fn only_node(&self) -> Option<String> {
+        let first = self.0.values().next()?;
+        self.0.values().all(|node| node == first).then(|| first.clone())
+    }
+
+    fn update(&mut self, target: &str, pod: &Value, is_deleted: bool) -> Option<Observation> {
+        let (before, uid) = (self.only_node(), text(&pod["metadata"]["uid"]));
+        if is_deleted || pod["metadata"].get("deletionTimestamp").is_some() {
+            self.0.remove(&uid);
+        } else {
+            self.0.insert(uid, text(&pod["spec"]["nodeName"]));
+        }
+
+        let node = self.only_node();
+        (node != before).then(|| Observation::Confined { target: target.to_owned(), node })
+    }
+}
+
+/// Records each container that starts in a pod in which it has been ready before, and each target that depends on one node.
 pub(super) fn follow_pods(shared: &Shared) {
     let mut starts: BTreeMap<String, DateTime<Utc>> = BTreeMap::new();
+    let mut placements: BTreeMap<String, Placement> = BTreeMap::new();
 
-    shared.follow("/api/v1/pods?fieldSelector=spec.nodeName!%3D", |pod, _| {
+    shared.follow("/api/v1/pods?fieldSelector=spec.nodeName!%3D", |pod, is_deleted| {
         let metadata = &pod["metadata"];
+        if let Some(target) = target_of(metadata)
+            && let Some(change) = placements.entry(target.to_owned()).or_default().update(target, pod, is_deleted)
+        {
+            shared.record(Utc::now(), change);
+        }
+
         // A static pod with another manifest is another object.
         let is_static = metadata["annotations"].get("kubernetes.io/config.mirror").is_some();
         let identity = text(&metadata[if is_static { "name" } else { "uid" }]);

@@ -62,6 +62,11 @@ pub enum Observation {
     Undrained {
         node: String,
     },
+    /// From now on, all pods of this target are on one node. Without `node`, they are not.
+    Confined {
+        target: String,
+        node: Option<String>,
+    },
     /// The drain of `node` still ran long after the cluster had noticed the loss of another node.
     DrainContinued {
         node: String,
@@ -88,6 +93,8 @@ impl fmt::Display for Observation {
             Self::Restarted { node, namespace, container } => write!(f, "{namespace}/{container} restarted on {node}"),
             Self::Fault { node } => write!(f, "the test has broken {node}"),
             Self::Undrained { node } => write!(f, "the pods on {node} end without a drain"),
+            Self::Confined { target, node: Some(node) } => write!(f, "all pods of {target} are on {node}"),
+            Self::Confined { target, node: None } => write!(f, "the pods of {target} are not on one node"),
             Self::DrainContinued { node, lost } => write!(f, "the drain of {node} continued although {lost} is lost"),
         }
     }

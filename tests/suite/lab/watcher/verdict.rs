@@ -40,6 +40,8 @@ enum Effect<'a> {
     LostPods,
     /// A plan has warned that some pods stop answering for a moment. The API is not concerned.
     UnreadyPods,
+    /// The pods of a node count as not ready for a moment, so an application without other pods does not answer.
+    FirstProbes(&'a str),
     /// The API and etcd do not answer.
     NoApi,
     /// The cluster returns to an earlier state.
@@ -77,8 +79,11 @@ impl History<'_> {
             || disturbed * 2 >= self.control_planes.len() && (has_fault || self.control_planes.len() < 3);
 
         match &one.what {
-            Observation::RequestFailed { node, .. } => {
-                is_absent(node) || is_announced(Effect::LostPods) || is_announced(Effect::UnreadyPods)
+            Observation::RequestFailed { target, node, .. } => {
+                is_absent(node)
+                    || is_announced(Effect::LostPods)
+                    || is_announced(Effect::UnreadyPods)
+                    || self.only_node_of(target, one.at).is_some_and(|only| is_announced(Effect::FirstProbes(only)))
             }
             Observation::WriteFailed { node, .. } => is_in_turn(node) || has_fault || has_no_api,
             Observation::NoQuorum => has_no_api,
@@ -97,6 +102,7 @@ impl History<'_> {
             | Observation::Cordoned { .. }
             | Observation::Uncordoned { .. }
             | Observation::Undrained { .. }
+            | Observation::Confined { .. }
             | Observation::Fault { .. } => true,
         }
     }
@@ -126,7 +132,7 @@ impl History<'_> {
             }
             PhaseId::RotateCa if step.name.ends_with("-kubelet") => vec![
                 (Effect::Restarts(&step.node), begin..=end),
-                (Effect::UnreadyPods, begin..=step.last_sign() + FIRST_PROBES),
+                (Effect::FirstProbes(&step.node), begin..=step.last_sign() + FIRST_PROBES),
             ],
             _ if step.name == "reboot" => vec![(Effect::Absence(&step.node), begin..=end)],
             _ if step.disrupts() => vec![(Effect::Restarts(&step.node), begin..=end)],
@@ -183,6 +189,14 @@ impl History<'_> {
         };
         // The first step of a backup takes the snapshot.
         backups.filter(|step| step.end_of_run == last.end_of_run).map(|step| step.started).fold(last.started, Ord::min)
+    }
+
+    fn only_node_of(&self, target: &str, at: DateTime<Utc>) -> Option<&str> {
+        let mut earlier = self.observed.iter().rev().filter(|one| one.at <= at);
+        earlier.find_map(|one| match &one.what {
+            Observation::Confined { target: own, node } if own == target => Some(node.as_deref()),
+            _ => None,
+        })?
     }
 
     fn is_cordoned(&self, node: &str, at: DateTime<Utc>) -> bool {
@@ -281,14 +295,17 @@ mod tests {
     }
 
     #[test]
-    fn rotation_of_a_ca_explains_failed_requests_only_right_after_the_restart_of_a_kubelet() {
+    fn rotation_of_a_ca_explains_failed_requests_only_right_after_the_restart_of_the_kubelet_with_all_pods() {
         let steps = [
             step(PhaseId::RotateCa, "cp1", "drop-kube-apiserver", [0, 20]),
             step(PhaseId::RotateCa, "w1", "drop-kubelet", [30, 32]),
+            step(PhaseId::RotateCa, "w2", "drop-kubelet", [60, 62]),
         ];
-        let observed = [10, 35, 50].map(|second| (second, failed_through("w2"))).into();
+        let on = |node: Option<&str>| Observation::Confined { target: "pair".into(), node: node.map(String::from) };
+        let mut observed = vec![(0, on(Some("w1"))), (37, on(None)), (45, on(Some("w1")))];
+        observed.extend([10, 35, 39, 50, 65].map(|second| (second, failed_through("w2"))));
 
-        let expected = [10, 50].map(|second| format!("{second} a request to pair through w2 failed: refused"));
+        let expected = [10, 39, 50, 65].map(|second| format!("{second} a request to pair through w2 failed: refused"));
         assert_eq!(unexplained(&steps, observed), expected);
     }
 
