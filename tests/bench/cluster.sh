@@ -49,6 +49,14 @@ installs() { # TOOL COMMAND...: runs an installation, and records its processor 
     "${@:2}" || return
     for host in cp1 cp2 w1; do record "$1" "$(jq -n "$(used $host) - ${before[$host]}")" "install-$host"; done
 }
+end_load() { # TOOL: records the failed requests and the downtime
+    local application failed all down
+    unload
+    for application in "${!ports[@]}"; do
+        read -r failed all down < <(outage "$application")
+        record "$1" "$failed" "failed-$application" && record "$1" "$all" "all-$application" && record "$1" "$down" "down-$application"
+    done
+}
 # The seconds that the last `applied` ran after it had seen all nodes Ready.
 after_ready() {
     cat "$PROVISION_STATE/journal/$name"/*.jsonl | jq -s 'def seconds: (.at[:19] + "Z" | fromdate) + (.at[19:-1] | "0" + . | tonumber);
@@ -86,7 +94,7 @@ with_provision() {
         "for \(.from_journals) of \(.steps) steps from journals"' "$work/upgrade.json"
     # The next run has new hosts, and the journals of this upgrade.
     rm -rf "$work/journals" && cp -a "$PROVISION_STATE/journal" "$work/journals"
-    unload
+    end_load provision
 }
 
 floor() { # [WRAPPER...]
@@ -103,7 +111,7 @@ with_baseline() {
     sed 's/^/  /' "$work/stages"
     record baseline "$(awk '$1 == "whole" { print $2 }' "$work/stages")" upgrade
     record baseline "$(awk '$1 == "whole" { print $2 - before } $1 == "send" || $1 == "images" { before += $2 }' "$work/stages")" window
-    unload
+    end_load baseline
 }
 
 with_peer() { # SCRIPT
@@ -154,9 +162,12 @@ table() {
             printf "%-44s", title
             for (i = 1; i <= n; i++) {
                 own = median("provision", what); other = median(tool[i], what)
-                printf " %15s", !other ? "-" : sprintf(other < 10 ? "%.2f" : "%.1f", other) (i > 1 && own ? sprintf("  %.2f", own / other) : "")
+                printf " %15s", !count[tool[i], what] ? "-" : sprintf(other < 10 ? "%.2f" : "%.1f", other) (i > 1 && own && other ? sprintf("  %.2f", own / other) : "")
             }
             print ""
+        }
+        function requests(title, application) {
+            row("requests to " title, "all-" application); row("  failed", "failed-" application); row("  seconds of downtime", "down-" application)
         }
         END { n = split(tools, tool); printf "%-44s", ""; for (i = 1; i <= n; i++) printf " %15s", tool[i]; print ""
             row("installation, with verify", "install"); row("installation, until all nodes are Ready", "ready")
@@ -164,9 +175,10 @@ table() {
             row("processor time of installation: first plane", "install-cp1")
             row("processor time of installation: other plane", "install-cp2"); row("processor time of installation: worker", "install-w1")
             row("minor upgrade under load", "upgrade"); row("that upgrade inside its window", "window")
+            requests("one replica", "single"); requests("two replicas", "pair"); requests("two replicas and a budget", "web")
             row("processor time of plan: first control plane", "plan-cp1")
             row("processor time of plan: other control plane", "plan-cp2"); row("processor time of plan: worker", "plan-w1") }'
-    awk '$2 == "install" { all[$1] = all[$1] sprintf(" %.1f", $3) } END { for (tool in all) print "installations of " tool ":" all[tool] }' "$work/figures"
+    awk '$2 ~ /^(install|window)$/ { all[$2 " of " $1] = all[$2 " of " $1] sprintf(" %.1f", $3) } END { for (what in all) print "each " what ":" all[what] }' "$work/figures"
 }
 
 for ((run = 1; run <= runs; run++)); do

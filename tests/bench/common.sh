@@ -10,7 +10,12 @@ lab=$work/$name
 export PROVISION_LAB_PROGRAM PROVISION_LAB_DIR=$work PROVISION_STATE=$work/state
 newest=$(cd "${PROVISION_LAB_DIST:-/nonexistent}" 2>/dev/null && printf '%s\n' v*/kubeadm | sed 's/^v//; s,/.*,,' | sort -V | tail -n 1) || true
 newest=${newest:-1.20.5}
-down() { [ -z "$reader" ] || kill "$reader" 2>/dev/null || true; reader=''; "$provision" lab down --name "$name" >/dev/null 2>&1; rm -rf "$PROVISION_STATE"; }
+end_readers() {
+    local pid
+    for pid in $reader; do { kill "$pid" && wait "$pid"; } 2>/dev/null || true; done
+    reader=''
+}
+down() { end_readers; "$provision" lab down --name "$name" >/dev/null 2>&1; rm -rf "$PROVISION_STATE"; }
 trap 'down; rm -rf "$work"' EXIT
 trap 'exit 130' INT TERM HUP
 
@@ -32,34 +37,56 @@ profile() {
         (.[] | select(.event == "note" and .step == "distribute") | "  " + .text)'
 }
 
-ask() { curl --noproxy '*' -sf -m 5 -o /dev/null "http://$1:30080/hostname"; }
-read_() { # Appends a line for each request, so that a kill loses none.
-    local a
+# The node port of each Deployment of tests/lab/web.yaml and of unbudgeted.yaml.
+declare -A ports=([web]=30080 [single]=30081 [pair]=30082)
+ask() { curl --noproxy '*' -sf -m 5 -o /dev/null "http://$2:${ports[$1]}/hostname"; } # APPLICATION ADDRESS
+read_() { # APPLICATION ADDRESS...: appends a line for each request, so that a kill loses none.
+    local a begun
     while :; do
-        for a in "$@"; do
-            if ask "$a"; then echo answered; else echo failed; fi
-            sleep 0.1
+        for a in "${@:2}"; do
+            begun=${EPOCHREALTIME/,/.}
+            if ask "$1" "$a"; then echo "answered $begun"; else echo "failed $begun"; fi
+            sleep 0.2
         done
-    done >"$work/reads"
+    done >"$work/reads-$1"
+}
+# Prints the failed requests, all requests, and the seconds from each failed request to the next request.
+outage() { # APPLICATION
+    awk 'last == "failed" { down += $2 - since } { failed += $1 == "failed"; last = $1; since = $2 }
+        END { printf "%d %d %.1f\n", failed, NR, down }' "$work/reads-$1"
+}
+create() { # FILE
+    { echo 'cat >/run/objects.yaml <<"EOF"'; sed "$objects" "$1"; echo EOF; } | on cp1
+    kubectl_ apply -f /run/objects.yaml >/dev/null
 }
 # Before 1.21 disruption budgets are policy/v1beta1.
 case $newest in 1.20.*) objects='s,policy/v1$,policy/v1beta1,' ;; *) objects= ;; esac
-load() { # A workload that is requested through every node, and a client that writes to the API through its endpoint
-    { echo 'cat >/run/web.yaml <<"EOF"'; sed "$objects" tests/lab/web.yaml; echo EOF; } | on cp1
-    kubectl_ apply -f /run/web.yaml >/dev/null
-    kubectl_ rollout status deploy/web --timeout=90s >/dev/null
-    local nodes a
+load() { # Applications that are requested through every node, and a client that writes to the API through its endpoint
+    local nodes a application
+    create tests/lab/web.yaml
+    create tests/bench/unbudgeted.yaml
     nodes=$(sed -n 's/^address = "\(.*\)"/\1/p' "$lab/inventory.toml")
-    for a in $nodes; do until ask "$a"; do sleep 1; done; done
+    for application in "${!ports[@]}"; do
+        kubectl_ rollout status "deploy/$application" --timeout=90s >/dev/null
+        for a in $nodes; do until ask "$application" "$a"; do sleep 1; done; done
+    done
     { echo 'umask 077; cat >/run/admin.conf <<"EOF"'; echo 'cat /etc/kubernetes/admin.conf' | on cp1; echo EOF
       echo 'cat >/run/writer.sh <<"EOF"'; cat tests/lab/writer.sh; echo EOF
       echo 'systemd-run --quiet --unit lab-writer --setenv=PATH="$PATH:/usr/local/bin" sh /run/writer.sh'; } | on w1
     until echo 'cat /run/writes 2>/dev/null' | on w1 | grep -q .; do sleep 1; done
-    read_ $nodes & reader=$!
+    for application in "${!ports[@]}"; do read_ "$application" $nodes & reader+=" $!"; done
 }
+# A script ends before the pods of its last drain are ready, and their downtime counts too.
 unload() {
-    kill "$reader"; wait "$reader" 2>/dev/null || true; reader=
+    local application failed all down
+    for application in "${!ports[@]}"; do kubectl_ rollout status "deploy/$application" --timeout=90s >/dev/null; done
+    sleep 5
+    end_readers
+    for application in "${!ports[@]}"; do
+        read -r failed all down < <(outage "$application")
+        echo "$application: $failed of $all requests failed, in $down s"
+    done
     echo 'touch /run/stop; while systemctl is-active --quiet lab-writer; do sleep 0.2; done' | on w1
-    echo "load: $(grep -cx failed "$work/reads") of $(wc -l <"$work/reads") requests failed; writes: $(echo 'cat /run/writes' | on w1 | awk '{print $1 " at the first try, " $2 " at the second, " $3 " lost"}')"
+    echo "writes: $(echo 'cat /run/writes' | on w1 | awk '{print $1 " at the first try, " $2 " at the second, " $3 " lost"}')"
     kubectl_ get nodes -o "'jsonpath={range .items[*]}{.metadata.name} {.status.nodeInfo.kubeletVersion}{\"  \"}{end}'"; echo
 }
