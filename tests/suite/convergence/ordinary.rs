@@ -513,3 +513,15 @@ async fn reset_of_a_node_announces_that_its_pods_are_not_drained() {
         assert_eq!(text.contains(&remedy), warns, "{text}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn removal_that_the_warning_of_a_reset_names_drains_a_control_plane() {
+    let (fake, inv) = one_replica().await;
+    fake.world().dns.pods.insert("coredns-001".into(), "cp3".into());
+
+    let text =
+        shown_by(&fake, &inv, &Command::Leave(vec!["cp3".into()], None, crate::support::world::bundle(&inv))).await;
+
+    assert!(text.contains("drain cp3") && !text.contains("end without a drain"), "{text}");
+    assert!(fake.world().dns.pods.values().all(|node| node != "cp3"), "{text}");
+}
