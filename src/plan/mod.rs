@@ -67,7 +67,7 @@ pub use network::pod_network::{PodNetwork, network_probes, refuse_other_network}
 pub use network::{ROUTES_UNIT, effects_of_members};
 pub use nodes::absent::{absence_warnings, hold_absent};
 pub use nodes::leave::refusals::{api_unreachable, beyond, loses_quorum, may_replace, without};
-pub use nodes::leave::{Order, Stage, has_joined, order, removal};
+pub use nodes::leave::{Order, Stage, has_joined, keeping_network, order, removal};
 pub use nodes::reboot::{Reboots, reboot_steps};
 pub use nodes::repair::{bring_back_steps, take_out_steps};
 pub use nodes::reset::reset_plan;

@@ -18,8 +18,8 @@ use crate::ops::pending::{ApiServers, TURNS_OF_WORKERS, upgrade_warning};
 use crate::ops::survey::assembled;
 use crate::ops::{Consent, Content, Env, Hosts, Need, Operation, Progress, Run, Site, refuse};
 use crate::plan::{
-    Order, Plan, Stage, Step, api_unreachable, beyond, desired, has_joined, may_replace, order, questions, removal,
-    without,
+    Order, Plan, Stage, Step, api_unreachable, beyond, desired, has_joined, keeping_network, may_replace, order,
+    questions, removal, without,
 };
 
 /// `provision node remove`, and with `joins` `provision node replace`.
@@ -176,7 +176,8 @@ impl Leave {
 
     async fn carry_out(&self, run: &Run<'_>, stages: Vec<Stage>, pending: &[PhaseId]) -> Result<()> {
         let inv = run.site.inv;
-        for stage in stages {
+        let mut stages = stages.into_iter().peekable();
+        while let Some(stage) = stages.next() {
             match stage {
                 Stage::Steps(steps) if steps.is_empty() => {}
                 Stage::Steps(steps) => run.execute(&Plan::of(&inv.cluster.name, steps)).await?,
@@ -185,6 +186,8 @@ impl Leave {
                     rest.selection.leave_pending(pending.iter().copied());
                     let plan = run.survey(&rest).await?;
                     beyond(&plan.steps, self.joins.as_deref())?;
+                    // Only the last stage finds all these nodes reset.
+                    let plan = if stages.peek().is_some() { keeping_network(&plan) } else { plan };
                     run.execute_later(&rest, &plan).await?;
                 }
             }

@@ -6,6 +6,7 @@ mod tests;
 
 use std::net::IpAddr;
 
+use super::POD_NETWORK;
 use super::reset::uninstall;
 use crate::action;
 use crate::action::Action;
@@ -13,7 +14,7 @@ use crate::cluster::facts::ClusterState;
 use crate::core::PhaseId;
 use crate::core::error::Result;
 use crate::inventory::{CniPlugin, Host, Inventory};
-use crate::plan::model::Step;
+use crate::plan::model::{Plan, Step};
 use crate::plan::steps::Steps;
 use refusals::{hides, loses_quorum, not_joined, unknown};
 
@@ -172,6 +173,18 @@ pub fn removal(inv: &Inventory, cluster_state: &ClusterState, names: &[String]) 
     }
     stages.push(Stage::Settle { without: gone });
     Ok(stages)
+}
+
+/// The plan without the changes of routes and firewalls, and without their checks. Until its host is reset, a node that
+/// leaves forwards the requests to its node ports, and the pods of its DaemonSets are endpoints of their Services.
+#[must_use]
+pub fn keeping_network(plan: &Plan) -> Plan {
+    let changes_routes = plan.steps.iter().any(|step| step.phase == PhaseId::Cni);
+    plan.only(|step| match step.phase {
+        PhaseId::Cni | PhaseId::Firewall => false,
+        PhaseId::Verify => !changes_routes || !["node", POD_NETWORK].contains(&step.id.what()),
+        _ => true,
+    })
 }
 
 /// A node that leaves.

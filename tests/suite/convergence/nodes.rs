@@ -93,6 +93,33 @@ async fn node_remove_removes_a_worker_and_a_control_plane() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn other_nodes_keep_the_route_to_a_node_until_its_host_is_reset() {
+    let (fake, bundle) = whole().await;
+    for gone in ["w1", "cp3"] {
+        let fake = copy(&fake);
+        let address = inventory("-").hosts.iter().find(|host| host.name == gone).unwrap().address.to_string();
+        let has_route = move |world: &World| {
+            String::from_utf8_lossy(&world.machines["w2"].files["/etc/provision/network.conf"].content)
+                .contains(&address)
+        };
+        let watched = has_route.clone();
+        fake.world().watch = Watch::new(move |world: &World, _: Cause| {
+            let serves = world.machines[gone].units.get("kubelet.service").is_some_and(|unit| unit.active);
+            if serves && !watched(world) {
+                vec![format!("w2 has no route to {gone}, which serves")]
+            } else {
+                Vec::new()
+            }
+        });
+
+        remove(&fake, &bundle, &[gone]).await.unwrap_or_else(|e| panic!("{gone}: {}", e.report()));
+
+        assert_removed(&fake, &inventory("-"), &bundle, gone, gone).await;
+        assert!(!has_route(&fake.world()), "{gone}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn node_remove_evicts_only_while_a_controller_manager_leads() {
     let (fake, bundle) = whole().await;
     let now_s = fake.world().seconds;
