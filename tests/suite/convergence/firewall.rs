@@ -3,9 +3,11 @@
 use provision::action::{self, Action};
 use provision::core::error::Kind;
 use provision::core::node_paths::FIREWALL_RULES;
-use provision::fake::FakeCluster;
+use provision::fake::{Cause, FakeCluster, Watch, World};
 use provision::inventory::Inventory;
+use provision::plan::without;
 
+use crate::support::operator::leave;
 use crate::support::sweep::{KILLS, KILLS_AND_CUTS, second_apply_converges};
 use crate::support::world::{
     INVENTORY, apply_once, assert_sound, bundle, connect, converge, copy, fresh, need, plan, plan_ids, read, snapshot,
@@ -89,6 +91,28 @@ async fn firewalls_of_all_nodes_accept_a_new_host_before_it_joins() {
     }
     converge(&fake, &all, &bundle, 1).await.unwrap();
     assert_sound(&fake, "a new worker");
+}
+
+#[tokio::test(start_paused = true)]
+async fn firewalls_accept_the_nodes_that_leave_until_the_last_is_reset() {
+    let inv = with_rules("nftables", "10.0.0.0/8");
+    let bundle = bundle(&inv);
+    let fake = fresh(&inv, &bundle);
+    apply_once(&fake, &inv, &bundle).await.unwrap();
+    let rules = |world: &World| world.machines["w2"].firewall.loaded.clone();
+    let for_all = rules(&fake.world());
+    let watched = for_all.clone();
+    fake.world().watch = Watch::new(move |world: &World, _: Cause| {
+        let serves = world.machines["cp3"].units.get("kubelet.service").is_some_and(|unit| unit.active);
+        if serves && rules(world) != watched { vec!["w2 has new rules while cp3 serves".into()] } else { Vec::new() }
+    });
+
+    leave(&fake, &inv, &bundle, &["w1", "cp3"], None).await.unwrap_or_else(|e| panic!("{}", e.report()));
+
+    assert_sound(&fake, "two nodes have left");
+    assert_ne!(rules(&fake.world()), for_all);
+    let rest = without(&inv, &["w1".into(), "cp3".into()]).unwrap();
+    assert_eq!(plan_ids(&fake, &rest, &bundle).await.unwrap(), Vec::<String>::new());
 }
 
 #[tokio::test(start_paused = true)]
