@@ -33,6 +33,9 @@ pub struct Plan {
     /// The steps that may follow. They depend on what `steps` change, so they are planned again then.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub later: Vec<Step>,
+    /// Whether `later` also runs before `steps`: a new node joins before the old one leaves.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub joins_first: bool,
     /// The hosts that the command leaves as they are, each with the reason.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub skipped: BTreeMap<String, String>,
@@ -153,6 +156,7 @@ impl Plan {
             inputs,
             steps,
             later: Vec::new(),
+            joins_first: false,
             skipped: BTreeMap::new(),
             kubernetes: None,
             warnings: Vec::new(),
@@ -161,6 +165,13 @@ impl Plan {
             estimate: None,
             change: None,
         }
+    }
+
+    /// `steps` and `later` in the order in which they begin, each with whether it is planned again.
+    #[must_use]
+    pub fn stages(&self) -> [(&[Step], bool); 2] {
+        let (steps, later) = ((self.steps.as_slice(), false), (self.later.as_slice(), true));
+        if self.joins_first { [later, steps] } else { [steps, later] }
     }
 
     /// The plan with only these steps. A step that needed another one gets the needs of that one.

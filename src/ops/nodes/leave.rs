@@ -304,6 +304,7 @@ impl Operation for Leave {
             false => format!("{new} joins the cluster first, and {names} leaves once {new} is healthy"),
         }));
         plan.warnings.extend(pending_warnings(site, &stay, &foreseen)?);
+        plan.joins_first = !then.is_empty();
         Ok((plan, Some(Stages { first, joins_first: !then.is_empty(), pending })))
     }
 

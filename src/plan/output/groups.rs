@@ -24,7 +24,7 @@ pub(in crate::plan) struct Line<'a> {
     pub title: String,
     pub is_change: bool,
     pub disruption: Disruption,
-    pub reason: Option<&'a str>,
+    pub reason: Option<String>,
     /// The difference of a changed file.
     pub diff: Option<String>,
     /// The difference that creates a file.
@@ -40,8 +40,10 @@ impl Line<'_> {
     pub(super) fn essentials(&self) -> String {
         // A short command may be a part of another word, so the reason must end with it.
         let is_shown = |field: &&Field| match field.is_command() {
-            true => self.reason.is_some_and(|reason| reason.ends_with(&format!("command: {}", field.text))),
-            false => [Some(&*self.title), self.reason].into_iter().flatten().any(|text| text.ends_with(&field.text)),
+            true => self.reason.as_ref().is_some_and(|reason| reason.ends_with(&format!("command: {}", field.text))),
+            false => {
+                [Some(&self.title), self.reason.as_ref()].into_iter().flatten().any(|text| text.ends_with(&field.text))
+            }
         };
         self.essentials.iter().filter(|field| !is_shown(field)).map(Field::lines).collect()
     }
@@ -86,7 +88,7 @@ impl<'a> Entry<'a> {
 
         let likeness = Likeness {
             title,
-            reason: line.reason.map(|reason| of_any(plan, first, reason)),
+            reason: line.reason.as_ref().map(|reason| of_any(plan, first, reason)),
             diff: line.diff.as_deref().map(|diff| of_any(plan, first, &changed_lines(diff))),
             created: line.created.filter(|_| matches!(step.action, Action::PlaceFile(_))),
             essentials: line.essentials.clone(),
@@ -177,7 +179,7 @@ fn line(step: &Step, is_brief: bool) -> Line<'_> {
 
     let title = step.title();
     let is_plain = step.disruption <= Disruption::Membership && !matches!(step.action, Action::RunHook(_));
-    let reason = (!is_brief || !is_plain || names_digest(&title)).then_some(step.reason.as_str());
+    let reason = (!is_brief || !is_plain || names_digest(&title)).then(|| step.reason.clone());
     let (phase, disruption) = (step.phase, step.disruption);
     let (is_change, essentials) = (step.action.is_change(), essentials(&step.action));
     Line { phase, title, is_change, disruption, reason, diff, created, essentials, steps: vec![vec![step]] }

@@ -32,7 +32,12 @@ pub fn html(plan: &Plan, digest: &Digest, approvals: &[String]) -> Result<String
         })
     };
     let mut hosts = Vec::new();
-    for (steps, when) in [(&plan.steps, ""), (&plan.later, ", afterwards, as far as it still needs it")] {
+    for (steps, is_planned_again) in plan.stages() {
+        let when = match is_planned_again {
+            true if plan.joins_first => ", as far as it needs it",
+            true => ", afterwards, as far as it still needs it",
+            false => "",
+        };
         for Group { heading, lines } in groups(plan, steps, false) {
             let rows: Vec<_> = lines.iter().map(|line| row(line, phase_name(steps, line.phase))).collect();
             hosts.push(json!({ "name": heading + when, "steps": rows }));

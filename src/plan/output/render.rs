@@ -47,10 +47,15 @@ pub fn render(plan: &Plan, all: bool) -> String {
         };
         return out;
     }
-    by_group(&mut out, plan, &plan.steps, all);
-    if !plan.later.is_empty() {
-        let _ = writeln!(out, "\nThen, as far as the hosts still need it:");
-        by_group(&mut out, plan, &plan.later, all);
+    for (at, (steps, is_planned_again)) in plan.stages().into_iter().enumerate() {
+        out += match (at, is_planned_again) {
+            _ if steps.is_empty() => "",
+            (0, false) => "",
+            (0, true) => "First, as far as the hosts need it:\n",
+            (_, false) => "\nThen:\n",
+            (_, true) => "\nThen, as far as the hosts still need it:\n",
+        };
+        by_group(&mut out, plan, steps, all);
     }
     let steps = || plan.steps.iter().chain(&plan.later);
     let changes = steps().filter(|s| s.action.is_change()).count();
@@ -75,7 +80,8 @@ fn by_group(out: &mut String, plan: &Plan, steps: &[Step], all: bool) {
             let new = if created.is_some() && !all { " (new)" } else { "" };
             let _ = writeln!(out, "  {mark} {:<19} {title}{new}{}", phase_name(steps, phase), disturbs(disruption));
             let diff = diff.as_deref().or(created.filter(|_| all));
-            for line in reason.into_iter().chain(fields.lines()).chain(diff.into_iter().flat_map(str::lines)) {
+            for line in reason.as_deref().into_iter().chain(fields.lines()).chain(diff.into_iter().flat_map(str::lines))
+            {
                 let _ = writeln!(out, "      {line}");
             }
         }

@@ -32,6 +32,7 @@ impl<'a> Row<'a> {
 
     fn share(&mut self, entry: &Entry<'a>, turn: usize) {
         self.line.title.clone_from(&self.likeness.title);
+        self.line.reason.clone_from(&self.likeness.reason);
         self.line.steps.extend(entry.line.steps.iter().cloned());
         self.turns.extend(entry.hosts.iter().map(|host| (*host, turn)));
         self.ids.insert(&entry.step.id);

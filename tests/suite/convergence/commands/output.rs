@@ -36,7 +36,7 @@ async fn plans_read_in_order(part: usize) {
         let (short, whole) = (render(&plan, false), render(&plan, true));
         let page = html(&plan, &Digest::of(b""), &[]).unwrap();
 
-        let steps: Vec<&Step> = plan.steps.iter().chain(&plan.later).collect();
+        let steps: Vec<&Step> = plan.stages().into_iter().flat_map(|(steps, _)| steps).collect();
         let lines = step_lines(&whole);
         assert_eq!(lines.len(), steps.len(), "{name}");
         assert!(
@@ -44,7 +44,7 @@ async fn plans_read_in_order(part: usize) {
             "{name}: {whole}"
         );
 
-        let parts = [&plan.steps, &plan.later].into_iter();
+        let parts = plan.stages().into_iter().map(|(steps, _)| steps);
         let phases = in_a_row(parts.flat_map(|all| all.iter().map(|step| phase_name(all, step.phase))));
         assert_eq!(in_a_row(step_lines(&short).into_iter().map(|(phase, _)| phase)), phases, "{name}");
         assert_eq!(in_a_row(cell.captures_iter(&page).map(|row| row.get(1).unwrap().as_str())), phases, "{name}");

@@ -61,3 +61,38 @@ async fn plan_of_a_reset_shows_what_it_deletes() {
     case.inv.platform = read(&format!("{INVENTORY}[platform]\ncni = \"cilium\"\n")).platform;
     assert_has(&shown(&case).await, &["leftovers.links: cilium", "/var/lib/containerd", "kubelet.service"]);
 }
+
+/// The numbered lines of the summary.
+fn disrupted(text: &str) -> Vec<&str> {
+    let lines = text.lines().skip_while(|line| !line.starts_with("Disrupted")).skip(1);
+    lines.map_while(|line| line.strip_prefix("  ")?.split_once(". ")).map(|(_, sentence)| sentence).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn summary_says_that_kubernetes_is_removed_only_from_the_hosts_that_leave() {
+    for (name, hosts) in [("removal", "cp1"), ("removal of two", "cp2, w1, one at a time"), ("replacement", "cp1")] {
+        let [text, ..] = shown(&Case::new(name).await).await;
+        let mut leaving = disrupted(&text);
+        leaving.retain(|sentence| sentence.starts_with("leave: "));
+        assert_eq!(leaving, [format!("leave: {hosts}: REMOVES Kubernetes and its data from the host")], "{name}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn replacement_shows_the_join_first_unless_the_old_node_is_dead() {
+    for (name, joins_first) in [("replacement", true), ("replacement of a dead node", false)] {
+        let all = shown(&Case::new(name).await).await;
+        for (join, leave) in [("join-control-plane: cp4", "leave: cp1"), ("run kubeadm join", "remove cp1 from etcd")] {
+            for text in &all {
+                assert_eq!(text.find(join).unwrap() < text.find(leave).unwrap(), joins_first, "{name}: {text}");
+            }
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn upgrade_names_second_turns_and_no_host_in_a_line_that_several_share() {
+    let [text, ..] = shown(&Case::new("upgrade").await).await;
+    assert!(!text.contains("cp1 must be Ready"), "{text}");
+    assert_has(&[text], &["of cp3: ", "of cp3 again: ", "wait until HOST is Ready\n      HOST must be Ready\n"]);
+}
