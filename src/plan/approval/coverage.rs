@@ -121,6 +121,8 @@ impl<'a> Coverage<'a> {
         let completes = match &step.action {
             // A blob of the approved bundle is only stored.
             Action::PutBlob(_) => true,
+            // The host had this image of the approved bundle when the plan was saved, and has lost it since.
+            Action::ImportImage(_) => true,
             // Evicted pods of CoreDNS may have started on one node.
             Action::SpreadDns(_) => self.moves_pods,
             // `kubeadm init` creates the addons after the node is complete.

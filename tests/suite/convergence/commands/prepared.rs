@@ -3,6 +3,8 @@
 use chrono::{TimeDelta, Utc};
 use provision::action::Action;
 use provision::core::Digest;
+use provision::core::error::Kind;
+use provision::engine::Hold;
 use provision::ops::Request;
 use provision::plan::Change;
 
@@ -85,6 +87,21 @@ async fn image_that_replaces_another_of_its_name_waits_for_the_window() {
     let steps = operator.shown.steps();
     let left: Vec<&Action> = steps.iter().map(|step| &step.action).filter(|action| action.is_preparation()).collect();
     assert!(matches!(left[..], [Action::ImportImage(image)] if image.name == IMAGE), "{left:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn image_that_a_host_loses_during_the_change_needs_no_new_approval() {
+    let case = Case::new("upgrade").await;
+    prepare(&case, Request::default()).await;
+    case.save().await;
+    let held = Request { saved: Some(case.file()), hold: Some(Hold::ControlPlanes), ..Request::default() };
+    assert_eq!(case.with(&Operator::default(), held).await.unwrap_err().kind(), Kind::Paused);
+
+    let proxy = format!("registry.k8s.io/kube-proxy:{}", case.inv.version_name());
+    let digest = case.fake.world().machines.get_mut("w1").unwrap().images.remove(&proxy).unwrap();
+    case.carry_out(&Operator::default()).await.unwrap_or_else(|error| panic!("{}", error.report()));
+
+    assert_eq!(case.fake.world().machines["w1"].images[&proxy], digest);
 }
 
 #[tokio::test(start_paused = true)]
