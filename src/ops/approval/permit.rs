@@ -316,10 +316,10 @@ impl<'a> Permit<'a> {
         if by.len() >= required || self.env.without_approval.is_some() {
             return Ok(());
         }
-        let (command, cluster) = (&self.command, &self.inv.cluster.name);
+        let cluster = &self.inv.cluster.name;
         let Some(path) = self.saved.as_ref().map(|saved| saved.path.display()) else {
             return Err(Error::refused(format!("{source} requires {required} approvals for changes of cluster {cluster}; nothing was changed"))
-                .hint(format!("save a plan with `provision {command} --save-plan FILE`, let the approvers run `provision plan approve FILE --key KEY`, then run the command with --plan FILE"))
+                .hint("run the same command with --save-plan FILE, let the approvers run `provision plan approve FILE --key KEY`, then run it with --plan FILE")
                 .hint("for an emergency, pass --without-approval REASON: the journal records the reason"));
         };
         // A host may have chosen the names.

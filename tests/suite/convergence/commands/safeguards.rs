@@ -31,6 +31,8 @@ async fn needs_an_approval_and_the_lease(case: &mut Case) {
     case.requires("ann");
     let calls = case.fake.world().calls;
     case.assert_refused("requires 1 approvals", operator.run(&case.fake, &case.inv, &case.command)).await;
+    let hint = "run the same command with --save-plan FILE";
+    case.assert_refused(hint, operator.run(&case.fake, &case.inv, &case.command)).await;
     assert_eq!(case.fake.world().calls, calls, "a host was contacted");
 }
 
