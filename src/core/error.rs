@@ -8,6 +8,9 @@ use std::fmt;
 use super::escape::visible;
 use super::limits::Exceeded;
 
+/// How the message of a run that has paused begins. Journals have only the message.
+pub const PAUSED: &str = "the change is not complete: ";
+
 /// The class of a failure. It determines the exit code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {

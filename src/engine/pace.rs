@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::time::Instant;
 
-use crate::core::error::{Error, Kind, Result};
+use crate::core::error::{Error, Kind, PAUSED, Result};
 use crate::core::ranges::compress;
 use crate::core::span::{Span, duration_words};
 use crate::core::{Event, PhaseId, Turns};
@@ -231,8 +231,7 @@ impl Pacer {
             }
         };
 
-        let message =
-            format!("the change is not complete: {reason}\n  left, for {}: {}", self.left[place], self.rest(place));
+        let message = format!("{PAUSED}{reason}\n  left, for {}: {}", self.left[place], self.rest(place));
         Some(Error::new(Kind::Paused, message).hint(hint))
     }
 

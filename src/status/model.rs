@@ -12,6 +12,7 @@ use super::unfinished::unfinished;
 use crate::cluster::kubeadm::days_left;
 use crate::cluster::state::{cluster_status, cluster_status_probe};
 use crate::core::Drift;
+use crate::core::error::PAUSED;
 use crate::inventory::{Role, skipped_lines};
 use crate::plan::drift;
 
@@ -274,7 +275,12 @@ impl Status {
             |l| {
                 let end = match (l.ok, &l.error) {
                     (Some(true), _) => "succeeded".to_owned(),
-                    (Some(false), Some(error)) => format!("failed: {error}"),
+                    (Some(false), Some(error)) => {
+                        let error = error.lines().map(str::trim).collect::<Vec<_>>().join("; ");
+                        error
+                            .strip_prefix(PAUSED)
+                            .map_or_else(|| format!("failed: {error}"), |why| format!("paused: {why}"))
+                    }
                     (Some(false), None) => "failed".to_owned(),
                     (None, _) => "the end is not recorded".to_owned(),
                 };

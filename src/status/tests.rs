@@ -207,6 +207,19 @@ fn status_of_a_small_cluster_fits_on_one_screen() {
 }
 
 #[test]
+fn hold_is_a_pause_and_no_failure() {
+    let mut cluster = healthy(inventory(&SMALL));
+    for (error, shown) in [
+        ("the change is not complete: the run holds\n  left: verify", "Z: paused: the run holds; left: verify\n"),
+        ("w1 is not Ready", "Z: failed: w1 is not Ready\n"),
+    ] {
+        cluster.last = cluster.last.map(|last| LastOperation { ok: Some(false), error: Some(error.into()), ..last });
+        let screen = text(&status(&cluster), false);
+        assert!(screen.contains(shown), "{screen}");
+    }
+}
+
+#[test]
 fn status_of_a_large_cluster_fits_on_one_screen() {
     let seen = status(&healthy(inventory(&LARGE)));
     let screen = text(&seen, false);
