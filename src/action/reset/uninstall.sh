@@ -22,7 +22,11 @@ with_content unmount_below /var/lib/kubelet && with_content no_mounts $dirs || e
 unbind /var/lib/kubelet
 remove_links "$own_links" || exit 1
 if [ -s /var/lib/provision/sysctl.before ]; then
-    while IFS='=' read -r k v; do printf %s "$v" >"/proc/sys/$(printf %s "$k" | tr ./ /.)" 2>/dev/null; done </var/lib/provision/sysctl.before
+    while IFS='=' read -r k v; do
+        # A container has its own network. It shares the rest of the kernel, possibly with other nodes.
+        [ ! -e /run/systemd/container ] || [ "${k%%.*}" = net ] || continue
+        printf %s "$v" >"/proc/sys/$(printf %s "$k" | tr ./ /.)" 2>/dev/null
+    done </var/lib/provision/sysctl.before
 fi
 restore_fstab && remove_blocks /etc/hosts || exit 1
 restore_selinux "$selinux"

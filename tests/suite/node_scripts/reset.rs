@@ -274,6 +274,22 @@ fn only_our_blocks_of_the_hosts_file_are_removed() {
 
 #[test]
 #[ignore = "needs root or packages: tests/run --cluster"]
+fn container_restores_only_the_sysctls_of_its_network() {
+    on_node(
+        r#"/usr/bin/mount -t tmpfs none /proc/sys; mkdir -p /proc/sys/vm /proc/sys/net/ipv4 /run/systemd
+        after_reset() {
+            echo 1 >/proc/sys/vm/overcommit_memory; echo 1 >/proc/sys/net/ipv4/ip_forward; mkdir -p /var/lib/provision
+            printf '%s=0\n' vm.overcommit_memory net.ipv4.ip_forward >/var/lib/provision/sysctl.before
+            uninstall && echo "$(cat /proc/sys/vm/overcommit_memory) $(cat /proc/sys/net/ipv4/ip_forward)"
+        }
+        is "$(after_reset)" "0 0"
+        echo podman >/run/systemd/container
+        is "$(after_reset)" "1 0""#,
+    );
+}
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn mode_of_selinux_that_the_site_changed_later_stays() {
     on_node(
         r#"# after NOW INVENTORY [RECORD]
