@@ -29,6 +29,15 @@ pub(super) fn print(path: &Path, inv: &Inventory, removed: &[(String, Fate)], jo
             println!("  remove its [[hosts]] from {path}{line}{lists}: `provision apply` would join it again");
         }
     }
+    if names_removed_node(inv, removed) {
+        println!("a kubeconfig may name a removed control plane: `provision kubeconfig` writes a new one");
+    }
+}
+
+/// Whether a kubeconfig may name one of these nodes. A host that the inventory lacks may have been a control plane.
+fn names_removed_node(inv: &Inventory, removed: &[(String, Fate)]) -> bool {
+    let is_worker = |name: &String| inv.hosts.iter().any(|host| host.name == *name && !host.role.is_control_plane());
+    inv.endpoint.mode.is_on_every_node() && !removed.iter().all(|(name, _)| is_worker(name))
 }
 
 fn words(fate: Fate) -> &'static str {
@@ -64,7 +73,22 @@ fn line_of(text: &str, name: &str) -> Option<usize> {
 
 #[cfg(test)]
 mod tests {
-    use super::line_of;
+    use super::*;
+
+    #[test]
+    fn only_a_control_plane_behind_an_endpoint_on_the_nodes_outdates_a_kubeconfig() {
+        let outdates = |endpoint: &str, name: &str| {
+            let text = format!(
+                "[cluster]\nname = 't'\nversion = '1.36.2'\n[endpoint]\n{endpoint}\n\
+                 [[hosts]]\nname = 'cp1'\naddress = '192.0.2.1'\nrole = 'control-plane'\n\
+                 [[hosts]]\nname = 'w1'\naddress = '192.0.2.2'\nrole = 'worker'\n"
+            );
+            let inv = crate::inventory::parse(&text).unwrap_or_else(|e| panic!("{e:?}")).inventory;
+            names_removed_node(&inv, &[(name.into(), Fate::Reset)])
+        };
+        assert!(outdates("mode = 'haproxy'", "cp1") && outdates("mode = 'haproxy'", "unlisted"));
+        assert!(!outdates("mode = 'haproxy'", "w1") && !outdates("mode = 'external'\nhost = '192.0.2.9'", "cp1"));
+    }
 
     #[test]
     fn host_entry_in_the_inventory_text_is_located_by_exact_name() {

@@ -115,6 +115,6 @@ fn built(inventory: &Inventory, found: &mut Vec<Finding>) {
 pub(super) fn majority(count: usize) -> String {
     let (less, more) = (count - 1, count + 1);
     format!(
-        "etcd needs a majority: a cluster of {count} tolerates as many failures as a cluster of {less}; use {less} or {more}"
+        "etcd needs a majority: a cluster of {count} tolerates as many failures as a cluster of {less}; use {less} or {more}, except during `node replace`"
     )
 }
