@@ -52,7 +52,7 @@ fn print(manifest: &BackupManifest, done: &Proved, global: &Global) {
         println!("{report:#}");
         return;
     }
-    println!("restored on {node}: revision {revision}, {keys} keys, taken {} ago", crate::status::age(age));
+    println!("restored on {node}: revision {revision}, {keys} current keys, taken {} ago", crate::status::age(age));
     if let Some(ahead) = now.and_then(|now| now.checked_sub(*revision)) {
         println!("the cluster is {ahead} revisions ahead of this backup");
     }

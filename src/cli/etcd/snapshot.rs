@@ -78,7 +78,7 @@ pub(super) async fn snapshot(args: &Snapshot, global: &Global) -> Result<ExitCod
 fn reported(drilled: &Drilled) -> ExitCode {
     match drilled {
         Drilled::Proved { revision, keys } => {
-            eprintln!("the snapshot was restored into an etcd of its own: revision {revision}, {keys} keys");
+            eprintln!("the snapshot was restored into an etcd of its own: revision {revision}, {keys} current keys");
             ExitCode::SUCCESS
         }
         Drilled::Skipped { reason } => {
