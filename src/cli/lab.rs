@@ -123,6 +123,9 @@ async fn lab_up(up: &LabUp, global: &Global) -> Result<ExitCode> {
     let bundle = if up.no_apply { Bundle::open(&state.bundle())? } else { open_bundle(&state.bundle(), &inv)? };
     let lab = Prepared { name: &up.name, state, inv, bundle: Arc::new(bundle) };
     lab.finish(!up.no_apply, begun, global).await?;
+    for version in &up.also {
+        println!("The inventory and the bundle of {version} are in {}", lab.state.of_version(version)?.dir.display());
+    }
     Ok(ExitCode::SUCCESS)
 }
 
