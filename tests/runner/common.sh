@@ -71,7 +71,7 @@ build() { # TARGETS, as an argument of Cargo
     cargo test --locked --no-run "$1" 2>&1 | tee "$work/build"
     suite=$(sed -n 's/.*Executable tests\/suite\/main\.rs (\(.*\))$/\1/p' "$work/build")
     [ -x "$suite" ] || { echo "the tests were not built" >&2; exit 1; }
-    program=${suite%/deps/*}/provision
+    program=${suite%/build/provision/*}/provision
     program=$(realpath "$program")
     # A lab test that is not in the table would never run. That of kube-vip needs an image that the runner cannot get,
     # and the walk has an option of its own.

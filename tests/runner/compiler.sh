@@ -15,10 +15,8 @@ flags=(
 )
 
 # Unoptimized code has many equal functions. Their pages count in the peak memory that tests measure. Only LLD folds them,
-# which is the linker of x86-64 from Rust 1.90 on.
-read -r _ version _ < <("$1" --version)
-IFS=. read -r _ minor _ <<<"$version"
-if [ "$(uname -m)" = x86_64 ] && [ "$minor" -ge 90 ]; then
+# which is Rust's linker on x86-64.
+if [ "$(uname -m)" = x86_64 ]; then
     flags+=(-C 'link-arg=-Wl,--icf=all')
 fi
 exec clippy-driver "$@" "${flags[@]}"

@@ -3,8 +3,7 @@
 
 # Writes them as a tar. Cargo compares the times of the files, and only this format keeps their fractions of a second.
 pack_dependencies() {
-    tar -c --format=posix --exclude='*provision*' --exclude='suite-*' --exclude='fuzz_bounded-*' \
-        -C "${CARGO_TARGET_DIR:-target}" debug/{.fingerprint,build,deps}
+    tar -c --format=posix --exclude=debug/build/provision -C "${CARGO_TARGET_DIR:-target}" debug/build
 }
 
 # Prints the path of the copy for this compiler and these versions.

@@ -64,16 +64,16 @@ fn cache_restores_only_complete_dependencies_of_the_same_versions() {
     let dir = tempfile::tempdir().unwrap();
     let restored = selection(&format!(
         r#". tests/runner/dependencies.sh; cd '{}'; XDG_CACHE_HOME=$PWD/cache CARGO_TARGET_DIR=target
-        restored() {{ rm -rf target; restore_dependencies; echo "$1:" $(ls target/debug/deps); }}
-        mkdir -p target/debug/{{.fingerprint,build,deps}}
-        touch Cargo.toml Cargo.lock target/debug/deps/{{libserde,libprovision,suite}}-1
+        restored() {{ rm -rf target; restore_dependencies; echo "$1:" $(ls target/debug/build); }}
+        mkdir -p target/debug/build/{{serde,provision}}/1/out
+        touch Cargo.toml Cargo.lock
         cache_dependencies; restored same
         echo newer >Cargo.lock; restored other
         : >Cargo.lock; truncate -s 700 "$(cached_dependencies)"; restored truncated"#,
         dir.path().display()
     ));
 
-    assert_eq!(restored, "same: libserde-1\nother:\ntruncated:\n");
+    assert_eq!(restored, "same: serde\nother:\ntruncated:\n");
 }
 
 /// The crates with their features, as Cargo compiles them for these kinds of dependencies.
