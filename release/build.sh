@@ -13,10 +13,10 @@ umask 022
 [ $# -gt 0 ] || set -- amd64 arm64
 [ "$1" = amd64 ] || { echo "the first architecture must be amd64: that program writes the man pages" >&2; exit 64; }
 for arch; do machine_of "$arch" >/dev/null; done
-for tool in micromamba git jq dpkg-deb rpmbuild $(for arch; do echo "$(machine_of "$arch")-linux-gnu-gcc"; done); do
+for tool in rustup micromamba git jq dpkg-deb rpmbuild $(for arch; do echo "$(machine_of "$arch")-linux-gnu-gcc"; done); do
     command -v "$tool" >/dev/null && continue
     echo "a release needs $tool" >&2
-    echo "Hint: install micromamba, and: apt-get install git jq rpm gcc libc6-dev gcc-aarch64-linux-gnu libc6-dev-arm64-cross" >&2
+    echo "Hint: install rustup and micromamba, and: apt-get install git jq rpm gcc libc6-dev gcc-aarch64-linux-gnu libc6-dev-arm64-cross" >&2
     exit 1
 done
 git diff --quiet HEAD || { echo "a release is built from a commit: commit or stash your changes" >&2; exit 1; }
@@ -28,8 +28,16 @@ PROVISION_COMMIT=$(git rev-parse HEAD | cut -c1-8)
 export SOURCE_DATE_EPOCH PROVISION_COMMIT
 
 echo "== tools"
-# The version of the compiler decides the bytes. conda-forge has its library for arm64 too.
-wanted=(rust=1.94.0 rust-std-aarch64-unknown-linux-gnu=1.94.0 syft=1.44.0)
+# The version of the compiler decides the bytes.
+rust=1.100.1
+for arch; do
+    target=$(machine_of "$arch")-unknown-linux-gnu
+    rustup target list --installed --toolchain $rust | grep -qx "$target" ||
+        rustup toolchain install $rust --no-self-update --profile minimal --target "$target"
+done
+compiler=$(dirname "$(rustup which --toolchain $rust rustc)")
+
+wanted=(syft=1.44.0)
 if [ "$(cat "$tools/wanted" 2>/dev/null)" != "${wanted[*]}" ]; then
     rm -rf "$tools"
     micromamba create --quiet --yes --prefix "$tools" --override-channels --channel conda-forge "${wanted[@]}"
@@ -49,11 +57,11 @@ cd "$work/source"
 # No setting of the machine's own builds reaches the release, and no path of the machine.
 crates=${CARGO_HOME:-$HOME/.cargo}
 cargo() {
-    env -u RUSTC_WORKSPACE_WRAPPER RUSTC_WRAPPER="$work/seed/rustc" RUSTC="$tools/bin/rustc" \
+    env -u RUSTC_WORKSPACE_WRAPPER RUSTC_WRAPPER="$work/seed/rustc" RUSTC="$compiler/rustc" \
         CARGO_TARGET_DIR="$work/target" CARGO_INCREMENTAL=0 \
         CARGO_ENCODED_RUSTFLAGS=$'-Ctarget-feature=+crt-static\x1f'"--remap-path-prefix=$crates=/cargo"$'\x1f'"--remap-path-prefix=$work=/build" \
         CFLAGS="-ffile-prefix-map=$crates=/cargo" CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc \
-        "$tools/bin/cargo" "$@" --locked
+        "$compiler/cargo" "$@" --locked
 }
 cargo metadata --format-version 1 >"$work/metadata.json"
 version=$(jq -r '.packages[] | select(.name == "provision") | .version' "$work/metadata.json")
