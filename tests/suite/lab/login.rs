@@ -63,7 +63,7 @@ pub fn with_a_provider(lab: &Lab, node: &str, inventory: &str, bundle: &str) {
         .unwrap();
     assert!(out.status.success(), "{}", stderr(&out));
     // Modules are searched beside the program.
-    std::os::unix::fs::symlink(npm::install(&["oidc-provider@8.8.1"]), lab.file("node_modules")).unwrap();
+    std::os::unix::fs::symlink(npm::install(&["oidc-provider@9.17.0"]), lab.file("node_modules")).unwrap();
     std::fs::write(at("issuer.mjs"), include_str!("../../lab/issuer.mjs")).unwrap();
     let directory = Directory::start();
     let mut provider = Command::new("nsenter")

@@ -18,7 +18,7 @@ pub fn work_in_a_browser(lab: &Lab) {
     let out = Command::new("node")
         .arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/lab/pages.cjs"))
         .args(["status", "inspect", "plan", "audit", "journal"].map(|name| lab.file(&format!("{name}.html"))))
-        .env("NODE_PATH", npm::install(&["playwright-core@1.56.1", "axe-core@4.10.3"]))
+        .env("NODE_PATH", npm::install(&["playwright-core@1.66.1", "axe-core@4.14.2"]))
         .output()
         .unwrap();
     print!("{}", stdout(&out));
