@@ -37,7 +37,7 @@ jobs:
     timeout-minutes: 240
     # tests/run needs Debian 12, and podman needs a file system that is no overlay.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --cgroupns=host --volume /var/lib/containers
     steps:
       - uses: actions/checkout@v4

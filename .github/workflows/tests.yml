@@ -12,5 +12,5 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       # Warnings are errors, and each release of clippy has new ones.
-      - run: rustup toolchain install 1.95.0 --profile minimal --component clippy,rustfmt && rustup default 1.95.0
+      - run: rustup toolchain install 1.100.1 --profile minimal --component clippy,rustfmt && rustup default 1.100.1
       - run: tests/run

@@ -12,9 +12,17 @@ use super::manifest::{BackupManifest, KUBEADM_CONFIG, SNAPSHOT, entry_name};
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::limits::{self, BACKUP_ENTRY};
+use crate::inventory::Recipient;
 
 const BLOCK: usize = 512;
 const MANIFEST: &str = "manifest.json";
+
+/// Creates a secret key.
+#[must_use]
+#[expect(deprecated, reason = "see `Recipient`")]
+pub fn new_identity() -> x25519::Identity {
+    x25519::Identity::generate()
+}
 
 /// Returns the secret keys in an identity file as `age-keygen` writes it. Errors never show the text.
 pub fn identities(text: &str) -> Result<Vec<x25519::Identity>> {
@@ -33,7 +41,7 @@ pub enum Encrypting<W: Write> {
 }
 
 impl<W: Write> Encrypting<W> {
-    pub fn new(out: W, recipients: &[x25519::Recipient]) -> Result<Self> {
+    pub fn new(out: W, recipients: &[Recipient]) -> Result<Self> {
         if recipients.is_empty() {
             return Ok(Self::Plain(out));
         }
@@ -75,7 +83,7 @@ pub struct Writer<W: Write> {
 
 impl<W: Write> Writer<W> {
     /// Starts a backup. Without recipients it is a plain tar.
-    pub fn new(out: W, recipients: &[x25519::Recipient]) -> Result<Self> {
+    pub fn new(out: W, recipients: &[Recipient]) -> Result<Self> {
         Ok(Self { out: Encrypting::new(out, recipients)?, left: 0, padding: 0 })
     }
 

@@ -18,7 +18,6 @@ use crate::report::{Format, start_debug_log, streams};
 const STILL_RUNNING: Duration = Duration::from_secs(2);
 
 /// Runs the command of the arguments of this process, and prints its error.
-#[must_use]
 pub fn main() -> ExitCode {
     let result = match Cli::from_arguments() {
         Ok(cli) => {

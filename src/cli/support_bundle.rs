@@ -4,7 +4,6 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use age::x25519::Recipient;
 use chrono::Utc;
 use clap::Args;
 
@@ -14,7 +13,7 @@ use crate::cluster::facts::gather_some;
 use crate::core::error::{Context as _, Error, Kind, Result};
 use crate::core::{hash_file, limits, write_private};
 use crate::engine::{list_journals, verify_journal};
-use crate::inventory::{Inventory, OUTSIDE_LIMIT, is_dns_label, recipient};
+use crate::inventory::{Inventory, OUTSIDE_LIMIT, Recipient, is_dns_label, recipient};
 use crate::ops::Triage;
 use crate::ops::support::{Aliases, Evidence, Index, Scope, State, clean, collect, connector};
 use crate::report::{Format, render_journal};

@@ -14,6 +14,6 @@ const NAME: &str = "page.html";
 pub fn page(template: &str, values: serde_json::Value) -> Result<String> {
     let mut tera = Tera::default();
     tera.add_raw_template(NAME, template).context(|| "failed to read the page's template".into())?;
-    let values = Context::from_value(values).context(|| "failed to prepare the page".into())?;
+    let values = Context::from_serialize(&values).context(|| "failed to prepare the page".into())?;
     tera.render(NAME, &values).context(|| "failed to render the page".into())
 }

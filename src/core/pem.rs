@@ -48,7 +48,7 @@ pub(crate) fn converted_certificates(file: &[u8]) -> Option<String> {
     let first = Pem::iter_from_buffer(file).next().and_then(std::result::Result::ok);
     let der = first.as_ref().map_or(file, |block| &block.contents);
     let is_other_form = certificates_of_der(der).is_some_and(|all| first.is_none() || all != [der]);
-    Some(certificates_in(Some(file).filter(|_| is_other_form)?)?.iter().map(|der| certificate_pem(der)).collect())
+    Some(certificates_in(is_other_form.then_some(file)?)?.iter().map(|der| certificate_pem(der)).collect())
 }
 
 fn certificates_of_der(der: &[u8]) -> Option<Vec<Vec<u8>>> {

@@ -296,7 +296,8 @@ impl World {
                 if !stored(m, hex) {
                     return broken(65, "blob is damaged or missing");
                 }
-                members.chunks_exact(4).map(|c| place(m, c[1], c[2], c[3], now)).find(|o| !o.ok()).unwrap_or(done(""))
+                let mut placed = members.as_chunks::<4>().0.iter().map(|c| place(m, c[1], c[2], c[3], now));
+                placed.find(|o| !o.ok()).unwrap_or(done(""))
             }
             (Script::Import, [image, manifest, _, _, blobs @ ..]) => {
                 if !m.runs("containerd.service") {

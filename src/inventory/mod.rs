@@ -51,7 +51,7 @@ pub use bundle::upstream::{KeylessSigner, SignatureScheme, UpstreamSigner};
 pub use certificates::{Authorities, Certificates, CertificatesMode, KeyAlgorithm};
 pub use cluster_version::ClusterVersion;
 pub use endpoint::{Endpoint, EndpointMode};
-pub use etcd::backup::{Backup, UnencryptedBackup, recipient};
+pub use etcd::backup::{Backup, Recipient, UnencryptedBackup, recipient};
 pub use etcd::{Etcd, EtcdMode};
 pub use file::diagnostic::{Diagnostic, Included, Severity, render, render_for_stderr, reported};
 pub use file::origins::{Origin, origins_text};

@@ -6,3 +6,4 @@ pub(crate) mod pull;
 pub(crate) mod push;
 
 pub use http::tls_init;
+pub(crate) use http::tls_provider;

@@ -86,7 +86,11 @@ impl Fetch {
                 crate::oci::tls_init();
                 let mut roots = rustls::RootCertStore::empty();
                 roots.add_parsable_certificates(certificates(certificate)?);
-                let tls = rustls::ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
+                let tls = rustls::ClientConfig::builder_with_provider(crate::oci::tls_provider().into())
+                    .with_safe_default_protocol_versions()
+                    .context(failed)?
+                    .with_root_certificates(roots)
+                    .with_no_client_auth();
                 ClientBuilder::new().tls_backend_preconfigured(tls).redirect(reqwest::redirect::Policy::none())
             }
         };

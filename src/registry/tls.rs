@@ -16,7 +16,6 @@ use crate::core::text;
 ///
 /// Errors (`Invalid`): a file cannot be read, or the key does not match the certificate.
 pub(super) fn acceptor(cert: &Path, key: &Path) -> Result<TlsAcceptor> {
-    crate::oci::tls_init();
     let broken = |path: &Path| format!("failed to read {}", path.display());
     let no_chain = || Error::invalid(broken(cert)).hint("set --tls-cert to a PEM file of certificates");
     let no_key = || Error::invalid(broken(key)).hint("set --tls-key to a PEM file of a private key");
@@ -31,7 +30,6 @@ pub(super) fn acceptor(cert: &Path, key: &Path) -> Result<TlsAcceptor> {
 
 /// As [`acceptor`], for one certificate and its key in PEM.
 pub(super) fn acceptor_of(cert: &str, key: &str) -> Result<TlsAcceptor> {
-    crate::oci::tls_init();
     let pair =
         CertificateDer::from_pem_slice(cert.as_bytes()).ok().zip(PrivateKeyDer::from_pem_slice(key.as_bytes()).ok());
     let made = pair.and_then(|(cert, key)| of_chain(vec![cert], key).ok());
@@ -39,7 +37,10 @@ pub(super) fn acceptor_of(cert: &str, key: &str) -> Result<TlsAcceptor> {
 }
 
 fn of_chain(chain: Vec<CertificateDer<'static>>, key: PrivateKeyDer<'static>) -> Result<TlsAcceptor, rustls::Error> {
-    let mut config = ServerConfig::builder().with_no_client_auth().with_single_cert(chain, key)?;
+    let mut config = ServerConfig::builder_with_provider(crate::oci::tls_provider().into())
+        .with_safe_default_protocol_versions()?
+        .with_no_client_auth()
+        .with_single_cert(chain, key)?;
     // HTTP/2 is not offered: pulls are few and large, and HTTP/1.1 has fewer features to abuse.
     config.alpn_protocols = vec![b"http/1.1".to_vec()];
     Ok(TlsAcceptor::from(Arc::new(config)))

@@ -18,7 +18,7 @@ const DATA: &[u8] = b"bundle.json";
 
 /// A key and its signature of [`DATA`], created by the crate that `provision` signs with.
 fn signed() -> (PublicKey, Vec<u8>) {
-    let pair = minisign::KeyPair::generate_unencrypted_keypair().unwrap();
+    let pair = minisign::KeyPair::generate_unencrypted_keypair(minisign::KeyAlgorithm::Ed25519).unwrap();
     let signature = minisign::sign(Some(&pair.pk), &pair.sk, DATA, Some("a expires:2030-01-31"), Some("b")).unwrap();
     (pair.pk.to_base64().parse().unwrap(), signature.to_bytes())
 }

@@ -268,5 +268,5 @@ fn backup_with_a_huge_header_or_manifest_is_refused() {
     assert!(read(&tar("manifest.json", large.as_bytes()), &[]).contains("limit `backup-entry`"));
     assert!(read(&tar("manifest.json", nested("[", "]").as_bytes()), &[]).contains("limit `nesting`"));
     let header = format!("age-encryption.org/v1\n-> {large}");
-    assert!(read(header.as_bytes(), &[age::x25519::Identity::generate()]).contains("limit `backup-entry`"));
+    assert!(read(header.as_bytes(), &[provision::backup::new_identity()]).contains("limit `backup-entry`"));
 }

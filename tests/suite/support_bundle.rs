@@ -27,7 +27,7 @@ pub fn unpacked(archive: impl AsRef<Path>) -> BTreeMap<String, String> {
     for item in present {
         let path = item["path"].as_str().unwrap();
         assert_eq!(item["digest"], Digest::of(files[path].as_bytes()).to_string(), "{path}");
-        assert!(files["review.html"].contains(&path.replace('/', "&#x2F;")), "the page lacks {path}");
+        assert!(files["review.html"].contains(path), "the page lacks {path}");
     }
     files
 }

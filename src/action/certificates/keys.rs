@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use rcgen::{CertificateParams, KeyPair, KeyUsagePurpose};
 use rsa::pkcs1::DecodeRsaPrivateKey as _;
 use rsa::pkcs8::{DecodePrivateKey as _, EncodePrivateKey as _, EncodePublicKey as _, LineEnding};
-use rsa::{RsaPrivateKey, RsaPublicKey};
+
 use secrecy::zeroize::Zeroizing;
 use serde::{Deserialize, Serialize};
 
@@ -137,16 +137,18 @@ fn service_accounts(dir: &Path, algorithm: Option<KeyAlgorithm>) -> Result<bool>
     let (key, made) = match crate::core::text::read(&path).map(Zeroizing::new) {
         // A new key would invalidate every token that the existing key has signed.
         Ok(text) => (
-            RsaPrivateKey::from_pkcs8_pem(&text).or_else(|_| RsaPrivateKey::from_pkcs1_pem(&text)).map_err(|_| {
-                Error::failed(format!("{} is not an RSA key", path.display())).hint(
+            rsa::PrivateKey::from_pkcs8_pem(&text).or_else(|_| rsa::PrivateKey::from_pkcs1_pem(&text)).map_err(
+                |_| {
+                    Error::failed(format!("{} is not an RSA key", path.display())).hint(
                     "restore the key that signs the tokens, with its public key; or move it away: a new one is created",
                 )
-            })?,
+                },
+            )?,
             false,
         ),
         Err(e) if e.kind() == ErrorKind::NotFound => {
-            let key = RsaPrivateKey::new(
-                &mut rsa::rand_core::OsRng,
+            let key = rsa::PrivateKey::new(
+                &mut getrandom::SysRng,
                 algorithm.and_then(KeyAlgorithm::rsa_bits).unwrap_or(RSA_BITS),
             )
             .context(making)?;
@@ -155,7 +157,7 @@ fn service_accounts(dir: &Path, algorithm: Option<KeyAlgorithm>) -> Result<bool>
         }
         Err(e) => return Err(Error::failed(format!("failed to read {}", path.display())).source(e)),
     };
-    let text = RsaPublicKey::from(&key).to_public_key_pem(LineEnding::LF).context(making)?;
+    let text = rsa::PublicKey::from(&key).to_public_key_pem(LineEnding::LF).context(making)?;
     write_private(&public, text.as_bytes())?;
     Ok(made)
 }

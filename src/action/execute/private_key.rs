@@ -1,8 +1,8 @@
 //! Creates private keys, and reads them as kubeadm and openssl write them.
 
 use rcgen::KeyPair;
-use rsa::pkcs8::der::{Encode as _, asn1::AnyRef};
-use rsa::pkcs8::{AlgorithmIdentifierRef, EncodePrivateKey as _, ObjectIdentifier, PrivateKeyInfo};
+use rsa::pkcs8::der::{Encode as _, asn1::AnyRef, asn1::OctetStringRef};
+use rsa::pkcs8::{AlgorithmIdentifierRef, EncodePrivateKey as _, ObjectIdentifier, PrivateKeyInfoRef};
 use secrecy::zeroize::Zeroizing;
 use x509_parser::pem::Pem;
 
@@ -18,7 +18,7 @@ static CURVES: [ObjectIdentifier; 2] =
 pub(crate) fn generate_key(algorithm: Option<KeyAlgorithm>) -> Result<KeyPair> {
     let creating = || "failed to create a key".into();
     if let Some(bits) = algorithm.and_then(KeyAlgorithm::rsa_bits) {
-        let key = rsa::RsaPrivateKey::new(&mut rsa::rand_core::OsRng, bits).context(creating)?;
+        let key = rsa::PrivateKey::new(&mut getrandom::SysRng, bits).context(creating)?;
         return KeyPair::try_from(key.to_pkcs8_der().context(creating)?.as_bytes()).context(creating);
     }
 
@@ -34,7 +34,8 @@ pub(crate) fn key_pair(text: &str) -> Result<KeyPair> {
     let read = |block: Pem| {
         let key = Zeroizing::new(block.contents);
         let wrapped = |algorithm| {
-            let der = Zeroizing::new(PrivateKeyInfo::new(algorithm, &key).to_der().ok()?);
+            let info = PrivateKeyInfoRef::new(algorithm, OctetStringRef::new(&key).ok()?);
+            let der = Zeroizing::new(info.to_der().ok()?);
             KeyPair::try_from(der.as_slice()).ok()
         };
         match block.label.as_str() {

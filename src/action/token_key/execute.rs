@@ -8,7 +8,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use chrono::{DateTime, SecondsFormat};
 use futures::future::try_join_all;
 use rsa::pkcs8::{DecodePrivateKey as _, EncodePrivateKey as _, EncodePublicKey as _, LineEnding};
-use rsa::{RsaPrivateKey, RsaPublicKey};
+
 use secrecy::zeroize::Zeroizing;
 use sha2::{Digest as _, Sha256};
 
@@ -38,17 +38,17 @@ pub async fn read_state(ctx: &Context) -> Result<BTreeMap<String, TokenKeyState>
     Ok(all.into_iter().collect())
 }
 
-fn public_pem(key: &RsaPrivateKey) -> Result<String> {
-    RsaPublicKey::from(key).to_public_key_pem(LineEnding::LF).context(|| "failed to encode the public key".into())
+fn public_pem(key: &rsa::PrivateKey) -> Result<String> {
+    rsa::PublicKey::from(key).to_public_key_pem(LineEnding::LF).context(|| "failed to encode the public key".into())
 }
 
 /// Reads the new key of a control plane.
 ///
 /// Errors: it is missing or does not belong to the new public key, so the API server would sign tokens that no API server
 /// accepts.
-async fn new_key(ctx: &Context, host: &str, keys: &PublicKeys) -> Result<RsaPrivateKey> {
+async fn new_key(ctx: &Context, host: &str, keys: &PublicKeys) -> Result<rsa::PrivateKey> {
     let text = Zeroizing::new(content(ctx, host, &path(NEW_PRIVATE)).await?.unwrap_or_default());
-    match RsaPrivateKey::from_pkcs8_pem(&text) {
+    match rsa::PrivateKey::from_pkcs8_pem(&text) {
         Ok(key) if public_pem(&key)? == keys.new => Ok(key),
         _ => Err(Error::refused(format!("{} is not the new key of the rotation", path(NEW_PRIVATE)))
             .on(host)
@@ -56,7 +56,7 @@ async fn new_key(ctx: &Context, host: &str, keys: &PublicKeys) -> Result<RsaPriv
     }
 }
 
-async fn write_key(ctx: &Context, host: &str, path: &str, key: &RsaPrivateKey) -> Result<()> {
+async fn write_key(ctx: &Context, host: &str, path: &str, key: &rsa::PrivateKey) -> Result<()> {
     let text = key.to_pkcs8_pem(LineEnding::LF).context(|| "failed to encode the new key".into())?;
     ctx.write_secret(host, path, text.as_bytes(), 0o600).await
 }
@@ -72,7 +72,7 @@ pub(crate) async fn store(ctx: &Context, host: &str) -> Result<()> {
         Some((other, keys)) => (keys.old.clone(), new_key(ctx, other, keys).await?),
         None => {
             let bits = ctx.inventory.certificates.key_algorithm.and_then(KeyAlgorithm::rsa_bits);
-            let key = RsaPrivateKey::new(&mut rsa::rand_core::OsRng, bits.unwrap_or(RSA_BITS));
+            let key = rsa::PrivateKey::new(&mut getrandom::SysRng, bits.unwrap_or(RSA_BITS));
             (own.accepted, key.context(|| "failed to create the new key".into())?)
         }
     };
@@ -111,8 +111,8 @@ pub(crate) async fn write_keys(ctx: &Context, host: &str, phase: RotationPhase) 
 }
 
 /// The id of a key in the header of its tokens: `keyIDFromPublicKey` in `pkg/serviceaccount/jwt.go` of Kubernetes.
-fn key_id(key: &RsaPrivateKey) -> Result<String> {
-    let der = RsaPublicKey::from(key).to_public_key_der().context(|| "failed to encode the public key".into())?;
+fn key_id(key: &rsa::PrivateKey) -> Result<String> {
+    let der = rsa::PublicKey::from(key).to_public_key_der().context(|| "failed to encode the public key".into())?;
     Ok(URL_SAFE_NO_PAD.encode(Sha256::digest(der.as_bytes())))
 }
 

@@ -93,7 +93,7 @@ mod tests {
     #[test]
     fn html_page_loads_no_external_resources() {
         let page = page("a", "https://upstream.example/a");
-        assert!(page.contains("<a href=\"https:&#x2F;&#x2F;upstream.example&#x2F;a\""), "{page}");
+        assert!(page.contains("<a href=\"https://upstream.example/a\""), "{page}");
         for word in ["src=", "<link", "@import", "url(", "fetch("] {
             assert!(!page.contains(word), "{word}");
         }

@@ -199,7 +199,7 @@ fn vouches(key: &SignedPublicKey, signature: &Signature, open: &Open<'_>, now: O
             }
         }
     }
-    let ends = signature.signature_expiration_time().map_or(0, |d| i64::from(d.as_secs()));
+    let ends = signature.signature_expiration_time().and_then(|d| d.as_secs()).map_or(0, i64::from);
     let made = signature.created().map_or(0, |t| i64::from(t.as_secs()));
     if ends != 0 && now.is_some_and(|now| made + ends < now) {
         return Err(No::Expired("its validity period has ended".into()));
@@ -219,9 +219,10 @@ fn strong(signature: &Signature) -> bool {
 
 /// Returns an error when the key has expired. `binding` contains its lifetime.
 fn in_time(key: &impl VerifyingKey, binding: &Signature, now: Option<i64>) -> std::result::Result<(), String> {
-    let (Some(now), Some(lives)) = (now, binding.key_expiration_time()) else { return Ok(()) };
-    let ends = i64::from(key.created_at().as_secs()) + i64::from(lives.as_secs());
-    if lives.as_secs() == 0 || ends >= now {
+    let lives_s = binding.key_expiration_time().and_then(|lives| lives.as_secs());
+    let (Some(now), Some(lives_s)) = (now, lives_s) else { return Ok(()) };
+    let ends = i64::from(key.created_at().as_secs()) + i64::from(lives_s);
+    if ends >= now {
         return Ok(());
     }
     let day = chrono::DateTime::from_timestamp(ends, 0).map(|t| t.format("%Y-%m-%d").to_string());

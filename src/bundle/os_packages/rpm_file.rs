@@ -205,13 +205,13 @@ fn read_header(file: &mut dyn Read) -> io::Result<(Vec<u8>, Header)> {
     if raw.len() != 16 + index + size {
         return Err(broken("it ends within a header"));
     }
-    let entry = |at: &[u8]| Entry {
+    let entry = |at: &[u8; 16]| Entry {
         tag: number_at(at, 0),
         kind: number_at(at, 4),
         offset: number_at(at, 8) as usize,
         count: number_at(at, 12) as usize,
     };
-    let entries = raw[16..16 + index].chunks_exact(16).map(entry).collect();
+    let entries = raw[16..16 + index].as_chunks::<16>().0.iter().map(entry).collect();
     let data = raw[16 + index..].to_vec();
     Ok((raw, Header { entries, data }))
 }

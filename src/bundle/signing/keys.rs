@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
 use chrono::NaiveDate;
-use minisign::{KeyPair, PublicKey as Key, SecretKey, SecretKeyBox};
+use minisign::{KeyAlgorithm, KeyPair, PublicKey as Key, SecretKey, SecretKeyBox};
 use secrecy::zeroize::Zeroizing;
 use secrecy::{ExposeSecret as _, SecretString};
 
@@ -19,6 +19,8 @@ use crate::bundle::store::reader::Bundle;
 use crate::core::error::{Context as _, Error, Result};
 use crate::inventory::PublicKey;
 
+/// Not the default of the crate, which neither a release of provision nor minisign 0.12 can verify.
+const ALGORITHM: KeyAlgorithm = KeyAlgorithm::Ed25519;
 /// The key derivation algorithm in a minisign secret key without a password.
 const NO_PASSWORD: [u8; 2] = [0, 0];
 
@@ -137,7 +139,7 @@ impl SigningKey {
     pub fn of_machine(path: &Path) -> Result<Self> {
         let making = || format!("failed to create the key {}", path.display());
         if path.symlink_metadata().is_err() {
-            let pair = KeyPair::generate_unencrypted_keypair().context(making)?;
+            let pair = KeyPair::generate_unencrypted_keypair(ALGORITHM).context(making)?;
             let text = pair.sk.to_box(Some("secret key without a password")).context(making)?;
             match write_new(path, &Zeroizing::new(text.to_bytes()), 0o600) {
                 // Another process created a key first. Use that one.
@@ -160,7 +162,8 @@ pub fn keygen(name: &Path, password: &SecretString) -> Result<(PublicKey, PathBu
     }
     let (secret_path, public_path) = (new_path(name, ".key")?, new_path(name, ".pub")?);
     let making = || format!("failed to create the key pair {}", name.display());
-    let pair = KeyPair::generate_encrypted_keypair(Some(password.expose_secret().to_owned())).context(making)?;
+    let pair =
+        KeyPair::generate_encrypted_keypair(ALGORITHM, Some(password.expose_secret().to_owned())).context(making)?;
     let public: PublicKey = pair.pk.to_base64().parse()?;
     let comment = format!("minisign encrypted secret key {}", public.id());
     let secret_text = pair.sk.to_box(Some(&comment)).context(making)?;

@@ -10,8 +10,9 @@ use proptest::prelude::*;
 use super::*;
 use crate::core::Digest;
 
-static KEYS: LazyLock<Vec<KeyPair>> =
-    LazyLock::new(|| (0..3).map(|_| KeyPair::generate_unencrypted_keypair().unwrap()).collect());
+static KEYS: LazyLock<Vec<KeyPair>> = LazyLock::new(|| {
+    (0..3).map(|_| KeyPair::generate_unencrypted_keypair(minisign::KeyAlgorithm::Ed25519).unwrap()).collect()
+});
 
 fn public(index: usize) -> PublicKey {
     KEYS[index].pk.to_base64().parse().unwrap()
@@ -47,7 +48,7 @@ fn signature_status_distinguishes_valid_expired_wrong_and_unknown_key() {
         assert!(matches!(on(bad), SignatureStatus::Wrong { .. }), "{bad}");
     }
     assert!(matches!(status(b"{} ", signed(0, data, plain)), SignatureStatus::Wrong { .. }));
-    let stranger = KeyPair::generate_unencrypted_keypair().unwrap();
+    let stranger = KeyPair::generate_unencrypted_keypair(minisign::KeyAlgorithm::Ed25519).unwrap();
     let by = minisign::sign(None, &stranger.sk, data, Some(plain), None).unwrap().to_bytes();
     assert_eq!(status(data, ("x".into(), by)), SignatureStatus::UnknownKey);
 }

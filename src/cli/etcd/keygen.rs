@@ -12,7 +12,7 @@ use crate::report::streams::{field, path_field};
 
 /// Writes a file as `age-keygen` does, and returns its public key.
 pub(in crate::cli) fn write_identity(out: &Path) -> Result<String> {
-    let identity = age::x25519::Identity::generate();
+    let identity = crate::backup::new_identity();
     let recipient = identity.to_public().to_string();
 
     let text = Zeroizing::new(format!("# public key: {recipient}\n{}\n", identity.to_string().expose_secret()));

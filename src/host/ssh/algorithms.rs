@@ -14,6 +14,11 @@ pub(super) fn preferred(trust: &Trust) -> Preferred {
     let groups = all.kex.iter().position(|name| name.as_ref().starts_with("diffie-hellman")).unwrap_or(0);
     let curves = [kex::ECDH_SHA2_NISTP256, kex::ECDH_SHA2_NISTP384, kex::ECDH_SHA2_NISTP521];
     all.kex.to_mut().splice(groups..groups, curves);
+
+    let smallest = all.kex.iter().position(|name| *name == kex::DH_G14_SHA256).unwrap_or(groups);
+    let larger = [kex::DH_G18_SHA512, kex::DH_G17_SHA512, kex::DH_G16_SHA512, kex::DH_G15_SHA512];
+    all.kex.to_mut().splice(smallest..smallest, larger);
+
     all.cipher.to_mut().push(cipher::AES_128_GCM);
     if trust.accepts_certificates() {
         all.host_key_certificates = Cow::Owned(trust.algorithms());

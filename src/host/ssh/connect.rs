@@ -352,14 +352,13 @@ impl SshConnector {
         deadline: Deadline,
     ) -> Result<Started> {
         let keepalive = self.options.keepalive;
-        let config = client::Config {
-            nodelay: true,
-            keepalive_interval: Some(keepalive),
-            keepalive_max: UNANSWERED,
-            inactivity_timeout: None,
-            preferred: preferred(&trust),
-            ..client::Config::default()
-        };
+        let mut config = client::Config::default();
+        config.nodelay = true;
+        config.keepalive_interval = Some(keepalive);
+        config.keepalive_max = UNANSWERED;
+        config.inactivity_timeout = None;
+        config.preferred = preferred(&trust);
+
         let refused = Arc::new(Mutex::new(None));
         let verifier = Verifier { trust, refused: Arc::clone(&refused) };
         // russh sends no keepalive messages while it waits for a write.

@@ -97,7 +97,7 @@ fn charts_for(inv: &Inventory, placed: Placed<'_>, nodes: usize) -> Result<Vec<C
     let version = common.version.clone().or_else(|| Some(entry.version.clone()).filter(|v| !v.is_empty()));
     let chart = |name: &str, source: ChartSource| Chart {
         // kube-system has pods of Kubernetes itself.
-        pod_security: Some(entry.pod_security).filter(|_| entry.namespace != KUBE_SYSTEM),
+        pod_security: (entry.namespace != KUBE_SYSTEM).then_some(entry.pod_security),
         version: version.clone().filter(|_| source.path.is_none()),
         timeout_s: common.timeout_s.unwrap_or(entry.timeout_s),
         atomic: !entry.never_roll_back,

@@ -128,8 +128,12 @@ pub enum UnencryptedBackup {
     Accepted,
 }
 
+/// A public key of age.
+#[expect(deprecated, reason = "inventories have X25519 keys, and Debian's age reads no post-quantum ones")]
+pub type Recipient = x25519::Recipient;
+
 /// Parses a public key of age.
 #[must_use]
-pub fn recipient(text: &str) -> Option<x25519::Recipient> {
-    x25519::Recipient::from_str(text).ok()
+pub fn recipient(text: &str) -> Option<Recipient> {
+    Recipient::from_str(text).ok()
 }

@@ -232,7 +232,7 @@ impl Search<'_> {
             }
             "proxycommand" => {
                 self.has_command = true;
-                self.found.proxy_command = Some(rest.to_owned()).filter(|_| !first.eq_ignore_ascii_case("none"));
+                self.found.proxy_command = (!first.eq_ignore_ascii_case("none")).then(|| rest.to_owned());
                 if with_tokens(rest, |token| "hknpr".contains(token).then(String::new)).is_none() {
                     let why = "ProxyCommand has another token than %h, %k, %n, %p, %r and %%";
                     self.found.unsupported.push((place.clone(), why.into()));

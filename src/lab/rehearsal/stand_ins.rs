@@ -34,7 +34,7 @@ impl StandIns<'_> {
     pub(super) fn backup_recipient(&self) -> Result<String> {
         let name = "backup.key";
         if !self.has(name) {
-            self.write(name, age::x25519::Identity::generate().to_string().expose_secret())?;
+            self.write(name, crate::backup::new_identity().to_string().expose_secret())?;
         }
 
         let path = self.0.join(name);

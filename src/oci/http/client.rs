@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use reqwest::redirect::{Attempt, Policy};
 use reqwest::{ClientBuilder, RequestBuilder, Response, Url};
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use secrecy::zeroize::Zeroizing;
@@ -27,7 +28,16 @@ tokio::task_local! {
 pub fn tls_init() {
     static ONCE: Once = Once::new();
     // An error means that the process has a provider already.
-    ONCE.call_once(|| drop(rustls::crypto::ring::default_provider().install_default()));
+    ONCE.call_once(|| drop(tls_provider().install_default()));
+}
+
+/// The cryptography of every TLS connection.
+#[expect(
+    deprecated,
+    reason = "ring lacks post-quantum algorithms, but rcgen and russh use it, and one provider is less to audit"
+)]
+pub(crate) fn tls_provider() -> CryptoProvider {
+    rustls::crypto::ring::default_provider()
 }
 
 /// The TLS settings of a client that trusts the CAs of the system and the certificates in `named`.
@@ -41,7 +51,9 @@ fn tls_config_as(named: Vec<CertificateDer<'static>>, own: Option<&ClientCertifi
     let setting_up = || "failed to set up HTTPS".to_owned();
     let hint = "the CAs come from the system: install ca-certificates, or name a file in SSL_CERT_FILE";
     let trust = Trust::new(named).context(setting_up).map_err(|e| e.hint(hint))?;
-    let trusting = rustls::ClientConfig::builder()
+    let trusting = rustls::ClientConfig::builder_with_provider(tls_provider().into())
+        .with_safe_default_protocol_versions()
+        .context(setting_up)?
         .dangerous()
         // `Trust` performs all standard checks.
         .with_custom_certificate_verifier(Arc::new(trust));

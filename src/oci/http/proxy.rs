@@ -27,7 +27,7 @@ impl Proxies {
                 [name, "ALL_PROXY"].into_iter().filter_map(either).filter(|(value, _)| !value.trim().is_empty());
             let Some((value, name)) = set.next() else { return Ok(String::new()) };
             let url = with_encoded_login(value.trim());
-            through(&Matcher::builder().all(url.clone()).build(), "https://host.example/").map(|_| url).ok_or_else(|| {
+            through(&Matcher::builder().all(url.clone()).build_lossy(), "https://host.example/").map(|_| url).ok_or_else(|| {
                 Error::invalid(format!("the variable {name} is not the address of a proxy"))
                     .hint("write it like http://USER:PASSWORD@HOST:PORT or socks5h://HOST:PORT, with %25 for a % in the login")
             })
@@ -37,7 +37,7 @@ impl Proxies {
     }
 
     fn matcher(self) -> Matcher {
-        Matcher::builder().http(self.http).https(self.https).no(self.excepted).build()
+        Matcher::builder().http(self.http).https(self.https).no(self.excepted).build_lossy()
     }
 }
 
@@ -101,7 +101,8 @@ mod tests {
 
     #[test]
     fn proxy_is_reported_without_credentials_and_only_for_proxied_urls() {
-        let proxies = Matcher::builder().https("http://me:geheim@proxy.example:3128").no("mirror.example").build();
+        let proxies =
+            Matcher::builder().https("http://me:geheim@proxy.example:3128").no("mirror.example").build_lossy();
         let of = |url| through(&proxies, url);
         assert_eq!(of("https://registry.example/v2/").as_deref(), Some("http://proxy.example:3128"));
         assert_eq!(of("https://mirror.example/x"), None);

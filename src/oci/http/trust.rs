@@ -49,7 +49,7 @@ impl std::error::Error for Untrusted {}
 impl Trust {
     /// Trusts the CAs of the system, and the certificates in `named`.
     pub(super) fn new(named: Vec<CertificateDer<'static>>) -> Result<Self, Error> {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(super::tls_provider());
         Ok(Self { standard: Verifier::new_with_extra_roots(named.iter().cloned(), provider)?, named })
     }
 }

@@ -27,7 +27,7 @@ use crate::core::error::{Context as _, Error, Result};
 use crate::core::node_paths::{CLUSTER_CA, FORMER_CAS};
 use crate::core::{Digest, hash_file};
 use crate::host::{Answer, Host, LocalHost, Probe};
-use crate::inventory::{Inventory, recipient};
+use crate::inventory::{Inventory, Recipient, recipient};
 use crate::ops::driver::recorder::Recorder;
 use crate::ops::{Env, Hosts};
 use file::signature_of;
@@ -143,7 +143,7 @@ async fn ca_ids(ctx: &Context, facts: &Facts) -> Result<Vec<String>> {
 ///
 /// Errors (`Refused`): the inventory has no recipients and does not allow unencrypted backups, or provision did not
 /// build etcd.
-fn may_write(env: &Env, inv: &Inventory) -> Result<Vec<age::x25519::Recipient>> {
+fn may_write(env: &Env, inv: &Inventory) -> Result<Vec<Recipient>> {
     refuse_foreign(inv)?;
     inv.require_recipients_file()?;
     if inv.backup.recipients.is_empty() {
@@ -178,7 +178,7 @@ async fn write(
     (env, ctx): (&Env, &Context),
     operation: &Recorder<'_>,
     out: &Path,
-    recipients: &[age::x25519::Recipient],
+    recipients: &[Recipient],
     (key, drills): (Option<&SigningKey>, bool),
 ) -> Result<(PathBuf, BackupManifest, u64)> {
     let node = source(env, ctx).await?;

@@ -2,7 +2,6 @@
 
 use std::io::Write;
 
-use age::x25519::Recipient;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use serde::Serialize;
@@ -11,6 +10,7 @@ use super::item::{Item, State};
 use crate::backup::Encrypting;
 use crate::core::error::{Context as _, Result};
 use crate::core::{Digest, page};
+use crate::inventory::Recipient;
 
 /// The version of `index.json`.
 const FORMAT: u32 = 1;

@@ -118,7 +118,7 @@ mod tests {
         plan.change = Some(Change { ticket: Some("CHG-7".into()), ..Change::default() });
         let page = html(&plan, &Digest::of(b"x"), &["approved by ann".into()]).unwrap();
         assert!(!page.contains("<script") && page.contains("&lt;script&gt;"), "{page}");
-        for text in ["CHG-7", "&#x2F;etc&#x2F;motd", "approved by ann", "cp1", &Digest::of(b"x").to_string()] {
+        for text in ["CHG-7", "/etc/motd", "approved by ann", "cp1", &Digest::of(b"x").to_string()] {
             assert!(page.contains(text), "{text}: {page}");
         }
     }

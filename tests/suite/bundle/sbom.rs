@@ -252,7 +252,7 @@ fn inspect_reports_artifacts_as_text_json_and_html() {
     let on_disk = |kind: &str| find(&json["by_kind"], kind)["artifacts"].as_u64().unwrap();
     assert_eq!((on_disk("binary"), on_disk("archive"), on_disk("image")), (4, 3, 9));
     let page = std::fs::read_to_string(site.path("page.html")).unwrap();
-    assert!(page.contains("docker.io&#x2F;library&#x2F;haproxy:3.2") && page.ends_with("</html>\n"));
+    assert!(page.contains("docker.io/library/haproxy:3.2") && page.ends_with("</html>\n"));
     // A damaged config provides no details, but the inspection still works.
     let bundle = json_of(&site.path("bundle/bundle.json"));
     for blob in bundle["artifacts"].as_array().unwrap().iter().filter(|a| a["kind"] == "image") {

@@ -116,7 +116,7 @@ fn delta_is_verified_and_listed_without_its_base() {
     assert!(run(&site, 3, "verify unsigned.tar -i inventory.toml").contains("0 of 1 required signatures"));
     assert!(run(&site, 0, "verify delta -i inventory.toml").contains("delta: an intact delta; signed by release"));
     run(&site, 0, "inspect delta --html page.html");
-    let page = std::fs::read_to_string(site.path("page.html")).unwrap().replace("&#x2F;", "/");
+    let page = std::fs::read_to_string(site.path("page.html")).unwrap();
     for printed in [run(&site, 0, "verify delta"), run(&site, 0, "inspect delta"), page] {
         let own = printed.split_once("The delta has").unwrap().1.split_once("It omits").unwrap().0;
         assert!(own.matches("docker.io/shop/web:2").count() == 3 && !own.contains("pause"), "{printed}");

@@ -24,7 +24,7 @@ fn public(key: &str) -> String {
     if key == OLD_KEY {
         return OLD_PUBLIC.into();
     }
-    rsa::RsaPrivateKey::from_pkcs8_pem(key).unwrap().to_public_key().to_public_key_pem(LineEnding::LF).unwrap()
+    rsa::PrivateKey::from_pkcs8_pem(key).unwrap().to_public_key().to_public_key_pem(LineEnding::LF).unwrap()
 }
 
 /// An API server uses the keys that it has read, and after a reboot those on its disk.

@@ -116,7 +116,7 @@ fn combined_signature_of_header_and_payload_is_accepted_and_verified() {
     // The signature of the header alone, tags 267 and 268, gets a tag that is not read.
     let entries = u32::from_be_bytes(old[104..108].try_into().unwrap()) as usize;
     let mut renamed = 0;
-    for entry in old[112..112 + entries * 16].chunks_exact_mut(16) {
+    for entry in old[112..112 + entries * 16].as_chunks_mut::<16>().0 {
         if [267_u32, 268].contains(&u32::from_be_bytes(entry[..4].try_into().unwrap())) {
             entry[..4].copy_from_slice(&260_u32.to_be_bytes());
             renamed += 1;

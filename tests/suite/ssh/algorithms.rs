@@ -20,6 +20,8 @@ async fn server_with_only_fips_algorithms_is_used() {
         ("ecdh-sha2-nistp384", "aes256-gcm@openssh.com", "rsa-sha2-512", &keys[1]),
         ("ecdh-sha2-nistp521", "aes256-ctr", "rsa-sha2-256", &keys[1]),
         ("diffie-hellman-group14-sha256", "aes128-ctr", "ecdsa-sha2-nistp256", &keys[0]),
+        ("diffie-hellman-group16-sha512", "aes256-ctr", "ecdsa-sha2-nistp256", &keys[0]),
+        ("diffie-hellman-group18-sha512", "aes256-ctr", "ecdsa-sha2-nistp256", &keys[0]),
     ] {
         let sshd = Sshd::start_with(&format!(
             "UsePAM no\nKexAlgorithms {kex}\nCiphers {cipher}\nMACs hmac-sha2-512\nHostKey {}\n\

@@ -68,7 +68,9 @@ impl Silent {
         let port = listener.local_addr().unwrap().port();
         let key: PrivateKey = russh::keys::load_secret_key(key, None).unwrap();
         let host_key = key.public_key().to_openssh().unwrap();
-        let config = Arc::new(Config { keys: vec![key], ..Config::default() });
+        let mut config = Config::default();
+        config.keys = vec![key];
+        let config = Arc::new(config);
         let task = tokio::spawn(async move {
             let mut stage = stage;
             while let Ok((stream, _)) = listener.accept().await {

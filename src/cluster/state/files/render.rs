@@ -1,11 +1,10 @@
 //! Renders the embedded templates of `templates/` to files for nodes. Every value is escaped for the type of its file,
 //! unless a filter escapes it in another way, so no template can omit the escape.
 
-use std::collections::HashMap;
 use std::sync::LazyLock;
 
 use serde_json::Value;
-use tera::{Context, Filter, Tera};
+use tera::{Context, EscapeFn, Kwargs, State, Tera};
 
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::escape;
@@ -65,14 +64,14 @@ const TEMPLATES: &[(&str, Kind, &str)] = &[
 ];
 
 impl Kind {
-    fn escape(self) -> fn(&str) -> String {
+    fn escape(self) -> EscapeFn {
         match self {
-            Self::Yaml => escape::yaml_scalar,
-            Self::Toml => escape::toml_string,
-            Self::Unit => escape::unit_word,
-            Self::Haproxy => escape::haproxy_word,
+            Self::Yaml => |text, out| out.write_all(escape::yaml_scalar(text).as_bytes()),
+            Self::Toml => |text, out| out.write_all(escape::toml_string(text).as_bytes()),
+            Self::Unit => |text, out| out.write_all(escape::unit_word(text).as_bytes()),
+            Self::Haproxy => |text, out| out.write_all(escape::haproxy_word(text).as_bytes()),
             // `check` refuses values that would need an escape.
-            Self::Words | Self::Lines => str::to_owned,
+            Self::Words | Self::Lines => |text, out| out.write_all(text.as_bytes()),
         }
     }
 
@@ -98,7 +97,7 @@ impl Kind {
     fn templates(self) -> Result<Tera, tera::Error> {
         let mut tera = Tera::default();
         // Every name ends with the empty suffix, so all templates are escaped.
-        tera.autoescape_on(vec![""]);
+        tera.autoescape_on([""]);
         tera.set_escape_fn(self.escape());
         let filters: [(&str, Escape); 5] = [
             ("quoted", |text| Ok(escape::yaml_quoted(text))),
@@ -108,7 +107,11 @@ impl Kind {
             ("word", |text| escape::plain_word(text).map(str::to_owned)),
         ];
         for (name, filter) in filters {
-            tera.register_filter(name, Escaping(filter));
+            // Tera does not escape a safe string again.
+            tera.register_filter(name, move |value: tera::Value, _: Kwargs, _: &State| {
+                let escaped = filter(&value.to_string()).map_err(tera::Error::message)?;
+                tera::TeraResult::Ok(tera::Value::safe_string(&escaped))
+            });
         }
         let own = TEMPLATES.iter().filter(|(_, kind, _)| *kind == self);
         tera.add_raw_templates(own.map(|(name, _, text)| (*name, *text)))?;
@@ -117,20 +120,6 @@ impl Kind {
 }
 
 type Escape = fn(&str) -> Result<String>;
-
-/// A filter whose result tera does not escape again.
-struct Escaping(Escape);
-
-impl Filter for Escaping {
-    fn filter(&self, value: &Value, _: &HashMap<String, Value>) -> tera::Result<Value> {
-        let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-        (self.0)(&text).map(Value::String).map_err(tera::Error::msg)
-    }
-
-    fn is_safe(&self) -> bool {
-        true
-    }
-}
 
 static TERA: LazyLock<Result<Vec<(Kind, Tera)>, tera::Error>> =
     LazyLock::new(|| KINDS.into_iter().map(|kind| Ok((kind, kind.templates()?))).collect());
@@ -148,7 +137,7 @@ pub(in crate::cluster::state) fn render(name: &str, values: Value) -> Result<Str
         .ok_or_else(|| Error::failed(format!("failed to render {name}: there is no such template")))?;
     let failed = || format!("failed to render {name}");
     kind.check(&values).context(failed)?;
-    let context = Context::from_value(values).context(failed)?;
+    let context = Context::from_serialize(&values).context(failed)?;
     tera.render(name, &context).context(failed)
 }
 

@@ -99,7 +99,7 @@ fn rules(inv: &Inventory, firewall: &Firewall, host: &Node, node_ports: &str) ->
     all.push(Rule::new("The hosts of the cluster", None, addresses(inv, |_| true)));
     all.push(Rule::new("Pods", None, inv.network.pods.clone()));
     if host.role.is_control_plane() {
-        let endpoint = Some(inv.api_endpoint().port).filter(|_| inv.endpoint.mode != EndpointMode::External);
+        let endpoint = (inv.endpoint.mode != EndpointMode::External).then_some(inv.api_endpoint().port);
         let ports = ports_of("tcp", [API_PORT].into_iter().chain(endpoint));
         all.push(Rule::new("The Kubernetes API", ports, firewall.api_sources.clone()).only());
     }

@@ -33,7 +33,7 @@ impl SiteFirewall {
         let others = inv.all_machines().into_iter().filter(|other| other.name != host.name);
         let addresses = others.flat_map(|other| other.addresses().map(|a| a.to_string()).collect::<Vec<_>>());
         let sources = pods.iter().map(ToString::to_string).chain(addresses);
-        let endpoint = Some(inv.api_endpoint().port).filter(|_| inv.endpoint.mode != EndpointMode::External);
+        let endpoint = (inv.endpoint.mode != EndpointMode::External).then_some(inv.api_endpoint().port);
         let ports: BTreeSet<u16> =
             [API_PORT].into_iter().chain(endpoint).filter(|_| host.role.is_control_plane()).collect();
         match self {

@@ -12,7 +12,7 @@ use crate::support::world::{INVENTORY, read};
 async fn shown(case: &Case) -> [String; 3] {
     case.save().await;
     let plan = SavedPlan::read(&case.file()).unwrap().plan;
-    let page = html(&plan, &Digest::of(b""), &[]).unwrap().replace("&#x2F;", "/");
+    let page = html(&plan, &Digest::of(b""), &[]).unwrap();
     [render(&plan, false), render(&plan, true), page]
 }
 
