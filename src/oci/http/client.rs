@@ -7,13 +7,12 @@ use std::time::Duration;
 
 use reqwest::redirect::{Attempt, Policy};
 use reqwest::{ClientBuilder, RequestBuilder, Response, Url};
-use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use secrecy::zeroize::Zeroizing;
 
 use super::proxy::with_proxies;
-use super::trust::Trust;
+use super::trust::{Trust, tls_provider};
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::limits;
 use crate::core::pem::certificates_in;
@@ -29,15 +28,6 @@ pub fn tls_init() {
     static ONCE: Once = Once::new();
     // An error means that the process has a provider already.
     ONCE.call_once(|| drop(tls_provider().install_default()));
-}
-
-/// The cryptography of every TLS connection.
-#[expect(
-    deprecated,
-    reason = "ring lacks post-quantum algorithms, but rcgen and russh use it, and one provider is less to audit"
-)]
-pub(crate) fn tls_provider() -> CryptoProvider {
-    rustls::crypto::ring::default_provider()
 }
 
 /// The TLS settings of a client that trusts the CAs of the system and the certificates in `named`.

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::verify_server_name;
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, OtherError, SignatureScheme};
@@ -46,10 +47,19 @@ impl fmt::Display for Untrusted {
 
 impl std::error::Error for Untrusted {}
 
+/// The cryptography of every TLS connection.
+#[expect(
+    deprecated,
+    reason = "ring lacks post-quantum algorithms, but SSH and certificates use it, and one provider is less to audit"
+)]
+pub(crate) fn tls_provider() -> CryptoProvider {
+    rustls::crypto::ring::default_provider()
+}
+
 impl Trust {
     /// Trusts the CAs of the system, and the certificates in `named`.
     pub(super) fn new(named: Vec<CertificateDer<'static>>) -> Result<Self, Error> {
-        let provider = Arc::new(super::tls_provider());
+        let provider = Arc::new(tls_provider());
         Ok(Self { standard: Verifier::new_with_extra_roots(named.iter().cloned(), provider)?, named })
     }
 }
