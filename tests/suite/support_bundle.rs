@@ -24,10 +24,13 @@ pub fn unpacked(archive: impl AsRef<Path>) -> BTreeMap<String, String> {
     let present: Vec<&Value> =
         index["items"].as_array().unwrap().iter().filter(|item| item["state"] != "missing").collect();
     assert_eq!(present.len() + 2, files.len(), "the index does not list every file");
+
+    // The pages of some releases escape a slash.
+    let page = files["review.html"].replace("&#x2F;", "/");
     for item in present {
         let path = item["path"].as_str().unwrap();
         assert_eq!(item["digest"], Digest::of(files[path].as_bytes()).to_string(), "{path}");
-        assert!(files["review.html"].contains(path), "the page lacks {path}");
+        assert!(page.contains(path), "the page lacks {path}");
     }
     files
 }

@@ -224,8 +224,8 @@ impl<R> Seek for ReadOnce<R> {
     }
 }
 
-/// Parses a signature file. Returns the key id and the signature. The lengths are checked here, because the minisign
-/// crate does not check them.
+/// Parses a signature file. Returns the key id and the signature. The lengths are those of Ed25519, because the
+/// minisign crate also reads another algorithm.
 pub(crate) fn parse_minisig(bytes: &[u8]) -> Option<(String, SignatureBox)> {
     let text = std::str::from_utf8(bytes).ok()?;
     let lines: Vec<&str> = text.lines().collect();

@@ -240,11 +240,13 @@ fn expired_legacy_or_damaged_signature_is_refused_with_the_reason() {
         // This is refused without any key too.
         site.fails(3, "c", &["verify", "bundle"]);
     }
-    // A changed trusted comment that contains a control sequence for terminals.
+    // A changed trusted comment, and one with a control sequence for terminals.
     let text = String::from_utf8(whole).unwrap();
-    fs::write(&path, text.replace("trusted comment: fine", "trusted comment: \u{1b}[2Jfine")).unwrap();
-    let said = refused(&site, &inv);
-    assert!(said.contains("changed after signing") && !said.contains('\u{1b}'), "{said:?}");
+    for (comment, reason) in [("other", "changed after signing"), ("\u{1b}[2Jfine", "it is not a signature")] {
+        fs::write(&path, text.replace("trusted comment: fine", &format!("trusted comment: {comment}"))).unwrap();
+        let said = refused(&site, &inv);
+        assert!(said.contains(reason) && !said.contains('\u{1b}'), "{said:?}");
+    }
     // A file without an end is not read.
     fs::remove_file(&path).unwrap();
     std::os::unix::fs::symlink("/dev/zero", &path).unwrap();
