@@ -17,7 +17,6 @@ need_input=(catalog::charts_of_the_catalogue_build catalog::production_platform_
 announce_changes() {
     local package
     missing=()
-    command -v npm >/dev/null || packages+=(nodejs npm)
     for package in "${packages[@]}"; do
         dpkg-query -W -f '${Status}' "$package" 2>/dev/null | grep -q 'install ok installed' || missing+=("$package")
     done

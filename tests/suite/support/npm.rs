@@ -11,7 +11,7 @@ pub fn install(packages: &[&str]) -> PathBuf {
         std::fs::create_dir_all(&dir).unwrap();
         let mut npm = Command::new("npm");
         npm.args(["install", "--no-audit", "--no-fund", "--ignore-scripts", "--prefix"]).arg(&dir).args(packages);
-        let out = npm.output().expect("this test needs node and npm");
+        let out = npm.output().expect("this test needs Node.js 26 with npm");
         assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
     }
     dir.join("node_modules")
