@@ -223,8 +223,9 @@ async fn applications_of_the_first_control_plane_stay_and_those_of_the_others_ar
     lose(&fake, &["cp1"], "cp2", STACKED);
     fake.world().machines.get_mut("cp3").unwrap().files.remove("/etc/kubernetes/manifests/etcd.yaml");
     for (name, machine) in &mut fake.world().machines {
-        for path in [VOLUME, &format!("/var/log/pods/shop_web-{name}_1/log"), "/var/log/pods/kube-system_dns_2/log"] {
-            machine.write(path, b"", 0o600, 1);
+        machine.write(VOLUME, b"", 0o600, 1);
+        for pod in [&format!("shop_web-{name}_1"), "kube-system_dns_2", "provision-verify_verify_3"] {
+            machine.write(&format!("/var/log/pods/{pod}/log"), b"", 0o600, 1);
         }
     }
 

@@ -4,6 +4,7 @@ use crate::action::execute::Context;
 use crate::cluster::state::etcd::running_pods::{EXACT_HINT, Obstacle};
 use crate::core::error::{Error, Result};
 use crate::core::escape::visible;
+use crate::core::kubernetes::VERIFY_NAMESPACE;
 use crate::core::refusal::listed_up_to;
 use crate::host::{Answer, Probe};
 use crate::ops::Hosts;
@@ -46,13 +47,15 @@ pub(super) async fn stopped_pods(restore: &Restore<'_>, hosts: &Hosts) -> Vec<St
     warnings
 }
 
-/// The pods outside kube-system as `NAMESPACE/NAME`. `None` when they cannot be read.
+/// The pods of the user as `NAMESPACE/NAME`. `None` when they cannot be read.
 async fn pods_on(hosts: &Hosts, host: &str) -> Option<Vec<String>> {
     let answer = hosts.get(host)?.probe(&[Probe::Dir(POD_LOGS.into())]).await.ok()?.pop()?;
     let Answer::Dir(directories) = answer else { return None };
 
     let pod = |directory: &String| match directory.split('_').collect::<Vec<_>>()[..] {
-        [namespace, name, _] if namespace != "kube-system" => Some(visible(&format!("{namespace}/{name}")).to_string()),
+        [namespace, name, _] if !["kube-system", VERIFY_NAMESPACE].contains(&namespace) => {
+            Some(visible(&format!("{namespace}/{name}")).to_string())
+        }
         _ => None,
     };
     Some(directories.iter().filter_map(pod).collect())
