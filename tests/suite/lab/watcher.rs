@@ -11,7 +11,7 @@ mod timeline;
 mod verdict;
 mod writes;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::JoinHandle;
@@ -127,9 +127,22 @@ impl<'a> Watcher<'a> {
         let timeline = timeline::text(since, &steps, &state.observed, &unexplained);
         self.lab.add_to_transcript(&timeline);
         let report = (!unexplained.is_empty()).then(|| format!("{}\n{timeline}", timeline::summary(&unexplained)));
+        let entrance = |one: &Observed| match &one.what {
+            Observation::RequestFailed { node, .. } => Some(node.clone()),
+            _ => None,
+        };
+        let entrances = unexplained.iter().filter_map(entrance).collect();
         state.findings.extend(unexplained);
         state.judged = state.observed.len();
-        report
+        drop(state);
+
+        report.map(|report| report + &self.logs_of_kube_proxy(&entrances))
+    }
+
+    /// A kube-proxy that has lost the API sends requests to pods that have ended.
+    fn logs_of_kube_proxy(&self, nodes: &BTreeSet<String>) -> String {
+        let tail = "tail -qn 15 /var/log/pods/kube-system_kube-proxy-*/*/*.log | cut -c1-300";
+        nodes.iter().map(|node| format!("\nkube-proxy of {node}:\n{}", self.lab.exec(node, tail).1)).collect()
     }
 
     /// Ends the watcher as [`Self::last_findings`] does, and fails the test with them.
