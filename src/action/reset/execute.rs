@@ -15,6 +15,9 @@ use crate::host::{Answer, Command, Probe, Script};
 use crate::inventory::{EtcdMode, Leftovers};
 
 const TIMEOUT: Duration = Duration::from_secs(240);
+/// How long the pods of a host may take to end before its reset, in seconds. The kubelet of a control plane cannot end
+/// them, because its API server has lost its member of etcd.
+const GRACE_S: u64 = 15;
 /// How many of the paths that stay on a host are named.
 const NAMED: usize = 10;
 /// The prefix of the directories with the files of failed joins, during which another control plane answered.
@@ -27,7 +30,7 @@ pub(crate) async fn partial(ctx: &Context, host: &str, action: &ResetPartial, no
     // A member that runs as a systemd unit is not part of the failed join.
     let member = *control_plane && ctx.inventory.etcd.mode == EtcdMode::Stacked;
     // The API server of a control plane restarts when its etcd was not available.
-    let joins = ctx.patiently().noting(notes).until(|| leave(ctx, node, member, true)).await?;
+    let joins = ctx.patiently().noting(notes).until(|| leave(ctx, node, member, true)).await?.is_some();
     let name = if joins { OF_JOIN } else { "before-clear-" };
     let aside = format!("{STATE_DIR}/{name}{}", chrono::Utc::now().format("%Y%m%dT%H%M%SZ"));
     clear_with(ctx, host, Script::Clear, &aside, keeps, "clean up after a failed join", notes).await?;
@@ -75,7 +78,9 @@ pub(crate) async fn host(ctx: &Context, host: &str, action: &ResetHost, notes: N
     let control_plane = ctx.inventory.control_planes().iter().any(|n| n.name == *node);
     let etcd = &ctx.inventory.etcd;
     let member = control_plane && etcd.mode == EtcdMode::Stacked || etcd.runs_on(node);
-    if !leave(ctx, node, member, false).await? && *leaves_etcd_first && has_been_member(ctx, host).await? {
+    if let Some(through) = leave(ctx, node, member, false).await? {
+        end_pods(ctx, &through, node, notes).await?;
+    } else if *leaves_etcd_first && has_been_member(ctx, host).await? {
         return Err(Error::failed(
             "failed to remove the member from etcd: no other control plane answers; the host keeps its data",
         )
@@ -105,6 +110,20 @@ pub(crate) async fn host(ctx: &Context, host: &str, action: &ResetHost, notes: N
     if *shared { other_runtime::restore(ctx, host).await } else { Ok(()) }
 }
 
+/// Deletes the pods of a node that has no node object, so that no DaemonSet creates them again. A pod that is killed
+/// without this stays an endpoint of its Services. The reset continues when pods are left.
+async fn end_pods(ctx: &Context, through: &str, node: &str, notes: Notes<'_>) -> Result<()> {
+    let (field, limit) = (format!("spec.nodeName={node}"), format!("--timeout={GRACE_S}s"));
+    // kubectl's limit covers only its wait. The webhook of a policy can delay each deletion.
+    let delete = kubectl(["delete", "pods", "--all-namespaces", "--field-selector", &field, &limit])
+        .timeout(Duration::from_secs(2 * GRACE_S));
+
+    if !ctx.run(through, &delete).await?.ok() {
+        notes(StepNote::Text(format!("the reset ends the pods of {node} that have not ended by themselves")));
+    }
+    Ok(())
+}
+
 async fn has_been_member(ctx: &Context, host: &str) -> Result<bool> {
     let records = ctx.host(host)?.probe(&[JOINED_FILE, ETCD_FORMED].map(|path| Probe::File(path.into()))).await?;
     Ok(records.iter().any(|record| *record != Answer::Absent))
@@ -124,12 +143,12 @@ fn unanswered(node: &str, through: &str) -> Error {
 }
 
 /// Removes the node from the cluster through another control plane: its etcd member, then its node object. Returns
-/// whether such a control plane answered.
+/// the name of that control plane, if one answered.
 ///
 /// Errors: `Refused` when etcd would lose its quorum. With `answer_required` also when a control plane that has
 /// joined the cluster does not answer: the cluster may count the etcd member of this node, and would lose its
 /// quorum without the node's data.
-async fn leave(ctx: &Context, node: &str, member: bool, answer_required: bool) -> Result<bool> {
+async fn leave(ctx: &Context, node: &str, member: bool, answer_required: bool) -> Result<Option<String>> {
     let others: Vec<_> = ctx
         .inventory
         .control_planes()
@@ -169,9 +188,9 @@ async fn leave(ctx: &Context, node: &str, member: bool, answer_required: bool) -
             let delete = kubectl(["delete", "node", node, "--ignore-not-found", "--timeout=30s"]);
             across_failover(ctx, &other.name, delete, &format!("delete the node object {node}")).await?;
         }
-        return Ok(true);
+        return Ok(Some(other.name));
     }
-    silent.map_or(Ok(false), Err)
+    silent.map_or(Ok(None), Err)
 }
 
 #[cfg(test)]

@@ -4,9 +4,10 @@ use provision::bundle::BundleManifest;
 use provision::core::error::{Error, Kind, Result};
 use provision::fake::{Cause, FakeCluster, Machine, Watch, World};
 use provision::inventory::Inventory;
+use provision::ops::Reset;
 use provision::plan::without;
 
-use crate::support::operator::leave;
+use crate::support::operator::{leave, operate};
 use crate::support::sweep::{Faulted, KILLS, Sweep, USUAL};
 use crate::support::world::{
     INVENTORY, apply_once, assert_sound, bundle, converge, copy, need, plan_ids, read, snapshot,
@@ -117,6 +118,23 @@ async fn other_nodes_keep_the_route_to_a_node_until_its_host_is_reset() {
         assert_removed(&fake, &inventory("-"), &bundle, gone, gone).await;
         assert!(!has_route(&fake.world()), "{gone}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn pods_that_no_drain_has_moved_are_deleted_before_the_kubelet_of_their_host_stops() {
+    let (fake, _) = whole().await;
+    fake.world().watch = Watch::new(|world: &World, _: Cause| {
+        let serves = world.machines["w1"].units.get("kubelet.service").is_some_and(|unit| unit.active);
+        let is_endpoint = world.pods.contains_key("web-1");
+        if is_endpoint && !serves { vec!["web-1 has ended and is still an endpoint".into()] } else { Vec::new() }
+    });
+
+    let inv = inventory("-");
+    fake.world().may_go.insert("w1".into());
+    operate(&fake, &inv, Reset::new(&inv, Some(&names(&["w1"]))).unwrap()).await.unwrap();
+
+    assert_sound(&fake, "w1 is reset");
+    assert_eq!(Vec::from_iter(fake.world().pods.keys()), ["web-2"]);
 }
 
 #[tokio::test(start_paused = true)]

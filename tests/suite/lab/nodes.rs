@@ -157,7 +157,7 @@ pub fn worker_is_replaced(lab: &Lab, old: &str, new: &str, last: u8) {
     println!("-- {new} replaces {old}");
     kubectl(lab, "cp1", "delete configmap before --ignore-not-found");
     kubectl(lab, "cp1", "create configmap before");
-    let watcher = watched(lab);
+    let watcher = watched(lab).with_daemon_set();
 
     let address = format!("{}.{last}", lab.address("cp1").rsplit_once('.').unwrap().0);
     let host_key = lab.start(new, &address, provision::lab::Os::Site);

@@ -98,6 +98,12 @@ impl<'a> Watcher<'a> {
         self
     }
 
+    /// Also requests a DaemonSet with a pod on every node, like an ingress controller.
+    pub fn with_daemon_set(mut self) -> Self {
+        self.request(applications::start_daemon(self.lab));
+        self
+    }
+
     /// The test is about to break a node. That explains its absence, and failed requests until it is Ready again.
     pub fn expect_failure_of(&self, node: &str) {
         self.shared.record(Utc::now(), Observation::Fault { node: node.to_owned() });

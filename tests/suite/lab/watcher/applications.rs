@@ -10,15 +10,17 @@ use crate::lab::load::kubectl;
 struct Application {
     kind: &'static str,
     name: &'static str,
-    replicas: u32,
+    replicas: Option<u32>,
     node_port: u16,
 }
 
 const APPLICATIONS: [Application; 3] = [
-    Application { kind: "Deployment", name: "single", replicas: 1, node_port: 30081 },
-    Application { kind: "Deployment", name: "pair", replicas: 2, node_port: 30082 },
-    Application { kind: "StatefulSet", name: "trio", replicas: 3, node_port: 30083 },
+    Application { kind: "Deployment", name: "single", replicas: Some(1), node_port: 30081 },
+    Application { kind: "Deployment", name: "pair", replicas: Some(2), node_port: 30082 },
+    Application { kind: "StatefulSet", name: "trio", replicas: Some(3), node_port: 30083 },
 ];
+/// No drain moves its pods, so a reboot ends them.
+const DAEMON: Application = Application { kind: "DaemonSet", name: "daemon", replicas: None, node_port: 30084 };
 const DNS_PORT: u16 = 30053;
 
 impl Application {
@@ -38,9 +40,15 @@ impl Application {
         let pod = json!({ "terminationGracePeriodSeconds": 9, "automountServiceAccountToken": false, "containers": [container] });
 
         let mut spec = json!({
-            "replicas": self.replicas, "selector": { "matchLabels": labels },
+            "selector": { "matchLabels": labels },
             "template": { "metadata": { "labels": labels }, "spec": pod },
         });
+        if let Some(replicas) = self.replicas {
+            spec["replicas"] = replicas.into();
+        }
+        if self.kind == "DaemonSet" {
+            spec["template"]["spec"]["tolerations"] = json!([{ "operator": "Exists" }]);
+        }
         if self.kind == "StatefulSet" {
             spec["podManagementPolicy"] = "Parallel".into();
             spec["serviceName"] = self.name.into();
@@ -53,6 +61,11 @@ impl Application {
             "{workload}\n{}\n",
             json!({ "apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": service })
         )
+    }
+
+    fn when_ready(&self, lab: &Lab) -> Target {
+        kubectl(lab, &format!("-n watched rollout status {}/{} --timeout=300s", self.kind, self.name));
+        Target::http(self.name, self.node_port)
     }
 }
 
@@ -75,13 +88,14 @@ pub(super) fn start(lab: &Lab) -> Vec<Target> {
     // The writes of a test that has failed would count as those of this one.
     kubectl(lab, "delete --raw /api/v1/namespaces/watched/configmaps?fieldSelector=metadata.name!=kube-root-ca.crt");
 
-    let mut targets = Vec::new();
-    for Application { kind, name, node_port, .. } in APPLICATIONS {
-        kubectl(lab, &format!("-n watched rollout status {kind}/{name} --timeout=300s"));
-        targets.push(Target::http(name, node_port));
-    }
+    let mut targets: Vec<Target> = APPLICATIONS.iter().map(|application| application.when_ready(lab)).collect();
     targets.extend(dns::is_installed(lab).then(|| Target::dns(DNS_PORT)));
     targets
+}
+
+pub(super) fn start_daemon(lab: &Lab) -> Target {
+    kubectl(lab, &format!("apply --validate=false -f - <<'EOF'\n{}EOF", DAEMON.objects()));
+    DAEMON.when_ready(lab)
 }
 
 /// Checks the output of a run that has drained the node with all pods, and how they have moved.
@@ -112,5 +126,5 @@ fn members_moved_one_at_a_time(pods: &[Value]) {
 
 pub(super) fn remove(lab: &Lab) {
     kubectl(lab, "-n kube-system delete service watched");
-    kubectl(lab, "-n watched delete deployments,statefulsets,services --all --cascade=foreground");
+    kubectl(lab, "-n watched delete deployments,statefulsets,daemonsets,services --all --cascade=foreground");
 }
