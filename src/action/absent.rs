@@ -42,7 +42,8 @@ impl Spec for HoldNodes {
     }
 }
 
-/// Replace the old pods of a DaemonSet of kube-system, whose own rollout stops at a node that is down.
+/// Complete the rollout of a DaemonSet of kube-system. Its controller stops at a node that is down, and then the step
+/// replaces the old pods.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RollOut {

@@ -219,6 +219,7 @@ impl World {
             (Script::EtcdProve, [dir, hex, _, _, _]) => self.prove(name, dir, hex, now),
             (Script::ApiAnswers | Script::RollOut | Script::TestPolicies, _) => {
                 if self.api_answers(name) {
+                    self.has_old_proxies &= script != Script::RollOut;
                     done("")
                 } else {
                     broken(1, "connection refused")

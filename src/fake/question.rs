@@ -131,7 +131,10 @@ impl World {
             Query::NetworkPrograms => Ok(self.network_programs(name)),
             Query::Effects => Ok(self.effects(name, args)),
             Query::FirewallTable => Ok(self.firewall_table(name, arg)),
-            Query::OldPods => self.through_admin(name).map(|()| "end\n".into()),
+            Query::OldPods => {
+                let pods = if self.has_old_proxies { "old kube-proxy-1 w1\nend\n" } else { "end\n" };
+                self.through_admin(name).map(|()| pods.into())
+            }
             Query::Release | Query::Releases | Query::ReleaseObjects | Query::Checked => self.addon(name, query, args),
             Query::Manifest | Query::ManifestObjects | Query::Workloads => self.addon(name, query, args),
             Query::KubeadmAddons => self.through_admin(name).map(|()| self.addon_objects()),

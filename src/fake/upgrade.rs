@@ -197,6 +197,7 @@ impl World {
         if with_this {
             let there: Vec<String> = self.addons.keys().cloned().collect();
             self.upgrade_addons(|addon| there.iter().any(|a| a == addon) && !skipped.contains(addon));
+            self.has_old_proxies = self.addons.contains_key("kube-proxy") && !skipped.contains("kube-proxy");
         }
         let config = self.settings.get("KubeletConfiguration").cloned().unwrap_or_default();
         self.write(name, "/var/lib/kubelet/config.yaml", config.as_bytes(), now);

@@ -78,6 +78,8 @@ pub struct World {
     pub settings: BTreeMap<String, String>,
     /// The configuration with which the pods of kube-proxy started last.
     pub proxy: String,
+    /// Whether kubeadm has upgraded kube-proxy, and nothing has waited for its new pods.
+    pub has_old_proxies: bool,
     /// Omits the invariants, whose check after each call reads every machine.
     pub is_unchecked: bool,
     /// The URLs of the blobs in the registry of the site.

@@ -58,7 +58,7 @@ pub(super) fn cluster_steps(
         steps.after(std::mem::take(&mut unmet));
     };
     let repairs = repair_ids(inv, api_host);
-    if let Some(roll_out) = absent::roll_out(input) {
+    if let Some(roll_out) = absent::roll_out(input).filter(|_| input.nodes.absent(inv).next().is_some()) {
         let upgrades =
             host_ids.values().flatten().filter(|id| id.what() == "kubeadm-upgrade").chain(&repairs).cloned().collect();
         add(

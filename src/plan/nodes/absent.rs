@@ -73,11 +73,11 @@ pub fn hold_absent(inv: &Inventory, facts: &Facts, steps: &mut Vec<Step>) {
     steps.insert(at, hold);
 }
 
-/// The action that completes the rollout of kube-proxy, when a skipped node may stop it.
-pub(super) fn roll_out(input: &Input<'_>) -> Option<Action> {
+/// The action that completes the rollout of kube-proxy, which a skipped node would stop.
+pub(in crate::plan) fn roll_out(input: &Input<'_>) -> Option<Action> {
     let inv = input.inv;
     let skipped: Vec<String> = input.nodes.absent(inv).map(|object| object.name.clone()).collect();
-    (!skipped.is_empty() && !inv.kubeadm.skips_kube_proxy()).then(|| {
+    (!inv.kubeadm.skips_kube_proxy()).then(|| {
         Action::RollOut(action::RollOut { name: "kube-proxy".into(), skipped, timeout_s: inv.upgrade.gate_timeout_s })
     })
 }

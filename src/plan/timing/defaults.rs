@@ -42,7 +42,7 @@ fn work_s(action: &Action) -> Range<f64> {
         Action::ControlPlaneSettings(_) | Action::UseEncryptionKeys(_) => 15.0..150.0,
         Action::PublishCas(_) | Action::ReplaceTokens(_) | Action::RestartOlderPods(_) => 5.0..300.0,
 
-        Action::Drain(_) | Action::Evacuate(_) => 1.0..90.0,
+        Action::Drain(_) | Action::Evacuate(_) | Action::RollOut(_) => 1.0..90.0,
         Action::Uncordon(_) | Action::TakeOut(_) => 0.5..20.0,
         Action::Gate(_) | Action::WaitGates(_) | Action::WaitNodeVersion(_) => 1.0..40.0,
         Action::WaitStaticPods(wait) => 1.0..wait.stable_s as f64 + 45.0,

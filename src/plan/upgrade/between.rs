@@ -11,6 +11,7 @@ use crate::inventory::{Inventory, Node};
 use crate::plan::desired::When;
 use crate::plan::input::Input;
 use crate::plan::model::StepId;
+use crate::plan::nodes::absent::roll_out;
 use crate::plan::steps::Steps;
 
 pub(super) fn version(text: &str) -> Option<KubeVersion> {
@@ -39,16 +40,8 @@ pub(super) fn between_steps(
         return;
     };
     let with = When::AlwaysWith(upgrades.to_vec());
-    if !inv.kubeadm.skips_kube_proxy() {
-        let skipped = input.nodes.absent(inv).map(|object| object.name.clone()).collect();
-        let roll = action::RollOut { name: "kube-proxy".into(), skipped, timeout_s: inv.upgrade.gate_timeout_s };
-        steps.add(
-            phase,
-            api_host,
-            "proxy",
-            Action::RollOut(roll),
-            &format!("every node must run the kube-proxy of {at}"),
-        );
+    if let Some(roll_out) = roll_out(input) {
+        steps.add(phase, api_host, "proxy", roll_out, &format!("every node must run the kube-proxy of {at}"));
         steps.when(with.clone());
     }
     let gates = action::WaitGates::of(behind.iter().map(|node| node.name.clone()).collect(), &inv.upgrade);

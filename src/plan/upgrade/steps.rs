@@ -16,6 +16,7 @@ use crate::inventory::{Host, Inventory, Node, RACK_LABEL, ZONE_LABEL};
 use crate::plan::desired::{Desired, When};
 use crate::plan::input::Input;
 use crate::plan::model::StepId;
+use crate::plan::nodes::absent::roll_out;
 use crate::plan::nodes::absent::{hold, is_down};
 use crate::plan::steps::Steps;
 
@@ -107,6 +108,12 @@ pub(crate) fn upgrade_steps(input: &Input<'_>, api_host: &str, barrier: &[StepId
     }
     // kubeadm does not upgrade the addons while an API server has another version.
     upgrade.addons(&mut steps)?;
+    // When kubeadm has upgraded them, it has not waited for their pods.
+    if let Some(roll_out) = roll_out(input).filter(|_| !upgrades.is_empty()) {
+        let why = "a node sends requests to evicted pods while its kube-proxy is replaced";
+        steps.add(PhaseId::UpgradeControlPlane, api_host, "kube-proxy", roll_out, why);
+        steps.when(When::DriftOrWith(upgrades));
+    }
     for node in begun_first(input.nodes, planes.iter().copied().filter(|n| in_turn.contains(&n.name))) {
         upgrade.control_plane_node(node)?.plan(&mut steps);
     }

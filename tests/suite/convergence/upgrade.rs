@@ -8,7 +8,7 @@ use provision::bundle::{ArtifactKind, BundleManifest};
 use provision::cluster::facts::{Patience, gather_settled};
 use provision::core::error::Kind;
 use provision::core::{Digest, PhaseId};
-use provision::fake::{FakeCluster, Fault};
+use provision::fake::{Cause, FakeCluster, Fault, Watch, World};
 use provision::inventory::Inventory;
 use provision::plan::Step;
 
@@ -158,6 +158,20 @@ async fn kubeadm_upgrades_the_addons_before_and_since_kubernetes_1_28() {
         // kubeadm upgraded the addons, so no separate step was needed.
         assert!(!fake.world().log.iter().any(|l| l.contains("upgrade-addons")), "{to}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_node_is_drained_while_the_pods_of_kube_proxy_are_replaced() {
+    let (fake, inv, bundle) = minor("1.35.6", "1.36.3").await;
+    fake.world().watch = Watch::new(|world: &World, _: Cause| {
+        let drained = world.nodes.iter().filter(|(_, node)| node.unschedulable && world.has_old_proxies);
+        drained.map(|(name, _)| format!("{name} is drained during the rollout")).collect()
+    });
+
+    converge(&fake, &inv, &bundle, 1).await.unwrap();
+
+    assert_sound(&fake, "the upgrade");
+    assert_at(&fake, "v1.36.3", "the upgrade");
 }
 
 #[tokio::test(start_paused = true)]
