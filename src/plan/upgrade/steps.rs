@@ -16,8 +16,7 @@ use crate::inventory::{Host, Inventory, Node, RACK_LABEL, ZONE_LABEL};
 use crate::plan::desired::{Desired, When};
 use crate::plan::input::Input;
 use crate::plan::model::StepId;
-use crate::plan::nodes::absent::roll_out;
-use crate::plan::nodes::absent::{hold, is_down};
+use crate::plan::nodes::absent::{hold, is_down, roll_out};
 use crate::plan::steps::Steps;
 
 /// The names of the members that are not completely upgraded to the version of the inventory.
