@@ -268,6 +268,10 @@ impl Host for FakeHost {
         let fault = call.fault;
         self.carry_out(Call { restarted: restarts, continues: joins, ..call }, false, |world, half| {
             self.fenced(world)?;
+            if world.endless.is_some_and(|words| command.line().contains(words)) {
+                return Err(Error::failed("the command did not end within its limit").on(&self.name));
+            }
+
             let output = world.run(&self.machine, command, half);
             if joins && fault == Some(Fault::KillAfterEffect) && world.etcd.contains_key(&self.machine) {
                 world.etcd_starting.insert(self.machine.clone(), world.seconds + MEMBER_STARTS);

@@ -118,6 +118,8 @@ pub struct World {
     pub late_jobs: u32,
     /// How many further deletions of a node object reach an API server without a member of etcd.
     pub unanswered_deletions: u32,
+    /// A command with these words changes nothing, and runs until its time limit.
+    pub endless: Option<&'static str>,
     /// The output of the scripts that search for the cause of a failure, by the name of the script.
     pub evidence: BTreeMap<String, String>,
     /// The command of a gate fails.

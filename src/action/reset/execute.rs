@@ -118,7 +118,12 @@ async fn end_pods(ctx: &Context, through: &str, node: &str, notes: Notes<'_>) ->
     let delete = kubectl(["delete", "pods", "--all-namespaces", "--field-selector", &field, &limit])
         .timeout(Duration::from_secs(2 * GRACE_S));
 
-    if !ctx.run(through, &delete).await?.ok() {
+    let have_ended = match ctx.run(through, &delete).await {
+        // The end of the time limit is such an error.
+        Err(error) if error.kind() == Kind::Failed => false,
+        result => result?.ok(),
+    };
+    if !have_ended {
         notes(StepNote::Text(format!("the reset ends the pods of {node} that have not ended by themselves")));
     }
     Ok(())

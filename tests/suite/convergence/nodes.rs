@@ -138,6 +138,20 @@ async fn pods_that_no_drain_has_moved_are_deleted_before_the_kubelet_of_their_ho
 }
 
 #[tokio::test(start_paused = true)]
+async fn host_is_reset_although_a_webhook_never_answers_the_deletion_of_its_pods() {
+    let (fake, _) = whole().await;
+    let inv = inventory("-");
+    fake.world().endless = Some("delete pods");
+    fake.world().may_go.insert("w1".into());
+
+    operate(&fake, &inv, Reset::new(&inv, Some(&names(&["w1"]))).unwrap()).await.unwrap();
+
+    assert_sound(&fake, "w1 is reset");
+    assert!(fake.world().pods.contains_key("web-1"), "the deletion has ended");
+    assert!(!fake.world().machines["w1"].units.get("kubelet.service").is_some_and(|unit| unit.active));
+}
+
+#[tokio::test(start_paused = true)]
 async fn node_remove_evicts_only_while_a_controller_manager_leads() {
     let (fake, bundle) = whole().await;
     let now_s = fake.world().seconds;
