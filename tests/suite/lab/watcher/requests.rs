@@ -1,8 +1,9 @@
 //! The clients of the applications and of the cluster's DNS. They use the port of each node in turn, like a load balancer.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{SocketAddr, UdpSocket};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use chrono::Utc;
@@ -19,6 +20,9 @@ const HEALTH_CHECK: Duration = Duration::from_millis(500);
 /// The query for the address of `kubernetes.default.svc.cluster.local`.
 const QUERY: &[u8] =
     b"\0\x01\x01\0\0\x01\0\0\0\0\0\0\x0akubernetes\x07default\x03svc\x07cluster\x05local\0\0\x01\0\x01";
+
+/// When the last query was sent from a port of this machine to a server.
+static FLOWS: Mutex<BTreeMap<(SocketAddr, SocketAddr), Instant>> = Mutex::new(BTreeMap::new());
 
 #[derive(Clone, Copy)]
 pub struct Target {
@@ -43,8 +47,12 @@ fn look_up(server: SocketAddr, limit: Duration) -> io::Result<()> {
     socket.connect(server)?;
     socket.send(QUERY)?;
 
+    // A node sends a port that it remembers to the same pod again, also when that pod of CoreDNS has just ended.
+    let earlier = FLOWS.lock().unwrap().insert((socket.local_addr()?, server), Instant::now());
+    let port = earlier.map_or("is new".to_owned(), |at| format!("was used {} s before", at.elapsed().as_secs()));
+
     let mut answer = [0; 512];
-    socket.recv(&mut answer)?;
+    socket.recv(&mut answer).map_err(|error| io::Error::other(format!("{error}; its port {port}")))?;
     let (code, records) = (answer[3] & 0x0f, answer[7]);
     if code == 0 && records > 0 { Ok(()) } else { Err(io::Error::other(format!("code {code}, {records} records"))) }
 }
