@@ -123,7 +123,7 @@ impl FakeHost {
             }
         }
         self.is_new.store(false, Ordering::Relaxed);
-        world.seconds += 1;
+        world.pass(1);
         let overall = world.calls;
         world.calls += 1;
         let count = world.host_calls.entry(self.machine.clone()).or_default();

@@ -2,6 +2,7 @@
 
 use chrono::DateTime;
 
+use super::watch::Cause;
 use super::world::World;
 use crate::core::JOINED_FILE;
 use crate::core::version::KubeVersion;
@@ -34,6 +35,7 @@ impl World {
         if !first && self.etcd.contains_key(name) && minor(&before) != minor(&self.kubelet_version(name)) {
             let from = self.seconds + RESYNC_AFTER;
             self.resyncs.insert(name.to_owned(), (from, from + RESYNC_TAKES));
+            self.overtaken_resyncs.remove(name);
         }
     }
 
@@ -44,14 +46,31 @@ impl World {
     }
 
     /// Whether the machine's kubelet is restarting its static pods.
-    pub(super) fn resyncs_now(&self, name: &str) -> bool {
+    #[must_use]
+    pub fn resyncs_now(&self, name: &str) -> bool {
         self.resyncs.get(name).is_some_and(|(from, to)| (*from..*to).contains(&self.seconds))
+    }
+
+    /// Records the restarts that an accident has overtaken. provision cannot stop them, so their effect is part of it.
+    pub(super) fn overtake_resyncs(&mut self) {
+        let has_failed = |n: &String| !self.etcd_up(n) && !self.restarting.contains(n) && !self.resyncs_now(n);
+        let is_overtaken = |name: &&String| self.etcd.keys().any(|other| other != *name && has_failed(other));
+        let overtaken: Vec<String> = self.resyncs.keys().filter(is_overtaken).cloned().collect();
+        self.overtaken_resyncs.extend(overtaken);
+    }
+
+    /// Advances the time, in which static pods may stop.
+    pub(super) fn pass(&mut self, seconds: u64) {
+        self.seconds += seconds;
+        if self.overtaken_resyncs.iter().any(|n| self.resyncs_now(n)) {
+            self.show(Cause::Accident);
+        }
     }
 
     /// Advances the time when the probes include one of static pods, which is repeated after a pause.
     pub(super) fn time_passes(&mut self, probes: &[Probe]) {
         if probes.iter().any(|p| matches!(p, Probe::Shell(Query::StaticPods, _))) {
-            self.seconds += self.static_pods_probe_s.unwrap_or(PROBE_SECONDS);
+            self.pass(self.static_pods_probe_s.unwrap_or(PROBE_SECONDS));
         }
     }
 
@@ -80,12 +99,12 @@ impl World {
         out
     }
 
-    /// Records a violation when etcd has no quorum while kubelets restart static pods. One member cannot keep it.
+    /// Records a violation when etcd has no quorum while kubelets restart static pods. One or two members cannot keep it,
+    /// but only one of them may be down.
     pub(super) fn check_static_pods(&mut self) {
-        if self.machines.keys().filter(|n| self.is_plane(n)).count() > 1
-            && self.resyncs.keys().any(|n| self.resyncs_now(n))
-            && !self.quorum()
-        {
+        let down = self.etcd.keys().filter(|n| !self.etcd_up(n)).count();
+        let is_restarting = self.resyncs.keys().any(|n| self.resyncs_now(n) && !self.overtaken_resyncs.contains(n));
+        if down > 1 && is_restarting && !self.quorum() {
             self.violations.push("etcd lost its quorum while kubelets restarted static pods".into());
         }
     }

@@ -46,6 +46,10 @@ impl fmt::Debug for Watch {
 impl World {
     /// Checks the world and records the violations.
     pub fn show(&mut self, cause: Cause) {
+        if cause == Cause::Accident {
+            self.overtake_resyncs();
+        }
+
         if let Some(check) = self.watch.0.clone() {
             let found = check(self, cause);
             self.violations.extend(found);

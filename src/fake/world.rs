@@ -74,6 +74,8 @@ pub struct World {
     /// Control planes whose kubelet has another minor version than before: the times at which it begins and ends to
     /// restart static pods.
     pub(super) resyncs: BTreeMap<String, (u64, u64)>,
+    /// The machines whose restart of static pods was under way when an accident stopped another member of etcd.
+    pub(super) overtaken_resyncs: BTreeSet<String>,
     /// The documents in the ConfigMaps of kubeadm, the kubelets and kube-proxy, by kind.
     pub settings: BTreeMap<String, String>,
     /// The configuration with which the pods of kube-proxy started last.

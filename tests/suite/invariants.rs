@@ -10,6 +10,9 @@ mod scenario;
 
 use proptest::prelude::*;
 use proptest::test_runner::{FileFailurePersistence, RngSeed};
+use provision::inventory::Unfinished;
+
+use self::scenario::{Change, Drift, Round, Scenario, Shape, Trouble};
 
 fn of_environment(name: &str) -> Option<u32> {
     std::env::var(name).ok()?.parse().ok()
@@ -36,6 +39,38 @@ proptest! {
     fn random_changes_and_faults_keep_the_invariants_and_converge(scenario in scenario::scenario()) {
         let checked = in_simulated_time(play::play(&scenario));
         prop_assert!(checked.is_ok(), "{}", checked.unwrap_err());
+    }
+}
+
+/// A minor upgrade that stops at the new kubelet of a control plane. The next run begins while that restarts its static pods.
+fn stopped_upgrade(planes: usize, broken: usize) -> Scenario {
+    let start = Shape {
+        version: (33, 1),
+        planes: (1..=planes).map(|n| format!("cp{n}")).collect(),
+        workers: Vec::new(),
+        canary: 0,
+        max_unavailable: "1".into(),
+        unfinished: Unfinished::Pause,
+        networks: "10.244.0.0/16",
+        label: 0,
+        settings: [0; 4],
+        next: 20,
+    };
+    let round = Round { changes: vec![Change::Minor], trouble: Trouble::BrokenKubelet(broken), ..Round::default() };
+    Scenario { start, rounds: vec![round] }
+}
+
+#[test]
+fn upgrade_of_two_control_planes_continues_after_the_repair_of_a_kubelet() {
+    in_simulated_time(play::play(&stopped_upgrade(2, 0))).unwrap();
+}
+
+#[test]
+fn upgrade_continues_after_a_member_of_etcd_has_failed_while_a_kubelet_restarted_another() {
+    for planes in [2, 3] {
+        let mut scenario = stopped_upgrade(planes, 1);
+        scenario.rounds.push(Round { drifts: vec![Drift::StopContainerd(0)], ..Round::default() });
+        in_simulated_time(play::play(&scenario)).unwrap();
     }
 }
 

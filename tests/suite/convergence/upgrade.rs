@@ -288,6 +288,32 @@ async fn next_control_plane_is_upgraded_only_after_the_kubelet_restarted_static_
 }
 
 #[tokio::test(start_paused = true)]
+async fn two_members_of_etcd_are_never_restarted_by_their_kubelets_at_once() {
+    let [old, mut inv] = ["1.35.6", "1.36.3"].map(|version| {
+        let mut inv = with_two_workers(version);
+        inv.hosts.retain(|host| host.name != "cp3");
+        inv
+    });
+    let (fake, bundle) = to_be_upgraded(&old, &inv, &[]).await;
+    (inv.upgrade.gate_timeout_s, fake.world().static_pods_probe_s) = (300, Some(2));
+    let steps = plan(&inv, &bundle, &connect(&fake, &inv).await.unwrap()).await.unwrap();
+    let waiting = ["cordon", "/drain", "/version", "/settled", "/healthy-again", "/etcd-again"];
+    let mut careless = without(&steps, |s| waiting.iter().any(|end| s.id.ends_with(end)));
+    // The engine has its own probes before each turn, but not in this phase.
+    careless.iter_mut().for_each(|step| step.phase = PhaseId::Snapshot);
+
+    let other = copy(&fake);
+    execute(&inv, connect(&other, &inv).await.unwrap(), careless).await.unwrap_err();
+    // The time of the world passes only with calls.
+    let _ = apply_once(&other, &inv, &bundle).await;
+    apply_once(&fake, &inv, &bundle).await.unwrap();
+
+    assert_at(&fake, "v1.36.3", "with the waits");
+    let violations = other.world().violations.join("; ");
+    assert!(violations.contains("etcd lost its quorum while kubelets restarted static pods"), "{violations}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn worker_is_drained_only_when_the_clients_of_the_only_api_server_watch_again() {
     let [old, mut inv] = ["1.35.6", "1.36.3"].map(|version| {
         let mut inv = with_two_workers(version);

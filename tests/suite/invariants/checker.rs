@@ -95,7 +95,7 @@ pub fn observe(world: &World, policy: &Policy) -> Observed {
         let components = ["kube-apiserver", "kube-controller-manager", "kube-scheduler"].iter();
         let plane = Plane {
             up: world.is_running(name) && manifests && machine.runs("containerd.service"),
-            restarting: world.restarting.contains(name),
+            restarting: world.restarting.contains(name) || world.resyncs_now(name),
             components: components
                 .filter_map(|c| Some(((*c).to_owned(), version(&world.component_version(name, c))?)))
                 .collect(),

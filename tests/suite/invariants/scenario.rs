@@ -81,8 +81,9 @@ pub enum Drift {
 }
 
 /// A failure that lasts for a whole round.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub enum Trouble {
+    #[default]
     None,
     GateClosed,
     /// The pods of a host cannot be evicted.
@@ -92,7 +93,7 @@ pub enum Trouble {
 }
 
 /// One round: the user changes something and runs apply.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct Round {
     pub changes: Vec<Change>,
     pub drifts: Vec<Drift>,
