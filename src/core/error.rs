@@ -61,6 +61,9 @@ pub struct FailedCommand {
 pub const STDERR_TAIL_LINES: usize = 20;
 
 impl FailedCommand {
+    /// How a command ended that has reached its time limit.
+    pub const TIMED_OUT: &str = "timed out";
+
     /// Keeps the last [`STDERR_TAIL_LINES`] lines of `stderr`.
     pub fn new(line: impl Into<String>, ended: impl Into<String>, stderr: &str) -> Self {
         let stderr = visible(stderr);
@@ -223,6 +226,11 @@ impl Error {
     #[must_use]
     pub fn failed_command(&self) -> Option<&FailedCommand> {
         self.0.command.as_ref()
+    }
+    /// Whether a command has reached its time limit.
+    #[must_use]
+    pub fn has_timed_out(&self) -> bool {
+        self.failed_command().is_some_and(|command| command.ended == FailedCommand::TIMED_OUT)
     }
     #[must_use]
     pub fn hints(&self) -> &[String] {

@@ -9,7 +9,7 @@ use super::call::Call;
 use super::machine::Machine;
 use super::watch::Cause;
 use super::world::{Fault, World};
-use crate::core::error::{Error, Result};
+use crate::core::error::{Error, FailedCommand, Result};
 use crate::core::{Blob, Digest};
 use crate::host::{Answer, Command, Connector, DiskFault, Fence, FileSpec, Host, Output, Probe};
 use crate::inventory::Node;
@@ -269,7 +269,8 @@ impl Host for FakeHost {
         self.carry_out(Call { restarted: restarts, continues: joins, ..call }, false, |world, half| {
             self.fenced(world)?;
             if world.endless.is_some_and(|words| command.line().contains(words)) {
-                return Err(Error::failed("the command did not end within its limit").on(&self.name));
+                let ended = FailedCommand::new(command.line(), FailedCommand::TIMED_OUT, "");
+                return Err(Error::failed("the command did not end within its limit").on(&self.name).command(ended));
             }
 
             let output = world.run(&self.machine, command, half);

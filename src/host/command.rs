@@ -129,6 +129,8 @@ pub enum ExitState {
     Signal(String),
     /// The connection was lost before an exit status arrived. The command may or may not have run.
     Lost,
+    /// The command has reached this time limit, and the host ends it. Its output is not known.
+    TimedOut(Duration),
 }
 
 impl fmt::Display for ExitState {
@@ -137,6 +139,7 @@ impl fmt::Display for ExitState {
             Self::Code(code) => write!(f, "exit {code}"),
             Self::Signal(name) => write!(f, "signal {name}"),
             Self::Lost => f.write_str("lost (no exit status came: was it rebooted?)"),
+            Self::TimedOut(limit) => write!(f, "timed out after {} s", limit.as_secs()),
         }
     }
 }
@@ -199,6 +202,9 @@ impl Output {
                 "check that the host is up and reachable, then run the same command again: it continues from what it finds \
                  on the hosts",
             ),
+            None if matches!(self.exit, ExitState::TimedOut(_)) => {
+                error.hint("check the load of the host, then run the same command again")
+            }
             None => error,
         })
     }

@@ -70,7 +70,7 @@ impl Host for LocalHost {
         let Ok(output) = ended.await else {
             return Err(Error::failed(format!("the command did not end within {} s", command.timeout.as_secs()))
                 .on(&self.name)
-                .command(FailedCommand::new(command.line(), "timed out", "")));
+                .command(FailedCommand::new(command.line(), FailedCommand::TIMED_OUT, "")));
         };
         let output = output.context(attempted)?;
         let exit = match output.status.code().and_then(|code| u32::try_from(code).ok()) {

@@ -34,7 +34,7 @@ impl Answer {
         if *code == 0 {
             return Ok(stdout);
         }
-        let ended = if TIMED_OUT.contains(code) { "timed out".into() } else { format!("exit {code}") };
+        let ended = if TIMED_OUT.contains(code) { FailedCommand::TIMED_OUT.into() } else { format!("exit {code}") };
         Err(Error::failed("the probe failed").command(FailedCommand::new("read-only probe", ended, stderr)))
     }
 

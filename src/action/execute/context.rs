@@ -19,7 +19,7 @@ use crate::cluster::drain::forecast::Announced;
 use crate::cluster::kubeadm::NodeObject;
 use crate::core::error::{Error, Kind, Result};
 use crate::core::{Blob, Digest, Event, NullSink, Sink};
-use crate::host::{Answer, Command, FileSpec, Host, Output, Probe, Script};
+use crate::host::{Answer, Command, ExitState, FileSpec, Host, Output, Probe, Script};
 use crate::inventory::Inventory;
 
 /// Returns a blob on the operator's machine.
@@ -175,14 +175,21 @@ impl Context {
         self.must(host, Command::script(script, args).timeout(timeout), attempted).await
     }
 
-    /// Runs a command that is recorded as `shown`. The result is `Ok` also when the command ran and failed.
+    /// Runs a command that is recorded as `shown`. The result is `Ok` also when the command ran and failed, or has reached
+    /// its time limit. A unit continues after its limit and may still succeed, so that is an error.
     pub(crate) async fn run_shown(&self, host: &str, command: &Command, shown: &Command) -> Result<Output> {
         let begun = Instant::now();
         let output = self.host(host)?.run(command).await;
         let seconds = Some(begun.elapsed().as_secs_f64());
         let ended = output.as_ref().map_or_else(ToString::to_string, |o| o.exit.to_string());
         self.sink.event(&Event::Command { host: host.to_owned(), line: shown.line(), ended, seconds });
-        output
+
+        match output {
+            Err(error) if error.has_timed_out() && command.unit.is_none() => {
+                Ok(Output { exit: ExitState::TimedOut(command.timeout), stdout: Vec::new(), stderr: Vec::new() })
+            }
+            output => output,
+        }
     }
 
     /// Writes a file that belongs to root, and records it with its digest.

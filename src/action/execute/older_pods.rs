@@ -14,7 +14,7 @@ use crate::core::StepNote;
 use crate::core::error::Result;
 use crate::core::wait::Wait;
 
-/// The time limit of one rollout.
+/// The time limit of one rollout, unless `verify.timeout_s` is longer.
 const ROLLOUT: Duration = Duration::from_secs(1800);
 /// How long deleted pods may take to end.
 const ENDING: Duration = Duration::from_secs(300);
@@ -99,7 +99,8 @@ async fn rollout(ctx: &Context, host: &str, namespace: &str, owner: &str) -> Res
     let status = match owner.strip_prefix("daemonset/") {
         Some(name) => daemon_set::rollout(namespace, name, &daemon_set::skipped(ctx), timeout_s),
         None => {
-            kubectl(["-n", namespace, "rollout", "status", owner, &format!("--timeout={timeout_s}s")]).timeout(ROLLOUT)
+            let status = kubectl(["-n", namespace, "rollout", "status", owner, &format!("--timeout={timeout_s}s")]);
+            status.timeout(ROLLOUT.max(Duration::from_secs(timeout_s.saturating_add(30))))
         }
     };
     Ok(ctx.run(host, &status).await?.ok())

@@ -253,7 +253,7 @@ impl SshHost {
                 .hint("run the command on the host and check its output"),
             Broken::TimedOut => Error::failed(format!("the command did not end within {} s", timeout.as_secs()))
                 .on(&self.name)
-                .command(ended("timed out"))
+                .command(ended(FailedCommand::TIMED_OUT))
                 .hint("check the load of the host; a command that runs as a unit continues, and the next run waits for its end"),
         }
     }

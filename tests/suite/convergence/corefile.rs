@@ -129,6 +129,33 @@ async fn corefile_with_which_new_pods_exit_is_rolled_back() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn corefile_is_rolled_back_although_the_logs_of_its_pods_never_arrive() {
+    let inv = with_dns("forwarders = ['192.0.2.1']");
+    let fake = undisturbed(&inventory(), &bundle(&inv)).await;
+    let before = fake.world().dns.running.clone();
+    fake.world().dns.looping = Some("192.0.2.1".into());
+    fake.world().endless = Some(" logs ");
+
+    let said = apply_once(&fake, &inv, &bundle(&inv)).await.unwrap_err().report();
+
+    assert!(said.contains("was rolled back"), "{said}");
+    assert_eq!(fake.world().dns.data["Corefile"], before);
+}
+
+#[tokio::test(start_paused = true)]
+async fn command_that_reaches_its_time_limit_is_reported_with_its_purpose_and_the_limit() {
+    let inv = with_dns("forwarders = ['192.0.2.1']");
+    let fake = undisturbed(&inventory(), &bundle(&inv)).await;
+    fake.world().endless = Some("patch deployment");
+
+    let said = apply_once(&fake, &inv, &bundle(&inv)).await.unwrap_err().report();
+
+    for words in ["failed to restart the pods of CoreDNS", "timed out after 60 s", "check the load of the host"] {
+        assert!(said.contains(words), "{said}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn search_domains_reach_every_kubelet_and_a_later_change_restarts_none() {
     let inv = with_dns("search = ['corp.example']");
     let fake = undisturbed(&inventory(), &bundle(&inv)).await;

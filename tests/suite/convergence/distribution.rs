@@ -106,6 +106,18 @@ async fn closed_ports_end_in_ssh_with_a_note() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn transfers_between_hosts_that_never_end_are_replaced_by_uploads() {
+    let inv = fleet(12, "1.36.2");
+    let fake = fresh(&inv, &large(&inv));
+    fake.world().endless = Some("relay-fetch");
+
+    let notes = install(Operator::default(), &fake, &inv).await;
+
+    assert!(notes.contains("another source follows: timed out after "), "{notes}");
+    assert_eq!(plan_ids(&fake, &inv, &large(&inv)).await.unwrap(), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn first_server_that_fails_costs_few_uploads() {
     let inv = fleet(12, "1.36.2");
     let fake = fresh(&inv, &large(&inv));

@@ -235,6 +235,20 @@ async fn ca_rotation_stops_while_pods_trust_only_the_old_ca() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn ca_rotation_names_the_workload_whose_restart_never_ends_and_restarts_the_others() {
+    let inv = inventory();
+    let fake = running_cluster(&inv).await;
+    let pods = ["shop/Deployment/cart", "shop/Deployment/web"].map(|owner| token_pod(owner, OLD_POD));
+    fake.world().objects.insert("pods", pods.into());
+    fake.world().endless = Some("rollout restart deployment/cart");
+
+    let error = run(&fake, &inv, RotationPhase::Drop, Workloads::Restart).await.unwrap_err();
+
+    assert_eq!(error.kind(), Kind::Refused, "{}", error.report());
+    assert!(error.to_string().contains("shop/deployment/cart") && !error.to_string().contains("/web"), "{error}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn ca_rotation_is_refused_without_a_ca_key_or_with_an_unhealthy_control_plane() {
     let inv = inventory();
     for path in ["/etc/kubernetes/pki/ca.key", "/etc/kubernetes/manifests/kube-scheduler.yaml"] {
