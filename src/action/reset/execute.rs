@@ -118,15 +118,13 @@ async fn end_pods(ctx: &Context, through: &str, node: &str, notes: Notes<'_>) ->
     let delete = kubectl(["delete", "pods", "--all-namespaces", "--field-selector", &field, &limit])
         .timeout(Duration::from_secs(2 * GRACE_S));
 
-    let have_ended = match ctx.run(through, &delete).await {
-        // The end of the time limit is such an error.
-        Err(error) if error.kind() == Kind::Failed => false,
-        result => result?.ok(),
-    };
-    if !have_ended {
-        notes(StepNote::Text(format!("the reset ends the pods of {node} that have not ended by themselves")));
+    match ctx.run(through, &delete).await?.check(through, &delete, &format!("delete the pods of {node}")) {
+        Err(error) if error.kind() == Kind::Failed => {
+            notes(StepNote::Text(format!("{}; the reset ends those that are left", error.in_short())));
+            Ok(())
+        }
+        result => result.map(drop),
     }
-    Ok(())
 }
 
 async fn has_been_member(ctx: &Context, host: &str) -> Result<bool> {
