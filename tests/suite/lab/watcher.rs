@@ -199,10 +199,10 @@ impl<'a> Watcher<'a> {
     }
 
     fn request(&mut self, target: Target) {
-        self.spawn(move |shared| requests::run(shared, target));
+        let name = target.name;
+        self.spawn(move |shared| requests::run(shared, &target));
 
-        let what = format!("an answer of {} through every node", target.name);
-        self.wait_for(&what, |state| state.answers.contains_key(target.name));
+        self.wait_for(&format!("an answer of {name} through every node"), |state| state.answers.contains_key(name));
     }
 
     fn spawn(&mut self, work: impl FnOnce(&Shared) + Send + 'static) {

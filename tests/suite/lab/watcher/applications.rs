@@ -89,8 +89,15 @@ pub(super) fn start(lab: &Lab) -> Vec<Target> {
     kubectl(lab, "delete --raw /api/v1/namespaces/watched/configmaps?fieldSelector=metadata.name!=kube-root-ca.crt");
 
     let mut targets: Vec<Target> = APPLICATIONS.iter().map(|application| application.when_ready(lab)).collect();
-    targets.extend(dns::is_installed(lab).then(|| Target::dns(DNS_PORT)));
+    targets.extend(dns::is_installed(lab).then(|| Target::dns(DNS_PORT, &domain(lab))));
     targets
+}
+
+/// The domain of the cluster, as kubeadm has it. An adopted cluster may have its own.
+fn domain(lab: &Lab) -> String {
+    let config = kubectl(lab, "-n kube-system get configmap kubeadm-config -o 'jsonpath={.data.ClusterConfiguration}'");
+    let domain = config.lines().find_map(|line| line.trim().strip_prefix("dnsDomain: "));
+    domain.unwrap_or("cluster.local").trim_matches('"').to_owned()
 }
 
 pub(super) fn start_daemon(lab: &Lab) -> Target {

@@ -17,35 +17,48 @@ const ANSWER: Duration = Duration::from_secs(20);
 const SLOW: Duration = Duration::from_secs(5);
 /// The limit for a node that has not answered since it has started or joined.
 const HEALTH_CHECK: Duration = Duration::from_millis(500);
-/// The query for the address of `kubernetes.default.svc.cluster.local`.
-const QUERY: &[u8] =
-    b"\0\x01\x01\0\0\x01\0\0\0\0\0\0\x0akubernetes\x07default\x03svc\x07cluster\x05local\0\0\x01\0\x01";
 
 /// When the last query was sent from a port of this machine to a server.
 static FLOWS: Mutex<BTreeMap<(SocketAddr, SocketAddr), Instant>> = Mutex::new(BTreeMap::new());
 
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 pub struct Target {
     pub name: &'static str,
     node_port: u16,
-    ask: fn(SocketAddr, Duration) -> io::Result<()>,
+    /// Without it, the target speaks HTTP.
+    query: Option<Vec<u8>>,
 }
 
 impl Target {
     pub fn http(name: &'static str, node_port: u16) -> Self {
-        Self { name, node_port, ask: ask_within }
+        Self { name, node_port, query: None }
     }
 
-    pub fn dns(node_port: u16) -> Self {
-        Self { name: "DNS", node_port, ask: look_up }
+    /// Asks for the address of the Service of the API in this domain of the cluster.
+    pub fn dns(node_port: u16, domain: &str) -> Self {
+        let mut query = b"\0\x01\x01\0\0\x01\0\0\0\0\0\0".to_vec();
+        for label in format!("kubernetes.default.svc.{domain}").split('.') {
+            query.push(label.len().try_into().unwrap());
+            query.extend(label.bytes());
+        }
+        query.extend(b"\0\0\x01\0\x01");
+
+        Self { name: "DNS", node_port, query: Some(query) }
+    }
+
+    fn ask(&self, server: SocketAddr, limit: Duration) -> io::Result<()> {
+        match &self.query {
+            Some(query) => look_up(query, server, limit),
+            None => ask_within(server, limit),
+        }
     }
 }
 
-fn look_up(server: SocketAddr, limit: Duration) -> io::Result<()> {
+fn look_up(query: &[u8], server: SocketAddr, limit: Duration) -> io::Result<()> {
     let socket = UdpSocket::bind(SocketAddr::new(gateway_of(server), 0))?;
     socket.set_read_timeout(Some(limit))?;
     socket.connect(server)?;
-    socket.send(QUERY)?;
+    socket.send(query)?;
 
     // A node sends a port that it remembers to the same pod again, also when that pod of CoreDNS has just ended.
     let earlier = FLOWS.lock().unwrap().insert((socket.local_addr()?, server), Instant::now());
@@ -62,7 +75,7 @@ fn gateway_of(node: SocketAddr) -> std::net::IpAddr {
     format!("{}.1", node.ip().to_string().rsplit_once('.').unwrap().0).parse().unwrap()
 }
 
-pub(super) fn run(shared: &Shared, target: Target) {
+pub(super) fn run(shared: &Shared, target: &Target) {
     // Each node that has answered, as a member with this uid and since this start of its machine.
     let mut in_service: BTreeSet<(String, u32)> = BTreeSet::new();
 
@@ -75,7 +88,7 @@ pub(super) fn run(shared: &Shared, target: Target) {
 
             if in_service.contains(&member) {
                 request(shared, target, name, port);
-            } else if (target.ask)(port, HEALTH_CHECK).is_ok() {
+            } else if target.ask(port, HEALTH_CHECK).is_ok() {
                 in_service.insert(member);
             }
         }
@@ -87,9 +100,9 @@ pub(super) fn run(shared: &Shared, target: Target) {
     }
 }
 
-fn request(shared: &Shared, target: Target, node: &str, port: SocketAddr) {
+fn request(shared: &Shared, target: &Target, node: &str, port: SocketAddr) {
     let (at, begun) = (Utc::now(), Instant::now());
-    if let Err(error) = (target.ask)(port, ANSWER) {
+    if let Err(error) = target.ask(port, ANSWER) {
         let (node, error) = (node.to_owned(), error.to_string());
         return shared.record(at, Observation::RequestFailed { target: target.name, node, error });
     }
