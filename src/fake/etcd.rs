@@ -117,10 +117,7 @@ impl World {
                 m.files.remove(&path);
             }
         }
-        // A restore replaces the previous cluster. After a failed join, the other members still count this one.
-        if dir.contains("before-restore") {
-            self.etcd.remove(name);
-        }
+        // The other members of etcd still count this one.
         kept
     }
 
