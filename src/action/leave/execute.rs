@@ -133,5 +133,7 @@ pub(crate) async fn forget(ctx: &Context, through: &str, node: &str) -> Result<(
     across_failover(ctx, through, object, &format!("delete the node object {node}")).await?;
     let field = format!("spec.nodeName={node}");
     let args = ["delete", "pods", "--all-namespaces", "--field-selector", &field, "--force", "--grace-period=0"];
-    across_failover(ctx, through, kubectl(args).timeout(PODS), &format!("delete the pods of {node}")).await
+    across_failover(ctx, through, kubectl(args).timeout(PODS), &format!("delete the pods of {node}"))
+        .await
+        .map_err(|e| e.hint("repair the cause, such as a webhook that does not answer, and run the same command again"))
 }

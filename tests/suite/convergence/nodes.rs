@@ -152,6 +152,20 @@ async fn host_is_reset_although_a_webhook_never_answers_the_deletion_of_its_pods
 }
 
 #[tokio::test(start_paused = true)]
+async fn node_remove_continues_as_its_hint_says_after_a_webhook_has_kept_the_pods() {
+    let (fake, bundle) = whole().await;
+    fake.world().machines.get_mut("w1").unwrap().dead = true;
+    fake.world().endless = Some("delete pods --all-namespaces");
+
+    let report = remove(&fake, &bundle, &["w1"]).await.unwrap_err().report();
+    assert!(report.contains("a webhook that does not answer, and run the same command again"), "{report}");
+
+    fake.world().endless = None;
+    remove(&fake, &bundle, &["w1"]).await.unwrap_or_else(|e| panic!("{}", e.report()));
+    assert_removed(&fake, &inventory("-"), &bundle, "w1", "the webhook answers").await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn node_remove_evicts_only_while_a_controller_manager_leads() {
     let (fake, bundle) = whole().await;
     let now_s = fake.world().seconds;
