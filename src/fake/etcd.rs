@@ -105,6 +105,7 @@ impl World {
     }
 
     /// Imitates the script that moves the previous state to `dir`. Returns whether there was data of etcd.
+    /// The other members still count this one.
     pub(super) fn set_aside(&mut self, name: &str, dir: &str, now: u64) -> bool {
         let Some(m) = self.machines.get_mut(name) else { return false };
         let kept = m.has("/var/lib/etcd/member");
@@ -117,7 +118,6 @@ impl World {
                 m.files.remove(&path);
             }
         }
-        // The other members of etcd still count this one.
         kept
     }
 

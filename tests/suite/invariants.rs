@@ -10,10 +10,8 @@ mod scenario;
 
 use proptest::prelude::*;
 use proptest::test_runner::{FileFailurePersistence, RngSeed};
-use provision::fake::Fault;
 use provision::inventory::Unfinished;
 
-use self::rebuilds::Rebuild;
 use self::scenario::{Change, Drift, Round, Scenario, Shape, Trouble};
 
 fn of_environment(name: &str) -> Option<u32> {
@@ -74,13 +72,6 @@ fn upgrade_continues_after_a_member_of_etcd_has_failed_while_a_kubelet_restarted
         scenario.rounds.push(Round { drifts: vec![Drift::StopContainerd(0)], ..Round::default() });
         in_simulated_time(play::play(&scenario)).unwrap();
     }
-}
-
-/// The kill falls between the steps that clear the new machines and the one that clears the survivor.
-#[test]
-fn recovery_with_new_machines_is_completed_after_a_kill() {
-    let faults = [(48, Fault::KillAfterEffect)].into();
-    in_simulated_time(rebuilds::play(&[(Rebuild::Recover(&["cp2", "cp3"]), faults)])).unwrap();
 }
 
 proptest! {

@@ -2,7 +2,7 @@
 
 use provision::action::{Action, Replaces};
 use provision::cluster::state::control_plane::vitals::Proof;
-use provision::fake::{EMPTY_DATABASE, FakeCluster, WITH_ALARM};
+use provision::fake::{EMPTY_DATABASE, FakeCluster, Fault, WITH_ALARM};
 use provision::host::Answer;
 use provision::inventory::{Inventory, Role};
 use provision::ops::etcd::Recover;
@@ -14,7 +14,8 @@ use super::identity::assert_refused;
 use super::{external, unfinished_adoption};
 use crate::support::operator::{Command, Operator, content, dry_run, last_shown, operate, run};
 use crate::support::running_cluster::add_keys;
-use crate::support::world::{INVENTORY, bundle, converge, inventory, plan_ids, read, undisturbed};
+use crate::support::sweep::{Faulted, Sweep};
+use crate::support::world::{INVENTORY, bundle, converge, fresh, inventory, plan_ids, read, undisturbed};
 
 pub const STACKED: &str = "/var/lib/etcd/member";
 const OF_UNIT: &str = "/var/lib/provision-etcd/member";
@@ -111,6 +112,31 @@ async fn recovery_needs_the_confirmation_that_a_possible_quorum_is_gone() {
     recover(&fake, &inv, &command, "cp2", STACKED).await;
     assert_eq!(plan_ids(&fake, &rest, &parts).await.unwrap(), [""; 0]);
     assert_refused(&fake, &inv, &command, &["etcd has a quorum"]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn recovery_with_new_machines_continues_after_a_kill_between_its_control_planes() {
+    let (inv, parts) = (inventory(), bundle(&inventory()));
+    let (fake, new) = (undisturbed(&inv, &parts).await, fresh(&inv, &parts));
+    lose(&fake, &[], "cp1", STACKED);
+    for name in ["cp2", "cp3"] {
+        let mut world = fake.world();
+        world.machines.insert(name.into(), new.world().machines[name].clone());
+        world.needed_images.remove(name);
+    }
+
+    let command = Command::Recover(&["cp2", "cp3"], parts);
+    let recovery = async |fake: &FakeCluster| run(fake, &inv, &command).await.map(drop);
+    let sweep = Sweep::new("recovery with new machines", &fake, &[Fault::KillAfterEffect], recovery).await;
+    let log = sweep.reference.world().log.clone();
+    let clears = |line: &String| line.contains(": clear aside=") || line.ends_with("write /etc/provision/restoring");
+    let mut sweep = sweep.only(|call| log.get(call.logged).is_some_and(clears)).unsampled();
+
+    while let Some(Faulted { fake, .. }) = sweep.next_fault().await {
+        // The lease of the killed run expires.
+        fake.world().seconds += 400;
+        recover(&fake, &inv, &command, "cp1", STACKED).await;
+    }
 }
 
 #[tokio::test(start_paused = true)]
