@@ -186,8 +186,11 @@ impl Relays {
             self.state().without.entry(why).or_default().insert(host.into());
             Ok(None)
         };
-        let machine = ctx.run(host, &Command::script(Script::RelayEnd, &[])).await?.text();
-        if Program::fits(host, machine.trim()).is_err() {
+        let machine = ctx.run(host, &Command::script(Script::RelayEnd, &[])).await?;
+        if !machine.ok() {
+            return without(format!("failed to end an earlier relay: {}", machine.exit));
+        }
+        if Program::fits(host, machine.text().trim()).is_err() {
             return without(format!("this program is for {}", std::env::consts::ARCH));
         }
         let (content, digest) = self.program.get_or_try_init(|| Program::of(ctx)).await?.content();

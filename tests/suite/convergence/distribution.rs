@@ -118,6 +118,17 @@ async fn transfers_between_hosts_that_never_end_are_replaced_by_uploads() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn host_whose_earlier_relay_never_ends_gets_uploads_and_a_note_with_that_cause() {
+    let inv = fleet(12, "1.36.2");
+    let fake = fresh(&inv, &large(&inv));
+    fake.world().endless = Some("relay-end");
+
+    let notes = install(Operator::default(), &fake, &inv).await;
+
+    assert!(notes.contains("failed to end an earlier relay: timed out after 60 s"), "{notes}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn first_server_that_fails_costs_few_uploads() {
     let inv = fleet(12, "1.36.2");
     let fake = fresh(&inv, &large(&inv));
