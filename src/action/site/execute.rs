@@ -10,7 +10,7 @@ use crate::cluster::state::files::placed::{placed, record};
 use crate::core::StepNote;
 use crate::core::error::{Kind, Result};
 use crate::core::node_paths::{SITE_RECORDS, SITE_STAGE};
-use crate::host::{Command, Output, Probe, Script};
+use crate::host::{Command, ExitState, Output, Probe, Script};
 
 /// A command and a restart, and both again after a failure.
 const TIMEOUT: Duration = Duration::from_secs(600);
@@ -84,12 +84,13 @@ pub(super) async fn remove(ctx: &Context, host: &str, path: &str, notes: Notes<'
 
 /// Removes all files of the site from a host that is reset. A command or a unit that fails does not stop this.
 ///
-/// Errors: a file that the host had was not restored. The reset must not continue, because it deletes the only copy.
+/// Errors: a file that the host had may not be restored. The reset must not continue, because it deletes the only copy.
 pub(crate) async fn remove_all(ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
     for path in placed(&ctx.probe(host, Probe::Dir(SITE_RECORDS.into())).await?).keys().rev() {
         let command = removal(path);
         let output = ctx.run(host, &command).await?;
         let is_restored = has_line(&output, "restored");
+        let has_timed_out = matches!(output.exit, ExitState::TimedOut(_));
         match output.check(host, &command, &format!("remove or restore {path}")) {
             Ok(_) => {}
             Err(error) if is_restored && error.kind() == Kind::Failed => {
@@ -97,7 +98,13 @@ pub(crate) async fn remove_all(ctx: &Context, host: &str, notes: Notes<'_>) -> R
             }
             Err(error) => {
                 let copy = format!("the file that the host had, if any, is kept as {},before", record(path));
-                return Err(error.hint(format!("make {path} writable, and run the same command again; {copy}")));
+                let repair = match has_timed_out {
+                    true => {
+                        format!("if its command or unit hangs, check {path} and delete {} on the host", record(path))
+                    }
+                    false => format!("make {path} writable"),
+                };
+                return Err(error.hint(format!("{repair}, and run the same command again; {copy}")));
             }
         }
     }

@@ -2,8 +2,10 @@
 
 use provision::fake::FakeCluster;
 use provision::inventory::Inventory;
+use provision::ops::Reset;
 
 use super::external;
+use crate::support::operator::operate;
 use crate::support::world::{INVENTORY, apply_once, bundle, plan_ids, read, undisturbed};
 
 fn with(more: &str) -> Inventory {
@@ -41,4 +43,21 @@ async fn file_with_a_command_reaches_a_host_of_etcd_only_while_all_members_are_h
     assert_eq!(plan_ids(&fake, &inv, &parts).await.unwrap(), expected);
     apply_once(&fake, &inv, &parts).await.unwrap_or_else(|e| panic!("{}", e.report()));
     assert_eq!(plan_ids(&fake, &inv, &parts).await.unwrap(), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn reset_names_a_way_past_the_command_of_a_file_that_never_ends() {
+    let (fake, plain) = running().await;
+    let inv = with(&file("true"));
+    apply_once(&fake, &inv, &bundle(&plain)).await.unwrap();
+    fake.world().may_go.insert("w1".into());
+    fake.world().endless = Some("remove-placed-file");
+    let reset = async || operate(&fake, &inv, Reset::new(&inv, Some(&["w1".into()])).unwrap()).await;
+
+    let report = reset().await.unwrap_err().report();
+
+    let record = "/var/lib/provision/site/%etc%site.nft";
+    assert!(report.contains(&format!("delete {record} on the host")) && !report.contains("writable"), "{report}");
+    fake.world().machines.get_mut("w1").unwrap().files.remove(record).unwrap();
+    reset().await.unwrap_or_else(|e| panic!("{}", e.report()));
 }
