@@ -21,7 +21,6 @@ const HEALTH_CHECK: Duration = Duration::from_millis(500);
 /// When the last query was sent from a port of this machine to a server.
 static FLOWS: Mutex<BTreeMap<(SocketAddr, SocketAddr), Instant>> = Mutex::new(BTreeMap::new());
 
-#[derive(Clone)]
 pub struct Target {
     pub name: &'static str,
     node_port: u16,
