@@ -475,11 +475,12 @@ cat /proc/sys/net/ipv4/ip_forward /proc/sys/net/bridge/bridge-nf-call-iptables
         all
     }
 
-    /// The same with the journals of other machines, whose state is in a directory of the lab.
+    /// The same with the journals of other machines, whose state is in a directory of the lab. An adopted cluster keeps
+    /// its own name.
     pub fn journals_of_all_operators(&self) -> Vec<PathBuf> {
         let entries = |dir: &Path| std::fs::read_dir(dir).into_iter().flatten().map(|entry| entry.unwrap().path());
         let states = entries(&self.dir).chain([self.home.join("state")]);
-        states.flat_map(|state| entries(&state.join("journal").join(self.name))).collect()
+        states.flat_map(|state| entries(&state.join("journal"))).flat_map(|cluster| entries(&cluster)).collect()
     }
 }
 
