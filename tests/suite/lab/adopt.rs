@@ -5,7 +5,7 @@ use std::process::Command;
 use serde_json::Value;
 use toml::Table;
 
-use super::harness::{Ends, Lab, patience, same, stderr, stdout};
+use super::harness::{Ends, Lab, patience, same, stderr, stdout, wait_for};
 use super::load::{kubectl, watched};
 use super::release;
 
@@ -111,29 +111,47 @@ fn has_settings_of_the_site(lab: &Lab) {
     assert!(kubectl(lab, "-n kube-system get configmap kube-proxy -o yaml").contains("maxPerCore: 0"));
 }
 
-/// Returns the arguments for the inventory that `adopt` wrote.
-fn review_leaves_no_trace(lab: &Lab) -> [String; 6] {
-    let files = || {
-        let list = "find /etc /usr/local /opt /root /var/lib -xdev \\( -path /var/lib/containerd -o -path /var/lib/kubelet -o -path /var/lib/etcd \
-                    -o -path /var/lib/cni -o -path /var/lib/systemd -o -path /var/lib/sudo -o -path /root/.kube \\) -prune -o -type f -printf '%p %T@\\n' -o -print";
-        ["cp1", "cp2", "w1"].map(|node| lab.exec(node, list).1).concat()
+/// The files of three hosts with their times, without those that a cluster changes by itself.
+fn files(lab: &Lab) -> String {
+    let list = "find /etc /usr/local /opt /root /var/lib -xdev \\( -path /var/lib/containerd -o -path /var/lib/kubelet -o -path /var/lib/etcd \
+                -o -path /var/lib/cni -o -path /var/lib/systemd -o -path /var/lib/sudo -o -path /root/.kube \\) -prune -o -type f -printf '%p %T@\\n' -o -print";
+    ["cp1", "cp2", "w1"].map(|node| lab.exec(node, list).1).concat()
+}
+
+/// The edit restarts a scheduler without a plan, so no watcher may run.
+fn edit_on_one_control_plane_is_refused(lab: &Lab) {
+    let scheduler_runs_with = |qps: u32| {
+        let fields = "'jsonpath={.spec.containers[0].command} ready={.status.containerStatuses[0].ready}'";
+        wait_for("the scheduler of cp3", 120, || {
+            let pod =
+                kubectl(lab, &format!("-n kube-system get pod kube-scheduler-cp3 --ignore-not-found -o {fields}"));
+            if pod.contains(&format!("qps={qps}")) && pod.contains("ready=true") { Ok(()) } else { Err(pod) }
+        });
     };
-    let before = files();
-    println!("-- an edit on one control plane is refused");
+    let before = files(lab);
     lab.must(
         "cp3",
         &format!(
             "cp -p {SCHEDULER} /root/kept; sed 's/qps=60/qps=61/' /root/kept >/root/new; mv /root/new {SCHEDULER}"
         ),
     );
+    scheduler_runs_with(61);
+
     let (code, refused) = adopt(lab, "refused");
     assert_eq!(
         (code, refused.as_str()),
         (5, "[\"cp3\"] --kube-api-qps of kube-scheduler is \"61\", and would be \"60\"\n")
     );
     assert!(!std::path::Path::new(&lab.file("adopted.toml")).exists());
-    lab.must("cp3", &format!("mv /root/kept {SCHEDULER}"));
+    same(&before, &files(lab), "the refused review changed a host");
 
+    lab.must("cp3", &format!("mv /root/kept {SCHEDULER}"));
+    scheduler_runs_with(60);
+}
+
+/// Returns the arguments for the inventory that `adopt` wrote.
+fn review_leaves_no_trace(lab: &Lab) -> [String; 6] {
+    let before = files(lab);
     println!("-- adopt");
     let (code, kept) = adopt(lab, "kept");
     assert_eq!(code, 0, "{kept}");
@@ -156,7 +174,7 @@ fn review_leaves_no_trace(lab: &Lab) -> [String; 6] {
     );
     lab.must("w2", "mv /root/kept /etc/default/kubelet");
     lab.done(&[&plan[..], &["--out", &lab.file("adoption.json")]].concat());
-    same(&before, &files(), "the review changed a host");
+    same(&before, &files(lab), "the review changed a host");
     all
 }
 
@@ -166,6 +184,9 @@ pub fn adopted_and_upgraded(lab: &Lab) {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/lab/plain_kubeadm.sh");
     assert!(Command::new(script).args([&lab.file(""), &endpoint]).status().unwrap().success());
     write_site(lab);
+    println!("-- an edit on one control plane is refused");
+    edit_on_one_control_plane_is_refused(lab);
+
     let watcher = watched(lab);
     let all = review_leaves_no_trace(lab);
     let all = all.each_ref().map(String::as_str);
