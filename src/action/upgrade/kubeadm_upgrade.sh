@@ -3,6 +3,8 @@
 # $5 "no" to keep the certificates, $6 the directory of the patches, $7 the phases of addons to skip, with commas, $8 the
 # phases: "all", only "preflight", or the "rest".
 mode=$1 version=$2 plane=$3 ignore=$4 renewal=$5 patches=$6 skipped=$7 phases=$8
+minor=${version#v1.}
+minor=${minor%%.*}
 export KUBECONFIG=/etc/kubernetes/admin.conf
 if ! command -v crictl >/dev/null; then
     # kubeadm before 1.31 checks images with crictl. When the bundle has none, a replacement queries containerd and
@@ -28,6 +30,13 @@ preflightapply) kubeadm upgrade apply phase preflight "$version" --yes "$@"; exi
 preflightnode) kubeadm upgrade node phase preflight "$@"; exit ;;
 rest*) skipped=preflight${skipped:+,$skipped} ;;
 esac
+# kubeadm replaces the pods of CoreDNS and of kube-proxy at the same time. A node whose kube-proxy is restarting then sends
+# queries to pods that have ended. So kube-proxy follows CoreDNS where kubeadm has phases for them, which is since 1.32.
+dns_pods() { kube -n kube-system get pods -l k8s-app=kube-dns -o name; }
+proxy_follows=
+if [ -n "$plane" ] && [ "$minor" -ge 32 ] && [ "${skipped#*addon/}" = "$skipped" ]; then
+    proxy_follows=yes skipped=${skipped:+$skipped,}addon/kube-proxy old_dns=$(dns_pods)
+fi
 [ -z "$skipped" ] || set -- "$@" "--skip-phases=$skipped"
 [ "$renewal" != no ] || set -- "$@" --certificate-renewal=false
 [ -z "$patches" ] || set -- "$@" "--patches=$patches"
@@ -45,10 +54,17 @@ case $mode in
 apply) kubeadm upgrade apply "$version" --yes "$@" ;;
 node) kubeadm upgrade node "$@" ;;
 esac || exit
+if [ -n "$proxy_follows" ]; then
+    # A pod on a node that is down never ends, so the limits of these waits stop nothing.
+    kubectl -n kube-system rollout status deployment/coredns --timeout=60s >/dev/null 2>&1
+    # shellcheck disable=SC2086 # each name is an argument
+    [ "$(dns_pods)" = "$old_dns" ] || kubectl -n kube-system wait --for=delete --timeout=15s $old_dns >/dev/null 2>&1
+    kubeadm upgrade node phase addon kube-proxy || exit
+fi
 # A worker that missed upgrades has arguments that only the kubeadm of those versions removes.
-minor=${version#v1.} flags=/var/lib/kubelet/kubeadm-flags.env
+flags=/var/lib/kubelet/kubeadm-flags.env
 for gone in 24:network-plugin 24:cni-bin-dir 27:container-runtime 35:pod-infra-container-image; do
-    [ "${minor%%.*}" -ge "${gone%:*}" ] && grep -qs -e "--${gone#*:}=" "$flags" || continue
+    [ "$minor" -ge "${gone%:*}" ] && grep -qs -e "--${gone#*:}=" "$flags" || continue
     text=$(sed "s/ *--${gone#*:}=[^ \"]*//" "$flags") && printf '%s\n' "$text" | put /dev/stdin "$flags" 644 || exit 1
 done
 # kubeadm leaves a copy of etcd's data, with all Secrets, in each upgrade. The names end with the time, and the newest stays.
