@@ -23,7 +23,9 @@ fn lease_of_a_control_plane_is_renewed_while_kubeadm_and_its_kubelet_run() {
         upgrade(14, "systemctl start kubelet", "cp /run/requests then; sleep 11; cmp then /run/requests; cat then");
     assert!(requests.contains("-n kube-node-lease patch lease cp2") && requests.contains("renewTime"), "{requests}");
 
-    assert_eq!(upgrade(12, "", "sed '/dns/d' /run/requests"), "");
+    let list = "--kubeconfig /etc/kubernetes/admin.conf --request-timeout=20s -n kube-system get pods -l k8s-app=kube-dns -o name\n";
+    let rollout = "-n kube-system rollout status deployment/coredns --timeout=60s\n";
+    assert_eq!(upgrade(12, "", "cat /run/requests"), format!("{list}{rollout}{list}"));
 }
 
 #[test]
