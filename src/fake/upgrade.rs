@@ -202,7 +202,7 @@ impl World {
         let config = self.settings.get("KubeletConfiguration").cloned().unwrap_or_default();
         self.write(name, "/var/lib/kubelet/config.yaml", config.as_bytes(), now);
         self.write(name, MARK, version.as_bytes(), now);
-        done("")
+        done(self.upgrade_outputs.get(name).cloned().unwrap_or_default())
     }
 
     fn rollback(&mut self, name: &str, list: &str, now: u64) -> Output {

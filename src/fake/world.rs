@@ -116,6 +116,8 @@ pub struct World {
     pub local_data: BTreeSet<String>,
     /// The errors of `kubeadm upgrade`, by machine.
     pub broken_upgrades: BTreeMap<String, String>,
+    /// What a successful `kubeadm upgrade` prints, by machine.
+    pub upgrade_outputs: BTreeMap<String, String>,
     /// How many further jobs of `kubeadm upgrade` miss their time limit.
     pub late_jobs: u32,
     /// How many further deletions of a node object reach an API server without a member of etcd.

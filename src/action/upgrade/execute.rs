@@ -31,6 +31,8 @@ const KUBEADM_TIMEOUT: Duration = Duration::from_secs(1800);
 const UNIT: &str = "provision-kubeadm-upgrade";
 /// Before it changes anything, kubeadm runs a job, for which it waits only 15 s. A busy node may need longer.
 const JOB_TRIES: u32 = 3;
+/// The line of the script when it has not seen that the new pods of CoreDNS are ready and the old ones have ended.
+const UNSETTLED_DNS: &str = "[provision] CoreDNS has not settled";
 /// The time to hash and copy a few binaries on a slow disk.
 const COPY_TIMEOUT: Duration = Duration::from_secs(300);
 /// How long the kubelet of the previous version may take to be Ready again.
@@ -135,6 +137,13 @@ async fn phases(ctx: &Context, host: &str, action: &KubeadmUpgrade, phases: &str
         }
         notes(StepNote::Text(format!("the test job of kubeadm did not complete: try {} of {JOB_TRIES}", tries + 1)));
     };
+    if output.text().lines().any(|line| line == UNSETTLED_DNS) {
+        notes(StepNote::Text(
+            "the rollout of CoreDNS was not seen to end, so DNS queries can fail while kube-proxy restarts; the upgrade \
+             continues, and `kubectl -n kube-system get pods -l k8s-app=kube-dns` shows the pods"
+                .into(),
+        ));
+    }
     let forward = if phases == "preflight" {
         "repair the cause and run apply again: it continues here; this check restarted nothing"
     } else if *control_plane {

@@ -33,6 +33,14 @@ esac
 # kubeadm replaces the pods of CoreDNS and of kube-proxy at the same time. A node whose kube-proxy is restarting then sends
 # queries to pods that have ended. So kube-proxy follows CoreDNS where kubeadm has phases for them, which is since 1.32.
 dns_pods() { kube -n kube-system get pods -l k8s-app=kube-dns -o name; }
+dns_has_settled() {
+    kubectl -n kube-system rollout status deployment/coredns --timeout=60s
+    rolled=$?
+    [ -n "$old_dns" ] || return
+    # shellcheck disable=SC2086 # each name is an argument
+    [ "$(dns_pods)" = "$old_dns" ] || kubectl -n kube-system wait --for=delete --timeout=15s $old_dns || return
+    return "$rolled"
+}
 proxy_follows=
 if [ -n "$plane" ] && [ "$minor" -ge 32 ] && [ "${skipped#*addon/}" = "$skipped" ]; then
     proxy_follows=yes skipped=${skipped:+$skipped,}addon/kube-proxy old_dns=$(dns_pods)
@@ -56,9 +64,7 @@ node) kubeadm upgrade node "$@" ;;
 esac || exit
 if [ -n "$proxy_follows" ]; then
     # A pod on a node that is down never ends, so the limits of these waits stop nothing.
-    kubectl -n kube-system rollout status deployment/coredns --timeout=60s >/dev/null 2>&1
-    # shellcheck disable=SC2086 # each name is an argument
-    [ "$(dns_pods)" = "$old_dns" ] || kubectl -n kube-system wait --for=delete --timeout=15s $old_dns >/dev/null 2>&1
+    dns_has_settled >/dev/null 2>&1 || echo "[provision] CoreDNS has not settled"
     kubeadm upgrade node phase addon kube-proxy || exit
 fi
 # A worker that missed upgrades has arguments that only the kubeadm of those versions removes.

@@ -511,6 +511,21 @@ async fn failed_upgrade_reports_the_log_of_the_failed_container() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn upgrade_says_when_kube_proxy_did_not_wait_for_coredns() {
+    let (fake, inv, bundle) = minor("1.35.6", "1.36.3").await;
+    let output = "[addons] Applied essential addon: CoreDNS\n[provision] CoreDNS has not settled\n";
+    fake.world().upgrade_outputs.insert("cp3".into(), output.into());
+
+    let result = apply_once(&fake, &inv, &bundle).await;
+
+    let shown = last_shown(&result);
+    result.unwrap();
+    let notes: Vec<&str> = shown.lines().filter(|line| line.contains("DNS queries can fail")).collect();
+    assert!(!notes.is_empty() && notes.iter().all(|line| line.contains("cp3")), "{shown}");
+    assert_at(&fake, "v1.36.3", "without the wait");
+}
+
+#[tokio::test(start_paused = true)]
 async fn running_cluster_gets_the_limit_of_open_files_without_a_restart() {
     use provision::core::node_paths::CONTAINERD_LIMITS;
 
