@@ -227,8 +227,15 @@ impl Emptying<'_> {
         let to_end = self.due(candidates, decisions, &Decision::Evict);
         let to_release = self.due(candidates, decisions, &Decision::Release);
 
+        let mut releases = Vec::new();
+        for pod in &to_release {
+            releases.push(surge::release(turn, pod));
+        }
+        // A released pod is the last to leave, so the start of its successor does not wait for the evictions.
+        let (ended, released) = tokio::join!(end_pods(turn, verb, &to_end, self.limits.grace_s), join_all(releases));
+
         let mut is_busy = false;
-        for (pod, failure) in to_end.iter().zip(end_pods(turn, verb, &to_end, self.limits.grace_s).await?) {
+        for (pod, failure) in to_end.iter().zip(ended?) {
             if failure.is_none() && self.accepted.insert(pod.uid.clone()) {
                 self.report_pause(pod, candidates);
                 let mut turns = turn.ctx.turns();
@@ -239,11 +246,7 @@ impl Emptying<'_> {
             self.requests.insert(pod.uid.clone(), Request { sent: Instant::now(), failure });
         }
 
-        let mut releases = Vec::new();
-        for pod in &to_release {
-            releases.push(surge::release(turn, pod));
-        }
-        for (pod, result) in to_release.iter().zip(join_all(releases).await) {
+        for (pod, result) in to_release.iter().zip(released) {
             match result {
                 Ok(()) => is_busy |= self.wait.reach(format!("released {}", pod.uid)),
                 Err(error) if surge::refusal(&error).is_some() => {

@@ -133,6 +133,20 @@ async fn old_pod_stays_and_returns_to_its_replica_set_when_its_successor_does_no
 }
 
 #[tokio::test(start_paused = true)]
+async fn start_of_a_successor_does_not_wait_for_the_evictions_of_other_pods() {
+    let (fake, inv) = with_one_replica().await;
+    place(&mut fake.world(), &[("pair-1", "w1"), ("pair-2", "w2")]);
+    fake.world().endless = Some("evict default/pair-1");
+
+    let report = run(&fake, &inv, &Command::Reboot("w1")).await.unwrap_err().report();
+
+    assert!(report.contains("w1 is not empty"), "{report}");
+    let world = fake.world();
+    assert!(world.log.iter().any(|line| line.contains("release default/web-1")), "{:#?}", world.log);
+    assert!(world.applications.released.is_empty() && world.applications.fewest_ready.get("web") != Some(&0));
+}
+
+#[tokio::test(start_paused = true)]
 async fn pod_that_a_killed_run_has_released_is_cleaned_up_by_the_next_command() {
     let (start, inv) = with_one_replica().await;
     let reboot = async |fake: &FakeCluster| run(fake, &inv, &Command::Reboot("w1")).await;
