@@ -9,7 +9,8 @@ use super::scratch_host::{on_scratch_host, text};
 fn upgrade(seconds: u32, before: &str, after: &str) -> String {
     let test = format!(
         "write /usr/local/bin/kubeadm '#!/bin/sh\n[ \"$3\" = phase ] || sleep {seconds}'; write /usr/local/bin/crictl
-        write /usr/local/bin/kubectl '#!/bin/sh\necho \"$*\" >>/run/requests'; chmod +x /usr/local/bin/*; : >/run/requests
+        write /usr/local/bin/kubectl '#!/bin/sh\necho \"$*\" >>/run/requests; echo pod/same'
+        chmod +x /usr/local/bin/*; : >/run/requests
         {before}
         run \"$UPGRADE\" node v1.36.2 cp2 '' '' '' '' all
         {after}"
@@ -25,7 +26,7 @@ fn lease_of_a_control_plane_is_renewed_while_kubeadm_and_its_kubelet_run() {
     assert!(requests.contains("-n kube-node-lease patch lease cp2") && requests.contains("renewTime"), "{requests}");
 
     let list = "--kubeconfig /etc/kubernetes/admin.conf --request-timeout=20s -n kube-system get pods -l k8s-app=kube-dns -o name\n";
-    assert_eq!(upgrade(12, "", "cat /run/requests"), format!("{list}{ROLLOUT}"));
+    assert_eq!(upgrade(12, "", "cat /run/requests"), format!("{list}{ROLLOUT}{list}"));
 }
 
 #[test]
