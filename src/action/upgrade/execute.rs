@@ -139,8 +139,8 @@ async fn phases(ctx: &Context, host: &str, action: &KubeadmUpgrade, phases: &str
     };
     if output.text().lines().any(|line| line == UNSETTLED_DNS) {
         notes(StepNote::Text(
-            "the rollout of CoreDNS was not seen to end, so DNS queries can fail while kube-proxy restarts; the upgrade \
-             continues, and `kubectl -n kube-system get pods -l k8s-app=kube-dns` shows the pods"
+            "Warning: the rollout of CoreDNS was not seen to end, so DNS queries can fail while kube-proxy restarts; \
+             the upgrade continues, and `kubectl -n kube-system get pods -l k8s-app=kube-dns` shows the pods"
                 .into(),
         ));
     }

@@ -520,8 +520,8 @@ async fn upgrade_says_when_kube_proxy_did_not_wait_for_coredns() {
 
     let shown = last_shown(&result);
     result.unwrap();
-    let notes: Vec<&str> = shown.lines().filter(|line| line.contains("DNS queries can fail")).collect();
-    assert!(!notes.is_empty() && notes.iter().all(|line| line.contains("cp3")), "{shown}");
+    let warning = r#""step":"upgrade-control-plane/cp3/kubeadm-upgrade","text":"Warning: the rollout of CoreDNS"#;
+    assert!(shown.contains(warning) && shown.matches("DNS queries can fail").count() == 1, "{shown}");
     assert_at(&fake, "v1.36.3", "without the wait");
 }
 
