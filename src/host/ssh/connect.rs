@@ -4,12 +4,14 @@
 mod shared_jumps;
 pub(super) mod unknown_keys;
 
+use std::borrow::Borrow;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use russh::client;
 use russh::client::Handle;
 use secrecy::SecretString;
@@ -108,7 +110,9 @@ pub struct SshConnector {
 
 /// An authenticated connection to a verified host. It keeps the connections to its jump hosts open.
 pub(super) struct Session {
-    pub(super) handle: Handle<Verifier>,
+    /// The proof that a type of russh is `Send` passes all its kinds of keys, and the compiler cannot reuse it within
+    /// `async_trait`. So [`super::SshHost`] sees them only behind `dyn`: here, and in the futures of `open` and `exec`.
+    handle: Box<dyn Borrow<Handle<Verifier>> + Send + Sync>,
     /// The fingerprint of the key of the login.
     pub(super) key: Option<String>,
     /// The key of the host, unless it showed a certificate.
@@ -117,6 +121,12 @@ pub(super) struct Session {
     pub(super) reaches_sh: AtomicBool,
     _jumps: Vec<Arc<Session>>,
     _proxy: Option<Proxy>,
+}
+
+impl Session {
+    pub(super) fn handle(&self) -> &Handle<Verifier> {
+        self.handle.as_ref().borrow()
+    }
 }
 
 /// A host or a jump host: its address, and the credentials for it.
@@ -165,7 +175,11 @@ impl SshConnector {
     /// password is not included.
     ///
     /// Errors (`Unreachable`): the host does not answer, its key is not trusted, or it denies the login.
-    pub(super) async fn open(&self, node: &str, target: &SshTarget) -> Result<Session> {
+    pub(super) fn open<'a>(&'a self, node: &'a str, target: &'a SshTarget) -> BoxFuture<'a, Result<Session>> {
+        Box::pin(self.open_through_jumps(node, target))
+    }
+
+    async fn open_through_jumps(&self, node: &str, target: &SshTarget) -> Result<Session> {
         let _permit = self.starts.acquire().await.map_err(|e| Error::failed("the connector is closed").source(e))?;
         let passphrase = passphrase(node, target)?;
         let mut hops: Vec<Arc<Session>> = Vec::new();
@@ -174,7 +188,7 @@ impl SshConnector {
             let end = jump_end(&name, target, jump, passphrase.clone());
             let before = target.jumps.get(index.wrapping_sub(1)).map(|j| j.address.as_str());
             let login = async {
-                let session = self.open_end(hops.last().map(|hop| &hop.handle).zip(before), &end).await?;
+                let session = self.open_end(hops.last().map(|hop| hop.handle()).zip(before), &end).await?;
                 Ok(Arc::new(Session { _jumps: hops.clone(), ..session }))
             };
 
@@ -186,7 +200,7 @@ impl SshConnector {
         }
         let end = host_end(node, target, passphrase);
         let last = target.jumps.last().map(|j| j.address.as_str());
-        let session = self.open_end(hops.last().map(|hop| &hop.handle).zip(last), &end).await?;
+        let session = self.open_end(hops.last().map(|hop| hop.handle()).zip(last), &end).await?;
         Ok(Session { _jumps: hops, ..session })
     }
 
@@ -232,6 +246,7 @@ impl SshConnector {
         guard.disarm();
         let (key, host_key) = (credentials.accepted.into_inner(), trust.accepted.get().cloned());
         tracing::debug!(host = end.node, key, "ssh login");
+        let handle = Box::new(handle);
         Ok(Session { handle, key, host_key, reaches_sh: AtomicBool::new(false), _jumps: Vec::new(), _proxy: proxy })
     }
 

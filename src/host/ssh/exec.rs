@@ -4,6 +4,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use russh::client::Msg;
 use russh::{ChannelMsg, ChannelReadHalf, ChannelWriteHalf, Sig};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
@@ -14,6 +15,9 @@ use super::deadline::Deadline;
 use super::shell::{LOGIN, Stage, Stream, request};
 use super::sudo::{PROMPT, STDIN_MARK, Wrapped, is_sudo_rs};
 use crate::host::{ExitState, Output};
+
+/// The standard input of a command.
+type Input<'a> = dyn AsyncRead + Unpin + Send + 'a;
 
 /// The size of one write to a channel, in bytes.
 const CHUNK: usize = 256 * 1024;
@@ -74,10 +78,20 @@ enum Gate {
 
 /// Runs a command line, sends it the password and then `stdin`, and reads the output until the channel is closed. If no
 /// exit status arrived by then, the result is [`ExitState::Lost`]. On an error, this function closes the channel.
-pub(super) async fn exec(
+pub(super) fn exec<'a>(
+    session: &'a Session,
+    wrapped: &'a Wrapped,
+    stdin: &'a mut Input<'a>,
+    limits: Limits,
+    sent: &'a (dyn Fn(u64) + Send + Sync),
+) -> BoxFuture<'a, Result<Ran, Broken>> {
+    Box::pin(exec_on_channel(session, wrapped, stdin, limits, sent))
+}
+
+async fn exec_on_channel(
     session: &Session,
     wrapped: &Wrapped,
-    stdin: impl AsyncRead + Unpin + Send,
+    stdin: &mut Input<'_>,
     limits: Limits,
     sent: &(dyn Fn(u64) + Send + Sync),
 ) -> Result<Ran, Broken> {
@@ -85,7 +99,7 @@ pub(super) async fn exec(
     let channel: OnceLock<ChannelWriteHalf<Msg>> = OnceLock::new();
     let work = async {
         let opening = async {
-            let channel = session.handle.channel_open_session().await?;
+            let channel = session.handle().channel_open_session().await?;
             channel.exec(true, LOGIN).await?;
             Ok(channel)
         };
@@ -129,7 +143,7 @@ async fn feed(
     session: &Session,
     write: &ChannelWriteHalf<Msg>,
     wrapped: &Wrapped,
-    mut stdin: impl AsyncRead + Unpin + Send,
+    stdin: &mut Input<'_>,
     at_gate: &mut watch::Receiver<Gate>,
     reply: Duration,
     sent: &(dyn Fn(u64) + Send + Sync),

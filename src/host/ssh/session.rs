@@ -105,7 +105,7 @@ impl SshHost {
 
     async fn session(&self, slot: &Mutex<Option<Arc<Session>>>) -> Result<Arc<Session>> {
         let mut slot = slot.lock().await;
-        if let Some(session) = slot.as_ref().filter(|s| !s.handle.is_closed()) {
+        if let Some(session) = slot.as_ref().filter(|s| !s.handle().is_closed()) {
             return Ok(Arc::clone(session));
         }
         let session = Arc::new(self.connector.open(&self.name, &self.target).await?);
@@ -117,7 +117,7 @@ impl SshHost {
     async fn another(&self, new: bool) -> Result<Arc<Session>> {
         let idle = {
             let mut more = self.more.lock().await;
-            more.retain(|session| !session.handle.is_closed());
+            more.retain(|session| !session.handle().is_closed());
             if new { None } else { more.pop() }
         };
         match idle {

@@ -40,7 +40,7 @@ impl SharedJumps {
         let mut last = slot.lock().await;
 
         match &*last {
-            LastLogin::Succeeded(session) if !session.handle.is_closed() => Ok(Arc::clone(session)),
+            LastLogin::Succeeded(session) if !session.handle().is_closed() => Ok(Arc::clone(session)),
             LastLogin::Failed => {
                 // One after the other, each host would wait for the time limit of a jump host that is down.
                 drop(last);

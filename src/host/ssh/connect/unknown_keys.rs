@@ -35,7 +35,7 @@ impl SshConnector {
         let mut hops: Vec<(Session, &str)> = Vec::new();
 
         for jump in &target.jumps {
-            let hop = hops.last().map(|(session, address)| (&session.handle, *address));
+            let hop = hops.last().map(|(session, address)| (session.handle(), *address));
             let name = format!("{node} (jump host {})", jump.address);
             let end = jump_end(&name, target, jump, passphrase(node, target)?);
 
@@ -53,7 +53,7 @@ impl SshConnector {
             hops.push((self.open_end(hop, &End { host_key, ..end }).await?, &jump.address));
         }
 
-        let hop = hops.last().map(|(session, address)| (&session.handle, *address));
+        let hop = hops.last().map(|(session, address)| (session.handle(), *address));
         keys.extend(self.unknown_key(hop, &host_end(node, target, None)).await?);
         Ok(keys)
     }
