@@ -48,6 +48,10 @@ bench-more:
     tests/bench/one_node.sh
     tests/bench/bundle.sh
 
+# The build of an earlier commit and of the last one; PART is `library`, `release` or `tests`
+bench-build PART COMMIT:
+    tests/bench/build.sh {{PART}} {{COMMIT}} HEAD
+
 # The diagrams of the manual; needs Graphviz
 diagram:
     dot -Tsvg docs/bundle-path.dot -o docs/src/examples/bundle-path.svg

@@ -59,8 +59,6 @@ prepare_build() {
 
     clippy-driver --version >/dev/null || { echo "tests/run needs clippy: rustup component add clippy rustfmt" >&2; exit 1; }
     export RUSTC_WORKSPACE_WRAPPER=$PWD/tests/runner/compiler.sh CLIPPY_ARGS=-Dwarnings__CLIPPY_HACKERY__
-    # The allocator of the compiler then uses huge pages, which saves page faults.
-    export MALLOC_CONF=${MALLOC_CONF:-thp:always,metadata_thp:always}
 }
 
 # One build for lints, tests and the lab: clippy compiles the code, and the result is static like a release. It sets

@@ -18,6 +18,8 @@ topic_tests() { # TOPIC
 
     part "build and tests of $1"
     prepare_build
+    # The next edit then compiles only what it has changed.
+    export CARGO_INCREMENTAL=${CARGO_INCREMENTAL:-1}
     # shellcheck disable=SC2086 # These are arguments.
     cargo test --locked --no-fail-fast $programs -- "$filter" | tee "$work/topic"
     grep -q '^test result: ok\. [1-9]' "$work/topic" || { echo "no test without root has $filter in its name" >&2; exit 1; }
