@@ -10,7 +10,7 @@ use crate::core::error::{Error, Kind, Result};
 use crate::core::version::{KubeVersion, OLDEST_MINOR};
 
 const SCRIPT: &str = include_str!("conda.sh");
-/// The last minor version for containerd 1.7 and etcd 3.5, which the script installs.
+/// The last minor version for etcd 3.5, which the script installs, and for containerd 1.7, to which it can fall back.
 const NEWEST_MINOR: u32 = 35;
 
 /// The directory with the binaries, in a subdirectory for each version.

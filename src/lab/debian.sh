@@ -1,20 +1,23 @@
 #!/bin/sh
 # Makes the lab's parts from Debian's packages: the seven Kubernetes binaries from Debian's source package, the rest
 # from binary packages, laid out as the upstream sites lay them out, and images as one OCI layout.
-# Usage: debian.sh CACHE RECIPE VERSION [DIST]   (CACHE is ours alone; RECIPE names this script's own version; VERSION is
-# the stamp, like 1.20.2; DIST is a directory with the seven Kubernetes binaries, and perhaps etcd, etcdctl, etcdutl,
-# containerd, ctr, containerd-shim-runc-v2, runc, coredns, crictl, pause and the directory cni, that are taken in place of
-# Debian's or beside them. The directories of several versions, like v1.34.3, may share one coredns in the directory
-# above them)
+# Usage: debian.sh CACHE RECIPE [VERSION [DIST]]   (CACHE is ours alone; RECIPE names this script's own version; VERSION is
+# the stamp, like 1.20.2, and without it only the part that all versions share is made; DIST is a directory with the seven
+# Kubernetes binaries, and perhaps etcd, etcdctl, etcdutl, containerd, ctr, containerd-shim-runc-v2, runc, coredns, crictl,
+# helm, pause and the directory cni, that are taken in place of Debian's or beside them. The directories of several
+# versions, like v1.34.3, may share one coredns and one helm in the directory above them)
 # Each part is renamed when it is complete, so an interrupted run can continue.
 set -eu
-cache=$1 recipe=$2 version=$3 dist=${4:-}
+cache=$1 recipe=$2 version=${3:-} dist=${4:-}
 # The packages of Debian are the same for all versions and sources.
 base=$cache/debian-$recipe lock=$cache/.lock
-shared=
-case ${dist##*/} in v[0-9]*) [ -e "$dist/coredns" ] || [ ! -f "${dist%/*}/coredns" ] || shared=${dist%/*}/coredns ;; esac
+shared() { # PROGRAM: prints its path in the directory above DIST, if DIST has none of its own
+    case ${dist##*/} in v[0-9]*) [ -e "$dist/$1" ] || [ ! -f "${dist%/*}/$1" ] || echo "${dist%/*}/$1" ;; esac
+}
+shared_coredns=$(shared coredns) shared_helm=$(shared helm)
 # What is in DIST names its cache: other binaries at the same path are other parts.
-[ -z "$dist" ] || cache=$cache/dist-$(find -L "$dist" ${shared:+"$shared"} -maxdepth 2 -type f -printf '%p %s %Ts\n' | LC_ALL=C sort | sha256sum | cut -c1-12)
+[ -z "$dist" ] || cache=$cache/dist-$(find -L "$dist" ${shared_coredns:+"$shared_coredns"} ${shared_helm:+"$shared_helm"} \
+    -maxdepth 2 -type f -printf '%p %s %Ts\n' | LC_ALL=C sort | sha256sum | cut -c1-12)
 mkdir -p "$cache"
 export LC_ALL=C DEBIAN_FRONTEND=noninteractive
 suite=bookworm
@@ -36,6 +39,7 @@ if [ ! -e "$base/.ready" ]; then
         "$suite" "$base" ${mirror:+"$mirror"} >&2
     touch "$base/.ready"
 fi
+[ -n "$version" ] || exit 0
 mirror=${mirror:-$(mirror_in "$base/etc/apt/sources.list")}
 
 # 1. Kubernetes, from Debian's source package: it is the whole vendored tree.
@@ -83,11 +87,12 @@ fi
 # 2. Everything else, from that root file system and from DIST.
 parts=$cache/parts-$recipe
 if [ ! -e "$parts/.ready" ]; then
-    rm -rf "$parts" && cp -a "$base" "$parts" && rm "$parts/.ready"
+    # Links are enough, because `install` removes a file before it writes another one of that name.
+    rm -rf "$parts" && cp -al "$base" "$parts" && rm "$parts/.ready"
     # Programs of one release belong together: nothing of Debian's stays beside those of DIST.
     if [ -n "$dist" ] && [ -e "$dist/containerd" ]; then rm -f "$parts"/usr/bin/containerd* "$parts/usr/bin/ctr"; fi
     if [ -n "$dist" ] && [ -e "$dist/etcd" ]; then rm -f "$parts"/usr/bin/etcd*; fi
-    for b in etcd etcdctl etcdutl containerd ctr containerd-shim-runc-v2 coredns crictl pause; do
+    for b in etcd etcdctl etcdutl containerd ctr containerd-shim-runc-v2 coredns crictl helm pause; do
         if [ -n "$dist" ] && [ -e "$dist/$b" ]; then install -m 755 "$dist/$b" "$parts/usr/bin/$b"; fi
     done
     if [ -n "$dist" ] && [ -e "$dist/runc" ]; then install -m 755 "$dist/runc" "$parts/usr/sbin/runc"; fi
@@ -95,7 +100,7 @@ if [ ! -e "$parts/.ready" ]; then
         rm -f "$parts"/usr/lib/cni/*
         install -m 755 "$dist"/cni/* "$parts/usr/lib/cni/"
     fi
-    [ -z "$shared" ] || install -m 755 "$shared" "$parts/usr/bin/coredns"
+    for b in "$shared_coredns" "$shared_helm"; do [ -z "$b" ] || install -m 755 "$b" "$parts/usr/bin/"; done
     touch "$parts/.ready"
 fi
 upstream_version() { chroot "$parts" dpkg-query -W -f '${Version}' "$1" | sed 's/^[0-9]*://; s/[~+-].*//'; }
@@ -103,15 +108,18 @@ cni_v=$(upstream_version containernetworking-plugins)
 # These may be DIST's: the programs themselves know. Debian's CNI plugins do not.
 if [ -n "$dist" ] && [ -d "$dist/cni" ]; then
     cni_v=$(chroot "$parts" /usr/lib/cni/bridge 2>&1 </dev/null | sed -n 's/^CNI bridge plugin v\([0-9]\)/\1/p')
+    [ -n "$cni_v" ] || [ ! -e "$dist/cni-version" ] || cni_v=$(tr -cd 0-9. <"$dist/cni-version")
 fi
 runc_v=$(chroot "$parts" /usr/sbin/runc --version | sed -n 's/^runc version \([0-9.]*\).*/\1/p')
 containerd_v=$(chroot "$parts" containerd --version | sed 's/^[^ ]* [^ ]* v\{0,1\}//; s/[~+ -].*//')
 etcd_v=$(chroot "$parts" etcd --version | sed -n 's/^etcd Version: //p')
 crictl_v=
 [ ! -e "$parts/usr/bin/crictl" ] || crictl_v=$(chroot "$parts" crictl --version | sed 's/^[^ ]* [^ ]* v\{0,1\}//; s/[+ ].*//')
+helm_v=
+[ ! -e "$parts/usr/bin/helm" ] || helm_v=$(chroot "$parts" helm version --template '{{.Version}}' | sed 's/^v//; s/+.*//')
 lacks() { echo "lab: $dist has no $1: $2" >&2; exit 1; }
 [ -n "$runc_v" ] || lacks "runc that reports its version" "take runc.amd64 of a release"
-[ -n "$cni_v" ] || lacks "cni/bridge that reports its version" "unpack a release of the CNI plugins into cni"
+[ -n "$cni_v" ] || lacks "cni/bridge that reports its version" "write the version of the CNI plugins into the file cni-version beside cni"
 [ -e "$parts/usr/bin/etcdctl" ] || lacks etcdctl "etcd and etcdctl of one release belong together"
 etcd_minor=${etcd_v#3.} && etcd_minor=${etcd_minor%%.*}
 [ "$etcd_minor" -lt 6 ] || [ -e "$parts/usr/bin/etcdutl" ] ||
@@ -140,9 +148,9 @@ if [ -e "$parts/usr/bin/coredns" ]; then
 fi
 
 # 3. The upstream sites' trees, with their checksum files in the form each publishes.
-www=$cache/www-$version-$recipe
+www=$cache/www-$version-$recipe images=$cache/images-$version-$recipe
+[ -e "$www/.ready" ] && [ -e "$images/.ready" ] || say "lay out the download sites and assemble the images for $version (half a minute, once)"
 if [ ! -e "$www/.ready" ]; then
-    say "lay out the download sites for $version (half a minute, once)"
     rm -rf "$www.partial" && mkdir -p "$www.partial" && cd "$www.partial"
     pack() { # OUT DIR: a reproducible tar of everything in DIR
         tar --force-local --sort=name --mtime=@0 --owner=0 --group=0 --numeric-owner -C "$2" -cf - . | gzip -n -1 >"$1"
@@ -164,13 +172,16 @@ if [ ! -e "$www/.ready" ]; then
         d=crictl/v$crictl_v f=crictl-v$crictl_v-linux-amd64.tar.gz && mkdir -p "$d" tmp
         cp "$parts/usr/bin/crictl" tmp/ && pack "$d/$f" tmp && sum "$d/$f" | tr -d '\n' >"$d/$f.sha256" && rm -rf tmp
     fi
+    if [ -n "$helm_v" ]; then
+        f=helm-v$helm_v-linux-amd64.tar.gz && mkdir -p helm tmp/linux-amd64
+        cp "$parts/usr/bin/helm" tmp/linux-amd64/ && pack "helm/$f" tmp && (cd helm && sha256sum "$f" >"$f.sha256sum") && rm -rf tmp
+    fi
     touch .ready && cd / && rm -rf "$www" && mv "$www.partial" "$www"
-fi
+fi &
+lays_out=$!
 
 # 4. Images: one OCI layout that skopeo fills the lab's registry from. No times inside: the same parts, the same digests.
-images=$cache/images-$version-$recipe
 if [ ! -e "$images/.ready" ]; then
-    say "assemble the images for $version (half a minute, once)"
     rm -rf "$images.partial" && mkdir -p "$images.partial/blobs/sha256" && cd "$images.partial"
     echo '{"imageLayoutVersion":"1.0.0"}' >oci-layout
     : >entries
@@ -265,6 +276,7 @@ C
     printf '{"schemaVersion":2,"manifests":[%s]}' "$(paste -sd, entries)" >index.json
     touch .ready && cd / && rm -rf "$images" && mv "$images.partial" "$images"
 fi
+wait "$lays_out"
 
 # 5. What the inventory has to know.
 cat <<EOF
@@ -273,6 +285,7 @@ containerd=$containerd_v
 runc=$runc_v
 cni_plugins=$cni_v
 crictl=$crictl_v
+helm=$helm_v
 coredns=$([ ! -e "$parts/usr/bin/coredns" ] || echo "$coredns_image")
 coredns_tag=$coredns_tag
 etcd=$etcd_v

@@ -8,6 +8,7 @@ use super::source::Parts;
 use super::upstream::Upstream;
 use crate::core::escape::toml_string;
 use crate::core::version::KubeVersion;
+use crate::inventory::{Inventory, Sources};
 
 /// The first minor version whose kubeadm does not need crictl to use the container runtime.
 const NO_CRICTL: u32 = 32;
@@ -127,6 +128,17 @@ fn sources(upstream: &Upstream) -> String {
     out
 }
 
+/// The settings that take helm from the local upstream, if the inventory has a chart and selects no helm of its own.
+pub(super) fn helm_for(inv: &Inventory, parts: &Parts, upstream: &Upstream) -> Option<String> {
+    let has_own_helm = inv.tools.helm_version.is_some() || inv.sources.helm != Sources::default().helm;
+    if inv.charts.is_empty() || has_own_helm || parts.get("helm").is_empty() {
+        return None;
+    }
+
+    let (version, site) = (toml_string(parts.get("helm")), toml_string(&format!("{}/helm", upstream.http)));
+    Some(format!("[tools]\nhelm_version = {version}\n[sources]\nhelm = {site}\n"))
+}
+
 fn hosts(made: &Made) -> String {
     let mut out = String::new();
     for node in &made.nodes {
@@ -217,7 +229,7 @@ mod tests {
     use super::super::model::MadeNode;
     use super::super::source::Parts;
     use super::*;
-    use crate::inventory::{Inventory, parse};
+    use crate::inventory::parse;
 
     fn parts(text: &str) -> Parts {
         Parts::read(text)
@@ -302,6 +314,26 @@ mod tests {
         let (text, inv) = made("1.34.3", Some(&format!("{DIST}coredns_tag=v1.8.4\n")));
         assert_eq!(inv.kubeadm.coredns_tag.as_deref(), Some("v1.8.4"), "{text}");
         assert!(!inv.kubeadm.skips_coredns() && !text.contains("[dns]"), "{text}");
+    }
+
+    #[test]
+    fn chart_gets_the_helm_of_the_source_unless_the_user_selects_one() {
+        let chart =
+            "[[charts]]\nname = 'a'\nnamespace = 'a'\nversion = '1.0.0'\nsource.oci = 'oci://registry.example/a'\n";
+        let helm = |source: &str, more: &str| {
+            let merged = super::super::overlay::overlay(&made("1.34.3", Some(source)).0, more, "with.toml".as_ref());
+            let read = parse(&merged.unwrap_or_default()).unwrap_or_else(|e| panic!("{e:?}"));
+            helm_for(&read.inventory, &parts(source), &Upstream::named("http://127.0.0.1:1", ""))
+        };
+        let with_helm = &format!("{DIST}helm=4.2.0\n");
+
+        let settings = "[tools]\nhelm_version = \"4.2.0\"\n[sources]\nhelm = \"http://127.0.0.1:1/helm\"\n";
+        assert_eq!(helm(with_helm, chart).as_deref(), Some(settings));
+        assert_eq!(helm(DIST, chart), None);
+        assert_eq!(helm(with_helm, ""), None);
+        for own in ["tools.helm_version = '3.19.0'", "sources.helm = 'https://mirror.example/helm'"] {
+            assert_eq!(helm(with_helm, &format!("{own}\n{chart}")), None, "{own}");
+        }
     }
 
     #[test]

@@ -151,10 +151,13 @@ impl Source {
 
     /// Builds the parts, unless an earlier lab has. `None` for the download sites on the internet.
     pub(super) async fn parts(&self, version: &str, sink: &dyn Sink) -> Result<Option<Parts>> {
-        let cache = cache_dir().join("lab/debian");
         let dist = match self {
             Self::Upstream(_) => return Ok(None),
-            Self::Conda(_) => conda::install(version, sink).await?.to_string_lossy().into_owned(),
+            Self::Conda(_) => {
+                let (installed, shared) = tokio::join!(conda::install(version, sink), build_parts(&[], sink));
+                shared?;
+                installed?.to_string_lossy().into_owned()
+            }
             Self::Debian => String::new(),
             Self::Dir(dir) => {
                 let dir = dir_of(dir, version);
@@ -164,13 +167,17 @@ impl Source {
                     .into_owned()
             }
         };
-        let recipe = recipe();
-        let cache = cache.to_string_lossy().into_owned();
-        let argv = ["sh", "-c", SCRIPT, "debian.sh", &cache, &recipe, version, &dist];
-        let made = run_local(sink, &argv, "debian.sh", "build the lab's parts from Debian's packages").await;
-        let text = made.map_err(|e| e.hint(format!("run the command again: finished parts are kept in {cache}")))?;
-        Ok(Some(Parts::read(&text)))
+        Ok(Some(Parts::read(&build_parts(&[version, &dist], sink).await?)))
     }
+}
+
+/// Runs the script, and returns its output. Without `arguments`, it builds only the part that all versions share.
+async fn build_parts(arguments: &[&str], sink: &dyn Sink) -> Result<String> {
+    let (cache, recipe) = (cache_dir().join("lab/debian").to_string_lossy().into_owned(), recipe());
+    let argv = [&["sh", "-c", SCRIPT, "debian.sh", &cache, &recipe], arguments].concat();
+
+    let built = run_local(sink, &argv, "debian.sh", "build the lab's parts from Debian's packages").await;
+    built.map_err(|e| e.hint(format!("run the command again: finished parts are kept in {cache}")))
 }
 
 /// The digest of the script. Parts that another version of the script built are not used again.

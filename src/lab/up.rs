@@ -5,11 +5,12 @@ use std::path::Path;
 
 use futures::{StreamExt as _, TryStreamExt as _};
 
-use super::inventory::inventory;
+use super::inventory::{helm_for, inventory};
 use super::kernel::{Kernel, load_modules};
 use super::model::{LabOptions, Made, MadeNode};
 use super::needs::ensure;
 use super::node::{NewNode, Os, check_image, image, list, network, reach, remove, start};
+use super::overlay::overlay;
 use super::part::part;
 use super::process::run;
 use super::resources::{Wanted, check};
@@ -60,6 +61,10 @@ pub fn sign(state: &LabState, path: &Path) -> Result<()> {
 pub async fn prepare(options: &LabOptions, sink: &dyn Sink) -> Result<LabFiles> {
     check_options(options)?;
     let source = Source::choose(options.source.as_deref()).await?;
+    if matches!(source, Source::Upstream(_)) && options.images.is_some() {
+        let error = Error::new(crate::core::error::Kind::Usage, "a lab with the source `upstream` has no registry");
+        return Err(error.hint("remove `--images`, or choose another `--source`"));
+    }
     let version = source.version().await?;
     prepare_machine(options, Some(&source), source.is_made(&version), sink).await?;
     print(
@@ -71,12 +76,18 @@ pub async fn prepare(options: &LabOptions, sink: &dyn Sink) -> Result<LabFiles> 
             crate::bundle::cache_dir().display()
         ),
     );
-    let parts = source.parts(&version, sink).await?;
-    let upstream = serve(options, parts.as_ref(), &[], None, sink).await?;
-
     let state = LabState::create(&options.name)?;
     let signer = signer(&state)?;
-    let nodes = or_remove_nodes(&options.name, create_nodes(options, &state, sink).await).await?;
+
+    let served = async {
+        let parts = source.parts(&version, sink).await?;
+        let upstream = serve(options, parts.as_ref(), &[], None, sink).await?;
+        Ok::<_, Error>((parts, upstream))
+    };
+    // Both run to their end, so that no node starts after the removal of the others.
+    let (served, nodes) = tokio::join!(served, create_nodes(options, &state, sink));
+    let (parts, upstream) = or_remove_nodes(&options.name, served).await?;
+    let nodes = or_remove_nodes(&options.name, nodes).await?;
     let made = Made { nodes, key_file: state.key().to_string_lossy().into_owned(), signer };
 
     let local = parts.as_ref().zip(upstream.as_ref());
@@ -228,10 +239,6 @@ async fn serve(
     ports: Option<(u16, u16)>,
     sink: &dyn Sink,
 ) -> Result<Option<Upstream>> {
-    if parts.is_none() && options.images.is_some() {
-        let error = Error::new(crate::core::error::Kind::Usage, "a lab with the source `upstream` has no registry");
-        return Err(error.hint("remove `--images`, or choose another `--source`"));
-    }
     let Some(parts) = parts else { return Ok(None) };
     let title = "start a download site and a registry on this machine, and fill them";
     part(sink, "-", title, Upstream::start(parts, earlier, options.images.as_deref(), ports)).await.map(Some)
@@ -257,15 +264,25 @@ fn write_inventory(
     if !through.is_empty() {
         text += &format!("\n[upgrade]\nthrough = {}\n", toml::Value::from(through.to_vec()));
     }
-    if let Some(path) = &options.with {
-        text = super::overlay::overlay(&text, &crate::inventory::read(path)?, path)?;
-    }
     let key = made.encryption_file();
     if !key.exists() {
         write_private(&key, encryption_configuration()?.expose().as_bytes())?;
     }
+
     let to = state.inventory();
-    std::fs::write(&to, text).context(|| format!("failed to write the lab's inventory {}", to.display()))
+    let write = |text: &str| {
+        std::fs::write(&to, text).context(|| format!("failed to write the lab's inventory {}", to.display()))
+    };
+    let Some(with) = &options.with else { return write(&text) };
+    let text = overlay(&text, &crate::inventory::read(with)?, with)?;
+    write(&text)?;
+
+    // Only the loaded inventory has the charts of components and includes. The caller loads it again, and reports errors.
+    let loaded = crate::inventory::load(&to).ok().zip(local);
+    match loaded.and_then(|(loaded, (parts, upstream))| helm_for(&loaded.inventory, parts, upstream)) {
+        Some(helm) => write(&overlay(&text, &helm, with)?),
+        None => Ok(()),
+    }
 }
 
 /// Starts the upstream for another version of Kubernetes and those on the way to it, and writes an inventory.

@@ -84,9 +84,9 @@ impl Upstream {
             _dir: dir,
         };
         this.answer().await?;
-        for name in names(parts.images())? {
-            this.push(parts.images(), &name, &name).await?;
-        }
+        let own = names(parts.images())?;
+        futures::future::try_join_all(own.iter().map(|name| this.push(parts.images(), name, name))).await?;
+
         let Some(layout) = more else { return Ok(this) };
         for name in names(layout)? {
             let Some((registry, path)) = name.split_once('/').filter(|_| full_name(&name).as_ref() == Some(&name))
