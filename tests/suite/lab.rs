@@ -59,6 +59,7 @@ mod second_failure;
 mod secrets;
 mod serving;
 mod settings;
+mod shape;
 mod site;
 mod takeover;
 mod tenants;

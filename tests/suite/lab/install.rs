@@ -3,6 +3,7 @@
 use super::harness::{Lab, same, stderr, stdout};
 use super::kills;
 use super::network::{changed, table};
+use super::shape::Shape;
 
 pub fn survives_faults(lab: &Lab) {
     air_gap(lab);
@@ -29,7 +30,7 @@ fn air_gap(lab: &Lab) {
             let reach = lab.exec(&node, &format!("timeout 3 bash -c '</dev/tcp/{target}/{port}'"));
             assert!(!reach.0, "{node} reaches {target}:{port} of this machine");
         }
-        let peer = lab.address(if node == "cp1" { "w1" } else { "cp1" });
+        let peer = lab.address(if node == "cp1" { Shape::of(lab).workload_hosts()[0] } else { "cp1" });
         let reach = lab.exec(&node, &format!("timeout 3 bash -c '</dev/tcp/{peer}/22'"));
         assert!(reach.0, "{node} does not reach {peer}: {}", reach.1);
     }
@@ -38,7 +39,8 @@ fn air_gap(lab: &Lab) {
 /// Each wrong input has its documented exit code and changes no host.
 fn bad_input_changes_nothing(lab: &Lab) {
     println!("-- bad input");
-    let untouched = lab.footprint("w1");
+    let [first, second] = Shape::of(lab).workload_hosts();
+    let untouched = lab.footprint(first);
     let broken = lab.edited("broken.toml", |t| t.replace("[cluster]", "[cluster"));
     assert_eq!(lab.provision(&["plan", "-i", &broken, "-b", &lab.bundle()]).status.code(), Some(3));
     let out = lab.provision(&["apply", "-y", "-i", &lab.inventory(), "-b", "/nonexistent"]);
@@ -55,16 +57,16 @@ fn bad_input_changes_nothing(lab: &Lab) {
     assert!(stderr(&out).contains("HAS CHANGED") && stderr(&out).contains("cp2"), "{}", stderr(&out));
 
     // sudo requires a password, and the wrong one is given.
-    lab.must("w2", "echo 'admin:right horse' | chpasswd; echo 'admin ALL=(ALL) ALL' >/etc/sudoers.d/admin");
+    lab.must(second, "echo 'admin:right horse' | chpasswd; echo 'admin ALL=(ALL) ALL' >/etc/sudoers.d/admin");
     let sudo = table("method = \"env\"\nenv = \"LAB_SUDO\"");
     let with_password = changed(lab, "sudo.toml", |all| all["defaults"]["sudo"] = sudo.clone().into());
     let out = lab.provision_env(&["plan", "-i", &with_password, "-b", &lab.bundle()], &[("LAB_SUDO", "wrong")]);
     assert_eq!(out.status.code(), Some(1), "{}", stderr(&out));
-    assert!(stderr(&out).contains("w2: sudo did not accept the password"), "{}", stderr(&out));
+    assert!(stderr(&out).contains(&format!("{second}: sudo did not accept the password")), "{}", stderr(&out));
     // The right password works, on hosts that require it and on those that do not.
     let out = lab.provision_env(&["plan", "-i", &with_password, "-b", &lab.bundle()], &[("LAB_SUDO", "right horse")]);
     assert_eq!(out.status.code(), Some(0), "{}", stderr(&out));
-    lab.must("w2", "echo 'admin ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/admin; passwd -q -d admin");
+    lab.must(second, "echo 'admin ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/admin; passwd -q -d admin");
 
     // A bundle without its signature.
     let signatures = lab.file("bundle/signatures");
@@ -80,7 +82,7 @@ fn bad_input_changes_nothing(lab: &Lab) {
     let out = lab.provision(&["bundle", "verify", &lab.bundle()]);
     assert_eq!(out.status.code(), Some(3), "{}", stderr(&out));
     assert!(stderr(&out).contains(&flipped.digest), "{}", stderr(&out));
-    same(&untouched, &lab.footprint("w1"), "a host was changed");
+    same(&untouched, &lab.footprint(first), "a host was changed");
     let out = lab.provision(&["apply", "-y", "-i", &lab.inventory(), "-b", &lab.bundle()]);
     assert_eq!(out.status.code(), Some(3), "{}", stderr(&out));
     assert!(stderr(&out).contains("is damaged in the bundle"), "{}", stderr(&out));
@@ -101,7 +103,7 @@ fn full_disk(lab: &Lab) {
     assert_eq!(out.status.code(), Some(1), "{}", stderr(&out));
     let said = stderr(&out);
     assert!(said.contains("cp3: no space left for a blob") && said.contains("Hint: free some space"), "{said}");
-    lab.must("w1", "ls /var/lib/provision/blobs/sha256 | grep -v partial");
+    lab.must(Shape::of(lab).workload_hosts()[0], "ls /var/lib/provision/blobs/sha256 | grep -v partial");
     lab.lacks("cp3", "/var/lib/provision/blobs/sha256/*partial* /var/lib/provision/blobs/sha256/.*partial*");
     lab.must("cp3", "umount /var/lib/provision");
 }
@@ -132,8 +134,12 @@ fn killed_in_four_places(lab: &Lab) {
     lab.apply_killed_at("join-control-plane/cp2/kubeadm", 0);
     let lock = lab.json("lock show", &["-i", &lab.inventory()], &[0]);
     assert_eq!(lock["hosts"][0]["operation"]["command"], "apply", "{lock:#}");
-    let phase = ["join-worker", "verify"][usize::from(kills::drawn("phase", 2) == 1)];
-    kills::in_phase(lab, &["-i", &lab.inventory(), "-b", &lab.bundle()], phase, 5000);
+    let both = ["-i", &lab.inventory(), "-b", &lab.bundle()];
+    match (kills::drawn("phase", 2), Shape::of(lab)) {
+        (0, Shape::Workers) => kills::in_phase(lab, &both, "join-worker", 5000),
+        (0, Shape::Both) => lab.apply_killed_at("join-control-plane/cp3/kubeadm", 0),
+        _ => kills::in_phase(lab, &both, "verify", 5000),
+    }
     lab.applied();
 }
 
@@ -142,7 +148,7 @@ fn whole(lab: &Lab) {
     println!("-- whole");
     let status = lab.json("status", &["-i", &lab.inventory()], &[0]);
     let hosts = status["hosts"].as_array().unwrap();
-    assert_eq!(hosts.len(), 5);
+    assert_eq!(hosts.len(), usize::from(3 + Shape::of(lab).workers()));
     assert!(hosts.iter().all(|h| h["ready"] == true), "{status:#}");
     assert_eq!(hosts.iter().filter(|h| h["etcd"] == "member").count(), 3, "{status:#}");
     let out = lab.apply();

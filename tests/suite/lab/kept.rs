@@ -1,5 +1,5 @@
-//! The kept lab: three control planes and two workers on hosts as sites have them, with tenants. It outlives each test,
-//! in the directory `PROVISION_LAB_KEPT`.
+//! The kept lab: a cluster of the shape `PROVISION_TEST_SHAPE` on hosts as sites have them, with tenants. It outlives each
+//! test, in the directory `PROVISION_LAB_KEPT`.
 
 use std::path::PathBuf;
 use std::time::Instant;
@@ -10,12 +10,15 @@ use toml::{Table, Value};
 use super::etcd::{self, Keys};
 use super::harness::{Lab, concurrently, stderr, stdout, wait_for};
 use super::network::table;
+use super::shape::Shape;
 use super::{approver, dns, release, site, tenants};
 
-/// tests/runner/kept.sh has these two names too.
+/// tests/runner/kept.sh has these three names too.
 pub const NAME: &str = "life";
 /// It exists when the installation has ended, and lists the files that the lab had then.
 const INSTALLED: &str = "installed";
+/// It has the name of the shape.
+const SHAPE: &str = "shape";
 
 /// Copies of the inventories of both versions, as they were after the installation.
 const FIRST_INVENTORY: &str = "first.toml";
@@ -44,7 +47,12 @@ pub fn create() -> Lab {
     let more: Vec<&str> = upgrade.iter().map(String::as_str).chain(site::HOSTS).chain(["--with", &backups]).collect();
 
     let lab = Lab::kept_in(&home(), NAME, Os::Site);
-    lab.create(3, 2, &more);
+    let shape = std::env::var("PROVISION_TEST_SHAPE").map_or(Shape::Workers, |name| Shape::named(&name));
+    lab.create(3, shape.workers(), &more);
+    shape.assign_roles(&lab.inventory());
+    shape.assign_roles(&next_inventory(&lab));
+    std::fs::write(home().join(SHAPE), shape.name()).unwrap();
+
     // A cluster that requires approvals must not lose this key with the files of a scenario.
     approver::key(&lab);
     lab

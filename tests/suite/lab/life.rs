@@ -1,10 +1,12 @@
 //! The fixed part of the life of the kept lab: its installation, its upgrade and its reset. Every run of
 //! `tests/run --cluster` has them, so a check belongs here only if every commit needs it. The others are scenarios.
+//! These three tests work with both shapes, between which the commits alternate.
 
 use std::time::Instant;
 
 use super::harness::{Lab, stderr, stdout};
 use super::network::{change, changed, table};
+use super::shape::Shape;
 use super::{approver, dns, etcd, install, journal, kept, pki, release, tenants, upgrade};
 use crate::released::fields;
 
@@ -20,7 +22,7 @@ fn install() {
     tenants::add_label(lab);
     install::survives_faults(lab);
     journal(lab);
-    tenants::arrive(lab, ["cp1", "cp3", "w1"]);
+    tenants::arrive(lab, ["cp1", "cp3", Shape::of(lab).workload_hosts()[0]]);
     kept::mark_as_installed(lab);
 
     let has_super_admin = |node| lab.exec(node, "test -e /etc/kubernetes/super-admin.conf").0;
@@ -36,7 +38,10 @@ fn install() {
 fn upgrade() {
     kept::scenario(|lab| {
         kept::update_next_inventory(lab);
-        let watcher = upgrade::lives(lab);
+        let watcher = match Shape::of(lab) {
+            Shape::Workers => upgrade::lives(lab),
+            Shape::Both => upgrade::lives_on_hosts_that_do_both(lab),
+        };
         approver::apply_and_end_rule(lab);
         watcher.end();
     });

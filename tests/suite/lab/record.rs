@@ -50,7 +50,9 @@ fn questions(lab: &Lab) -> Vec<(&'static str, &'static str, String)> {
         (host, query.name(), query.text_with(&args))
     };
     let commands = COMMANDS.into_iter().map(|(name, line)| ("cp1", name, line.to_owned()));
-    RECORDED.into_iter().map(probe).chain(commands).collect()
+    let nodes = lab.nodes();
+    let of_lab = RECORDED.into_iter().filter(|(host, ..)| nodes.iter().any(|node| node == host));
+    of_lab.map(probe).chain(commands).collect()
 }
 
 fn answer(lab: &Lab, host: &str, line: &str) -> String {

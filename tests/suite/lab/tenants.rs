@@ -11,6 +11,7 @@ use serde_json::json;
 use super::harness::Lab;
 use super::load::kubectl;
 use super::release;
+use super::shape::Shape;
 
 const KUBECTL: &str = "kubectl --kubeconfig /etc/kubernetes/admin.conf";
 /// The first minor version with ValidatingAdmissionPolicy.
@@ -45,7 +46,8 @@ pub fn arrive(lab: &Lab, quorum: [&str; 3]) {
     // A pod that the scheduler has seen with an unbound claim may wait five minutes for its next attempt.
     create(lab, &[0, 1, 2].map(claim_of_quorum).concat());
     lab.until("cp1", "the claims", 90, &format!("[ $({KUBECTL} -n shop get pvc | grep -c ' Bound ') = 3 ]"));
-    create(lab, &release::objects(include_str!("tenants/shop.yaml"), release::minor(lab)));
+    let shop = include_str!("tenants/shop.yaml").replace("@node@", Shape::of(lab).workload_hosts()[0]);
+    create(lab, &release::objects(&shop, release::minor(lab)));
 
     let idle = json!({
         "apiVersion": "v1", "kind": "Pod", "metadata": { "namespace": "idle", "generateName": "idle-" },

@@ -8,6 +8,7 @@ use super::approver::{self, assert_refused};
 use super::harness::{Lab, patience, stderr, stdout};
 use super::load::{deploy, kubectl, watched};
 use super::night::{Night, end_build};
+use super::shape::Shape;
 use super::watcher::{Watcher, applications};
 use super::{dns, record, release};
 
@@ -54,37 +55,108 @@ pub fn add_gates(inventory: &str) {
     std::fs::write(inventory, text).unwrap();
 }
 
-/// Upgrades the running cluster of a lab, which then has the inventory and the bundle of the new version. The caller
-/// ends the watcher, and can use the time that it still needs.
-pub fn lives(lab: &Lab) -> Watcher<'_> {
-    let [from, to] = release::upgrade();
-    let inventory = lab.file(&format!("{to}/inventory.toml"));
+/// Checks that the nodes run the containerd of an inventory, and prints its version and that of the CNI plugins.
+fn assert_runtime(lab: &Lab, inventory: &str) {
+    let inventory: toml::Table = std::fs::read_to_string(inventory).unwrap().parse().unwrap();
+    let [containerd, plugins] =
+        ["containerd", "cni_plugins"].map(|part| &inventory["runtime"][&format!("{part}_version")]);
+    println!("   containerd {containerd}, CNI plugins {plugins}");
+
+    let runtimes = kubectl(lab, "get nodes -o 'jsonpath={.items[*].status.nodeInfo.containerRuntimeVersion}'");
+    let wanted = format!("containerd://{}", containerd.as_str().unwrap());
+    assert_eq!(
+        runtimes.split(' ').filter(|runtime| runtime.starts_with(&wanted)).count(),
+        lab.nodes().len(),
+        "{runtimes}"
+    );
+}
+
+/// The paths of the inventory and the bundle of the new version.
+fn next_files(lab: &Lab) -> [String; 2] {
+    let [_, to] = release::upgrade();
+    ["inventory.toml", "bundle"].map(|name| lab.file(&format!("{to}/{name}")))
+}
+
+/// Adds gates and the rule of approvals to the new inventory, and starts the load and the watcher.
+fn begin(lab: &Lab) -> Watcher<'_> {
+    let [inventory, bundle] = next_files(lab);
     record::cluster(lab);
-    assert_left(lab, &["cp1", "cp2", "cp3", "w1", "w2"]);
-    let bundle = lab.file(&format!("{to}/bundle"));
+    assert_left(lab, &lab.nodes().iter().map(String::as_str).collect::<Vec<_>>());
+    assert_runtime(lab, &lab.inventory());
     add_gates(&inventory);
     approver::require(lab, &inventory);
-    let both = ["-i", &inventory, "-b", &bundle];
 
     // The disruption budget requires all replicas, so no drain can succeed, and nothing is started.
     applications::create(lab);
     deploy(lab, 2);
-    let out = lab.provision(&[&["plan"][..], &both].concat());
+    let out = lab.provision(&["plan", "-i", &inventory, "-b", &bundle]);
     assert_eq!(out.status.code(), Some(5), "{}{}", stdout(&out), stderr(&out));
     assert!(stderr(&out).contains("default/web"), "{}", stderr(&out));
-    let watcher = watched(lab);
-    let night = Night::prepared(lab);
-    let plan = night.plan();
-    let old = ["apply", "-i", &lab.inventory(), "-b", &lab.bundle()];
-    assert_refused(&lab.provision(&[&old[..], &["--plan", &plan]].concat()), "the plan is stale");
-    let both = [&both[..], &["--plan", &plan]].concat();
+    watched(lab)
+}
 
-    // The command is killed while kubeadm upgrades the second control plane, and while the first one is cordoned. Each
-    // next run continues there under the first approval.
+/// The command is killed while kubeadm upgrades the second control plane, and while the first one is cordoned. Each next
+/// run continues there under the first approval.
+fn kill_on_control_planes(lab: &Lab, approved: &[&str], plan: &str) {
+    let old = ["apply", "-i", &lab.inventory(), "-b", &lab.bundle(), "--plan", plan];
+    assert_refused(&lab.provision(&old), "the plan is stale");
+
     for step in ["upgrade-control-plane/cp2/kubeadm-upgrade", "upgrade-control-plane/cp1/kubelet-service"] {
-        let (code, said) = lab.disturbed(&both, step, 0, |child| child.kill().unwrap());
+        let (code, said) = lab.disturbed(approved, step, 0, |child| child.kill().unwrap());
         assert_eq!(code, -1, "{said}");
     }
+}
+
+/// A Ctrl-C in this step takes the drain back.
+fn interrupt_drain(lab: &Lab, arguments: &[&str], step: &str) {
+    let (code, said) = lab.disturbed(arguments, step, 0, |child| {
+        assert!(Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap().success());
+    });
+    assert!(code == 130 && said.contains("is taken back") && said.contains("no node is left cordoned"), "{said}");
+}
+
+/// The digest of the kubelet that is installed on a node.
+fn kubelet_digest(lab: &Lab, node: &str) -> String {
+    lab.exec(node, "sha256sum </usr/local/bin/kubelet | cut -c1-64").1.trim().to_owned()
+}
+
+/// Which of cp1 and another host have this blob.
+fn hosts_with_blob(lab: &Lab, digest: &str) -> Vec<&'static str> {
+    let hosts = ["cp1", Shape::of(lab).workload_hosts()[0]].into_iter();
+    hosts.filter(|node| lab.exec(node, &format!("test -e /var/lib/provision/blobs/sha256/{digest}")).0).collect()
+}
+
+/// Checks the cluster after the last run of the upgrade.
+fn assert_upgraded(lab: &Lab, approved: &[&str], old_kubelet: &str) {
+    let [from, to] = release::upgrade();
+    assert_left(lab, &[]);
+    assert_runtime(lab, &next_files(lab)[0]);
+
+    let proxy =
+        kubectl(lab, "-n kube-system get daemonset kube-proxy -o 'jsonpath={.spec.template.spec.containers[0].image}'");
+    assert!(proxy.ends_with(&format!(":v{to}")), "{proxy}");
+    lab.must("cp1", &format!("test -s /var/lib/provision/snapshots/before-v{to}.db"));
+    assert_eq!(hosts_with_blob(lab, old_kubelet), [""; 0], "the blobs of the previous bundle were not removed");
+    let imported = format!("ctr -n k8s.io images ls | grep 'kube-proxy:v{from} .*provision.dev/imported'");
+    lab.must(Shape::of(lab).workload_hosts()[0], &imported);
+
+    let on_third_machine = [("PROVISION_STATE", &*lab.file("third"))];
+    assert_refused(&lab.provision_env(&[&["apply"][..], approved].concat(), &on_third_machine), "the plan is used up");
+    let old = ["apply", "-i", &lab.inventory(), "-b", &lab.bundle(), "--yes"];
+    assert_refused(&lab.provision(&old), "approvals.json on cp1 requires 1 approvals");
+    record::cluster(lab);
+    dns::has_entry(lab);
+}
+
+/// Upgrades the running cluster of a lab with workers, which then has the inventory and the bundle of the new version.
+/// The caller ends the watcher, and can use the time that it still needs.
+pub fn lives(lab: &Lab) -> Watcher<'_> {
+    let ([from, to], [inventory, bundle]) = (release::upgrade(), next_files(lab));
+    let watcher = begin(lab);
+    let night = Night::prepared(lab);
+    let plan = night.plan();
+    let approved = ["-i", &inventory, "-b", &bundle, "--plan", &plan];
+    kill_on_control_planes(lab, &approved, &plan);
 
     // The page continues on another machine, which cannot know that the killed run has ended.
     lab.done(&["lock", "break", "--confirm", "life", "-i", &inventory]);
@@ -94,15 +166,13 @@ pub fn lives(lab: &Lab) -> Watcher<'_> {
     assert_left(lab, &["w1", "w2"]);
 
     // The kube-proxy image of the canary is broken: the canary is rolled back, and no other worker is changed.
-    let (code, said) = lab.disturbed(&both, "upgrade-worker/w1/version", 0, |_| break_proxy(lab, &to));
+    let (code, said) = lab.disturbed(&approved, "upgrade-worker/w1/version", 0, |_| break_proxy(lab, &to));
     assert_eq!(code, 1, "{said}");
     assert!(said.contains("kube-proxy") && said.contains(&format!("w1 was rolled back to v{from}")), "{said}");
     assert_left(lab, &["w1", "w2"]);
 
-    let old_kubelet = lab.exec("w1", "sha256sum </usr/local/bin/kubelet | cut -c1-64").1;
-    let has_old_kubelet =
-        |node| lab.exec(node, &format!("test -e /var/lib/provision/blobs/sha256/{}", old_kubelet.trim())).0;
-    assert!(has_old_kubelet("cp1") && has_old_kubelet("w1"), "blobs were removed before the end of the upgrade");
+    let old_kubelet = kubelet_digest(lab, "w1");
+    assert_eq!(hosts_with_blob(lab, &old_kubelet), ["cp1", "w1"], "blobs were removed before the end of the upgrade");
 
     // The repair: another image under a tag is drift, and the next apply restores the image of the bundle. The pod with
     // the broken image is deleted, because the delays between its restarts grow. The upgrade continues with the
@@ -111,13 +181,8 @@ pub fn lives(lab: &Lab) -> Watcher<'_> {
     night.stops_before_the_window_ends();
     assert_left(lab, &["w2"]);
 
-    // In the second window, a Ctrl-C takes the drain back.
     let end = night.second_window_end();
-    let in_window = [&both[..], &["--window-end", &end]].concat();
-    let (code, said) = lab.disturbed(&in_window, "upgrade-worker/w2/drain", 0, |child| {
-        assert!(Command::new("kill").args(["-INT", &child.id().to_string()]).status().unwrap().success());
-    });
-    assert!(code == 130 && said.contains("is taken back") && said.contains("no node is left cordoned"), "{said}");
+    interrupt_drain(lab, &[&approved[..], &["--window-end", &end]].concat(), "upgrade-worker/w2/drain");
     assert_left(lab, &["w2"]);
     night.shows_what_is_left();
 
@@ -125,20 +190,33 @@ pub fn lives(lab: &Lab) -> Watcher<'_> {
     let printed = night.continues_in_the_next_window();
     assert!(printed.contains("applications moved, and all are back"), "{printed}");
     applications::have_moved_without_downtime(lab, &printed);
-    assert_left(lab, &[]);
 
-    let proxy =
-        kubectl(lab, "-n kube-system get daemonset kube-proxy -o 'jsonpath={.spec.template.spec.containers[0].image}'");
-    assert!(proxy.ends_with(&format!(":v{to}")), "{proxy}");
-    lab.must("cp1", &format!("test -s /var/lib/provision/snapshots/before-v{to}.db"));
-    assert!(!has_old_kubelet("cp1") && !has_old_kubelet("w1"), "the blobs of the previous bundle were not removed");
-    lab.must("w1", &format!("ctr -n k8s.io images ls | grep 'kube-proxy:v{from} .*provision.dev/imported'"));
-    let on_third_machine = [("PROVISION_STATE", &*lab.file("third"))];
-    assert_refused(&lab.provision_env(&[&["apply"][..], &both].concat(), &on_third_machine), "the plan is used up");
-    assert_refused(&lab.provision(&[&old[..], &["--yes"]].concat()), "approvals.json on cp1 requires 1 approvals");
+    assert_upgraded(lab, &approved, &old_kubelet);
     night.has_evidence();
-    record::cluster(lab);
-    dns::has_entry(lab);
+    lab.continue_with(&to);
+    watcher
+}
+
+/// The same for a lab whose control planes run the applications. kubeadm replaces their static pods one at a time, and
+/// each drain moves applications between control planes.
+pub fn lives_on_hosts_that_do_both(lab: &Lab) -> Watcher<'_> {
+    let ([_, to], [inventory, bundle]) = (release::upgrade(), next_files(lab));
+    let watcher = begin(lab);
+    let plan = approver::approved(lab, &["apply", "-i", &inventory, "-b", &bundle], "upgrade.json");
+    let approved = ["-i", &inventory, "-b", &bundle, "--plan", &plan];
+    kill_on_control_planes(lab, &approved, &plan);
+
+    interrupt_drain(lab, &approved, "upgrade-control-plane/cp2/drain");
+    assert_left(lab, &["cp2", "cp3"]);
+    let old_kubelet = kubelet_digest(lab, "cp2");
+    assert_eq!(hosts_with_blob(lab, &old_kubelet), ["cp1", "cp2"], "blobs were removed before the end of the upgrade");
+
+    let out = lab.provision(&[&["apply"][..], &approved].concat());
+    let printed = stdout(&out) + &stderr(&out);
+    assert!(out.status.success() && printed.contains("applications moved, and all are back"), "{printed}");
+    applications::had_no_downtime(lab, &printed);
+
+    assert_upgraded(lab, &approved, &old_kubelet);
     lab.continue_with(&to);
     watcher
 }

@@ -15,7 +15,7 @@ use std::time::Instant;
 use provision::core::Digest;
 
 use self::operator::Operator;
-use self::site::Shape;
+use super::shape::Shape;
 use super::watcher::Watcher;
 
 /// The random choices of one step.

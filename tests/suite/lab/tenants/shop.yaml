@@ -54,7 +54,7 @@ spec:
     spec:
       terminationGracePeriodSeconds: 1
       tolerations: [{operator: Exists}]
-      nodeSelector: {kubernetes.io/hostname: w1}
+      nodeSelector: {kubernetes.io/hostname: "@node@"}
       containers: [{name: main, image: "docker.io/library/busybox:1.36", command: [/bin/sleep, "99999"]}]
 ---
 apiVersion: apps/v1

@@ -6,25 +6,8 @@ use toml::Table;
 use crate::lab::etcd::Keys;
 use crate::lab::harness::Lab;
 use crate::lab::network::{change, table};
+use crate::lab::shape::Shape;
 use crate::lab::{kept, release};
-
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub enum Shape {
-    /// Three control planes and two workers.
-    Workers,
-    /// Three hosts that are control planes and run the workloads, as in the tutorial.
-    Both,
-}
-
-impl Shape {
-    pub fn named(name: &str) -> Self {
-        match name {
-            "workers" => Self::Workers,
-            "both" => Self::Both,
-            other => panic!("the shape is `workers` or `both`, not {other}"),
-        }
-    }
-}
 
 pub fn open(shape: Shape) -> Lab {
     let (home, mark) = (kept::home(), kept::home().join(format!("walk-{shape:?}")));
@@ -39,15 +22,11 @@ pub fn open(shape: Shape) -> Lab {
 
     let (backups, upgrade) = (Keys::create_in(&home).inventory(), release::upgrade_args());
     let more: Vec<&str> = upgrade.iter().map(String::as_str).chain(["--with", &backups]).collect();
-    lab.create(3, if shape == Shape::Workers { 2 } else { 0 }, &more);
+    lab.create(3, shape.workers(), &more);
     kept::keep_inventories(&lab);
 
-    change(&lab, |all| {
-        all.extend(table("upgrade = { soak_s = 5 }"));
-        for host in hosts_of(all).iter_mut().filter(|_| shape == Shape::Both) {
-            host["role"] = "both".into();
-        }
-    });
+    shape.assign_roles(&lab.inventory());
+    change(&lab, |all| all.extend(table("upgrade = { soak_s = 5 }")));
     lab.applied();
     std::fs::write(mark, "").unwrap();
     lab

@@ -107,14 +107,22 @@ pub(super) fn start_daemon(lab: &Lab) -> Target {
 
 /// Checks the output of a run that has drained the node with all pods, and how they have moved.
 pub fn have_moved_without_downtime(lab: &Lab, printed: &str) {
+    had_no_downtime(lab, printed);
+    members_moved_one_at_a_time(&pods(lab));
+}
+
+/// Checks the output of a run that has drained nodes, and that it has left no pod too many or too few.
+pub fn had_no_downtime(lab: &Lab, printed: &str) {
     let last_line = printed.lines().rfind(|line| line.contains("applications moved")).unwrap();
     println!("   {last_line}");
     assert!(last_line.contains("without a ready pod") && !last_line.contains("watched/"), "{last_line}");
 
-    let pods: Value = serde_json::from_str(&kubectl(lab, "-n watched get pods -o json")).unwrap();
-    let pods = pods["items"].as_array().unwrap();
-    assert_eq!(pods.len(), 6, "a released pod is left, or a replica is missing");
-    members_moved_one_at_a_time(pods);
+    assert_eq!(pods(lab).len(), 6, "a released pod is left, or a replica is missing");
+}
+
+fn pods(lab: &Lab) -> Vec<Value> {
+    let list: Value = serde_json::from_str(&kubectl(lab, "-n watched get pods -o json")).unwrap();
+    list["items"].as_array().unwrap().clone()
 }
 
 fn members_moved_one_at_a_time(pods: &[Value]) {
