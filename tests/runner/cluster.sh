@@ -57,13 +57,17 @@ select_kubernetes() {
     elif [ -z "${PROVISION_LAB_DIST:-}" ]; then
         export PROVISION_LAB_DIST=$kept/kubernetes
         tests/lab/current.sh "$PROVISION_LAB_DIST"
+        compgen -G "$PROVISION_LAB_DIST/v*/cni" >/dev/null ||
+            closing+="Not covered: containerd 2 and the default CNI plugins, because those of Debian testing were not usable"$'\n'
     fi
     echo "Kubernetes in the lab: ${PROVISION_LAB_DIST:-1.20 from the source package of Debian}"
     if [ "$version" = --newest ]; then
-        PROVISION_TEST_SOURCE=dir:$(printf '%s\n' "$PROVISION_LAB_DIST"/v* | sort -V | tail -n 1)
         export PROVISION_TEST_SOURCE
+        PROVISION_TEST_SOURCE=dir:$PROVISION_LAB_DIST/v$(newest_version)
     fi
 }
+
+newest_version() { printf '%s\n' "$PROVISION_LAB_DIST"/v* | sed 's,.*/v,,' | sort -V | tail -n 1; }
 
 # Runs the checks and tests that need root or packages, but no lab.
 with_packages() {
@@ -93,6 +97,7 @@ end_checks() {
 lab_parts() {
     local source=()
     [ -n "${PROVISION_LAB_DIST:-}" ] || source=(--source debian)
+    [ "${PROVISION_LAB_DIST:-}" != "$kept/kubernetes" ] || source=(--also "$(newest_version)")
     export PROVISION_LAB_DIR=$work/labs
     "$program" lab up --name parts --control-planes 1 --workers 0 --no-apply --os site "${source[@]}" &&
         "$program" lab down --name parts
@@ -115,7 +120,7 @@ lab_tests() { # NAMES, separated by white space
             continue
         fi
 
-        part "$name"
+        part "$name$([[ $name != life::* ]] || echo ", of the shape $PROVISION_TEST_SHAPE")"
         if ! prepare_lab_test "$name" || ! run_lab_test "$name" 2>&1 | tee "$work/lab"; then
             broken=1 part_name+=" FAILED; its evidence is in lab-evidence/"
             ! uses_kept_lab "$name" || name_evidence "$name"

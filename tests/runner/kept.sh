@@ -11,9 +11,13 @@ lock_labs() {
     flock --nonblock 9 || { echo "Waiting for another tests/run, which uses a lab."; flock 9; }
 }
 
+is_installed() {
+    [ -e "$PROVISION_LAB_KEPT/installed" ] && grep -qsx "$PROVISION_TEST_SHAPE" "$PROVISION_LAB_KEPT/shape"
+}
+
 # A cache may have the files without the containers.
 has_kept_lab() {
-    [ -e "$PROVISION_LAB_KEPT/installed" ] && "$program" lab list | cut -f1 | grep -x "$kept_lab_name" >/dev/null
+    is_installed && "$program" lab list | cut -f1 | grep -x "$kept_lab_name" >/dev/null
 }
 
 has_lab_for() { # NAME of a lab test

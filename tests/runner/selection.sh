@@ -2,14 +2,18 @@
 # A part of tests/run: which lab tests run, and in which order.
 
 # A run of CI is planned to end by the first of these minutes, and by the second on a machine that needs half as long again.
-budget_minutes=65
-slow_budget_minutes=75
+budget_minutes=${PROVISION_TEST_MINUTES:-65}
+slow_budget_minutes=$((budget_minutes + 10))
+# The minutes of lab tests by which the rotation advances with each commit.
+turn_minutes=20
 
 lab_test_rows() { grep -v '^#' tests/runner/lab_tests.txt; }
 lab_test_names() { lab_test_rows | cut -d' ' -f1; }
 minutes_of() { lab_test_rows | awk -v name="$1" '$1 == name { print $2 }'; }
 
 uses_kept_lab() { [[ $1 = life::* || $1 = scenario::* ]]; }
+# The scenarios need workers.
+suits_shape() { [[ $1 != scenario::* || ${PROVISION_TEST_SHAPE:-workers} = workers ]]; }
 whole_life() { lab_test_names | grep -E '^(life|scenario)::'; }
 
 known_scenarios() { # NAME...: prints the full name of each
@@ -46,14 +50,39 @@ recent_paths() {
     fi
 }
 
+# Each commit has the next turn.
+turn_of_commit() { git rev-list --count HEAD 2>/dev/null || echo 0; }
+
+shape_of_turn() { # TURN
+    if (($1 % 2 == 0)); then echo workers; else echo both; fi
+}
+
+rotating_rows() { lab_test_rows | grep -v '^life::'; }
+
+# Divides these rows into groups that fill a turn, and prints the index of the first row of each.
+first_rows_of_groups() {
+    rotating_rows | awk -v limit=$turn_minutes 'NR == 1 || sum + $2 > limit { print NR - 1; sum = 0 } { sum += $2 }'
+}
+
+commits_of_rotation() { echo $((($(first_rows_of_groups | wc -l) + 1) / 2 * 2)); }
+
+# The turns with workers go through the first half of the groups, which has the scenarios, and the others through the rest.
+first_row_of_turn() { # TURN
+    local firsts half
+    mapfile -t firsts < <(first_rows_of_groups)
+    half=$(($(commits_of_rotation) / 2))
+    echo "${firsts[($1 / 2 % half + $1 % 2 * half) % ${#firsts[@]}]}"
+}
+
 # Prints "MATCHES NAME MINUTES" for each test but those of every run, given paths on standard input. Tests that match
-# more paths come first. Among equals, the order of the table is rotated by TURN.
+# more paths come first. Among equals, the order is that of the table, from the group of TURN on.
 ranked_lab_tests() { # TURN
-    local paths rows name minutes pattern row
+    local paths rows first name minutes pattern row
     paths=$(cat)
-    mapfile -t rows < <(lab_test_rows | grep -v '^life::')
+    mapfile -t rows < <(rotating_rows)
+    first=$(first_row_of_turn "$1")
     for ((row = 0; row < ${#rows[@]}; row++)); do
-        read -r name minutes pattern <<<"${rows[(row + $1) % ${#rows[@]}]}"
+        read -r name minutes pattern <<<"${rows[(row + first) % ${#rows[@]}]}"
         echo "$(grep -cE -e "$pattern" -e "^tests/suite/lab/${name%%::*}\.rs" <<<"$paths") $name $minutes"
     done | sort --stable -k1,1nr
 }
@@ -71,7 +100,7 @@ fits() { # MINUTES
 planned_lab_tests() { # RESERVED_MINUTES
     local planned=$1 name minutes
     while read -r _ name minutes; do
-        fits $((planned + minutes)) || continue
+        suits_shape "$name" && fits $((planned + minutes)) || continue
         planned=$((planned + minutes))
         echo "$name"
     done
@@ -101,6 +130,27 @@ lab_tests_in_time() { # RANKED_ROWS
         fi
     done <<<"$1"
     [ -z "$omitted" ] || closing+="There was no time for these lab tests:$omitted"
+}
+
+# Says how much time the rotation has when it begins now, and which tests need more than that.
+describe_rotation() {
+    local minutes too_long
+    minutes=$((budget_minutes - $(minutes_of life::reset) - $(seconds_of_run) / 60))
+    echo "The rotation had $((minutes > 0 ? minutes : 0)) minutes. At $turn_minutes minutes for each commit, a whole" \
+        "rotation takes $(commits_of_rotation) commits, unless the paths of recent commits select other tests."
+
+    too_long=$(rotating_rows | awk -v limit="$minutes" '$2 > limit { print $1 }' | paste -sd' ')
+    [ -z "$too_long" ] || echo "These tests need more minutes than that: $too_long"
+}
+
+# Prints a job for the fixed part on each shape and for each other lab test, as a matrix of a GitHub workflow.
+lab_jobs() {
+    local job='{"name": "%s", "shape": "%s", "command": "%s"}\n' shape name
+    # shellcheck disable=SC2059 # It is a format.
+    {
+        for shape in workers both; do printf "$job" "life of $shape" $shape 'tests/run --scenario install upgrade reset'; done
+        for name in $(rotating_rows | cut -d' ' -f1); do printf "$job" "$name" workers "$(command_of "$name")"; done
+    } | paste -sd, | sed 's/.*/[&]/'
 }
 
 command_of() { # NAME

@@ -13,7 +13,9 @@ const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 /// The output of a line of bash that uses the functions of the selection.
 fn selection(line: &str) -> String {
     let script = format!("set -euo pipefail; . tests/runner/selection.sh; {line}");
-    let out = Command::new("bash").args(["-c", &script]).current_dir(ROOT).output().unwrap();
+    let mut bash = Command::new("bash");
+    bash.env_remove("PROVISION_TEST_SHAPE").env_remove("PROVISION_TEST_MINUTES");
+    let out = bash.args(["-c", &script]).current_dir(ROOT).output().unwrap();
     assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
     String::from_utf8(out.stdout).unwrap()
 }
@@ -135,15 +137,50 @@ fn recorded_fault_that_was_not_survived_fails_the_table() {
 }
 
 #[test]
-fn changed_paths_come_first_and_the_rotation_begins_with_every_other_test() {
+fn changed_paths_come_first() {
     let ranked = selection(
         "printf '%s\\n' src/ops/adoption.rs src/plan/adoption.rs tests/suite/lab/care.rs | ranked_lab_tests 7",
     );
     let ranked: Vec<&str> = ranked.lines().collect();
     assert!(ranked[0].starts_with("2 kubeadm_cluster_is_adopted") && ranked[1].starts_with("1 care::"), "{ranked:?}");
     assert!(ranked[2..].iter().all(|row| row.starts_with("0 ")), "{ranked:?}");
-    let firsts = format!("for turn in $(seq {}); do ranked_lab_tests $turn </dev/null | sed -n 1p; done", ranked.len());
-    assert_eq!(selection(&format!("{firsts} | sort -u")).lines().count(), ranked.len());
+}
+
+#[test]
+fn whole_rotation_plans_every_other_test_on_a_shape_that_suits_it() {
+    // Each turn has its 20 minutes, or those of its first test.
+    let planned = selection(
+        r#"fits() { (($1 <= limit)); }
+        for turn in $(seq 101 $((100 + $(commits_of_rotation)))); do
+            ranked=$(ranked_lab_tests $turn </dev/null)
+            limit=$(awk 'NR == 1 { print ($3 > 20 ? $3 : 20) }' <<<"$ranked")
+            PROVISION_TEST_SHAPE=$(shape_of_turn $turn) planned_lab_tests 0 <<<"$ranked"
+        done | sort -u"#,
+    );
+
+    assert_eq!(planned, selection("lab_test_names | grep -v ^life:: | sort"));
+    assert_eq!(selection("shape_of_turn 8; shape_of_turn 9"), "workers\nboth\n");
+}
+
+#[test]
+fn run_names_the_minutes_of_the_rotation_and_the_tests_that_need_more() {
+    let text = selection("seconds_of_run() { echo $(((39 - $(minutes_of life::reset)) * 60)); }; describe_rotation");
+
+    assert!(text.starts_with("The rotation had 26 minutes.") && text.ends_with(": scenario::held_upgrade\n"), "{text}");
+}
+
+#[test]
+fn workflow_has_a_job_for_each_lab_test_and_for_the_life_of_each_shape() {
+    let jobs: Vec<serde_json::Value> = serde_json::from_str(&selection("lab_jobs")).unwrap();
+    let (lives, others) = jobs.split_at(2);
+    assert_eq!([&lives[0]["shape"], &lives[1]["shape"]], ["workers", "both"]);
+
+    let tests_of = |job: &serde_json::Value| {
+        let command = job["command"].as_str().unwrap();
+        command.replace("tests/run --scenario", "known_scenarios").replace("tests/run --long", "known_lab_tests")
+    };
+    let commands: Vec<String> = others.iter().chain(&lives[..1]).map(tests_of).collect();
+    assert_eq!(selection(&format!("{{ {}; }} | sort", commands.join("; "))), selection("lab_test_names | sort"));
 }
 
 #[test]
@@ -180,6 +217,16 @@ fn scenarios_leave_time_for_the_reset_and_for_a_selected_test_with_its_own_lab()
 
     let omitted = "  tests/run --scenario b  # the recent commits select it\n  tests/run --long short\n";
     assert_eq!(run, format!("scenario::a\nlife::reset\nlong\nThere was no time for these lab tests:\n{omitted}"));
+}
+
+#[test]
+fn scenario_is_omitted_on_hosts_that_do_both() {
+    let run = selection(
+        "closing='' PROVISION_TEST_SHAPE=both; seconds_of_run() { echo 0; }; lab_tests() { echo \"$1\"; }
+         lab_tests_in_time $'1 scenario::drains 5\\n0 short 5'; echo \"$closing\"",
+    );
+
+    assert!(run.starts_with("life::reset\nshort\n") && run.contains("tests/run --scenario drains"), "{run}");
 }
 
 #[test]
