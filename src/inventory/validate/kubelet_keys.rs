@@ -33,8 +33,11 @@ pub(super) fn check(json: &Value, found: &mut Vec<Finding>) {
         let words: Vec<String> = path.iter().map(ToString::to_string).collect();
         let [.., kubelet, config, key] = &words[..] else { return true };
         let is_ours = matches!(words.first().map(String::as_str), Some("kubelet" | "pools"));
+        if !is_ours || kubelet != "kubelet" || config != "config" {
+            return true;
+        }
 
-        if let Some(field) = intended(key).filter(|_| is_ours && kubelet == "kubelet" && config == "config") {
+        if let Some(field) = intended(key) {
             found.push(Finding::warning(
                 path.clone(),
                 "the kubelet ignores this unknown field",
