@@ -30,7 +30,8 @@ fn install() {
     etcd::no_secret_was_recorded(lab);
     // Some facts exist only on the hosts of a cluster.
     lab.json("preflight", &["-i", &lab.inventory()], &[0]);
-    fields::are_in_reports(fields::OF_INSTALL, &lab.reports());
+    let of_absent_hosts: &[&str] = if Shape::of(lab) == Shape::Both { &["facts.w1"] } else { &[] };
+    fields::are_in_reports_except(of_absent_hosts, fields::OF_INSTALL, &lab.reports());
 }
 
 #[test]

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use provision::host::Query;
 
 use super::harness::{Lab, wait_for};
+use super::shape::Shape;
 use crate::support::recorded::shape::{lost, nearest};
 use crate::support::recorded::{RECORDED, file};
 
@@ -72,13 +73,16 @@ fn record(lab: &Lab, dir: &Path) {
 fn compare(lab: &Lab, version: &str) {
     let (recorded, dir) = nearest(version);
     println!("-- answers of {version}, as recorded of {recorded}");
+    // The recordings are those of dedicated control planes.
+    let has_taints = Shape::of(lab) == Shape::Workers;
     for (host, name, line) in questions(lab) {
         // Some recordings do not have every answer.
         let Ok(before) = std::fs::read_to_string(dir.join(file(host, name))) else { continue };
         // A component may be restarting, and then some fields are missing.
         wait_for(&format!("{host} {name} to answer as recorded of {recorded}"), 60, || {
             let answer = answer(lab, host, &line);
-            let lost = lost(name, &before, &answer);
+            let mut lost = lost(name, &before, &answer);
+            lost.retain(|field| has_taints || !field.contains("taints"));
             let begin: String = answer.chars().take(2000).collect();
             if lost.is_empty() { Ok(()) } else { Err(format!("{lost:?} cannot be read of {begin}")) }
         });

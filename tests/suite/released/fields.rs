@@ -31,13 +31,14 @@ fn has(value: &Value, path: &str) -> bool {
 }
 
 /// Checks each released field of the commands for which `outputs` returns something. One output must have the field.
-fn check(outputs: impl Fn(&Path, &str) -> Option<Vec<Value>>) {
+fn check(except: &[&str], outputs: impl Fn(&Path, &str) -> Option<Vec<Value>>) {
     let (mut gone, mut checked) = (Vec::new(), 0);
     for release in releases() {
         for line in read(release.join("fields.txt")).lines() {
             let (command, fields) = line.split_once(": ").unwrap();
             let Some(outputs) = outputs(&release, command) else { continue };
-            let missing = fields.split(' ').filter(|field| !outputs.iter().any(|output| has(output, field)));
+            let expected = fields.split(' ').filter(|field| !except.contains(field));
+            let missing = expected.filter(|field| !outputs.iter().any(|output| has(output, field)));
             gone.extend(missing.map(|field| format!("{}: {command}: {field}", release.display())));
             checked += 1;
         }
@@ -48,14 +49,19 @@ fn check(outputs: impl Fn(&Path, &str) -> Option<Vec<Value>>) {
 #[test]
 fn commands_without_hosts_print_every_released_field() {
     let need_a_cluster = [OF_INSTALL, OF_INSPECTION, OF_RESTORE, OF_REPLACEMENT, OF_RESET].concat();
-    check(|release, command| {
+    check(&[], |release, command| {
         (!need_a_cluster.contains(&command)).then(|| vec![json_of(release, &command.split(' ').collect::<Vec<_>>())])
     });
 }
 
 /// Checks the fields of these commands. A command without a report lacks all of them.
 pub fn are_in_reports(commands: &[&str], reports: &[Report]) {
-    check(|_, command| {
+    are_in_reports_except(&[], commands, reports);
+}
+
+/// The same for a lab that lacks a host whose name is a field.
+pub fn are_in_reports_except(fields: &[&str], commands: &[&str], reports: &[Report]) {
+    check(fields, |_, command| {
         // `node replace` prints the report of `node remove`.
         let of_command = reports.iter().filter(|report| report.command.replace("replace", "remove") == command);
         commands.contains(&command).then(|| of_command.map(|report| report.value.clone()).collect())
