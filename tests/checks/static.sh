@@ -19,7 +19,8 @@ if [ -z "$binary" ]; then
 fi
 fail() { echo "$1" >&2; exit 1; }
 ldd "$binary" 2>&1 | grep -qE 'statically linked|not a dynamic' || fail "$binary is not static: $(ldd "$binary")"
-[[ $(readelf --sections "$binary") != *.symtab* ]] || fail "$binary has its symbols, which every bundle would carry"
+sections=$(readelf --sections "$binary")
+[[ $sections != *.symtab* ]] || fail "$binary has its symbols, which every bundle would carry"
 root=$(mktemp -d)
 trap 'rm -rf "$root"' EXIT
 # HTTPS needs the CAs of the site, which a host in a DMZ has and which are not part of the binary.
