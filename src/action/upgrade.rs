@@ -1,6 +1,9 @@
 //! The upgrade of a host.
 
 pub(super) mod execute;
+pub(super) mod rollback;
+
+use std::time::Duration;
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
@@ -12,6 +15,9 @@ use crate::cluster::state::control_plane::cluster::node_probe;
 use crate::cluster::state::upgrade::{is_at_version, is_upgraded, upgrade_probe, upgrade_state};
 use crate::core::error::Result;
 use crate::host::{Answer, Probe};
+
+/// The time to hash and copy a few binaries on a slow disk.
+const COPY_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Back up the binaries and the kubelet's configuration of a node in its content store. A rollback restores them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -59,28 +59,12 @@ select_kubernetes() {
         tests/lab/current.sh "$PROVISION_LAB_DIST"
         compgen -G "$PROVISION_LAB_DIST/v*/cni" >/dev/null ||
             closing+="Not covered: containerd 2 and the default CNI plugins, because those of Debian testing were not usable"$'\n'
-        [ "$PROVISION_TEST_SHAPE" = both ] || keep_first_containerd
     fi
     echo "Kubernetes in the lab: ${PROVISION_LAB_DIST:-1.20 from the source package of Debian}"
     if [ "$version" = --newest ]; then
         export PROVISION_TEST_SOURCE
         PROVISION_TEST_SOURCE=dir:$PROVISION_LAB_DIST/v$(newest_version)
     fi
-}
-
-# The rollback of a worker from containerd 2 to 1.7 restarts its pods without a drain, which the watcher reports. To see
-# that, set PROVISION_LAB_DIST to the directory of tests/lab/current.sh.
-keep_first_containerd() {
-    local copy=$PROVISION_LAB_DIST-containerd-1.7 versions
-    if [ ! -e "$copy" ]; then
-        rm -rf "$copy.partial" && mkdir "$copy.partial"
-        cp -al "$PROVISION_LAB_DIST"/* "$copy.partial/"
-        versions=("$copy.partial"/v*)
-        cp -lf "${versions[0]}"/{containerd,ctr,containerd-shim-runc-v2} "${versions[-1]}/"
-        mv "$copy.partial" "$copy"
-    fi
-    PROVISION_LAB_DIST=$copy
-    closing+="Not covered: containerd 2 with the shape \`workers\`, because a worker's rollback to 1.7 restarts its pods"$'\n'
 }
 
 newest_version() { printf '%s\n' "$PROVISION_LAB_DIST"/v* | sed 's,.*/v,,' | sort -V | tail -n 1; }

@@ -124,6 +124,29 @@ pub(crate) async fn drain(ctx: &Context, action: &Drain, notes: Notes<'_>) -> Re
     Err(error.hint(format!("the change pauses here: {node} is schedulable again, and its host was not changed")))
 }
 
+/// Cordons and drains a node once more in its turn, with the settings of `[upgrade.drain]`. The node may be the reason why
+/// its pods are not ready, so those do not block.
+///
+/// Errors: ready pods are left. The node stays cordoned.
+pub(crate) async fn evict_ready_pods(turn: NodeTurn<'_>) -> Result<()> {
+    resume(turn).await?;
+    let has_ready_pods = || async { to_evict(turn).await.map(|pods| pods.iter().any(|pod| pod.is_ready)) };
+    if !has_ready_pods().await? {
+        return Ok(());
+    }
+
+    let policy = &turn.ctx.inventory.upgrade.drain;
+    let is_forced = policy.unfinished == Unfinished::Force;
+    let limits = Limits { timeout_s: policy.timeout_s, grace_s: policy.grace_s, is_forced, returns: true };
+
+    let record = turn.record().await?;
+    let (pods, targets) = prepare(turn, &record, false).await?;
+    match empty(turn, &pods, &targets, &record, limits).await? {
+        Some(blocked) if has_ready_pods().await? => Err(blocked),
+        _ => Ok(()),
+    }
+}
+
 /// Records the applications of a node that an earlier run has cordoned. The step may also be repeated after it has
 /// cancelled the turn and lost the reply, so this sets the cordon again.
 async fn resume(turn: NodeTurn<'_>) -> Result<()> {

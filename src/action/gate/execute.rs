@@ -42,7 +42,7 @@ pub(crate) async fn pass(
     let wait = WaitGates { nodes: nodes.iter().map(|name| (*name).to_owned()).collect(), soak_s, timeout_s, gates };
     if let Err(error) = soak(ctx, host, &wait, Some(&wave.version), notes).await {
         let message = format!("{} was not healthy {timeout_s} s after its upgrade: {error}", nodes.join(", "));
-        return Err(all_back(ctx, host, &nodes, wave, Error::failed(message).on(host).source(error)).await);
+        return Err(all_back(ctx, host, &nodes, wave, Error::failed(message).on(host).source(error), notes).await);
     }
 
     for node in &nodes {
@@ -53,7 +53,7 @@ pub(crate) async fn pass(
 
         let error = turn.not_back(&shortfall).await;
         return Err(if shortfall.is_caused_by(&nodes) {
-            all_back(ctx, host, &nodes, wave, error).await
+            all_back(ctx, host, &nodes, wave, error, notes).await
         } else {
             error
         });
@@ -118,9 +118,9 @@ async fn pods_of_system(ctx: &Context, host: &str, node: &str) -> Result<Vec<Pod
     ctx.api(host)?.list(&Resource::PODS.within("kube-system").fields(&format!("spec.nodeName={node}"))).await
 }
 
-async fn all_back(ctx: &Context, host: &str, nodes: &[&str], wave: &Gate, mut error: Error) -> Error {
+async fn all_back(ctx: &Context, host: &str, nodes: &[&str], wave: &Gate, mut error: Error, notes: Notes<'_>) -> Error {
     for node in nodes {
-        error = upgrade::execute::back(ctx, host, node, &wave.version, error).await;
+        error = upgrade::rollback::of_serving(NodeTurn { ctx, through: host, node, notes }, &wave.version, error).await;
     }
     error
 }

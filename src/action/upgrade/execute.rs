@@ -1,10 +1,11 @@
-//! Upgrades a host to another version: runs kubeadm, and backs up and restores the previous version.
+//! Upgrades a host to another version: runs kubeadm, and backs up the previous version.
 
 use std::time::Duration;
 
+use super::COPY_TIMEOUT;
+use super::rollback::of_drained;
 use crate::action::drain::applications::NodeTurn;
 use crate::action::drain::availability;
-use crate::action::drain::marks::Marks;
 use crate::action::execute::cluster::kubectl;
 use crate::action::execute::context::Context;
 use crate::action::execute::daemon_set;
@@ -12,18 +13,17 @@ use crate::action::execute::left_over::left_over;
 use crate::action::execute::why;
 use crate::action::nodes::execute::node_object;
 use crate::action::{
-    KubeadmUpgrade, Notes, Spec as _, UpgradeAddons, WaitNodeVersion, drain, encryption, kept_path, settings,
+    KubeadmUpgrade, Notes, Spec as _, UpgradeAddons, WaitNodeVersion, encryption, kept_path, settings,
 };
 use crate::cluster::kubeadm::{Directory, ImageNames, with_image_names};
 use crate::cluster::state::addons::kubeadm_addons::KubeadmAddon;
-use crate::cluster::state::control_plane::cluster::node_probe;
 use crate::cluster::state::{upgrade_probe, upgrade_state};
 use crate::core::StepNote;
 use crate::core::error::{Context as _, Error, FailedCommand, Kind, Result};
 use crate::core::node_paths::NODE_BLOB_DIR;
 use crate::core::version::{KubeVersion, SKIPS_ADDONS_SINCE};
 use crate::core::wait::Wait;
-use crate::host::{Answer, Command, Probe, Script};
+use crate::host::{Command, Script};
 
 /// kubeadm waits up to 5 minutes for each static pod.
 const KUBEADM_TIMEOUT: Duration = Duration::from_secs(1800);
@@ -33,10 +33,6 @@ const UNIT: &str = "provision-kubeadm-upgrade";
 const JOB_TRIES: u32 = 3;
 /// The line of the script when it has not seen that the new pods of CoreDNS are ready and the old ones have ended.
 const UNSETTLED_DNS: &str = "[provision] CoreDNS has not settled";
-/// The time to hash and copy a few binaries on a slow disk.
-const COPY_TIMEOUT: Duration = Duration::from_secs(300);
-/// How long the kubelet of the previous version may take to be Ready again.
-const BACK_TIMEOUT: Duration = Duration::from_secs(180);
 
 pub(crate) async fn snapshot(ctx: &Context, host: &str, path: &str) -> Result<()> {
     ctx.script(host, Script::Snapshot, &[path], COPY_TIMEOUT, "save etcd's data").await.map(drop).map_err(|e| {
@@ -215,51 +211,9 @@ pub(crate) async fn wait(
         .on(host)
         .command(FailedCommand::new("read-only probe", "last seen", &format!("{why}{last}")));
     if *rollback {
-        return Err(back(ctx, through, node, version, error).await);
+        return Err(of_drained(NodeTurn { ctx, through, node, notes }, version, error).await);
     }
     Err(error.hint(
         "repair the kubelet of this node and run apply again; a control plane is never rolled back, and the node stays cordoned until apply succeeds or you run `kubectl uncordon`",
     ))
-}
-
-/// Rolls a worker back to the previous version, and adds the result to the error.
-pub(crate) async fn back(ctx: &Context, through: &str, node: &str, version: &str, error: Error) -> Error {
-    if ctx.probe(node, Probe::File(kept_path(version))).await.is_ok_and(|list| list == Answer::Absent) {
-        let state = match drain::execute::cordon(ctx, through, node, version).await {
-            Ok(()) => "it is cordoned".to_owned(),
-            Err(failed) => failed.in_short(),
-        };
-        return error
-            .hint(format!("{node} has no previous programs to restore, and packages are never rolled back; {state}"))
-            .hint("repair the cause and run apply again: it continues with this node");
-    }
-    match try_back(ctx, through, node, version).await {
-        Ok(before) => error
-            .hint(format!(
-                "{node} was rolled back to {before} and is Ready; the upgrade pauses here, and no further node was changed"
-            ))
-            .hint("repair the cause and run apply again: it continues with this node"),
-        Err(failed) => error
-            .hint(format!("{node} could not be rolled back either: {}; it stays cordoned", failed.in_short()))
-            .hint("read `journalctl -u kubelet` there, then run apply again"),
-    }
-}
-
-async fn try_back(ctx: &Context, through: &str, node: &str, version: &str) -> Result<String> {
-    // The pods stay on the node: the kubelet of the previous version continues to manage them.
-    drain::execute::cordon(ctx, through, node, version).await?;
-    let args = [NODE_BLOB_DIR, &kept_path(version)];
-    let before = ctx.script(node, Script::Rollback, &args, COPY_TIMEOUT, "restore the previous version").await?.text();
-    let mut wait = Wait::up_to(BACK_TIMEOUT);
-    loop {
-        let answers = ctx.host(through)?.probe(&[node_probe(node)]).await?;
-        if let Some(found) = node_object(&answers, node).filter(|n| n.ready && n.kubelet_version == before.trim()) {
-            drain::execute::cancel(NodeTurn { ctx, through, node, notes: &|_| {} }, Marks::end_turn).await?;
-            return Ok(found.kubelet_version);
-        }
-        if !wait.continues(format!("{node} is not Ready")).await {
-            let limit_s = BACK_TIMEOUT.as_secs();
-            return Err(Error::failed(format!("{node} is not Ready {limit_s} s after it was rolled back")));
-        }
-    }
 }

@@ -1,10 +1,14 @@
 //! Other versions of containerd and runc on machines in memory.
 
+use std::time::Duration;
+
 use provision::bundle::{BlobRef, BundleManifest};
 use provision::core::Digest;
 use provision::fake::FakeCluster;
 use provision::inventory::Inventory;
+use serde_json::json;
 
+use super::forecast::set_spec;
 use crate::support::sweep::{KILLS, second_apply_converges};
 use crate::support::world::{
     INVENTORY, apply_once, assert_sound, bundle, converge, plan_ids, read, snapshot, undisturbed,
@@ -129,6 +133,54 @@ async fn canary_with_a_failed_gate_gets_the_previous_runtime_and_stops_the_upgra
     fake.world().gate_closed = false;
     converge(&fake, &inv, &new, 1).await.unwrap();
     assert_rolled(&fake, "opened gate");
+}
+
+/// The canary fails its gate, and has a pod again that runs nowhere else.
+async fn canary_with_a_returned_pod() -> (FakeCluster, Inventory, BundleManifest) {
+    let (fake, inv, new) = start().await;
+    {
+        let mut world = fake.world();
+        world.gate_closed = true;
+        world.pods.retain(|_, node| node == "w1");
+        world.nodes.get_mut("w1").unwrap().labels.insert("kubernetes.io/hostname".into(), "w1".into());
+        set_spec(&mut world, json!({ "nodeSelector": { "kubernetes.io/hostname": "w1" } }));
+    }
+    (fake, inv, new)
+}
+
+#[tokio::test(start_paused = true)]
+async fn worker_is_drained_before_its_containerd_is_rolled_back() {
+    let (fake, inv, new) = canary_with_a_returned_pod().await;
+    let report = apply_once(&fake, &inv, &new).await.unwrap_err().report();
+    assert!(report.contains("w1 was rolled back to v1.36.2"), "{report}");
+    assert_old(&fake, &["w1"]);
+
+    let world = fake.world();
+    assert_eq!(world.applications.evictions["web-1"], 2);
+    let last = |what: &str| world.log.iter().rposition(|line| line.starts_with(what)).unwrap();
+    assert!(last("cp1: drain w1") < last("w1: "), "{:#?}", world.log);
+}
+
+#[tokio::test(start_paused = true)]
+async fn worker_keeps_its_new_containerd_when_a_ready_pod_cannot_be_evicted() {
+    let (fake, inv, new) = canary_with_a_returned_pod().await;
+    let block_second_eviction = async {
+        while !fake.world().applications.evictions.contains_key("web-1") || fake.world().nodes["w1"].unschedulable {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        fake.world().stuck.insert("web-1".into());
+    };
+    let (result, ()) = tokio::join!(apply_once(&fake, &inv, &new), block_second_eviction);
+    let report = result.unwrap_err().report();
+    assert!(report.contains("w1 stays at v1.36.2, and it is schedulable") && report.contains("web-1"), "{report}");
+    assert_eq!(fake.world().machines["w1"].files["/usr/local/bin/containerd"].digest, Digest::of(b"new bin/containerd"));
+    assert!(!fake.world().nodes["w1"].unschedulable);
+
+    // The next run begins with the gate of this node.
+    fake.world().stuck.clear();
+    let report = apply_once(&fake, &inv, &new).await.unwrap_err().report();
+    assert!(report.contains("w1 was rolled back to v1.36.2"), "{report}");
+    assert_old(&fake, &["w1", "w2", "w3"]);
 }
 
 /// The version of Kubernetes does not change, so a control plane is rolled back too.
