@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cluster::api::{Api, Page, Resource, WrittenPod};
+use crate::core::image::ImageName;
 use crate::core::refusal::listed_up_to;
 use crate::host::{Answer, Probe, Query};
 
@@ -33,9 +34,7 @@ impl Evidence {
                 self.with_secrets.insert(name.clone());
             }
 
-            let tagged = container.image.split('@').next().unwrap_or_default();
-            let repository =
-                tagged.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).map_or(tagged, |(name, _)| name);
+            let repository = ImageName::of(&container.image).name;
             self.images.entry(repository.to_owned()).or_default().insert(container.image.clone());
         }
     }

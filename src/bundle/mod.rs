@@ -27,7 +27,7 @@ pub(crate) use build::write_error::Writing;
 pub use charts::{
     ByRelease, Copies, Naming, Outside, Pods, Resources, Why, addon_gaps, addon_inputs, changed_sources,
     chart_warnings, differences_of, egress, failing_pulls, ignored_files, keep_local, known_addons, naming, quantity,
-    release_changes, requests, thousandths, unused_files, why,
+    release_changes, requests, thousandths, unused_files, values_for_helm, why,
 };
 pub use documents::diff::{Change, Diff, Entry as DiffEntry, diff};
 pub use documents::files::{Maker, image_labels, write_documents};
@@ -55,7 +55,6 @@ pub(crate) use progress::reported;
 pub use sbom::{cyclonedx, spdx};
 pub use signing::files::SIGNATURES;
 pub(crate) use signing::files::{MAX_SIGNATURE, SIGNATURE_SUFFIX};
-pub(crate) use signing::keys::write_new;
 pub use signing::keys::{SigningKey, keygen, write_public_key};
 pub use signing::trust::{
     CheckedSignature, Policy, SignatureStatus, Verdict, absent, check_signatures, count, date, decide, valid_signers,

@@ -7,10 +7,12 @@ use std::process::ExitCode;
 use clap::Args;
 use serde_json::json;
 
-use super::shared::{Global, write_whole};
+use super::shared::Global;
 use crate::core::error::{Context as _, Error, Result};
-use crate::core::escape::shell_quote;
-use crate::core::write_private;
+use crate::core::escape::shell_path;
+use crate::core::output::{PUBLIC, write_new, write_private};
+use crate::core::secret::SecretText;
+use crate::core::text;
 use crate::ops::{self, Adopted};
 use crate::report::Format;
 
@@ -56,7 +58,7 @@ pub(super) async fn adopt(args: &Adopt, global: &Global) -> Result<ExitCode> {
     let (mut report, adopted) = adopt.read(&global.env(&adopt.entry()?)).await?;
     if let Some(adopted) = &adopted {
         write_copies(&dir, &adopt.files, adopted)?;
-        write_whole(&args.out, &adopted.text)?;
+        write_new(&args.out, adopted.text.as_bytes(), PUBLIC).context(|| format!("failed to write {out}"))?;
         report.next = next_commands(&args.out, adopted, global);
     }
     match global.format {
@@ -78,9 +80,14 @@ pub(super) async fn adopt(args: &Adopt, global: &Global) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Writes the copies of the files of the nodes into the new directory `name` in `dir`.
+/// Writes the copies of the files of the nodes into the directory `name` in `dir`.
 fn write_copies(dir: &Path, name: &str, adopted: &Adopted) -> Result<()> {
-    if !adopted.copies.is_empty() && dir.join(name).exists() {
+    // A run that has failed after some copies leaves these.
+    let differs = |(source, content): (&String, &SecretText)| {
+        let path = dir.join(source);
+        path.symlink_metadata().is_ok() && !text::read_with_mark(&path).is_ok_and(|old| old == content.expose())
+    };
+    if adopted.copies.iter().any(differs) {
         let error = Error::refused(format!("{} already exists; no inventory was written", dir.join(name).display()));
         return Err(error.hint("remove it, or name another inventory with -o"));
     }
@@ -95,9 +102,9 @@ fn write_copies(dir: &Path, name: &str, adopted: &Adopted) -> Result<()> {
 }
 
 fn next_commands(out: &Path, adopted: &Adopted, global: &Global) -> Vec<String> {
-    let word = |path: &Path| shell_quote(&path.to_string_lossy()).to_string();
-    let inventory = format!("-i {}", word(out));
-    let known = global.known_hosts.as_deref().map(|file| format!(" --known-hosts {}", word(file))).unwrap_or_default();
+    let inventory = format!("-i {}", shell_path(out));
+    let known =
+        global.known_hosts.as_deref().map(|file| format!(" --known-hosts {}", shell_path(file))).unwrap_or_default();
     let sign = match adopted.has_signers {
         true => vec!["bundle sign bundle --key KEY    # the key of a signer in [trust]".to_owned()],
         false => vec![

@@ -8,6 +8,7 @@ use clap::{Args, Subcommand};
 use super::shared::{Global, write_whole};
 use crate::core::error::{Context as _, Error, Kind, Result};
 use crate::core::nearest::nearest;
+use crate::core::output::refuse_foreign;
 use crate::inventory::{
     CatalogEntry, DASHBOARDS, RULES, as_toml, catalog, component_line, read_component, render_for_stderr,
 };
@@ -127,6 +128,7 @@ pub(super) fn rules(dir: &Path) -> Result<ExitCode> {
     let rules = RULES.iter().map(|(name, text)| (format!("{name}.yaml"), text));
     for (name, text) in rules.chain(DASHBOARDS.iter().map(|(name, text)| (format!("{name}.json"), text))) {
         let file = dir.join(name);
+        refuse_foreign(&file, "a file of this command", |old| old.lines().take(2).eq(text.lines().take(2)))?;
         write_whole(&file, text)?;
         println!("{}", file.display());
     }

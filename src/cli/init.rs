@@ -4,18 +4,20 @@ mod ansible_files;
 mod args;
 mod host_list;
 
-use std::io::{ErrorKind, IsTerminal as _, Write as _};
+use std::io::{ErrorKind, IsTerminal as _};
 use std::net::IpAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use self::args::Draft;
 pub(super) use self::args::Init;
-use super::bundle::sign::create_key;
-use super::shared::ask;
-use crate::bundle::write_new;
+use super::bundle::sign::{create_key, open_key};
+use super::bundle::verify::read_key;
+use super::shared::{PasswordArg, ask};
+use crate::bundle::Writing as _;
 use crate::core::error::{Context as _, Error, Kind, Result};
-use crate::core::escape::shell_quote;
-use crate::core::write_private;
+use crate::core::escape::shell_path;
+use crate::core::output::{PRIVATE, PUBLIC, replace, write_new};
+use crate::core::{limits, text};
 use crate::inventory::{CniPlugin, Inventory, invalid, parse_at};
 use crate::ops::encryption_configuration;
 use crate::report::streams::path_field;
@@ -25,8 +27,18 @@ const FILE: &str = "inventory.toml";
 /// The file with the key for Secrets, which the inventory names.
 const KEY_FILE: &str = "encryption.yaml";
 /// The secrets and the large files that commands write beside an inventory.
-const IGNORED: [&str; 8] =
-    ["/encryption.yaml*", "/*.key", "/kubeconfig", "/kubectl", "/backups/", "/bundle/", "/bundle-*/", "/*.tar"];
+const IGNORED: [&str; 10] = [
+    "/encryption.yaml*",
+    "/*.key",
+    "/kubeconfig",
+    "/kubectl",
+    "/backups/",
+    "/bundle/",
+    "/bundle-*/",
+    "/*.tar",
+    ".partial-*",
+    ".*.provision-partial/",
+];
 
 /// Writes an inventory, a `.gitignore`, and a new key for Secrets or one for signatures, and prints the next commands.
 ///
@@ -55,44 +67,48 @@ pub(super) async fn init(mut args: Init) -> Result<()> {
     if let Err(problems) = parse_at(&path, &draft.text)
         && args.from_ansible.is_none()
     {
-        return Err(invalid(&path, &draft.text, &problems).hint("correct the options; no file was written"));
+        return Err(invalid(&path, &draft.text, &problems)
+            .hint("correct the options; no file was written")
+            .hint("--pod-network and --service-network set the networks, and --include adds a file with other keys"));
     }
     if !is_new {
         return Err(exists());
     }
 
     if args.keygen {
-        let key = create_key(&dir.join("release"), &args.password).await?;
-        println!("wrote {}: the key that signs bundles; keep it secret, on this machine", key.secret_file.display());
-        args.signer.push(key.public_file);
+        args.signer.push(signing_key(&dir.join("release"), &args.password).await?);
         draft = args.draft()?;
     }
-    let Draft { text, notes } = draft;
+    let Draft { text, hosts, notes } = draft;
     let parsed = parse_at(&path, &text);
 
-    write_new(&path, text.as_bytes(), 0o644).map_err(|e| match e.kind() {
-        ErrorKind::AlreadyExists => exists(),
-        _ => Error::failed(format!("failed to write {}", path.display())).source(e),
-    })?;
-    println!("wrote {}", path.display());
-    path_field("inventory", &path);
-
     let ignore = dir.join(".gitignore");
-    ignore_secrets(&ignore).context(|| format!("failed to write {}", ignore.display()))?;
+    ignore_secrets(&ignore).writing(&ignore, None)?;
 
     // The file of an earlier inventory here may be the key of a cluster.
     let key = dir.join(KEY_FILE);
     if !key.exists() && !args.keygen {
-        write_private(&key, encryption_configuration()?.expose().as_bytes())?;
+        write_new(&key, encryption_configuration()?.expose().as_bytes(), PRIVATE).writing(&key, None)?;
         println!("wrote {}: the key that encrypts Secrets in etcd; keep it secret, and keep a copy", key.display());
     }
     path_field("encryption", &key);
 
+    // The inventory comes last, so that a run which has failed can be repeated.
+    match write_new(&path, text.as_bytes(), PUBLIC) {
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => return Err(exists()),
+        written => written.writing(&path, None)?,
+    }
+    println!("wrote {}", path.display());
+    path_field("inventory", &path);
+
+    for line in hosts {
+        println!("{line}");
+    }
     for note in notes {
         println!("Note: {note}");
     }
     let loaded = parsed.map_err(|problems| {
-        let file = shell_quote(&path.to_string_lossy());
+        let file = shell_path(&path);
         invalid(&path, &text, &problems)
             .hint(format!("the file was written: correct these lines in it, then run `provision validate -i {file}`"))
     })?;
@@ -101,17 +117,36 @@ pub(super) async fn init(mut args: Init) -> Result<()> {
     Ok(())
 }
 
-/// Appends the patterns that a `.gitignore` lacks.
-fn ignore_secrets(path: &Path) -> std::io::Result<()> {
-    let mut file = std::fs::OpenOptions::new().append(true).create(true).open(path)?;
-    let before = crate::core::text::read(path)?;
-    if !before.is_empty() && !before.ends_with('\n') {
-        writeln!(file)?;
+/// Creates the key pair `name`, and returns the file of its public key. The pair of an earlier run is used if the password
+/// opens it.
+async fn signing_key(name: &Path, password: &PasswordArg) -> Result<PathBuf> {
+    let [secret, public] = ["key", "pub"].map(|ending| name.with_extension(ending));
+    if secret.exists()
+        && public.exists()
+        && *open_key(&secret, password).await?.public() == read_key(&public.to_string_lossy())?
+    {
+        println!("{} exists, and is the key that signs bundles", secret.display());
+    } else {
+        create_key(name, password).await?;
+        println!("wrote {}: the key that signs bundles; keep it secret, on this machine", secret.display());
     }
-    IGNORED
-        .iter()
-        .filter(|pattern| !before.lines().any(|line| line == **pattern))
-        .try_for_each(|pattern| writeln!(file, "{pattern}"))
+    Ok(public)
+}
+
+/// Adds the patterns that a `.gitignore` lacks. One in UTF-16, which git cannot read, becomes UTF-8.
+fn ignore_secrets(path: &Path) -> std::io::Result<()> {
+    let mut bytes = match limits::read(path, limits::TEXT_FILE) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
+        read => text::as_utf8(read?),
+    };
+    let before = String::from_utf8_lossy(&bytes).into_owned();
+    if !before.is_empty() && !before.ends_with('\n') {
+        bytes.push(b'\n');
+    }
+
+    let missing = IGNORED.into_iter().filter(|pattern| !before.lines().any(|line| line == *pattern));
+    bytes.extend(missing.flat_map(|pattern| format!("{pattern}\n").into_bytes()));
+    replace(path, &bytes, PUBLIC)
 }
 
 fn print_next(args: &Init, inv: &Inventory) {
@@ -132,7 +167,7 @@ fn print_next(args: &Init, inv: &Inventory) {
 
     println!("Next: {}run", if args.is_sample() { "add your hosts to it, then " } else { "" });
     if args.dir != Path::new(".") {
-        println!("  cd {}", shell_quote(&args.dir.to_string_lossy()));
+        println!("  cd {}", shell_path(&args.dir));
     }
     if args.keygen {
         println!("  provision bundle build --lock-if-missing --key release.key\n  provision apply --first-run");

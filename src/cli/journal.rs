@@ -9,6 +9,7 @@ use super::shared::{Global, load, path_in, write_whole};
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::escape::visible;
 use crate::engine::{list_journals, newest_journal, verify_journal};
+use crate::inventory::ClientCertificate;
 use crate::ops::journal::{Heads, signer};
 use crate::ops::send_syslog;
 use crate::report::streams::{Stream, print_verbatim};
@@ -54,6 +55,12 @@ pub struct Export {
     /// A PEM file with certificates to trust besides those of the system
     #[arg(long, value_name = "FILE", requires = "to")]
     pub ca: Option<PathBuf>,
+    /// A PEM file with the client certificate, for a server that requires one
+    #[arg(long, value_name = "FILE", requires_all = ["to", "tls_key"])]
+    pub tls_cert: Option<PathBuf>,
+    /// A PEM file with its private key
+    #[arg(long, value_name = "FILE", requires = "tls_cert")]
+    pub tls_key: Option<PathBuf>,
     /// Write one HTML page for an auditor instead of messages
     #[arg(long, value_name = "FILE", conflicts_with_all = ["to", "form"])]
     pub html: Option<PathBuf>,
@@ -138,7 +145,9 @@ async fn export(args: &Export) -> Result<()> {
     match &args.to {
         None => messages.iter().for_each(|message| print_verbatim(Stream::Output, &format!("{message}\n"))),
         Some(server) => {
-            send_syslog(server, args.ca.as_deref(), &messages).await?;
+            let own = args.tls_cert.clone().zip(args.tls_key.clone());
+            let own = own.map(|(cert_file, key_file)| ClientCertificate { cert_file, key_file });
+            send_syslog(server, args.ca.as_deref(), own.as_ref(), &messages).await?;
             eprintln!("sent {} messages to {server}", messages.len());
         }
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::Args;
 
 use super::shared::{Global, InventoryArg, load};
-use crate::core::write_private;
+use crate::core::output::{refuse_foreign, write_private};
 use crate::ops::kubeconfig::{self, Holder};
 use crate::report::streams::{Stream, path_field, print_verbatim};
 
@@ -46,10 +46,17 @@ pub(super) async fn kubeconfig(args: &Kubeconfig, global: &Global) -> crate::cor
         print_verbatim(Stream::Output, &text);
         return Ok(ExitCode::SUCCESS);
     }
+    refuse_foreign(&args.out, "a kubeconfig of this cluster", |old| is_of_same_cluster(old, &text))?;
     write_private(&args.out, text.as_bytes())?;
     path_field("kubeconfig", &args.out);
     eprintln!("wrote {}", args.out.display());
     Ok(ExitCode::SUCCESS)
+}
+
+/// A new endpoint leaves the CA as it is, and a rotation or a new installation leaves the endpoint.
+fn is_of_same_cluster(old: &str, new: &str) -> bool {
+    let identifies = |line: &&str| line.starts_with("server: ") || line.starts_with("certificate-authority-data: ");
+    new.lines().map(str::trim).filter(identifies).any(|line| old.lines().any(|other| other.trim() == line))
 }
 
 /// A user or group. The names of Kubernetes itself begin with `system:`.
@@ -91,6 +98,15 @@ mod tests {
         for bad in ["", "8", "h", "9m", "-1h", "8é"] {
             assert!(ttl(bad).is_err(), "{bad}");
         }
+    }
+
+    #[test]
+    fn kubeconfig_is_of_the_same_cluster_while_its_server_or_its_ca_stays() {
+        let of =
+            |server: &str, ca: &str| format!("    certificate-authority-data: {ca}\n    server: https://{server}\n");
+
+        let is_same = |server, ca| is_of_same_cluster(&of("a", "1"), &of(server, ca));
+        assert_eq!([is_same("a", "2"), is_same("b", "1"), is_same("ab", "12")], [true, true, false]);
     }
 
     #[test]

@@ -28,14 +28,25 @@ pub fn main() -> ExitCode {
             streams::begin(Format::Json);
             Err(Error::new(Kind::Usage, error.to_string().trim_start_matches("error: ")))
         }
-        Err(error) => {
+        Err(error) if error.use_stderr() => {
             // When printing fails, there is no other way to report an error.
             let _ = error.print();
-            return ExitCode::from(if error.use_stderr() { Kind::Usage.exit_code() } else { 0 });
+            return ExitCode::from(Kind::Usage.exit_code());
+        }
+        Err(help) => {
+            streams::record(help.print());
+            Ok(ExitCode::SUCCESS)
         }
     };
 
     streams::end(result.as_ref().err());
+    let result = match streams::failure() {
+        Some(failure) => {
+            streams::end(Some(&failure));
+            result.and(Err(failure))
+        }
+        None => result,
+    };
     result.unwrap_or_else(|error| ExitCode::from(error.kind().exit_code()))
 }
 

@@ -11,6 +11,7 @@ use super::shared::{Global, InventoryArg, load};
 use crate::bundle::{Writing as _, parse_size};
 use crate::cluster::facts::gather_some;
 use crate::core::error::{Context as _, Error, Kind, Result};
+use crate::core::output::{Document, PRIVATE, Partial, refuse_foreign};
 use crate::core::{hash_file, limits, write_private};
 use crate::engine::{list_journals, verify_journal};
 use crate::inventory::{Inventory, OUTSIDE_LIMIT, Recipient, is_dns_label, recipient};
@@ -85,9 +86,9 @@ pub(super) async fn support_bundle(args: &SupportBundle, global: &Global) -> Res
     let out =
         args.out.clone().unwrap_or_else(|| format!("support-{}.tar.gz{ending}", now.format("%Y%m%dT%H%M%SZ")).into());
     let page = PathBuf::from(format!("{}.html", out.display()));
+    refuse_foreign_files(&out, &page)?;
     let mut aliases = args.anonymize.as_deref().map(|map| open_map(map, &args.replace, [&out, &page])).transpose()?;
-    let dir = out.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    let mut file = tempfile::Builder::new().prefix(".partial-").tempfile_in(dir).writing(&out, None)?;
+    let mut file = Partial::of(&out, PRIVATE).writing(&out, None)?;
 
     let mut env = global.env(&inv);
     env.connector = connector(global.known_hosts.clone());
@@ -111,9 +112,10 @@ pub(super) async fn support_bundle(args: &SupportBundle, global: &Global) -> Res
     }
     let index =
         archive.write(&mut file, &args.recipient, now).context(|| format!("failed to write {}", out.display()))?;
-    file.as_file().sync_all().and_then(|()| file.persist(&out).map_err(|e| e.error)).writing(&out, None)?;
-    let digest = hash_file(&out).await?;
+    let digest = hash_file(file.temporary_path()).await?;
+    // The next run recognizes the archive by its page.
     write_private(&page, index.page(Some((&digest, &args.recipient)))?.as_bytes())?;
+    file.replace().writing(&out, None)?;
     match global.format {
         Format::Json => {
             println!("{:#}", serde_json::json!({ "archive": out, "digest": digest, "page": page, "index": index }))
@@ -121,6 +123,13 @@ pub(super) async fn support_bundle(args: &SupportBundle, global: &Global) -> Res
         Format::Text => print_summary(&index, &out, &page, global.verbose),
     }
     Ok(ExitCode::from(if answered { 0 } else { 2 }))
+}
+
+/// An encrypted archive looks like a backup. So only one that has its page is replaced.
+fn refuse_foreign_files(archive: &Path, page: &Path) -> Result<()> {
+    Document::SUPPORT_PAGE.refuse_foreign(page)?;
+    let is_archive = |start: &str| start.starts_with('\x1f') || start.starts_with("age-encryption.org/");
+    refuse_foreign(archive, "a support bundle with its page", |start| page.is_file() && is_archive(start))
 }
 
 /// Opens the map of an earlier run or starts one, and proves that it can be written before any host is read.

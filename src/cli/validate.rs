@@ -1,6 +1,6 @@
 //! `provision validate`
 
-use std::io::Write;
+use std::io::Write as _;
 use std::path::Path;
 
 use serde::Serialize;
@@ -96,7 +96,8 @@ pub fn validate(path: &Path, json: bool) -> Result<()> {
         let shown = inventory::render_for_stderr(&path.display().to_string(), &loaded.text, &loaded.warnings);
         std::io::stderr().write_all(shown.as_bytes()).context(|| "failed to write to stderr".into())?;
         let notes = notes(&loaded.inventory);
-        return print(&(summary(path, &loaded.inventory) + &notes));
+        streams::print_document(&(summary(path, &loaded.inventory) + &notes));
+        return Ok(());
     }
     let text = inventory::read(path)?;
     let (diagnostics, inventory) = match inventory::parse_at(path, &text).and_then(inventory::Loaded::strict) {
@@ -114,7 +115,7 @@ pub fn validate(path: &Path, json: bool) -> Result<()> {
     };
     let mut out = serde_json::to_string_pretty(&report).context(|| "failed to write JSON".into())?;
     out.push('\n');
-    print(&out)?;
+    streams::print_document(&out);
     match inventory {
         Some(_) => Ok(()),
         None => Err(Error::invalid(format!("the inventory {} is not valid", path.display()))
@@ -174,9 +175,4 @@ fn never_run(inventory: &Inventory) -> String {
 
 fn plural(count: usize) -> &'static str {
     if count == 1 { "" } else { "s" }
-}
-
-fn print(text: &str) -> Result<()> {
-    streams::has_document();
-    std::io::stdout().write_all(text.as_bytes()).context(|| "failed to write to stdout".into())
 }

@@ -39,7 +39,7 @@ own_names() {
     /var/lib/cni) own='networks results cache' ;;
     /var/lib/containerd) own='io.containerd.* tmpmounts' ;;
     /var/lib/etcd | /var/lib/private/provision-etcd) own='member member.partial' ;;
-    /var/lib/kubelet) own='pki pods plugins plugins_registry device-plugins pod-resources checkpoints image_manager config.yaml
+    /var/lib/kubelet) own='pki pods plugins plugins_registry device-plugins pod-resources pods-api checkpoints image_manager config.yaml
         instance-config.yaml kubeadm-flags.env *_manager_state *_pods_state graceful_node_shutdown_state .kubelet-keep' ;;
     /var/log/containers) own='*_*_*-????????????????????????????????????????????????????????????????.log' ;;
     # The UID of a static pod is a hash.

@@ -9,6 +9,7 @@ use futures::future::join_all;
 
 use super::driver::env::{Console, together};
 use crate::core::error::{Context as _, Error, Result};
+use crate::core::limits;
 use crate::host::ssh::{SshConnector, SshOptions, UnknownKey};
 use crate::inventory::{Inventory, Node};
 
@@ -45,6 +46,8 @@ pub async fn record_host_keys(
             return Err(Error::failed(format!("{} does not keep the keys", file.display()))
                 .hint("name a plain file in UTF-8 with --known-hosts"));
         }
+
+        refuse_utf16(&file)?;
 
         errors.iter().for_each(|error| console.message(&format!("Warning: {}", error.in_short())));
         keys.iter().for_each(|key| console.message(&format!("{:<24} {}", key.name, key.fingerprint)));
@@ -88,6 +91,16 @@ impl Round {
         }
         Ok(())
     }
+}
+
+/// Lines in UTF-8 would make such a file unreadable.
+fn refuse_utf16(file: &Path) -> Result<()> {
+    let bytes = limits::read(file, limits::KNOWN_HOSTS).unwrap_or_default();
+    if !matches!(bytes[..], [0xff, 0xfe, ..] | [0xfe, 0xff, ..]) {
+        return Ok(());
+    }
+    Err(Error::invalid(format!("{} is in UTF-16, which ssh cannot read; no key was recorded", file.display()))
+        .hint("save it as UTF-8, or name another file with --known-hosts"))
 }
 
 fn confirm(console: &dyn Console, file: &Path) -> Result<()> {

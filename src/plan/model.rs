@@ -9,6 +9,7 @@ pub use super::step_id::StepId;
 use super::timing::model::Estimate;
 use crate::action::{Action, Disruption, Gate, Impact, WaitGates};
 use crate::cluster::drain::forecast::Forecast;
+use crate::core::escape::comment;
 use crate::core::{Digest, Drift, PhaseId, Turns};
 use crate::inventory::Inventory;
 
@@ -226,7 +227,8 @@ impl Plan {
                     .map(|at| ("Valid until", format!("{} (until then, {continues})", time(at)))),
             );
         }
-        lines
+        // The author of a saved plan must not add lines to what its approvers read.
+        lines.into_iter().map(|(name, value)| (name, comment(&value))).collect()
     }
 
     /// The digest and the signers of the bundle, for a command that has one.

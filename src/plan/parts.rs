@@ -7,8 +7,8 @@ use crate::bundle::{Addon, Artifact, ArtifactKind, BundleManifest, own_images};
 use crate::cluster::kubeadm::ClusterImages;
 use crate::core::Digest;
 use crate::core::error::{Error, Result};
+use crate::core::image::ImageName;
 use crate::inventory::{Arch, Inventory, Node, PackageSet, PoolImages, RegistryMode};
-use crate::oci::pull::ImageName;
 
 /// A bundle and the inventory that selects parts of it.
 pub(crate) struct Parts<'a> {
@@ -129,7 +129,7 @@ impl<'a> Parts<'a> {
 
     /// The registries in the names of the images.
     pub(super) fn registries(&self) -> Result<BTreeSet<String>> {
-        self.served().into_iter().map(|a| ImageName::parse(&a.name).map(|i| i.registry)).collect()
+        self.served().into_iter().map(|a| ImageName::parse(&a.name).map(|image| image.registry().to_owned())).collect()
     }
 
     /// The full name of the image whose repository ends in `/name`. A workload may have another image of that name,
@@ -164,8 +164,7 @@ impl<'a> Parts<'a> {
     pub(super) fn cluster_images(&self) -> Result<ClusterImages> {
         let apiserver = self.image_named("kube-apiserver")?;
         let repository = apiserver.rsplit_once('/').map_or("registry.k8s.io", |(r, _)| r).to_owned();
-        let tag =
-            |name: &str| self.image_named(name).ok().and_then(|i| i.rsplit_once(':')).map(|(_, tag)| tag.to_owned());
+        let tag = |name: &str| ImageName::of(self.image_named(name).ok()?).tag.map(str::to_owned);
         Ok(ClusterImages {
             repository,
             etcd_tag: self.inv.etcd.image_tag.clone().or_else(|| tag("etcd")),
@@ -192,6 +191,5 @@ pub fn unused_image_patterns(inv: &Inventory, bundle: &BundleManifest) -> Vec<St
 
 /// The last part of an image's repository: `kube-proxy` for `registry.k8s.io/kube-proxy:v1.36.2`.
 fn base_name(image: &str) -> &str {
-    let last = image.rsplit('/').next().unwrap_or(image);
-    last.split([':', '@']).next().unwrap_or(last)
+    ImageName::of(image).base_name()
 }

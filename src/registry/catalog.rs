@@ -108,7 +108,25 @@ impl Catalog {
     }
 
     async fn add(&mut self, bundle: &Bundle, artifact: &Artifact, place: &Place) -> Result<()> {
-        let digest = &artifact.manifest;
+        // Only an OCI artifact may be an index.
+        for listed in self.add_manifest(bundle, artifact, &artifact.manifest, place).await? {
+            self.add_manifest(bundle, artifact, &listed, place).await?;
+        }
+        if let Some(index) = artifact.index() {
+            let (digest, index) = self.index(bundle, index).await?;
+            self.repositories.entry(place.repository.clone()).or_default().manifests.insert(digest, index);
+        }
+        Ok(())
+    }
+
+    /// Adds a manifest with its blobs, or an index. Returns the manifests that the latter lists.
+    async fn add_manifest(
+        &mut self,
+        bundle: &Bundle,
+        artifact: &Artifact,
+        digest: &Digest,
+        place: &Place,
+    ) -> Result<Vec<Digest>> {
         let size = self.locate(bundle, digest)?;
         let bytes = read_manifest(&self.blobs[digest], digest).await?;
         let json: serde_json::Value = serde_json::from_slice(&bytes)
@@ -134,18 +152,14 @@ impl Catalog {
             }
             named.push((blob, found));
         }
-        let index = match artifact.index() {
-            Some(index) => Some(self.index(bundle, index).await?),
-            None => None,
-        };
+        let names = listed(&json);
         let repository = self.repositories.entry(place.repository.clone()).or_default();
         repository.blobs.extend(named);
-        repository.manifests.extend(index);
         repository.manifests.insert(
             digest.clone(),
-            Manifest { media_type, size, refers: Refers::read(&json), names: Vec::new(), made: None },
+            Manifest { media_type, size, refers: Refers::read(&json), names: names.clone(), made: None },
         );
-        Ok(())
+        Ok(names)
     }
 
     /// Reads the index that an image's name pins. The bundle may contain only some of its platforms.

@@ -12,6 +12,7 @@ mod fetch;
 mod names;
 mod presence;
 mod push;
+mod referrers;
 mod relay;
 mod routes;
 mod server;

@@ -4,10 +4,12 @@
 
 use std::collections::BTreeMap;
 
+use crate::bundle::BlobRef;
 use crate::bundle::{Artifact, ArtifactKind, BundleManifest, is_of_image};
 use crate::core::Digest;
 use crate::core::error::Result;
-use crate::oci::pull::ImageName;
+use crate::core::image::ImageName;
+use crate::oci::pull::MANIFEST_TYPES;
 
 /// The place of an artifact in a registry.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,9 +43,9 @@ pub fn place(artifact: &Artifact) -> Result<Place> {
         ArtifactKind::Image | ArtifactKind::Oci | ArtifactKind::Signature => {
             let image = ImageName::parse(&artifact.name)?;
             Place {
-                repository: format!("{}/{}", image_path(&image.registry), path(&image.repository)),
-                tag: tag(&image.tag),
-                upstream: Some((image.registry, image.repository)),
+                repository: format!("{}/{}", image_path(image.registry()), path(image.repository())),
+                tag: tag(image.reference()),
+                upstream: Some((image.registry().to_owned(), image.repository().to_owned())),
             }
         }
         // helm expects the version of a chart as its tag, without an architecture.
@@ -61,9 +63,13 @@ pub fn repositories(bundle: &BundleManifest) -> BTreeMap<Digest, String> {
     let mut all = BTreeMap::new();
     for artifact in bundle.artifacts.iter().filter(|a| is_published(a, false)) {
         let Ok(Place { repository, .. }) = place(artifact) else { continue };
-        let manifests = [Some(&artifact.manifest), artifact.index().map(|index| &index.digest)];
-        let blobs = artifact.blobs.iter().map(|blob| &blob.digest).filter(|blob| !manifests.contains(&Some(blob)));
-        all.extend(blobs.map(|digest| (digest.clone(), repository.clone())));
+        let is_manifest = |blob: &&BlobRef| {
+            blob.digest == artifact.manifest
+                || artifact.index() == Some(blob)
+                || MANIFEST_TYPES.contains(&&*blob.media_type)
+        };
+        let blobs = artifact.blobs.iter().filter(|blob| !is_manifest(blob));
+        all.extend(blobs.map(|blob| (blob.digest.clone(), repository.clone())));
     }
     all
 }

@@ -9,6 +9,7 @@ use reqwest::{Method, StatusCode};
 use super::names::place;
 use crate::bundle::{Artifact, ArtifactKind, BundleManifest};
 use crate::core::error::{Error, Result};
+use crate::core::image::ImageName;
 use crate::inventory::Inventory;
 use crate::oci::http::read_password;
 use crate::oci::push::{Carried, Remote};
@@ -69,7 +70,7 @@ async fn presence_at(inv: &Inventory, bundle: &BundleManifest, url: &str) -> Res
         let place = place(image)?;
         let repository =
             registry.prefix.iter().map(|prefix| format!("{prefix}/")).collect::<String>() + &place.repository;
-        let reference = image.name.split_once('@').map_or(place.tag, |(_, digest)| digest.to_owned());
+        let reference = ImageName::of(&image.name).digest.map_or(place.tag, str::to_owned);
         sample = Some(remote.url(&format!("{repository}/manifests/{reference}")));
         asked.push(lacks(remote, image.name.clone(), repository, reference));
     }

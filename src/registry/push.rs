@@ -12,6 +12,7 @@ use secrecy::SecretString;
 
 use super::catalog::{Catalog, Manifest, Repository, read_manifest};
 use super::names::is_repository;
+use super::referrers::list_referrers;
 use super::upload::Came;
 use crate::bundle::{Artifact, ArtifactKind, Bundle, reported};
 use crate::core::error::{Error, Kind, Result};
@@ -93,6 +94,9 @@ pub async fn push(bundle: &Bundle, options: &PushOptions, sink: Arc<dyn Sink>) -
         repository.tags.iter().filter_map(move |(tag, d)| Some((name, tag.clone(), d, repository.manifests.get(d)?)))
     });
     done.manifests += work.manifests(tags, concurrency).await?;
+    for (name, repository) in &catalog.repositories {
+        done.manifests += list_referrers(&remote, &work.full(name), repository).await?;
+    }
     Ok(done)
 }
 

@@ -33,7 +33,7 @@ pub(super) enum Came {
     Sent,
 }
 
-fn push_scope(repository: &str) -> String {
+pub(super) fn push_scope(repository: &str) -> String {
     format!("repository:{repository}:pull,push")
 }
 

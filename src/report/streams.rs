@@ -2,7 +2,7 @@
 //! the first, and an event on the second.
 
 use std::io::Write as _;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use serde::de::IgnoredAny;
 use serde_json::{Map, Value, json};
@@ -28,6 +28,9 @@ struct Outcome {
 
 /// `None` with `--format text`.
 static OUTCOME: Mutex<Option<Outcome>> = Mutex::new(None);
+
+/// Why a write to standard output has failed.
+static FAILURE: OnceLock<String> = OnceLock::new();
 
 fn outcome() -> MutexGuard<'static, Option<Outcome>> {
     OUTCOME.lock().unwrap_or_else(PoisonError::into_inner)
@@ -68,8 +71,13 @@ pub fn print_verbatim(stream: Stream, text: &str) {
     write(stream, &visible(text));
 }
 
-/// For a command that writes its result itself, because it must fail on a full disk.
-pub fn has_document() {
+/// Prints a document of JSON, or text with `--format text`, without a change.
+pub fn print_document(text: &str) {
+    has_document();
+    write(Stream::Output, text);
+}
+
+fn has_document() {
     if let Some(outcome) = outcome().as_mut() {
         outcome.has_document = true;
     }
@@ -127,10 +135,27 @@ fn write_json(stream: Stream, value: &Value) {
     write(stream, &visible(&format!("{value}\n")));
 }
 
-/// A closed pipe is not an error.
+/// A closed pipe is not an error. Nothing follows a failed write to standard output, which would have a gap then.
 fn write(stream: Stream, text: &str) {
-    let _ = match stream {
-        Stream::Output => std::io::stdout().write_all(text.as_bytes()).and_then(|()| std::io::stdout().flush()),
-        Stream::Error => std::io::stderr().write_all(text.as_bytes()),
-    };
+    if stream == Stream::Error {
+        let _ = std::io::stderr().write_all(text.as_bytes());
+    } else if FAILURE.get().is_none() {
+        let mut out = std::io::stdout();
+        record(out.write_all(text.as_bytes()).and_then(|()| out.flush()));
+    }
+}
+
+/// Takes the result of a write to standard output.
+pub fn record(written: std::io::Result<()>) {
+    if let Err(error) = written
+        && error.kind() != std::io::ErrorKind::BrokenPipe
+    {
+        FAILURE.get_or_init(|| error.to_string());
+    }
+}
+
+/// The error of a command whose standard output is incomplete.
+pub fn failure() -> Option<Error> {
+    let hint = "the output is incomplete, but the rest of the command has run; free some space, or name another place";
+    FAILURE.get().map(|cause| Error::failed(format!("failed to write to stdout: {cause}")).hint(hint))
 }

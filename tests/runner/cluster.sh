@@ -10,7 +10,7 @@ packages=(gcc libc6-dev ca-certificates curl git iproute2 iptables nftables syst
     openssl procps minisign age skopeo docker-registry containerd apache2-utils rsyslog rsyslog-gnutls python3-venv
     python3-pip unzip gnupg dpkg-dev apt-utils xz-utils zstd mmdebstrap rpm createrepo-c dnf shellcheck vagrant chromium
     groff-base e2fsprogs slapd ldap-utils busybox haproxy tcsh csh zsh fish netcat-openbsd etcd-server etcd-client podman
-    runc netavark aardvark-dns nginx-light libcap2-bin softhsm2 opensc)
+    runc netavark aardvark-dns nginx-light libcap2-bin softhsm2 opensc strace)
 need_input=(catalog::charts_of_the_catalogue_build catalog::production_platform_is_locked packages::packages_of_a_debian_mirror)
 
 # Says what the tests do to this machine. It sets $missing to the packages that they need in addition.

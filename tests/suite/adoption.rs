@@ -162,6 +162,19 @@ fn cluster_of_kubespray_gets_a_local_endpoint_its_etcd_and_no_value_of_one_node(
 }
 
 #[test]
+fn pinned_image_of_etcd_gives_its_tag_and_never_its_digest() {
+    let digest = format!("@sha256:{}", "a".repeat(64));
+    for (name, tag) in [("registry.example:5000/etcd:3.5.19-0", Some("3.5.19-0")), ("registry.example:5000/etcd", None)]
+    {
+        let draft = described(&cluster(&json!({})), |_, node| {
+            let container = json!({ "name": "etcd", "image": format!("{name}{digest}") });
+            node.pods.insert("etcd".into(), json!({ "spec": { "containers": [container] } }));
+        });
+        assert_eq!(inventory(&draft).etcd.image_tag.as_deref(), tag);
+    }
+}
+
+#[test]
 fn etcd_that_cannot_be_taken_over_stays_external_with_the_reason() {
     type Edit = fn(&mut FoundMember);
     let cases: [(Edit, &str); 3] = [

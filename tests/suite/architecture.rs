@@ -167,7 +167,7 @@ fn pure_modules_use_no_io_and_no_clock() {
         "core/blob.rs",
         "core/hash.rs",
         "core/limits/read.rs",
-        "core/private.rs",
+        "core/output",
         "core/state.rs",
         "core/reported.rs",
         "core/text.rs",
@@ -215,7 +215,7 @@ fn all_output_is_printed_through_the_escaping_macros() {
     let past = offenders(&["std::print", "std::eprint", "io::stdout", "io::stderr"], &["report/"]);
     let expected = |found: &&String| !found.contains("is_terminal") && !found.contains("flush");
     let past: Vec<&String> = past.iter().filter(expected).collect();
-    assert!(past.len() <= 6, "{past:#?}");
+    assert!(past.len() <= 4, "{past:#?}");
 }
 
 /// A shell that evaluates data of a node runs that data as root.

@@ -43,7 +43,7 @@ fn lock_and_build_are_reproducible_and_reuse_cached_files() {
     assert_eq!(std::fs::read(site.path("bundle.lock.toml")).unwrap(), first);
     site.ok("c2", &["build", "--out", "deep/other"]);
     assert_eq!(tree(&site.path("bundle")), tree(&site.path("deep/other")));
-    assert!(!site.path("bundle.partial").exists());
+    assert!(!site.path(".bundle.provision-partial").exists());
     // Cached files are not fetched again.
     let before = site.upstream.log().len();
     site.ok("c2", &["build"]);

@@ -5,6 +5,7 @@ mod every_command;
 mod host_keys;
 mod init;
 mod inputs;
+mod outputs;
 
 use std::process::{Command, Output};
 

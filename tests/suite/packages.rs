@@ -7,6 +7,7 @@ mod manager;
 mod random;
 mod releases;
 pub mod repository;
+mod rich;
 mod root;
 mod signed;
 mod updates;

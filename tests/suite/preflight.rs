@@ -165,6 +165,15 @@ fn short_delay_of_a_shutdown_and_a_kernel_without_ipv6_are_warnings_where_they_m
     };
     assert_eq!([period("1m"), period("30s")], [[Some(Severity::Warning); 2], [None; 2]]);
 
+    let mut inv = inventory("pools.db.kubelet.config.shutdownGracePeriod = '2m'");
+    let is_reported = |inv: &Inventory| {
+        let findings = check_facts(inv, &facts(HostFacts { site: Site::read(LIMIT), ..member() })).findings;
+        findings.iter().any(|finding| finding.message.contains("limits the delay"))
+    };
+    assert!(!is_reported(&inv));
+    inv.hosts[0].pool = Some("db".into());
+    assert!(is_reported(&inv));
+
     let with = |more: &str| severities(more, "site.no_ipv6=yes", "has no IPv6");
     assert_eq!([with("platform.ingress = 'haproxy'"), with("")], [[Some(Severity::Warning); 2], [None; 2]]);
 }

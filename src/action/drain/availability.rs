@@ -10,6 +10,7 @@ use super::lost_nodes::{SHARED_FOR, remember_serving};
 use super::marks::{self, Marks};
 use crate::action::execute::context::Context;
 use crate::action::{Spec as _, WaitControlPlane};
+use crate::cluster::api::{DRA, devices_of_drivers};
 use crate::cluster::drain::disturbed::Record;
 use crate::cluster::kubeadm::{DISTURBED, NodeObject};
 use crate::cluster::state::etcd::space::member_hosts;
@@ -27,6 +28,8 @@ pub(crate) async fn cordon(turn: NodeTurn<'_>, version: &str) -> Result<()> {
     let NodeTurn { ctx, through, node, .. } = turn;
     let arrived = Instant::now();
     let mut record = turn.measure().await?;
+    let api = ctx.api(through)?;
+    let of_drivers = ctx.patiently().until(|| devices_of_drivers(api, node)).await?;
 
     let mut last_list = ctx.cordoning.lock().await;
     // The nodes of a wave arrive together, and share a list that was requested after their arrival.
@@ -49,7 +52,8 @@ pub(crate) async fn cordon(turn: NodeTurn<'_>, version: &str) -> Result<()> {
 
     // A node that is not Ready reports the devices that it once had.
     for own in objects.iter().filter(|object| object.name == node && object.ready) {
-        record.include(Record::of_devices(own), true);
+        record.include(Record::of_devices(&own.devices, ""), true);
+        record.include(Record::of_devices(&of_drivers, DRA), true);
     }
 
     let change = |marks: &mut Marks| {

@@ -5,13 +5,14 @@
 
 use crate::action::Notes;
 use crate::action::execute::context::Context;
+use crate::cluster::api::{DRA, devices_of_drivers};
 use crate::cluster::drain::disturbed::{Entry, Record, how_to_forget};
 use crate::cluster::state::control_plane::cluster::{node_objects, node_probe};
 use crate::core::error::{Error, Kind, Result};
 use crate::core::escape::comment;
 use crate::core::wait::Wait;
 
-/// Waits until the node offers as many of each extended resource as before its turn.
+/// Waits until the node offers as many of each extended resource, and devices of each driver of DRA, as before its turn.
 ///
 /// Errors: it does not after `upgrade.gate_timeout_s`.
 pub(crate) async fn require_return(
@@ -38,9 +39,14 @@ pub(crate) async fn require_return(
 
 async fn check(ctx: &Context, through: &str, node: &str, devices: &[&Entry]) -> Result<()> {
     let objects = node_objects(&ctx.probe(through, node_probe(node)).await?)?;
+    let mut offers = objects.first().map(|object| object.devices.clone()).unwrap_or_default();
+    if devices.iter().any(|entry| entry.application.api_version == DRA) {
+        // The name of a driver has no slash, unlike that of an extended resource.
+        offers.extend(devices_of_drivers(ctx.api(through)?, node).await?);
+    }
 
     for Entry { application, ready, .. } in devices {
-        let offered = objects.first().and_then(|object| object.devices.get(&application.name)).unwrap_or(&0);
+        let offered = offers.get(&application.name).unwrap_or(&0);
         if offered < ready {
             let name = comment(&application.name);
             return Err(Error::failed(format!("{node} offers {offered} of {ready} {name}")));

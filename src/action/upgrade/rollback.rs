@@ -35,7 +35,9 @@ pub(crate) async fn of_serving(turn: NodeTurn<'_>, version: &str, error: Error) 
 }
 
 async fn drain_for_runtime(turn: NodeTurn<'_>, version: &str) -> Result<()> {
-    let Answer::File(list) = turn.ctx.probe(turn.node, Probe::Content(kept_path(version))).await? else { return Ok(()) };
+    let Answer::File(list) = turn.ctx.probe(turn.node, Probe::Content(kept_path(version))).await? else {
+        return Ok(());
+    };
     let list = list.content.unwrap_or_default();
     if !String::from_utf8_lossy(&list).lines().any(|line| line.ends_with(KEPT_CONTAINERD)) {
         return Ok(());

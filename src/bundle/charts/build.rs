@@ -15,6 +15,7 @@ use crate::bundle::store::layout::{OCI_MANIFEST, artifact_manifest};
 use crate::bundle::store::manifest::{Addon, Artifact, ArtifactKind, BlobRef, Verified};
 use crate::bundle::store::verified_copy::Proven;
 use crate::core::error::{Context as _, Error, Result};
+use crate::core::image::ImageName;
 use crate::core::limits;
 use crate::core::{Digest, Outcome, Sink};
 use crate::oci::pull::Registries;
@@ -106,8 +107,9 @@ async fn add_chart(
         let (path, size) = place_cached(dir, &cached(&chart.sha256), &chart.sha256).await?;
         (path, size, Verified::RegistryDigest)
     } else if let Some(reference) = chart.source.strip_prefix("oci://") {
-        let image = chart_image(reference, &chart.version)?;
-        let pinned = chart.manifest.as_ref().map_or_else(|| image.tag.clone(), ToString::to_string);
+        let name = chart_image(reference, &chart.version);
+        let image = ImageName::parse(&name)?;
+        let pinned = chart.manifest.as_ref().map_or_else(|| image.reference().to_owned(), ToString::to_string);
         let pulled =
             registries.manifest(&image, &pinned).await.context(|| format!("failed to pull {}", chart.source))?;
         if carried(&pulled.bytes, &chart.source)? != chart.sha256 {

@@ -170,7 +170,7 @@ impl Helm {
         }
         for (number, text) in release.values.iter().enumerate() {
             let path = self.values_file(number);
-            write_private(&path, text).writing(&path, Some(text.len() as u64))?;
+            write_private(&path, &values_for_helm(text)).writing(&path, Some(text.len() as u64))?;
             args.extend(["-f".into(), path.display().to_string()]);
         }
         Ok(args)
@@ -263,6 +263,15 @@ fn write_private(path: &Path, text: &str) -> std::io::Result<()> {
     use std::io::Write as _;
     let mut file = std::fs::OpenOptions::new().create(true).write(true).truncate(true).mode(0o600).open(path)?;
     file.write_all(text.as_bytes())
+}
+
+/// helm 4 drops a last line that has no line feed and fills its buffer exactly: <https://github.com/helm/helm/issues/32506>.
+/// Other texts stay as they are, because a line feed would become a part of a block scalar.
+#[must_use]
+pub fn values_for_helm(text: &str) -> String {
+    let last = text.rsplit('\n').next().unwrap_or_default();
+    let is_dropped = !last.is_empty() && last.len().is_multiple_of(4096);
+    format!("{text}{}", if is_dropped { "\n" } else { "" })
 }
 
 #[cfg(test)]

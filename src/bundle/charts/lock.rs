@@ -25,11 +25,12 @@ use crate::bundle::progress::reported;
 use crate::bundle::store::manifest::NamedBy;
 use crate::bundle::store::verified_copy::{Proven, read_cached};
 use crate::core::error::{Context as _, Error, Result};
+use crate::core::image::ImageName;
 use crate::core::limits;
 use crate::core::{Digest, Event, Outcome, Sink};
 use crate::inventory::{Arch, Chart, ChartFrom, Inventory, NeededApi, RawManifest, RegistryMode};
 use crate::oci::http::Web;
-use crate::oci::pull::{ImageName, Registries};
+use crate::oci::pull::Registries;
 
 /// The media types of Helm's OCI artifacts.
 pub(super) const HELM_CONFIG: &str = "application/vnd.cncf.helm.config.v1+json";
@@ -230,7 +231,9 @@ async fn lock_chart(
     let from = form(chart)?;
     let found = match from {
         ChartFrom::Repo { url, chart } => from_repo(url, chart, version, registries).await,
-        ChartFrom::Oci(reference) => from_registry(&chart_image(reference, version)?, registries).await,
+        ChartFrom::Oci(reference) => {
+            from_registry(&ImageName::parse(&chart_image(reference, version))?, registries).await
+        }
         ChartFrom::Path(path) => {
             let sha256 = keep(read_chart(inv, path)?).await?;
             let (path, source) = (cached(&sha256), path_source(path));
@@ -328,10 +331,10 @@ async fn from_repo(base: &str, chart: &str, version: &str, registries: &Registri
     Ok(CachedChart { path, sha256, source: url, manifest: None, index_url: Some(index_url), index_without_digest })
 }
 
-async fn from_registry(image: &ImageName, registries: &Registries<'_>) -> Result<CachedChart> {
-    let source = format!("oci://{}/{}", image.registry, image.repository);
-    let pulled = registries.manifest(image, &image.tag).await.context(|| format!("failed to find {source}"))?;
-    let sha256 = carried(&pulled.bytes, &format!("{source} {}", image.tag))?;
+async fn from_registry(image: &ImageName<'_>, registries: &Registries<'_>) -> Result<CachedChart> {
+    let source = format!("oci://{}", image.name);
+    let pulled = registries.manifest(image, image.reference()).await.context(|| format!("failed to find {source}"))?;
+    let sha256 = carried(&pulled.bytes, &format!("{source} {}", image.reference()))?;
     let path = fetch(&registries.blob(image, &sha256).within(limits::CHART), &sha256, &|_, _| {}).await?;
     Ok(CachedChart {
         path,
@@ -362,8 +365,8 @@ pub(super) fn carried(manifest: &[u8], shown: &str) -> Result<Digest> {
 }
 
 /// The name of a chart's OCI artifact. A tag cannot contain `+`, so helm writes `_`.
-pub(super) fn chart_image(reference: &str, version: &str) -> Result<ImageName> {
-    ImageName::parse(&format!("{reference}:{}", version.replace('+', "_")))
+pub(super) fn chart_image(reference: &str, version: &str) -> String {
+    format!("{reference}:{}", version.replace('+', "_"))
 }
 
 async fn lock_manifest(

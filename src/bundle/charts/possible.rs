@@ -1,13 +1,13 @@
 //! Detects strings of Kubernetes objects that may be images, outside of the containers of pods. Pure.
 //!
-//! URLs other than `docker://`, `host:port`, `namespace/service:port`, paths, versions, patterns and templates are no candidates. The
+//! URLs other than `docker://` and `oci://`, `host:port`, `namespace/service:port`, paths, versions, patterns and templates are no candidates. The
 //! inventory dismisses a candidate that is not an image with `ignore_images`.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use super::yaml::Node;
-use crate::core::image::full_name;
+use crate::core::image::{ImageName, full_name};
 
 /// The fields with the containers of a pod.
 pub(super) const LISTS: [&str; 3] = ["containers", "initContainers", "ephemeralContainers"];
@@ -91,8 +91,7 @@ fn has_registry(reference: &str) -> bool {
 }
 
 fn tag(reference: &str) -> Option<&str> {
-    let last = reference.rsplit('/').next().unwrap_or(reference);
-    last.split_once(':').map(|(_, tag)| tag)
+    ImageName::of(reference).tag
 }
 
 /// Whether this is a usual tag, and not a port or a verb.
@@ -122,9 +121,12 @@ pub(super) fn is_candidate(text: &str, key: &str) -> bool {
     }
 }
 
-/// The image in `docker://NAME`, as skopeo and the importer of KubeVirt write it.
+/// The image in `docker://NAME`, as skopeo and the importer of KubeVirt write it, or in `oci://NAME` of KServe. Without a
+/// tag or a digest, the latter is a repository of helm or Flux.
 pub(super) fn behind_transport(text: &str) -> Option<&str> {
+    let of_oci = || text.strip_prefix("oci://").filter(|name| ImageName::parse(name).is_ok());
     text.strip_prefix("docker://")
+        .or_else(of_oci)
         .filter(|name| name.len() <= MAX_REFERENCE && name.contains(['/', ':']) && full_name(name).is_some())
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::possible::{LISTS, PLACEHOLDER, pair};
 use super::yaml::{MAX_DEPTH, Node};
 use crate::core::error::{Error, Result};
-use crate::core::image::full_name;
+use crate::core::image::{ImageName, full_name};
 use crate::core::refusal::lines_up_to;
 use crate::inventory::{IgnoredImage, Inventory, RegistryMode};
 
@@ -80,15 +80,14 @@ fn merged<'n>(map: &'n Node, key: &str) -> Option<&'n str> {
 
 /// Whether the API server sets the policy `Always` for this image: its tag is `latest`, or it has no tag and no digest.
 fn is_latest(image: &str) -> bool {
-    let (name, digest) = image.split_once('@').map_or((image, false), |(name, _)| (name, true));
-    let tag = name.rsplit('/').next().and_then(|last| last.split_once(':'));
-    tag.map_or(!digest, |(_, tag)| tag == "latest")
+    let ImageName { tag, digest, .. } = ImageName::of(image);
+    tag.map_or(digest.is_none(), |tag| tag == "latest")
 }
 
 /// Refuses the pulls that no registry of the inventory serves. `what` names the release or manifest.
 pub(super) fn refuse_pulls(inv: &Inventory, what: &str, pulls: &BTreeSet<Pull>) -> Result<()> {
     let mirrored = |pull: &Pull| {
-        let registry = pull.image.split('/').next().unwrap_or_default();
+        let registry = ImageName::of(&pull.image).registry();
         inv.runtime.mirrors.get(registry).is_some_and(|mirrors| !mirrors.is_empty())
     };
     let failing: Vec<&Pull> = pulls.iter().filter(|pull| !mirrored(pull)).collect();

@@ -7,9 +7,8 @@ use serde::de::{Deserialize as _, DeserializeSeed, Deserializer, IgnoredAny, Map
 use super::yaml::Node;
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
-use crate::core::image::full_name;
+use crate::core::image::{ImageName, full_name};
 use crate::core::limits;
-use crate::oci::pull::ImageName;
 
 /// The place of a chart.
 #[derive(Debug, PartialEq, Eq)]
@@ -104,7 +103,7 @@ fn oci(reference: &str, version: &str) -> Option<Listed> {
     } else {
         format!("{reference}:{}", version.replace('+', "_"))
     };
-    ImageName::parse(&reference).ok().filter(|_| full_name(&reference).is_some()).map(|_| Listed::Oci(reference))
+    (ImageName::parse(&reference).is_ok() && full_name(&reference).is_some()).then_some(Listed::Oci(reference))
 }
 
 /// Reads the value below these nested keys; `None` when a key is missing. Other keys are not parsed, so errors there

@@ -11,6 +11,7 @@ use crate::bundle::store::listing::Known;
 use crate::bundle::store::manifest::{Artifact, ArtifactKind, BundleManifest, arch_name};
 use crate::bundle::upstream::signature_tag;
 use crate::core::Digest;
+use crate::core::image::ImageName;
 
 /// The identity of an artifact across versions: kind, name (an image's without its tag) and architecture.
 type Key = (ArtifactKind, String, String);
@@ -169,7 +170,8 @@ fn of_lock(lock: &Lock) -> Vec<(Key, Entry)> {
 
 /// Splits the full name of an image into name and tag, or name and digest.
 pub(in crate::bundle) fn tagged(image: &str) -> Option<(&str, &str)> {
-    image.split_once('@').or_else(|| image.rsplit_once(':'))
+    let ImageName { name, tag, digest } = ImageName::of(image);
+    Some((name, digest.or(tag)?))
 }
 
 fn of_manifest(manifest: &BundleManifest) -> Vec<(Key, Entry)> {

@@ -19,9 +19,9 @@ use crate::inventory::Sources;
 
 const CYCLONEDX: &str = "sbom.cdx.json";
 const SPDX: &str = "sbom.spdx.json";
-const PROVENANCE: &str = "provenance.json";
+pub(in crate::bundle) const PROVENANCE: &str = "provenance.json";
 /// The files whose digests are in the provenance.
-const SUBJECTS: [&str; 4] = ["bundle.json", "index.json", CYCLONEDX, SPDX];
+pub(in crate::bundle) const SUBJECTS: [&str; 4] = ["bundle.json", "index.json", CYCLONEDX, SPDX];
 
 /// The OCI label and annotation for the licences of an image.
 const LICENCES: &str = "org.opencontainers.image.licenses";

@@ -80,7 +80,8 @@ fn program(artifact: &Artifact) -> Option<&'static Program> {
     TABLE.as_ref().ok()?.iter().find(|p| p.name == name)
 }
 
-/// The name of an image without its tag.
+/// The name of an image without its tag. Before a digest it ends with `@sha256`, which the SBOMs of stored bundles have, and
+/// `bundle verify` compares.
 pub(in crate::bundle) fn repository(image: &str) -> &str {
     match image.rsplit_once(':') {
         // The colon is before a port of the registry and not before a tag.

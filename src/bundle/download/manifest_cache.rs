@@ -7,12 +7,13 @@ use crate::bundle::store::layout::OCI_MANIFEST;
 use crate::bundle::store::verified_copy::read_cached;
 use crate::core::Digest;
 use crate::core::error::Result;
-use crate::oci::pull::{INDEX_TYPES, ImageName, Pulled, Registries};
+use crate::core::image::ImageName;
+use crate::oci::pull::{INDEX_TYPES, Pulled, Registries};
 
 /// The manifest with this digest, from the cache or else from the registry.
 pub(in crate::bundle) async fn image_manifest(
     registries: &Registries<'_>,
-    image: &ImageName,
+    image: &ImageName<'_>,
     digest: &Digest,
 ) -> Result<Pulled> {
     if cached(digest).exists() {

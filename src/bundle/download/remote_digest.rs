@@ -1,10 +1,8 @@
 //! Computes the digest of a remote file.
 
-use futures::StreamExt as _;
-
 use crate::core::Digest;
 use crate::core::error::{Error, Result};
-use crate::oci::http::{Attempts, Failure, WebRequest};
+use crate::oci::http::{Attempts, Failure, Pieces, WebRequest};
 
 /// The digest of the file that `ask` requests. The file is not stored.
 pub(in crate::bundle) async fn hash_remote(ask: &WebRequest<'_>) -> Result<Digest> {
@@ -20,10 +18,9 @@ pub(in crate::bundle) async fn hash_remote(ask: &WebRequest<'_>) -> Result<Diges
 
 async fn hash_once(ask: &WebRequest<'_>) -> Result<Digest, Failure> {
     use sha2::Digest as _;
-    let (mut hasher, mut body, mut have) = (sha2::Sha256::new(), ask.good().await?.bytes_stream(), 0);
-    while let Some(piece) = body.next().await {
-        let broke = |e: reqwest::Error| Error::failed(format!("{} was interrupted", ask.url)).source(e.without_url());
-        let piece = piece.map_err(|e| Failure::passing(broke(e)))?;
+    let (mut hasher, mut body, mut have) = (sha2::Sha256::new(), Pieces::of(ask.good().await?), 0);
+    let broke = |e: Error| Failure::passing(Error::new(e.kind(), format!("{} was interrupted", ask.url)).source(e));
+    while let Some(piece) = body.next().await.map_err(broke)? {
         have += piece.len() as u64;
         ask.fits(have)?;
         hasher.update(piece);

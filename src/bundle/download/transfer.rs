@@ -7,7 +7,6 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use futures::StreamExt as _;
 use reqwest::StatusCode;
 use sha2::{Digest as _, Sha256};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -18,7 +17,7 @@ use crate::bundle::build::write_error::Writing as _;
 use crate::bundle::store::verified_copy::hash_copy;
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
-use crate::oci::http::{Attempts, Failure, WebRequest};
+use crate::oci::http::{Attempts, Failure, Pieces, WebRequest};
 
 /// The directory of the blobs in the cache.
 fn blob_dir() -> PathBuf {
@@ -239,8 +238,8 @@ async fn once(ask: &WebRequest<'_>, partial: &mut Partial, progress: &Progress<'
         *partial = Partial::fresh(&partial.place).await?;
     }
     let total = partial.have + answer.content_length().unwrap_or(0);
-    let mut body = answer.bytes_stream();
-    while let Some(piece) = body.next().await {
+    let mut body = Pieces::of(answer);
+    while let Some(piece) = body.next().await.transpose() {
         match piece {
             Ok(piece) => {
                 if let Err(error) = ask.fits(total.max(partial.have + piece.len() as u64)) {
@@ -253,7 +252,7 @@ async fn once(ask: &WebRequest<'_>, partial: &mut Partial, progress: &Progress<'
                 // Keep the received bytes for the next attempt.
                 let _ = partial.file.flush().await;
                 let broke = format!("{} was interrupted after {} bytes", ask.url, partial.have);
-                return Err(Failure::passing(Error::failed(broke).source(e.without_url())));
+                return Err(Failure::passing(Error::new(e.kind(), broke).source(e)));
             }
         }
         progress(partial.have, total.max(partial.have));

@@ -8,6 +8,7 @@ use super::other_file::not_a_bundle;
 use super::tar_index;
 use super::tar_index::fits;
 use super::volumes::VolumeSet;
+use super::work_dir::recover;
 use crate::core::Digest;
 use crate::core::blob::Blob;
 use crate::core::error::{Context as _, Error, Result};
@@ -63,10 +64,9 @@ impl Contents {
     pub(crate) fn open(place: &Path) -> Result<Self> {
         let opening = || format!("failed to open the bundle {}", place.display());
         let missing = |e: std::io::Error| {
-            Error::invalid(opening())
-                .source(e)
-                .hint("create one with `provision bundle build`; the name of an incomplete one ends in .partial")
+            Error::invalid(opening()).source(e).hint("name it with -b, or create one with `provision bundle build`")
         };
+        recover(place);
         if let Some(set) = VolumeSet::find(place)? {
             let files = tar_index::index(&set.blob(), place).map_err(|e| set.blame(e))?;
             return Ok(Self { place: place.to_owned(), volumes: Some(set), files: stored(files) });

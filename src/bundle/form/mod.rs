@@ -10,6 +10,7 @@ mod size;
 mod tar_index;
 mod volume_list;
 mod volumes;
+mod work_dir;
 mod write_dir;
 mod write_tar;
 
@@ -18,4 +19,4 @@ pub use output::{Form, Output, Written};
 pub(super) use output::{staged, write, write_merged};
 pub(super) use pour::Hashing;
 pub use size::parse_size;
-pub(super) use write_dir::claim;
+pub(super) use work_dir::{WorkDir, remove_with_retries};

@@ -10,12 +10,14 @@ use super::pour::Hashing;
 use super::replaced::Replaced;
 use super::volume_list::VolumeList;
 use super::volumes::{base_of, list_path, volume_path};
+use super::work_dir::{WorkDir, recover};
 use super::{write_dir, write_tar};
-use crate::bundle::build::write_error::Writing as _;
 use crate::bundle::progress::reported;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::limits;
 use crate::core::{Event, Outcome, Sink};
+
+const STEP: &str = "write/-/bundle";
 
 /// The form of a bundle on disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,26 +51,61 @@ pub struct Written {
 impl Output {
     /// Returns an error when something other than a bundle exists at the destination: only a bundle is replaced.
     pub fn check(&self) -> Result<()> {
-        if self.form == Form::Directory {
-            return write_dir::refuse_other(&self.place);
-        }
+        self.old_files().map(drop)
+    }
+
+    /// The directory, or the tar, the list and the volumes of the bundle that this one replaces. Blocks.
+    fn old_files(&self) -> Result<Vec<PathBuf>> {
+        let place = &self.place;
         let refuse = |path: &Path, what: &str| {
             Err(Error::refused(format!("{} {what}", path.display())).hint("name another place, or move it away"))
         };
-        if self.place.is_dir() {
-            return refuse(&self.place, "is a directory");
+        let exists = |path: &Path| path.symlink_metadata().is_ok();
+        if place.file_name().is_none() {
+            return refuse(place, "is not a name for a bundle");
         }
-        if self.place.symlink_metadata().is_ok() && !is_bundle_tar(&self.place) {
-            return refuse(&self.place, "exists and is not the tar of a bundle");
+        recover(place);
+
+        let mut files = Vec::from_iter(exists(place).then(|| place.clone()));
+        if self.form == Form::Directory {
+            let is_bundle = place.join(MANIFEST).is_file() && place.join("oci-layout").is_file();
+            return if files.is_empty() || is_bundle {
+                Ok(files)
+            } else {
+                refuse(place, "exists and is not the directory of a bundle")
+            };
         }
-        let first = volume_path(&self.place, 1);
-        if first.symlink_metadata().is_ok() && !list_path(&self.place).is_file() {
-            return refuse(&first, "exists without a list of volumes");
+        if place.is_dir() {
+            return refuse(place, "is a directory");
         }
-        let list = list_path(&self.place);
-        let text = || limits::read(&list, limits::LOCK).and_then(crate::core::text::decode);
-        if list.symlink_metadata().is_ok() && text().map_or(true, |t| VolumeList::parse(&t).is_err()) {
-            return refuse(&list, "exists and is not a list of volumes");
+        if exists(place) && !is_bundle_tar(place) {
+            return refuse(place, "exists and is not the tar of a bundle");
+        }
+
+        let list = list_path(place);
+        let mut count = 0;
+        if exists(&list) {
+            let text = limits::read(&list, limits::LOCK).and_then(crate::core::text::decode);
+            let Some(volumes) = text.ok().and_then(|text| VolumeList::parse(&text).ok()) else {
+                return refuse(&list, "exists and is not a list of volumes");
+            };
+            count = volumes.digests.len() as u64;
+            files.push(list);
+        }
+        files.extend((1..=count).map(|number| volume_path(place, number)).filter(|volume| exists(volume)));
+
+        let next = volume_path(place, count + 1);
+        if exists(&next) { refuse(&next, "exists without a list of volumes that has it") } else { Ok(files) }
+    }
+
+    /// Replaces the old bundle by the one in `work`, whose files are `new`. Blocks.
+    fn put_in_place(&self, work: WorkDir, new: &Contents, is_base: bool, sink: &dyn Sink) -> Result<()> {
+        let old = self.old_files()?;
+        let replaced = Replaced::at(&self.place, new, is_base).filter(|_| !old.is_empty());
+        work.put_in_place(&old, replaced.as_ref().map(|old| old.aside.as_path()))?;
+
+        if let Some(Replaced { warning, .. }) = replaced {
+            sink.event(&Event::Note { step: STEP.into(), text: warning });
         }
         Ok(())
     }
@@ -93,18 +130,15 @@ fn is_bundle_tar(path: &Path) -> bool {
         && name.strip_suffix(&[0]) == Some(MANIFEST.as_bytes())
 }
 
-/// Moves or writes the complete layout in the directory `made` to `out`. For a directory, `made` is renamed and does
-/// not exist afterwards.
-pub(crate) async fn staged(made: &Path, out: &Output, sink: Arc<dyn Sink>) -> Result<()> {
-    let (from, to) = (made.to_owned(), out.place.clone());
-    if out.form == Form::Directory {
-        let work = move || {
-            let replaced = Replaced::at(&to, &Contents::open(&from)?, false);
-            write_dir::put_in_place(&from, &to, &|| replaced.iter().try_for_each(|old| old.set_aside(sink.as_ref())))
-        };
-        return tokio::task::spawn_blocking(work)
-            .await
-            .context(|| format!("failed to put the bundle at {}", out.place.display()))?;
+/// Puts the complete layout in the directory `made` at `out`. It is renamed if it is in `work`, and otherwise written.
+pub(crate) async fn staged(made: &Path, work: Option<WorkDir>, out: &Output, sink: Arc<dyn Sink>) -> Result<()> {
+    let (from, to) = (made.to_owned(), out.clone());
+    if let Some(work) = work {
+        return tokio::task::spawn_blocking(move || {
+            to.put_in_place(work, &Contents::open(&from)?, false, sink.as_ref())
+        })
+        .await
+        .context(|| format!("failed to put the bundle at {}", out.place.display()))?;
     }
     let contents = tokio::task::spawn_blocking(move || Contents::open(&from))
         .await
@@ -136,32 +170,26 @@ async fn write_over(
     sink: Arc<dyn Sink>,
 ) -> Result<Written> {
     out.check()?;
-    let step = "write/-/bundle";
     let title = format!("write {}", out.place.display());
     let (to, teller) = (out.clone(), Arc::clone(&sink));
-    reported(sink.as_ref(), step, title, async move {
+    reported(sink.as_ref(), STEP, title, async move {
         let work = tokio::task::spawn_blocking(move || {
             let (done, total) = (AtomicU64::new(0), contents.size());
             let progress = |bytes: u64| {
                 let done = done.fetch_add(bytes, Ordering::Relaxed) + bytes;
-                teller.event(&Event::Progress { step: step.into(), done, total });
+                teller.event(&Event::Progress { step: STEP.into(), done, total });
             };
-            if let Some(parent) = to.place.parent() {
-                std::fs::create_dir_all(parent).writing(parent, None)?;
-            }
 
-            let replaced = Replaced::at(&to.place, &contents, is_base);
-            let keep_old = || replaced.iter().try_for_each(|old| old.set_aside(teller.as_ref()));
-            let written = match to.form {
+            let (place, work) = (&to.place, WorkDir::claim(&to.place)?);
+            let (bytes, volumes) = match to.form {
                 Form::Directory => {
-                    write_dir::write(&contents, &to.place, hashing, &progress, &keep_old).map(|()| (contents.size(), 1))
+                    write_dir::write(&contents, &work.path_of(place), hashing, &progress)?;
+                    (total, 1)
                 }
-                Form::Tar => write_tar::write(&contents, &to.place, None, hashing, &progress, &keep_old),
-                Form::Volumes(size) => {
-                    write_tar::write(&contents, &to.place, Some(size), hashing, &progress, &keep_old)
-                }
+                Form::Tar => write_tar::write(&contents, &work, place, None, hashing, &progress)?,
+                Form::Volumes(size) => write_tar::write(&contents, &work, place, Some(size), hashing, &progress)?,
             };
-            written.map(|(bytes, volumes)| Written { bytes, volumes })
+            to.put_in_place(work, &contents, is_base, teller.as_ref()).map(|()| Written { bytes, volumes })
         });
         let written = work.await.context(|| "failed to write the bundle".into())??;
         Ok((written, Outcome::Changed))

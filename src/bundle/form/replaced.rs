@@ -1,12 +1,13 @@
-//! Keeps the bundle that a new one replaces, when a restore or a merge may need it.
+//! Keeps the bundle that a new one replaces, when a restore, a merge or the user may need it.
 
 use std::path::{Path, PathBuf};
 
-use super::contents::{Contents, MANIFEST};
-use super::volumes::{list_path, volume_path};
+use super::contents::{Contents, MANIFEST, promised};
+use crate::bundle::documents::files::{PROVENANCE, SUBJECTS};
+use crate::bundle::signing::files::{SIGNATURE_SUFFIX, SIGNATURES};
 use crate::bundle::store::delta_file::DELTA;
-use crate::core::error::{Context as _, Result};
-use crate::core::{Digest, Event, Sink};
+use crate::core::Digest;
+use crate::core::refusal::listed;
 
 /// What distinguishes two bundles.
 struct Identity {
@@ -25,63 +26,67 @@ impl Identity {
         let signatures = contents.files.keys().filter(|name| name.starts_with("signatures/")).cloned().collect();
         Some(Self { digest: Digest::of(&bytes), kubernetes: version.take(20).collect(), signatures })
     }
+
+    fn is_needed_beside(&self, new: &Contents, is_base: bool) -> bool {
+        let becomes_delta = new.files.contains_key(DELTA);
+        let Some(new) = Self::of(new) else { return false };
+        if self.digest == new.digest && !becomes_delta {
+            self.signatures.iter().any(|name| !new.signatures.contains(name))
+        } else {
+            is_base || !self.signatures.is_empty() || self.kubernetes != new.kubernetes
+        }
+    }
 }
 
-/// The new place of a bundle that is replaced.
+/// A bundle that is replaced and kept.
 pub(super) struct Replaced {
-    place: PathBuf,
     /// The directory that the bundle becomes, or that gets its tar or its volumes.
-    aside: PathBuf,
+    pub(super) aside: PathBuf,
+    /// The message for the user.
+    pub(super) warning: String,
 }
 
 impl Replaced {
     /// Decides about the bundle at `place`. It is kept when `new` lacks one of its signatures, is for another version of
-    /// Kubernetes, or was merged from it (`is_base`). A delta, and a bundle that cannot be opened, are not kept. Blocks.
+    /// Kubernetes, or was merged from it (`is_base`), and when it has files of the user. Blocks.
     pub(super) fn at(place: &Path, new: &Contents, is_base: bool) -> Option<Self> {
-        let old = Contents::open(place).ok().filter(|old| !old.files.contains_key(DELTA))?;
-        let becomes_delta = new.files.contains_key(DELTA);
-        let (old, new) = (Identity::of(&old)?, Identity::of(new)?);
-
-        let is_needed = if old.digest == new.digest && !becomes_delta {
-            old.signatures.iter().any(|name| !new.signatures.contains(name))
-        } else {
-            is_base || !old.signatures.is_empty() || old.kubernetes != new.kubernetes
+        let old = Contents::open(place).ok();
+        let foreign = match &old {
+            Some(old) => listed(old.files.keys().map(String::as_str).filter(|name| !is_of_bundle(name))),
+            // A link or a strange name in it is the usual cause.
+            None if place.is_dir() => "files that cannot be read".to_owned(),
+            None => String::new(),
         };
-        if !is_needed {
+
+        let identity = old.as_ref().and_then(Identity::of);
+        let is_complete = old.is_some_and(|old| !old.files.contains_key(DELTA));
+        let is_needed = is_complete && identity.as_ref().is_some_and(|old| old.is_needed_beside(new, is_base));
+        if !is_needed && foreign.is_empty() {
             return None;
         }
 
-        let name = place.file_name()?.to_string_lossy();
-        let name = format!("{}-replaced-{}-{}", name.trim_end_matches(".tar"), old.kubernetes, old.digest.short());
+        let version = identity.map(|old| format!("-{}-{}", old.kubernetes, old.digest.short())).unwrap_or_default();
+        let name = format!("{}-replaced{version}", place.file_name()?.to_string_lossy().trim_end_matches(".tar"));
         let names = std::iter::once(name.clone()).chain((2..u32::MAX).map(|number| format!("{name}-{number}")));
         let aside = names.map(|name| place.with_file_name(name)).find(|path| path.symlink_metadata().is_err())?;
-        Some(Self { place: place.to_owned(), aside })
-    }
 
-    /// Renames the files of the bundle. Volumes keep their names, because their list has these. Blocks.
-    pub(super) fn set_aside(&self, sink: &dyn Sink) -> Result<()> {
-        let Self { place, aside } = self;
-        let keeping = || format!("failed to keep the bundle {} in {}", place.display(), aside.display());
-
-        let kept = if place.is_dir() {
-            std::fs::rename(place, aside).context(keeping)?;
-            aside.clone()
-        } else {
-            std::fs::create_dir(aside).context(keeping)?;
-            let volumes = (1..).map(|number| volume_path(place, number)).take_while(|path| path.exists());
-            let others = [place.clone(), list_path(place)].into_iter().filter(|path| path.exists());
-            for file in others.chain(volumes) {
-                std::fs::rename(&file, aside.join(file.file_name().unwrap_or_default())).context(keeping)?;
-            }
-            aside.join(place.file_name().unwrap_or_default())
+        // Volumes keep their names, because their list has these.
+        let kept = if place.is_dir() { aside.clone() } else { aside.join(place.file_name()?) };
+        let advice = match foreign.is_empty() {
+            true => "remove it when no backup or delta needs it".to_owned(),
+            false => format!("it has {foreign}, which no bundle has"),
         };
-
-        let text = format!(
-            "Warning: the bundle that was at {} is kept as {}; remove it when no backup or delta needs it",
-            place.display(),
-            kept.display()
-        );
-        sink.event(&Event::Note { step: "write/-/bundle".into(), text });
-        Ok(())
+        let warning =
+            format!("Warning: the bundle that was at {} is kept as {}; {advice}", place.display(), kept.display());
+        Some(Self { aside, warning })
     }
+}
+
+/// Whether provision writes a file with this name into bundles.
+fn is_of_bundle(name: &str) -> bool {
+    let is_signature = Path::new(name).starts_with(SIGNATURES) && name.ends_with(SIGNATURE_SUFFIX);
+    [DELTA, PROVENANCE, "oci-layout"].contains(&name)
+        || SUBJECTS.contains(&name)
+        || is_signature
+        || promised(name).is_some()
 }

@@ -16,7 +16,7 @@ pub(crate) struct VolumeSet {
 }
 
 /// Appends `suffix` to the file name of `path`.
-pub(super) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
+fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     let mut name = path.file_name().unwrap_or_default().to_owned();
     name.push(suffix);
     path.with_file_name(name)

@@ -3,7 +3,7 @@
 
 use std::fs::File;
 use std::io::Write as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::mpsc::sync_channel;
 
 use sha2::{Digest as _, Sha256};
@@ -13,7 +13,8 @@ use super::contents::Contents;
 use super::pour::{Hashing, pour};
 use super::tar_index::{BLOCK, END};
 use super::volume_list::{MAX_VOLUMES, VolumeList};
-use super::volumes::{list_path, volume_path, with_suffix};
+use super::volumes::{list_path, volume_path};
+use super::work_dir::WorkDir;
 use crate::bundle::build::write_error::Writing as _;
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Kind, Result};
@@ -21,15 +22,15 @@ use crate::core::error::{Context as _, Error, Kind, Result};
 /// The number of pieces in the queue between the two threads.
 const IN_FLIGHT: usize = 4;
 
-/// Writes the tar of `contents` to `place`, or its volumes of `volume` bytes and their list. Returns the size of the
-/// tar in bytes and the number of volumes. `keep_old` is called when only the renames are left. Blocks.
+/// Writes the tar of `contents` for `place` into `work`, or its volumes of `volume` bytes and their list. Returns the size of
+/// the tar in bytes and the number of volumes. Blocks.
 pub(super) fn write(
     contents: &Contents,
+    work: &WorkDir,
     place: &Path,
     volume: Option<u64>,
     hashing: Hashing,
     reported: &dyn Fn(u64),
-    keep_old: &dyn Fn() -> Result<()>,
 ) -> Result<(u64, u64)> {
     let padded = |size: u64| size.next_multiple_of(BLOCK) + BLOCK;
     let total = contents.files.values().map(|i| padded(i.size())).sum::<u64>() + END;
@@ -39,9 +40,10 @@ pub(super) fn write(
             .hint(format!("use larger volumes: at least {} bytes", total.div_ceil(MAX_VOLUMES))));
     }
     let (send, receive) = sync_channel::<Vec<u8>>(IN_FLIGHT);
-    let made = std::thread::scope(|threads| {
+    std::thread::scope(|threads| {
         let writer = threads.spawn(move || {
-            let mut writer = Writer::new(place, volume, total);
+            let list = volume.map(|size| VolumeList { size, total, digests: Vec::new() });
+            let mut writer = Writer { work, place, total, list, current: None, remaining: 0 };
             for piece in receive {
                 writer.write(&piece)?;
             }
@@ -52,10 +54,9 @@ pub(super) fn write(
             send.send(bytes.to_vec()).context(|| format!("failed to write {}", place.display()))
         });
         drop(send);
-        let written = writer.join().unwrap_or_else(|_| Err(Error::failed("the writing thread ended unexpectedly")))?;
-        fed.map(|()| written)
+        writer.join().unwrap_or_else(|_| Err(Error::failed("the writing thread ended unexpectedly")))?;
+        fed
     })?;
-    made.put_in_place(place, total, keep_old)?;
     Ok((total, count))
 }
 
@@ -92,38 +93,20 @@ fn header(name: &str, size: u64) -> Result<Header> {
     Ok(header)
 }
 
-/// The incomplete files. They are deleted on drop, unless they were renamed.
-struct Made {
-    partials: Vec<PathBuf>,
-    /// The size in bytes and the digests of the volumes, for a split tar.
-    split: Option<(u64, Vec<Digest>)>,
-    /// The path of the incomplete list of volumes.
-    list: Option<PathBuf>,
-}
-
-impl Drop for Made {
-    fn drop(&mut self) {
-        for path in self.partials.iter().chain(&self.list) {
-            let _ = std::fs::remove_file(path);
-        }
-    }
-}
-
+/// Writes the tar, or its volumes, into the work directory. Errors name the final place.
 struct Writer<'a> {
+    work: &'a WorkDir,
     place: &'a Path,
-    made: Made,
-    current: Option<(File, Sha256)>,
-    remaining: u64,
     /// The size of the complete tar, in bytes.
     total: u64,
+    /// For a split tar, the volumes that are complete.
+    list: Option<VolumeList>,
+    current: Option<(File, Sha256)>,
+    /// The bytes that still fit into the current file.
+    remaining: u64,
 }
 
-impl<'a> Writer<'a> {
-    fn new(place: &'a Path, volume: Option<u64>, total: u64) -> Self {
-        let made = Made { partials: Vec::new(), split: volume.map(|size| (size, Vec::new())), list: None };
-        Self { place, made, current: None, remaining: 0, total }
-    }
-
+impl Writer<'_> {
     fn write(&mut self, mut bytes: &[u8]) -> Result<()> {
         while !bytes.is_empty() {
             if self.remaining == 0 {
@@ -132,11 +115,10 @@ impl<'a> Writer<'a> {
             }
             let (now, later) =
                 bytes.split_at(usize::try_from(self.remaining).map_or(bytes.len(), |r| r.min(bytes.len())));
-            let (Some((file, hasher)), Some(path)) = (&mut self.current, self.made.partials.last()) else {
-                break;
-            };
-            file.write_all(now).writing(path, Some(self.total))?;
-            if self.made.split.is_some() {
+            let Some((file, hasher)) = &mut self.current else { break };
+
+            file.write_all(now).writing(self.place, Some(self.total))?;
+            if self.list.is_some() {
                 hasher.update(now);
             }
             self.remaining -= now.len() as u64;
@@ -146,15 +128,12 @@ impl<'a> Writer<'a> {
     }
 
     fn open(&mut self) -> Result<()> {
-        let target = match self.made.split {
-            Some(_) => volume_path(self.place, self.made.partials.len() as u64 + 1),
-            None => self.place.to_owned(),
+        let (path, size) = match &self.list {
+            Some(list) => (volume_path(self.place, list.digests.len() as u64 + 1), list.size),
+            None => (self.place.to_owned(), u64::MAX),
         };
-        let path = with_suffix(&target, ".partial");
-        let file = File::create(&path).writing(&path, Some(self.total))?;
-        self.made.partials.push(path);
-        self.remaining = self.made.split.as_ref().map_or(u64::MAX, |(size, _)| *size);
-        self.current = Some((file, Sha256::new()));
+        let file = File::create_new(self.work.path_of(&path)).writing(&path, Some(self.total))?;
+        (self.current, self.remaining) = (Some((file, Sha256::new())), size);
         Ok(())
     }
 
@@ -163,68 +142,18 @@ impl<'a> Writer<'a> {
             return Ok(());
         };
         file.sync_all().writing(self.place, Some(self.total))?;
-        if let Some((_, digests)) = &mut self.made.split {
-            digests.push(Digest::from_hash(hasher.finalize().as_ref()));
+        if let Some(list) = &mut self.list {
+            list.digests.push(Digest::from_hash(hasher.finalize().as_ref()));
         }
         Ok(())
     }
 
-    fn finish(mut self) -> Result<Made> {
+    fn finish(mut self) -> Result<()> {
         self.close()?;
-        Ok(self.made)
-    }
-}
+        let Some(list) = &self.list else { return Ok(()) };
 
-impl Made {
-    /// Renames the files and replaces an existing bundle. The old list of volumes is deleted first and the new one is
-    /// created last: a split tar without its list cannot be opened.
-    fn put_in_place(mut self, place: &Path, total: u64, keep_old: &dyn Fn() -> Result<()>) -> Result<()> {
-        let moving = || format!("failed to put the bundle at {}", place.display());
-        let list = list_path(place);
-        // The list is written before any file is renamed, so that a full disk cannot interrupt the replacement.
-        if let Some((size, digests)) = self.split.take() {
-            let base = place.file_name().unwrap_or_default().to_string_lossy();
-            let text = VolumeList { size, total, digests }.to_text(&base);
-            let new_list = with_suffix(&list, ".partial");
-            self.list = Some(new_list.clone());
-            let written = File::create(&new_list).and_then(|mut file| {
-                file.write_all(text.as_bytes())?;
-                file.sync_all()
-            });
-            written.writing(&new_list, Some(text.len() as u64))?;
-        }
-        keep_old()?;
-        match std::fs::remove_file(&list) {
-            Err(e) if e.kind() != std::io::ErrorKind::NotFound => return Err(e).context(moving),
-            _ => {}
-        }
-        let volumes = if let Some(new_list) = &self.list {
-            for (number, partial) in (1..).zip(&self.partials) {
-                std::fs::rename(partial, volume_path(place, number)).writing(place, None)?;
-            }
-            std::fs::rename(new_list, &list).writing(&list, None)?;
-            if place.is_file() {
-                std::fs::remove_file(place).context(moving)?;
-            }
-            self.partials.len() as u64
-        } else {
-            for partial in &self.partials {
-                std::fs::rename(partial, place).writing(place, None)?;
-            }
-            0
-        };
-        // Volumes of the previous bundle, when it had more of them.
-        let left = (volumes + 1..).map(|n| volume_path(place, n)).take_while(|p| p.exists());
-        for path in left {
-            std::fs::remove_file(&path).context(moving)?;
-        }
-        sync_parent(place)
+        let path = list_path(self.place);
+        let text = list.to_text(&self.place.file_name().unwrap_or_default().to_string_lossy());
+        std::fs::write(self.work.path_of(&path), &text).writing(&path, Some(text.len() as u64))
     }
-}
-
-/// Flushes the directory of `path`, so that renames in it are durable.
-pub(super) fn sync_parent(path: &Path) -> Result<()> {
-    let parent = path.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    let synced = File::open(parent).and_then(|dir| dir.sync_all());
-    synced.context(|| format!("failed to write {}", parent.display()))
 }

@@ -3,21 +3,19 @@
 use super::file::LockedImage;
 use crate::bundle::store::manifest::arch_name;
 use crate::core::error::{Context as _, Error, Result};
-use crate::oci::pull::{INDEX_TYPES, ImageName, MANIFEST_TYPES, Registries};
+use crate::core::image::ImageName;
+use crate::oci::pull::{INDEX_TYPES, MANIFEST_TYPES, Registries};
 
-/// Resolves a name to its manifest, whatever the types of its configuration and its layers are.
+/// Resolves a name to its manifest or its index, whatever the types of the configurations and the layers are. The bundle
+/// carries all manifests of an index, because their clients need not be nodes.
 ///
-/// Errors (`Invalid`): the name is that of an index, or of something else than a manifest.
+/// Errors (`Invalid`): the name is that of something else.
 pub(super) async fn lock_artifact(registries: &Registries<'_>, name: &str) -> Result<LockedImage> {
     let image = ImageName::parse(name)?;
-    let pulled = registries.manifest(&image, &image.tag).await.context(|| format!("failed to resolve {name}"))?;
+    let pulled =
+        registries.manifest(&image, image.reference()).await.context(|| format!("failed to resolve {name}"))?;
 
-    if INDEX_TYPES.contains(&pulled.media_type.as_str()) {
-        return Err(Error::invalid(format!("{name} is an index of several manifests, and not one artifact"))
-            .hint("name the manifests that you need as NAME@DIGEST; `oras manifest fetch` lists their digests")
-            .hint("if nodes run it, move it to `names` of [images]"));
-    }
-    if !MANIFEST_TYPES.contains(&pulled.media_type.as_str()) {
+    if ![MANIFEST_TYPES, INDEX_TYPES].as_flattened().contains(&pulled.media_type.as_str()) {
         return Err(Error::invalid(format!("{name} is no OCI manifest: its media type is `{}`", pulled.media_type))
             .hint("push the artifact again with oras 1.1 or later"));
     }

@@ -26,11 +26,12 @@ use crate::bundle::progress::reported;
 use crate::bundle::store::manifest::ArtifactKind;
 use crate::bundle::store::verified_copy::{Proven, not_started, read_cached};
 use crate::core::error::{Context as _, Error, FailedCommand, Result};
+use crate::core::image::ImageName;
 use crate::core::limits;
 use crate::core::{Digest, Event, Outcome, Sink};
 use crate::inventory::{Arch, EtcdMode, Inventory, RegistryMode};
 use crate::oci::http::Web;
-use crate::oci::pull::{INDEX_TYPES, ImageName, MANIFEST_TYPES, Registries};
+use crate::oci::pull::{INDEX_TYPES, MANIFEST_TYPES, Registries};
 
 const CONCURRENCY: usize = 8;
 
@@ -168,7 +169,8 @@ pub(in crate::bundle) async fn lock_possible(
     let Some((first, _)) = undecided.first() else { return Ok(images) };
     let hint = format!(
         "set `ignore_images = [{{ image = \"{first}\", reason = \"...\" }}]` in the chart or manifest for what is not an image or \
-         what nothing runs; for an image that is needed, correct the values or [sources], or log in with [sources.auth]"
+         what nothing runs; for an image that is needed, correct the values or [sources], or log in with [sources.auth]; \
+         for a model or another artifact, list it in `artifacts` of [images]"
     );
     Err(Error::invalid(format!(
         "failed to lock {} possible images that the inventory does not dismiss:\n  {}",
@@ -273,7 +275,7 @@ async fn available_etcd(
     for image in images.iter_mut().filter(|image| is_etcd_image(inv, image) && *image != own) {
         for tag in earlier {
             let name = ImageName::parse(image)?;
-            let found = registries.manifest_if_any(&name, &name.tag).await;
+            let found = registries.manifest_if_any(&name, name.reference()).await;
             if found.context(|| format!("failed to resolve {image}"))?.is_some() || image == own {
                 break;
             }
@@ -362,7 +364,8 @@ async fn lock_image(
         }
 
         let image = ImageName::parse(name)?;
-        let pulled = registries.manifest(&image, &image.tag).await.context(|| format!("failed to resolve {name}"))?;
+        let pulled =
+            registries.manifest(&image, image.reference()).await.context(|| format!("failed to resolve {name}"))?;
         let mut manifests = BTreeMap::new();
         let json: serde_json::Value =
             serde_json::from_slice(&pulled.bytes).context(|| format!("failed to read the manifest of {name}"))?;
@@ -392,7 +395,7 @@ async fn lock_image(
         } else {
             return Err(Error::invalid(format!("{name} is not an image: its media type is `{}`", pulled.media_type)));
         }
-        let pins_index = is_index && image.tag == pulled.digest.to_string();
+        let pins_index = is_index && image.pinned().as_ref() == Some(&pulled.digest);
         let index_size = pins_index.then_some(pulled.bytes.len() as u64);
         let outcome = pins.outcome(&pulled.digest);
         Ok((LockedImage { name: name.into(), digest: pulled.digest, index_size, source: None, manifests }, outcome))
@@ -400,7 +403,11 @@ async fn lock_image(
     .await
 }
 
-async fn configuration(registries: &Registries<'_>, image: &ImageName, config: &Digest) -> Result<serde_json::Value> {
+async fn configuration(
+    registries: &Registries<'_>,
+    image: &ImageName<'_>,
+    config: &Digest,
+) -> Result<serde_json::Value> {
     let ask = registries.blob(image, config).within(limits::MANIFEST);
     let path = fetch(&ask, config, &|_, _| {}).await?;
     let bytes = read_cached(&path, config).await?;

@@ -94,9 +94,11 @@ mod tests {
             for version in [&v.containerd, &v.runc, &v.cni_plugins, &v.crictl, &v.etcd] {
                 assert!(version.parse::<KubeVersion>().is_ok() && !version.starts_with('v'), "{version}");
             }
-            let names = ["containerd", "runc", "cni-plugins", "crictl", "etcd", ETCD_IMAGE];
+            let names = ["containerd", "runc", "cni-plugins", "crictl", "etcd", "helm", ETCD_IMAGE];
             assert!(v.earlier.keys().all(|name| names.contains(&name.as_str())), "{}", v.minor);
-            assert!(v.etcd_image.as_ref().is_none_or(|tag| *tag == format!("{}-0", v.etcd)), "one etcd for a minor");
+            let [tools, image] = [Some(&v.etcd), v.etcd_image.as_ref()].map(|text| text?.parse::<Release>().ok());
+            let fits = |(tools, image): (Release, Release)| image <= tools && image.minor() == tools.minor();
+            assert!(v.etcd_image.is_none() || tools.zip(image).is_some_and(fits), "the tools must read its snapshots");
         }
     }
 
@@ -117,14 +119,14 @@ mod tests {
     #[test]
     fn default_component_versions_match_each_kubernetes_minor_version() {
         let containerd = |minor| versions(minor).map(|v| v.containerd.clone()).unwrap_or_else(|e| panic!("{e}"));
-        assert_eq!(containerd(99), "2.3.7");
-        assert_eq!(containerd(CONTAINERD_2_DEFAULT_FROM), "2.3.7");
+        assert_eq!(containerd(99), "2.3.9");
+        assert_eq!(containerd(CONTAINERD_2_DEFAULT_FROM), "2.3.9");
         assert_eq!(containerd(CONTAINERD_2_DEFAULT_FROM - 1), "1.7.36");
         assert_eq!(containerd(1), "1.6.38");
         // The etcd versions of kubeadm, by minor version.
         let etcd = |minor| versions(minor).map(|v| v.etcd.clone()).unwrap_or_else(|e| panic!("{e}"));
         for (minor, line) in
-            [(21, "3.4."), (22, "3.5.26"), (33, "3.5.26"), (34, "3.6.16"), (35, "3.6.16"), (36, "3.6.16"), (37, "3.7.")]
+            [(21, "3.4."), (22, "3.5.26"), (33, "3.5.26"), (34, "3.6.18"), (35, "3.6.18"), (36, "3.6.18"), (37, "3.7.")]
         {
             assert!(etcd(minor).starts_with(line), "{minor}: {}", etcd(minor));
         }

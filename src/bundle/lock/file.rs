@@ -12,6 +12,7 @@ pub(in crate::bundle) use crate::bundle::store::manifest::PATH;
 use crate::bundle::store::manifest::{ArtifactKind, ChainStep, LockedGit, NamedImage, arch_name, is_zero};
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
+use crate::core::image::ImageName;
 use crate::core::limits;
 use crate::inventory::{Arch, SignatureScheme};
 
@@ -205,7 +206,7 @@ impl LockedImage {
     /// no `index_size`.
     #[must_use]
     pub fn pinned_index(&self) -> Option<Digest> {
-        let pinned: Digest = self.name.split_once('@')?.1.parse().ok()?;
+        let pinned = ImageName::of(&self.name).pinned()?;
         self.manifests.values().all(|m| *m != pinned).then_some(pinned)
     }
 }

@@ -37,6 +37,7 @@ impl<'a> Previous<'a> {
             ("runc", &mut runtime.runc_version),
             ("cni-plugins", &mut runtime.cni_plugins_version),
             ("crictl", &mut runtime.crictl_version),
+            ("helm", &mut settled.tools.helm_version),
         ] {
             *version = version.take().or_else(|| earlier(name));
         }
@@ -185,15 +186,14 @@ fn unfixed_etcd_image(inv: &Inventory, lock: &Lock, server: Release) -> Result<O
     let defaults = versions(inv.cluster.version.parsed()?.minor)?;
     let Some(tag) = defaults.etcd_image.as_ref().filter(|_| inv.etcd.image_tag.is_none()) else { return Ok(None) };
 
-    let is_unfixed = has_security_fixes("etcd", &defaults.etcd, &server.to_string());
+    let is_unfixed = has_security_fixes("etcd", tag, &server.to_string());
     let tools_show_it =
         file(lock, "etcd").is_some_and(|tools| has_security_fixes("etcd", &defaults.etcd, &tools.version));
 
     Ok((is_unfixed && !tools_show_it).then(|| {
         format!(
-            "the image of etcd {server} lacks the security fixes of {}: `provision bundle lock --update etcd` locks that \
-             release, when the registry has etcd:{tag}",
-            defaults.etcd
+            "the image of etcd {server} lacks the security fixes of etcd:{tag}: `provision bundle lock --update etcd` locks \
+             that image, when the registry has it"
         )
     }))
 }

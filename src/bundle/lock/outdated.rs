@@ -6,11 +6,12 @@ use super::file::{Lock, LockedFile};
 use super::semver::SemVer;
 use crate::bundle::charts::listed_versions;
 use crate::core::error::{Error, Result};
+use crate::core::image::ImageName;
 use crate::core::limits;
 use crate::core::version::Release;
 use crate::inventory::{Chart, ChartFrom, Inventory};
 use crate::oci::http::Web;
-use crate::oci::pull::{ImageName, Registries};
+use crate::oci::pull::Registries;
 
 /// One part of a lock.
 #[derive(Debug, Serialize)]

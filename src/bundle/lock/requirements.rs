@@ -6,7 +6,7 @@ use super::default_versions::{Versions, versions};
 use crate::bundle::ArtifactKind;
 use crate::bundle::build::program::PROGRAM;
 use crate::core::error::Result;
-use crate::core::image::full_name;
+use crate::core::image::{ImageName, full_name};
 use crate::core::version::Release;
 use crate::inventory::{Arch, EndpointMode, EtcdMode, Inventory, RegistryMode};
 
@@ -40,8 +40,8 @@ pub struct Wanted {
     pub images: Vec<String>,
 }
 
-/// The default helm version for installing charts. Upstream supports it with Kubernetes 1.33 to 1.36.
-const HELM: &str = "4.2.3";
+/// The default helm version for installing charts. Upstream supports it with Kubernetes 1.34 to 1.37.
+const HELM: &str = "4.3.3";
 
 /// The start of the name of containerd's static archive. It needs no glibc, and upstream publishes it from 1.7 on.
 pub(in crate::bundle) const STATIC_CONTAINERD: &str = "containerd-static-";
@@ -142,6 +142,7 @@ fn names_version(inv: &Inventory, name: &str) -> bool {
         "runc" => inv.runtime.runc_version.is_some(),
         "cni-plugins" => inv.runtime.cni_plugins_version.is_some(),
         "crictl" => inv.runtime.crictl_version.is_some(),
+        "helm" => inv.tools.helm_version.is_some(),
         _ => inv.etcd.version.is_some(),
     }
 }
@@ -190,8 +191,8 @@ pub(in crate::bundle) fn control_plane_images(inv: &Inventory, listed: &[String]
     let skipped = |phase: &str| inv.kubeadm.skip_phases.iter().any(|p| p == phase || p == "addon");
     let mut images = Vec::new();
     for image in listed {
-        let Some((repository, tag)) = image.rsplit_once(':') else { continue };
-        let name = repository.rsplit('/').next().unwrap_or(repository);
+        let parts @ ImageName { name: repository, tag: Some(tag), .. } = ImageName::of(image) else { continue };
+        let name = parts.base_name();
         let (keep, own) = match name {
             "etcd" => {
                 let newer = oldest_etcd.filter(|ours| is_older(tag, ours));

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 
 use super::file::{Lock, LockedFile, LockedImage};
 use crate::bundle::store::manifest::{Artifact, BundleManifest, ChainStep};
+use crate::core::image::ImageName;
 use crate::inventory::Inventory;
 
 /// The files of a step.
@@ -35,13 +36,14 @@ impl<'a> View<'a> {
 
     /// The name of a file or image in the view. `None` when it belongs to another version.
     fn name(&self, name: &str) -> Option<String> {
-        let repository = |image: &'_ str| image.rsplit_once(':').map(|(repository, _)| repository.to_owned());
         let own = || self.step.into_iter().flat_map(|step| step.images.iter().chain(&step.shared));
         if let Some((program, version)) = of_step(name) {
             return self.step.filter(|step| step.kubernetes == version).map(|_| program.to_owned());
         }
+        let wanted = ImageName::of(name);
+        let is_other_tag = |image: &str| wanted.digest.is_none() && ImageName::of(image).name == wanted.name;
         let is_replaced = self.step.is_some() && PROGRAMS.contains(&name)
-            || name.contains('/') && own().any(|image| repository(image) == repository(name));
+            || name.contains('/') && own().any(|image| is_other_tag(image));
         let is_other = is_replaced || self.chain.iter().flat_map(|step| &step.images).any(|image| image == name);
         (!is_other || own().any(|image| image == name)).then(|| name.to_owned())
     }

@@ -46,6 +46,6 @@ pub(super) fn companions(catalog: &PackageIndex, base: &BTreeSet<usize>, chosen:
 /// The dependencies of a package on exactly one version of another.
 fn exact(catalog: &PackageIndex, index: usize) -> Vec<Relation> {
     let all = catalog.requirements(index).unwrap_or_default().into_iter();
-    let plain = all.filter(|requirement| requirement.when.is_none() && requirement.any.len() == 1);
+    let plain = all.filter(|requirement| requirement.when.is_empty() && requirement.any.len() == 1);
     plain.flat_map(|requirement| requirement.any).filter(|r| matches!(r.constraint, Some((Op::Equal, _)))).collect()
 }

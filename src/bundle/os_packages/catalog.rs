@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::pool_file::PoolFile;
-use super::relation::{Relation, Requirement, compare, parse_deb, parse_rpm};
+use super::relation::{Relation, Requirement, compare, parse_deb};
+use super::rpm_relation::{parse_rpm, parse_rpm_conflict};
 use super::stanza::Stanza;
 use crate::core::error::{Error, Result};
 use crate::inventory::PackageKind;
@@ -185,10 +186,17 @@ impl PackageIndex {
     #[must_use]
     pub fn is(&self, index: usize, relation: &Relation) -> bool {
         let own = self.get(index);
-        (own.name == relation.name && relation.accepts(self.kind, &own.version))
+        let has_name = (own.name == relation.name && relation.accepts(self.kind, &own.version))
             || self.provided.get(&relation.name).is_some_and(|p| {
                 p.iter().any(|(i, v)| *i == index && relation.accepts_provided(self.kind, v.as_deref()))
-            })
+            });
+        has_name && self.fits_others(index, relation)
+    }
+
+    /// Whether the package satisfies `with` and `without` of the relation.
+    fn fits_others(&self, index: usize, relation: &Relation) -> bool {
+        relation.with.iter().all(|other| self.is(index, other))
+            && !relation.without.iter().any(|other| self.is(index, other))
     }
 
     /// The packages that satisfy a relation, the preferred one first: packages with the name itself, then those that
@@ -214,41 +222,56 @@ impl PackageIndex {
         });
         others.dedup();
         found.extend(others);
+        found.retain(|index| self.fits_others(*index, relation));
         found
     }
 
-    /// The dependencies of the package.
+    /// The dependencies of the package, and those of its conflicts that concern several packages.
     pub fn requirements(&self, index: usize) -> Result<Vec<Requirement>> {
-        self.relations(index, &["Pre-Depends", "Depends"], &["Requires"])
+        if self.kind == PackageKind::Deb {
+            return self.relations(index, &["Pre-Depends", "Depends"], &|field| parse_deb(field, self.arch));
+        }
+        let mut all = self.relations(index, &["Requires"], &|field| by_line(field, parse_rpm))?;
+        all.extend(self.rpm_conflicts(index)?.into_iter().filter(|own| excluded(own).is_none()));
+        Ok(all)
     }
 
     /// The packages that must not be installed together with it.
     pub fn conflicts(&self, index: usize) -> Result<Vec<Relation>> {
-        let all = self.relations(index, &["Conflicts", "Breaks"], &["Conflicts", "Obsoletes"])?;
-        Ok(all.into_iter().flat_map(|r| r.any).collect())
+        if self.kind == PackageKind::Deb {
+            let all = self.relations(index, &["Conflicts", "Breaks"], &|field| parse_deb(field, self.arch))?;
+            return Ok(all.into_iter().flat_map(|own| own.any).collect());
+        }
+        Ok(self.rpm_conflicts(index)?.iter().filter_map(excluded).cloned().collect())
     }
 
-    fn relations(&self, index: usize, deb: &[&str], rpm: &[&str]) -> Result<Vec<Requirement>> {
+    fn rpm_conflicts(&self, index: usize) -> Result<Vec<Requirement>> {
+        self.relations(index, &["Conflicts", "Obsoletes"], &|field| by_line(field, parse_rpm_conflict))
+    }
+
+    fn relations(
+        &self,
+        index: usize,
+        fields: &[&str],
+        parse: &dyn Fn(&str) -> Result<Vec<Requirement>>,
+    ) -> Result<Vec<Requirement>> {
         let own = self.get(index);
-        let stanza = Stanza(&own.fields);
         let of = || format!("failed to read the dependencies of {} {}", own.name, own.version);
         let mut all = Vec::new();
-        match self.kind {
-            PackageKind::Deb => {
-                for field in deb.iter().filter_map(|f| stanza.get(f)) {
-                    all.extend(parse_deb(&field, self.arch).map_err(|e| wrapped(of(), e))?);
-                }
-            }
-            PackageKind::Rpm => {
-                for field in rpm.iter().filter_map(|f| stanza.get(f)) {
-                    for line in field.lines() {
-                        all.extend(parse_rpm(line).map_err(|e| wrapped(of(), e))?);
-                    }
-                }
-            }
+        for field in fields.iter().filter_map(|name| Stanza(&own.fields).get(name)) {
+            all.extend(parse(&field).map_err(|e| wrapped(of(), e))?);
         }
         Ok(all)
     }
+}
+
+fn by_line(field: &str, parse: fn(&str) -> Result<Vec<Requirement>>) -> Result<Vec<Requirement>> {
+    Ok(field.lines().map(parse).collect::<Result<Vec<_>>>()?.concat())
+}
+
+/// The one package that a requirement excludes.
+fn excluded(requirement: &Requirement) -> Option<&Relation> {
+    requirement.when.first().filter(|_| requirement.when.len() == 1 && requirement.any.is_empty())
 }
 
 /// Checks a path from the metadata of a repository, and removes a leading `./`.

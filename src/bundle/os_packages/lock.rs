@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use super::model::LockedPackage;
 use super::origin::Origin;
-use super::resolve::{Request, resolve_updates};
+use super::resolve::{Request, resolve_updates, unmet_conditions};
 use super::site_list::SiteList;
 use super::{Keyring, PackageIndex, deb, resolve, rpm, signed};
 use crate::bundle::progress::reported;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::limits;
-use crate::core::{Outcome, Sink};
+use crate::core::{Event, Outcome, Sink};
 use crate::inventory::{Arch, Inventory, PackageKind, PackageRepository, PackageSet, Signed};
 use crate::oci::http::Web;
 
@@ -29,8 +29,9 @@ pub async fn lock_packages(inv: &Inventory, allow_expired: bool, sink: Arc<dyn S
         for arch in &inv.cluster.arch {
             let step = format!("lock/-/{set}-packages-{}", arch.as_str());
             let title = format!("{set} packages for {}", arch.as_str());
+            let warn = |text: String| sink.event(&Event::Note { step: step.clone(), text: format!("Warning: {text}") });
             let found = reported(sink.as_ref(), &step, title, async {
-                Ok((lock_one(&web, inv, set, *arch, now).await?, Outcome::Changed))
+                Ok((lock_one(&web, inv, set, *arch, now, &warn).await?, Outcome::Changed))
             })
             .await?;
             all.extend(found);
@@ -45,6 +46,7 @@ async fn lock_one(
     set: &PackageSet,
     arch: Arch,
     now: Option<i64>,
+    warn: &(dyn Fn(String) + Sync),
 ) -> Result<Vec<LockedPackage>> {
     let kind = set.kind;
     let mut catalog = PackageIndex::new(kind, arch.as_str());
@@ -68,12 +70,14 @@ async fn lock_one(
     let mut taken: BTreeSet<&String> = chosen.iter().map(|place| &catalog.get(*place).name).collect();
     chosen.extend(updates(inv, set, &catalog)?.into_iter().filter(|place| taken.insert(&catalog.get(*place).name)));
     chosen.sort_by_key(|place| &catalog.get(*place).name);
+    unmet_conditions(&catalog, &chosen)?.into_iter().for_each(warn);
+
     let mut locked = Vec::new();
     for place in chosen {
         let own = catalog.get(place);
         let Some((origin, keyring)) = origins.get(&own.repository) else { continue };
         let file = own.file.as_ref().map_err(|flaw| Error::invalid(format!("{}: {flaw}", own.name)))?;
-        let url = origin.url_of(web, &file.path).await;
+        let url = origin.url_of(web, &file.path).await?;
         let sha256 = file.checksum.sha256(web, &url).await?;
         let (signed, key) = match &origin.key {
             Some(key) => (Signed::Metadata, key.clone()),

@@ -1,5 +1,10 @@
 //! The repository from which packages are locked.
 
+use reqwest::Url;
+
+use super::catalog::inside;
+use crate::core::error::{Error, Result};
+use crate::core::escape::comment;
 use crate::oci::http::Web;
 
 /// The origin of a repository's packages, and the key that signed them.
@@ -17,12 +22,29 @@ pub(super) struct Origin {
 }
 
 impl Origin {
-    /// The URL of a package with this path in the index.
-    pub(super) async fn url_of(&self, web: &Web<'_>, path: &str) -> String {
+    /// The URL of a package with this path in the index. The index of an rpm repository may name another place.
+    ///
+    /// Errors (`Invalid`): that place is no URL of HTTP, or would get a login without encryption.
+    pub(super) async fn url_of(&self, web: &Web<'_>, path: &str) -> Result<String> {
+        if inside(&self.release, path).is_err() {
+            let url = Url::parse(&format!("{}/", self.base)).and_then(|base| base.join(path)).ok();
+            let url = url
+                .filter(|url| matches!(url.scheme(), "http" | "https") && url.password().is_none())
+                .ok_or_else(|| {
+                    Error::invalid(format!(
+                        "the index of {} names `{}`, which is no URL of HTTP",
+                        self.repository,
+                        comment(path)
+                    ))
+                    .hint("create the index again without --baseurl")
+                })?;
+            return web.keeps_login_encrypted(&self.release, url.as_str()).map(|()| url.into());
+        }
+
         let url = format!("{}/{path}", self.base);
-        match &self.other_base {
+        Ok(match &self.other_base {
             Some(other) if web.file(&url).is_missing().await => format!("{other}/{path}"),
             _ => url,
-        }
+        })
     }
 }

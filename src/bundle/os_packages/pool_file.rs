@@ -11,7 +11,7 @@ use crate::oci::http::Web;
 /// The file of a package.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PoolFile {
-    /// Its path, relative to the base URL of the repository.
+    /// Its path, relative to the base URL of the repository. That of an rpm may be a URL.
     pub path: String,
     /// Its size in bytes.
     pub size: u64,

@@ -1,4 +1,4 @@
-//! Parses the relations between packages, like `libc6 (>= 2.36) | libc6.1`, in the syntax of Debian and of RPM. Pure.
+//! Parses the relations between packages, like `libc6 (>= 2.36) | libc6.1`, in the syntax of Debian. Pure.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -22,7 +22,7 @@ pub enum Op {
 }
 
 impl Op {
-    fn parse(text: &str) -> Option<Self> {
+    pub(super) fn parse(text: &str) -> Option<Self> {
         Some(match text {
             "<<" | "<" => Self::Less,
             "<=" => Self::LessEqual,
@@ -70,13 +70,22 @@ pub struct Relation {
     pub name: String,
     /// The version constraint; `None` accepts all versions.
     pub constraint: Option<(Op, String)>,
+    /// What the same package must satisfy too (RPM's `with`).
+    pub with: Vec<Relation>,
+    /// What that package must not satisfy (RPM's `without`).
+    pub without: Vec<Relation>,
 }
 
 impl Relation {
     /// A relation that accepts all versions of this name.
     #[must_use]
     pub fn any(name: &str) -> Self {
-        Self { name: name.to_owned(), constraint: None }
+        Self::new(name, None)
+    }
+
+    #[must_use]
+    pub fn new(name: &str, constraint: Option<(Op, String)>) -> Self {
+        Self { name: name.to_owned(), constraint, with: Vec::new(), without: Vec::new() }
     }
 
     /// Whether a package with this version satisfies the constraint.
@@ -96,19 +105,21 @@ impl Relation {
 impl fmt::Display for Relation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.constraint {
-            None => f.write_str(&self.name),
-            Some((op, version)) => write!(f, "{} ({} {version})", self.name, op.as_str()),
+            None => f.write_str(&self.name)?,
+            Some((op, version)) => write!(f, "{} ({} {version})", self.name, op.as_str())?,
         }
+        self.with.iter().try_for_each(|other| write!(f, " with {other}"))?;
+        self.without.iter().try_for_each(|other| write!(f, " without {other}"))
     }
 }
 
 /// A dependency of a package.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Requirement {
-    /// The alternatives, of which one is sufficient.
+    /// The alternatives, of which one is sufficient. Without any, the packages of `when` exclude each other.
     pub any: Vec<Relation>,
-    /// The dependency applies only when this relation is satisfied (RPM's `if`).
-    pub when: Option<Relation>,
+    /// The dependency applies only when all these are installed (RPM's `if`).
+    pub when: Vec<Relation>,
 }
 
 impl fmt::Display for Requirement {
@@ -153,10 +164,10 @@ pub fn parse_deb(field: &str, arch: &str) -> Result<Vec<Requirement>> {
             if name.is_empty() || name.contains(char::is_whitespace) {
                 return Err(bad());
             }
-            any.push(Relation { name: name.to_owned(), constraint });
+            any.push(Relation::new(name, constraint));
         }
         if !any.is_empty() {
-            all.push(Requirement { any, when: None });
+            all.push(Requirement { any, when: Vec::new() });
         }
     }
     Ok(all)
@@ -169,57 +180,6 @@ fn for_arch(list: &str, arch: &str) -> bool {
         !words.any(|w| is(w.trim_start_matches('!')))
     } else {
         words.any(is)
-    }
-}
-
-/// Parses a dependency of RPM: `name`, `name >= 1.2-3`, `(a or b)`, `(a if b)`, `(a and b)`.
-///
-/// Errors (`Invalid`): a rich dependency with any other operator (`unless`, `with`, `without`, `else`) or with nesting.
-pub fn parse_rpm(text: &str) -> Result<Vec<Requirement>> {
-    let text = text.trim();
-    let not_understood = || {
-        Error::invalid(format!("the rich dependency `{text}` is not supported"))
-            .hint("only `or`, `and` and `if` between plain names are supported; remove the package, or use a repository whose packages need less")
-    };
-    let Some(inner) = text.strip_prefix('(') else {
-        return Ok(vec![Requirement { any: vec![plain(text).ok_or_else(not_understood)?], when: None }]);
-    };
-    let inner = inner.strip_suffix(')').ok_or_else(not_understood)?;
-    let words: Vec<&str> = inner.split_whitespace().collect();
-    if ["unless", "with", "without", "else"].iter().any(|w| words.contains(w)) || nested(inner) {
-        return Err(not_understood());
-    }
-    let parts = |word: &str| -> Option<Vec<Relation>> {
-        words.split(|w| *w == word).map(|part| plain(&part.join(" "))).collect()
-    };
-    let (or, and, when) = (words.contains(&"or"), words.contains(&"and"), words.contains(&"if"));
-    match (or, and, when) {
-        (_, false, false) => Ok(vec![Requirement { any: parts("or").ok_or_else(not_understood)?, when: None }]),
-        (false, true, false) => Ok(parts("and")
-            .ok_or_else(not_understood)?
-            .into_iter()
-            .map(|one| Requirement { any: vec![one], when: None })
-            .collect()),
-        (false, false, true) => match parts("if").ok_or_else(not_understood)?.as_slice() {
-            [one, condition] => Ok(vec![Requirement { any: vec![one.clone()], when: Some(condition.clone()) }]),
-            _ => Err(not_understood()),
-        },
-        _ => Err(not_understood()),
-    }
-}
-
-/// A parenthesis at the start of a word belongs to an expression. Others are part of a name, like in `config(setup)`.
-fn nested(text: &str) -> bool {
-    text.split_whitespace().any(|w| w.starts_with('('))
-}
-
-fn plain(text: &str) -> Option<Relation> {
-    match text.split_whitespace().collect::<Vec<_>>().as_slice() {
-        [name] => Some(Relation::any(name)),
-        [name, op, version] => {
-            Some(Relation { name: (*name).to_owned(), constraint: Some((Op::parse(op)?, (*version).to_owned())) })
-        }
-        _ => None,
     }
 }
 
@@ -245,34 +205,13 @@ mod tests {
         }
     }
 
-    #[test]
-    fn rpm_relations_are_parsed_and_unsupported_ones_are_refused() {
-        let said = |text: &str| {
-            parse_rpm(text).map(|all| {
-                all.iter()
-                    .map(|r| format!("{r}{}", r.when.as_ref().map_or(String::new(), |w| format!(" if {w}"))))
-                    .collect::<Vec<_>>()
-                    .join("; ")
-            })
-        };
-        assert_eq!(said("libc.so.6(GLIBC_2.34)(64bit)").ok().as_deref(), Some("libc.so.6(GLIBC_2.34)(64bit)"));
-        assert_eq!(said("bash >= 0:5-1").ok().as_deref(), Some("bash (>= 0:5-1)"));
-        assert_eq!(said("(a or b > 1)").ok().as_deref(), Some("a | b (> 1)"));
-        assert_eq!(said("(a and b)").ok().as_deref(), Some("a; b"));
-        assert_eq!(said("(a = 1 if config(b))").ok().as_deref(), Some("a (= 1) if config(b)"));
-        for bad in ["(a unless b)", "((a or b) if c)", "(a with b)", "(a if b else c)", "(a", "a b"] {
-            assert!(said(bad).is_err_and(|e| e.to_string().contains("not supported")), "{bad}");
-        }
-    }
-
     proptest! {
         #[test]
         fn relation_parsers_do_not_panic_on_arbitrary_text(
-            text in "\\PC{0,60}", near in "[a(|)<>=, \\[\\]!]{0,30}", rich in "\\(?[abor if]{0,20}\\)?",
+            text in "\\PC{0,60}", near in "[a(|)<>=, \\[\\]!]{0,30}",
         ) {
-            for text in [&text, &near, &rich] {
+            for text in [&text, &near] {
                 let _ = parse_deb(text, "amd64");
-                let _ = parse_rpm(text);
             }
         }
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::base::{base_of, companions};
 use super::catalog::PackageIndex;
-use super::relation::{Op, Relation};
+use super::relation::{Op, Relation, Requirement};
 use super::walk::{Hosts, Root, closed};
 use crate::core::error::{Error, Result};
 
@@ -21,9 +21,7 @@ impl Request {
     #[must_use]
     pub fn parse(text: &str) -> Self {
         let relation = match text.split_once('=') {
-            Some((name, version)) => {
-                Relation { name: name.to_owned(), constraint: Some((Op::Equal, version.to_owned())) }
-            }
+            Some((name, version)) => Relation::new(name, Some((Op::Equal, version.to_owned()))),
             None => Relation::any(text),
         };
         Self { relation, repository: None }
@@ -53,6 +51,32 @@ pub(super) fn resolve_updates(
     present: &BTreeSet<usize>,
 ) -> Result<Vec<usize>> {
     Ok(closed(catalog, updates, Hosts::Listed(present))?.into_values().collect())
+}
+
+/// A line for each dependency of the `chosen` packages that applies only on some hosts, and that could not be resolved.
+pub(super) fn unmet_conditions(catalog: &PackageIndex, chosen: &[usize]) -> Result<Vec<String>> {
+    let mut conditional = Vec::new();
+    for index in chosen {
+        let own = catalog.requirements(*index).unwrap_or_default().into_iter();
+        conditional.extend(own.filter(|own| !own.when.is_empty() && !own.any.is_empty()).map(|own| (index, own)));
+    }
+    if conditional.is_empty() {
+        return Ok(Vec::new());
+    }
+
+    let mut present = base_of(catalog)?;
+    present.extend(chosen);
+    conditional
+        .retain(|(_, own)| !own.any.iter().flat_map(|one| catalog.matching(one)).any(|index| present.contains(&index)));
+
+    let line = |(index, own): &(&usize, Requirement)| {
+        let when = own.when.iter().map(Relation::to_string).collect::<Vec<_>>().join(" and ");
+        format!(
+            "{} needs {own} on a host that has {when}, and no package for that can be locked",
+            catalog.get(**index).name
+        )
+    };
+    Ok(conditional.iter().map(line).collect())
 }
 
 /// The versions that satisfy a request, the preferred one first.

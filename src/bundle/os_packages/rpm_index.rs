@@ -10,8 +10,9 @@ use quick_xml::{Reader, XmlVersion};
 use super::catalog::{Candidate, PackageIndex, Preference, inside};
 use super::modules::Modules;
 use super::pool_file::{Checksum, PoolFile};
-use super::relation::{Op, parse_rpm};
+use super::relation::Op;
 use super::rpm_local::RELATIONS;
+use super::rpm_relation::parse_rpm;
 use super::stanza::render;
 use crate::core::error::{Error, Result};
 
@@ -210,7 +211,13 @@ impl Gathered {
             }
             ("package", "checksum") => self.checksum = Checksum::read(ended.get("type"), &ended.text).ok().flatten(),
             ("package", "size") => self.size = ended.get("package").parse().ok(),
-            ("package", "location") => self.path = ended.get("href").to_owned(),
+            ("package", "location") => {
+                // As in dnf, a path is below its base also when it begins with a slash. `media:` marks the index of a DVD.
+                let href = ended.get("href").trim_start_matches('/').trim_start_matches("./");
+                let base = Some(ended.get("xml:base")).filter(|base| !base.is_empty() && !base.starts_with("media:"));
+                self.path =
+                    base.map_or_else(|| href.to_owned(), |base| format!("{}/{href}", base.trim_end_matches('/')));
+            }
             ("format", "file") => line("Files", &clean(&ended.text)),
             (_, "rpm:entry") => {
                 if let Some((_, field)) = RELATIONS.iter().find(|(element, _)| *element == parent) {
@@ -224,7 +231,7 @@ impl Gathered {
     fn file(&self, what: &str) -> Result<PoolFile> {
         let lacks = |thing: &str| Error::invalid(format!("{what} has no {thing} for it"));
         Ok(PoolFile {
-            path: inside(what, &self.path)?,
+            path: Some(self.path.clone()).filter(|path| !path.is_empty()).ok_or_else(|| lacks("location"))?,
             size: self.size.ok_or_else(|| lacks("size"))?,
             checksum: self.checksum.clone().ok_or_else(|| lacks("SHA-256 or SHA-512 digest"))?,
         })
@@ -336,13 +343,13 @@ mod tests {
 
     #[test]
     fn unsupported_rpm_relation_is_reported_with_its_package() {
-        let odd = PRIMARY.replace("(none or lib &gt;= 2)", "(a unless b)");
+        let odd = PRIMARY.replace("(none or lib &gt;= 2)", "(a nor b)");
         let said = catalog(&odd)
             .and_then(|c| resolve(&c, &[Request::parse("app")], true))
             .err()
             .map(|e| e.report())
             .unwrap_or_default();
-        assert!(said.contains("(a unless b)") && said.contains("app 1.0-2"), "{said}");
+        assert!(said.contains("(a nor b)") && said.contains("app 1.0-2"), "{said}");
     }
 
     proptest! {

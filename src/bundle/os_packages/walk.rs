@@ -44,8 +44,8 @@ struct Learned {
 
 /// Why a walk ends early.
 enum Stop {
-    /// A package needs another version of a chosen one.
-    Pin { relation: Relation, by: String },
+    /// A package needs another version of the chosen one `name`.
+    Pin { name: String, relation: Box<Relation>, by: String },
     /// The chosen packages cannot be installed. `alternative` names one of the causes that another package may replace.
     Failed { error: Error, alternative: Option<String> },
 }
@@ -56,9 +56,7 @@ pub(super) fn closed(catalog: &PackageIndex, roots: &[Root], hosts: Hosts<'_>) -
     for _ in 0..MAX_ROUNDS {
         match Walk::new(catalog, hosts, &learned).run(roots) {
             Ok(chosen) => return Ok(chosen),
-            Err(Stop::Pin { relation, by }) => {
-                learned.pins.entry(relation.name.clone()).or_default().push((relation, by))
-            }
+            Err(Stop::Pin { name, relation, by }) => learned.pins.entry(name).or_default().push((*relation, by)),
             Err(Stop::Failed { error, alternative: None }) => return Err(first_error.unwrap_or(error)),
             Err(Stop::Failed { error, alternative: Some(name) }) => {
                 first_error = first_error.or(Some(error));
@@ -78,6 +76,7 @@ fn no_version(name: &str, pins: &[(Relation, String)]) -> Error {
         .hint("the repositories do not belong together, or one of them is half updated")
 }
 
+#[derive(Clone)]
 struct Walk<'a> {
     catalog: &'a PackageIndex,
     hosts: Hosts<'a>,
@@ -106,28 +105,47 @@ impl<'a> Walk<'a> {
             };
             self.choose(*index, None);
         }
+        self.close()?;
+
+        // A host may have any package, and dnf then needs what depends on it. That is optional for the other hosts.
+        while let Some((index, requirement)) = self.conditional.pop().filter(|_| !matches!(self.hosts, Hosts::Empty)) {
+            let mut trial = self.clone();
+            if trial.meet(index, &requirement).and_then(|()| trial.close()).is_ok() {
+                self = trial;
+            }
+        }
+        Ok(self.chosen)
+    }
+
+    /// Chooses what the chosen packages need on every host.
+    fn close(&mut self) -> Result<(), Stop> {
         loop {
             while let Some(index) = self.open.pop_front() {
                 for requirement in self.requirements(index).map_err(|error| self.failed(error, &[index]))? {
-                    if requirement.when.is_some() {
-                        self.conditional.push((index, requirement));
-                    } else {
+                    if requirement.when.is_empty() {
                         self.meet(index, &requirement)?;
+                    } else {
+                        self.conditional.push((index, requirement));
                     }
                 }
             }
-            let is_due = |(_, r): &(usize, Requirement)| {
-                let is_installed = |index: &usize| self.is_chosen(*index) || self.is_on_hosts(*index);
-                r.when.as_ref().is_some_and(|condition| self.catalog.matching(condition).iter().any(is_installed))
+
+            let is_installed = |condition: &Relation| {
+                self.catalog
+                    .matching(condition)
+                    .into_iter()
+                    .any(|index| self.is_chosen(index) || self.is_on_hosts(index))
             };
+            let is_due = |(_, own): &(usize, Requirement)| own.when.iter().all(is_installed);
             let Some(at) = self.conditional.iter().position(is_due) else { break };
             let (index, requirement) = self.conditional.remove(at);
             self.meet(index, &requirement)?;
         }
+
         if let Hosts::Minimal(base) = self.hosts {
             self.refuse_conflicts(base)?;
         }
-        Ok(self.chosen)
+        Ok(())
     }
 
     /// The dependencies of a package. To break all older versions of a base package is to need the current one.
@@ -144,12 +162,12 @@ impl<'a> Walk<'a> {
             .hint("ask the repository's owner to correct it, or name another version as NAME=VERSION"));
         }
         let mut all = self.catalog.requirements(index)?;
-        for Relation { name, constraint } in self.catalog.conflicts(index)? {
+        for Relation { name, constraint, .. } in self.catalog.conflicts(index)? {
             let Some((Op::Less, version)) = constraint else { continue };
             let is_current = |other: &usize| self.is_on_hosts(*other) && self.catalog.get(*other).version == version;
             if self.catalog.named(&name).iter().any(is_current) {
-                let any = vec![Relation { name, constraint: Some((Op::GreaterEqual, version)) }];
-                all.push(Requirement { any, when: None });
+                let any = vec![Relation::new(&name, Some((Op::GreaterEqual, version)))];
+                all.push(Requirement { any, when: Vec::new() });
             }
         }
         Ok(all)
@@ -185,9 +203,8 @@ impl<'a> Walk<'a> {
     }
 
     fn fits_pins(&self, index: usize) -> bool {
-        let own = self.catalog.get(index);
-        let pins = self.learned.pins.get(&own.name);
-        pins.is_none_or(|all| all.iter().all(|(r, _)| r.accepts(self.catalog.kind(), &own.version)))
+        let pins = self.learned.pins.get(&self.catalog.get(index).name);
+        pins.is_none_or(|all| all.iter().all(|(relation, _)| self.catalog.is(index, relation)))
     }
 
     /// Chooses a package for a dependency, unless one is present.
@@ -195,6 +212,8 @@ impl<'a> Walk<'a> {
         if requirement.any.iter().any(|r| self.is_met(r) || is_of_rpm(r, self.catalog.kind())) {
             return Ok(());
         }
+        // A dependency of an rpm usually names what a package provides.
+        let is_rpm = self.catalog.kind() == PackageKind::Rpm;
         let (mut usable, mut narrower, mut blockers) = (Vec::new(), None, vec![by]);
         for relation in &requirement.any {
             for index in self.catalog.matching(relation) {
@@ -203,8 +222,8 @@ impl<'a> Walk<'a> {
                     || self.learned.pins.get(name).is_some_and(|all| all.iter().any(|(r, _)| r == relation));
                 match self.chosen.get(name) {
                     // Another version was chosen before this constraint was found.
-                    Some(_) if *name == relation.name && self.fits_pins(index) && !is_pinned() => {
-                        narrower = narrower.or(Some(relation));
+                    Some(_) if (*name == relation.name || is_rpm) && self.fits_pins(index) && !is_pinned() => {
+                        narrower = narrower.or(Some((name, relation)));
                     }
                     Some(other) => blockers.push(*other),
                     None if self.fits_pins(index) && !self.learned.avoided.contains(name) => usable.push(index),
@@ -220,7 +239,9 @@ impl<'a> Walk<'a> {
                 self.choose(first, Some(by));
                 Ok(())
             }
-            (None, Some(relation)) => Err(Stop::Pin { relation: relation.clone(), by: self.shown(by) }),
+            (None, Some((name, relation))) => {
+                Err(Stop::Pin { name: name.clone(), relation: Box::new(relation.clone()), by: self.shown(by) })
+            }
             (None, None) if matches!(self.hosts, Hosts::Empty) => Ok(()),
             // The hosts have a version of this package, and with it what the index does not list, like most files.
             (None, None) if blockers.len() == 1 && matches!(self.hosts, Hosts::Minimal(base) if base.contains(&by)) => {
@@ -269,6 +290,12 @@ impl<'a> Walk<'a> {
     }
 
     fn unmet(&self, by: usize, requirement: &Requirement) -> Error {
+        if requirement.any.is_empty() {
+            let others: Vec<String> = requirement.when.iter().map(Relation::to_string).collect();
+            return Error::invalid(format!("{} is in conflict with {}", self.shown(by), others.join(" and ")))
+                .hint("remove one of the names that need them from [packages]");
+        }
+
         let chain: Vec<String> = self.chain(by).take(50).map(|index| self.shown(index)).collect();
         for relation in &requirement.any {
             if let Some(pins) = self.learned.pins.get(&relation.name) {

@@ -1,8 +1,7 @@
 //! Creates minisign keys, and signs `bundle.json` with detached signatures in `signatures/`.
 
 use std::fmt;
-use std::io::{Read, Write as _};
-use std::os::unix::fs::PermissionsExt as _;
+use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
@@ -17,6 +16,9 @@ use crate::bundle::build::write_error::Writing as _;
 use crate::bundle::site_key::sign_by_command;
 use crate::bundle::store::reader::Bundle;
 use crate::core::error::{Context as _, Error, Result};
+use crate::core::escape::shell_path;
+use crate::core::limits;
+use crate::core::output::{PARTIAL, PRIVATE, PUBLIC, Partial, directory_of, sync_directory_of, write_new};
 use crate::inventory::PublicKey;
 
 /// Not the default of the crate, which neither a release of provision nor minisign 0.12 can verify.
@@ -55,10 +57,11 @@ impl SigningKey {
     /// # Errors
     /// `Invalid` when the file is not a secret key of minisign, `Failed` when the password is wrong.
     pub fn open(path: &Path, password: &SecretString) -> Result<Self> {
-        let (text, bytes) = read(path)?;
+        let (_, bytes) = read(path)?;
         let secret = if locked(&bytes) {
             // The minisign crate does not wipe this copy, but it is encrypted.
-            SecretKeyBox::from(text.as_str().to_owned()).into_secret_key(Some(password.expose_secret().to_owned()))
+            let clean = format!("untrusted comment:\n{}\n", base64::engine::general_purpose::STANDARD.encode(&*bytes));
+            SecretKeyBox::from(clean).into_secret_key(Some(password.expose_secret().to_owned()))
         } else {
             // `into_unencrypted_secret_key` requires a checksum, which minisign does not write into a key without a
             // password.
@@ -105,12 +108,8 @@ impl SigningKey {
         let place = dir.join(SIGNATURES);
         std::fs::create_dir_all(&place).writing(&place, None)?;
         let path = place.join(format!("{id}{SIGNATURE_SUFFIX}"));
-        // Other users read bundles.
-        let mut file = beside(&path, 0o644).writing(&path, None)?;
-        file.write_all(&signature).writing(&path, None)?;
-        file.as_file().sync_all().writing(&path, None)?;
-        file.persist(&path).map_err(|e| e.error).writing(&path, None)?;
-        sync_dir(&place).context(signing)?;
+        Partial::with(&path, &signature, PUBLIC).and_then(Partial::replace).writing(&path, None)?;
+        sync_directory_of(&place).context(signing)?;
         Ok(path)
     }
 }
@@ -141,7 +140,7 @@ impl SigningKey {
         if path.symlink_metadata().is_err() {
             let pair = KeyPair::generate_unencrypted_keypair(ALGORITHM).context(making)?;
             let text = pair.sk.to_box(Some("secret key without a password")).context(making)?;
-            match write_new(path, &Zeroizing::new(text.to_bytes()), 0o600) {
+            match write_new(path, &Zeroizing::new(text.to_bytes()), PRIVATE) {
                 // Another process created a key first. Use that one.
                 Err(e) if e.kind() == std::io::ErrorKind::AlreadyExists => {}
                 other => other.context(making)?,
@@ -160,6 +159,12 @@ pub fn keygen(name: &Path, password: &SecretString) -> Result<(PublicKey, PathBu
     if password.expose_secret().is_empty() {
         return Err(Error::refused("a secret key is not created without a password"));
     }
+    if let Some(public) = public_key_of_killed_run(name) {
+        let secret_path = with_ending(name, ".key");
+        SigningKey::open(&secret_path, password)?;
+        return write_public_key(name, &public).map(|public_path| (public, secret_path, public_path));
+    }
+
     let (secret_path, public_path) = (new_path(name, ".key")?, new_path(name, ".pub")?);
     let making = || format!("failed to create the key pair {}", name.display());
     let pair =
@@ -168,13 +173,29 @@ pub fn keygen(name: &Path, password: &SecretString) -> Result<(PublicKey, PathBu
     let comment = format!("minisign encrypted secret key {}", public.id());
     let secret_text = pair.sk.to_box(Some(&comment)).context(making)?;
     let public_text = pair.pk.to_box().context(making)?;
-    write_new(&secret_path, &secret_text.to_bytes(), 0o600).context(making)?;
-    if let Err(error) = write_new(&public_path, &public_text.to_bytes(), 0o644) {
+
+    let public_file = Partial::with(&public_path, &public_text.to_bytes(), PUBLIC).writing(&public_path, None)?;
+    write_new(&secret_path, &secret_text.to_bytes(), PRIVATE).writing(&secret_path, None)?;
+    if let Err(error) = public_file.create() {
         // The secret key is of no use without the public one.
         let _ = std::fs::remove_file(&secret_path);
         return Err(error).context(making);
     }
     Ok((public, secret_path, public_path))
+}
+
+/// The public key that a run has not renamed, because it was killed after it had written `NAME.key`.
+fn public_key_of_killed_run(name: &Path) -> Option<PublicKey> {
+    let (secret, _) = read(&with_ending(name, ".key")).ok().filter(|_| !with_ending(name, ".pub").exists())?;
+    let comment = secret.lines().next()?;
+
+    let files = std::fs::read_dir(directory_of(name)).ok()?.flatten();
+    let partial = files.filter(|file| file.file_name().to_string_lossy().starts_with(PARTIAL));
+    let mut keys = partial.filter_map(|file| {
+        let text = String::from_utf8(limits::read(file.path(), limits::SIGNATURE).ok()?).ok()?;
+        text.lines().nth(1)?.parse::<PublicKey>().ok()
+    });
+    keys.find(|key| comment.ends_with(&key.id().to_string()))
 }
 
 /// Writes the public key `NAME.pub`, and returns its path.
@@ -184,16 +205,19 @@ pub fn keygen(name: &Path, password: &SecretString) -> Result<(PublicKey, PathBu
 pub fn write_public_key(name: &Path, public: &PublicKey) -> Result<PathBuf> {
     let path = new_path(name, ".pub")?;
     let text = format!("untrusted comment: minisign public key {}\n{public}\n", public.id());
-    write_new(&path, text.as_bytes(), 0o644).writing(&path, None)?;
+    write_new(&path, text.as_bytes(), PUBLIC).writing(&path, None)?;
     Ok(path)
 }
 
-/// The path of a key that does not exist yet.
-fn new_path(name: &Path, suffix: &str) -> Result<PathBuf> {
+fn with_ending(name: &Path, ending: &str) -> PathBuf {
     let mut file = name.file_name().unwrap_or_default().to_owned();
-    file.push(suffix);
+    file.push(ending);
+    name.with_file_name(file)
+}
 
-    let path = name.with_file_name(file);
+/// The path of a key that does not exist yet.
+fn new_path(name: &Path, ending: &str) -> Result<PathBuf> {
+    let path = with_ending(name, ending);
     if path.symlink_metadata().is_ok() {
         return Err(Error::refused(format!("{} already exists", path.display()))
             .hint("a key is never overwritten: use another name, or move the file away"));
@@ -205,13 +229,22 @@ fn new_path(name: &Path, suffix: &str) -> Result<PathBuf> {
 fn read(path: &Path) -> Result<(Zeroizing<String>, Zeroizing<Vec<u8>>)> {
     let text = crate::core::text::read(path)
         .map(Zeroizing::new)
-        .map_err(|e| no_key(path).source(e).hint("create one with `provision bundle keygen` or `minisign -G`"))?;
-    let encoded = text.lines().nth(1).unwrap_or_default();
+        .map_err(|e| no_key(path).source(e).hint(how_to_name(path)))?;
+    let encoded = text.lines().map(str::trim).filter(|line| !line.is_empty()).nth(1).unwrap_or_default();
     let bytes = Zeroizing::new(base64::engine::general_purpose::STANDARD.decode(encoded).unwrap_or_default());
     if bytes.len() != 158 || !bytes.starts_with(b"Ed") {
-        return Err(no_key(path).hint("use the file NAME.key that `provision bundle keygen` or `minisign -G` created"));
+        return Err(no_key(path).hint(how_to_name(path)));
     }
     Ok((text, bytes))
+}
+
+/// A new key is no remedy for a wrong path: no inventory trusts it.
+fn how_to_name(path: &Path) -> String {
+    let similar = [with_ending(path, ".key"), path.with_extension("key")];
+    match similar.iter().find(|other| *other != path && other.is_file()) {
+        Some(other) => format!("name the file {}", shell_path(other)),
+        None => "name the file NAME.key that `provision bundle keygen` or `minisign -G` has created".to_owned(),
+    }
 }
 
 fn locked(bytes: &[u8]) -> bool {
@@ -220,25 +253,4 @@ fn locked(bytes: &[u8]) -> bool {
 
 fn no_key(path: &Path) -> Error {
     Error::invalid(format!("{} is not a secret key of minisign", path.display()))
-}
-
-/// Creates a temporary file in the directory of `path`, to be renamed when it is complete.
-fn beside(path: &Path, mode: u32) -> std::io::Result<tempfile::NamedTempFile> {
-    let dir = path.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    tempfile::Builder::new().prefix(".partial-").permissions(std::fs::Permissions::from_mode(mode)).tempfile_in(dir)
-}
-
-/// Writes a new file atomically.
-///
-/// Errors: the file exists (`AlreadyExists`), or cannot be written.
-pub(crate) fn write_new(path: &Path, bytes: &[u8], mode: u32) -> std::io::Result<()> {
-    let mut file = beside(path, mode)?;
-    file.write_all(bytes)?;
-    file.as_file().sync_all()?;
-    file.persist_noclobber(path)?;
-    sync_dir(path.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new(".")))
-}
-
-fn sync_dir(dir: &Path) -> std::io::Result<()> {
-    std::fs::File::open(dir)?.sync_all()
 }

@@ -125,7 +125,7 @@ pub async fn merge(inputs: &[PathBuf], out: &Output, sink: Arc<dyn Sink>) -> Res
         return Err(Error::invalid("none of these bundles is a delta"));
     };
     let contents = Contents { place: first.place().clone(), volumes: None, files };
-    let whole = Bundle { contents, manifest: first.manifest.clone(), delta: None };
+    let whole = Bundle::new(contents, first.manifest.clone(), None);
     whole.verify(sink.as_ref()).await?;
     let written = write_merged(whole.contents, inputs, out, sink).await?;
     Ok((whole.manifest, written))

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::core::Digest;
 use crate::core::error::{Error, Result};
+use crate::core::escape::shell_path;
 
 /// The file that marks a delta.
 pub(in crate::bundle) const DELTA: &str = "delta.json";
@@ -79,6 +80,6 @@ impl Delta {
             self.bytes(),
             bases.join(" and in ")
         ))
-        .hint(format!("merge it with its base: provision bundle merge BASE {} --out BUNDLE", place.display()))
+        .hint(format!("merge it with its base: provision bundle merge BASE {} --out BUNDLE", shell_path(place)))
     }
 }

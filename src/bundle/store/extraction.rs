@@ -8,9 +8,10 @@ use super::reader::Bundle;
 use super::verified_copy::hash_copy;
 use crate::bundle::build::write_error::Writing as _;
 use crate::core::error::{Error, Result};
+use crate::core::output::{PRIVATE, Partial};
 use crate::inventory::Arch;
 
-/// Writes the program `name` for this machine to `out`, which it replaces. Blocks.
+/// Writes the program `name` for this machine to the new file `out`. Blocks.
 ///
 /// Errors (`Invalid`): the bundle lacks it, or it is damaged.
 pub fn extract(bundle: &Bundle, name: &str, out: &Path) -> Result<()> {
@@ -22,16 +23,15 @@ pub fn extract(bundle: &Bundle, name: &str, out: &Path) -> Result<()> {
     })?;
 
     let size = Some(artifact.size);
-    let dir = out.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    let mut file = tempfile::NamedTempFile::new_in(dir).writing(out, size)?;
+    let mut file = Partial::of(out, PRIVATE).writing(out, size)?;
     if hash_copy(&mut bundle.blob(&artifact.digest)?.reader(), &mut file).writing(out, size)? != artifact.digest {
         return Err(
             Error::invalid(format!("{name} in the bundle is damaged")).hint("copy the bundle again from its medium")
         );
     }
 
-    file.as_file().set_permissions(std::fs::Permissions::from_mode(0o755)).writing(out, size)?;
-    file.persist(out).map(drop).map_err(|e| e.error).writing(out, size)
+    file.file().set_permissions(std::fs::Permissions::from_mode(0o755)).writing(out, size)?;
+    file.create().writing(out, size)
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::core::digest::Digest;
 use crate::core::error::{Error, Result};
+use crate::core::image::ImageName;
 use crate::inventory::{Arch, SignatureScheme};
 
 /// The version of `bundle.json` that this program writes, and the newest that it reads.
@@ -221,8 +222,7 @@ impl Artifact {
     /// The digest in an image's name: that of its manifest, or of an index that lists the manifest.
     #[must_use]
     pub fn pinned(&self) -> Option<Digest> {
-        let (_, digest) = self.name.split_once('@').filter(|_| self.kind == ArtifactKind::Image)?;
-        digest.parse().ok()
+        ImageName::of(&self.name).pinned().filter(|_| self.kind == ArtifactKind::Image)
     }
 
     /// The index whose digest is in the image's name. The bundle has it in addition to the manifest.

@@ -1,5 +1,6 @@
 //! Opens bundles on disk.
 
+use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
 use super::delta_file::{DELTA, Delta};
@@ -15,9 +16,17 @@ pub struct Bundle {
     pub(in crate::bundle) contents: Contents,
     pub(in crate::bundle) manifest: BundleManifest,
     pub(in crate::bundle) delta: Option<Delta>,
+    /// The size in bytes that the manifest states for each blob.
+    sizes: HashMap<Digest, u64>,
 }
 
 impl Bundle {
+    pub(in crate::bundle) fn new(contents: Contents, manifest: BundleManifest, delta: Option<Delta>) -> Self {
+        let blobs = manifest.artifacts.iter().flat_map(|artifact| &artifact.blobs);
+        let sizes = blobs.map(|blob| (blob.digest.clone(), blob.size)).collect();
+        Self { contents, manifest, delta, sizes }
+    }
+
     /// Opens a complete bundle. No blob is read.
     ///
     /// Errors (`Invalid`): there is no bundle; it is damaged; a volume is missing; it is a delta. The error for a delta
@@ -39,7 +48,7 @@ impl Bundle {
                 .hint("create one with `provision bundle build`")
         })?;
         let delta = contents.small(DELTA)?.map(|bytes| Delta::parse(&bytes, place)).transpose()?;
-        Ok(Self { manifest: parse_manifest(&bytes, &shown)?, contents, delta })
+        Ok(Self::new(contents, parse_manifest(&bytes, &shown)?, delta))
     }
 
     /// The manifest of the bundle.
@@ -79,14 +88,16 @@ impl Bundle {
     /// A blob of the bundle. Returns an error when the bundle does not have it, or when its size is wrong.
     pub fn blob(&self, digest: &Digest) -> Result<Blob> {
         let lacks = |what: String| {
-            Error::invalid(format!("the bundle {} {what}", self.place().display()))
+            let mut artifacts = self.manifest.artifacts.iter();
+            let owner = artifacts.find(|artifact| artifact.blobs.iter().any(|blob| blob.digest == *digest));
+            let owner = owner.map_or_else(String::new, |artifact| format!("; it belongs to {}", artifact.name));
+            Error::invalid(format!("the bundle {} {what}{owner}", self.place().display()))
                 .hint("copy it again from its medium; `provision bundle verify` lists every problem")
         };
         let blob = self.contents.blob(digest).ok_or_else(|| lacks(format!("has no blob {digest}")))?;
-        let named = self.manifest.artifacts.iter().flat_map(|a| &a.blobs).find(|b| b.digest == *digest);
-        match named {
-            Some(named) if named.size != blob.size() => {
-                Err(lacks(format!("has {} bytes of the blob {digest}, {} expected", blob.size(), named.size)))
+        match self.sizes.get(digest) {
+            Some(size) if *size != blob.size() => {
+                Err(lacks(format!("has {} bytes of the blob {digest}, {size} expected", blob.size())))
             }
             _ => Ok(blob.clone()),
         }

@@ -112,12 +112,19 @@ pub(in crate::bundle) fn lacks_image(
     arch: Arch,
 ) -> Option<String> {
     let found = manifest.find(ArtifactKind::Image, name, arch);
-    let Some(found) = found else { return Some(format!("image {name} for {}", arch.as_str())) };
+    let Some(found) = found else {
+        // A pod may mount an artifact.
+        return (!has_artifact(manifest, name)).then(|| format!("image {name} for {}", arch.as_str()));
+    };
     let pinned = found.pinned().filter(|p| *p != found.digest && found.index().is_none())?;
     (inv.registry.mode != RegistryMode::Preload).then(|| {
         let by = "which nodes request from the registry";
         format!("the index {pinned} of image {name} for {}, {by}", arch.as_str())
     })
+}
+
+fn has_artifact(manifest: &BundleManifest, name: &str) -> bool {
+    manifest.artifacts.iter().any(|artifact| artifact.kind == ArtifactKind::Oci && artifact.name == name)
 }
 
 /// Lists the images of kubeadm's patches that the bundle does not contain. They are not part of [`closure`], because a
@@ -189,8 +196,9 @@ pub fn closure(inv: &Inventory, manifest: &BundleManifest) -> Vec<String> {
             }
         }
     }
-    let is_carried = |name: &String| manifest.artifacts.iter().any(|a| a.kind == ArtifactKind::Oci && a.name == *name);
-    missing.extend(inv.images.all_artifacts().filter(|name| !is_carried(name)).map(|name| format!("artifact {name}")));
+    missing.extend(
+        inv.images.all_artifacts().filter(|name| !has_artifact(manifest, name)).map(|name| format!("artifact {name}")),
+    );
     missing.extend(missing_packages(inv, manifest));
     missing.extend(crate::bundle::image_archive::missing_archives(inv, manifest));
     missing.extend(crate::bundle::git::missing_git(inv, manifest));

@@ -14,11 +14,12 @@ use crate::bundle::progress::reported;
 use crate::bundle::store::layout::signature_manifest;
 use crate::bundle::store::manifest::{Artifact, ArtifactKind, BlobRef, Verified};
 use crate::core::error::{Context as _, Error, Result};
+use crate::core::image::ImageName;
 use crate::core::limits;
 use crate::core::{Digest, Outcome, Sink};
 use crate::inventory::SignatureScheme;
 use crate::oci::http::Web;
-use crate::oci::pull::{ImageName, Registries};
+use crate::oci::pull::Registries;
 
 /// Downloads the locked signatures into the bundle at `dir`, adds an artifact for each, and records them in the signed
 /// artifacts.
@@ -153,7 +154,7 @@ async fn of_image(
     let tag = signature_tag(&locked.signed);
     Ok(Artifact {
         kind: ArtifactKind::Signature,
-        name: format!("{}/{}:{tag}", image.registry, image.repository),
+        name: format!("{}:{tag}", image.name),
         version: tag,
         arch: None,
         digest: locked.sha256.clone(),

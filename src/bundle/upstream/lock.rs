@@ -15,11 +15,12 @@ use crate::bundle::progress::reported;
 use crate::bundle::store::manifest::ArtifactKind;
 use crate::bundle::store::verified_copy::{Proven, read_cached};
 use crate::core::error::{Context as _, Error, Kind, Result};
+use crate::core::image::ImageName;
 use crate::core::limits;
 use crate::core::{Digest, Event, Outcome, Sink};
 use crate::inventory::{Inventory, SignatureScheme};
 use crate::oci::http::Web;
-use crate::oci::pull::{ImageName, Pulled, Registries};
+use crate::oci::pull::{Pulled, Registries};
 
 const CONCURRENCY: usize = 8;
 /// The artifact types of cosign signatures in a registry's list of referrers. cosign uses the last one in the list that
@@ -235,7 +236,7 @@ pub(crate) fn signature_tag(signed: &Digest) -> String {
 /// Downloads the blob of a signature. Returns the reason when it does not match its descriptor.
 async fn payload(
     registries: &Registries<'_>,
-    image: &ImageName,
+    image: &ImageName<'_>,
     signature: &CosignSignature,
 ) -> Result<std::result::Result<Vec<u8>, String>> {
     let ask = registries.blob(image, &signature.payload).at_most(signature.size);

@@ -2,10 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::bundle::write_new;
 use crate::cli::etcd::keygen::write_identity;
 use crate::cli::shared::Global;
 use crate::core::error::{Context as _, Error, Result};
+use crate::core::output::write_new;
 use crate::core::write_private;
 use crate::inventory::Inventory;
 use crate::ops::host_keys::record_host_keys;

@@ -1,7 +1,6 @@
 //! `provision bundle inspect` and `provision bundle sbom`
 
 use std::fmt::Write as _;
-use std::io::Write as _;
 use std::path::Path;
 
 use super::args::SbomForm;
@@ -10,7 +9,7 @@ use crate::cli::shared::write_whole;
 use crate::core::error::{Context as _, Result};
 use crate::core::escape::visible;
 use crate::report::Format;
-use crate::report::streams;
+use crate::report::streams::print_document;
 
 pub(super) async fn inspect(path: &Path, page: Option<&Path>, format: Format) -> Result<()> {
     let opened = Bundle::open_any(path)?;
@@ -22,12 +21,11 @@ pub(super) async fn inspect(path: &Path, page: Option<&Path>, format: Format) ->
     }
     if format == Format::Json {
         let json = serde_json::to_string_pretty(&contents).context(|| "failed to write the contents as JSON".into())?;
-        print(&format!("{json}\n"))
+        print_document(&format!("{json}\n"));
     } else if page.is_none() {
-        print(&bundle::text(&contents))
-    } else {
-        Ok(())
+        print_document(&bundle::text(&contents));
     }
+    Ok(())
 }
 
 /// Prints which release, object and field names an image.
@@ -35,7 +33,8 @@ pub(super) fn why(path: &Path, image: &str, format: Format) -> Result<()> {
     let found = bundle::why(&Known::load(path)?, image)?;
     if format == Format::Json {
         let json = serde_json::to_string_pretty(&found).context(|| "failed to write the answer as JSON".into())?;
-        return print(&visible(&format!("{json}\n")));
+        print_document(&visible(&format!("{json}\n")));
+        return Ok(());
     }
     let mut text = String::new();
     for why in &found {
@@ -50,7 +49,8 @@ pub(super) fn why(path: &Path, image: &str, format: Format) -> Result<()> {
             );
         }
     }
-    print(&visible(&text))
+    print_document(&visible(&text));
+    Ok(())
 }
 
 /// How an image is named, as text for people.
@@ -73,16 +73,8 @@ pub(super) async fn sbom(path: &Path, form: SbomForm, out: Option<&Path>) -> Res
         SbomForm::Spdx => bundle::spdx(opened.manifest(), &labels),
     };
     match out {
-        Some(out) => write_whole(out, &text),
-        None => print(&text),
+        Some(out) => write_whole(out, &text)?,
+        None => print_document(&text),
     }
-}
-
-/// Prints to stdout. A closed pipe, as with `| head`, is not an error.
-fn print(text: &str) -> Result<()> {
-    streams::has_document();
-    match std::io::stdout().lock().write_all(text.as_bytes()) {
-        Err(e) if e.kind() != std::io::ErrorKind::BrokenPipe => Err(e).context(|| "failed to write to stdout".into()),
-        _ => Ok(()),
-    }
+    Ok(())
 }

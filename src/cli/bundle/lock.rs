@@ -13,6 +13,7 @@ use crate::bundle::{Known, Lock, Naming};
 use crate::cli::shared::{Global, sink, write_whole};
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
+use crate::core::output::Document;
 use crate::inventory::Inventory;
 use crate::report::Format;
 
@@ -124,6 +125,7 @@ fn set_aside(old: &Lock, new: &Lock, path: &Path) -> Result<()> {
     let name: String = cluster.chars().filter(|c| c.is_ascii_alphanumeric() || *c == '-').collect();
     let copy = path.with_extension(format!("{name}-{}.toml", old.serial));
 
+    Document::Lock.refuse_foreign(&copy)?;
     write_whole(&copy, &old.to_toml()?)?;
     eprintln!(
         "warning: {} was the lock of cluster {name}, which is now in {}; give each cluster its own with --lock",

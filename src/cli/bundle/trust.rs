@@ -10,6 +10,7 @@ use crate::bundle::{
 };
 use crate::cli::shared::path_in;
 use crate::core::error::{Error, Result};
+use crate::core::escape::shell_path;
 use crate::core::refusal::lines_up_to;
 use crate::inventory::Inventory;
 
@@ -33,14 +34,16 @@ pub(super) fn scan_passes(bundle: &Bundle, inv: &Inventory) -> Result<Option<Vec
     }
     Err(Error::invalid(format!("{refused}:\n  {}", lines_up_to(30, problems.into_iter()).join("\n  ")))
         .hint("use a bundle with fixed versions and a new scan, or accept a vulnerability in [[trust.scan.waivers]]")
-        .hint(format!("`provision bundle inspect {shown} --scan -v` lists all findings")))
+        .hint(format!("`provision bundle inspect {} --scan -v` lists all findings", shell_path(bundle.place()))))
 }
 
 pub(super) fn report_of(bundle: &Bundle) -> Result<Report> {
     let shown = bundle.place().display();
     Report::of(bundle)?.ok_or_else(|| {
-        Error::invalid(format!("the bundle {shown} has no scan report"))
-            .hint(format!("run `provision bundle scan {shown} --database FILE --out PATH`, and sign the result"))
+        Error::invalid(format!("the bundle {shown} has no scan report")).hint(format!(
+            "run `provision bundle scan {} --database FILE --out PATH`, and sign the result",
+            shell_path(bundle.place())
+        ))
     })
 }
 

@@ -6,8 +6,8 @@ use std::path::Path;
 use secrecy::ExposeSecret as _;
 use secrecy::zeroize::Zeroizing;
 
-use crate::bundle::write_new;
 use crate::core::error::{Error, Result};
+use crate::core::output::write_new;
 use crate::report::streams::{field, path_field};
 
 /// Writes a file as `age-keygen` does, and returns its public key.

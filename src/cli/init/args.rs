@@ -11,11 +11,15 @@ use super::{ansible_files, host_list};
 use crate::cli::bundle::verify::read_key;
 use crate::cli::shared::PasswordArg;
 use crate::core::error::{Context as _, Error, Kind, Result};
-use crate::core::escape::visible;
+use crate::core::escape::{comment, visible};
 use crate::core::ranges;
+use crate::core::refusal::listed_up_to;
 use crate::core::version::DEFAULT_VERSION;
 use crate::inventory::starter::{Converted, NewHost, Starter};
-use crate::inventory::{EXAMPLE_POOLS, PRODUCTION_NOTES, SAMPLE, production_platform, production_sample};
+use crate::inventory::{EXAMPLE_POOLS, Network, PRODUCTION_NOTES, SAMPLE, production_platform, production_sample};
+
+/// How many hosts of a role are printed.
+const LISTED: usize = 30;
 
 /// The content of a new inventory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -64,6 +68,12 @@ pub struct Init {
     /// The name of the cluster
     #[arg(long, default_value = "my-cluster", requires = "planes")]
     name: String,
+    /// The network of the pods; two with a comma for dual stack [default: 10.244.0.0/16, or more for over 128 hosts]
+    #[arg(long, value_name = "NETWORK", value_delimiter = ',', requires = "planes")]
+    pod_network: Vec<IpNet>,
+    /// The network of the Services; two with a comma for dual stack [default: 10.96.0.0/16]
+    #[arg(long, value_name = "NETWORK", value_delimiter = ',', requires = "planes")]
+    service_network: Vec<IpNet>,
     /// Create release.key, which signs bundles, and schedule backups; leave the keys of the site to `apply --first-run`
     #[arg(long, requires = "planes")]
     pub keygen: bool,
@@ -87,6 +97,8 @@ pub struct Init {
 /// A new inventory.
 pub(super) struct Draft {
     pub(super) text: String,
+    /// A line for each role, with its hosts.
+    pub(super) hosts: Vec<String>,
     /// Sentences about what the user has to know or to change.
     pub(super) notes: Vec<String>,
 }
@@ -98,7 +110,7 @@ impl Init {
 
     /// Asks for the hosts, and then for the other options that a cluster needs. Without hosts, the result is the sample.
     pub(super) fn ask(&mut self, answer: impl Fn(&str) -> Result<String>) -> Result<()> {
-        let list = |text: String| text.split([',', ' ']).filter(|word| !word.is_empty()).map(str::to_owned).collect();
+        let list = |text: String| text.split(',').filter(|part| !part.trim().is_empty()).map(str::to_owned).collect();
         self.hosts = list(answer("Control planes, as addresses with commas or as a file (none for a sample): ")?);
         if self.hosts.is_empty() {
             return Ok(());
@@ -129,7 +141,7 @@ impl Init {
             .hint("add --profile production"));
         }
 
-        let Converted { hosts, network, version, mut notes, comment } = self.hosts_and_network()?;
+        let Converted { hosts, network, version, mut notes, comment: ending } = self.hosts_and_network()?;
         if let Some(version) = version.filter(|version| version.trim_start_matches('v') != self.version) {
             notes.push(format!(
                 "kube_version is {}, and the inventory has {}; --version selects another one",
@@ -138,6 +150,7 @@ impl Init {
             ));
         }
 
+        let by_role = by_role(&hosts);
         let text = match (self.is_sample(), self.profile) {
             (true, InitProfile::Cluster) => SAMPLE.to_owned(),
             (true, InitProfile::Production) => self.with_pool(&production_sample()),
@@ -156,7 +169,7 @@ impl Init {
                 ));
             }
         }
-        Ok(Draft { text: text + &comment, notes })
+        Ok(Draft { text: text + &ending, hosts: by_role, notes })
     }
 
     fn with_pool(&self, text: &str) -> String {
@@ -177,6 +190,7 @@ impl Init {
         {
             words.iter().try_for_each(|word| add_argument(&mut listed, word, role))?;
         }
+        number(&mut listed.hosts);
         listed.hosts.iter_mut().for_each(|host| host.settings.clone_from(&login));
         Ok(listed)
     }
@@ -186,13 +200,26 @@ impl Init {
         let mut login = Table::new();
         login.extend(self.user.as_deref().map(|user| ("user".to_owned(), user.into())));
         if let Some(file) = &self.key_file {
-            let path = std::path::absolute(file).context(|| format!("failed to find {}", file.display()))?;
+            // The inventory expands `~` on the machine that uses it.
+            let path = if file.starts_with("~") { Ok(file.clone()) } else { std::path::absolute(file) };
+            let path = path.context(|| format!("failed to find {}", file.display()))?;
             login.insert("key_file".into(), path.display().to_string().into());
         }
         Ok(login)
     }
 
-    fn starter(&self, hosts: Vec<NewHost>, network: Table) -> Result<Starter> {
+    fn starter(&self, hosts: Vec<NewHost>, mut network: Table) -> Result<Starter> {
+        // An included file may have its own networks.
+        if let Some(pods) = pod_network_for(hosts.len()).filter(|_| self.include.is_empty()) {
+            network.entry("pods").or_insert(vec![pods.to_string()].into());
+        }
+        for (key, given) in [("pods", &self.pod_network), ("services", &self.service_network)] {
+            network.extend(
+                (!given.is_empty())
+                    .then(|| (key.to_owned(), Vec::from_iter(given.iter().map(IpNet::to_string)).into())),
+            );
+        }
+
         Ok(Starter {
             name: self.name.clone(),
             version: self.version.clone(),
@@ -207,37 +234,64 @@ impl Init {
     }
 }
 
-/// Adds the hosts of one argument. A file may give them other roles.
-fn add_argument(all: &mut Converted, word: &str, role: &'static str) -> Result<()> {
-    if !host_list::is_file(word) {
-        let (name, address) = word.split_once('=').map_or((None, word), |(name, address)| (Some(name), address));
-        return add_hosts(&mut all.hosts, name, address, role);
+/// Adds the hosts of one argument, which have no name yet unless it gives them one. A file may give them other roles.
+fn add_argument(all: &mut Converted, argument: &str, role: &'static str) -> Result<()> {
+    let argument = argument.trim();
+    let is_named = argument.contains('=') && !Path::new(argument).is_file();
+    if is_named || !host_list::is_file(argument) {
+        return argument.split_whitespace().try_for_each(|word| {
+            let (name, address) = word.split_once('=').map_or((None, word), |(name, address)| (Some(name), address));
+            add_hosts(&mut all.hosts, name, host_list::without_prefix(address), role)
+        });
     }
 
-    let list = host_list::read(word)?;
+    let list = host_list::read(argument, role)?;
+    all.notes.extend(list.late_header.map(|line| format!("the text above line {line} of {argument} is not used")));
     if !list.unused.is_empty() {
-        all.notes.push(format!("these columns of {word} are not used: {}", visible(&list.unused.join(", "))));
+        all.notes.push(format!("these columns of {argument} are not used: {}", comment(&list.unused.join(", "))));
     }
     list.hosts
         .iter()
         .try_for_each(|host| add_hosts(&mut all.hosts, host.name.as_deref(), &host.address, host.role.unwrap_or(role)))
 }
 
-/// Adds a host, or those of a range. One without a name is numbered, like `cp2` or `w1`.
+/// Adds a host, or those of a range.
 fn add_hosts(hosts: &mut Vec<NewHost>, name: Option<&str>, address: &str, role: &'static str) -> Result<()> {
-    if let Some(name) = name {
-        hosts.push(NewHost { name: name.into(), address: address.into(), role, ..NewHost::default() });
-        return Ok(());
-    }
-
-    let is_worker = role == "worker";
-    let range = ranges::expand(address).map_err(|why| Error::new(Kind::Usage, format!("{address}: {why}")))?;
+    let range = match name {
+        Some(_) => None,
+        None => ranges::expand(address).map_err(|why| Error::new(Kind::Usage, format!("{address}: {why}")))?,
+    };
     for address in range.unwrap_or_else(|| vec![address.to_owned()]) {
-        let number = hosts.iter().filter(|host| (host.role == "worker") == is_worker).count() + 1;
-        let name = format!("{}{number}", if is_worker { "w" } else { "cp" });
-        hosts.push(NewHost { name, address, role, ..NewHost::default() });
+        hosts.push(NewHost { name: name.unwrap_or_default().into(), address, role, ..NewHost::default() });
     }
     Ok(())
+}
+
+/// Names the hosts without a name by their place among the control planes or the workers, like `cp2` or `w1`.
+fn number(hosts: &mut [NewHost]) {
+    for (prefix, are_workers) in [("cp", false), ("w", true)] {
+        let own = hosts.iter_mut().filter(|host| (host.role == "worker") == are_workers);
+        for (host, number) in own.zip(1_usize..).filter(|(host, _)| host.name.is_empty()) {
+            host.name = format!("{prefix}{number}");
+        }
+    }
+}
+
+/// The user must see which hosts become control planes.
+fn by_role(hosts: &[NewHost]) -> Vec<String> {
+    let line = |role: &str| {
+        let own = Vec::from_iter(hosts.iter().filter(|host| host.role == role));
+        let names = listed_up_to(LISTED, own.iter().map(|host| format!("{} ({})", host.name, host.address)));
+        (!own.is_empty()).then(|| format!("{} with the role {role}: {names}", own.len()))
+    };
+    ["control-plane", "both", "worker", "etcd"].into_iter().filter_map(line).collect()
+}
+
+/// The default pod network, or a larger one around it when that has too few subnets for twice as many hosts.
+fn pod_network_for(hosts: usize) -> Option<IpNet> {
+    let Network { pods, node_prefix, .. } = Network::default();
+    let fits = |net: &IpNet| 1 << (node_prefix - net.prefix_len()) >= hosts * 2;
+    std::iter::successors(pods.first().copied(), IpNet::supernet).find(fits).filter(|net| !pods.contains(net))
 }
 
 fn convert_ansible(path: &Path, login: &Table) -> Result<Converted> {

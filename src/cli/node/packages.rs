@@ -6,10 +6,10 @@ use std::process::ExitCode;
 use clap::Args;
 
 use crate::bundle::os_packages::SiteList;
-use crate::cli::shared::{Global, InventoryArg, load, reached};
+use crate::cli::shared::{Global, InventoryArg, load, reached, write_whole};
 use crate::cluster::facts::observe;
 use crate::cluster::state::system::packages::{installed, packages_probe};
-use crate::core::error::{Context as _, Error, Result};
+use crate::core::error::{Error, Result};
 use crate::inventory::{PackageKind, PackageSet};
 
 /// `provision node packages`
@@ -47,7 +47,7 @@ pub(super) async fn packages(args: &Packages, global: &Global) -> Result<ExitCod
     let list = SiteList::of_hosts(&all).to_string();
     match &args.out {
         Some(path) => {
-            std::fs::write(path, &list).context(|| format!("failed to write {}", path.display()))?;
+            write_whole(path, &list)?;
             eprintln!("{}: {} packages of {} hosts", path.display(), list.lines().skip(1).count(), all.len());
         }
         None => print!("{list}"),

@@ -15,7 +15,7 @@ use crate::report::Format;
 #[derive(Debug, Clone, Args)]
 pub struct Drain {
     /// Why the node is out of service; `provision status` shows it
-    #[arg(long, value_name = "TEXT")]
+    #[arg(long, value_name = "TEXT", value_parser = crate::cli::shared::one_line)]
     reason: String,
     /// The node
     #[command(flatten)]

@@ -6,6 +6,7 @@ use chrono::{DateTime, Utc};
 use clap::Args;
 
 use crate::core::error::{Error, Kind, Result};
+use crate::core::escape::is_hidden;
 use crate::engine::Hold;
 use crate::inventory::{Inventory, Node};
 use crate::ops::{Given, Request};
@@ -30,10 +31,10 @@ pub struct Global {
     #[arg(long, global = true, value_name = "FILE")]
     pub known_hosts: Option<PathBuf>,
     /// Change a cluster without the approvals that its inventory requires; the journal records this reason
-    #[arg(long, global = true, value_name = "REASON", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    #[arg(long, global = true, value_name = "REASON", value_parser = reason)]
     pub without_approval: Option<String>,
     /// Accept signers of the inventory that the cluster does not have yet, or fewer signatures; the journal records this reason
-    #[arg(long, global = true, value_name = "REASON", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    #[arg(long, global = true, value_name = "REASON", value_parser = reason)]
     pub replace_signers: Option<String>,
     /// Continue without workers that do not answer, as many as preflight.max_unreachable of the inventory allows
     #[arg(long, global = true)]
@@ -189,7 +190,7 @@ impl ChangeArgs {
 #[derive(Debug, Clone, Args)]
 pub struct Window {
     /// The ticket of the change, for the saved plan and the journal
-    #[arg(long, value_name = "ID")]
+    #[arg(long, value_name = "ID", value_parser = one_line)]
     pub ticket: Option<String>,
     /// The change must not begin before this time, like 2027-01-31T02:00:00Z
     #[arg(long, value_name = "TIME", value_parser = time)]
@@ -218,6 +219,16 @@ impl Window {
         }
         Ok(Change { ticket, not_before, not_after, window_end, valid_until })
     }
+}
+
+/// Text for approvers and auditors, who must not mistake a part of it for a line of provision.
+pub(in crate::cli) fn one_line(text: &str) -> std::result::Result<String, &'static str> {
+    let text = text.trim();
+    if text.contains(is_hidden) { Err("write it on one line, without control characters") } else { Ok(text.to_owned()) }
+}
+
+fn reason(text: &str) -> std::result::Result<String, &'static str> {
+    if text.trim().is_empty() { Err("write a reason") } else { one_line(text) }
 }
 
 fn time(text: &str) -> std::result::Result<DateTime<Utc>, String> {

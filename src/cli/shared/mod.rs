@@ -8,7 +8,7 @@ mod output;
 mod overwrite;
 
 pub(super) use args::{
-    BackupArg, ChangeArgs, ConfirmArg, Global, Inputs, InventoryArg, LimitArg, PasswordArg, Window, YesArg,
+    BackupArg, ChangeArgs, ConfirmArg, Global, Inputs, InventoryArg, LimitArg, PasswordArg, Window, YesArg, one_line,
 };
 pub(super) use bundle::{BundleArg, bundle_path, path_in};
 pub(super) use console::{Terminal, ask, sink};

@@ -11,6 +11,7 @@ use super::files::describe_files;
 use super::kubelets::describe_kubelets;
 use super::tree::{minor, text};
 use crate::cluster::kubeadm::sans;
+use crate::core::image::ImageName;
 use crate::inventory::{Inventory, Node};
 
 /// Adds all that the nodes show, except the settings of the static pods. `inv` is the draft so far.
@@ -47,8 +48,8 @@ pub fn describe_nodes(draft: &mut Draft, inv: &Inventory, cluster: &FoundCluster
     draft.set(&["apiserver", "cert_sans"], Vec::from_iter(names));
     let etcd = nodes
         .values()
-        .find_map(|node| text(&node.pods.get("etcd")?["spec"]["containers"][0]["image"]).rsplit_once(':'));
-    draft.set(&["etcd", "image_tag"], etcd.map(|(_, tag)| tag).filter(|tag| cluster.default_tag("etcd") != Some(tag)));
+        .find_map(|node| ImageName::of(text(&node.pods.get("etcd")?["spec"]["containers"][0]["image"])).tag);
+    draft.set(&["etcd", "image_tag"], etcd.filter(|tag| cluster.default_tag("etcd") != Some(tag)));
     describe_kubelets(draft, inv, cluster, nodes);
     describe_containerd(draft, cluster, nodes);
     describe_files(draft, inv, nodes);

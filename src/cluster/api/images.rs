@@ -10,6 +10,7 @@ use super::path::Resource;
 use super::pod::PodSpec;
 use super::response::Page;
 use crate::core::error::Result;
+use crate::core::image::ImageName;
 
 /// ReplicaSets are omitted, because one without pods is an earlier revision of a Deployment.
 const WITH_IMAGES: [Resource<'_>; 7] = [
@@ -57,7 +58,11 @@ pub struct NamedImages {
 
 impl NamedImages {
     fn add(&mut self, spec: PodSpec, nodes: &[Node], is_selected: impl Fn(&str) -> bool) {
-        let images: Vec<String> = spec.all_containers().map(|container| full_name(&container.image)).collect();
+        let of_containers = spec.all_containers().map(|container| &container.image);
+        let images: Vec<String> = of_containers
+            .chain(spec.mounted_images().map(|image| &image.reference))
+            .map(|name| full_name(name))
+            .collect();
         let selected: Vec<String> = images.iter().filter(|image| is_selected(image)).cloned().collect();
         self.all.extend(images);
         if selected.is_empty() {
@@ -90,13 +95,6 @@ pub async fn named_images(
 /// The name that containerd has for the reference in a pod, or the digest when the reference has one.
 #[must_use]
 pub fn full_name(reference: &str) -> String {
-    if let Some((_, digest)) = reference.split_once('@') {
-        return digest.to_owned();
-    }
-    let is_registry = |first: &str| first.contains(['.', ':']) || first == "localhost";
-    let (registry, path) =
-        reference.split_once('/').filter(|(first, _)| is_registry(first)).unwrap_or(("docker.io", reference));
-    let registry = if registry == "index.docker.io" { "docker.io" } else { registry };
-    let library = if registry == "docker.io" && !path.contains('/') { "library/" } else { "" };
-    format!("{registry}/{library}{path}{}", if path.contains(':') { "" } else { ":latest" })
+    let image = ImageName::of(reference);
+    image.digest.map_or_else(|| image.completed(), str::to_owned)
 }

@@ -5,6 +5,7 @@
 
 mod amount;
 mod client;
+mod devices;
 mod extensions;
 mod images;
 mod meta;
@@ -17,6 +18,7 @@ mod response;
 
 pub use amount::{Amount, WrittenAmount};
 pub use client::Api;
+pub use devices::{DRA, devices_of_drivers};
 pub use extensions::{dead_api_services, dead_webhooks};
 pub use images::{NamedImages, full_name, named_images};
 pub(in crate::cluster) use meta::has_all;

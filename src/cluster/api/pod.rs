@@ -123,7 +123,7 @@ pub struct Reference {
     pub name: String,
 }
 
-/// The image of a container.
+/// The image of a container or a volume.
 #[derive(Debug, Clone)]
 pub struct PodImage {
     pub reference: String,
@@ -137,6 +137,8 @@ pub enum ImageSource {
     Pulled,
     /// It was imported on its node. Another node would try to pull it.
     Imported,
+    /// It is a volume, whose origin the pod does not show.
+    Mounted,
     /// The pull policy is `Never`.
     NeverPulled,
 }

@@ -1,6 +1,8 @@
 //! The applications that the turn of a node disturbs. Their record is an annotation of the node, so that it survives a
 //! kill and reaches the next operator. Pure.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::api::{Application, Pod};
@@ -42,7 +44,7 @@ impl Entry {
         self.application.is("DaemonSet") || self.is_device()
     }
 
-    /// Whether it is for the extended resource with the name of its application.
+    /// Whether it is for the extended resource or the driver with the name of its application.
     #[must_use]
     pub fn is_device(&self) -> bool {
         self.application.kind == DEVICE && self.application.namespace.is_empty()
@@ -65,15 +67,15 @@ impl Record {
         })
     }
 
-    /// The devices that a node offers now.
+    /// The devices that a node offers now: its extended resources, or with `api_version` those of the drivers of DRA.
     #[must_use]
-    pub fn of_devices(node: &NodeObject) -> Self {
+    pub fn of_devices(devices: &BTreeMap<String, usize>, api_version: &str) -> Self {
         let entry = |(name, &count): (&String, &usize)| {
-            let (namespace, api_version) = Default::default();
+            let (namespace, api_version) = (String::new(), api_version.to_owned());
             let application = Application { namespace, kind: DEVICE.to_owned(), name: name.clone(), api_version };
             Entry { application, ready: count, here: count, min_ready_s: 0, is_guarded: false }
         };
-        Self(node.devices.iter().map(entry).collect())
+        Self(devices.iter().map(entry).collect())
     }
 
     /// The value of the annotation.

@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use serde::Deserialize;
 
-use crate::cluster::api::{Api, Metadata, Node, NodeSelector, Pod, Resource};
+use crate::cluster::api::{Api, Metadata, Node, NodeSelector, Pod, Resource, devices_of_drivers};
 use crate::cluster::kubeadm::{CORDONED_BY, MARK_PREFIX};
 use crate::core::error::Result;
 use crate::inventory::Inventory;
@@ -43,6 +43,11 @@ struct Claim {
     name: String,
 }
 
+/// The resource of a device plugin that was removed stays in the node object, with the amount 0.
+fn offers(node: &Node, resource: &str) -> bool {
+    node.status.allocatable.get(resource).is_some_and(|amount| amount != "0")
+}
+
 /// A cordon of provision ends with the turn of the node.
 fn accepts_pods(node: &Node) -> bool {
     let is_in_turn = node.metadata.annotations.contains_key(&format!("{MARK_PREFIX}{CORDONED_BY}"));
@@ -73,6 +78,7 @@ impl Targets {
 
         let mut targets =
             Self { nodes, others, volumes: HashMap::new(), host_paths: HashMap::new(), names: HashMap::new() };
+        targets.add_devices_of_drivers(api, evicted).await?;
         if evicted.iter().any(|pod| !pod.claims.is_empty()) {
             for Volume { metadata, spec } in api.list(&Resource::PERSISTENT_VOLUMES.all()).await? {
                 targets.names.extend(spec.claim_ref.clone().zip(metadata.map(|metadata| metadata.name)));
@@ -84,6 +90,36 @@ impl Targets {
             }
         }
         Ok(targets)
+    }
+
+    /// A pod that runs with an extended resource which its node does not report has it from a driver of DRA. Each node then
+    /// counts as offering as many of it as that driver has devices there.
+    async fn add_devices_of_drivers(&mut self, api: Api<'_>, evicted: &[&Pod]) -> Result<()> {
+        let mut unreported: BTreeSet<(&String, &String)> = BTreeSet::new();
+        for pod in evicted {
+            let is_missing = |name: &&String| {
+                name.contains('/') && self.all().any(|own| own.metadata.name == pod.node && !offers(own, name))
+            };
+            unreported.extend(pod.requests.keys().filter(is_missing).map(|name| (&pod.node, name)));
+        }
+        if unreported.is_empty() {
+            return Ok(());
+        }
+
+        let mut drivers = HashMap::new();
+        for node in self.all() {
+            drivers.insert(node.metadata.name.clone(), devices_of_drivers(api, &node.metadata.name).await?);
+        }
+        for (holder, resource) in unreported {
+            for node in self.nodes.iter_mut().filter(|node| !offers(node, resource)) {
+                let same =
+                    drivers[&node.metadata.name].iter().filter(|(driver, _)| drivers[holder].contains_key(*driver));
+                node.status
+                    .allocatable
+                    .insert(resource.clone(), same.map(|(_, count)| count).sum::<usize>().to_string());
+            }
+        }
+        Ok(())
     }
 
     /// The test whether the selectors, the tolerations and the volumes of the pod allow a node.

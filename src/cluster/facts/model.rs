@@ -279,7 +279,7 @@ impl HostFacts {
     /// The packages of the inventory that are for this host. `None` when there are none for its release or its system.
     #[must_use]
     pub fn package_set(&self, inv: &Inventory) -> Option<PackageSet> {
-        inv.packages.set_for(self.package_kind()?, &format!("{}-{}", self.os_id, self.os_version))
+        inv.packages.set_for(self.package_kind()?, &self.release_with(&self.os_version))
     }
     /// The release whose hosts share their repositories, like `rocky-9` or `ubuntu-24.04`. A host may report any text, so
     /// this has only the characters of a release.
@@ -287,8 +287,11 @@ impl HostFacts {
     pub fn major_release(&self) -> String {
         let is_rpm = self.package_kind() == Some(PackageKind::Rpm);
         let version = self.os_version.split_once('.').filter(|_| is_rpm).map_or(&*self.os_version, |(major, _)| major);
-        let release = format!("{}-{version}", self.os_id);
-        release.chars().filter(|c| c.is_ascii_alphanumeric() || "-.".contains(*c)).take(40).collect()
+        self.release_with(version)
+    }
+    fn release_with(&self, version: &str) -> String {
+        let release = format!("{}-{}", self.os_id, if version.is_empty() { "rolling" } else { version });
+        release.to_lowercase().chars().filter(|c| c.is_ascii_alphanumeric() || "-.".contains(*c)).take(40).collect()
     }
     /// Whether the host is neither a node nor a member of etcd yet.
     #[must_use]

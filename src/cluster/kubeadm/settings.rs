@@ -22,6 +22,7 @@ use super::site::patch_digests;
 use super::wire::HostPathMount;
 use crate::core::error::{Context as _, Result};
 use crate::core::escape::{environment_quoted, environment_value, environment_word, environment_words};
+use crate::core::image::ImageName;
 use crate::core::limits::yaml;
 use crate::core::pem::address;
 use crate::inventory::{EtcdAccess, EtcdMode, Inventory, Node, REPEATED};
@@ -276,7 +277,7 @@ impl StaticPods {
     /// The tag of the image of a component.
     #[must_use]
     pub fn tag(&self, component: &str) -> Option<&str> {
-        Some(self.pods.get(component)?.image.split('@').next()?.rsplit_once(':')?.1)
+        ImageName::of(&self.pods.get(component)?.image).tag
     }
 
     /// As [`Self::on_host`], also for a file in a mounted directory.

@@ -16,7 +16,7 @@ pub use comment::{comment, is_hidden};
 pub use config::{haproxy_word, plain_line, plain_word};
 pub use quoted::{prometheus_label, toml_string, yaml_quoted, yaml_scalar};
 pub(crate) use shell::shell_line;
-pub use shell::shell_quote;
+pub use shell::{shell_path, shell_quote};
 pub use systemd::{environment_line, environment_word, environment_words, unit_setting, unit_shell_word, unit_word};
 pub(crate) use systemd::{environment_quoted, environment_value};
 pub(crate) use visible::visible;

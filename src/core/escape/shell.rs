@@ -11,6 +11,12 @@ pub fn shell_quote(word: &str) -> String {
     format!("'{}'", word.replace('\'', r"'\''").replace('\0', &super::LOST.to_string()))
 }
 
+/// A path for a command in a message, which works when it is pasted.
+#[must_use]
+pub fn shell_path(path: &std::path::Path) -> String {
+    shell_quote(&path.to_string_lossy())
+}
+
 /// Words as one line for a POSIX shell, each quoted when it needs it.
 pub(crate) fn shell_line<W: AsRef<str>>(words: &[W]) -> String {
     words.iter().map(|w| shell_quote(w.as_ref())).collect::<Vec<_>>().join(" ")

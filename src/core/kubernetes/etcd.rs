@@ -44,6 +44,15 @@ pub fn floor_before(next: Release) -> Option<Release> {
     }
 }
 
+/// The first release of 3.7 that starts with entries of 3.5 in its log: <https://github.com/etcd-io/etcd/pull/22804>.
+pub const REPLAYS_OLD_LOG: Release = Release::new(3, 7, 4);
+
+/// Whether `last` panics after an upgrade from `first` in one run. The release between them takes no snapshot so soon.
+#[must_use]
+pub fn panics_on_log_of(first: Release, last: Release) -> bool {
+    first < Release::new(3, 6, 0) && (Release::new(3, 7, 0)..REPLAYS_OLD_LOG).contains(&last)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

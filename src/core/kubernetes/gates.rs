@@ -19,11 +19,11 @@ const OF_ALL: [&str; 2] = ["AllAlpha", "AllBeta"];
 const NOT_IN: [(Component, &str); 1] = [(Component::KubeScheduler, "ControllerManagerReleaseLeaderElectionLockOnExit")];
 
 /// The gates of kubeadm itself, each with the first minor version without it, and the first one in which it is locked
-/// to true: `InitFeatureGates` in cmd/kubeadm/app/features/features.go of 1.35 and 1.36.
+/// to true: `InitFeatureGates` in cmd/kubeadm/app/features/features.go of 1.35 to 1.37.
 const KUBEADM: [(&str, Option<u32>, Option<u32>); 4] = [
     ("ControlPlaneKubeletLocalMode", Some(36), Some(35)),
-    ("NodeLocalCRISocket", None, Some(36)),
-    ("PublicKeysECDSA", None, None),
+    ("NodeLocalCRISocket", Some(37), Some(36)),
+    ("PublicKeysECDSA", Some(37), None),
     ("RootlessControlPlane", None, None),
 ];
 

@@ -10,7 +10,7 @@ mod sysctls;
 mod taints;
 
 pub use component::{Component, LOCAL_CONTROLLERS};
-pub use etcd::{external_etcd_floor, floor_before, stacked_etcd_floor};
+pub use etcd::{REPLAYS_OLD_LOG, external_etcd_floor, floor_before, panics_on_log_of, stacked_etcd_floor};
 pub use flags::{UnknownFlag, unknown_flag};
 pub use gates::{GateFault, gate_fault, kubeadm_gate_fault, locked_between};
 pub use removals::{Gone, GoneFlags, Table, table};

@@ -68,6 +68,7 @@ limits! {
     DOWNLOAD "download" Bytes 16 * GIB, "A download whose size is not known before";
     IMAGE_ARCHIVE "image-archive" Bytes 256 * GIB, "The content of an archive of images";
     METADATA "metadata" Bytes 4 * MIB, "An OCI manifest, a file of checksums, the token of a registry";
+    INDEX_MANIFESTS "index-manifests" Items 1_000, "The manifests in the index of an OCI artifact";
     UPSTREAM_SIGNATURE "upstream-signature" Bytes 64 * KIB, "The signature of an upstream file";
     ARCHIVE "archive" Bytes 4 * GIB, "A release archive or a chart, unpacked";
     ARCHIVE_FILES "archive-files" Files 20_000, "A release archive or a chart";

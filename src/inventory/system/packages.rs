@@ -145,7 +145,8 @@ pub struct PackageRepository {
     #[serde(rename = "type")]
     pub kind: PackageKind,
     /// The release that the repository is for: `ID` and `VERSION_ID` of /etc/os-release, like "debian-13" or
-    /// "ubuntu-24.04". "rocky-9" also covers 9.4. A repository without it is searched for every release. When one
+    /// "ubuntu-24.04". "rocky-9" also covers 9.4. Without a `VERSION_ID`, as in Debian testing, it is like "debian-rolling".
+    /// A repository without it is searched for every release. When one
     /// repository of a type has it, a host needs a repository that names its release.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub os: Option<String>,

@@ -7,9 +7,13 @@
 use std::io;
 use std::path::Path as FilePath;
 
+use std::collections::BTreeMap;
+
 use serde_json::Value;
 
+use super::site::kubelet_tables;
 use super::weak::{ACCEPT, RULES, Rule, names, off, old_tls, on};
+use crate::inventory::Kubelet;
 use crate::inventory::file::tree::{Finding, Path, at, under};
 use crate::inventory::model::Inventory;
 use crate::inventory::security::profile::apply_profile;
@@ -102,11 +106,15 @@ pub(in crate::inventory) fn weak_settings(inv: &Inventory, content: Content<'_>)
         [(RULES, true, true), (OPENING, true, true), (AGAINST_PROFILE, hardened, true), (NOTED, hardened, false)];
     for (rules, _, disables) in tables.into_iter().filter(|table| table.1) {
         for (component, argument, is_weak, does) in rules {
-            let Some(Setting { place, value }) = setting(inv, component, argument) else { continue };
+            let of_kubelets = kubelet_tables(inv).filter(|_| *component == "kubelet");
+            let of_kubelets = of_kubelets.filter_map(|(place, own)| kubelet_setting(own, &place, argument));
             // `weak::check` reports these.
             let known = RULES.iter().any(|rule| (rule.0, rule.1, rule.3) == (*component, *argument, *does));
-            if is_weak(&value) && !(known && place == at([component, "extra_args", argument])) {
-                add(place, format!("this value {does}"), "remove it", disables);
+
+            for Setting { place, value } in setting(inv, component, argument).into_iter().chain(of_kubelets) {
+                if is_weak(&value) && !(known && place == at([component, "extra_args", argument])) {
+                    add(place, format!("this value {does}"), "remove it", disables);
+                }
             }
         }
     }
@@ -138,21 +146,31 @@ fn setting(inv: &Inventory, component: &str, argument: &str) -> Option<Setting> 
         "controller_manager" => &inv.controller_manager.extra_args,
         "scheduler" => &inv.scheduler.extra_args,
         "etcd" => &inv.etcd.extra_args,
-        _ => &inv.kubelet.extra_args,
+        _ => return None,
     };
-    // The components read `_` in the name of a flag as `-`, and the later one of two spellings counts.
-    if let Some((key, value)) = args.iter().rfind(|(key, _)| key.replace('_', "-") == argument) {
-        return Some(Setting { place: at([component, "extra_args", key]), value: value.clone() });
+    flag(args, &at([component]), argument)
+}
+
+/// The components read `_` in the name of a flag as `-`, and the later one of two spellings counts.
+fn flag(args: &BTreeMap<String, String>, table: &Path, argument: &str) -> Option<Setting> {
+    let (key, value) = args.iter().rfind(|(key, _)| key.replace('_', "-") == argument)?;
+    Some(Setting { place: under(&under(table, "extra_args"), key), value: value.clone() })
+}
+
+/// The argument in one table of the kubelet, or else the field of its configuration that means the same.
+fn kubelet_setting(kubelet: &Kubelet, table: &Path, argument: &str) -> Option<Setting> {
+    if let Some(setting) = flag(&kubelet.extra_args, table, argument) {
+        return Some(setting);
     }
-    let (_, field) = KUBELET_FIELDS.iter().find(|(name, _)| component == "kubelet" && *name == argument)?;
+    let (_, field) = KUBELET_FIELDS.iter().find(|(name, _)| *name == argument)?;
     let mut keys = field.split('/');
-    let top = inv.kubelet.config.get(keys.next()?)?;
+    let top = kubelet.config.get(keys.next()?)?;
     let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let value = match keys.try_fold(top, |value, key| value.get(key))? {
         Value::Array(items) => items.iter().map(text).collect::<Vec<_>>().join(","),
         one => text(one),
     };
-    Some(Setting { place: field.split('/').fold(at(["kubelet", "config"]), |path, key| under(&path, key)), value })
+    Some(Setting { place: field.split('/').fold(under(table, "config"), |path, key| under(&path, key)), value })
 }
 
 /// The place of a list of admission plugins, those of kubeadm and the profile that it lacks, and the complete list.

@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 
+use super::site::kubelet_tables;
 use super::syntax::go_bool;
 use crate::core::error::Result;
 use crate::core::kubernetes::{
@@ -10,9 +11,11 @@ use crate::core::kubernetes::{
 };
 use crate::core::version::{KubeVersion, Release};
 use crate::inventory::file::redact::shown;
-use crate::inventory::file::tree::{Finding, Path, at};
+use crate::inventory::file::tree::{Finding, Path, at, under};
 use crate::inventory::{EtcdMode, Inventory};
 
+/// The first minor version whose default etcd is 3.7.
+const ETCD_3_7_FROM: u32 = 37;
 /// The documentation of feature gates and their stages.
 const GATES: &str = "https://kubernetes.io/docs/reference/command-line-tools-reference/feature-gates/";
 
@@ -47,6 +50,14 @@ fn etcd(inventory: &Inventory, version: KubeVersion, found: &mut Vec<Finding>) {
             format!("kubeadm {version} does not work with etcd {has}: it needs {floor} or newer"),
             format!("set {key} to a release from {floor} on, or remove it: the default fits the Kubernetes version"),
         ));
+    }
+    let is_3_7 = has.map_or(version.minor >= ETCD_3_7_FROM, |has| has >= Release::new(3, 7, 0));
+    for flag in etcd.extra_args.keys().filter(|flag| is_3_7 && flag.starts_with("experimental-")) {
+        let help = "use the flag without `experimental-`, or its gate in `feature-gates`; see \
+                    https://etcd.io/docs/v3.7/upgrades/upgrade_3_7/";
+        let finding =
+            Finding::error(at(["etcd", "extra_args", flag]), format!("etcd 3.7 has no flag --{}", shown(flag)), help);
+        found.push(Finding { on_key: true, ..finding });
     }
     if etcd.mode != EtcdMode::Stacked {
         return;
@@ -105,14 +116,17 @@ fn cgroup_v1(inventory: &Inventory, version: KubeVersion, found: &mut Vec<Findin
 /// Validates flags, feature gates and admission plugins.
 fn components(inventory: &Inventory, version: KubeVersion, found: &mut Vec<Finding>) -> Result<()> {
     let removed = table()?;
-    for (component, args) in [
+    let of_control_planes = [
         (Component::KubeApiserver, &inventory.apiserver.extra_args),
         (Component::KubeControllerManager, &inventory.controller_manager.extra_args),
         (Component::KubeScheduler, &inventory.scheduler.extra_args),
-        (Component::Kubelet, &inventory.kubelet.extra_args),
-    ] {
+    ];
+    let of_control_planes = of_control_planes.map(|(component, args)| (component, at([component.table()]), args));
+    let of_kubelets = kubelet_tables(inventory).map(|(place, own)| (Component::Kubelet, place, &own.extra_args));
+
+    for (component, place, args) in of_control_planes.into_iter().chain(of_kubelets) {
         for (flag, value) in args {
-            let path = at([component.table(), "extra_args", flag]);
+            let path = under(&under(&place, "extra_args"), flag);
             let gone = removed
                 .flag
                 .iter()
@@ -150,11 +164,11 @@ fn components(inventory: &Inventory, version: KubeVersion, found: &mut Vec<Findi
             }
         }
     }
-    for (component, config) in
-        [(Component::Kubelet, &inventory.kubelet.config), (Component::KubeProxy, &inventory.kube_proxy.config)]
-    {
+    let of_kubelets = kubelet_tables(inventory).map(|(place, own)| (Component::Kubelet, place, &own.config));
+    let of_proxy = (Component::KubeProxy, at([Component::KubeProxy.table()]), &inventory.kube_proxy.config);
+    for (component, place, config) in of_kubelets.chain([of_proxy]) {
         for (gate, value) in config.get("featureGates").and_then(Value::as_object).into_iter().flatten() {
-            let path = at([component.table(), "config", "featureGates", gate]);
+            let path = under(&under(&under(&place, "config"), "featureGates"), gate);
             match value.as_bool() {
                 Some(on) => gate_of(
                     component.to_string(),

@@ -152,11 +152,13 @@ fn of_deb(path: Path) -> Finding {
 
 fn is_release(text: &str) -> bool {
     let Some((id, version)) = text.rsplit_once('-') else { return false };
-    let is_number = |part: &str| !part.is_empty() && part.bytes().all(|b| b.is_ascii_digit());
+    // Kylin has the version V10.
+    let is_version = version.contains(|c: char| c.is_ascii_digit()) || version == "rolling";
 
     id.starts_with(|c: char| c.is_ascii_lowercase())
-        && id.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-')
-        && version.split('.').all(is_number)
+        && text.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b"-.".contains(&b))
+        && is_version
+        && !version.split('.').any(str::is_empty)
         && text.len() <= 40
 }
 

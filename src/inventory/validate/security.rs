@@ -124,8 +124,10 @@ fn check_kubelets(inventory: &Inventory, found: &mut Vec<Finding>) {
         conflict(at(["kubelet", "config", "serverTLSBootstrap"]), "serverTLSBootstrap");
     }
     let gate = "RotateKubeletServerCertificate";
-    if off(config.get("featureGates").and_then(|gates| gates.get(gate))) {
-        conflict(at(["kubelet", "config", "featureGates", gate]), gate);
+    for (place, own) in super::site::kubelet_tables(inventory) {
+        if off(own.config.get("featureGates").and_then(|gates| gates.get(gate))) {
+            conflict(["config", "featureGates", gate].into_iter().fold(place, |path, key| under(&path, key)), gate);
+        }
     }
     for name in ["tls-cert-file", "tls-private-key-file", "rotate-server-certificates"] {
         if inventory.kubelet.extra_args.get(name).is_some_and(|value| value != "true") {

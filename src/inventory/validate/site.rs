@@ -3,6 +3,7 @@
 use super::site_files::{is_word, known_pools};
 use super::syntax::{is_argument_name, is_dns_label, is_node_path, is_registry, is_ssh_host};
 use crate::core::image::full_name;
+use crate::inventory::Kubelet;
 use crate::inventory::file::redact::shown;
 use crate::inventory::file::tree::{Finding, Path, at, under};
 use crate::inventory::network::node_local_dns::cluster_dns;
@@ -114,6 +115,12 @@ fn level(settings: &HostSettings, path: &Path, found: &mut Vec<Finding>) {
             ));
         }
     }
+}
+
+/// `[kubelet]` and the table of each pool, with their places. A check of a key that a pool may set reads them all.
+pub(super) fn kubelet_tables(inventory: &Inventory) -> impl Iterator<Item = (Path, &Kubelet)> {
+    let of_pools = inventory.pools.iter().map(|(name, pool)| (at(["pools", name, "kubelet"]), &pool.kubelet));
+    std::iter::once((at(["kubelet"]), &inventory.kubelet)).chain(of_pools)
 }
 
 fn kubelet(inventory: &Inventory, pool: &HostSettings, path: &Path, minor: u32, found: &mut Vec<Finding>) {

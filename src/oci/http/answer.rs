@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use reqwest::header::{CONTENT_TYPE, HeaderValue, RETRY_AFTER};
 use reqwest::{Response, StatusCode};
 
+use super::body::Pieces;
 use super::fault::{Settings, same_server};
 use super::retry::{Failure, MAX_PAUSE, is_passing, retry_after};
 use crate::core::error::Error;
@@ -48,22 +49,22 @@ pub(crate) struct Refused {
 impl Refused {
     /// Reads the response to a request for `url`. A body that cannot be read is no error, because the message is
     /// optional.
-    pub(crate) async fn read(url: &str, mut answer: Response) -> Self {
+    pub(crate) async fn read(url: &str, answer: Response) -> Self {
         let header = |name| answer.headers().get(name).and_then(|v: &HeaderValue| v.to_str().ok()).unwrap_or_default();
         let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |d| i64::try_from(d.as_secs()).unwrap_or(0));
         let asked = retry_after(header(RETRY_AFTER), now);
         let kind = header(CONTENT_TYPE).to_ascii_lowercase();
         let other = (!same_server(url, answer.url()))
             .then(|| answer.url().authority().rsplit('@').next().unwrap_or_default().to_owned());
-        let mut body = Vec::new();
+        let (status, mut pieces, mut body) = (answer.status(), Pieces::of(answer), Vec::new());
         while body.len() < MAX_READ {
-            match answer.chunk().await {
+            match pieces.next().await {
                 Ok(Some(piece)) => body.extend_from_slice(&piece),
                 _ => break,
             }
         }
         body.truncate(MAX_READ);
-        Self { status: answer.status(), words: read_words(&kind, &body), asked, other }
+        Self { status, words: read_words(&kind, &body), asked, other }
     }
 
     /// The URL with the status and the server's message.

@@ -30,13 +30,12 @@ pub fn tls_init() {
     ONCE.call_once(|| drop(tls_provider().install_default()));
 }
 
-/// The TLS settings of a client that trusts the CAs of the system and the certificates in `named`.
-pub(crate) fn tls_config(named: Vec<CertificateDer<'static>>) -> Result<rustls::ClientConfig> {
-    tls_config_as(named, None)
-}
-
-/// Like [`tls_config`], for a client that presents `own` to a server that requests a certificate.
-fn tls_config_as(named: Vec<CertificateDer<'static>>, own: Option<&ClientCertificate>) -> Result<rustls::ClientConfig> {
+/// The TLS settings of a client that trusts the CAs of the system and the certificates in `named`. It presents `own` to a
+/// server that requests a certificate.
+pub(crate) fn tls_config_as(
+    named: Vec<CertificateDer<'static>>,
+    own: Option<&ClientCertificate>,
+) -> Result<rustls::ClientConfig> {
     tls_init();
     let setting_up = || "failed to set up HTTPS".to_owned();
     let hint = "the CAs come from the system: install ca-certificates, or name a file in SSL_CERT_FILE";

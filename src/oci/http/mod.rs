@@ -13,9 +13,10 @@ mod trust;
 mod web;
 
 pub(crate) use answer::{LoggedIn, Refused};
+pub(crate) use body::{Pieces, body};
 pub(crate) use client::send;
 pub use client::tls_init;
-pub(crate) use client::{builder, certificates, tls_config};
+pub(crate) use client::{builder, certificates, tls_config_as};
 pub(crate) use fault::{Settings, unreachable};
 pub(crate) use login::{Login, authorized, base64_basic, read_password};
 pub(crate) use retry::{ATTEMPTS, Attempts, FIRST_PAUSE, Failure, pause};

@@ -40,6 +40,8 @@ pub(crate) struct WebRequest<'a> {
     most: Option<u64>,
     /// The limit of a body without an expected size.
     limit: &'static InputLimit,
+    /// The statuses that mean that there is no such file.
+    missing: &'static [StatusCode],
     of: Of,
 }
 
@@ -80,13 +82,21 @@ impl<'a> Web<'a> {
 
     /// A request for a file.
     pub(crate) fn file(&self, url: impl Into<String>) -> WebRequest<'_> {
-        WebRequest { web: self, url: url.into(), accept: None, most: None, limit: DOWNLOAD, of: Of::File }
+        WebRequest {
+            web: self,
+            url: url.into(),
+            accept: None,
+            most: None,
+            limit: DOWNLOAD,
+            missing: &[StatusCode::NOT_FOUND],
+            of: Of::File,
+        }
     }
 
     /// A request for `url`, which belongs to the repository `name` in `registry`.
     pub(crate) fn of_repository(&self, registry: &str, name: &str, url: String) -> WebRequest<'_> {
         let of = Of::Repository { registry: registry.into(), name: name.into() };
-        WebRequest { web: self, url, accept: None, most: None, limit: DOWNLOAD, of }
+        WebRequest { of, ..self.file(url) }
     }
 
     /// Refuses an `http://` URL from a document with an `https://` URL, when it would receive a login.
@@ -113,6 +123,11 @@ impl WebRequest<'_> {
     /// Sets the accepted media types.
     pub(crate) fn accepting(self, types: &[&str]) -> Self {
         Self { accept: Some(types.join(", ")), ..self }
+    }
+
+    /// Sets the statuses that mean that there is no such file.
+    pub(crate) fn missing_with(self, missing: &'static [StatusCode]) -> Self {
+        Self { missing, ..self }
     }
 
     /// Sets the maximum size of the body, in bytes.
@@ -206,7 +221,7 @@ impl WebRequest<'_> {
         while attempts.next().await {
             let failure = match self.once(0).await {
                 // A missing file is a valid result.
-                Ok(answer) if answer.status() == StatusCode::NOT_FOUND => return Ok(None),
+                Ok(answer) if self.missing.contains(&answer.status()) => return Ok(None),
                 Ok(answer) if answer.status().is_success() => {
                     let headers = answer.headers().clone();
                     match body(answer, limit, &self.url).await {

@@ -9,7 +9,7 @@ use crate::core::PhaseId;
 use crate::core::error::Result;
 use crate::inventory::Inventory;
 use crate::ops::survey::{Hosts, Probing, plan_for, refuse, refuse_broken};
-use crate::plan::upgrade::chain::{after, is_in_stage, stage};
+use crate::plan::upgrade::chain::{after, is_in_stage, refuse_old_log, stage};
 use crate::plan::{Plan, Step, StepId, space_findings};
 
 /// The plans of the stages, which are never none. Each is made for the facts that the one before will cause, so that
@@ -25,6 +25,9 @@ pub(in crate::ops) async fn stages(
     for step in inv.chain() {
         let facts = then.as_ref().unwrap_or(facts);
         let Some(own) = stage(step, bundle, facts)? else { continue };
+        if then.is_none() {
+            refuse_old_log(inv, bundle, facts)?;
+        }
         let nodes = facts.nodes.require()?;
         let mut plan = plan_for(&own, bundle, hosts, facts, probing).await?.only(|step| is_in_stage(&own, nodes, step));
         for step in &mut plan.steps {

@@ -10,6 +10,7 @@ use super::saved::SavedPlan;
 use super::signers::compare_signers;
 use crate::cluster::facts::{Facts, observe};
 use crate::core::error::{Context as _, Error, Result};
+use crate::core::escape::shell_quote;
 use crate::core::node_paths::{APPROVALS_FILE, PLANS_FILE};
 use crate::core::refusal::{lines_up_to, listed_up_to};
 use crate::core::state::{path_part, private_dir};
@@ -330,7 +331,8 @@ impl<'a> Permit<'a> {
             "the plan {path} has {count} of {required} approvals that {source} requires; nothing was changed"
         ))
         .hint(format!(
-            "these approvers have not signed it: {others}; each runs `provision plan approve {path} --key KEY`"
+            "these approvers have not signed it: {others}; each runs `provision plan approve {} --key KEY`",
+            shell_quote(&path.to_string())
         )))
     }
 }

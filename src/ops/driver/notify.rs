@@ -8,9 +8,11 @@ use serde_json::Value;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::secret::SecretText;
 use crate::inventory::Inventory;
-use crate::oci::http::{builder, certificates};
+use crate::oci::http::{Refused, builder, certificates};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
+/// Shorter parts of a URL are no secret.
+const SHORTEST_TOKEN: usize = 8;
 /// The pauses before each further attempt.
 const PAUSES: [Duration; 2] = [Duration::from_millis(500), Duration::from_secs(2)];
 
@@ -52,11 +54,13 @@ impl Webhook {
             if let Some(secret) = &self.secret {
                 request = request.header("X-Provision-Signature", signature(secret, &body));
             }
-            let result = request.send().await.and_then(reqwest::Response::error_for_status);
             // The URL may contain a token.
-            let error = match result {
-                Ok(_) => return Ok(()),
-                Err(error) => error.without_url(),
+            let error = match request.send().await {
+                Ok(answer) if answer.status().is_success() => return Ok(()),
+                Ok(answer) => {
+                    Error::failed(self.without_token(&Refused::read(&self.url, answer).await.attempted("it")))
+                }
+                Err(error) => Error::failed("it did not answer").source(error.without_url()),
             };
             match pauses.next() {
                 Some(pause) => tokio::time::sleep(*pause).await,
@@ -64,6 +68,26 @@ impl Webhook {
             }
         }
     }
+
+    /// A server may repeat the path of the request in its reason.
+    fn without_token(&self, reason: &str) -> String {
+        let parts = self.url.split(['/', '?', '&', '=', ':', '@']).filter(|part| part.len() >= SHORTEST_TOKEN);
+        parts.fold(reason.to_owned(), |reason, part| reason.replace(part, "..."))
+    }
+}
+
+/// The message as a sentence, which Slack, Mattermost and Rocket.Chat post. An error may have the text of a node, so each
+/// value is code, in which nothing is a link or a mention.
+pub(super) fn chat_text(message: &Value) -> String {
+    let code = |key: &str| {
+        let text = message[key].as_str().unwrap_or_default().split_whitespace().collect::<Vec<_>>().join(" ");
+        format!("`{:.1000}`", text.replace('`', "'").replace('<', "‹"))
+    };
+    let [command, cluster, user, host] = ["command", "cluster", "user", "host"].map(code);
+
+    let event = message["event"].as_str().unwrap_or_default();
+    let cause = if message["error"].is_string() { format!(": {}", code("error")) } else { String::new() };
+    format!("{command} of cluster {cluster} by {user} on {host} has {event}{cause}")
 }
 
 fn signature(secret: &SecretText, body: &str) -> String {
@@ -87,6 +111,36 @@ mod tests {
             signature(&secret, "what do ya want for nothing?"),
             "sha256=5bdcc146bf60754e6a042426089575c75a003f089d2739839dec58b964ec3843"
         );
+    }
+
+    #[test]
+    fn text_for_a_chat_has_no_mention_outside_of_code() {
+        let message = serde_json::json!({
+            "event": "failed", "command": "apply", "cluster": "shop", "user": "ops", "host": "jump",
+            "error": "w1: `@all`\n<!channel>",
+        });
+        let text = "`apply` of cluster `shop` by `ops` on `jump` has failed: `w1: '@all' ‹!channel>`";
+        assert_eq!(chat_text(&message), text);
+    }
+
+    #[tokio::test]
+    async fn refusal_of_a_webhook_has_its_reason_without_the_token() -> Result<()> {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.context(|| "bind".into())?;
+        let address = listener.local_addr().context(|| "address".into())?;
+        tokio::spawn(async move {
+            while let Ok((mut stream, _)) = listener.accept().await {
+                let _ = stream.read(&mut [0; 4096]).await;
+                let reply = "HTTP/1.1 400 Bad Request\r\nContent-Length: 24\r\nConnection: close\r\n\r\nno channel at s3cr3t0k3n";
+                let _ = stream.write_all(reply.as_bytes()).await;
+                let _ = stream.read_to_end(&mut Vec::new()).await;
+            }
+        });
+
+        let client = builder(Vec::new())?.build().context(|| "client".into())?;
+        let webhook = Webhook { url: format!("http://{address}/hooks/s3cr3t0k3n"), secret: None, client };
+        let report = webhook.send(&Value::Null).await.err().map(|error| error.report()).unwrap_or_default();
+        assert!(report.contains("400 Bad Request: no channel at ...") && !report.contains("s3cr3t"), "{report}");
+        Ok(())
     }
 
     /// Answers two requests on loopback, the first one with an error, and returns the second one.

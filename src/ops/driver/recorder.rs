@@ -11,7 +11,7 @@ use tokio::task::JoinHandle;
 
 use super::content::Content;
 use super::env::Env;
-use super::notify::Webhook;
+use super::notify::{Webhook, chat_text};
 use crate::action::UNCHECKED;
 use crate::action::execute::{Context, Turns};
 use crate::cluster::drain::forecast::Forecast;
@@ -263,16 +263,20 @@ impl Notice {
         about["user"] = user.into();
         about["host"] = host.into();
         let first = webhook.clone().map(|webhook| {
-            let message = Self::message(&about, "started");
+            let message = Self::message(&about, "started", None);
             tokio::spawn(async move { webhook.send(&message).await })
         });
         Self { webhook, about, first }
     }
 
-    fn message(about: &Value, event: &str) -> Value {
+    fn message(about: &Value, event: &str, error: Option<&Error>) -> Value {
         let mut message = about.clone();
         message["event"] = event.into();
         message["at"] = Utc::now().to_rfc3339_opts(SecondsFormat::Millis, true).into();
+        if let Some(error) = error {
+            message["error"] = error.to_string().into();
+        }
+        message["text"] = chat_text(&message).into();
         message
     }
 
@@ -284,10 +288,7 @@ impl Notice {
             Some(Kind::Paused) => "paused",
             Some(_) => "failed",
         };
-        let mut message = Self::message(&self.about, event);
-        if let Some(error) = error {
-            message["error"] = error.to_string().into();
-        }
+        let message = Self::message(&self.about, event, error);
         let first = match self.first {
             Some(first) => first.await.unwrap_or(Ok(())),
             None => Ok(()),

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use super::content::Content;
 use super::cordoned::{in_turn, left_cordoned};
 use super::downtime::end_outages;
 use super::env::{Env, FACTS};
@@ -209,8 +210,8 @@ fn match_hosts(operation: &impl Operation, inv: &mut Inventory, hosts: &mut Host
     Ok(())
 }
 
-/// Checks the plan against the cluster, the rules for every plan, the package managers and the registry. Adds what the
-/// skipped hosts and the package managers require.
+/// Checks the plan against the cluster, the rules for every plan, the bundle, the package managers and the registry. Adds
+/// what the skipped hosts and the package managers require.
 async fn lint(site: &Site<'_>, operation: &impl Operation, plan: &mut Plan) -> Result<()> {
     let Site { env, inv, facts, .. } = *site;
     protect_unlisted(site, plan, operation.leaving()).await?;
@@ -219,8 +220,19 @@ async fn lint(site: &Site<'_>, operation: &impl Operation, plan: &mut Plan) -> R
     plan.warnings.extend(repair_warning(site, &plan.steps));
 
     if let Some(bundle) = operation.bundle() {
+        refuse_missing_blobs(&*bundle, plan)?;
         env.announced("the package managers of the hosts", simulate_packages(site, &*bundle, plan)).await?;
         env.announced("the registry", check_registry(site, &*bundle, plan)).await?;
+    }
+    Ok(())
+}
+
+/// Refuses a plan that uploads a blob which the bundle has lost. The run would fail after it has changed hosts.
+fn refuse_missing_blobs(bundle: &dyn Content, plan: &Plan) -> Result<()> {
+    for step in plan.steps.iter().chain(&plan.later) {
+        if let Action::PutBlob(upload) = &step.action {
+            bundle.blob(&upload.digest)?;
+        }
     }
     Ok(())
 }

@@ -20,11 +20,12 @@ use super::fit::fits;
 use super::quorum::refuse_foreign;
 use crate::action::execute::Context;
 use crate::backup::{BackupManifest, Configured, Drilled, Writer, ca_id, ca_of, file_name, surplus, time_of};
-use crate::bundle::{SIGNATURE_SUFFIX, SigningKey, write_new};
+use crate::bundle::{SIGNATURE_SUFFIX, SigningKey};
 use crate::cluster::facts::Facts;
 use crate::cluster::state::{local_state_probe, node_state};
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::node_paths::{CLUSTER_CA, FORMER_CAS};
+use crate::core::output::{PARTIAL, PRIVATE, Partial, write_new};
 use crate::core::{Digest, hash_file};
 use crate::host::{Answer, Host, LocalHost, Probe};
 use crate::inventory::{Inventory, Recipient, recipient};
@@ -33,8 +34,6 @@ use crate::ops::{Env, Hosts};
 use file::signature_of;
 
 const COMMAND: &str = "etcd snapshot";
-/// The prefix of incomplete backups.
-const PARTIAL: &str = ".partial-";
 /// A partial file without a write for this time belongs to no running command, not even on another machine.
 const ABANDONED: Duration = Duration::from_secs(24 * 3600);
 
@@ -190,12 +189,9 @@ async fn write(
     let now = env.now();
     let target = out.join(file_name(&ctx.inventory.cluster.name, ca_id(ca), now, !recipients.is_empty()));
     // The file has mode 0600 from the start, and is removed when anything fails.
-    let partial = tempfile::Builder::new().prefix(PARTIAL).tempfile_in(out).context(attempted)?;
-    let hashing = Hashing {
-        out: BufWriter::new(partial.as_file().try_clone().context(attempted)?),
-        hash: Sha256::new(),
-        size: 0,
-    };
+    let partial = Partial::of(&target, PRIVATE).context(attempted)?;
+    let hashing =
+        Hashing { out: BufWriter::new(partial.file().try_clone().context(attempted)?), hash: Sha256::new(), size: 0 };
     let mut writer = Writer::new(hashing, recipients)?;
     let manifest = if drills {
         super::snapshot_and_keep(ctx, &node, now, &mut writer, &operation.options(), operation.cancel()).await?
@@ -206,17 +202,16 @@ async fn write(
     written.out.flush().context(attempted)?;
     let (digest, size) = (Digest::from_hash(written.hash.finalize().as_ref()), written.size);
     drop(written.out);
-    partial.as_file().sync_all().context(attempted)?;
-    if hash_file(partial.path()).await? != digest {
+    partial.file().sync_all().context(attempted)?;
+    if hash_file(partial.temporary_path()).await? != digest {
         return Err(Error::failed(format!("{} does not contain what was written", target.display()))
             .hint("the disk loses data: write the backup to another disk"));
     }
     // The signature is written first, so that a signed backup never exists without it.
     if let Some(key) = key {
-        sign(&target, partial.path(), &manifest, key)?;
+        sign(&target, partial.temporary_path(), &manifest, key)?;
     }
-    partial.persist_noclobber(&target).map_err(|e| e.error).context(attempted)?;
-    File::open(out).and_then(|dir| dir.sync_all()).context(attempted)?;
+    partial.create().context(attempted)?;
     Ok((target, manifest, size))
 }
 
@@ -228,7 +223,7 @@ fn sign(target: &Path, partial: &Path, manifest: &BackupManifest, key: &SigningK
     let trusted = format!("provision backup cluster:{} taken:{}", manifest.cluster, manifest.taken_at);
     let untrusted = format!("signature of a provision backup by key {}", key.public().id());
     let signature = key.sign_reader(BufReader::new(file), &trusted, &untrusted)?;
-    write_new(&path, &signature, 0o600).context(attempted)
+    write_new(&path, &signature, PRIVATE).context(attempted)
 }
 
 /// Removes partial backups of runs that were killed.

@@ -3,7 +3,6 @@
 pub(super) mod command;
 
 use std::fs::{File, Permissions};
-use std::io::Write as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::sync::Arc;
@@ -15,6 +14,7 @@ use crate::backup::{DrillRecord, Drilled, Snapshot};
 use crate::core::Digest;
 use crate::core::error::{Context as _, Result};
 use crate::core::node_paths::ETCD_DRILL_DIR;
+use crate::core::output::{PUBLIC, Partial};
 use crate::engine::{Cancel, Options, execute};
 use crate::host::Command;
 use crate::plan::{Plan, drill_plan};
@@ -85,13 +85,11 @@ pub fn record_drill(result: &Path, metrics: &Path, record: &DrillRecord) -> Resu
 
 /// Replaces a file, whole or not at all. Every user can read it, whatever the umask is: node_exporter is not root.
 fn write_public(path: &Path, text: &str) -> Result<()> {
-    let attempted = || format!("failed to write {}", path.display());
-    let mut file =
-        tempfile::Builder::new().prefix(".partial-").tempfile_in(path.parent().unwrap_or(path)).context(attempted)?;
-    file.write_all(text.as_bytes()).context(attempted)?;
-    file.as_file().set_permissions(Permissions::from_mode(0o644)).context(attempted)?;
-    file.as_file().sync_all().context(attempted)?;
-    file.persist(path).context(attempted).map(drop)
+    let written = Partial::with(path, text.as_bytes(), PUBLIC).and_then(|partial| {
+        partial.file().set_permissions(Permissions::from_mode(PUBLIC))?;
+        partial.replace()
+    });
+    written.context(|| format!("failed to write {}", path.display()))
 }
 
 #[cfg(test)]

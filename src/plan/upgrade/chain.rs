@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::Running;
 use super::between::{api_servers, version};
+use super::refusals::running;
 use crate::bundle::{ArtifactKind, BundleManifest};
 use crate::cluster::facts::{Facts, NodeList};
 use crate::cluster::kubeadm::UPGRADING_TO;
@@ -10,8 +12,9 @@ use crate::cluster::state::{Membership, is_marked};
 use crate::core::PhaseId;
 use crate::core::Reading;
 use crate::core::error::{Error, Result};
+use crate::core::kubernetes::{REPLAYS_OLD_LOG, panics_on_log_of};
 use crate::core::version::{KubeVersion, Release};
-use crate::inventory::Inventory;
+use crate::inventory::{EtcdMode, Inventory};
 use crate::plan::model::Step;
 use crate::plan::parts::Parts;
 
@@ -65,6 +68,20 @@ pub fn stage(mut step: Inventory, bundle: &BundleManifest, facts: &Facts) -> Res
     }
     step.selection.limit_to(chosen);
     Ok(Some(step))
+}
+
+/// Errors (`Refused`): the etcd of the last stage would not start after the others.
+pub fn refuse_old_log(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Result<()> {
+    let Running { etcd, next_etcd, .. } = running(inv, &bundle.at(&inv.cluster.version), facts)?;
+    let Some((first, last)) = etcd.into_values().min().zip(next_etcd) else { return Ok(()) };
+    if !panics_on_log_of(first, last) {
+        return Ok(());
+    }
+
+    let key = if inv.etcd.mode == EtcdMode::Stacked { "etcd.image_tag" } else { "etcd.version" };
+    Err(Error::refused(format!("etcd {last} does not start with the log of the running {first}; nothing was changed"))
+        .hint("upgrade to 1.36 with a bundle of its own, and let the cluster run for a day before the next upgrade")
+        .hint(format!("that next bundle needs no pause with etcd {REPLAYS_OLD_LOG} or later in {key}")))
 }
 
 /// Whether a step of the plan for a stage runs in it. Settings, joins and charts wait for the last version.

@@ -108,7 +108,7 @@ fn site_corefile(inv: &Inventory, facts: &Facts, wanted: &str) -> Option<Refusal
     Some(Refusal::new(reason, "add \"addon/coredns\" to kubeadm.skip_phases: CoreDNS then stays as it is"))
 }
 
-fn running(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Result<Running> {
+pub(super) fn running(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Result<Running> {
     let version = |text: &str| plain_version(text).trim_start_matches('v').parse::<KubeVersion>().ok();
     let nodes = facts.nodes.require()?;
     let objects = || nodes.iter();

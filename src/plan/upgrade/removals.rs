@@ -49,12 +49,15 @@ impl InUse {
     #[must_use]
     pub fn of(inv: &Inventory) -> Self {
         let mut used = Self::default();
-        for (component, args) in [
+        let kubelets = || std::iter::once(&inv.kubelet).chain(inv.pools.values().map(|pool| &pool.kubelet));
+        let of_control_planes = [
             (Component::KubeApiserver, &inv.apiserver.extra_args),
             (Component::KubeControllerManager, &inv.controller_manager.extra_args),
             (Component::KubeScheduler, &inv.scheduler.extra_args),
-            (Component::Kubelet, &inv.kubelet.extra_args),
-        ] {
+        ];
+        for (component, args) in
+            of_control_planes.into_iter().chain(kubelets().map(|own| (Component::Kubelet, &own.extra_args)))
+        {
             for (flag, value) in args {
                 used.flags.insert(FlagInUse { component, flag: flag.clone() });
                 match flag.as_str() {
@@ -66,9 +69,8 @@ impl InUse {
                 }
             }
         }
-        for (component, config) in
-            [(Component::Kubelet, &inv.kubelet.config), (Component::KubeProxy, &inv.kube_proxy.config)]
-        {
+        let configs = kubelets().map(|own| (Component::Kubelet, &own.config));
+        for (component, config) in configs.chain([(Component::KubeProxy, &inv.kube_proxy.config)]) {
             let set = config.get("featureGates").and_then(Value::as_object).into_iter().flatten();
             let set = set.filter_map(|(gate, on)| Some(GateInUse { component, gate: gate.clone(), on: on.as_bool()? }));
             used.gates.extend(set);

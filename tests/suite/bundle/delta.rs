@@ -171,7 +171,7 @@ fn deltas_are_merged_in_any_order_and_a_missing_base_is_named() {
     assert!(said.contains("lead to different bundles"), "{said}");
     site.ok("c", &["delta", "--have", "v2", "v1", "--out", "d21"]);
     assert!(site.fails(3, "c", &["merge", "--out", "x", "d12", "d21"]).contains("has another of them as its base"));
-    assert!(!site.path("x").exists() && !site.path("x.partial").exists());
+    assert!(!site.path("x").exists() && !site.path(".x.provision-partial").exists());
     // A delta against several bundles needs each one whose blobs it omits.
     site.ok("c", &["delta", "--have", "v1", "--have", "other", "v3", "--out", "small.tar"]);
     site.ok("c", &["merge", "small.tar", "other", "v1", "--out", "merged"]);

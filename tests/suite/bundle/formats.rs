@@ -63,23 +63,24 @@ fn tars_built_from_the_same_lock_are_identical() {
     );
     assert!(blobs.iter().all(|m| m.starts_with("blobs/sha256/")) && blobs.is_sorted(), "{listed}");
     // No second copy of the content is left.
-    assert_eq!(names(&site.path("c1"), "staging"), [""; 0]);
+    assert_eq!(names(&site.path("c1"), ".provision-staging-"), [""; 0]);
     assert_eq!(names(&site.path("one"), ""), ["bundle.tar"]);
 }
 
 #[test]
 fn staging_directory_of_a_killed_build_is_removed_by_the_next_build() {
     let site = built();
-    for name in ["staging-killed", "staging-running"] {
+    for name in [".provision-staging-killed", ".provision-staging-running", "staging-of-the-user"] {
         std::fs::create_dir_all(site.path(&format!("c/{name}/blobs/sha256"))).unwrap();
     }
-    let running = std::fs::File::open(site.path("c/staging-running")).unwrap();
+    let running = std::fs::File::open(site.path("c/.provision-staging-running")).unwrap();
     running.lock().unwrap();
     site.ok("c", &["build", "--out", "bundle.tar"]);
-    assert_eq!(names(&site.path("c"), "staging-"), ["staging-running"]);
+    assert_eq!(names(&site.path("c"), ".provision-staging-"), [".provision-staging-running"]);
     drop(running);
     site.ok("c", &["build", "--out", "bundle.tar"]);
-    assert_eq!(names(&site.path("c"), "staging-"), [""; 0]);
+    assert_eq!(names(&site.path("c"), ".provision-staging-"), [""; 0]);
+    assert!(site.path("c/staging-of-the-user").exists());
 }
 
 #[test]

@@ -1,43 +1,11 @@
 //! Full disks: each case has a small tmpfs of its own. This needs root, which CI has.
 
-use std::path::PathBuf;
-use std::process::Command;
-
 use provision::core::Digest;
 
 use crate::support::site::{Site, text, tree};
+use crate::support::tmpfs::Small;
 
 const KUBELET: &str = "/k8s/v1.36.2/bin/linux/amd64/kubelet";
-
-/// A tmpfs of limited size, which is unmounted when it is dropped.
-struct Small(PathBuf);
-
-impl Small {
-    fn new(at: PathBuf, options: &str) -> Self {
-        std::fs::create_dir_all(&at).unwrap();
-        let this = Self(at);
-        this.mount(options);
-        this
-    }
-
-    fn mount(&self, options: &str) {
-        let out = Command::new("mount").args(["-t", "tmpfs", "-o", options, "tmpfs"]).arg(&self.0).output().unwrap();
-        assert!(out.status.success(), "this test needs root, to mount a tmpfs: {}", text(&out));
-    }
-
-    fn names(&self) -> Vec<String> {
-        let all = std::fs::read_dir(&self.0).unwrap();
-        let mut all: Vec<String> = all.map(|e| e.unwrap().file_name().into_string().unwrap()).collect();
-        all.sort();
-        all
-    }
-}
-
-impl Drop for Small {
-    fn drop(&mut self) {
-        let _ = Command::new("umount").arg("-l").arg(&self.0).status();
-    }
-}
 
 fn publish(site: &Site, body: &[u8]) {
     site.upstream.put(&format!("{KUBELET}.sha256"), "text/plain", Digest::of(body).hex());
@@ -71,7 +39,8 @@ const WRITERS: [&[&str]; 10] = [
 ];
 
 fn fails_on_full_disk(site: &Site, args: &[&str]) -> String {
-    let said = site.fails(3, "c", args);
+    // The path of a temporary directory is absolute.
+    let said = site.fails(3, "c", args).replace(&site.path("full").display().to_string(), "full");
     assert!(said.contains("failed to write full") && said.contains("no space is left on its file system"), "{said}");
     assert!(said.contains("Hint: free some space"), "{said}");
     said
@@ -97,7 +66,7 @@ fn full_disk_is_reported_and_no_partial_bundle_remains() {
         fails_on_full_disk(&site, &[args, &["full/b"]].concat());
         assert_eq!(tree(&small.0), before, "{args:?}");
     }
-    let staging = |e: std::fs::DirEntry| e.file_name().to_string_lossy().starts_with("staging-");
+    let staging = |e: std::fs::DirEntry| e.file_name().to_string_lossy().starts_with(".provision-staging-");
     assert!(!std::fs::read_dir(site.path("c")).unwrap().map(Result::unwrap).any(staging));
 }
 

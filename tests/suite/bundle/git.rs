@@ -113,7 +113,8 @@ fn url_with_a_token_or_an_option_is_refused_and_never_printed() {
     for url in secrets.into_iter().chain(options).chain([format!("{good}?token=hunter2").as_str()]) {
         let url = &url.replace("git.example", site.upstream.base.trim_start_matches("http://"));
         site.edit(&good, url);
-        let mut said = site.fails(3, "c", &["lock"]) + &site.fails(3, "c", &["push-git", "shop", url, "-b", "bundle"]);
+        let push = ["push-git", "shop", url, "-b", "bundle", "--allow-unsigned"];
+        let mut said = site.fails(3, "c", &["lock"]) + &site.fails(3, "c", &push);
         assert!(said.contains("not the URL of a git repository") && said.contains("cannot be used"), "{said}");
         // The lines around an error of syntax are printed too.
         site.edit("\nbranches", "\n= branches");

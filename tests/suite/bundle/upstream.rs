@@ -10,6 +10,8 @@ use provision::bundle::{BundleManifest, Lock};
 use provision::core::Digest;
 use serde_json::json;
 
+use crate::registry::running::{docker_registry, must};
+use crate::support::server::Fault;
 use crate::support::site::{Site, text, tree};
 
 const SIMPLE_SIGNING: &str = "application/vnd.dev.cosign.simplesigning.v1+json";
@@ -217,6 +219,55 @@ fn image_signatures_are_verified_from_the_bundle_without_upstream_access() {
     let said = site.fails(3, "c", &["verify", "bundle", "--strict"]);
     assert!(said.contains("no key is available to check") && said.contains("busybox:1.36"), "{said}");
     site.ok("c", &["verify", "bundle", "--strict", "-i", "signed.toml"]);
+}
+
+#[test]
+fn signature_is_found_at_a_registry_that_refuses_the_referrers_api_or_answers_in_pages() {
+    let site = signed_site();
+    let (_, pause) = pinned(&site, "registry.k8s.io/pause:3.10.2");
+    let (_, haproxy) = pinned(&site, "docker.io/library/haproxy:3.2");
+    let (of_pause, of_haproxy) =
+        (format!("/v2/pause/referrers/{pause}"), format!("/v2/library/haproxy/referrers/{haproxy}"));
+    site.upstream.move_to(&format!("{of_haproxy}?last=1"), &format!("{}{of_haproxy}", site.upstream.base));
+
+    for status in [400, 405, 406] {
+        site.upstream.fail(&of_pause, &[Fault::Status(status); 4]);
+        let next = "Link: <?last=1>; rel=\"next\"\r\n";
+        site.upstream.fail(&of_haproxy, &[Fault::Said(200, next, r#"{"manifests":null}"#)]);
+
+        let file = format!("{status}.toml");
+        site.ok("c", &["lock", "-i", "signed.toml", "--lock", &file]);
+        let signed: Vec<Digest> =
+            Lock::load(&site.path(&file)).unwrap().signatures.into_iter().map(|s| s.signed).collect();
+        assert!(signed.contains(&pause) && signed.contains(&haproxy), "{status}: {signed:?}");
+    }
+}
+
+/// docker-registry has no referrers API.
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
+fn pushed_signature_is_listed_under_the_tag_of_its_subject_beside_those_of_other_signers() {
+    let (site, dir) = (signed_site(), tempfile::tempdir().unwrap());
+    let registry = docker_registry(dir.path(), "", "");
+    let (_, pause) = pinned(&site, "registry.k8s.io/pause:3.10.2");
+    let url = format!("http://{}/v2/registry.k8s.io/pause/manifests/sha256-{}", registry.address, pause.hex());
+
+    let push = || {
+        site.ok("c", &["lock", "-i", "signed.toml"]);
+        site.ok("c", &["build", "-i", "signed.toml"]);
+        site.ok("c", &["push", &registry.address, "--plain-http", "--overwrite-tags", "-i", "signed.toml"]);
+        let index = must("curl", &["curl", "-fsS", "-H", "Accept: application/vnd.oci.image.index.v1+json", &url]);
+        serde_json::from_str::<serde_json::Value>(&index).unwrap()["manifests"].as_array().unwrap().clone()
+    };
+    let first = push();
+    assert_eq!((first.len(), &first[0]["artifactType"]), (1, &json!(SIGSTORE)));
+    assert_eq!(push(), first);
+
+    // Each signature of ECDSA differs.
+    publish_bundle(&site, "pause", &pause, "p256");
+    std::fs::remove_file(site.path("bundle.lock.toml")).unwrap();
+    let second = push();
+    assert_eq!((second.len(), &second[0]), (2, &first[0]));
 }
 
 #[test]

@@ -59,6 +59,8 @@ fn release(site: &Site, minor: u32) {
         site.upstream.put(&path, "application/octet-stream", body);
     }
     etcd(site, listed(minor));
+    // The default images are older than the default archives.
+    ["etcd:3.6.16-0", "etcd:3.7.2-0"].into_iter().for_each(|image| site.image(image));
     for file in provision::bundle::wanted(&inventory()).unwrap().files {
         match (file.kind, file.name.as_str()) {
             (ArtifactKind::Archive, "etcd") => etcd(site, &file.version),
@@ -148,8 +150,8 @@ fn lock_of_an_unchanged_inventory_keeps_earlier_defaults_until_they_are_updated(
         "{said}"
     );
     let said = lock(&site, &["--update", "containerd", "--update", "etcd"]);
-    assert_eq!(locked(&site), ["2.3.7", "3.6.16", "3.6.16"]);
-    assert!(!said.contains("warning: ") && read().contains("/containerd-static-2.3.7-"), "{said}");
+    assert_eq!(locked(&site), ["2.3.9", "3.6.18", "3.6.16"]);
+    assert!(!said.contains("warning: ") && read().contains("/containerd-static-2.3.9-"), "{said}");
     builds(&site);
 }
 
@@ -160,11 +162,11 @@ fn etcd_that_is_too_old_for_the_next_default_is_upgraded_in_two_steps() {
     etcd(&site, "3.6.11");
     for _ in 0..2 {
         assert!(lock(&site, &[]).contains("--update etcd"));
-        assert_eq!(locked(&site), ["2.3.7", "3.6.11", "3.6.11"]);
+        assert_eq!(locked(&site), ["2.3.9", "3.6.11", "3.6.11"]);
     }
     builds(&site);
     lock(&site, &["--update", "etcd"]);
-    assert_eq!(locked(&site), ["2.3.7", "3.7.2", "3.7.2"]);
+    assert_eq!(locked(&site), ["2.3.9", "3.7.5", "3.7.2"]);
     builds(&site);
 }
 
@@ -187,7 +189,7 @@ fn lock_with_the_defaults_of_the_last_release_stays() {
 
     assert_eq!(locked(&site), ["2.3.6", "3.6.11", "3.6.11"]);
     assert!(
-        ["2.3.7", "3.6.16"].iter().all(|default| said.contains(&format!("is {default}, which has security fixes"))),
+        ["2.3.9", "3.6.18"].iter().all(|default| said.contains(&format!("is {default}, which has security fixes"))),
         "{said}"
     );
 }

@@ -239,10 +239,10 @@ fn version_of_the_inventory_that_lacks_a_security_fix_is_a_warning() {
 
     let inv = provision::inventory::load(&site.path("inventory.toml")).unwrap().inventory;
     for (containerd, runc, etcd, expected) in [
-        ("2.3.7", "1.3.7", "3.6.14-0", &[][..]),
+        ("2.3.9", "1.3.7", "3.6.14-0", &[][..]),
         ("1.7.36", "1.5.0", "3.7.1-0", &[]),
-        ("2.3.7", "1.3.0", "3.6.16-0", &["runc 1.3.0 lacks the security fixes of 1.3.7"]),
-        ("2.1.4", "1.4.0", "3.6.8-0", &["of 2.3.7", "of 1.4.4", "of 3.6.14: change or remove `etcd.image_tag`"]),
+        ("2.3.9", "1.3.0", "3.6.16-0", &["runc 1.3.0 lacks the security fixes of 1.3.7"]),
+        ("2.1.4", "1.4.0", "3.6.8-0", &["of 2.3.9", "of 1.4.5", "of 3.6.14: change or remove `etcd.image_tag`"]),
     ] {
         let mut inv = inv.clone();
         inv.runtime.containerd_version = Some(containerd.into());

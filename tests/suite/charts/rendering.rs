@@ -124,6 +124,23 @@ fn api_versions_of_the_inventory_are_available_to_a_chart() {
 
 #[test]
 #[ignore = "needs root or packages: tests/run --cluster"]
+fn last_line_of_values_counts_when_it_fills_the_buffer_of_helm() {
+    for (major, version) in [("3", "3.17.2"), ("4", "4.2.3")] {
+        let site = Site::with_helm(&helm(major), version, &(release("web") + "values_files = ['values.yaml']\n"));
+        let pod = "kind: Pod\nmetadata: {name: p}\nspec: {containers: [{image: '{{ .Values.image }}'}]}\n";
+        chart(&site, "web", &[("templates/a.yaml", pod), ("values.yaml", "image: busybox:1.36\n")]);
+
+        for size in [4096, 8192] {
+            std::fs::write(site.path("values.yaml"), format!("{:x<size$}", "image: haproxy:3.2 #")).unwrap();
+            site.ok("c", &["lock"]);
+            let lock = Lock::load(&site.path("bundle.lock.toml")).unwrap();
+            assert_eq!(lock.charts[0].images, ["docker.io/library/haproxy:3.2"], "helm {major}, {size} bytes");
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn values_schema_with_a_remote_reference_is_named_and_can_be_skipped() {
     let pod = "kind: Pod\nmetadata: {name: p}\nspec: {containers: [{image: 'busybox:1.36'}]}\n";
     let schema =

@@ -79,6 +79,25 @@ async fn refusal_of_a_later_step_comes_before_the_first_change() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn chain_from_etcd_3_5_is_refused_with_a_3_7_that_panics_on_its_log() {
+    let (fake, inv, all) = chain(&["1.35.6", "1.36.3", "1.37.0"], "").await;
+    let env = Operator::default().env(&fake);
+    let mut facts = env.gather(&inv, &env.connect(&inv.machines()).await.unwrap()).await.unwrap();
+
+    for (running, last, is_refused) in
+        [("3.5.26-0", "3.7.2-0", true), ("3.5.26-0", "3.7.4-0", false), ("3.6.16-0", "3.7.2-0", false)]
+    {
+        let mut inv = inv.clone();
+        inv.etcd.image_tag = Some(last.into());
+        facts.hosts.get_mut("cp2").unwrap().upgrade.etcd = Some(running.into());
+
+        let report =
+            provision::plan::upgrade::chain::refuse_old_log(&inv, &all, &facts).err().map(|error| error.report());
+        assert_eq!(report.is_some_and(|text| text.contains("upgrade to 1.36 with a bundle of its own")), is_refused);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn closed_gate_holds_the_cluster_between_two_steps_in_every_run() {
     let gate = "[[upgrade.gates]]\nname = \"site\"\ncommand = \"true\"\n";
     let (fake, inv, all) = chain(&["1.34.3", "1.35.6", "1.36.3"], gate).await;

@@ -135,6 +135,17 @@ async fn image_that_other_nodes_lack_is_refused_until_one_has_it() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn image_of_a_volume_that_other_nodes_lack_is_refused_unless_the_registry_serves_it_as_an_artifact() {
+    let (fake, mut inv) = with_web().await;
+    set_spec(&mut fake.world(), json!({ "volumes": [{ "name": "m", "image": { "reference": "shop/llm:1" } }] }));
+    let risk = forecast(&fake, &inv, &Command::Reboot("worker")).await.risks.remove(0);
+    assert!(risk.refused && risk.reason.contains("shop/llm:1 is missing on w2"), "{risk}");
+
+    inv.images.artifacts = vec!["docker.io/shop/llm:1".into()];
+    assert_eq!(forecast(&fake, &inv, &Command::Reboot("worker")).await.risks, []);
+}
+
+#[tokio::test(start_paused = true)]
 async fn dead_webhook_refuses_an_upgrade_without_showing_a_secret_until_the_application_is_exempt() {
     let (fake, mut inv, bundle) = before().await;
     let container = json!({ "imagePullPolicy": "Always", "env": [{ "name": "KEY", "value": "s3cr3t" }] });

@@ -50,6 +50,19 @@ async fn each_host_gets_the_packages_of_its_release() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn host_without_a_version_gets_the_packages_of_the_release_that_the_error_names() {
+    let (inv, all) = for_releases(&["13"]);
+    let fake = fresh(&inv, &all);
+    set_release(&fake, "w1", "");
+    let report = apply_once(&fake, &inv, &all).await.unwrap_err().report();
+    assert!(report.contains("os = \"debian-rolling\""), "{report}");
+
+    let (inv, all) = for_releases(&["13", "rolling"]);
+    apply_once(&fake, &inv, &all).await.unwrap_or_else(|error| panic!("{}", error.report()));
+    assert_eq!(fake.world().machines["w1"].packages["socat"], "rolling");
+}
+
+#[tokio::test(start_paused = true)]
 async fn host_that_no_repository_fits_is_refused_before_any_change() {
     let (inv, all) = for_releases(&["13"]);
     let fake = fresh(&inv, &all);
@@ -254,4 +267,32 @@ async fn device_that_returns_late_only_delays_the_next_node() {
     let (result, had_continued) = tokio::join!(run(&fake, &inv, &Command::Reboot("worker")), driver);
 
     assert!(result.is_ok() && !had_continued, "{result:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn next_node_waits_until_the_driver_of_dra_offers_its_devices_again() {
+    let (fake, mut inv) = with_web().await;
+    inv.upgrade.gate_timeout_s = 600;
+    let slice = |generation: u8, count: usize| {
+        let (pool, devices) = (json!({ "name": "w1", "generation": generation }), vec![json!({}); count]);
+        json!({ "spec": { "nodeName": "w1", "driver": "gpu.nvidia.com", "pool": pool, "devices": devices } })
+    };
+    let publish = |slices| _ = fake.world().objects.insert("resourceslices", slices);
+    let is_cordoned = |node: &str| fake.world().log.iter().any(|line| line.contains(&format!("cordon {node}")));
+
+    publish(vec![slice(1, 2)]);
+    let driver = async {
+        while !is_cordoned("w1") {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+        // The slice of an older generation does not count.
+        publish(vec![slice(1, 2), slice(2, 1)]);
+        tokio::time::sleep(Duration::from_secs(500)).await;
+        publish(vec![slice(3, 1), slice(3, 1)]);
+        is_cordoned("w2")
+    };
+
+    let (result, had_continued) = tokio::join!(run(&fake, &inv, &Command::Reboot("worker")), driver);
+
+    assert!(result.is_ok() && !had_continued && is_cordoned("w2"), "{result:?}");
 }

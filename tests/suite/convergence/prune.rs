@@ -14,7 +14,8 @@ async fn upgrades_leave_the_bundle_one_older_image_used_named_and_foreign_images
     let blobs = fake.world().machines["cp1"].blobs.len();
     {
         let mut world = fake.world();
-        let template = serde_json::json!({ "spec": { "containers": [{ "image": image(3) }] } });
+        let spec = serde_json::json!({ "containers": [{ "image": image(3) }], "volumes": [{ "image": { "reference": image(4) } }] });
+        let template = serde_json::json!({ "spec": spec });
         world.objects.insert("deployments", vec![serde_json::json!({ "spec": { "template": template } })]);
         let m = world.machines.get_mut("cp1").unwrap();
         m.containers.used.insert(image(2));
@@ -33,7 +34,7 @@ async fn upgrades_leave_the_bundle_one_older_image_used_named_and_foreign_images
     let proxies = |host: &str| {
         world.machines[host].images.keys().filter(|n| n.contains("kube-proxy")).cloned().collect::<Vec<_>>()
     };
-    assert_eq!((proxies("cp1"), proxies("w1")), ([0, 2, 3, 6, 7].map(image).into(), [3, 6, 7].map(image).into()));
+    assert_eq!((proxies("cp1"), proxies("w1")), ([0, 2, 3, 4, 6, 7].map(image).into(), [3, 4, 6, 7].map(image).into()));
     assert_eq!(world.machines["cp1"].blobs.len(), blobs);
     let snapshots = world.machines["cp1"].files.keys().filter_map(|p| p.strip_prefix("/var/lib/provision/snapshots/"));
     assert_eq!(snapshots.collect::<Vec<_>>(), ["before-v1.36.5.db", "before-v1.36.6.db", "before-v1.36.7.db"]);

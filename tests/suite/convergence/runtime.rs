@@ -173,7 +173,10 @@ async fn worker_keeps_its_new_containerd_when_a_ready_pod_cannot_be_evicted() {
     let (result, ()) = tokio::join!(apply_once(&fake, &inv, &new), block_second_eviction);
     let report = result.unwrap_err().report();
     assert!(report.contains("w1 stays at v1.36.2, and it is schedulable") && report.contains("web-1"), "{report}");
-    assert_eq!(fake.world().machines["w1"].files["/usr/local/bin/containerd"].digest, Digest::of(b"new bin/containerd"));
+    assert_eq!(
+        fake.world().machines["w1"].files["/usr/local/bin/containerd"].digest,
+        Digest::of(b"new bin/containerd")
+    );
     assert!(!fake.world().nodes["w1"].unschedulable);
 
     // The next run begins with the gate of this node.

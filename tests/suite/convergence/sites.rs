@@ -158,6 +158,28 @@ async fn modules_of_another_kernel_are_refused_with_the_name_to_list() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn headers_of_a_kernel_that_the_host_neither_runs_nor_gets_are_refused() {
+    let inv = read(&INVENTORY.replace("names = [\"socat\"", "names = [\"dkms\", \"socat\""));
+    let facts = facts(&inv, |host, _| host.kernel = "6.1.0-35-amd64".into()).await;
+
+    for (packages, count) in [
+        (&["linux-headers-6.1.0-40-amd64"][..], 5),
+        (&["linux-headers-6.1.0-40-amd64", "linux-image-6.1.0-40-amd64-unsigned"], 0),
+        (&["linux-headers-6.1.0-35-amd64"], 0),
+    ] {
+        let mut bundle = bundle(&inv);
+        let package = |name| artifact(ArtifactKind::Package, &format!("deb/{name}"), "1", &[]);
+        bundle.artifacts.extend(packages.iter().map(package));
+
+        let all = of_check(package_findings(&inv, &bundle, &facts), "packages");
+        let is_right = |(severity, text): &&(Severity, String)| {
+            *severity == Severity::Error && text.contains("list \"linux-headers-6.1.0-35-amd64\"")
+        };
+        assert_eq!(all.iter().filter(is_right).count(), count, "{packages:?}: {all:?}");
+    }
+}
+
 /// The bundle with these images for its chart.
 fn with_images(inv: &Inventory, images: &[&str]) -> BundleManifest {
     let mut all = bundle(inv);

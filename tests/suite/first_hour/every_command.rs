@@ -13,7 +13,7 @@ use crate::support::site::{Site, text};
 const READ: &str = "bundle ca database dir file from from_ansible grype have heads identity images inventory key key_file lock \
                     password_file plan signer snapshot tls_cert tls_key with";
 
-fn commands(line: &str, parent: &Command) -> Vec<(String, Command)> {
+pub fn commands(line: &str, parent: &Command) -> Vec<(String, Command)> {
     let mut all = Vec::new();
     for command in parent.get_subcommands().filter(|command| !command.is_hide_set()) {
         let line = format!("{line} {}", command.get_name());
@@ -23,12 +23,18 @@ fn commands(line: &str, parent: &Command) -> Vec<(String, Command)> {
     all
 }
 
+/// The options of a command that name an output.
+pub fn outputs(command: &Command) -> impl Iterator<Item = &Arg> {
+    let options = command.get_arguments().filter(|arg| is_path(arg) && !arg.is_positional());
+    options.filter(|arg| !READ.split(' ').any(|id| arg.get_id() == id))
+}
+
 fn is_path(arg: &Arg) -> bool {
     arg.get_value_parser().type_id() == clap::builder::ValueParser::path_buf().type_id()
 }
 
 /// The required arguments and the bundle, with `path` for each path.
-fn required(command: &Command, path: &str, except: &str) -> String {
+pub fn required(command: &Command, path: &str, except: &str) -> String {
     let is_needed = |arg: &Arg| arg.is_required_set() || arg.get_id() == "positional_bundle";
     let words = command.get_arguments().filter(|arg| is_needed(arg) && arg.get_id() != except).map(|arg| {
         let choice = arg.get_possible_values().first().map(|value| value.get_name().to_owned());
@@ -100,8 +106,7 @@ fn no_output_of_a_command_replaces_its_input() {
 
     let mut refusals = 0;
     for (name, command) in commands("", &Cli::command()) {
-        let options = command.get_arguments().filter(|arg| is_path(arg) && !arg.is_positional());
-        for option in options.filter(|arg| !READ.split(' ').any(|id| arg.get_id() == id)) {
+        for option in outputs(&command) {
             let more = match name.trim() {
                 "adopt" => "--with inventory.toml",
                 "reset" => "--all",

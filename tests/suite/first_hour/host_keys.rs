@@ -1,6 +1,7 @@
 //! `provision host-keys` and the default keys, with real sshd.
 
 use super::Home;
+use crate::support::site::text;
 use crate::support::sshd::Sshd;
 
 #[test]
@@ -31,4 +32,26 @@ fn unknown_keys_behind_a_bastion_are_recorded_together_and_a_changed_one_never()
     home.write(".ssh/known_hosts", &changed);
     assert!(home.run(4, "host-keys --yes").contains("HAS CHANGED"));
     assert_eq!(home.read(".ssh/known_hosts"), changed);
+}
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
+fn known_hosts_in_utf16_is_not_extended_with_another_encoding() {
+    let (home, host) = (Home::new(), Sshd::start());
+    home.run(0, "init --hosts 192.0.2.1");
+    home.write(
+        "inventory.toml",
+        &format!("{}ssh_address = '127.0.0.1'\nport = {}\n", home.read("inventory.toml"), host.port),
+    );
+    home.write(".ssh/known_hosts", "");
+    let (file, old) = (home.0.path().join(".ssh/known_hosts"), format!("\u{feff}other.example {}\r\n", host.host_key));
+
+    for to_bytes in [u16::to_le_bytes, u16::to_be_bytes] {
+        let bytes: Vec<u8> = old.encode_utf16().flat_map(to_bytes).collect();
+        std::fs::write(&file, &bytes).unwrap();
+        let out = home.output("host-keys --yes");
+
+        assert!(!out.status.success() && text(&out).contains("UTF-16"), "{}", text(&out));
+        assert_eq!(std::fs::read(&file).unwrap(), bytes);
+    }
 }

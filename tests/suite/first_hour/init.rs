@@ -237,3 +237,22 @@ fn times_without_seconds_or_a_colon_are_accepted_and_those_without_a_zone_are_no
         home.run(code, &format!("plan --window-end {time}"));
     }
 }
+
+#[test]
+fn hosts_of_a_table_are_printed_with_their_roles() {
+    let home = Home::new();
+    home.write("hosts.csv", "Name,Rack,IP,Role\ncp1,Rack #1,192.0.2.1,control-plane\nw1,Rack #2,192.0.2.2/24,worker\n");
+    let said = home.run(0, "init --hosts hosts.csv");
+
+    assert_eq!(hosts(&home), ["cp1 ControlPlane 192.0.2.1 root@192.0.2.1:22", "w1 Worker 192.0.2.2 root@192.0.2.2:22"]);
+    let line = |role: &str, host: &str| said.lines().any(|line| line.contains(role) && line.contains(host));
+    assert!(line("control", "cp1") && line("worker", "w1") && !line("worker", "cp1"), "{said}");
+}
+
+#[test]
+fn pod_network_has_room_for_each_host() {
+    let home = Home::new();
+    home.run(0, "init --control-planes 192.0.2.[11-13] --workers 198.51.100.[1-254],203.0.113.[1-254]");
+
+    assert_eq!(home.inventory().inventory.hosts.len(), 511);
+}

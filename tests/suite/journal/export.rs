@@ -8,6 +8,8 @@ use std::time::{Duration, Instant};
 use provision::core::{Event, Outcome, PhaseId, Sink as _};
 use provision::engine::Journal;
 
+use crate::support::site::text;
+
 fn provision(args: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_provision")).args(args).stdin(Stdio::null()).output().unwrap()
 }
@@ -33,7 +35,8 @@ impl Drop for Server {
     }
 }
 
-fn rsyslog(dir: &Path, port: u16) -> Server {
+/// With the mode `x509/certvalid`, it accepts only a client with its own certificate.
+fn rsyslog(dir: &Path, port: u16, mode: &str) -> Server {
     let key = rcgen::KeyPair::generate().unwrap();
     let certificate = rcgen::CertificateParams::new(vec!["localhost".into()]).unwrap().self_signed(&key).unwrap();
     std::fs::write(dir.join("cert.pem"), certificate.pem()).unwrap();
@@ -42,7 +45,7 @@ fn rsyslog(dir: &Path, port: u16) -> Server {
     let settings = format!(
         "global(workDirectory=\"{here}\" DefaultNetstreamDriver=\"gtls\" DefaultNetstreamDriverCAFile=\"{here}/cert.pem\"\n\
          DefaultNetstreamDriverCertFile=\"{here}/cert.pem\" DefaultNetstreamDriverKeyFile=\"{here}/key.pem\")\n\
-         module(load=\"imtcp\" StreamDriver.Name=\"gtls\" StreamDriver.Mode=\"1\" StreamDriver.AuthMode=\"anon\")\n\
+         module(load=\"imtcp\" StreamDriver.Name=\"gtls\" StreamDriver.Mode=\"1\" StreamDriver.AuthMode=\"{mode}\")\n\
          input(type=\"imtcp\" port=\"{port}\" address=\"127.0.0.1\")\n\
          template(name=\"all\" type=\"string\" string=\"%syslogseverity-text% %app-name% %msgid% %structured-data%%msg%\\n\")\n\
          action(type=\"omfile\" file=\"{here}/received\" template=\"all\")\n"
@@ -71,7 +74,7 @@ fn journal_export_sends_every_event_to_a_syslog_server_over_tls() {
     let dir = tempfile::tempdir().unwrap();
     let journal = journal(dir.path());
     let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
-    let _server = rsyslog(dir.path(), port);
+    let _server = rsyslog(dir.path(), port, "anon");
     until("rsyslog does not listen", || std::net::TcpStream::connect(("127.0.0.1", port)).ok());
     let (to, ca) = (format!("localhost:{port}"), dir.path().join("cert.pem"));
     let out = provision(&["journal", "export", &journal, "--to", &to, "--ca", ca.to_str().unwrap()]);
@@ -92,6 +95,27 @@ fn journal_export_sends_every_event_to_a_syslog_server_over_tls() {
     // The certificate of the server is not trusted without --ca.
     let out = provision(&["journal", "export", &journal, "--to", &to]);
     assert_eq!(out.status.code(), Some(1), "{}", String::from_utf8_lossy(&out.stderr));
+}
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
+fn export_that_the_syslog_server_drops_fails_and_a_client_certificate_delivers_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let journal = journal(dir.path());
+    let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+    let _server = rsyslog(dir.path(), port, "x509/certvalid");
+    until("rsyslog does not listen", || std::net::TcpStream::connect(("127.0.0.1", port)).ok());
+
+    let [certificate, key] = ["cert.pem", "key.pem"].map(|name| dir.path().join(name).display().to_string());
+    let to = format!("localhost:{port}");
+    let export = ["journal", "export", &journal, "--to", &to, "--ca", &certificate];
+    let out = provision(&export);
+    assert!(out.status.code() == Some(1) && text(&out).contains("--tls-cert"), "{}", text(&out));
+
+    let out = provision(&[&export[..], &["--tls-cert", &certificate, "--tls-key", &key]].concat());
+    assert!(out.status.success(), "{}", text(&out));
+    let received = || std::fs::read_to_string(dir.path().join("received")).unwrap_or_default();
+    until("the messages did not arrive", || (received().matches(" provision ").count() == 3).then_some(()));
 }
 
 #[test]

@@ -50,7 +50,7 @@ fn build<'a>(kind: PackageKind, packages: impl Iterator<Item = &'a Package>, ver
     tool("rpm", Command::new("sh").args(["-ec", &script]).current_dir(dir));
 }
 
-fn install(names: &[String]) -> Transaction {
+pub fn install(names: &[String]) -> Transaction {
     Transaction { install: names.iter().cloned().collect(), update: BTreeSet::new() }
 }
 
@@ -92,7 +92,7 @@ impl Bundled<'_> {
 }
 
 /// Locks with the program. An error is its output.
-fn lock(site: &Site, tables: &str) -> Result<Vec<LockedPackage>, String> {
+pub fn lock(site: &Site, tables: &str) -> Result<Vec<LockedPackage>, String> {
     let file = site.path("inventory.toml");
     let before = std::fs::read_to_string(&file).unwrap();
     std::fs::write(&file, format!("{}\n{tables}", before.split("\n[[packages").next().unwrap())).unwrap();

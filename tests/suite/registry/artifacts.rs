@@ -5,11 +5,17 @@ use std::io::Write as _;
 use std::path::Path;
 use std::process::Command;
 
+use provision::bundle::{ArtifactKind, Bundle};
+use provision::core::Digest;
+use serde_json::{Value, json};
+
 use super::running::{docker_registry, must, serve_dir};
 use crate::support::memory::{passed_in_own_process, peak_mib};
 use crate::support::site::Site;
 
 const MODEL: &str = "models.example/shop/llm:1";
+const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
+const INDEX: &str = "application/vnd.oci.image.index.v1+json";
 
 fn with_artifacts(site: &Site, names: &str) {
     site.edit("[[hosts]]", &format!("[images]\nartifacts = [{names}]\n[[hosts]]"));
@@ -69,15 +75,8 @@ fn oras_pulls_the_bytes_of_a_large_artifact_that_no_command_has_kept_in_memory()
 fn artifact_keeps_its_pin_and_is_no_image() {
     let site = Site::new();
     let publish = |content: &str| {
-        let digest = provision::core::Digest::of(content.as_bytes());
-        site.upstream.put(&format!("/v2/shop/llm/blobs/{digest}"), "application/octet-stream", content);
-        let blob = serde_json::json!({ "mediaType": "application/vnd.example.model", "digest": digest, "size": content.len() });
-        let manifest = serde_json::json!({ "schemaVersion": 2, "config": blob, "layers": [blob] }).to_string();
-        for reference in ["1".to_owned(), provision::core::Digest::of(manifest.as_bytes()).to_string()] {
-            let media_type = "application/vnd.oci.image.manifest.v1+json";
-            site.upstream.put(&format!("/v2/shop/llm/manifests/{reference}"), media_type, manifest.clone());
-        }
-        site.path("bundle/blobs/sha256").join(digest.hex())
+        publish_artifact(&site, "shop/llm", "1", content);
+        site.path("bundle/blobs/sha256").join(Digest::of(content.as_bytes()).hex())
     };
 
     let first = publish("{}");
@@ -99,11 +98,99 @@ fn artifact_keeps_its_pin_and_is_no_image() {
     );
 }
 
-#[test]
-fn index_is_refused_as_an_artifact() {
-    let site = Site::new();
-    site.image("shop/web:1");
-    with_artifacts(&site, "\"shop/web:1\"");
+/// Publishes an artifact with one file, and returns the descriptor of its manifest.
+fn publish_artifact(site: &Site, repository: &str, tag: &str, content: &str) -> Value {
+    let digest = Digest::of(content.as_bytes());
+    site.upstream.put(&format!("/v2/{repository}/blobs/{digest}"), "application/octet-stream", content);
+    let blob = json!({ "mediaType": "application/vnd.example.model", "digest": digest, "size": content.len() });
+    let manifest = json!({ "schemaVersion": 2, "mediaType": MANIFEST, "config": blob, "layers": [blob] });
+    publish_manifest(site, repository, tag, &manifest)
+}
 
-    assert!(site.fails(3, "c", &["lock"]).contains("is an index of several manifests"));
+fn publish_manifest(site: &Site, repository: &str, tag: &str, manifest: &Value) -> Value {
+    let (media_type, text) = (manifest["mediaType"].as_str().unwrap(), manifest.to_string());
+    let digest = Digest::of(text.as_bytes());
+    for reference in [tag, &digest.to_string()] {
+        site.upstream.put(&format!("/v2/{repository}/manifests/{reference}"), media_type, text.clone());
+    }
+    json!({ "mediaType": media_type, "digest": digest, "size": text.len() })
+}
+
+fn publish_index(site: &Site, tag: &str, manifests: &[Value]) -> Value {
+    let index = json!({ "schemaVersion": 2, "mediaType": INDEX, "manifests": manifests });
+    publish_manifest(site, "plugins/audit", tag, &index)
+}
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
+fn index_of_artifacts_reaches_the_site_with_the_artifact_of_each_platform() {
+    let (site, dir) = (Site::new(), tempfile::tempdir().unwrap());
+    let parts = ["amd64", "arm64"].map(|arch| {
+        let mut part = publish_artifact(&site, "plugins/audit", arch, &format!("\"{arch}\""));
+        part["platform"] = json!({ "os": "linux", "architecture": arch });
+        part
+    });
+    let index = publish_index(&site, "1", &parts);
+    with_artifacts(&site, "\"plugins/audit:1\"");
+
+    let of_site = docker_registry(dir.path(), "", "");
+    site.ok("c", &["lock"]);
+    site.ok("c", &["build"]);
+    site.ok("c", &["push", &of_site.address, "--plain-http", "-i", "inventory.toml"]);
+
+    let served = serve_dir(&site.path("bundle"), &["--plain-http"]);
+    for registry in [&of_site.address, &served.address] {
+        let get = |path: &str| {
+            let url = format!("http://{registry}/v2/docker.io/plugins/audit/{path}");
+            must("curl", &["curl", "-fsS", "-H", &format!("Accept: {INDEX}, {MANIFEST}"), &url])
+        };
+        assert_eq!(json!(Digest::of(get("manifests/1").as_bytes())), index["digest"]);
+
+        for (part, content) in parts.iter().zip(["\"amd64\"", "\"arm64\""]) {
+            let manifest: Value =
+                serde_json::from_str(&get(&format!("manifests/{}", part["digest"].as_str().unwrap()))).unwrap();
+            assert_eq!(get(&format!("blobs/{}", manifest["layers"][0]["digest"].as_str().unwrap())), content);
+        }
+    }
+}
+
+#[test]
+fn index_of_an_index_is_refused_with_the_name_that_builds() {
+    let site = Site::new();
+    let inner = publish_index(&site, "inner", &[publish_artifact(&site, "plugins/audit", "a", "{}")]);
+    publish_index(&site, "1", std::slice::from_ref(&inner));
+    with_artifacts(&site, "\"plugins/audit:1\"");
+    site.ok("c", &["lock"]);
+
+    let name = format!("plugins/audit@{}", inner["digest"].as_str().unwrap());
+    assert!(site.fails(3, "c", &["build"]).contains(&name));
+
+    site.edit("plugins/audit:1", &name);
+    site.ok("c", &["lock"]);
+    site.ok("c", &["build"]);
+}
+
+#[test]
+fn artifact_that_a_pod_mounts_or_names_in_a_uri_is_bundled_once() {
+    let pod = "kind: Pod\napiVersion: v1\nmetadata: {name: a, namespace: ml}\n\
+               spec: {containers: [{image: 'busybox:1.36'}], volumes: [{name: m, image: {reference: 'shop/llm:1'}}]}\n";
+    let service = "kind: InferenceService\napiVersion: serving.kserve.io/v1beta1\nmetadata: {name: a, namespace: ml}\n\
+                   spec: {predictor: {model: {storageUri: 'oci://docker.io/shop/llm:1'}}}\n";
+
+    for object in [pod, service] {
+        let site = Site::new();
+        publish_artifact(&site, "shop/llm", "1", "{}");
+        std::fs::write(site.path("m.yaml"), object).unwrap();
+        site.edit("[[hosts]]", "[[manifests]]\nname = 'm'\npath = 'm.yaml'\n[[hosts]]");
+        assert!(site.fails(3, "c", &["lock"]).contains("list it in `artifacts` of [images]"), "{object}");
+
+        with_artifacts(&site, "\"shop/llm:1\"");
+        site.ok("c", &["lock"]);
+        site.ok("c", &["build"]);
+        site.ok("c", &["verify", "bundle", "-i", "inventory.toml"]);
+
+        let bundle = Bundle::open(&site.path("bundle")).unwrap();
+        let of_model = bundle.manifest().artifacts.iter().filter(|artifact| artifact.name.contains("shop/llm"));
+        assert_eq!(of_model.map(|artifact| artifact.kind).collect::<Vec<_>>(), [ArtifactKind::Oci]);
+    }
 }

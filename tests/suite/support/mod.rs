@@ -13,5 +13,6 @@ pub mod site;
 pub mod sshd;
 pub mod sweep;
 pub mod tls;
+pub mod tmpfs;
 pub mod trixie;
 pub mod world;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
-use super::{Reference, Requests, Spread};
+use super::{ImageSource, PodImage, Reference, Requests, Spread};
 use crate::bundle::thousandths;
 use crate::cluster::api::meta::{Labels, Selector};
 use crate::cluster::api::placement::{NodeSelector, Placement};
@@ -115,6 +115,26 @@ struct Volume {
     secret: Option<Named>,
     config_map: Option<Named>,
     projected: Projected,
+    image: Option<MountedImage>,
+}
+
+/// An image or an artifact as a volume.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct MountedImage {
+    pub reference: String,
+    pull_policy: String,
+}
+
+impl From<&MountedImage> for PodImage {
+    fn from(image: &MountedImage) -> Self {
+        let source = match image.pull_policy.as_str() {
+            "Never" => ImageSource::NeverPulled,
+            "Always" => ImageSource::Pulled,
+            _ => ImageSource::Mounted,
+        };
+        Self { reference: image.reference.clone(), source }
+    }
 }
 
 #[derive(Default, Deserialize)]
@@ -188,6 +208,10 @@ impl PodSpec {
 
     pub(crate) fn all_containers(&self) -> impl Iterator<Item = &Container> {
         self.init_containers.iter().chain(&self.containers)
+    }
+
+    pub(crate) fn mounted_images(&self) -> impl Iterator<Item = &MountedImage> {
+        self.volumes.iter().filter_map(|volume| volume.image.as_ref())
     }
 
     /// The sum of the containers and the sidecars, or the request of an init container where that is larger. A request of

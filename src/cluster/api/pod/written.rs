@@ -35,7 +35,11 @@ impl From<WrittenPod> for super::Pod {
             has_started: status.has_started(),
             restarted: status.restarted(),
             problem: status.problem(),
-            images: spec.all_containers().map(|container| status.image_of(container)).collect(),
+            images: spec
+                .all_containers()
+                .map(|container| status.image_of(container))
+                .chain(spec.mounted_images().map(Into::into))
+                .collect(),
             is_permanent: !matches!(spec.restart_policy.as_str(), "Never" | "OnFailure"),
             start_s: spec.start_s(),
             delay_s: spec.delay_s(),

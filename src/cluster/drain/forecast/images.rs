@@ -8,6 +8,7 @@ use super::scope::{Disturbed, Scope};
 use super::templates::Successors;
 use crate::cluster::api::{ImageSource, PodImage, excerpt, full_name};
 use crate::cluster::drain::targets::Targets;
+use crate::core::image::ImageName;
 use crate::core::refusal::listed;
 use crate::host::{Answer, Host, Probe};
 use crate::inventory::{Inventory, RegistryMode};
@@ -53,6 +54,9 @@ impl<'a> Images<'a> {
         let mut unknown = Vec::new();
         for disturbed in all {
             for (image, is_new) in local_images(disturbed, successors) {
+                if image.source == ImageSource::Mounted && self.is_pulled(&image.reference) {
+                    continue;
+                }
                 let Some(supply) = self.supply(disturbed, &full_name(&image.reference), is_new).await else {
                     unknown.push(disturbed.application.to_string());
                     break;
@@ -68,6 +72,17 @@ impl<'a> Images<'a> {
             let names = listed(unknown.iter().map(String::as_str));
             forecast.unevaluated.push(format!("whether all other nodes have the images of {names}"));
         }
+    }
+
+    /// Whether the inventory lists it for the registry, or a node has pulled from its repository. Only that leaves a name
+    /// with a digest, unless the image is used by one.
+    fn is_pulled(&self, reference: &str) -> bool {
+        let image = ImageName::of(reference);
+        let repository = image.full_repository();
+        let mut of_nodes = self.targets.nodes.iter().flat_map(|node| node.images()).map(|name| ImageName::of(name));
+
+        self.inv.images.has_artifact(&image.completed())
+            || image.digest.is_none() && of_nodes.any(|own| own.digest.is_some() && own.name == repository)
     }
 
     /// `None` when no node is known to lack the image, and some are not known to have it. `is_new`: the running pod
@@ -110,7 +125,7 @@ impl<'a> Images<'a> {
     }
 
     fn risk(&self, disturbed: &Disturbed<'_>, image: &PodImage, supply: &Supply<'_>) -> Risk {
-        let may_pull = image.source == ImageSource::Imported && self.has_registry_for(&image.reference);
+        let may_pull = image.source != ImageSource::NeverPulled && self.has_registry_for(&image.reference);
         let outcome = if supply.is_elsewhere || may_pull { Outcome::MayStayDown } else { Outcome::StaysDown };
 
         let pull = match image.source {
@@ -124,8 +139,8 @@ impl<'a> Images<'a> {
     }
 
     fn has_registry_for(&self, reference: &str) -> bool {
-        let name = full_name(reference.split('@').next().unwrap_or_default());
-        let registry = name.split('/').next().unwrap_or_default();
+        let repository = ImageName::of(reference).full_repository();
+        let registry = ImageName::of(&repository).registry();
         let Inventory { runtime, platform, .. } = self.inv;
 
         self.inv.registry.mode != RegistryMode::Preload

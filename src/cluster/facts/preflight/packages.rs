@@ -17,7 +17,18 @@ struct Bundled<'a> {
     version: &'a str,
 }
 
-/// Reports updates that a hold prevents, modules for another kernel than the running one, and releases that share packages.
+impl Bundled<'_> {
+    /// What `uname -r` prints, for a deb whose name has it after `deb`, or for the rpm with the name `rpm`.
+    fn kernel_release(&self, deb: &str, rpm: &str, machine: &str) -> Option<String> {
+        if self.name == rpm {
+            return Some(format!("{}.{machine}", self.version.rsplit(':').next()?));
+        }
+        let release = self.name.strip_prefix(deb)?.trim_start_matches("unsigned-").trim_end_matches("-unsigned");
+        release.starts_with(|c: char| c.is_ascii_digit()).then(|| release.to_owned())
+    }
+}
+
+/// Reports updates that a hold prevents, modules and headers for another kernel than the running one, and releases that share packages.
 #[must_use]
 pub fn package_findings(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Vec<Finding> {
     let mut all = Vec::new();
@@ -38,6 +49,7 @@ pub fn package_findings(inv: &Inventory, bundle: &BundleManifest, facts: &Facts)
         let packages: Vec<Bundled<'_>> = packages.collect();
 
         all.extend(holds(inv, node, host, kind, &packages));
+        all.extend(other_headers(inv, node, host, kind, &packages));
         all.extend(other_kernel(inv, node, host, &packages).into_iter().flatten());
     }
     all.extend(releases.values().flat_map(|hosts| mixed_releases(inv, hosts)));
@@ -70,6 +82,44 @@ fn holds(inv: &Inventory, node: &Node, host: &HostFacts, kind: PackageKind, pack
         report.on(&node.name).warning(
             format!("the host holds {}, so apply does not install the bundle's newer version", refusal::listed(names)),
             "to update a package, run `apt-mark unhold NAME` on the host",
+        );
+    }
+    report.into_findings()
+}
+
+/// DKMS builds a driver for the headers that are installed. It never loads unless the host runs or gets their kernel.
+fn other_headers(
+    inv: &Inventory,
+    node: &Node,
+    host: &HostFacts,
+    kind: PackageKind,
+    packages: &[Bundled<'_>],
+) -> Vec<Finding> {
+    let has = installed(kind, &host.packages);
+    let is_for_drivers = |name: &&str| ["linux-headers", "kernel-devel", "dkms"].iter().any(|part| name.contains(part));
+    let adds_driver = listed(inv, node, host).into_iter().filter(is_for_drivers).any(|name| !has.contains_key(name));
+
+    let of_host: Vec<Bundled<'_>> = has.iter().map(|(name, version)| Bundled { name, version }).collect();
+    let releases = |deb: &'static str, rpm: &'static str| {
+        packages.iter().chain(&of_host).filter_map(move |own| own.kernel_release(deb, rpm, &host.machine))
+    };
+    let kernels: Vec<String> = releases("linux-image-", "kernel-core").chain([host.kernel.clone()]).collect();
+    let fits = releases("linux-headers-", "kernel-devel").any(|release| kernels.contains(&release));
+    let bundled = packages.iter().find_map(|own| own.kernel_release("linux-headers-", "kernel-devel", &host.machine));
+
+    let mut report = Report::new(inv, Check::Packages);
+    if let Some(release) = bundled.filter(|_| adds_driver && !fits) {
+        let kernel = &host.kernel;
+        let remedies = match kind {
+            PackageKind::Deb => [format!("linux-headers-{kernel}"), format!("linux-image-{release}")],
+            PackageKind::Rpm => [
+                format!("kernel-devel={}", kernel.trim_end_matches(&format!(".{}", host.machine))),
+                "kernel".to_owned(),
+            ],
+        };
+        report.on(&node.name).error(
+            format!("the host runs Linux {kernel}, and the bundle has only the headers of {release}, so no driver would load"),
+            format!("list \"{}\" in [packages], or \"{}\" to get the new kernel; then lock and build again", remedies[0], remedies[1]),
         );
     }
     report.into_findings()

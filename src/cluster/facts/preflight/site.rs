@@ -106,7 +106,8 @@ pub(super) fn no_ipv6(subject: &Subject<'_>, report: &mut Report) {
 }
 
 pub(super) fn shutdown_delay(subject: &Subject<'_>, report: &mut Report) {
-    let wanted = subject.inv.kubelet.config.get("shutdownGracePeriod").and_then(|period| period.as_str());
+    let kubelet = subject.inv.kubelet_of(subject.node.pool.as_deref());
+    let wanted = kubelet.config.get("shutdownGracePeriod").and_then(|period| period.as_str());
     let Some((period, (file, limit_s))) = wanted.zip(subject.host.site.shutdown_delay.as_ref()) else { return };
 
     if duration(period).is_some_and(|nanoseconds| nanoseconds / 1_000_000_000 > u128::from(*limit_s)) {

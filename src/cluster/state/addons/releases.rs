@@ -5,6 +5,7 @@ use base64::Engine as _;
 use super::manifest_objects::manifest_record;
 use chrono::{DateTime, Utc};
 
+use crate::bundle::values_for_helm;
 use crate::core::Digest;
 use crate::host::{Answer, Command, Probe, Query, Script};
 use crate::inventory::{Chart, Inventory};
@@ -26,7 +27,7 @@ pub fn release_mark(digest: &Digest, chart: &Chart) -> String {
 pub(crate) fn values_input(chart: &Chart) -> String {
     // An empty line would end the values.
     let texts = chart.values_texts().into_iter().filter(|text| !text.is_empty());
-    texts.map(|text| base64::engine::general_purpose::STANDARD.encode(text) + "\n").collect()
+    texts.map(|text| base64::engine::general_purpose::STANDARD.encode(values_for_helm(&text)) + "\n").collect()
 }
 
 /// A script that renders a chart on a control plane. `path` is the chart there, or empty when it follows on standard input.

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::core::Digest;
 use crate::core::error::{Error, Result};
+use crate::core::image::ImageName;
 use crate::core::node_paths::{NODE_BLOB_DIR, SNAPSHOT_DIR};
 use crate::host::{Answer, Probe, Query};
 
@@ -150,7 +151,8 @@ impl Stored {
 
 /// The repository and the tag of a name. `None` for the names that are made of a digest.
 fn tagged(name: &str) -> Option<(&str, &str)> {
-    name.rsplit_once(':').filter(|(repository, _)| *repository != "sha256" && !name.contains('@'))
+    let ImageName { name, tag, digest } = ImageName::of(name);
+    (name != "sha256" && digest.is_none()).then_some((name, tag?))
 }
 
 /// The numbers of a tag like `v1.34.3` or `3.6.8-0`.

@@ -9,6 +9,7 @@ use serde_json::json;
 use super::collect::Collected;
 use crate::cluster::kubeadm::{Authority, Request};
 use crate::core::error::{Context as _, Error, Result};
+use crate::core::output::{PUBLIC, directory_of, refuse_foreign, replace};
 use crate::inventory::Inventory;
 
 /// The expected path of the certificate for a request.
@@ -19,21 +20,36 @@ pub(super) fn certificate(dir: &Path, host: &str, request: &Request) -> PathBuf 
 /// Writes `DIR/HOST/NAME.csr` for each request, with the extensions of its certificate in `NAME.ext`. Also writes
 /// `DIR/index.json` for programs and `DIR/README.txt` for people.
 ///
-/// Errors: a file cannot be written.
+/// Errors: a file cannot be written, or would replace one of another kind. Nothing is written in the latter case.
 pub fn write_requests(dir: &Path, inv: &Inventory, all: &[Collected]) -> Result<()> {
-    let write = |path: &Path, text: &str| {
-        let writing = || format!("failed to write {}", path.display());
-        if let Some(parent) = path.parent() {
-            std::fs::create_dir_all(parent).context(writing)?;
-        }
-        std::fs::write(path, text).context(writing)
-    };
+    let mut files = vec![
+        Listed { path: dir.join("index.json"), text: format!("{:#}\n", index(inv, all)), mark: "\"requests\": [" },
+        Listed { path: dir.join("README.txt"), text: readme(inv, all), mark: "provision certs install" },
+    ];
     for Collected { host, request, csr } in all {
-        write(&dir.join(host).join(format!("{}.csr", request.name)), csr)?;
-        write(&dir.join(host).join(format!("{}.ext", request.name)), &extensions(request))?;
+        let path = |ending: &str| dir.join(host).join(format!("{}.{ending}", request.name));
+        files.push(Listed { path: path("csr"), text: csr.clone(), mark: "BEGIN CERTIFICATE REQUEST" });
+        files.push(Listed { path: path("ext"), text: extensions(request), mark: "basicConstraints = critical" });
     }
-    write(&dir.join("index.json"), &format!("{:#}\n", index(inv, all)))?;
-    write(&dir.join("README.txt"), &readme(inv, all))
+
+    for Listed { path, mark, .. } in &files {
+        refuse_foreign(path, "a file of `provision certs csr`", |old| old.contains(mark))?;
+    }
+    // The index comes last, so that it lists no missing request.
+    for Listed { path, text, .. } in files.iter().rev() {
+        std::fs::create_dir_all(directory_of(path))
+            .and_then(|()| replace(path, text.as_bytes(), PUBLIC))
+            .context(|| format!("failed to write {}", path.display()))?;
+    }
+    Ok(())
+}
+
+/// A file of the directory.
+struct Listed {
+    path: PathBuf,
+    text: String,
+    /// What each file of its kind contains.
+    mark: &'static str,
 }
 
 /// The path and the content of the certificate for a request. `None` when there is no such file.

@@ -10,6 +10,8 @@ use crate::cluster::facts::Facts;
 use crate::cluster::rotation::ENCRYPTION_KEY;
 use crate::cluster::state::etcd_probe;
 use crate::core::error::{Error, Result};
+use crate::core::escape::{shell_path, shell_quote};
+use crate::core::output::{PRIVATE, Partial};
 use crate::core::secret::SecretText;
 use crate::inventory::Inventory;
 use crate::plan::{Plan, encryption_steps};
@@ -43,9 +45,7 @@ pub(super) async fn encryption_rotation(ctx: &Context, facts: &Facts) -> Result<
         }
         // The new key is written here at the end, when the control planes already use it.
         let path = inv.source_of(file);
-        let path = std::fs::canonicalize(&path).unwrap_or(path);
-        let dir = path.parent().unwrap_or(&inv.dir);
-        tempfile::Builder::new().prefix(".partial-").tempfile_in(dir).map_err(|e| {
+        Partial::of(&path, PRIVATE).map_err(|e| {
             Error::refused(format!("the directory of {} is not writable", path.display()))
                 .source(e)
                 .hint("the new key is written to this file: run the command where it is kept")
@@ -78,14 +78,14 @@ pub fn refuse_other_keys(inv: &Inventory, files: &[(String, Vec<u8>)]) -> Result
         return Ok(());
     }
     let place = inv.source_of(file);
-    let place = place.display();
+    let (word, place) = (shell_path(&place), place.display());
     Err(Error::refused(format!(
         "{place} does not have the key that encrypts the Secrets of the backup ({}); no host was changed",
         Vec::from_iter(missing).join(", ")
     ))
     .hint(format!(
-        "keep a copy of {place}, and replace it by the file of the backup: `age -d -i KEYFILE BACKUP | tar -xO root{} >{place}`; after the restore, rotate the key again",
-        file.path
+        "keep a copy of {place}, and replace it by the file of the backup: `age -d -i KEYFILE BACKUP | tar -xO {} >{word}`; after the restore, rotate the key again",
+        shell_quote(&format!("root{}", file.path))
     )))
 }
 

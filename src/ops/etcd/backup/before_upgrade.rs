@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{may_write, write};
 use crate::action::Action;
 use crate::core::error::{Error, Result};
-use crate::core::escape::shell_quote;
+use crate::core::escape::shell_path;
 use crate::core::state::path_part;
 use crate::ops::{Run, Site};
 use crate::plan::Plan;
@@ -65,7 +65,7 @@ pub(in crate::ops) async fn back_up_before_upgrade(run: &Run<'_>, plan: &Plan) -
     let text = format!(
         "to roll back to {}: provision etcd restore {}{identity} --allow-unsigned --force-data-loss -i OLD_INVENTORY -b OLD_BUNDLE",
         manifest.kubernetes,
-        shell_quote(&file.to_string_lossy())
+        shell_path(&file)
     );
     env.console.message(&text);
     run.recorder.note(format!("the backup from before the upgrade is {}", file.display()));

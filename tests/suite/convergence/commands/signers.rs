@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use provision::bundle::{BundleManifest, ByRelease, SigningKey};
-use provision::core::error::Result;
+use provision::core::error::{Error, Result};
 use provision::core::node_paths::SIGNERS_FILE;
 use provision::core::{Blob, Digest};
 use provision::inventory::{Inventory, Signer, Trust};
@@ -12,10 +12,10 @@ use provision::registry::Presence;
 
 use super::Case;
 use crate::support::operator::{Command, Operator, content};
-use crate::support::world::bundle;
+use crate::support::world::{bundle, fresh, inventory, snapshot};
 
-/// A bundle in memory with its signature files.
-struct Signed(Arc<dyn Content>, Vec<(String, Vec<u8>)>);
+/// A bundle in memory with its signature files, and the blob that it has lost.
+struct Signed(Arc<dyn Content>, Vec<(String, Vec<u8>)>, Option<Digest>);
 
 #[async_trait::async_trait(?Send)]
 impl Content for Signed {
@@ -24,7 +24,7 @@ impl Content for Signed {
     }
 
     fn blob(&self, digest: &Digest) -> Result<Blob> {
-        self.0.blob(digest)
+        if self.2.as_ref() == Some(digest) { Err(Error::invalid("the blob is lost")) } else { self.0.blob(digest) }
     }
 
     fn bytes(&self, digest: &Digest) -> Result<Vec<u8>> {
@@ -61,7 +61,7 @@ impl Case {
         let manifest = bundle(&self.inv);
         let text = manifest.to_canonical_json();
         let sign = |name: &&str| (String::new(), self.key(name).sign_reader(text.as_bytes(), "c", "c").unwrap());
-        let signed = Signed(content(manifest), names.iter().map(sign).collect());
+        let signed = Signed(content(manifest), names.iter().map(sign).collect(), None);
         Box::pin(operator.operate(&self.fake, &self.inv, request, Apply(Arc::new(signed)))).await.map(drop)
     }
 }
@@ -186,5 +186,22 @@ async fn each_command_with_a_bundle_is_compared_with_the_recorded_signers_and_no
         }
         let operator = if has_bundle { replacing() } else { Operator::default() };
         run(operator).await.unwrap_or_else(|error| panic!("{name}: {}", error.report()));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn bundle_that_has_lost_a_blob_of_the_plan_is_refused_before_any_change() {
+    let (inv, manifest) = (inventory(), bundle(&inventory()));
+    let fake = fresh(&inv, &manifest);
+    let before = snapshot(&fake);
+
+    for (name, dry_run) in [("runc", true), ("kubelet", false)] {
+        let lost = manifest.artifacts.iter().find(|artifact| artifact.name == name).unwrap().digest.clone();
+        let apply = Apply(Arc::new(Signed(content(manifest.clone()), Vec::new(), Some(lost))));
+        let request = Request { dry_run, ..Request::default() };
+        let result = Box::pin(Operator::default().operate(&fake, &inv, &request, apply)).await;
+
+        assert!(result.is_err_and(|error| error.report().contains("the blob is lost")), "{name}");
+        assert_eq!(snapshot(&fake), before);
     }
 }
