@@ -7,6 +7,7 @@ use crate::action::drain::applications::NodeTurn;
 use crate::action::drain::marks::Marks;
 use crate::action::nodes::execute::node_object;
 use crate::action::{drain, kept_path};
+use crate::cluster::api::{Pod, Resource};
 use crate::cluster::state::control_plane::cluster::node_probe;
 use crate::core::StepNote;
 use crate::core::error::{Error, Result};
@@ -16,6 +17,8 @@ use crate::host::{Answer, Probe, Script};
 
 /// How long the kubelet of the previous version may take to be Ready again.
 const READY_TIMEOUT: Duration = Duration::from_secs(180);
+/// How long the pods that have stayed on the node may take to restart.
+const RESTART_TIMEOUT: Duration = Duration::from_secs(90);
 /// The end of the line of containerd in the list of the kept files.
 const KEPT_CONTAINERD: &str = " /usr/local/bin/containerd";
 const HOW_TO_CONTINUE: &str = "repair the cause and run apply again: it continues with this node";
@@ -34,12 +37,17 @@ pub(crate) async fn of_serving(turn: NodeTurn<'_>, version: &str, error: Error) 
     error.hint(format!("{node} stays at {version}, and {state}; {why}")).hint(HOW_TO_CONTINUE)
 }
 
-async fn drain_for_runtime(turn: NodeTurn<'_>, version: &str) -> Result<()> {
+/// Whether the upgrade of the node has changed containerd.
+async fn has_kept_containerd(turn: NodeTurn<'_>, version: &str) -> Result<bool> {
     let Answer::File(list) = turn.ctx.probe(turn.node, Probe::Content(kept_path(version))).await? else {
-        return Ok(());
+        return Ok(false);
     };
     let list = list.content.unwrap_or_default();
-    if !String::from_utf8_lossy(&list).lines().any(|line| line.ends_with(KEPT_CONTAINERD)) {
+    Ok(String::from_utf8_lossy(&list).lines().any(|line| line.ends_with(KEPT_CONTAINERD)))
+}
+
+async fn drain_for_runtime(turn: NodeTurn<'_>, version: &str) -> Result<()> {
+    if !has_kept_containerd(turn, version).await? {
         return Ok(());
     }
 
@@ -76,6 +84,7 @@ pub(crate) async fn of_drained(turn: NodeTurn<'_>, version: &str, error: Error) 
 async fn restore(turn: NodeTurn<'_>, version: &str) -> Result<String> {
     let NodeTurn { ctx, through, node, .. } = turn;
     drain::execute::cordon(ctx, through, node, version).await?;
+    let staying = if has_kept_containerd(turn, version).await? { live_pods(turn).await? } else { Vec::new() };
     let args = [NODE_BLOB_DIR, &kept_path(version)];
     let before = ctx.script(node, Script::Rollback, &args, COPY_TIMEOUT, "restore the previous version").await?.text();
 
@@ -83,6 +92,7 @@ async fn restore(turn: NodeTurn<'_>, version: &str) -> Result<String> {
     loop {
         let answers = ctx.host(through)?.probe(&[node_probe(node)]).await?;
         if let Some(object) = node_object(&answers, node).filter(|n| n.ready && n.kubelet_version == before.trim()) {
+            wait_for_restarts(turn, &staying).await?;
             drain::execute::cancel(turn, Marks::end_turn).await?;
             return Ok(object.kubelet_version);
         }
@@ -91,4 +101,28 @@ async fn restore(turn: NodeTurn<'_>, version: &str) -> Result<String> {
             return Err(Error::failed(format!("{node} is not Ready {limit_s} s after it was rolled back")));
         }
     }
+}
+
+async fn live_pods(turn: NodeTurn<'_>) -> Result<Vec<Pod>> {
+    let (api, path) =
+        (turn.ctx.api(turn.through)?, Resource::PODS.all().fields(&format!("spec.nodeName={}", turn.node)));
+    let pods: Vec<Pod> = turn.ctx.patiently().until(|| api.list(&path)).await?;
+    Ok(pods.into_iter().filter(|pod| !pod.has_ended && !pod.is_deleted).collect())
+}
+
+/// No drain moves the pods of DaemonSets, or those that tolerate the cordon. The node is Ready before its kubelet has
+/// restarted them, and must not accept pods without its network. A containerd that keeps them running costs the whole wait.
+async fn wait_for_restarts(turn: NodeTurn<'_>, before: &[Pod]) -> Result<()> {
+    let is_due = |pod: &Pod| {
+        let was_ready = before.iter().find(|old| old.uid == pod.uid && old.is_ready);
+        was_ready.is_some_and(|old| !pod.is_ready || old.running_since == pod.running_since)
+    };
+
+    let mut wait = Wait::up_to(RESTART_TIMEOUT);
+    while !before.is_empty() && live_pods(turn).await?.iter().any(is_due) {
+        if !wait.continues(format!("the pods that have stayed on {} have not restarted", turn.node)).await {
+            break;
+        }
+    }
+    Ok(())
 }
