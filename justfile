@@ -41,6 +41,7 @@ bench *PEERS:
 
 # The other benchmarks: large fleets, a slow link, small changes, and the bundle against other tools
 bench-more:
+    tests/bench/commands.py
     tests/bench/plan.sh
     tests/bench/fleet.sh
     tests/bench/changes.sh
