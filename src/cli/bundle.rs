@@ -20,7 +20,7 @@ use std::process::ExitCode;
 
 use self::args::BundleCommand;
 use self::verify::Requirements;
-use super::shared::{Global, load, path_in};
+use super::shared::{Global, load};
 use crate::core::error::{Error, Result};
 use crate::inventory::Inventory;
 
@@ -43,9 +43,9 @@ pub(super) async fn bundle(command: BundleCommand, global: &Global) -> Result<Ex
         BundleCommand::Diff { old, new, detailed_exitcode } => {
             return diff::diff(&old, &new, detailed_exitcode, global);
         }
-        BundleCommand::Verify { bundle, inventory, strict, egress, keys } => {
-            let inventory = inventory.or(path_in("PROVISION_INVENTORY").filter(|_| keys.is_empty()));
-            let asked = Requirements { inventory: inventory.as_deref(), strict, egress, keys: &keys };
+        BundleCommand::Verify { bundle, trust, strict, egress } => {
+            let inventory = trust.inventory();
+            let asked = Requirements { inventory: inventory.as_deref(), strict, egress, keys: &trust.keys };
             verify::verify(&bundle.path(asked.inventory)?, &asked, global).await?;
         }
         BundleCommand::Scan(args) => return scan::scan(&args, global).await,

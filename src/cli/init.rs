@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use self::args::Draft;
 pub(super) use self::args::Init;
 use super::bundle::sign::{create_key, open_key};
-use super::bundle::verify::read_key;
+use super::bundle::trust::read_key;
 use super::shared::{PasswordArg, ask};
 use crate::bundle::Writing as _;
 use crate::core::error::{Context as _, Error, Kind, Result};

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use clap::Args;
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::shared::{BundleArg, open_for};
+use super::shared::{BundleArg, TrustArgs, open_to_publish};
 use crate::core::error::{Context as _, Result};
 use crate::registry::{self, Pace, ServeOptions};
 use crate::report::streams;
@@ -17,9 +17,9 @@ pub struct Serve {
     /// The bundle
     #[command(flatten)]
     pub bundle: BundleArg,
-    /// Refuse a bundle that lacks signatures or content that this inventory specifies
-    #[arg(short, long, value_name = "FILE")]
-    pub inventory: Option<PathBuf>,
+    /// The signers
+    #[command(flatten)]
+    pub trust: TrustArgs,
     /// The address and port to listen on; port 0 selects a free one
     #[arg(long, value_name = "ADDR:PORT")]
     pub listen: std::net::SocketAddr,
@@ -47,8 +47,8 @@ pub(super) async fn serve(args: &Serve) -> Result<ExitCode> {
     let attempted = || "failed to listen for signals".to_owned();
     let mut interrupt = signal(SignalKind::interrupt()).context(attempted)?;
     let mut terminate = signal(SignalKind::terminate()).context(attempted)?;
-    let path = args.bundle.path(args.inventory.as_deref())?;
-    let bundle = open_for(&path, args.inventory.as_deref())?;
+    let path = args.bundle.path(args.trust.inventory().as_deref())?;
+    let bundle = open_to_publish(&path, &args.trust)?;
     let options = ServeOptions {
         listen: args.listen,
         tls: args.tls_cert.clone().zip(args.tls_key.clone()),

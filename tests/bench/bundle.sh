@@ -72,7 +72,7 @@ read -r os _ <<<"$(seconds taskset -c 0 "$provision" bundle verify "$work/bundle
 read -r o2 _ _ _ <<<"$(seconds "$provision" bundle verify "$work/bundle")"
 awk -v b="$bytes" -v h="$hs" -v o="$os" -v t="$o2" -v n="$(nproc)" 'BEGIN { printf "verify: %.0f MB/s on one core, sha256sum %.0f MB/s: ratio %.2f; on %d cores %.0f MB/s: %.2f times one core\n", b/o/1e6, b/h/1e6, h/o, n, b/t/1e6, o/t }'
 
-"$provision" serve "$work/bundle" --listen "127.0.0.1:$serve" --plain-http --quiet >/dev/null 2>&1 & pids+=($!)
+"$provision" serve "$work/bundle" --listen "127.0.0.1:$serve" --plain-http --allow-unsigned --quiet >/dev/null 2>&1 & pids+=($!)
 until curl -sf "127.0.0.1:$serve/v2/" >/dev/null; do sleep 0.2; done
 per() { ab -q -H 'Accept: application/vnd.oci.image.manifest.v1+json, application/vnd.docker.distribution.manifest.v2+json' -n "$2" -c 20 "$1" 2>/dev/null | awk '/Requests per second/ {r=$4} /Transfer rate/ {t=$3} /Failed requests/ {f=$3} END {print r, t/1000, f}'; }
 image=kube-proxy

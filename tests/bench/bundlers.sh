@@ -24,7 +24,7 @@ mkdir home
 
 provision_build() { "$provision" bundle lock -l home/lock.toml && "$provision" bundle build -l home/lock.toml -o out/bundle.tar; }
 provision_verify() { "$provision" bundle verify out/bundle.tar; }
-provision_push() { "$provision" bundle push "$target" -b out/bundle.tar --plain-http --images-only; }
+provision_push() { "$provision" bundle push "$target" -b out/bundle.tar --plain-http --allow-unsigned --images-only; }
 
 # Zarf verifies only a signed package. Without its SBOMs and its compression, it saves time.
 zarf_build() { zarf package create . -o out --skip-sbom --signing-key cosign.key --signing-key-pass bench --plain-http --confirm; }

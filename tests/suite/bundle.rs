@@ -10,6 +10,7 @@ mod git;
 mod keyless;
 mod media;
 mod once;
+mod publishing;
 mod sbom;
 mod scan;
 mod sign;

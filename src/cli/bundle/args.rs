@@ -6,7 +6,7 @@ use chrono::NaiveDate;
 use clap::{Args, Subcommand, ValueEnum};
 
 use super::push::{Push, PushGit};
-use crate::cli::shared::{BundleArg, Inputs, InventoryArg, PasswordArg};
+use crate::cli::shared::{BundleArg, Inputs, InventoryArg, PasswordArg, TrustArgs};
 
 /// Where a bundle is written to.
 #[derive(Debug, Clone, Args)]
@@ -169,9 +169,9 @@ pub enum BundleCommand {
         /// The bundle, or a delta, of which only the signatures and its own blobs are checked
         #[command(flatten)]
         bundle: BundleArg,
-        /// The inventory, whose `[trust]` names the signers [default without --key: PROVISION_INVENTORY]
-        #[arg(short, long, value_name = "FILE")]
-        inventory: Option<PathBuf>,
+        /// The signers
+        #[command(flatten)]
+        trust: TrustArgs,
         /// Refuse artifacts that only the lock pins, and upstream signatures whose key is not available
         #[arg(long)]
         strict: bool,
@@ -179,9 +179,6 @@ pub enum BundleCommand {
         /// besides the addresses that the inventory names itself
         #[arg(long)]
         egress: bool,
-        /// A public key, or its file, whose signature is required; repeat it for several
-        #[arg(long = "key", value_name = "PUBKEY", conflicts_with = "inventory")]
-        keys: Vec<String>,
     },
     /// Push the content of a bundle to a registry
     Push(Push),

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 
-use crate::cli::shared::{Global, bundle_path, open_for, sink};
+use crate::cli::shared::{Global, TrustArgs, bundle_path, open_to_publish, sink};
 use crate::core::error::{Error, Kind, Result};
 use crate::oci::http::read_password;
 use crate::registry;
@@ -20,9 +20,9 @@ pub struct Push {
     /// The bundle: a directory, a tar, or a volume of a split tar [default: `bundle` next to the inventory]
     #[arg(short, long, value_name = "PATH", env = "PROVISION_BUNDLE")]
     pub bundle: Option<PathBuf>,
-    /// Refuse a bundle that lacks signatures or content that this inventory specifies
-    #[arg(short, long, value_name = "FILE")]
-    pub inventory: Option<PathBuf>,
+    /// The signers
+    #[command(flatten)]
+    pub trust: TrustArgs,
     /// Connect without encryption
     #[arg(long, conflicts_with = "ca")]
     pub plain_http: bool,
@@ -59,9 +59,9 @@ pub struct PushGit {
     /// The bundle: a directory, a tar, or a volume of a split tar [default: `bundle` next to the inventory]
     #[arg(short, long, value_name = "PATH", env = "PROVISION_BUNDLE")]
     pub bundle: Option<PathBuf>,
-    /// Refuse a bundle that lacks signatures or content that this inventory specifies
-    #[arg(short, long, value_name = "FILE")]
-    pub inventory: Option<PathBuf>,
+    /// The signers
+    #[command(flatten)]
+    pub trust: TrustArgs,
     /// Replace tags and branches that have other commits on the server
     #[arg(long)]
     pub force: bool,
@@ -79,8 +79,8 @@ pub(super) async fn push(args: &Push, global: &Global) -> Result<ExitCode> {
             Some((user.clone(), password))
         }
     };
-    let inventory = args.inventory.as_deref();
-    let bundle = open_for(&bundle_path(args.bundle.as_deref(), inventory)?, inventory)?;
+    let bundle =
+        open_to_publish(&bundle_path(args.bundle.as_deref(), args.trust.inventory().as_deref())?, &args.trust)?;
     let options = PushOptions {
         target: args.target.clone(),
         plain_http: args.plain_http,
@@ -105,8 +105,8 @@ pub(super) async fn push(args: &Push, global: &Global) -> Result<ExitCode> {
 }
 
 pub(super) async fn push_git(args: &PushGit) -> Result<()> {
-    let inventory = args.inventory.as_deref();
-    let bundle = open_for(&bundle_path(args.bundle.as_deref(), inventory)?, inventory)?;
+    let bundle =
+        open_to_publish(&bundle_path(args.bundle.as_deref(), args.trust.inventory().as_deref())?, &args.trust)?;
     for (name, id) in crate::bundle::push_git(&bundle, &args.name, &args.url, args.force).await? {
         println!("{name} is {id}");
     }

@@ -6,7 +6,7 @@ use chrono::{NaiveDate, Utc};
 use secrecy::{ExposeSecret as _, SecretString};
 
 use super::args::KeyArg;
-use super::verify::read_key;
+use super::trust::{read_key, warn_if_not_trusted};
 use crate::bundle;
 use crate::bundle::{Bundle, SigningKey};
 use crate::cli::shared::{Global, PasswordArg, sink};
@@ -100,6 +100,7 @@ pub(super) async fn sign_with(
 
     let until = expires.map_or(String::new(), |date| format!(", until {date}"));
     println!("{}: signed by {}{until}: {}", dir.display(), key.public().id(), written.display());
+    warn_if_not_trusted(key.public());
     Ok(())
 }
 

@@ -1,6 +1,6 @@
 //! Checks and reports the signatures and the scan of a bundle.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use chrono::Utc;
 
@@ -8,11 +8,11 @@ use crate::bundle::scan::{Assessment, Report, assess};
 use crate::bundle::{
     Bundle, CheckedSignature, Policy, SignatureStatus, Verdict, absent, check_signatures, count, decide,
 };
-use crate::cli::shared::path_in;
+use crate::cli::shared::default_inventory;
 use crate::core::error::{Error, Result};
 use crate::core::escape::shell_path;
 use crate::core::refusal::lines_up_to;
-use crate::inventory::Inventory;
+use crate::inventory::{Inventory, PublicKey, Trust};
 
 /// Refuses a bundle without the signatures or the scan that the inventory requires, before any host is contacted. Prints a warning
 /// each time when the inventory allows an unsigned bundle.
@@ -20,6 +20,37 @@ pub(in crate::cli) fn trusted(bundle: &Bundle, dir: &Path, inv: &Inventory) -> R
     let policy = Policy::of(&inv.trust)?;
     insist(dir, &signatures_of(bundle, &policy)?, &policy)?;
     scan_passes(bundle, inv).map(drop)
+}
+
+/// Refuses a bundle that lacks the signature of one of these keys.
+pub(in crate::cli) fn signed_by(bundle: &Bundle, keys: &[String]) -> Result<()> {
+    let policy = of_keys(keys)?;
+    insist(bundle.place(), &signatures_of(bundle, &policy)?, &policy)
+}
+
+/// The policy that requires a signature of each key. Without a key, the only possible check is whether the files are
+/// signatures at all.
+pub(super) fn of_keys(keys: &[String]) -> Result<Policy> {
+    let all = keys.iter().map(|k| Ok((k.clone(), read_key(k)?))).collect::<Result<Vec<_>>>()?;
+    Ok(Policy::new(all, keys.len().max(1), keys.is_empty()))
+}
+
+/// Reads a public key from its text or from a file.
+pub(in crate::cli) fn read_key(given: &str) -> Result<PublicKey> {
+    if let Ok(key) = given.parse() {
+        return Ok(key);
+    }
+    let path = crate::inventory::expand_home(Path::new(given));
+    let text = crate::core::text::read(&path).map_err(|e| {
+        Error::invalid(format!("{} is neither a public key nor a file with one", path.display()))
+            .source(e)
+            .hint("name the .pub file, or pass the 56 characters of its second line")
+    })?;
+    text.lines().nth(1).unwrap_or_default().parse().map_err(|e: Error| {
+        Error::invalid(format!("{} is not a minisign public key", path.display()))
+            .source(e)
+            .hint("name the .pub file that `provision bundle keygen` or `minisign -G` created")
+    })
 }
 
 /// Refuses a bundle whose report does not meet `[trust.scan]`. Returns the findings that are waived.
@@ -115,19 +146,36 @@ pub(super) fn printable(text: &str) -> String {
     text.chars().map(|c| if c.is_control() { '?' } else { c }).take(200).collect()
 }
 
+/// The default inventory and its `[trust]`, for a warning of a command that does not need them.
+fn default_trust() -> Option<(PathBuf, Trust)> {
+    let inventory = default_inventory().filter(|path| path.is_file())?;
+    let trust = crate::inventory::load(&inventory).ok()?.inventory.trust;
+    Some((inventory, trust))
+}
+
+/// Warns of a signature that does not count for the default inventory. It may be meant for another site.
+pub(super) fn warn_if_not_trusted(key: &PublicKey) {
+    let Some((inventory, trust)) = default_trust().filter(|(_, trust)| !trust.signers.is_empty()) else { return };
+    if !trust.signers.iter().any(|signer| signer.key.parse().is_ok_and(|own: PublicKey| own == *key)) {
+        eprintln!(
+            "warning: {} does not trust the key {}: it is not in [[trust.signers]]",
+            inventory.display(),
+            key.id()
+        );
+    }
+}
+
 /// Warns of a bundle that is about to leave for a site which will refuse it. Without a valid inventory in the working
 /// directory, only a bundle without any signature gets the warning.
 pub(super) fn warn_if_refused(path: &Path) -> Result<()> {
     let bundle = Bundle::open_any(path)?;
-    let inventory = path_in("PROVISION_INVENTORY").unwrap_or_else(|| "inventory.toml".into());
-
-    let why = match inventory.is_file().then(|| crate::inventory::load(&inventory)) {
-        Some(Ok(loaded)) => {
-            let policy = Policy::of(&loaded.inventory.trust)?;
+    let why = match default_trust() {
+        Some((inventory, trust)) => {
+            let policy = Policy::of(&trust)?;
             let is_refused = decide(&signatures_of(&bundle, &policy)?, &policy) == Verdict::Refused;
             is_refused.then(|| format!("is not signed as {} requires", inventory.display()))
         }
-        _ => bundle.signatures()?.is_empty().then(|| "is not signed".to_owned()),
+        None => bundle.signatures()?.is_empty().then(|| "is not signed".to_owned()),
     };
     if let Some(why) = why {
         eprintln!(

@@ -1,6 +1,6 @@
 //! `provision bundle verify`, and the check of signatures for `plan` and `apply`
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use serde_json::json;
 
@@ -8,15 +8,15 @@ use super::trust::insist;
 use super::trust::line;
 use super::trust::printable;
 use super::trust::refused;
-use super::trust::{scan_passes, signatures_of};
+use super::trust::{of_keys, scan_passes, signatures_of};
 use crate::bundle::scan::is_of_scan;
 use crate::bundle::{
     Bundle, BundleManifest, CheckedSignature, Outside, Policy, UpstreamChecks, Verdict, Verified, check_upstream,
     decide, delta_contents, delta_text, egress, valid_signers,
 };
-use crate::cli::shared::{Global, closed, load, refuse_lacking, sink};
+use crate::cli::shared::{Global, OTHER_INVENTORY, closed, load, refuse_lacking, sink};
 use crate::core::error::{Error, Kind, Result};
-use crate::inventory::{Inventory, PublicKey};
+use crate::inventory::Inventory;
 use crate::report::Format;
 
 /// The requirements for a bundle in addition to valid digests.
@@ -53,14 +53,13 @@ pub(super) async fn verify(dir: &Path, asked: &Requirements<'_>, global: &Global
         Some(inv) => {
             insist(dir, &seen, &policy)?;
             waived = scan_passes(&bundle, inv)?;
-            closed(&bundle, dir, inv)?;
+            closed(&bundle, dir, inv).map_err(|error| error.hint(OTHER_INVENTORY))?;
             refuse_lacking(dir, &crate::bundle::missing_patch_images(inv, bundle.manifest()))?;
             if asked.egress {
                 stays_inside(&bundle, inv)?;
             }
         }
         None if verdict == Verdict::Refused => return Err(refused(dir, &seen, &policy)),
-        None if asked.keys.is_empty() => warn_of_default_inventory(&bundle),
         None => {}
     }
     if asked.strict {
@@ -138,47 +137,11 @@ fn trust_in_words(asked: &Requirements<'_>, signatures: &[CheckedSignature], ver
     }
 }
 
-/// Other commands read inventory.toml by default. Here it only causes a warning, because it was not named.
-fn warn_of_default_inventory(bundle: &Bundle) {
-    let path = Path::new("inventory.toml");
-    let loaded = path.is_file().then(|| crate::inventory::load(path).ok()).flatten();
-    let Some(policy) = loaded.and_then(|loaded| Policy::of(&loaded.inventory.trust).ok()) else { return };
-
-    if signatures_of(bundle, &policy).is_ok_and(|signatures| decide(&signatures, &policy) == Verdict::Refused) {
-        eprintln!("warning: inventory.toml does not trust this bundle; `-i inventory.toml` shows why");
-    }
-}
-
 fn warn_of_pulls(inv: &Inventory, bundle: &Bundle) {
     match crate::bundle::failing_pulls(inv, bundle) {
         Ok(found) => found.iter().for_each(|pulls| eprintln!("warning: {pulls}\nHint: {}", pulls.hints().join("; "))),
         Err(error) => eprintln!("warning: failed to check the pull policies of pods: {}", error.in_short()),
     }
-}
-
-/// The policy that requires a signature of each key. Without a key, the only possible check is whether the files are
-/// signatures at all.
-fn of_keys(keys: &[String]) -> Result<Policy> {
-    let all = keys.iter().map(|k| Ok((k.clone(), read_key(k)?))).collect::<Result<Vec<_>>>()?;
-    Ok(Policy::new(all, keys.len().max(1), keys.is_empty()))
-}
-
-/// Reads a public key from its text or from a file.
-pub(in crate::cli) fn read_key(given: &str) -> Result<PublicKey> {
-    if let Ok(key) = given.parse() {
-        return Ok(key);
-    }
-    let path = crate::inventory::expand_home(&PathBuf::from(given));
-    let text = crate::core::text::read(&path).map_err(|e| {
-        Error::invalid(format!("{} is neither a public key nor a file with one", path.display()))
-            .source(e)
-            .hint("name the .pub file, or pass the 56 characters of its second line")
-    })?;
-    text.lines().nth(1).unwrap_or_default().parse().map_err(|e: Error| {
-        Error::invalid(format!("{} is not a minisign public key", path.display()))
-            .source(e)
-            .hint("name the .pub file that `provision bundle keygen` or `minisign -G` created")
-    })
 }
 
 /// The artifacts that were not verified against anything from upstream.

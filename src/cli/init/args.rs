@@ -8,7 +8,7 @@ use ipnet::IpNet;
 use toml::{Table, Value};
 
 use super::{ansible_files, host_list};
-use crate::cli::bundle::verify::read_key;
+use crate::cli::bundle::trust::read_key;
 use crate::cli::shared::PasswordArg;
 use crate::core::error::{Context as _, Error, Kind, Result};
 use crate::core::escape::{comment, visible};

@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use super::args::{Global, Inputs};
 use super::bundle::bundle_path;
+use super::trust::{OTHER_INVENTORY, TrustArgs};
 use crate::bundle::{Bundle, addon_gaps, changed_sources, closure, known_addons, missing_steps};
-use crate::cli::bundle::trust::trusted;
+use crate::cli::bundle::trust::{signed_by, trusted};
 use crate::core::error::{Error, Result};
 use crate::inventory;
 use crate::inventory::{Inventory, Node, skipped_lines};
@@ -45,9 +46,23 @@ pub(in crate::cli) fn open_bundle(path: &Path, inv: &Inventory) -> Result<Bundle
     Ok(bundle)
 }
 
-/// Opens a bundle. With an inventory, the bundle must be valid for it.
-pub(in crate::cli) fn open_for(path: &Path, inventory: Option<&Path>) -> Result<Bundle> {
-    inventory.map_or_else(|| Bundle::open(path), |inventory| open_bundle(path, &load(inventory)?))
+/// Opens a bundle whose content leaves it for a registry or a server.
+///
+/// Errors (`Invalid`): it is not valid for the inventory or the keys, or there are neither and no consent.
+pub(in crate::cli) fn open_to_publish(path: &Path, trust: &TrustArgs) -> Result<Bundle> {
+    let bundle = Bundle::open(path)?;
+    if let Some(inventory) = trust.inventory() {
+        let inv = load(&inventory)?;
+        trusted(&bundle, path, &inv)?;
+        closed(&bundle, path, &inv).map_err(|error| error.hint(OTHER_INVENTORY))?;
+    } else if !trust.keys.is_empty() {
+        signed_by(&bundle, &trust.keys)?;
+    } else if !trust.allow_unsigned {
+        return Err(Error::invalid(format!("nothing says who must have signed the bundle {}", path.display()))
+            .hint("name the inventory with -i FILE, or the public key of a signer with --key FILE")
+            .hint("to publish it without a check of its signatures, pass --allow-unsigned"));
+    }
+    Ok(bundle)
 }
 
 /// Checks that a bundle contains everything that the inventory needs.

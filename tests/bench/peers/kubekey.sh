@@ -102,7 +102,7 @@ prepare() {
 
     files
     find_bridge
-    registry=$(serve registry "$provision" serve --plain-http --listen "$bridge:0" "$lab/bundle")
+    registry=$(serve registry "$provision" serve --allow-unsigned --plain-http --listen "$bridge:0" "$lab/bundle")
     inventory >"$work/inventory.yaml"
     settings "$registry" >"$work/config.yaml"
     cp -a /etc "$work/etc"

@@ -96,7 +96,7 @@ prepare() {
     site=$(serve site "$venv/bin/python" -m http.server --bind "$bridge" --directory "$work/site" 0)
     for d in "${dirs[@]}"; do
         files "$d"
-        p=$(serve "registry-$(version_of "$d")" "$provision" serve --plain-http --listen "$bridge:0" "$d/bundle")
+        p=$(serve "registry-$(version_of "$d")" "$provision" serve --allow-unsigned --plain-http --listen "$bridge:0" "$d/bundle")
         registries+=("$(version_of "$d")=$p")
     done
     for d in $(addresses); do host "$d"; done

@@ -64,7 +64,7 @@ create_robot() { # NAME ACTION...
 }
 
 push_as() { # ROBOT
-    client "$provision" bundle push "$harbor/site" -b bundle --ca ca.crt --user "robot\$site+$1" --password-file "$1.password"
+    client "$provision" bundle push "$harbor/site" -b bundle --allow-unsigned --ca ca.crt --user "robot\$site+$1" --password-file "$1.password"
 }
 
 run_on() { # NODE IMAGE SCRIPT [PULL POLICY]: prints the output of a pod with this image

@@ -236,11 +236,11 @@ fn prune_removes_only_unreferenced_blobs() {
         std::fs::write(site.path("v1/blobs/sha256").join(name), vec![0; *len]).unwrap();
     }
     // A blob that does not match its name is damage, even when no artifact needs it.
-    assert!(site.fails(3, "c", &["verify", "v1"]).contains(&unmanaged[0].0));
+    assert!(site.fails(3, "c", &["verify", "v1", "--allow-unsigned"]).contains(&unmanaged[0].0));
     let out = site.bundle("c", &["prune", "v1"]);
     assert!(out.status.success() && text(&out).contains("2 blobs removed, 1234 bytes"), "{}", text(&out));
     assert_eq!(tree(&site.path("v1")), whole);
-    site.ok("c", &["verify", "v1"]);
+    site.ok("c", &["verify", "v1", "--allow-unsigned"]);
     // Nothing is removed from an incomplete bundle.
     let index = std::fs::read_to_string(site.path("v1/index.json")).unwrap();
     std::fs::write(site.path("v1/index.json"), index.replacen("sha256:", "sha256:f", 1)).unwrap();

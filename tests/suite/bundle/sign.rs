@@ -238,7 +238,7 @@ fn expired_legacy_or_damaged_signature_is_refused_with_the_reason() {
         fs::write(&path, &whole[..length]).unwrap();
         assert!(refused(&site, &inv).contains("a.minisig: wrong: it is not a signature"), "{length}");
         // This is refused without any key too.
-        site.fails(3, "c", &["verify", "bundle"]);
+        site.fails(3, "c", &["verify", "bundle", "--allow-unsigned"]);
     }
     // A changed trusted comment, and one with a control sequence for terminals.
     let text = String::from_utf8(whole).unwrap();

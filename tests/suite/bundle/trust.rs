@@ -88,13 +88,13 @@ fn verify_says_whether_a_bundle_is_signed_and_who_trusts_it() {
     assert!(run(&site, 0, "verify bundle -i inventory.toml").contains("; NOT SIGNED, which inventory.toml allows"));
 
     let key = require_signature(&site);
-    let printed = run(&site, 0, "verify bundle");
+    assert!(run(&site, 3, "verify bundle").contains("is not trusted"));
+    let printed = run(&site, 0, "verify bundle --allow-unsigned");
     assert!(printed.contains("bundle: complete; NOT SIGNED"), "{printed}");
-    assert!(printed.contains("warning: inventory.toml does not trust this bundle"), "{printed}");
-    assert!(run(&site, 0, "verify bundle --format json").contains("\"signed\":false"));
+    assert!(run(&site, 0, "verify bundle --allow-unsigned --format json").contains("\"signed\":false"));
 
     run(&site, 0, "sign bundle --key release.key");
-    let printed = run(&site, 0, "verify bundle");
+    let printed = run(&site, 0, "verify bundle --allow-unsigned");
     assert!(printed.contains("complete; its signatures were not checked") && !printed.contains("warning"), "{printed}");
     assert!(
         run(&site, 0, "verify bundle -i inventory.toml").contains("; signed by release, trusted by inventory.toml")

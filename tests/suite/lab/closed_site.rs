@@ -37,7 +37,7 @@ fn dual_stack_cluster_with_a_registry_is_restored_onto_new_hosts() {
     println!("-- an empty registry");
     refused(&lab, "lacks images that the nodes must pull: docker.io/library/haproxy:2.6");
     let target = format!("{}/site", registry.address);
-    lab.done(&["bundle", "push", &target, "-b", &lab.bundle(), "--plain-http", "--images-only"]);
+    lab.done(&["bundle", "push", &target, "-b", &lab.bundle(), "--allow-unsigned", "--plain-http", "--images-only"]);
     let plan = lab.done(&["plan", "-i", &lab.inventory(), "-b", &lab.bundle()]);
     assert!(plan.contains("w1: packages: the host holds pt-held"), "{plan}");
 

@@ -13,7 +13,10 @@ use crate::support::world::{INVENTORY, read};
 
 fn push(made: &Made, registry: &str, more: &[&str]) -> (Option<i32>, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_provision"));
-    command.args(["bundle", "push", &format!("{registry}/site"), "--plain-http", "-b"]).arg(made.path()).args(more);
+    command
+        .args(["bundle", "push", &format!("{registry}/site"), "--plain-http", "--allow-unsigned", "-b"])
+        .arg(made.path())
+        .args(more);
     let out = command.output().unwrap();
     (out.status.code(), text(&out))
 }

@@ -114,7 +114,7 @@ fn tag_of_an_image_reference_with_a_digest_is_omitted_like_containerd() {
 
 fn push(site: &Site, target: &str) -> std::process::Output {
     Command::new(env!("CARGO_BIN_EXE_provision"))
-        .args(["bundle", "push", target, "--plain-http", "-b", "bundle"])
+        .args(["bundle", "push", target, "--plain-http", "--allow-unsigned", "-b", "bundle"])
         .current_dir(site.dir.path())
         .output()
         .unwrap()

@@ -21,7 +21,11 @@ const PASSWORD: &str = "s3cret words";
 
 fn command(made: &Made, target: &str, args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_provision"));
-    command.args(["bundle", "push", target, "-b"]).arg(made.path()).args(args).env("TEST_PASSWORD", PASSWORD);
+    command
+        .args(["bundle", "push", target, "--allow-unsigned", "-b"])
+        .arg(made.path())
+        .args(args)
+        .env("TEST_PASSWORD", PASSWORD);
     command
 }
 

@@ -94,7 +94,7 @@ fn refuses(made: &Made, word: &str) {
     let out = Command::new(env!("CARGO_BIN_EXE_provision"))
         .arg("serve")
         .arg(made.path())
-        .args(["--listen", "127.0.0.1:0", "--plain-http"])
+        .args(["--listen", "127.0.0.1:0", "--plain-http", "--allow-unsigned"])
         .output()
         .unwrap();
     let said = String::from_utf8_lossy(&out.stderr).into_owned();

@@ -13,8 +13,7 @@ const POSITIONAL: [&str; 10] =
     ["pack", "unpack", "delta", "prune", "scan", "sign", "verify", "inspect", "sbom", "serve"];
 
 /// Here `-i` adds a check or selects another mode. A released script that exports the variable must get neither.
-const WITHOUT_VARIABLE: [&str; 6] =
-    ["bundle push", "bundle push-git", "serve", "plan show", "journal export", "lab up"];
+const WITHOUT_VARIABLE: [&str; 3] = ["plan show", "journal export", "lab up"];
 
 #[test]
 fn inventory_lock_and_bundle_have_one_flag_and_one_default() {
