@@ -26,8 +26,8 @@ pub use build::tar_members::archive_members;
 pub(crate) use build::write_error::Writing;
 pub use charts::{
     ByRelease, Copies, Naming, Outside, Pods, Resources, Why, addon_gaps, addon_inputs, changed_sources,
-    chart_warnings, differences_of, egress, failing_pulls, ignored_files, keep_local, known_addons, naming, quantity,
-    release_changes, requests, thousandths, unused_files, values_for_helm, why,
+    chart_warnings, differences_of, egress, failing_pulls, keep_local, known_addons, naming, quantity,
+    refuse_ignored_files, release_changes, requests, thousandths, unused_files, values_for_helm, why,
 };
 pub use documents::diff::{Change, Diff, Entry as DiffEntry, diff};
 pub use documents::files::{Maker, image_labels, write_documents};

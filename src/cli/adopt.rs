@@ -8,6 +8,7 @@ use clap::Args;
 use serde_json::json;
 
 use super::shared::Global;
+use crate::cli::shared::ignore_secrets;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::escape::shell_path;
 use crate::core::output::{PUBLIC, write_new, write_private};
@@ -57,6 +58,7 @@ pub(super) async fn adopt(args: &Adopt, global: &Global) -> Result<ExitCode> {
     };
     let (mut report, adopted) = adopt.read(&global.env(&adopt.entry()?)).await?;
     if let Some(adopted) = &adopted {
+        ignore_secrets(&dir, Some(&adopt.files))?;
         write_copies(&dir, &adopt.files, adopted)?;
         write_new(&args.out, adopted.text.as_bytes(), PUBLIC).context(|| format!("failed to write {out}"))?;
         report.next = next_commands(&args.out, adopted, global);

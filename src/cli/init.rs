@@ -12,12 +12,11 @@ use self::args::Draft;
 pub(super) use self::args::Init;
 use super::bundle::sign::{create_key, open_key};
 use super::bundle::trust::read_key;
-use super::shared::{PasswordArg, ask};
+use super::shared::{PasswordArg, ask, ignore_secrets};
 use crate::bundle::Writing as _;
 use crate::core::error::{Context as _, Error, Kind, Result};
 use crate::core::escape::shell_path;
-use crate::core::output::{PRIVATE, PUBLIC, replace, write_new};
-use crate::core::{limits, text};
+use crate::core::output::{PRIVATE, PUBLIC, write_new};
 use crate::inventory::{CniPlugin, Inventory, invalid, parse_at};
 use crate::ops::encryption_configuration;
 use crate::report::streams::path_field;
@@ -26,19 +25,6 @@ use crate::report::streams::path_field;
 const FILE: &str = "inventory.toml";
 /// The file with the key for Secrets, which the inventory names.
 const KEY_FILE: &str = "encryption.yaml";
-/// The secrets and the large files that commands write beside an inventory.
-const IGNORED: [&str; 10] = [
-    "/encryption.yaml*",
-    "/*.key",
-    "/kubeconfig",
-    "/kubectl",
-    "/backups/",
-    "/bundle/",
-    "/bundle-*/",
-    "/*.tar",
-    ".partial-*",
-    ".*.provision-partial/",
-];
 
 /// Writes an inventory, a `.gitignore`, and a new key for Secrets or one for signatures, and prints the next commands.
 ///
@@ -82,8 +68,7 @@ pub(super) async fn init(mut args: Init) -> Result<()> {
     let Draft { text, hosts, notes } = draft;
     let parsed = parse_at(&path, &text);
 
-    let ignore = dir.join(".gitignore");
-    ignore_secrets(&ignore).writing(&ignore, None)?;
+    ignore_secrets(dir, None)?;
 
     // The file of an earlier inventory here may be the key of a cluster.
     let key = dir.join(KEY_FILE);
@@ -131,22 +116,6 @@ async fn signing_key(name: &Path, password: &PasswordArg) -> Result<PathBuf> {
         println!("wrote {}: the key that signs bundles; keep it secret, on this machine", secret.display());
     }
     Ok(public)
-}
-
-/// Adds the patterns that a `.gitignore` lacks. One in UTF-16, which git cannot read, becomes UTF-8.
-fn ignore_secrets(path: &Path) -> std::io::Result<()> {
-    let mut bytes = match limits::read(path, limits::TEXT_FILE) {
-        Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
-        read => text::as_utf8(read?),
-    };
-    let before = String::from_utf8_lossy(&bytes).into_owned();
-    if !before.is_empty() && !before.ends_with('\n') {
-        bytes.push(b'\n');
-    }
-
-    let missing = IGNORED.into_iter().filter(|pattern| !before.lines().any(|line| line == *pattern));
-    bytes.extend(missing.flat_map(|pattern| format!("{pattern}\n").into_bytes()));
-    replace(path, &bytes, PUBLIC)
 }
 
 fn print_next(args: &Init, inv: &Inventory) {

@@ -1,5 +1,5 @@
-//! Warns of files that git ignores and that a local manifest or chart puts into the bundle. They often have secrets, and
-//! no review shows them.
+//! Refuses files that git ignores and that a local manifest or chart would put into the bundle. They often have secrets,
+//! and no review shows them.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -12,11 +12,12 @@ use super::objects::objects_in;
 use super::split::as_yaml;
 use super::yaml::{budget, documents};
 use crate::bundle::build::tar_members::archive_members;
+use crate::core::error::{Error, Result};
 use crate::core::refusal::listed_up_to;
 use crate::core::{limits, text};
 use crate::inventory::Inventory;
 
-/// The most files that a warning names.
+/// The most files that an error names.
 const LISTED: usize = 10;
 
 /// The rules of git by their directory.
@@ -51,9 +52,10 @@ fn rules_of(dir: &Path) -> Gitignore {
     builder.build().unwrap_or_else(|_| Gitignore::empty())
 }
 
-/// A warning for each manifest and chart with such files. The lock and the build report a source that cannot be read.
-#[must_use]
-pub fn ignored_files(inv: &Inventory) -> Vec<String> {
+/// The lock and the build report a source that cannot be read.
+///
+/// Errors (`Invalid`): a manifest or a chart has such files.
+pub fn refuse_ignored_files(inv: &Inventory) -> Result<()> {
     let mut rules = Rules::default();
     let mut all = Vec::new();
     for manifest in &inv.manifests {
@@ -65,14 +67,18 @@ pub fn ignored_files(inv: &Inventory) -> Vec<String> {
         all.push((format!("release {}", chart.name), of_chart(&mut rules, inv, path)));
     }
 
-    let warning = |(owner, files): (String, Vec<PathBuf>)| {
+    let line = |(owner, files): (String, Vec<PathBuf>)| {
         let files = listed_up_to(LISTED, files.iter().map(|file| file.display().to_string()));
-        format!(
-            "git ignores {files}, which {owner} puts into the bundle; a bundle is not encrypted, so keep secrets in the \
-             `values_files` of a chart"
-        )
+        format!("git ignores {files}, which {owner} would put into the bundle")
     };
-    all.into_iter().filter(|(_, files)| !files.is_empty()).map(warning).collect()
+    let lines: Vec<String> = all.into_iter().filter(|(_, files)| !files.is_empty()).map(line).collect();
+    if lines.is_empty() {
+        return Ok(());
+    }
+    Err(Error::invalid(lines.join("\n  "))
+        .hint("a bundle is not encrypted: move secrets into the `values_files` of a chart")
+        .hint("move other files away, or name those of a chart in its .helmignore")
+        .hint("to bundle such a file, exempt it with a line `!NAME` in the .gitignore of its directory"))
 }
 
 /// A manifest that git ignores as a whole is generated or downloaded, so only its Secrets count.
@@ -87,7 +93,7 @@ fn has_secret(file: &Path) -> bool {
     let text = limits::read(file, limits::MANIFEST).and_then(text::decode).unwrap_or_default();
     let text = as_yaml(&text);
     let left = budget(&text, 1);
-    let mut parsed = documents(&text, &left).map_while(Result::ok);
+    let mut parsed = documents(&text, &left).map_while(std::result::Result::ok);
     parsed.any(|document| {
         objects_in(&document).iter().any(|object| object.get("kind").is_some_and(|k| k.is(&["Secret"])))
     })

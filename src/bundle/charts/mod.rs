@@ -33,7 +33,7 @@ pub use directory::unused_files;
 pub use egress::{Outside, egress};
 pub use gaps::{addon_gaps, addon_inputs, known_addons};
 pub use helm::values_for_helm;
-pub use ignored::ignored_files;
+pub use ignored::refuse_ignored_files;
 pub use local::{changed_sources, keep_local};
 pub(super) use lock::{Selection, lock_addons};
 pub use rendered::failing_pulls;

@@ -66,9 +66,9 @@ async fn assemble(
     args: &BuildArgs,
     global: &Global,
 ) -> Result<BundleManifest> {
+    bundle::refuse_ignored_files(inv)?;
     let earlier = bundle::fill_cache(&args.from, locked, sink(global).as_ref()).await?;
     bundle::keep_local(inv, locked).await?;
-    bundle::ignored_files(inv).iter().for_each(|warning| eprintln!("warning: {warning}"));
     bundle::keep_archives(inv, locked, sink(global).as_ref()).await?;
     bundle::keep_program(locked).await?;
 

@@ -19,6 +19,7 @@ use crate::report::Format;
 
 /// Creates the lock. With names in `update`, only their pins change.
 pub(super) async fn lock(inv: &Inventory, args: &LockArgs, global: &Global) -> Result<()> {
+    bundle::refuse_ignored_files(inv)?;
     eprint!("{}", inv.notes_on_packages());
     if !args.update.is_empty() {
         return relock(inv, args, global).await;
@@ -144,13 +145,8 @@ fn list(all: &[Naming]) {
 }
 
 fn warn(inv: &Inventory, lock: &Lock) -> Result<()> {
-    for warning in [
-        bundle::chart_warnings(inv, lock)?,
-        bundle::version_warnings(inv, lock)?,
-        bundle::ignored_files(inv),
-        bundle::unused_files(inv),
-    ]
-    .concat()
+    for warning in
+        [bundle::chart_warnings(inv, lock)?, bundle::version_warnings(inv, lock)?, bundle::unused_files(inv)].concat()
     {
         eprintln!("warning: {warning}");
     }

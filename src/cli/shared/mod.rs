@@ -3,6 +3,7 @@
 mod args;
 mod bundle;
 mod console;
+mod gitignore;
 mod inputs;
 mod output;
 mod overwrite;
@@ -13,6 +14,7 @@ pub(super) use args::{
 };
 pub(super) use bundle::{BundleArg, bundle_path, path_in};
 pub(super) use console::{Terminal, ask, sink};
+pub(super) use gitignore::ignore_secrets;
 pub(super) use inputs::{bundle_of, closed, content, load, open_bundle, open_to_publish, reached, refuse_lacking};
 pub(super) use output::write_whole;
 pub(super) use overwrite::Paths;

@@ -25,10 +25,11 @@ fn object(kind: &str, metadata: &str) -> String {
 }
 
 #[test]
-fn file_of_a_manifest_that_git_ignores_is_a_warning() {
+fn file_of_a_manifest_that_git_ignores_is_refused_until_it_is_exempt() {
     let secret = object("Secret", "name: db") + "stringData: {password: planted}\n";
     let site = site(&[("shop/a.yaml", &object("ConfigMap", "name: a")), ("shop/db/login.local.yaml", &secret)]);
 
+    site.ok("c", &["lock"]);
     for (file, rules, is_named) in [
         (".gitignore", "*.local.yaml", true),
         (".gitignore", "/shop/", true),
@@ -37,20 +38,28 @@ fn file_of_a_manifest_that_git_ignores_is_a_warning() {
         (".gitignore", "*.local.yaml\n!login.local.yaml", false),
     ] {
         write(&site, &[(file, rules)]);
+        assert!(!site.path("bundle").exists());
         for command in ["lock", "build"] {
-            let printed = site.fails(0, "c", &[command]);
-            assert_eq!(printed.contains("shop/db/login.local.yaml, which manifest shop puts"), is_named, "{printed}");
+            let printed = site.fails(if is_named { 3 } else { 0 }, "c", &[command]);
+            assert_eq!(
+                printed.contains("shop/db/login.local.yaml, which manifest shop would put"),
+                is_named,
+                "{printed}"
+            );
             assert!(!printed.contains("shop/a.yaml") && !printed.contains("planted"), "{printed}");
         }
         std::fs::remove_file(site.path(file)).unwrap();
     }
+
+    write(&site, &[(".gitignore", "/shop/"), ("shop/db/.gitignore", "!login.local.yaml")]);
+    site.ok("c", &["lock"]);
 }
 
 #[test]
-fn file_of_a_chart_that_git_ignores_is_a_warning_unless_helm_ignores_it_too() {
+fn file_of_a_chart_that_git_ignores_is_refused_unless_helm_ignores_it_too() {
     let site = Site::with_helm(b"#!/bin/sh\n", "4.2.3", "[[charts]]\nname = 'web'\nsource = { path = 'web' }\n");
     write(&site, &[("web/Chart.yaml", "name: web\nversion: 1.0.0\n"), ("web/tls.key", "k"), (".gitignore", "*.key")]);
-    assert!(site.fails(0, "c", &["lock"]).contains("web/tls.key, which release web puts"));
+    assert!(site.fails(3, "c", &["lock"]).contains("web/tls.key, which release web would put"));
 
     write(&site, &[("web/.helmignore", "*.key")]);
     assert!(!site.fails(0, "c", &["lock"]).contains("git ignores"));
