@@ -62,6 +62,7 @@ pub use model::*;
 pub use monitoring::{DASHBOARDS, Monitoring, RULES};
 pub use network::dns::{Dns, MOST_NAME_SERVERS, is_in_zone, name_server};
 pub use network::firewall::{Allow, Firewall, FirewallMode};
+pub use network::isolation::ISOLATION;
 pub use network::node_local_dns::NODE_LOCAL_DNS;
 pub use network::pod_network::{Cni, CniPlugin, KubeProxy, Network};
 pub use nodes::host::*;
@@ -72,7 +73,7 @@ pub use preflight::Check;
 pub use registry::{Registry, RegistryMode};
 pub use resolve::{ApiEndpoint, EtcdAccess, Node, SshTarget};
 pub use schema::schema;
-pub use security::access::{Access, AccessRole};
+pub use security::access::{ACCESS, Access, AccessRole};
 pub use security::oidc::Oidc;
 pub use security::pod_security::PodSecurity;
 pub use security::{

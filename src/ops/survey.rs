@@ -11,6 +11,7 @@ use crate::cluster::facts::{
     package_findings, preflight, reach,
 };
 use crate::cluster::state::addons::kubeadm_addons::AddonObjects;
+use crate::cluster::state::addons::releases::releases_of_other_charts;
 use crate::cluster::state::addons::removal::ReleaseName;
 use crate::cluster::state::{Membership, left_over_releases, plain_version, releases_probe};
 use crate::core::Digest;
@@ -86,7 +87,7 @@ pub(super) async fn plan_for(
         .extend(missing_sysctls(inv, facts, &steps, &answers).into_iter().chain(image_findings(inv, bundle, facts)));
     refuse(&findings)?;
     let mut warnings: Vec<String> = findings.iter().map(Finding::to_string).collect();
-    for left in left_over(inv, facts, &answers).into_iter().filter(|release| own_removal("", release).is_none()) {
+    for left in left_over(inv, facts, &answers).kept {
         // The name comes from a host, and the operator may copy the command into a shell.
         let how = left.parse::<ReleaseName>().map(|name| format!(", and `provision chart remove {name}` removes it"));
         let how = how.unwrap_or_default();
@@ -107,9 +108,27 @@ pub(super) async fn plan_for(
 }
 
 /// The releases of provision that the inventory no longer has.
-fn left_over(inv: &Inventory, facts: &Facts, answers: &Observations) -> Vec<String> {
-    let releases = facts.api_host.as_ref().and_then(|host| answers.get(host)?.get(&releases_probe()));
-    releases.map(|answer| left_over_releases(answer, inv)).unwrap_or_default()
+#[derive(Default)]
+struct LeftOver {
+    /// The steps that remove those which only a key has installed.
+    removals: Vec<Step>,
+    /// The others, as `namespace/name`.
+    kept: Vec<String>,
+}
+
+fn left_over(inv: &Inventory, facts: &Facts, answers: &Observations) -> LeftOver {
+    let mut left = LeftOver::default();
+    let Some(host) = &facts.api_host else { return left };
+    let Some(answer) = answers.get(host).and_then(|own| own.get(&releases_probe())) else { return left };
+
+    let of_others = releases_of_other_charts(answer);
+    for release in left_over_releases(answer, inv) {
+        match own_removal(host, &release).filter(|_| !of_others.contains(&release)) {
+            Some(step) => left.removals.push(step),
+            None => left.kept.push(release),
+        }
+    }
+    left
 }
 
 /// By host, the digest of its state and of its steps. Only the result of each comparison is part of the digest. The
@@ -151,8 +170,7 @@ pub async fn planned(
         refuse_other_network(inv, of_cluster)?;
         refuse_replaced_addons(inv, &steps, of_cluster.get(&addons).unwrap_or(&Answer::Absent))?;
     }
-    let host = facts.api_host.as_deref().unwrap_or_default();
-    steps.extend(left_over(inv, facts, &answers).iter().filter_map(|release| own_removal(host, release)));
+    steps.extend(left_over(inv, facts, &answers).removals);
     steps.extend(prune_steps((inv, bundle, facts), &wanted, &answers, &steps)?);
     let mut steps = limited(inv, facts.nodes.require()?, steps)?;
     hold_absent(inv, facts, &mut steps);

@@ -175,6 +175,20 @@ fn firewall_rules_accept_each_source_only_on_its_allowed_ports() {
 /// The connections that `preflight` tests are those that the rules must accept.
 #[test]
 #[ignore = "needs root or packages: tests/run --cluster"]
+fn empty_list_of_sources_accepts_nobody_from_outside_the_cluster() {
+    let rules = "[security.firewall]\nmode = 'nftables'\napi_sources = []\nnode_port_sources = []\n\
+                 allow = [{ sources = [], tcp = [443] }, { sources = [] }]\n";
+    let inv = inventory(&format!("{VIRTUAL}{rules}"));
+    let to = inv.nodes().into_iter().find(|node| node.name == "cp1").unwrap();
+    let from = |address: &str, ports: &[u16]| BTreeSet::from_iter(ports.iter().map(|port| (address.to_owned(), *port)));
+
+    let ports = [22, 443, 6443, 30080];
+    assert_eq!(accepted(&inv, &to, &from("198.51.100.1", &ports)), from("198.51.100.1", &[22]));
+    assert_eq!(accepted(&inv, &to, &from("192.0.2.2", &ports)), from("192.0.2.2", &ports));
+}
+
+#[test]
+#[ignore = "needs root or packages: tests/run --cluster"]
 fn firewall_rules_accept_all_required_connections_between_hosts() {
     let etcd = "[etcd]\nmode = \"external\"\nhosts = [\"e1\", \"cp1\"]";
     let e1 = "[[hosts]]\nname = \"e1\"\naddress = \"192.0.2.21\"\nsecond_address = \"2001:db8::21\"\nrole = \"etcd\"\n";

@@ -11,17 +11,17 @@ pub struct Firewall {
     /// Who writes the rules of the hosts.
     pub mode: FirewallMode,
     /// The networks from which people and provision log in over SSH. Without this key: all.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(with = "Vec<crate::inventory::formats::CidrText>")]
-    pub ssh_sources: Vec<IpNet>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<Vec<crate::inventory::formats::CidrText>>")]
+    pub ssh_sources: Option<Vec<IpNet>>,
     /// The networks outside the cluster that use the Kubernetes API. Without this key: all.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(with = "Vec<crate::inventory::formats::CidrText>")]
-    pub api_sources: Vec<IpNet>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<Vec<crate::inventory::formats::CidrText>>")]
+    pub api_sources: Option<Vec<IpNet>>,
     /// The networks outside the cluster that use NodePorts. Without this key: all.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(with = "Vec<crate::inventory::formats::CidrText>")]
-    pub node_port_sources: Vec<IpNet>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<Vec<crate::inventory::formats::CidrText>>")]
+    pub node_port_sources: Option<Vec<IpNet>>,
     /// Other connections that all hosts accept.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub allow: Vec<Allow>,
@@ -43,10 +43,10 @@ pub enum FirewallMode {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Allow {
-    /// Where the connections come from. Without this key: everywhere.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(with = "Vec<crate::inventory::formats::CidrText>")]
-    pub sources: Vec<IpNet>,
+    /// Where the connections come from. An empty list accepts none. Without this key: everywhere.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<Vec<crate::inventory::formats::CidrText>>")]
+    pub sources: Option<Vec<IpNet>>,
     /// TCP ports. Without `tcp` and `udp`: everything that comes from `sources`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tcp: Vec<u16>,

@@ -6,6 +6,8 @@ use crate::inventory::addons::charts::Chart;
 use crate::inventory::addons::objects_chart::objects_chart;
 use crate::inventory::model::Inventory;
 
+/// The name of the releases with the policy.
+pub const ISOLATION: &str = "isolation";
 /// The port of the API servers behind the Service `kubernetes`.
 const API_PORT: u16 = 6443;
 
@@ -41,5 +43,5 @@ impl Inventory {
 
 /// The release with the policy of a namespace.
 pub(in crate::inventory) fn isolation(inv: &Inventory, namespace: &str) -> Chart {
-    objects_chart("isolation", namespace, vec![inv.isolation_policy(namespace)])
+    objects_chart(ISOLATION, namespace, vec![inv.isolation_policy(namespace)])
 }

@@ -9,6 +9,9 @@ use serde_json::{Value, json};
 use crate::inventory::addons::charts::Chart;
 use crate::inventory::addons::objects_chart::{KUBE_SYSTEM, objects_chart};
 
+/// The name of the releases with the bindings.
+pub const ACCESS: &str = "access";
+
 /// `[[security.access]]`: the role of a group. People get the group with `provision kubeconfig --group` or from the
 /// identity provider.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -18,9 +21,10 @@ pub struct Access {
     pub group: String,
     /// What its members may do.
     pub role: AccessRole,
-    /// The namespaces in which they may do it. They are created when they do not exist. Default: the whole cluster.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub namespaces: Vec<String>,
+    /// The namespaces in which they may do it. They are created when they do not exist. An empty list grants nothing.
+    /// Without this key: the whole cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub namespaces: Option<Vec<String>>,
 }
 
 /// A role of Kubernetes.
@@ -53,14 +57,14 @@ impl AccessRole {
 pub(in crate::inventory) fn access_charts(access: &[Access]) -> Vec<Chart> {
     let mut bindings: BTreeMap<&str, Vec<Value>> = BTreeMap::new();
     for entry in access {
-        if entry.namespaces.is_empty() {
+        if entry.namespaces.is_none() {
             add(bindings.entry(KUBE_SYSTEM).or_default(), binding(entry, "ClusterRoleBinding", None));
         }
-        for namespace in &entry.namespaces {
+        for namespace in entry.namespaces.iter().flatten() {
             add(bindings.entry(namespace).or_default(), binding(entry, "RoleBinding", Some(namespace)));
         }
     }
-    bindings.into_iter().map(|(namespace, objects)| objects_chart("access", namespace, objects)).collect()
+    bindings.into_iter().map(|(namespace, objects)| objects_chart(ACCESS, namespace, objects)).collect()
 }
 
 /// Adds a binding once: helm refuses a release with the same object twice.
@@ -121,6 +125,13 @@ mod tests {
         for (release, namespace) in [(shop, "shop"), (test, "test")] {
             assert!(release.starts_with(&format!("{namespace}/access: ")), "{release}");
             assert!(release.contains("\"kind\":\"RoleBinding\"") && release.contains("\"name\":\"edit\""), "{release}");
+        }
+    }
+
+    #[test]
+    fn empty_list_of_namespaces_grants_nothing() {
+        for role in ["namespace-admin", "cluster-admin"] {
+            assert_eq!(read(&format!("[[security.access]]\ngroup = 'a'\nrole = '{role}'\nnamespaces = []")), Ok(Vec::new()));
         }
     }
 

@@ -74,7 +74,9 @@ impl Packages {
     /// Those of [`Self::names`] that the hosts of a pool get.
     #[must_use]
     pub fn of_pool(&self, set: &PackageSet, pool: Option<&String>) -> Vec<&str> {
-        self.listed(|r| set.includes(r) && (r.pools.is_empty() || pool.is_some_and(|pool| r.pools.contains(pool))))
+        self.listed(|r| {
+            set.includes(r) && r.pools.as_ref().is_none_or(|pools| pool.is_some_and(|pool| pools.contains(pool)))
+        })
     }
 
     /// Whether a repository of this set has `updates`. All nodes get them, whatever their pool is.
@@ -168,9 +170,9 @@ pub struct PackageRepository {
     /// `NAME=VERSION` selects another version than the newest.
     #[serde(default)]
     pub names: Vec<String>,
-    /// Install `names` only on the hosts of these pools.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub pools: Vec<String>,
+    /// Install `names` only on the hosts of these pools. Without this key: on all hosts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pools: Option<Vec<String>>,
     /// A file that `provision node packages` has written. `bundle lock` adds each package of it of which this
     /// repository has a newer version. Only hosts that have such a package get the update.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -14,8 +14,8 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
         ("api_sources", &firewall.api_sources),
         ("node_port_sources", &firewall.node_port_sources),
     ] {
-        whole(&under(&table, key), networks, found);
-        if !networks.is_empty() {
+        if let Some(networks) = networks {
+            whole(&under(&table, key), networks, found);
             needs_own_rules(inventory, under(&table, key), found);
         }
     }
@@ -24,8 +24,8 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
     }
     for (index, allow) in firewall.allow.iter().enumerate() {
         let place = under(&under(&table, "allow"), index);
-        whole(&under(&place, "sources"), &allow.sources, found);
-        if allow.sources.is_empty() && allow.tcp.is_empty() && allow.udp.is_empty() {
+        whole(&under(&place, "sources"), allow.sources.as_deref().unwrap_or_default(), found);
+        if allow.sources.is_none() && allow.tcp.is_empty() && allow.udp.is_empty() {
             found.push(Finding::error(
                 place.clone(),
                 "this entry accepts every connection from everywhere",
@@ -75,7 +75,7 @@ fn services(inventory: &Inventory, found: &mut Vec<Finding>) {
             "set `mode` of [kube_proxy.config] to \"iptables\", or write the rules of the hosts yourself",
         ));
     }
-    if !firewall.api_sources.is_empty() && inventory.endpoint.mode == EndpointMode::External {
+    if firewall.api_sources.is_some() && inventory.endpoint.mode == EndpointMode::External {
         found.push(Finding::error(
             under(&table, "api_sources"),
             "all requests to the API come from the load balancer, whose addresses the inventory does not have",
@@ -90,7 +90,7 @@ fn services(inventory: &Inventory, found: &mut Vec<Finding>) {
         ));
     }
     let skipped = inventory.kubeadm.skips_kube_proxy();
-    if skipped && !firewall.node_port_sources.is_empty() {
+    if skipped && firewall.node_port_sources.is_some() {
         found.push(Finding::error(
             under(&table, "node_port_sources"),
             "the program that replaces kube-proxy may receive NodePorts before the rules",

@@ -41,14 +41,14 @@ fn check_access(access: &[Access], found: &mut Vec<Finding>) {
             let message = format!("\"{}\" is a group of Kubernetes itself", shown(&entry.group));
             found.push(Finding::error(group, message, "name a group of people"));
         }
-        if entry.role == AccessRole::ClusterAdmin && !entry.namespaces.is_empty() {
+        if entry.role == AccessRole::ClusterAdmin && entry.namespaces.as_ref().is_some_and(|names| !names.is_empty()) {
             found.push(Finding::error(
                 under(&place, "role"),
                 "\"cluster-admin\" is a role for the whole cluster",
                 "use \"namespace-admin\", or remove `namespaces`",
             ));
         }
-        for (nth, name) in entry.namespaces.iter().enumerate().filter(|(_, name)| !is_dns_label(name)) {
+        for (nth, name) in entry.namespaces.iter().flatten().enumerate().filter(|(_, name)| !is_dns_label(name)) {
             found.push(Finding::error(
                 under(&under(&place, "namespaces"), nth),
                 format!("\"{}\" is not the name of a namespace", shown(name)),

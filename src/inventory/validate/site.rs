@@ -66,7 +66,12 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
         found.push(Finding::error(under(&under(&at(["hosts"]), index), "maintenance"), message, help));
     }
     for (index, repository) in inventory.packages.repository.iter().enumerate() {
-        known_pools(inventory, &repository.pools, &under(&at(["packages", "repository"]), index), found);
+        known_pools(
+            inventory,
+            repository.pools.as_deref().unwrap_or_default(),
+            &under(&at(["packages", "repository"]), index),
+            found,
+        );
     }
     for (name, registry) in &inventory.runtime.registries {
         let path = at(["runtime", "registries", name]);

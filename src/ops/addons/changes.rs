@@ -10,17 +10,28 @@ use crate::cluster::state::addons::removal::ReleaseName;
 use crate::core::error::{Context as _, Result};
 use crate::core::limits;
 use crate::host::{Answer, Host, Script};
-use crate::inventory::Inventory;
+use crate::inventory::{ACCESS, Chart, Inventory};
 use crate::ops::driver::content::Content;
 use crate::ops::survey::Hosts;
 use crate::plan::{Plan, Step};
 
 fn release_of(step: &Step) -> Option<(String, String)> {
-    let Action::HelmRelease(action) = &step.action else { return None };
-    Some((action.namespace.clone(), action.release.clone()))
+    match &step.action {
+        Action::HelmRelease(action) => Some((action.namespace.clone(), action.release.clone())),
+        Action::UninstallRelease(action) => Some((action.release.namespace.clone(), action.release.name.clone())),
+        _ => None,
+    }
 }
 
-/// Sets the `diff` of the steps that upgrade a release. A failure is a warning of the plan: the steps do not depend on it.
+/// The bindings that a release of `[[security.access]]` has, as YAML. Their names say the group and the role.
+fn bindings(inv: &Inventory, namespace: &str, name: &str) -> Option<String> {
+    let is_wanted = |chart: &&Chart| chart.is_objects() && chart.namespace == namespace && chart.name == name;
+    let objects = inv.charts.iter().find(is_wanted).filter(|_| name == ACCESS)?.values.get("objects")?.as_array()?;
+    Some(objects.iter().map(|object| format!("---\n{object}\n")).collect())
+}
+
+/// Sets the `diff` of the steps that upgrade or remove a release, or grant access. A failure is a warning of the plan: the
+/// steps do not depend on it.
 pub(in crate::ops) async fn describe_upgrades(
     inv: &Inventory,
     bundle: &Arc<dyn Content>,
@@ -41,19 +52,20 @@ pub(in crate::ops) async fn describe_upgrades(
 
 async fn changes(inv: &Inventory, bundle: &Arc<dyn Content>, hosts: &Hosts, steps: &[Step]) -> Result<ByRelease> {
     let (mut installed, mut all) = (ByRelease::new(), ByRelease::new());
-    // A new cluster has no releases.
-    if steps.iter().any(|step| matches!(step.action, Action::KubeadmInit(_))) {
-        return Ok(installed);
-    }
+    let is_new_cluster = steps.iter().any(|step| matches!(step.action, Action::KubeadmInit(_)));
     for (step, (namespace, name)) in steps.iter().filter_map(|step| Some((step, release_of(step)?))) {
         let Some(host) = hosts.get(&step.host) else { continue };
-        let probe = ReleaseName { namespace: namespace.clone(), name: name.clone() }.probe(true);
-        let answer = host.probe(&[probe]).await?.pop().unwrap_or(Answer::Absent);
-        let said = answer.output().context(|| format!("failed to read release {namespace}/{name}"))?;
-        let Some(objects) = said.strip_prefix("ours\n") else { continue };
-        match dry_run(inv, bundle.as_ref(), host.as_ref(), step).await {
-            Some(new) => all.insert((namespace, name), differences_of(objects, &new)?),
-            None => installed.insert((namespace, name), objects.to_owned()),
+        let old = if is_new_cluster { None } else { installed_objects(host.as_ref(), &namespace, &name).await? };
+
+        let new = match (&step.action, bindings(inv, &namespace, &name)) {
+            (Action::UninstallRelease(_), _) => Some(String::new()),
+            (_, Some(bindings)) => Some(bindings),
+            _ if old.is_none() => continue,
+            _ => dry_run(inv, bundle.as_ref(), host.as_ref(), step).await,
+        };
+        match new {
+            Some(new) => all.insert((namespace, name), differences_of(&old.unwrap_or_default(), &new)?),
+            None => installed.insert((namespace, name), old.unwrap_or_default()),
         };
     }
     if installed.is_empty() {
@@ -65,6 +77,14 @@ async fn changes(inv: &Inventory, bundle: &Arc<dyn Content>, hosts: &Hosts, step
     let remark = "rendered without the cluster: fields that the chart reads from it may stay as they are\n";
     all.extend(here.into_iter().map(|(release, lines)| (release, lines + remark)));
     Ok(all)
+}
+
+/// `None` when provision has not installed the release.
+async fn installed_objects(host: &dyn Host, namespace: &str, name: &str) -> Result<Option<String>> {
+    let probe = ReleaseName { namespace: namespace.to_owned(), name: name.to_owned() }.probe(true);
+    let answer = host.probe(&[probe]).await?.pop().unwrap_or(Answer::Absent);
+    let said = answer.output().context(|| format!("failed to read release {namespace}/{name}"))?;
+    Ok(said.strip_prefix("ours\n").map(str::to_owned))
 }
 
 /// The objects of the release after the step, with what its chart reads from the cluster. `None` when the control plane

@@ -4,7 +4,7 @@ use crate::action::{self, Action};
 use crate::cluster::state::addons::removal::{Objects, ReleaseName};
 use crate::core::PhaseId;
 use crate::core::error::{Error, Result};
-use crate::inventory::{Inventory, NODE_LOCAL_DNS, RUNTIME_CLASSES, catalog};
+use crate::inventory::{ACCESS, ISOLATION, Inventory, NODE_LOCAL_DNS, RUNTIME_CLASSES, catalog};
 use crate::plan::model::{Plan, Step};
 use crate::plan::network::pod_network::PodNetwork;
 
@@ -68,8 +68,11 @@ pub fn release_removal_plan(
 #[must_use]
 pub fn own_removal(host: &str, release: &str) -> Option<Step> {
     let release: ReleaseName = release.parse().ok()?;
-    let is_own =
-        release.namespace == "kube-system" && [RUNTIME_CLASSES, NODE_LOCAL_DNS].contains(&release.name.as_str());
+    let is_own = match release.name.as_str() {
+        ACCESS | ISOLATION => true,
+        RUNTIME_CLASSES | NODE_LOCAL_DNS => release.namespace == "kube-system",
+        _ => false,
+    };
     let what = format!("uninstall-{}.{}", release.namespace, release.name);
     let uninstall = Action::UninstallRelease(action::UninstallRelease { release, timeout_s: TIMEOUT_S });
     is_own.then(|| Step::new(PhaseId::Addons, host, &what, uninstall, "the inventory no longer has its key"))

@@ -93,3 +93,15 @@ async fn nodes_try_spegel_first_for_content_but_not_for_tags() {
     let docker = hosts("docker.io");
     assert!(docker.contains(first) && docker.contains("server = \"https://site.example/v2/docker.io\""), "{docker}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn releases_of_removed_keys_are_uninstalled_and_those_of_removed_charts_stay() {
+    let (inv, bundle) = (inventory(), bundle(&inventory()));
+    let fake = undisturbed(&inv, &bundle).await;
+    let releases = ["kube-system/access", "shop/access", "shop/isolation", "shop/web"];
+    fake.world().releases.extend(releases.map(|name| (name.to_owned(), "provision".to_owned())));
+
+    apply_once(&fake, &inv, &bundle).await.unwrap_or_else(|error| panic!("{}", error.report()));
+
+    assert_eq!(releases.map(|name| fake.world().releases.contains_key(name)), [false, false, false, true]);
+}

@@ -185,3 +185,18 @@ async fn interrupted_reboot_continues_and_reboots_no_host_twice() {
     assert_eq!(plan_ids(&fake, &inv, &parts).await.unwrap(), [""; 0]);
     assert_sound(&fake, "reboot");
 }
+
+#[tokio::test(start_paused = true)]
+async fn control_planes_renew_with_a_third_of_the_life_left_unless_the_inventory_forbids_it() {
+    let service = async |more: &str| {
+        let (inv, parts) = with(more);
+        let fake = undisturbed(&inv, &parts).await;
+        ["cp3", "w1"].map(|host| fake.world().machines[host].text("/etc/systemd/system/provision-renew-certificates.service"))
+    };
+
+    for (more, days) in [("", 121), ("[certificates]\nvalidity_days = 90", 30)] {
+        let [of_plane, of_worker] = service(more).await;
+        assert!(of_plane.contains(&format!("RENEW_BELOW_DAYS={days}\n")) && of_worker.is_empty(), "{of_plane}");
+    }
+    assert_eq!(service("[certificates]\nrenew_schedule = 'never'").await, ["", ""]);
+}

@@ -77,6 +77,20 @@ pub fn left_over_releases(answer: &Answer, inv: &Inventory) -> Vec<String> {
         .collect()
 }
 
+/// The releases, as `namespace/name`, of other charts than the built-in one. They may have data, whatever their name is.
+#[must_use]
+pub fn releases_of_other_charts(answer: &Answer) -> Vec<String> {
+    let releases: Vec<serde_json::Value> =
+        serde_json::from_str(answer.output().unwrap_or_default()).unwrap_or_default();
+    let is_other =
+        |release: &&serde_json::Value| release["chart"].as_str().is_some_and(|chart| !chart.starts_with("objects-"));
+    releases.iter().filter(is_other).filter_map(full_name).collect()
+}
+
+fn full_name(release: &serde_json::Value) -> Option<String> {
+    Some(format!("{}/{}", release["namespace"].as_str()?, release["name"].as_str()?))
+}
+
 /// The releases, as `namespace/name`, that were changed after `since`, or at an unreadable time. `None` when the answer
 /// to [`releases_probe`] cannot be read.
 #[must_use]
@@ -88,9 +102,7 @@ pub fn updated_releases(answer: &Answer, since: DateTime<Utc>) -> Option<Vec<Str
         !time.is_ok_and(|(time, _)| time <= since)
     };
 
-    let name =
-        |release: &serde_json::Value| Some(format!("{}/{}", release["namespace"].as_str()?, release["name"].as_str()?));
-    releases.iter().filter(is_newer).map(name).collect()
+    releases.iter().filter(is_newer).map(full_name).collect()
 }
 
 #[cfg(test)]
@@ -157,5 +169,13 @@ mod tests {
         for answer in [lost, shell_answer(""), shell_answer("[]"), shell_answer("{"), Answer::Absent] {
             assert!(!is_released(&answer, &mark));
         }
+    }
+
+    #[test]
+    fn chart_of_the_user_is_told_from_the_built_in_one_whatever_its_release_is_called() {
+        let release = |namespace: &str, chart: &str| serde_json::json!({ "name": "access", "namespace": namespace, "chart": chart });
+        let answer = Answer::printed(serde_json::json!([release("a", "objects-1.0.0"), release("b", "portal-2.1.0")]).to_string());
+
+        assert_eq!(releases_of_other_charts(&answer), ["b/access"]);
     }
 }

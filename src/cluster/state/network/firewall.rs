@@ -32,8 +32,8 @@ struct Rule {
 }
 
 impl Rule {
-    fn new(why: &'static str, traffic: Option<String>, from: Vec<IpNet>) -> Self {
-        Self { why, traffic, from: Some(from).filter(|from| !from.is_empty()), only: false }
+    fn new(why: &'static str, traffic: Option<String>, from: impl Into<Option<Vec<IpNet>>>) -> Self {
+        Self { why, traffic, from: from.into(), only: false }
     }
 
     fn only(mut self) -> Self {
@@ -43,7 +43,8 @@ impl Rule {
 
     fn json(&self) -> Value {
         let sources = self.from.as_deref().map(by_family).unwrap_or_default();
-        json!({ "why": self.why, "traffic": self.traffic, "sources": sources, "only": self.only })
+        let is_open = self.from.is_none();
+        json!({ "why": self.why, "traffic": self.traffic, "sources": sources, "is_open": is_open, "only": self.only })
     }
 }
 
@@ -118,15 +119,12 @@ fn rules(inv: &Inventory, firewall: &Firewall, host: &Node, node_ports: &str) ->
 pub fn firewall_rules(inv: &Inventory, firewall: &Firewall, host: &Node) -> Result<String> {
     let (first, last) = inv.node_ports().ok_or_else(|| Error::invalid("failed to read `service-node-port-range`"))?;
     let range = format!("{first}-{last}");
-    let node_ports = if firewall.node_port_sources.is_empty() {
-        Value::Null
-    } else {
-        let mut from = firewall.node_port_sources.clone();
+    let node_ports = firewall.node_port_sources.clone().map(|mut from| {
         let all = firewall.allow.iter().filter(|allow| allow.tcp.is_empty() && allow.udp.is_empty());
-        from.extend(all.flat_map(|allow| &allow.sources));
+        from.extend(all.flat_map(|allow| allow.sources.iter().flatten()));
         from.extend(addresses(inv, |_| true).into_iter().chain(inv.network.pods.clone()));
         json!({ "range": range, "sources": by_family(&from) })
-    };
+    });
     let rules: Vec<Value> = rules(inv, firewall, host, &range).iter().map(Rule::json).collect();
     let text =
         |version: &str| render("firewall.nft", json!({ "version": version, "node_ports": node_ports, "rules": rules }));
