@@ -7,6 +7,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use x509_parser::pem::Pem;
 
+/// The lifetime that kubeadm gives to certificates.
+pub(super) const DEFAULT_VALIDITY_DAYS: u32 = 365;
+
 /// `[certificates]`
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
@@ -20,7 +23,8 @@ pub struct Certificates {
     pub front_proxy_ca: Option<PathBuf>,
     /// With mode "external" and etcd on the control planes: a PEM file that contains only the certificate of etcd's CA.
     pub etcd_ca: Option<PathBuf>,
-    /// When each control plane renews its certificates itself, as `OnCalendar=` of systemd, like "monthly".
+    /// When each control plane renews its certificates itself, as `OnCalendar=` of systemd, like "monthly", or "never".
+    /// Without this key: when a third of the life of one is left.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub renew_schedule: Option<String>,
     /// The lifetime of new certificates, by default 365. It needs Kubernetes 1.31, like the next two keys.
@@ -37,6 +41,29 @@ pub struct Certificates {
     #[serde(skip_deserializing, skip_serializing_if = "Authorities::is_empty")]
     #[schemars(skip)]
     pub authorities: Authorities,
+}
+
+/// When a control plane renews its own certificates.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Renewal<'a> {
+    /// As soon as one has fewer days left.
+    BeforeExpiry { days: u32 },
+    /// At the times of this `OnCalendar=` of systemd.
+    Scheduled(&'a str),
+}
+
+impl Certificates {
+    /// `None` when the control planes do not renew their certificates.
+    #[must_use]
+    pub fn renewal(&self) -> Option<Renewal<'_>> {
+        // Two runs of the daily timer can be a day and a half apart.
+        let days = (self.validity_days.unwrap_or(DEFAULT_VALIDITY_DAYS) / 3).max(2);
+        match self.renew_schedule.as_deref() {
+            Some("never") => None,
+            Some(schedule) => Some(Renewal::Scheduled(schedule)),
+            None => (!self.is_external()).then_some(Renewal::BeforeExpiry { days }),
+        }
+    }
 }
 
 /// Who signs the cluster's certificates.

@@ -48,7 +48,7 @@ pub use bundle::sources::{ClientCertificate, RegistryAuth, Sources};
 pub(crate) use bundle::trust::key_id;
 pub use bundle::trust::{PublicKey, ScanPolicy, ScanWaiver, Signer, Trust, UnsignedBundle, VulnerabilitySeverity};
 pub use bundle::upstream::{KeylessSigner, SignatureScheme, UpstreamSigner};
-pub use certificates::{Authorities, Certificates, CertificatesMode, KeyAlgorithm};
+pub use certificates::{Authorities, Certificates, CertificatesMode, KeyAlgorithm, Renewal};
 pub use cluster_version::ClusterVersion;
 pub use endpoint::{Endpoint, EndpointMode};
 pub use etcd::backup::{Backup, Recipient, UnencryptedBackup, recipient};

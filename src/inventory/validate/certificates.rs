@@ -5,20 +5,18 @@ use std::path::Path as FilePath;
 
 use super::calendar;
 use crate::core::version::KubeVersion;
-use crate::inventory::certificates::authority;
+use crate::inventory::certificates::{DEFAULT_VALIDITY_DAYS, authority};
 use crate::inventory::file::redact::shown;
 use crate::inventory::file::tree::{Finding, at};
-use crate::inventory::{EtcdMode, Inventory, KeyAlgorithm};
+use crate::inventory::{EtcdMode, Inventory, KeyAlgorithm, Renewal};
 
-/// The lifetime of kubeadm's certificates.
-const DEFAULT_VALIDITY_DAYS: u32 = 365;
 /// How long a renewal waits while provision changes the cluster.
 const RENEWAL_DELAY_DAYS: u64 = 1;
 
 /// Compares the lifetime with the timer. It is a warning, because `certs renew` needs a valid inventory.
 fn check_renewal(inventory: &Inventory, found: &mut Vec<Finding>) {
     let certificates = &inventory.certificates;
-    let Some(schedule) = &certificates.renew_schedule else { return };
+    let Some(Renewal::Scheduled(schedule)) = certificates.renewal() else { return };
     if certificates.is_external() || calendar::wrong(schedule).is_some() {
         return;
     }

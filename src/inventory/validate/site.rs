@@ -3,11 +3,11 @@
 use super::site_files::{is_word, known_pools};
 use super::syntax::{is_argument_name, is_dns_label, is_node_path, is_registry, is_ssh_host};
 use crate::core::image::full_name;
-use crate::inventory::Kubelet;
 use crate::inventory::file::redact::shown;
 use crate::inventory::file::tree::{Finding, Path, at, under};
 use crate::inventory::network::node_local_dns::cluster_dns;
 use crate::inventory::{EtcdMode, HostSettings, Inventory, Patch, PatchTarget};
+use crate::inventory::{Kubelet, Renewal};
 
 /// From this minor version on, the kubelet reads a directory of configuration files by default.
 const CONFIG_DIR_SINCE: u32 = 30;
@@ -162,7 +162,7 @@ fn of_control_planes(inventory: &Inventory, minor: u32, found: &mut Vec<Finding>
         };
         found.push(Finding::error(under(&under(&at(["kubeadm", "patches"]), index), "target"), message, help));
     }
-    let Some(schedule) = &inventory.certificates.renew_schedule else { return };
+    let Some(Renewal::Scheduled(schedule)) = inventory.certificates.renewal() else { return };
     let path = at(["certificates", "renew_schedule"]);
     if inventory.certificates.is_external() {
         found.push(Finding::error(path, "the nodes do not have the keys of external CAs", "remove it"));

@@ -10,7 +10,9 @@ use crate::cluster::kubeadm::Directory;
 use crate::cluster::state::files::template::{renewal_service, renewal_timer};
 use crate::core::error::{Error, Result};
 use crate::core::node_paths::{TIMESYNCD_DROP_IN, UNIT_DIR};
-use crate::inventory::{Arch, EndpointMode, Inventory, Node, PackageKind, RegistryMode, Role, SiteFile, selects};
+use crate::inventory::{
+    Arch, EndpointMode, Inventory, Node, PackageKind, RegistryMode, Renewal, Role, SiteFile, selects,
+};
 use crate::plan::certificates::renewal::READ_ONCE;
 use crate::plan::input::{Input, Wanted};
 use crate::plan::registry::mirrors::{HostsFile, kubelet_logins, of_nodes, site_ca, site_file};
@@ -158,8 +160,14 @@ fn registries(input: &Input<'_>, node: &Node) -> Result<Vec<Wanted>> {
 }
 
 fn renewal(input: &Input<'_>, node: &Node) -> Result<Vec<Wanted>> {
-    let Some(schedule) = &input.inv.certificates.renew_schedule else { return Ok(Vec::new()) };
-    let delay_s = input.planes.iter().position(|plane| plane.name == node.name).unwrap_or(0) * RENEWALS_APART_S;
+    let Some(renewal) = input.inv.certificates.renewal() else { return Ok(Vec::new()) };
+    // The daily timer has a random delay instead, so that its files do not depend on the other control planes.
+    let delay_s = match renewal {
+        Renewal::Scheduled(_) => {
+            input.planes.iter().position(|plane| plane.name == node.name).unwrap_or(0) * RENEWALS_APART_S
+        }
+        Renewal::BeforeExpiry { .. } => 0,
+    };
     let components =
         READ_ONCE.into_iter().chain((input.inv.endpoint.mode == EndpointMode::KubeVip).then_some("kube-vip"));
     let program = format!(
@@ -168,11 +176,11 @@ fn renewal(input: &Input<'_>, node: &Node) -> Result<Vec<Wanted>> {
         include_str!("../../action/execute/restart.sh"),
         include_str!("../certificates/renew_certificates.sh")
     );
-    let service = renewal_service(RENEWAL_PROGRAM, delay_s, &components.collect::<Vec<_>>())?;
-    let (timer, why) = (format!("{RENEWAL}.timer"), "the control plane renews its certificates on a schedule");
+    let service = renewal_service(RENEWAL_PROGRAM, renewal, delay_s, &components.collect::<Vec<_>>())?;
+    let (timer, why) = (format!("{RENEWAL}.timer"), "the control plane renews its certificates itself");
     Ok(vec![
         Wanted::new(RENEWAL_PROGRAM, Some(program), why),
         Wanted::new(format!("{UNIT_DIR}/{RENEWAL}.service"), Some(service), why),
-        Wanted::new(format!("{UNIT_DIR}/{timer}"), Some(renewal_timer(schedule)?), why).restarts(None, &timer),
+        Wanted::new(format!("{UNIT_DIR}/{timer}"), Some(renewal_timer(renewal)?), why).restarts(None, &timer),
     ])
 }

@@ -130,7 +130,9 @@ fn written_by_another_build(fake: &FakeCluster, from: &str, to: &str) -> Vec<Str
 
 #[tokio::test(start_paused = true)]
 async fn other_comments_restart_nothing_and_a_setting_that_became_a_comment_is_restored() {
-    let (inv, bundle) = with_address("keepalived-haproxy", &format!("keepalived_image = \"{KEEPALIVED}\""));
+    let (mut inv, bundle) = with_address("keepalived-haproxy", &format!("keepalived_image = \"{KEEPALIVED}\""));
+    // The units of the renewal are compared byte by byte, like the files of the site. Only their timer restarts.
+    inv.certificates.renew_schedule = Some("never".into());
     let fake = installed(&inv, &bundle).await;
     let changed =
         written_by_another_build(&fake, "# Written by provision", "# Written by provision\n\n  # Another comment");

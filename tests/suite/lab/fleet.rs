@@ -211,7 +211,7 @@ fn settings_are_removed(new: &Upgraded<'_>, is_new: bool) {
     }
     lab.must(
         "cp1",
-        "! grep 'site: north' /etc/kubernetes/manifests/* && ! systemctl is-active provision-renew-certificates.timer",
+        "! grep 'site: north' /etc/kubernetes/manifests/* && grep -x OnCalendar=daily /etc/systemd/system/provision-renew-certificates.timer",
     );
     assert_eq!(kubectl(lab, "get runtimeclass -o name"), "");
     assert!(!is_new || nodes(lab, ".status.capacity.pods") == "110,".repeat(4));

@@ -12,7 +12,7 @@ use crate::core::Digest;
 use crate::core::error::{Context as _, Result};
 use crate::core::escape::environment_line;
 use crate::core::secret::SecretText;
-use crate::inventory::{CgroupDriver, Inventory, Node};
+use crate::inventory::{CgroupDriver, Inventory, Node, Renewal};
 
 /// `/etc/containerd/config.toml` for this version of containerd, merged with `runtime.containerd_config`.
 pub fn containerd_config(inv: &Inventory, containerd_version: &str, pause: &str) -> Result<String> {
@@ -287,13 +287,21 @@ pub fn snapshot_timer(schedule: &str) -> Result<String> {
 }
 
 /// The unit that renews the certificates of a control plane after a delay, and restarts these components.
-pub fn renewal_service(program: &str, delay_s: usize, components: &[&str]) -> Result<String> {
-    let values = json!({ "program": program, "delay_s": delay_s.to_string(), "components": components });
+pub fn renewal_service(program: &str, renewal: Renewal<'_>, delay_s: usize, components: &[&str]) -> Result<String> {
+    let days = match renewal {
+        Renewal::BeforeExpiry { days } => days.to_string(),
+        Renewal::Scheduled(_) => String::new(),
+    };
+    let values = json!({ "program": program, "days": days, "delay_s": delay_s.to_string(), "components": components });
     render("provision-renew-certificates.service", values)
 }
 
-/// The timer of that unit. `schedule` is a value for `OnCalendar=`.
-pub fn renewal_timer(schedule: &str) -> Result<String> {
+/// The timer of that unit.
+pub fn renewal_timer(renewal: Renewal<'_>) -> Result<String> {
+    let schedule = match renewal {
+        Renewal::BeforeExpiry { .. } => "",
+        Renewal::Scheduled(schedule) => schedule,
+    };
     render("provision-renew-certificates.timer", json!({ "schedule": schedule }))
 }
 
