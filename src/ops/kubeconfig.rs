@@ -53,7 +53,7 @@ pub async fn kubeconfig(env: &Env, inv: &Inventory, holder: Holder<'_>) -> Resul
                     Error::invalid("the inventory names no identity provider")
                         .hint("set issuer and client_id in [security.oidc], and run apply")
                 })?;
-                with_user(&admin, LOGIN, login_credentials(oidc))
+                with_user(&admin, LOGIN, login_credentials(oidc, &inv.login_scopes()))
             }
 
             Holder::Person { user, group, ttl } => {

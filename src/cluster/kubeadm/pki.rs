@@ -84,13 +84,14 @@ pub fn certificate_credentials(certificate: &str, key: &str) -> serde_json::Valu
 /// The credentials of a user who logs in at an identity provider, for [`with_user`]. kubectl gets the tokens from its
 /// plugin `oidc-login` (kubelogin).
 #[must_use]
-pub fn login_credentials(oidc: &Oidc) -> serde_json::Value {
+pub fn login_credentials(oidc: &Oidc, scopes: &[String]) -> serde_json::Value {
     let mut args = vec![
         "oidc-login".to_owned(),
         "get-token".into(),
         format!("--oidc-issuer-url={}", oidc.issuer),
         format!("--oidc-client-id={}", oidc.client_id),
     ];
+    args.extend(scopes.iter().map(|scope| format!("--oidc-extra-scope={scope}")));
     args.extend(oidc.ca.as_ref().map(|ca| format!("--certificate-authority-data={}", STANDARD.encode(ca))));
     serde_json::json!({ "exec": {
         "apiVersion": "client.authentication.k8s.io/v1", "command": "kubectl", "args": args,

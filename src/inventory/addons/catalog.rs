@@ -52,6 +52,9 @@ pub struct CatalogEntry {
     /// The CNI plugin that its agent appends to the configuration of the pod network. That is no drift.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub chained_plugin: Option<String>,
+    /// The scope without which this identity provider puts no groups into a token.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub groups_scope: Option<String>,
     /// The gateway of its pods, if nodes answer for it with proxy ARP. Linux does that only with a route to it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_gateway: Option<Ipv4Addr>,

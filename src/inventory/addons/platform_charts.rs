@@ -148,6 +148,13 @@ impl Inventory {
         self.platform.components().filter_map(|placed| declared(self, placed).ok()).collect()
     }
 
+    /// The scopes that a login at the identity provider requests.
+    #[must_use]
+    pub fn login_scopes(&self) -> Vec<String> {
+        let of_groups = self.declared_components().into_iter().find_map(|entry| entry.groups_scope);
+        self.security.oidc.as_ref().map(|oidc| oidc.login_scopes(of_groups)).unwrap_or_default()
+    }
+
     /// The releases of components whose values differ in a cluster with more nodes for workloads, with those values.
     #[must_use]
     pub fn charts_with_more_workers(&self) -> Vec<Chart> {

@@ -30,6 +30,10 @@ pub struct Oidc {
     /// The claim with the groups of the user.
     #[serde(default = "groups_claim")]
     pub groups_claim: String,
+    /// The scopes that `kubeconfig --login` requests besides "openid". Without this key: "email" or "profile" for such a
+    /// `username_claim`, and "groups" when `[platform]` has Dex. Other providers may refuse that scope.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scopes: Option<Vec<String>>,
     /// The beginning of all names of users and groups in the cluster. It prevents that the provider issues a name of
     /// Kubernetes itself.
     #[serde(default = "prefix")]
@@ -51,6 +55,21 @@ fn prefix() -> String {
 }
 
 impl Oidc {
+    /// The scopes for which the provider puts the user and the groups into a token. A provider may refuse a scope that it
+    /// does not have.
+    pub(in crate::inventory) fn login_scopes(&self, of_groups: Option<String>) -> Vec<String> {
+        if let Some(scopes) = &self.scopes {
+            return scopes.clone();
+        }
+
+        let of_user = match self.username_claim.as_str() {
+            "email" => Some("email"),
+            "name" | "preferred_username" => Some("profile"),
+            _ => None,
+        };
+        of_user.map(str::to_owned).into_iter().chain(of_groups).collect()
+    }
+
     /// Reads the CA. `content` returns the text of a file, or `None` when files are not read.
     pub(in crate::inventory) fn read_ca(
         &mut self,
@@ -139,6 +158,19 @@ mod tests {
             serde_json::json!({ "claim": "sub", "prefix": "oidc:" })
         );
         assert!(value["anonymous"]["conditions"].is_array());
+    }
+
+    #[test]
+    fn login_requests_the_scopes_of_its_claims_unless_the_inventory_lists_others() {
+        let dex = "[platform]\nidentity = { name = 'dex', issuer = 'https://login.example/realms/site' }";
+        for (more, scopes) in [
+            (String::new(), &[][..]),
+            (dex.to_owned(), &["groups"]),
+            (format!("username_claim = 'email'\n{dex}"), &["email", "groups"]),
+            (format!("scopes = ['teams']\n{dex}"), &["teams"]),
+        ] {
+            assert_eq!(read("1.36.2", "baseline", &format!("{LOGIN}{more}")).login_scopes(), scopes, "{more}");
+        }
     }
 
     #[test]
