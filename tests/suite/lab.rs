@@ -13,6 +13,7 @@ mod chain;
 mod chart;
 mod closed_site;
 mod component;
+mod defaults;
 mod delay;
 mod dns;
 mod drift;

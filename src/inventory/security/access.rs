@@ -131,7 +131,10 @@ mod tests {
     #[test]
     fn empty_list_of_namespaces_grants_nothing() {
         for role in ["namespace-admin", "cluster-admin"] {
-            assert_eq!(read(&format!("[[security.access]]\ngroup = 'a'\nrole = '{role}'\nnamespaces = []")), Ok(Vec::new()));
+            assert_eq!(
+                read(&format!("[[security.access]]\ngroup = 'a'\nrole = '{role}'\nnamespaces = []")),
+                Ok(Vec::new())
+            );
         }
     }
 

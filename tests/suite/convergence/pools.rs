@@ -273,6 +273,7 @@ async fn device_that_returns_late_only_delays_the_next_node() {
 async fn next_node_waits_until_the_driver_of_dra_offers_its_devices_again() {
     let (fake, mut inv) = with_web().await;
     inv.upgrade.gate_timeout_s = 600;
+    fake.world().applications.start_s = 20;
     let slice = |generation: u8, count: usize| {
         let (pool, devices) = (json!({ "name": "w1", "generation": generation }), vec![json!({}); count]);
         json!({ "spec": { "nodeName": "w1", "driver": "gpu.nvidia.com", "pool": pool, "devices": devices } })

@@ -191,7 +191,8 @@ async fn control_planes_renew_with_a_third_of_the_life_left_unless_the_inventory
     let service = async |more: &str| {
         let (inv, parts) = with(more);
         let fake = undisturbed(&inv, &parts).await;
-        ["cp3", "w1"].map(|host| fake.world().machines[host].text("/etc/systemd/system/provision-renew-certificates.service"))
+        ["cp3", "w1"]
+            .map(|host| fake.world().machines[host].text("/etc/systemd/system/provision-renew-certificates.service"))
     };
 
     for (more, days) in [("", 121), ("[certificates]\nvalidity_days = 90", 30)] {

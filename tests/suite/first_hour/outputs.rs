@@ -43,7 +43,7 @@ const WRITERS: [(&str, &str, Again); 20] = [
     ("bundle unpack a.tar --out", "out", ReplacesBundle),
     ("bundle delta --have a.tar bundle --out", "out", Replaces),
     ("bundle merge a.tar delta --out", "out", ReplacesBundle),
-    ("bundle extract kubectl --out", "out", Replaces),
+    ("bundle extract kubectl --out", "out", Refuses),
     ("bundle sbom bundle --out", "out", Replaces),
     ("bundle inspect bundle --html", "out", Replaces),
     ("plan show plan.json --html", "out", Replaces),

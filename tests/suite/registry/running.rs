@@ -96,7 +96,8 @@ pub fn serve_dir(bundle: &Path, args: &[&str]) -> Running {
 }
 
 fn serving(mut command: Command, args: &[&str]) -> Running {
-    command.args(["--listen", "127.0.0.1:0", "--allow-unsigned"]).args(args).stdout(Stdio::piped());
+    let consent = (!args.contains(&"-i")).then_some("--allow-unsigned");
+    command.args(["--listen", "127.0.0.1:0"]).args(args).args(consent).stdout(Stdio::piped());
     let mut this = Running::start(command, "", String::new());
     let mut line = String::new();
     BufReader::new(this.child.stdout.take().unwrap()).read_line(&mut line).unwrap();

@@ -174,7 +174,9 @@ mod tests {
     #[test]
     fn chart_of_the_user_is_told_from_the_built_in_one_whatever_its_release_is_called() {
         let release = |namespace: &str, chart: &str| serde_json::json!({ "name": "access", "namespace": namespace, "chart": chart });
-        let answer = Answer::printed(serde_json::json!([release("a", "objects-1.0.0"), release("b", "portal-2.1.0")]).to_string());
+        let answer = Answer::printed(
+            serde_json::json!([release("a", "objects-1.0.0"), release("b", "portal-2.1.0")]).to_string(),
+        );
 
         assert_eq!(releases_of_other_charts(&answer), ["b/access"]);
     }
