@@ -46,7 +46,8 @@ site() {
             { [ -d "/sys/module/$module" ] && [ ! -e "/sys/module/$module/initstate" ]; } || echo "site.forbidden_module=$module $file"
         done
     # The last of the files by name decides, and the kubelet writes 99-kubelet.conf.
-    grep -Hs '^InhibitDelayMaxSec=' /etc/systemd/logind.conf.d/*.conf /usr/lib/systemd/logind.conf.d/*.conf |
+    grep -Hs '^[[:space:]]*InhibitDelayMaxSec[[:space:]]*=' /etc/systemd/logind.conf.d/*.conf /usr/lib/systemd/logind.conf.d/*.conf |
+        sed 's/:[[:space:]]*InhibitDelayMaxSec[[:space:]]*=/:InhibitDelayMaxSec=/' |
         LC_ALL=C awk -F'[/:]' '$(NF - 1) > "99-kubelet.conf" && $(NF - 1) > last { last = $(NF - 1); line = $0 }
             END { if (last != "") print "site.shutdown_delay=" line }'
     [ -e /etc/provision/joined ] || before_join

@@ -249,7 +249,7 @@ fn forbidden_module_and_the_last_limit_of_a_shutdown_are_read() {
         "rm -rf /etc/modprobe.d /usr/lib/modprobe.d /usr/lib/systemd/logind.conf.d
         write /etc/modprobe.d/cis.conf 'install example /bin/false\nblacklist other'
         write /etc/systemd/logind.conf.d/10-early.conf InhibitDelayMaxSec=5
-        write /usr/lib/systemd/logind.conf.d/unattended.conf InhibitDelayMaxSec=30",
+        write /usr/lib/systemd/logind.conf.d/unattended.conf ' InhibitDelayMaxSec = 30s'",
     );
 
     assert_eq!(found.forbidden_modules, [("example".into(), "/etc/modprobe.d/cis.conf".into())].into());
