@@ -81,7 +81,7 @@ impl Sheet {
         // Excel reads its separator from such a line.
         let text = if text.starts_with("sep=") { text.find('\n').map_or("", |end| &text[end..]) } else { &text };
 
-        // `None` stands for columns that are aligned with blanks.
+        // `None` stands for columns that are aligned with spaces.
         let splits = SEPARATORS.map(Some).into_iter().chain([None]).rev();
         let headers = splits.filter_map(|separator| Some((separator, header_of(rows(text, separator))?)));
         let Some((separator, header)) = headers.max_by_key(|(_, header)| (header.titles(), header.filled() > 1)) else {
