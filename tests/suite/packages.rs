@@ -244,6 +244,8 @@ fn detached_release_signature_and_by_hash_paths_are_used() {
 
 fn inventory_of(site: &Site) -> Inventory {
     let text = std::fs::read_to_string(site.path("inventory.toml")).unwrap();
+    // A root file system without systemd cannot have a timer.
+    let text = text + "\n[certificates]\nrenew_schedule = \"never\"\n";
     inventory::parse(&text).unwrap_or_else(|d| panic!("{}", inventory::render("test", &text, &d))).inventory
 }
 
