@@ -23,6 +23,9 @@ pub struct Reset {
     /// Reset a member of etcd although no other control plane can confirm the quorum without it
     #[arg(long)]
     force_data_loss: bool,
+    /// End the pods of a node that serves at once, past their disruption budgets
+    #[arg(long, conflicts_with = "all")]
+    no_drain: bool,
     /// Reset a host that has the name of this cluster and another CA
     #[arg(long)]
     allow_other_ca: bool,
@@ -38,6 +41,7 @@ pub(super) async fn reset(args: &Reset, global: &Global) -> Result<ExitCode> {
     let (request, inv) = (args.change.request(args.confirm.given())?, load(&args.inventory.inventory)?);
     let mut reset = ops::Reset::new(&inv, (!args.all).then_some(&args.hosts[..]))?;
     reset.force_data_loss = args.force_data_loss;
+    reset.no_drain = args.no_drain;
     reset.allow_other_ca = args.allow_other_ca;
 
     if let Outcome::Done(names) = ops::run(&global.env(&inv), &inv, &request, reset).await? {

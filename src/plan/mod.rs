@@ -70,7 +70,7 @@ pub use nodes::leave::refusals::{api_unreachable, beyond, loses_quorum, may_repl
 pub use nodes::leave::{Order, Stage, has_joined, keeping_network, order, removal};
 pub use nodes::reboot::{Reboots, reboot_steps};
 pub use nodes::repair::{bring_back_steps, take_out_steps};
-pub use nodes::reset::reset_plan;
+pub use nodes::reset::{Drains, reset_plan};
 pub use nodes::unlisted::{Unlisted, refuse_losses, unlisted, unlisted_and_down};
 pub use output::description::Description;
 pub use output::page::html;

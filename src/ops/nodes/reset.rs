@@ -7,11 +7,12 @@ use async_trait::async_trait;
 use crate::action::Action;
 use crate::cluster::facts::{Contradiction, Facts, Mismatch};
 use crate::cluster::state::Membership;
+use crate::core::Reading;
 use crate::core::error::{Error, Kind, Result};
-use crate::inventory::{Host, Inventory, Node, Role};
+use crate::inventory::{Inventory, Node};
 use crate::ops::driver::quorum::refuse_during_repair;
 use crate::ops::{Consent, Env, Hosts, Need, Operation, Run, Site, Triage};
-use crate::plan::{Plan, reset_plan};
+use crate::plan::{Drains, Plan, reset_plan};
 
 /// `provision reset`. Its result is the names of the hosts.
 pub struct Reset {
@@ -21,6 +22,8 @@ pub struct Reset {
     pub allow_other_ca: bool,
     /// Whether a member of etcd is reset although the others may need it.
     pub force_data_loss: bool,
+    /// Whether the pods of a node that serves end without a drain.
+    pub no_drain: bool,
 }
 
 impl Reset {
@@ -36,7 +39,7 @@ impl Reset {
             chosen.extend(Some(name).filter(|name| !chosen.contains(name)));
         }
         refuse_skipped(inv, names.into_iter().flatten())?;
-        Ok(Self { names: chosen, all: names.is_none(), allow_other_ca: false, force_data_loss: false })
+        Ok(Self { names: chosen, all: names.is_none(), allow_other_ca: false, force_data_loss: false, no_drain: false })
     }
 
     fn present(&self, inv: &Inventory) -> Vec<String> {
@@ -63,6 +66,7 @@ impl Operation for Reset {
         let mut arguments = if self.all { vec!["--all".into()] } else { Vec::from_iter(hosts) };
         arguments.extend(self.allow_other_ca.then(|| "--allow-other-ca".into()));
         arguments.extend(self.force_data_loss.then(|| "--force-data-loss".into()));
+        arguments.extend(self.no_drain.then(|| "--no-drain".into()));
         arguments
     }
 
@@ -118,9 +122,10 @@ impl Operation for Reset {
 
         let names = self.present(site.inv);
         let ends_cluster = self.names.len() == site.inv.hosts.len();
-        let mut plan = reset_plan(site.inv, &names);
         let abandoned = quorum::abandoned_side(site, &names, self.force_data_loss)?;
         let members: Vec<String> = names.iter().filter(|name| !abandoned.contains(name)).cloned().collect();
+        let drains = to_drain(site, &names, &members).filter(|_| !self.no_drain);
+        let mut plan = reset_plan(site.inv, &names, drains.as_ref());
         if ends_cluster {
             plan.warnings.extend(quorum::unlisted_members(site, self.force_data_loss)?);
         } else {
@@ -128,8 +133,9 @@ impl Operation for Reset {
             quorum::check(site, &members, &[names.clone(), abandoned.clone()].concat(), self.force_data_loss).await?;
             members.iter().filter(|_| !self.force_data_loss).try_for_each(|name| refuse_during_repair(site, name))?;
         }
-        let leaving = site.inv.hosts.iter().filter(|host| !ends_cluster && members.contains(&host.name));
-        plan.warnings.extend(leaving.filter_map(undrained_pods));
+        if self.no_drain {
+            plan.warnings.push("--no-drain is given, so the pods end at once, and requests to them fail".into());
+        }
         if !abandoned.is_empty() {
             plan.warnings.push(format!("what was written only to the etcd on {} is lost", abandoned.join(", ")));
         }
@@ -206,14 +212,14 @@ pub(super) fn refuse_host_links(inv: &Inventory, facts: &Facts, nodes: &[Node]) 
     Ok(())
 }
 
-/// The warning for a host that leaves a cluster which stays.
-fn undrained_pods(Host { name, role, .. }: &Host) -> Option<String> {
-    let pods = match role {
-        Role::Worker | Role::Both => format!("the pods on {name}"),
-        Role::ControlPlane => format!("the pods that tolerate the taint of {name}, such as CoreDNS,"),
-        Role::Etcd => return None,
-    };
-    Some(format!(
-        "{pods} end without a drain, and requests to them fail; `provision node remove {name}` moves them first"
-    ))
+/// The nodes among `names` that serve, and a control plane that stays and can drain them. `None` without the API.
+fn to_drain<'a>(Site { inv, facts, .. }: &Site<'_>, names: &[String], members: &'a [String]) -> Option<Drains<'a>> {
+    let Reading::Known(objects) = &facts.nodes else { return None };
+    let serves = |name: &String| objects.named(name).is_some_and(|object| object.ready);
+
+    let staying = inv.control_planes().into_iter().map(|node| node.name).filter(|name| !names.contains(name));
+    let mut able = staying.filter(|name| facts.hosts.contains_key(name) && serves(name));
+    let api_host = facts.api_host.clone().filter(|name| !names.contains(name)).or_else(|| able.next())?;
+
+    Some(Drains { api_host, nodes: members.iter().filter(|name| serves(name)).collect() })
 }

@@ -7,7 +7,7 @@ mod tests;
 use std::net::IpAddr;
 
 use super::POD_NETWORK;
-use super::reset::uninstall;
+use super::reset::{evacuate, uninstall};
 use crate::action;
 use crate::action::Action;
 use crate::cluster::facts::ClusterState;
@@ -67,7 +67,7 @@ pub fn order(inv: &Inventory, cluster_state: &ClusterState, old: &str) -> Order 
             PhaseId::Leave,
             &cluster_state.api_host,
             &what,
-            old.evacuate(inv),
+            evacuate(inv, old.name),
             "the new node may get the pod subnet of this node",
         );
     }
@@ -121,7 +121,7 @@ pub fn removal(inv: &Inventory, cluster_state: &ClusterState, names: &[String]) 
                 PhaseId::Leave,
                 api_host,
                 &format!("evacuate-{}", one.name),
-                one.evacuate(inv),
+                evacuate(inv, one.name),
                 "its pods are evicted before the node leaves the cluster",
             );
         }
@@ -236,15 +236,5 @@ impl<'a> Leaving<'a> {
             serves: answers && ready && has_etcd,
             alive: object.is_some() && (votes || member.is_none() && ready && has_etcd),
         }
-    }
-
-    fn evacuate(&self, inv: &Inventory) -> Action {
-        let drain = &inv.upgrade.drain;
-        Action::Evacuate(action::Evacuate {
-            node: self.name.to_owned(),
-            timeout_s: drain.timeout_s,
-            grace_s: drain.grace_s,
-            unfinished: drain.unfinished,
-        })
     }
 }

@@ -89,11 +89,37 @@ impl Steps {
     }
 }
 
-/// A plan that uninstalls Kubernetes from these hosts, one after the other.
+/// The action that evicts the pods of a node which does not return.
+pub(super) fn evacuate(inv: &Inventory, node: &str) -> Action {
+    let drain = &inv.upgrade.drain;
+    Action::Evacuate(action::Evacuate {
+        node: node.to_owned(),
+        timeout_s: drain.timeout_s,
+        grace_s: drain.grace_s,
+        unfinished: drain.unfinished,
+    })
+}
+
+/// The nodes that are drained before their reset.
+pub struct Drains<'a> {
+    /// The control plane that evicts their pods.
+    pub api_host: String,
+    pub nodes: Vec<&'a String>,
+}
+
+/// A plan that uninstalls Kubernetes from these hosts, one after the other. All drains come first, so that a budget stops
+/// the command before any host is reset.
 #[must_use]
-pub fn reset_plan(inv: &Inventory, names: &[String]) -> Plan {
+pub fn reset_plan(inv: &Inventory, names: &[String], drains: Option<&Drains<'_>>) -> Plan {
     let has_successor = inv.control_planes().iter().any(|node| !names.contains(&node.name));
     let mut steps = Steps::default();
+    if let Some(Drains { api_host, nodes }) = drains {
+        for name in nodes {
+            let why = "its pods move to other nodes first; --no-drain ends them at once";
+            steps.add(PhaseId::Reset, api_host, &format!("evacuate-{name}"), evacuate(inv, name), why);
+        }
+    }
+
     for name in names {
         if has_successor {
             steps.release_address(inv, PhaseId::Reset, name);

@@ -268,7 +268,7 @@ async fn control_plane_that_runs_workloads_announces_addresses() {
 
 #[test]
 fn reset_plans_the_removal_of_what_the_pod_network_leaves() {
-    let plan = provision::plan::reset_plan(&with(INVENTORY, "cni = \"cilium\"").0, &["w1".into()]);
+    let plan = provision::plan::reset_plan(&with(INVENTORY, "cni = \"cilium\"").0, &["w1".into()], None);
     let Action::ResetHost(reset) = &plan.steps[0].action else { panic!("{plan:?}") };
     assert!(reset.leftovers.paths.iter().any(|path| path.starts_with("/etc/cni/net.d/05-cilium")), "{reset:?}");
 }

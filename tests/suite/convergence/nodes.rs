@@ -120,6 +120,13 @@ async fn other_nodes_keep_the_route_to_a_node_until_its_host_is_reset() {
     }
 }
 
+/// `reset --host w1 --no-drain`
+fn without_drain(inv: &Inventory) -> Reset {
+    let mut reset = Reset::new(inv, Some(&names(&["w1"]))).unwrap();
+    reset.no_drain = true;
+    reset
+}
+
 #[tokio::test(start_paused = true)]
 async fn pods_that_no_drain_has_moved_are_deleted_before_the_kubelet_of_their_host_stops() {
     let (fake, _) = whole().await;
@@ -131,7 +138,7 @@ async fn pods_that_no_drain_has_moved_are_deleted_before_the_kubelet_of_their_ho
 
     let inv = inventory("-");
     fake.world().may_go.insert("w1".into());
-    operate(&fake, &inv, Reset::new(&inv, Some(&names(&["w1"]))).unwrap()).await.unwrap();
+    operate(&fake, &inv, without_drain(&inv)).await.unwrap();
 
     assert_sound(&fake, "w1 is reset");
     assert_eq!(Vec::from_iter(fake.world().pods.keys()), ["web-2"]);
@@ -144,7 +151,7 @@ async fn host_is_reset_although_a_webhook_never_answers_the_deletion_of_its_pods
     fake.world().endless = Some("delete pods");
     fake.world().may_go.insert("w1".into());
 
-    operate(&fake, &inv, Reset::new(&inv, Some(&names(&["w1"]))).unwrap()).await.unwrap();
+    operate(&fake, &inv, without_drain(&inv)).await.unwrap();
 
     assert_sound(&fake, "w1 is reset");
     assert!(fake.world().pods.contains_key("web-1"), "the deletion has ended");

@@ -502,26 +502,23 @@ async fn active_pods_of_a_rollout_keep_one_ready_although_its_preview_is_ready_e
 }
 
 #[tokio::test(start_paused = true)]
-async fn reset_of_a_node_announces_that_its_pods_are_not_drained() {
-    for (hosts, warns) in [(Some("w1"), true), (Some("cp3"), true), (None, false)] {
-        let (fake, inv) = one_replica().await;
+async fn reset_of_a_node_moves_its_pods_first() {
+    let (fake, inv) = one_replica().await;
 
-        let text = shown_by(&fake, &inv, &Command::Reset(hosts.map(|host| vec![host.into()]))).await;
+    let text = shown_by(&fake, &inv, &Command::Reset(Some(vec!["w1".into()]))).await;
 
-        assert_eq!(text.contains("end without a drain"), warns, "{text}");
-        let remedy = format!("`provision node remove {}` moves them first", hosts.unwrap_or("w1"));
-        assert_eq!(text.contains(&remedy), warns, "{text}");
-    }
+    assert!(text.contains("1 application moved, and it is back"), "{text}");
+    assert_eq!(fake.world().applications.fewest_ready["web"], 1, "{text}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn removal_that_the_warning_of_a_reset_names_drains_a_control_plane() {
+async fn removal_drains_a_control_plane() {
     let (fake, inv) = one_replica().await;
     fake.world().dns.pods.insert("coredns-001".into(), "cp3".into());
 
     let text =
         shown_by(&fake, &inv, &Command::Leave(vec!["cp3".into()], None, crate::support::world::bundle(&inv))).await;
 
-    assert!(text.contains("drain cp3") && !text.contains("end without a drain"), "{text}");
+    assert!(text.contains("drain cp3"), "{text}");
     assert!(fake.world().dns.pods.values().all(|node| node != "cp3"), "{text}");
 }

@@ -18,7 +18,7 @@ fn install_docker(fake: &FakeCluster, paths: &[&str]) {
 }
 
 async fn reset(fake: &FakeCluster, inv: &Inventory) {
-    execute(inv, connect(fake, inv).await.unwrap(), reset_plan(inv, &["w1".into()]).steps).await.unwrap();
+    execute(inv, connect(fake, inv).await.unwrap(), reset_plan(inv, &["w1".into()], None).steps).await.unwrap();
 }
 
 fn theirs(fake: &FakeCluster) -> [bool; 3] {

@@ -80,6 +80,6 @@ async fn fapolicyd_trusts_the_programs_before_they_run_and_until_the_reset() {
     fake.world().machines.get_mut("w1").unwrap().write(TRUST_FILE, b"# emptied\n", 0o644, 1);
     assert_eq!(plan_ids(&fake, &inv, &bundle).await.unwrap()[0], "runtime/w1/fapolicyd");
     apply_once(&fake, &inv, &bundle).await.unwrap();
-    execute(&inv, connect(&fake, &inv).await.unwrap(), reset_plan(&inv, &["w1".into()]).steps).await.unwrap();
+    execute(&inv, connect(&fake, &inv).await.unwrap(), reset_plan(&inv, &["w1".into()], None).steps).await.unwrap();
     assert!(!fake.world().machines["w1"].has(TRUST_FILE));
 }

@@ -65,6 +65,6 @@ pub(super) fn reset_removes_what_the_pod_network_left(lab: &Lab) {
     println!("-- reset");
     let file = "/etc/cni/net.d/10-network.conflist";
     lab.must("w1", &format!("test -e {file} && ip route show proto 77 | grep via"));
-    lab.done(&["reset", "--host", "w1", "--confirm", "w1", "-i", &lab.inventory()]);
+    lab.done(&["reset", "--no-drain", "--host", "w1", "--confirm", "w1", "-i", &lab.inventory()]);
     lab.must("w1", &format!("test ! -e {file} && routes=$(ip route show proto 77) && test -z \"$routes\""));
 }

@@ -96,7 +96,7 @@ fn between_operators(lab: &Lab) {
         lab.edited(name, |text| far.into_iter().fold(text.to_owned(), closed))
     };
     let (left, right) = (without("left.toml", ["cp2", "cp3"]), without("right.toml", ["cp1", "w1"]));
-    let mut first = lab.command(&["reset", "--host", "w1", "--confirm", "w1", "-i", &left]);
+    let mut first = lab.command(&["reset", "--no-drain", "--host", "w1", "--confirm", "w1", "-i", &left]);
     let first = first.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let holder = "-n kube-system get lease provision -o 'jsonpath={.spec.holderIdentity}'";
     lab.until(

@@ -55,7 +55,7 @@ pub fn another_ca(lab: &Lab) {
     lab.done(&["certs", "check", "-i", &inventory]);
     assert!(lab.applied().ends_with("no changes\n"));
     // A host joins with the current CA of the cluster.
-    lab.done(&["reset", "-i", &inventory, "--host", "w1", "--confirm", "w1"]);
+    lab.done(&["reset", "--no-drain", "-i", &inventory, "--host", "w1", "--confirm", "w1"]);
     lab.applied();
     assert_eq!(authority("w1"), new);
     lab.settled();

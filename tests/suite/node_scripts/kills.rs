@@ -284,7 +284,7 @@ fn failed_join_leaves_no_key_after_any_kill() {
 }
 
 fn reset() -> ResetHost {
-    let plan = provision::plan::reset_plan(&inventory(), &["cp1".into()]);
+    let plan = provision::plan::reset_plan(&inventory(), &["cp1".into()], None);
     let Action::ResetHost(reset) = &plan.steps[0].action else { panic!("{plan:?}") };
     reset.clone()
 }
@@ -309,7 +309,7 @@ fn etcd_of_the_site_survives_a_reset_and_the_cleanup_of_a_failed_join() {
     inv.etcd.mode = provision::inventory::EtcdMode::External;
     inv.etcd.ca_file = Some("/etc/kubernetes/pki/etcd/ca.crt".into());
     inv.etcd.key_file = Some("/etc/provision/site/client.key".into());
-    let plan = provision::plan::reset_plan(&inv, &["cp1".into()]);
+    let plan = provision::plan::reset_plan(&inv, &["cp1".into()], None);
     let Action::ResetHost(reset) = &plan.steps[0].action else { panic!("{plan:?}") };
     let site = "/etc/kubernetes/pki/apiserver-etcd-client.key /etc/kubernetes/pki/etcd/ca.crt \
                 /etc/provision/site/client.key /usr/local/bin/etcd /usr/local/bin/etcdctl /var/lib/etcd/member/db";

@@ -16,7 +16,7 @@ pub(super) fn with_tools(tools: &str, tables: &str, variables: &[(&str, &str)], 
     let text = "[cluster]\nname = \"t\"\nversion = \"1.36.2\"\n[endpoint]\nmode = \"first-node\"\n\
                 [[hosts]]\nname = \"cp1\"\naddress = \"192.0.2.1\"\nrole = \"control-plane\"\n";
     let inv = provision::inventory::parse(&format!("{text}{tables}")).unwrap().inventory;
-    let plan = provision::plan::reset_plan(&inv, &["cp1".into()]);
+    let plan = provision::plan::reset_plan(&inv, &["cp1".into()], None);
     let Action::ResetHost(reset) = &plan.steps[0].action else { panic!("{plan:?}") };
     let dir = tempfile::tempdir().unwrap();
     std::fs::create_dir(dir.path().join("scripts")).unwrap();
