@@ -1,6 +1,7 @@
 //! Manifests and Helm releases.
 
 pub(super) mod execute;
+mod objects;
 mod watch;
 
 use async_trait::async_trait;
@@ -9,10 +10,12 @@ use serde::{Deserialize, Serialize};
 use super::execute::{Context, cluster};
 use super::{Notes, Spec};
 use crate::cluster::state::Workloads;
+use crate::cluster::state::addons::manifest_objects::ManifestObjects;
 use crate::cluster::state::addons::releases::{is_released, manifest_probe, release_probe};
 use crate::cluster::state::addons::removal::ReleaseName;
 use crate::core::Digest;
 use crate::core::error::Result;
+use crate::core::refusal::listed;
 use crate::host::{Answer, Probe};
 use crate::inventory::{PodSecurity, Ready};
 
@@ -113,6 +116,38 @@ impl Spec for HelmRelease {
     }
     async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
         execute::release(ctx, host, self, notes).await
+    }
+}
+
+/// Create the objects of a release again that were deleted since its installation. The step runs on a control plane.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct KeepObjects {
+    /// The release.
+    pub release: ReleaseName,
+}
+
+#[async_trait]
+impl Spec for KeepObjects {
+    fn title(&self) -> String {
+        format!("complete the objects of release {}", self.release)
+    }
+    fn probes(&self) -> Vec<Probe> {
+        vec![ManifestObjects::release_probe(&self.release.namespace, &self.release.name)]
+    }
+    fn is_done(&self, first: &Answer, _: &[Answer]) -> bool {
+        matches!(ManifestObjects::read(first), Ok(ManifestObjects::Recorded { missing, .. }) if missing.is_empty())
+    }
+    fn difference(&self, answers: &[Answer]) -> Option<String> {
+        match ManifestObjects::read(answers.first()?).ok()? {
+            ManifestObjects::Unrecorded => Some("its objects are not recorded yet".into()),
+            ManifestObjects::Recorded { missing, .. } => {
+                Some(listed(missing.iter().map(String::as_str).collect::<Vec<_>>()))
+            }
+        }
+    }
+    async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
+        objects::keep_objects(ctx, host, &self.release, notes).await
     }
 }
 

@@ -58,7 +58,7 @@ use serde::{Deserialize, Serialize};
 use self::execute::context::WrittenFile;
 
 pub use absent::{HoldNodes, RollOut};
-pub use addons::{ApplyDefinitions, ApplyManifest, HelmRelease, UninstallRelease, WaitComponent};
+pub use addons::{ApplyDefinitions, ApplyManifest, HelmRelease, KeepObjects, UninstallRelease, WaitComponent};
 pub use backup::{DrillSnapshot, FetchSnapshot, ReadBackupFiles, SaveSnapshot, SendSnapshot};
 pub use bootstrap::BootstrapKubelet;
 pub use certificates::{CreateKeys, PlaceCertificates, ShareServiceAccounts};
@@ -221,6 +221,7 @@ actions! {
     ApplyManifest: Quiet, Repeat;
     ApplyDefinitions: Quiet, Repeat;
     HelmRelease: Quiet, Repeat;
+    KeepObjects: Quiet, Repeat;
     WaitComponent: None, Repeat;
     UninstallRelease: RemovesRelease, Repeat;
     EtcdSnapshot: Quiet, Repeat;

@@ -2,6 +2,7 @@
 
 use super::effect::{broken, done, named};
 use super::world::World;
+use crate::cluster::state::addons::manifest_objects::release_record;
 use crate::host::{Output, Query, Script};
 
 impl World {
@@ -59,7 +60,7 @@ impl World {
         Ok(if releases.split(',').all(has) { "passed\n" } else { "due\n" }.into())
     }
 
-    /// Imitates the scripts that check a component and apply its definitions.
+    /// Imitates the scripts that check a component, apply its definitions and complete its objects.
     pub(super) fn component_script(&mut self, name: &str, script: Script, args: &[&str]) -> Output {
         if let Err(e) = self.through_helm(name) {
             return broken(1, e);
@@ -67,6 +68,10 @@ impl World {
         match (script, args) {
             (Script::RecordChecks, [namespace, releases, record]) => {
                 self.checked.extend(releases.split(',').map(|r| (format!("{namespace}/{r}"), (*record).to_owned())));
+                done("")
+            }
+            (Script::KeepObjects, [record]) => {
+                self.release_records.insert((*record).to_owned(), true);
                 done("")
             }
             (Script::CheckComponent, [_, _, kind, ..]) if self.failing_checks.contains(*kind) => broken(1, "no answer"),
@@ -98,6 +103,8 @@ impl World {
     /// Returns the output of the probe `manifest-objects`. Each manifest has one object.
     pub(super) fn manifest_objects(&self, record: &str) -> String {
         match self.manifest_records.get(record) {
+            None if self.release_records.get(record) == Some(&true) => "end\n",
+            None if self.release_records.contains_key(record) => "missing Service shop/hello\nend\n",
             None => "unrecorded\nend\n",
             Some(hex) if self.manifests.contains(hex) => "end\n",
             Some(_) => "missing LimitRange default/limits\nend\n",
@@ -120,6 +127,7 @@ impl World {
             Ok(()) if !stored => broken(65, "blob is damaged or missing"),
             Ok(()) => {
                 self.releases.insert(format!("{namespace}/{release}"), mark.to_owned());
+                self.release_records.remove(&release_record(namespace, release));
                 self.checked.remove(&format!("{namespace}/{release}"));
                 done("")
             }

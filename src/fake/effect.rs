@@ -158,7 +158,9 @@ impl World {
             S::EtcdTakeOver => self.take_over_etcd(name, now, half),
             S::EtcdMemberPlace => self.place_member(name, args, now),
             S::Release => self.release(name, args),
-            S::CheckComponent | S::RecordChecks | S::Definitions => self.component_script(name, script, args),
+            S::CheckComponent | S::RecordChecks | S::Definitions | S::KeepObjects => {
+                self.component_script(name, script, args)
+            }
             S::UninstallRelease => self.uninstall_release(name, args),
             S::RepairAddon => self.repair_addon(name, args),
             S::Manifest => self.manifest(name, args),

@@ -158,6 +158,8 @@ pub struct World {
     pub test_namespace: bool,
     /// The descriptions of Helm releases, by `namespace/name`.
     pub releases: BTreeMap<String, String>,
+    /// By the name of the record of a release, whether the objects in it exist.
+    pub release_records: BTreeMap<String, bool>,
     /// The records of passed checks, by `namespace/release`.
     pub checked: BTreeMap<String, String>,
     /// How many of the next commands of drains get no answer from the API.

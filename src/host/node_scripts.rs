@@ -149,7 +149,8 @@ scripts! {
     Lease "lease": "host/remove.sh", "host/lease.sh";
     LeftOver "left-over": "action/execute/left_over.sh";
     MakeKeys "make-keys": "action/execute/program.sh";
-    Manifest "manifest": "host/sha256.sh", "action/files/check_blob.sh", "action/addons/manifest.sh";
+    KeepObjects "keep-objects": "action/addons/objects.sh", "action/addons/keep_objects.sh";
+    Manifest "manifest": "host/sha256.sh", "action/files/check_blob.sh", "action/addons/objects.sh", "action/addons/manifest.sh";
     PackagesDeb "packages-deb":
         "host/remove.sh",
         "host/sha256.sh",

@@ -28,6 +28,10 @@ pub(super) fn addon_steps(input: &Input<'_>, api_host: &str, after: &[StepId]) -
     let server_side = version.minor >= SERVER_SIDE_FROM_MINOR;
     let mut add = |what: String, addon: &Addon, definitions: Option<Action>, action: Action, why: String| {
         let id = step_id(api_host, &what);
+        let release = match &action {
+            Action::HelmRelease(of) => Some(ReleaseName { namespace: of.namespace.clone(), name: of.release.clone() }),
+            _ => None,
+        };
         // Several releases may use the same chart, so the id contains the release and not the digest.
         let blob = format!("blob-{what}");
         let put = Action::PutBlob(action::PutBlob {
@@ -41,11 +45,17 @@ pub(super) fn addon_steps(input: &Input<'_>, api_host: &str, after: &[StepId]) -
         if let Some(definitions) = definitions {
             let why = "helm does not upgrade the definitions in a chart's directory crds";
             steps.add(PhaseId::Addons, &format!("definitions-{what}"), definitions, why);
-            steps.when(When::AlwaysWith(vec![id]));
+            steps.when(When::AlwaysWith(vec![id.clone()]));
             steps.after(after.iter().cloned());
         }
         steps.add(PhaseId::Addons, &what, action, why);
         steps.after(after.iter().cloned());
+        if let Some(release) = release {
+            let keep = Action::KeepObjects(action::KeepObjects { release });
+            steps.add(PhaseId::Addons, &format!("objects-{what}"), keep, "the release must have all its objects");
+            steps.when(When::Alone(vec![id]));
+            steps.after(after.iter().cloned());
+        }
     };
     let manifests = manifests_in_order(input)?;
     let after_release = |release: Option<&Addon>| {

@@ -5,8 +5,8 @@ use serde::Serialize;
 use super::hosts::Health;
 use super::input::StatusInput;
 use crate::cluster::state::Workloads;
-use crate::core::error::Result;
-use crate::host::{Answer, Probe};
+use crate::cluster::state::addons::manifest_objects::ManifestObjects;
+use crate::host::Probe;
 use crate::inventory::Inventory;
 
 /// The number of problems that are kept for each component.
@@ -76,15 +76,29 @@ fn subjects(inv: &Inventory) -> Vec<Subject> {
 /// The probes for the control plane that reports the state of the cluster.
 #[must_use]
 pub fn component_probes(inv: &Inventory) -> Vec<Probe> {
-    let mut all: Vec<Probe> = subjects(inv).into_iter().map(|subject| subject.probe).collect();
+    let mut all = Vec::new();
+    for Subject { namespace, releases, probe, .. } in subjects(inv) {
+        all.extend(releases.iter().map(|release| ManifestObjects::release_probe(&namespace, release)).chain([probe]));
+    }
     all.sort();
     all.dedup();
     all
 }
 
+/// A sentence for each object of a release that was deleted.
+fn deleted(seen: &StatusInput<'_>, namespace: &str, release: &str) -> Vec<String> {
+    match seen.of_cluster(&ManifestObjects::release_probe(namespace, release)).and_then(ManifestObjects::read) {
+        Ok(ManifestObjects::Unrecorded) => Vec::new(),
+        Ok(ManifestObjects::Recorded { missing, .. }) => {
+            missing.into_iter().map(|words| format!("{words}; `provision apply` creates it again")).collect()
+        }
+        Err(error) => vec![format!("the objects of release {release} are unknown: {}", error.in_short())],
+    }
+}
+
 /// The problems, each with whether the subject does not work because of it.
-fn problems(subject: &Subject, answer: Result<&Answer>, absent: &[&str]) -> Vec<(bool, String)> {
-    let state = match answer.and_then(Workloads::read) {
+fn problems(seen: &StatusInput<'_>, subject: &Subject, absent: &[&str]) -> Vec<(bool, String)> {
+    let state = match seen.of_cluster(&subject.probe).and_then(Workloads::read) {
         Ok(state) => state,
         Err(error) => return vec![(true, format!("unknown: {}", error.in_short()))],
     };
@@ -95,6 +109,7 @@ fn problems(subject: &Subject, answer: Result<&Answer>, absent: &[&str]) -> Vec<
             Some("deployed") => {}
             Some(status) => all.push((status.starts_with("uninstall"), format!("release {release} is {status}"))),
         }
+        all.extend(deleted(seen, &subject.namespace, release).into_iter().map(|words| (true, words)));
         let workloads = state.problems(release).into_iter();
         all.extend(workloads.map(|(workload, words)| (state.is_broken(workload, absent), words)));
     }
@@ -109,7 +124,7 @@ pub(super) fn components(seen: &StatusInput<'_>) -> Vec<ComponentRow> {
     let absent: Vec<&str> = absent.map(|object| object.name.as_str()).collect();
     let row = |subject: Subject| {
         let health = |(breaks, words)| (if breaks { subject.worst } else { Health::Attention }, words);
-        let problems = problems(&subject, seen.of_cluster(&subject.probe), &absent).into_iter().map(health);
+        let problems = problems(seen, &subject, &absent).into_iter().map(health);
         ComponentRow::new(&subject.namespace, &subject.name, problems.collect())
     };
     subjects(seen.inv).into_iter().map(row).collect()

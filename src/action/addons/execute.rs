@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
+use super::objects::keep_objects;
 use super::watch::Watch;
 use crate::action::execute::context::Context;
 use crate::action::execute::left_over::left_over;
 use crate::action::{ApplyDefinitions, ApplyManifest, HelmRelease, Notes, Spec as _, UninstallRelease, blob_path};
 use crate::cluster::state::addons::manifest_objects::manifest_record;
 use crate::cluster::state::addons::releases::{RELEASE_LABEL, release_mark, render_command, values_input};
+use crate::cluster::state::addons::removal::ReleaseName;
 use crate::core::error::{Error, Result};
 use crate::core::{Digest, StepNote};
 use crate::host::{Command, ExitState, Script};
@@ -98,7 +100,9 @@ pub(crate) async fn release(
     if let Some(fault) = watch.stopped {
         what += &format!(" (the wait was ended early: {fault})");
     }
-    output.check(host, &shown, &what).map(drop).map_err(|e| e.hint(hint))
+    output.check(host, &shown, &what).map_err(|e| e.hint(hint))?;
+
+    keep_objects(ctx, host, &ReleaseName { namespace: namespace.clone(), name: release.clone() }, notes).await
 }
 
 /// What was attempted, and a hint, for a script that failed.

@@ -48,6 +48,8 @@ if [ -n "$standard" ]; then
     kubectl label namespace "$ns" --overwrite "pod-security.kubernetes.io/enforce=$standard" \
         "pod-security.kubernetes.io/warn=$standard" >/dev/null || exit 1
 fi
+# The record of keep_objects.sh is that of the revision before.
+kubectl -n kube-system delete configmap "provision-release-$ns.$release" --ignore-not-found >/dev/null || exit 1
 before=$(newest)
 mkdir -p "${begun%/*}" && : >"$begun" || exit 1
 # The pod of a webhook may be Ready before it answers.

@@ -13,4 +13,5 @@ export KUBECONFIG=/etc/kubernetes/admin.conf
 HOME=$(mktemp -d /run/provision/helm.XXXXXX) || exit 1
 export HOME
 trap 'rm -rf "$HOME"' EXIT
+kube -n kube-system delete configmap "provision-release-$namespace.$release" --ignore-not-found >/dev/null || exit 1
 helm uninstall "$release" --namespace "$namespace" --wait --timeout "${seconds}s" >&2

@@ -36,8 +36,10 @@ pub(in crate::ops) async fn check_registry(site: &Site<'_>, bundle: &dyn Content
     let target: Vec<&str> = url.split('/').nth(2).into_iter().chain(inv.registry.prefix.as_deref()).collect();
     let remedy =
         format!("run `provision bundle push {} -b BUNDLE`, with the options for its CA and login", target.join("/"));
-    let installs =
-        plan.steps.iter().any(|step| matches!(step.action, Action::HelmRelease(_) | Action::ApplyManifest(_)));
+    let installs = plan
+        .steps
+        .iter()
+        .any(|step| matches!(step.action, Action::HelmRelease(_) | Action::KeepObjects(_) | Action::ApplyManifest(_)));
     let pulled = pulled_images(inv, bundle.manifest());
     let needed: Vec<&str> = missing.iter().map(String::as_str).filter(|image| pulled.contains(image)).collect();
     if installs && !needed.is_empty() && !inv.preflight.ignores(Check::Images) {

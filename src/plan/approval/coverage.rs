@@ -171,6 +171,7 @@ fn is_for_the_cluster(action: &Action) -> bool {
             | Action::Evacuate(_)
             | Action::ForgetNode(_)
             | Action::HelmRelease(_)
+            | Action::KeepObjects(_)
             | Action::LeaveEtcd(_)
             | Action::NodeMeta(_)
             | Action::ProxySettings(_)

@@ -4,7 +4,7 @@ use std::path::Path;
 
 /// The files that still format objects with kubectl, and how often. The numbers may only fall.
 const ALLOWED: &[(&str, usize)] = &[
-    ("action/addons/manifest.sh", 1),
+    ("action/addons/objects.sh", 1),
     ("action/addons/release.sh", 1),
     ("action/checks/check.sh", 6),
     ("action/encryption/execute/resources.sh", 1),

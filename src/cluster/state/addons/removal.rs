@@ -114,6 +114,21 @@ impl Objects {
         Ok(Self(all))
     }
 
+    /// The objects in JSON, each with its kind and a namespace. kubectl ignores that of an object which cannot have one.
+    #[must_use]
+    pub fn complete(&self, release: &ReleaseName) -> Vec<serde_json::Value> {
+        let complete = |Object { kind, value, .. }: &Object| {
+            let mut object =
+                serde_json::to_value(value).ok().filter(|object| object["metadata"]["name"].is_string())?;
+            object["kind"] = kind.as_str().into();
+            if object["metadata"]["namespace"].as_str().is_none_or(str::is_empty) {
+                object["metadata"]["namespace"] = release.namespace.as_str().into();
+            }
+            Some(object).filter(|object| object["apiVersion"].is_string())
+        };
+        self.0.iter().filter_map(complete).collect()
+    }
+
     /// What the removal does to data, a line for each object. It has only kinds and names.
     #[must_use]
     pub fn data(&self, release: &ReleaseName) -> BTreeSet<String> {
