@@ -93,7 +93,7 @@ impl Spec for UploadSettings {
     }
     async fn execute(&self, ctx: &Context, host: &str, _: Notes<'_>) -> Result<()> {
         // This step comes before all others that use the new settings.
-        encryption::execute::refuse_lost_key(ctx, host).await?;
+        encryption::execute::refuse_lost_key(ctx, host, &self.config).await?;
         execute::upload(ctx, host, self).await
     }
 }
@@ -132,7 +132,7 @@ impl Spec for ControlPlaneSettings {
                 .is_some_and(|(certificate, pods)| !certificate && pods.is_empty())
     }
     async fn execute(&self, ctx: &Context, host: &str, notes: Notes<'_>) -> Result<()> {
-        encryption::execute::refuse_lost_key(ctx, host).await?;
+        encryption::execute::refuse_lost_key(ctx, host, &self.config).await?;
         execute::control_plane(ctx, host, self, None, notes).await
     }
 }

@@ -5,6 +5,7 @@ use std::io::{Read, Write};
 use std::str::FromStr as _;
 
 use age::x25519;
+use secrecy::ExposeSecret as _;
 use secrecy::zeroize::{Zeroize, ZeroizeOnDrop, Zeroizing};
 
 use super::configured::Configured;
@@ -12,6 +13,7 @@ use super::manifest::{BackupManifest, KUBEADM_CONFIG, SNAPSHOT, entry_name};
 use crate::core::Digest;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::limits::{self, BACKUP_ENTRY};
+use crate::core::secret::SecretText;
 use crate::inventory::Recipient;
 
 const BLOCK: usize = 512;
@@ -32,6 +34,15 @@ pub fn identities(text: &str) -> Result<Vec<x25519::Identity>> {
         Error::invalid("the identity file has no secret age key")
             .hint("name the file that `age-keygen -o FILE` wrote: it has lines that begin with AGE-SECRET-KEY-1")
     })
+}
+
+/// The text of a file with a new secret key, as `age-keygen` writes it, and the public key.
+#[must_use]
+pub fn new_identity_file() -> (SecretText, String) {
+    let identity = new_identity();
+    let recipient = identity.to_public().to_string();
+
+    (format!("# public key: {recipient}\n{}\n", identity.to_string().expose_secret()).into(), recipient)
 }
 
 /// A writer that encrypts with age when it has recipients.

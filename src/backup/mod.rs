@@ -8,7 +8,7 @@ mod manifest;
 mod name;
 mod signature;
 
-pub use archive::{Backup, Encrypting, Writer, identities, new_identity, read};
+pub use archive::{Backup, Encrypting, Writer, identities, new_identity, new_identity_file, read};
 pub use configured::{Configured, release};
 pub use drill::{DrillRecord, Drilled};
 pub use manifest::{

@@ -16,17 +16,14 @@ use super::shared::{PasswordArg, ask, ignore_secrets};
 use crate::bundle::Writing as _;
 use crate::core::error::{Context as _, Error, Kind, Result};
 use crate::core::escape::shell_path;
-use crate::core::output::{PRIVATE, PUBLIC, write_new};
+use crate::core::output::{PUBLIC, write_new};
 use crate::inventory::{CniPlugin, Inventory, invalid, parse_at};
-use crate::ops::encryption_configuration;
 use crate::report::streams::path_field;
 
 /// The name of the file that is written.
 const FILE: &str = "inventory.toml";
-/// The file with the key for Secrets, which the inventory names.
-const KEY_FILE: &str = "encryption.yaml";
 
-/// Writes an inventory, a `.gitignore`, and a new key for Secrets or one for signatures, and prints the next commands.
+/// Writes an inventory, a `.gitignore`, and on request a key for signatures, and prints the next commands.
 ///
 /// Errors: the inventory exists (`Refused`), or would not be valid (`Invalid`). No file is written then, except a
 /// converted inventory: no option corrects that, so the user has to edit it.
@@ -70,14 +67,6 @@ pub(super) async fn init(mut args: Init) -> Result<()> {
 
     ignore_secrets(dir, None)?;
 
-    // The file of an earlier inventory here may be the key of a cluster.
-    let key = dir.join(KEY_FILE);
-    if !key.exists() && !args.keygen {
-        write_new(&key, encryption_configuration()?.expose().as_bytes(), PRIVATE).writing(&key, None)?;
-        println!("wrote {}: the key that encrypts Secrets in etcd; keep it secret, and keep a copy", key.display());
-    }
-    path_field("encryption", &key);
-
     // The inventory comes last, so that a run which has failed can be repeated.
     match write_new(&path, text.as_bytes(), PUBLIC) {
         Err(error) if error.kind() == ErrorKind::AlreadyExists => return Err(exists()),
@@ -98,7 +87,10 @@ pub(super) async fn init(mut args: Init) -> Result<()> {
             .hint(format!("the file was written: correct these lines in it, then run `provision validate -i {file}`"))
     })?;
 
-    print_next(&args, &loaded.inventory);
+    let inv = &loaded.inventory;
+    path_field("encryption", &dir.join(inv.security.encryption.clone().unwrap_or(inv.default_encryption_file())));
+
+    print_next(&args, inv);
     Ok(())
 }
 
@@ -121,9 +113,6 @@ async fn signing_key(name: &Path, password: &PasswordArg) -> Result<PathBuf> {
 fn print_next(args: &Init, inv: &Inventory) {
     print!("{}{}", inv.notes_on_packages(), inv.note_on_workloads());
     println!("Note: {}", inv.permanent_choices());
-    if inv.backup.schedule.is_none() {
-        println!("Note: this inventory schedules no backups; set `recipients` and `schedule` in [backup]");
-    }
     if inv.platform.cni.is_none() && inv.cni.plugin == CniPlugin::Bridge {
         println!(
             "Note: the pod network bridge enforces no network policies, and cannot be replaced after the installation; \

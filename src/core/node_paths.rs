@@ -139,6 +139,8 @@ pub const ETCD_PROGRAM: &str = "/usr/local/bin/etcd";
 pub const ETCD_TRIAL_PROGRAM: &str = "/usr/local/bin/provision-etcd-trial";
 /// The path of this program on a host that serves the registry or creates backups.
 pub const PROVISION_PROGRAM: &str = "/usr/local/bin/provision";
+/// The version and the digest of that program, when it did not come from a bundle.
+pub const PROGRAM_RECORD: &str = "/var/lib/provision/program";
 /// The directory of the kubelet's certificates.
 pub const KUBELET_PKI_DIR: &str = "/var/lib/kubelet/pki";
 /// The kubelet's client certificate and its key, in the file that the kubelet renews by itself while the API answers.

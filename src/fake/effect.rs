@@ -26,7 +26,7 @@ pub(super) fn named<'a, const N: usize>(args: &[&'a str], names: [&str; N]) -> O
 }
 
 /// Scripts that write nothing to the disk of their machine.
-const WITHOUT_DISK: [Script; 16] = [
+const WITHOUT_DISK: [Script; 17] = [
     Script::RollOut,
     Script::ApiAnswers,
     Script::CheckComponent,
@@ -34,6 +34,7 @@ const WITHOUT_DISK: [Script; 16] = [
     Script::Drain,
     Script::DryRun,
     Script::RecordChecks,
+    Script::RecordEncryption,
     Script::ClusterInfo,
     Script::Gate,
     Script::LeftOver,
@@ -68,6 +69,7 @@ impl World {
             ["rm", "-f", "--", paths @ ..] => {
                 if let Some(m) = self.machines.get_mut(name) {
                     m.files.retain(|path, _| !paths.contains(&path.as_str()));
+                    m.blobs.retain(|digest, _| !paths.contains(&crate::action::blob_path(digest).as_str()));
                 }
                 done("")
             }
@@ -154,6 +156,8 @@ impl World {
             S::RelayStart | S::RelayFetch | S::RelayEnd => self.relay_script(name, script, args, stdin),
             S::EtcdMaintain | S::StopContainers | S::Prune => self.care_script(name, script, args, stdin),
             S::CopyEtcdData => self.copy_etcd_data(name, args, now),
+            S::RecordEncryption => self.record_encryption(name, args.first().copied().unwrap_or_default()),
+            S::FirstBackup => self.scheduled_backup(name, now),
             S::CopyKeys => self.copy_keys(name, args, now),
             S::EtcdTakeOver => self.take_over_etcd(name, now, half),
             S::EtcdMemberPlace => self.place_member(name, args, now),

@@ -4,6 +4,7 @@ mod addons;
 mod apart;
 mod api;
 mod applications;
+mod backups;
 mod call;
 mod care;
 mod certificates;

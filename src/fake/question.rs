@@ -101,6 +101,9 @@ impl World {
                 true => self.through_admin(name).map(|()| "ok".into()),
                 false => Err("dial tcp: no route to host".into()),
             },
+            Query::Encrypted => {
+                self.through_admin(name).map(|()| if self.values.is_recorded { "encrypted" } else { "unknown" }.into())
+            }
             Query::KubeadmStatus => self.through_admin(name).map(|()| self.cluster_status.clone()),
             Query::Corefile => self.through_admin(name).map(|()| self.corefile_json()),
             Query::Resolver => Ok(self.resolver(name, arg)),

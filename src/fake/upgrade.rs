@@ -70,11 +70,14 @@ impl World {
         let addon = |addon: KubeadmAddon| {
             self.addons.get(addon.name()).filter(|_| answers && self.has_object(addon, addon.workload())).cloned()
         };
+        let manifest = m.text("/etc/kubernetes/manifests/kube-apiserver.yaml");
         let state = UpgradeState {
             mark: Some(m.text(MARK).trim().to_owned()),
             running: m.runs("provision-kubeadm-upgrade.service"),
             components: COMPONENTS.iter().filter_map(|c| Some(((*c).to_owned(), tag(c)?))).collect(),
             etcd: tag("etcd"),
+            has_encryption: manifest.contains("--encryption-provider-config"),
+            has_audit_log: manifest.contains("--audit-log-path"),
             configured: answers.then(|| self.configured.clone()),
             immutable: None,
             kept_arguments: None,

@@ -118,6 +118,7 @@ scripts! {
     FirewallRemove "firewall-remove": "action/firewall/firewall_previous.sh", "action/firewall/firewall_remove.sh";
     FirewallTry "firewall-try": "action/firewall/firewall_previous.sh", "action/firewall/firewall_try.sh";
     FirewallUndo "firewall-undo": "action/firewall/firewall_previous.sh", "action/firewall/firewall_undo.sh";
+    FirstBackup "first-backup": "action/protection/first_backup.sh";
     Fsync "fsync": "cluster/facts/fsync.sh";
     Gate "gate": "action/gate/command.sh";
     Hook "hook": "action/site/hook.sh";
@@ -177,6 +178,7 @@ scripts! {
     ProxySettings "proxy-settings": "cluster/state/addons/daemon_pods.sh", "action/absent/roll.sh", "action/settings/settings_proxy.sh";
     Prune "prune": "action/prune/prune.sh";
     RecordChecks "record-checks": "action/checks/record.sh";
+    RecordEncryption "record-encryption": "action/protection/record_encryption.sh";
     RelayEnd "relay-end": "action/relay/stop.sh", "action/relay/end.sh";
     RelayFetch "relay-fetch": "action/relay/stop.sh", "action/relay/fetch.sh";
     RelayStart "relay-start": "host/sha256.sh", "action/relay/stop.sh", "action/relay/start.sh";
@@ -285,6 +287,7 @@ scripts! {
     Dns "dns": "cluster/state/network/dns.sh";
     DryRun "dry-run": "cluster/drain/forecast/dry_run.sh";
     Effects "effects": "cluster/state/network/effects.sh";
+    Encrypted "encrypted": "cluster/encryption/encrypted.sh";
     Etcd "etcd": "cluster/state/etcd/access.sh", "cluster/state/etcd/etcd.sh";
     EtcdCluster "etcd-cluster": "cluster/state/etcd/access.sh", "cluster/state/etcd/own_member.sh", "cluster/state/etcd/cluster_id.sh";
     EtcdHost "etcd-host": "cluster/state/system/unit_states.sh", "cluster/state/etcd/host.sh";

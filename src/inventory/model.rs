@@ -29,6 +29,7 @@ use super::nodes::host::{Host, HostSettings};
 use super::nodes::selection::HostSelection;
 use super::notify::Notify;
 use super::preflight::Check;
+use super::protection::state::Protection;
 use super::registry::Registry;
 use super::security::Security;
 use super::settings::control_plane::Component;
@@ -211,6 +212,10 @@ pub struct Inventory {
     #[serde(skip)]
     #[schemars(skip)]
     pub unfit_for_new_cluster: Vec<Diagnostic>,
+    /// The state of the defaults that protect the data of the cluster.
+    #[serde(skip)]
+    #[schemars(skip)]
+    pub protection: Protection,
 }
 
 /// `[cluster]`

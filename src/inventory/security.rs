@@ -38,9 +38,12 @@ pub const STRONG_CIPHERS: [&str; 6] = [
 pub struct Security {
     /// The settings that protect the cluster. Without this key: "baseline".
     pub profile: Profile,
-    /// A file with an `EncryptionConfiguration`, relative to the inventory, for Secrets in etcd. `provision init` creates
-    /// one. Only the control planes and the backups of etcd have copies of it.
+    /// A file with an `EncryptionConfiguration`, relative to the inventory, for Secrets in etcd, or "none". Only the control
+    /// planes and the backups of etcd have copies of it. Default: `CLUSTER.keys/encryption.yaml`, which `apply` creates.
     pub encryption: Option<PathBuf>,
+    /// With the profile "baseline": `false` turns off the audit log in `/var/log/kubernetes/audit`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub audit_log: Option<bool>,
     /// With the profile "hardened": the Pod Security Standard of namespaces without labels of their own.
     pub pod_security: PodSecurity,
     /// With the profile "hardened": the namespaces whose pods no standard restricts, besides kube-system.
@@ -119,10 +122,10 @@ pub struct Waiver {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Profile {
-    /// The defaults of kubeadm.
+    /// The defaults of kubeadm, and an audit log.
     #[default]
     Baseline,
-    /// The settings of the CIS Kubernetes Benchmark, an audit log, and a Pod Security Standard.
+    /// The settings of the CIS Kubernetes Benchmark, and a Pod Security Standard.
     Hardened,
 }
 

@@ -1,5 +1,7 @@
 //! The files of a lab.
 
+use std::fs::DirBuilder;
+use std::os::unix::fs::{DirBuilderExt as _, symlink};
 use std::path::PathBuf;
 
 use super::process::run;
@@ -45,6 +47,14 @@ impl LabState {
     pub fn of_version(&self, version: &str) -> Result<Self> {
         let dir = self.dir.join(version);
         std::fs::create_dir_all(&dir).context(|| format!("failed to create {}", dir.display()))?;
+
+        // The inventories of all versions need the same keys. The cluster has the name of the lab.
+        let keys = format!("{}.keys", self.dir.file_name().unwrap_or_default().display());
+        let link = || {
+            DirBuilder::new().recursive(true).mode(0o700).create(self.dir.join(&keys))?;
+            if dir.join(&keys).exists() { Ok(()) } else { symlink(format!("../{keys}"), dir.join(&keys)) }
+        };
+        link().context(|| format!("failed to link the keys of the lab into {}", dir.display()))?;
         Ok(Self { dir })
     }
     /// The inventory.

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::driver::env::Env;
 use super::survey::Hosts;
+use crate::backup::ENCRYPTION_CONFIG;
 use crate::cluster::adoption::{
     Draft, FoundCluster, FoundNode, Manifests, Report, Verdict, cluster_probe, compare_pods, describe_cluster,
     describe_nodes, manifests, manifests_probe, node_probes, normalize, take_arguments, take_component_files,
@@ -17,7 +18,7 @@ use crate::cluster::facts::{Severity, observe, preflight};
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::secret::SecretText;
 use crate::host::{Answer, Probe};
-use crate::inventory::{self, Check, Diagnostic, Inventory, Node};
+use crate::inventory::{self, Check, Diagnostic, Inventory, NO_ENCRYPTION, Node};
 
 /// The cluster to read.
 #[derive(Debug, Clone)]
@@ -91,6 +92,9 @@ impl Adopt {
         let mut draft = self.draft();
         describe_cluster(&mut draft, &cluster, self.name.as_deref());
         let inv = self.complete(env, &mut draft, &cluster).await?.filter(|_| draft.report.refusals() == 0);
+        if let Some(inv) = &inv {
+            decline_defaults(&mut draft, inv);
+        }
         let (text, copies) = (draft.text()?, draft.copies);
         Ok((draft.report, inv.map(|inv| Adopted { text, copies, has_signers: !inv.trust.signers.is_empty() })))
     }
@@ -168,6 +172,23 @@ impl Adopt {
     }
 }
 
+/// An adoption keeps the settings of the API servers, so the inventory declines the defaults that would change them.
+fn decline_defaults(draft: &mut Draft, inv: &Inventory) {
+    let security = &inv.security;
+    let mut decline = |key: &str, value: Value, what: &str| {
+        draft.set(&["security", key], value);
+        let remedy = format!("after the adoption, remove security.{key} from the inventory, and run `provision apply`");
+        draft.report.add(Verdict::Kept, "", what, &remedy);
+    };
+
+    if !inv.configures_api_server(ENCRYPTION_CONFIG) && !inv.protection.declines_encryption {
+        decline("encryption", json!(NO_ENCRYPTION), "etcd has the Secrets in plain text");
+    }
+    if !inv.configures_api_server("audit-") && security.audit_log.is_none() {
+        decline("audit_log", json!(false), "the API servers write no audit log");
+    }
+}
+
 async fn ask(hosts: &Hosts, name: &str, probe: Probe) -> Result<Answer> {
     let host = hosts.get(name).ok_or_else(|| Error::failed("the host is not connected").on(name))?;
     Ok(host.probe(&[probe]).await?.pop().unwrap_or(Answer::Absent))
@@ -206,7 +227,7 @@ fn load(dir: &Path, text: &str) -> Result<std::result::Result<Inventory, Vec<Dia
     let mut file = tempfile::Builder::new().prefix(".adopt-").tempfile_in(dir).context(writing)?;
     file.write_all(text.as_bytes()).context(writing)?;
     match inventory::parse_at(file.path(), text) {
-        Ok(_) => Ok(Ok(inventory::load(file.path())?.inventory)),
+        Ok(_) => Ok(Ok(inventory::load_without_defaults(file.path())?.inventory)),
         Err(found) => Ok(Err(found)),
     }
 }

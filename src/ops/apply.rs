@@ -84,7 +84,7 @@ impl Operation for Apply {
     async fn plan(&self, site: &Site<'_>) -> Result<(Plan, Option<bool>)> {
         if let Some(mut plan) = catch_up(site, self.0.manifest()).await? {
             let continues = plan.kubernetes.is_some();
-            plan.warnings.extend(rollback_warning(site, &plan));
+            plan.warnings.extend(rollback_warning(site, &plan)?);
             return Ok((plan, Some(continues)));
         }
         if !site.facts.nodes.is_known() {
@@ -99,13 +99,14 @@ impl Operation for Apply {
         if let Some(last) = all.last_mut() {
             describe_upgrades(site.inv, &self.0, site.hosts, last).await;
         }
-        let (continues, mut plan) = (all.len() > 1, joined(all));
+        let continues = all.len() > 1 || all.iter().any(|stage| !stage.later.is_empty());
+        let mut plan = joined(all);
         if !continues && lacks_control_plane_in_upgrade(site, &plan) {
             let later = plan.only(|step| !is_before_drains(step)).steps;
             return Ok((Plan { later, ..plan.only(is_before_drains) }, Some(true)));
         }
 
-        plan.warnings.extend(rollback_warning(site, &plan));
+        plan.warnings.extend(rollback_warning(site, &plan)?);
         if plan.steps.iter().any(|step| matches!(step.action, Action::KubeadmInit(_))) {
             plan.warnings.push(site.inv.permanent_choices());
         }
@@ -131,9 +132,10 @@ impl Operation for Apply {
         Box::pin(back_up_before_upgrade(run, plan)).await?;
 
         let (inv, mut result) = (&mut run.site.inv.clone(), run.execute(plan).await);
+        inv.protection.accept_new_keys();
         let (mut plan, mut continues, mut count) = (Cow::Borrowed(plan), continues, 0);
-        // Certificates, each version on the way, and the last one.
-        for _ in 0..inv.upgrade.through.len() + 2 {
+        // Certificates, each version on the way, the last one, and the encryption.
+        for _ in 0..inv.upgrade.through.len() + 3 {
             run.converge(inv, Need::Needed, &plan, result).await?;
             count += plan.steps.len();
             if !continues {
@@ -148,6 +150,10 @@ impl Operation for Apply {
     }
 
     fn has_stages(&self) -> bool {
+        true
+    }
+
+    fn creates_keys(&self) -> bool {
         true
     }
 }

@@ -18,6 +18,7 @@ mod nodes;
 mod pending;
 pub mod power;
 mod send;
+mod site_keys;
 pub mod support;
 mod survey;
 

@@ -198,6 +198,7 @@ impl Plan {
     pub fn without_pending(&self, inv: &Inventory) -> Self {
         let phase_of = |step: &Step| match step.action {
             Action::CheckComponent(_) => PhaseId::Addons,
+            Action::RecordEncryption(_) => PhaseId::SettingsControlPlane,
             _ => step.phase,
         };
         self.only(|step| !inv.selection.is_pending(phase_of(step)) || step.action.is_upload())

@@ -18,6 +18,7 @@ use super::network::dns::refuse_dns;
 use super::network::pod_cidr::allot;
 use super::nodes::spares::refuse_running_spares;
 use super::parts::Parts;
+use super::protection::{refuse_missing_keys, with_readable_secrets};
 use super::serial::refuse_older;
 use super::settings::immutable::refuse_immutable;
 use super::settings::kept_arguments::{refuse_new_etcd_directory, refuse_other_etcd, with_kept_prefixes};
@@ -40,6 +41,7 @@ use crate::inventory::Inventory;
 pub fn desired(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Result<Vec<Desired>> {
     let inv = &*with_kept_prefixes(inv, facts);
     let inv = &*with_pull_policy(inv, facts)?;
+    let inv = &*with_readable_secrets(inv, facts);
     refuse_unsafe_changes(inv, bundle, facts)?;
 
     let input = input(inv, bundle, facts)?;
@@ -57,6 +59,7 @@ pub fn desired(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Resul
     stages::label_and_verify_cluster(&mut plan)?;
     stages::addons(&mut plan)?;
     stages::verify_components(&mut plan)?;
+    stages::protect(&mut plan)?;
 
     let steps = plan.finish()?;
     refuse_conflicts(&input, &steps)?;
@@ -65,6 +68,7 @@ pub fn desired(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Resul
 
 fn refuse_unsafe_changes(inv: &Inventory, bundle: &BundleManifest, facts: &Facts) -> Result<()> {
     inv.require_recipients_file()?;
+    refuse_missing_keys(inv, facts)?;
     refuse_immutable(inv, facts)?;
     refuse_new_etcd_directory(inv, facts)?;
     refuse_other_etcd(inv, facts)?;

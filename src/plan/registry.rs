@@ -3,7 +3,7 @@
 pub(super) mod mirrors;
 
 use super::desired::{HostSteps, When};
-use super::etcd::backup::takes_backups;
+use super::etcd::backup::{lacks_program, takes_backups};
 use super::input::Input;
 use super::model::StepId;
 use crate::action;
@@ -96,7 +96,8 @@ pub(super) fn program<'a>(
     node: &Node,
     arch: crate::inventory::Arch,
 ) -> Result<Option<(&'a Artifact, Action)>> {
-    if !input.inv.registry.is_served_by(&node.name) && !takes_backups(input.inv, node) {
+    let backs_up = takes_backups(input.inv, node) && !lacks_program(input, arch);
+    if !input.inv.registry.is_served_by(&node.name) && !backs_up {
         return Ok(None);
     }
     let artifact = input.parts.get(ArtifactKind::Binary, "provision", arch)?;

@@ -50,6 +50,7 @@ pub(super) fn component_files(inv: &Inventory, node: &Node, steps: &mut HostStep
             let source = file.source.display();
             Error::invalid(format!("{name} needs the file {source}, which is not beside the inventory"))
                 .hint("copy the file together with the inventory")
+                .hint("for a new cluster, `provision apply --first-run` creates the file of security.encryption")
         })?;
         if written.insert(id.clone()) {
             let action = action::WriteSecretFile { path, content, mode: 0o600 };

@@ -47,6 +47,7 @@ pub fn html(status: &Status) -> Result<String> {
     facts.extend(status.space_words().into_iter().map(|words| ("etcd space", words)));
     facts.push(("Certificates", status.certificate_words()));
     facts.extend(status.backup_words().into_iter().map(|words| ("Backup", words)));
+    facts.extend(status.missing.iter().map(|words| ("Missing", words.clone())));
     facts.push(("Last operation", status.last_words()));
     let context = json!({
         "cluster": status.cluster, "checked_at": short_time(&status.checked_at), "inventory": status.inventory,

@@ -9,6 +9,7 @@ mod html;
 mod input;
 mod installed;
 mod metrics;
+mod missing;
 mod model;
 mod outage;
 mod picture;

@@ -6,6 +6,7 @@ use super::addons::{addon_rows, manifest_rows};
 use super::components::{ComponentRow, components};
 use super::hosts::{Health, HostRow, row, with_faults, with_serving};
 use super::input::{LastOperation, NO_KUBERNETES, StatusInput};
+use super::missing::missing;
 use super::outage::{Outage, outage};
 use super::space::{Space, space};
 use super::unfinished::unfinished;
@@ -54,6 +55,8 @@ pub struct Status {
     pub stopped: bool,
     /// The rotations, restores and renewals that have started and not ended, each with the command that continues it.
     pub unfinished: Vec<String>,
+    /// The protections that the cluster lacks, each with the way to get it.
+    pub missing: Vec<String>,
     /// Whether the inventory has a schedule for backups.
     pub backups_scheduled: bool,
     /// The certificate that expires first.
@@ -152,7 +155,7 @@ impl Status {
         let is_known = seen.errors.is_empty() && facts.api_host.is_some() && endpoint_health.is_some();
         let is_whole = facts.rebuild(inv).is_none() && facts.split(inv).is_none();
         let healthy = is_known && works && accepts_writes && is_whole;
-        let unfinished = unfinished(&seen);
+        let (unfinished, missing) = (unfinished(&seen), missing(&seen));
         Self {
             cluster: inv.cluster.name.clone(),
             healthy,
@@ -170,6 +173,7 @@ impl Status {
             etcd_space_unknown,
             stopped,
             unfinished,
+            missing,
             backups_scheduled: inv.backup.schedule.is_some(),
             certificate,
             last_operation: seen.last,

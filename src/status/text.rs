@@ -42,6 +42,9 @@ pub fn text(status: &Status, all: bool) -> String {
     for (key, words) in std::iter::once("backup").chain(std::iter::repeat("")).zip(status.backup_words()) {
         line(&mut out, key, &words);
     }
+    for words in &status.missing {
+        line(&mut out, "missing", words);
+    }
     line(&mut out, "inventory", status.inventory.get(..19).unwrap_or(&status.inventory));
     line(&mut out, "last", &status.last_words());
     out.push('\n');

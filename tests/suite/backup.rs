@@ -288,7 +288,7 @@ fn etcd_snapshot_without_recipients_is_refused_before_any_host_is_contacted() {
     let said = String::from_utf8_lossy(&out.stderr).into_owned();
     assert_eq!(out.status.code(), Some(5), "{said}");
     assert!(
-        said.contains("contains every secret of the cluster") && said.contains("Hint: set [backup] recipients"),
+        said.contains("contains every secret of the cluster") && said.contains("set [backup] recipients"),
         "{said}"
     );
     assert!(!dir.path().join("out").exists());

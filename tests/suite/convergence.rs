@@ -39,6 +39,7 @@ mod other_runtime;
 mod patch;
 mod platform;
 mod pools;
+mod protection;
 mod prune;
 mod pull_policy;
 mod reboot;

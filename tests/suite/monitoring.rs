@@ -200,6 +200,7 @@ fn status() -> Status {
         outage: None,
         components: Vec::new(),
         unfinished: Vec::new(),
+        missing: Vec::new(),
         backups_scheduled: false,
         cluster: "prod".into(),
         healthy: true,

@@ -81,7 +81,7 @@ pub(crate) async fn kubeadm(ctx: &Context, host: &str, action: &KubeadmUpgrade, 
     }
     let Some(pods) = &action.static_pods else { return phases(ctx, host, action, "all", notes).await };
     phases(ctx, host, action, "preflight", notes).await?;
-    encryption::execute::refuse_lost_key(ctx, host).await?;
+    encryption::execute::refuse_lost_key(ctx, host, &pods.config).await?;
     // These checks may have taken minutes.
     availability::others_are_healthy(ctx, host).await?;
     settings::execute::control_plane(ctx, host, pods, Some(UNIT), notes).await?;

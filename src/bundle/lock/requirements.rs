@@ -52,6 +52,7 @@ pub fn wanted(inv: &Inventory) -> Result<Wanted> {
     let defaults = versions(version.minor)?;
     let pick = |own: &Option<String>, default: &str| own.clone().unwrap_or_else(|| default.to_owned());
     let (s, r) = (&inv.sources, &inv.runtime);
+    let has_own_schedule = inv.backup.schedule.is_some() && !inv.protection.has_default_schedule;
     let mut files = Vec::new();
     for arch in &inv.cluster.arch {
         let a = arch.as_str();
@@ -104,7 +105,7 @@ pub fn wanted(inv: &Inventory) -> Result<Wanted> {
             format!("{}/v{v}/etcd-v{v}-linux-{a}.tar.gz", s.etcd),
             Some(sums),
         );
-        if inv.registry.mode == RegistryMode::Builtin || inv.backup.schedule.is_some() {
+        if inv.registry.mode == RegistryMode::Builtin || has_own_schedule {
             // The source is a published release of this program, or the running program itself.
             let v = env!("CARGO_PKG_VERSION");
             let url = s.provision.as_ref().map_or_else(

@@ -1,13 +1,13 @@
 //! `provision apply --first-run`: what a site does once, before and after its installation.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use crate::cli::etcd::keygen::write_identity;
 use crate::cli::shared::Global;
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::output::write_new;
 use crate::core::write_private;
-use crate::inventory::Inventory;
+use crate::inventory::{Inventory, identity_beside};
 use crate::ops::host_keys::record_host_keys;
 use crate::ops::kubeconfig::{Holder, kubeconfig};
 use crate::ops::{Env, encryption_configuration};
@@ -57,10 +57,6 @@ async fn refuse_cluster(env: &Env, inv: &Inventory, missing: &Path) -> Result<()
     .hint("copy the file from the machine that installed the cluster"))
 }
 
-fn identity_beside(recipients: &Path) -> PathBuf {
-    recipients.with_extension("key")
-}
-
 /// Writes a kubeconfig beside the inventory unless there is one, and names the files that the site must keep.
 pub(super) async fn finish(env: &Env, inv: &Inventory) -> Result<()> {
     let file = inv.locate(Path::new("kubeconfig"));
@@ -75,8 +71,7 @@ pub(super) async fn finish(env: &Env, inv: &Inventory) -> Result<()> {
     if let Some(key) = inv.encryption_file() {
         println!("Keep a secret copy of {}: it decrypts the Secrets in etcd", inv.locate(&key.source).display());
     }
-    let identity = inv.backup.recipients_file.as_ref().map(|file| identity_beside(&inv.locate(file)));
-    if let Some(identity) = identity.filter(|file| file.exists()) {
+    if let Some(identity) = inv.backup_identity() {
         println!("Keep a secret copy of {}: no backup can be restored without it", identity.display());
     }
     Ok(())

@@ -21,7 +21,7 @@ pub struct Drill {
     /// The backup; by default the newest scheduled one, which is copied off its control plane
     #[arg(value_name = "FILE")]
     backup: Option<PathBuf>,
-    /// The file with your secret age key
+    /// The file with your secret age key; by default the one that `apply` has created
     #[arg(long, value_name = "FILE")]
     identity: Option<PathBuf>,
     /// Test a backup without a signature of [[backup.signers]]

@@ -20,10 +20,10 @@ pub struct Restore {
     /// The backup
     #[arg(value_name = "SNAPSHOT")]
     snapshot: PathBuf,
-    /// The file with your secret age key
+    /// The file with your secret age key; by default the one that `apply` has created
     #[arg(long, value_name = "FILE")]
     identity: Option<PathBuf>,
-    /// Restore a backup without a signature of [[backup.signers]], whose origin you verified by other means
+    /// Restore a backup that neither a signature nor its key for Secrets proves, and whose origin you verified by other means
     #[arg(long)]
     allow_unsigned: bool,
     /// The control plane to restore first, which the others join; by default the first of the inventory

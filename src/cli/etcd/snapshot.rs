@@ -24,8 +24,8 @@ pub struct Snapshot {
     /// The directory of the backups
     #[arg(short, long, value_name = "DIR", default_value = "backups")]
     out: PathBuf,
-    /// The secret key that signs the backup, of `provision bundle keygen` or of minisign; `etcd restore` requires a
-    /// signature of [[backup.signers]]
+    /// The secret key that signs the backup, of `provision bundle keygen` or of minisign, for an inventory with
+    /// [[backup.signers]]
     #[arg(long, value_name = "FILE", conflicts_with = "here")]
     key: Option<PathBuf>,
     /// The key's password
@@ -42,8 +42,8 @@ pub struct Snapshot {
 pub(super) async fn snapshot(args: &Snapshot, global: &Global) -> Result<ExitCode> {
     let (path, out, here) = (&args.inventory.inventory, args.out.as_path(), args.here.as_deref());
     let inv = match here {
-        // The warnings about the inventory concern SSH, which is not used here.
-        Some(_) => crate::inventory::load(path)?.inventory,
+        // The warnings about the inventory concern SSH, which is not used here. `apply` wrote all its settings.
+        Some(_) => crate::inventory::load_without_defaults(path)?.inventory,
         None => load(path)?,
     };
     let key = async {

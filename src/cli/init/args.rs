@@ -74,7 +74,7 @@ pub struct Init {
     /// The network of the Services; two with a comma for dual stack [default: 10.96.0.0/16]
     #[arg(long, value_name = "NETWORK", value_delimiter = ',', requires = "planes")]
     service_network: Vec<IpNet>,
-    /// Create release.key, which signs bundles, and schedule backups; leave the keys of the site to `apply --first-run`
+    /// Create release.key, which signs bundles, and name the keys of the site that `apply --first-run` creates
     #[arg(long, requires = "planes")]
     pub keygen: bool,
     /// The password of that key
@@ -227,7 +227,7 @@ impl Init {
             image_archives: self.image_archive.clone(),
             signers: self.signer.iter().map(|file| signer(file)).collect::<Result<_>>()?,
             backup_recipients: self.backup_recipient.clone(),
-            schedules_backups: self.keygen,
+            names_keys: self.keygen,
             network,
             hosts,
         })

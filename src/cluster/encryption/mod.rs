@@ -9,5 +9,5 @@ mod state;
 pub use changes::{Change, KeyState, Keys, Record, changes};
 pub use config::{Encrypted, EncryptionConfig};
 pub use mark::Mark;
-pub use readers::{Lost, Reader, Readers};
+pub use readers::{Lost, Reader, Readers, reading_only};
 pub use state::{Configs, HostAnswers, classify, encryption_probes, host_answers, with_host_path};

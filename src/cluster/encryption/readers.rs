@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::core::Digest;
 use crate::core::limits::yaml;
+use crate::core::secret::SecretText;
 
 /// A key, a KMS or `identity`: one form of values in etcd.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,6 +37,21 @@ impl Reader {
             _ => settings["keys"].as_array()?.iter().map(key).collect(),
         }
     }
+}
+
+/// The configuration with which an API server reads all that `text` reads, and encrypts nothing. `None` when `text` is such
+/// a configuration, or none at all.
+#[must_use]
+pub fn reading_only(text: &str) -> Option<SecretText> {
+    let before: Value = yaml::from_str(text).ok()?;
+    let mut config = before.clone();
+    for group in config.get_mut("resources")?.as_array_mut()? {
+        let providers = group.get_mut("providers")?.as_array_mut()?;
+        providers.retain(|provider| provider["identity"].is_null());
+        providers.insert(0, json!({ "identity": {} }));
+    }
+
+    yaml_serde::to_string(&config).ok().filter(|_| config != before).map(SecretText::from)
 }
 
 /// A reader that a new configuration lacks for a resource.
@@ -88,6 +104,13 @@ impl Readers {
     pub fn provider_of(&self, resource: &str) -> String {
         let prefix = self.of(resource).into_iter().next().and_then(|reader| reader.prefix);
         prefix.as_deref().and_then(|prefix| prefix.split(':').nth(2)).unwrap_or("identity").to_owned()
+    }
+
+    /// Whether a key of this configuration is in `other` too.
+    #[must_use]
+    pub fn shares_key_with(&self, other: &Self) -> bool {
+        let all = |of: &Self| of.0.iter().flat_map(|(_, readers)| readers.clone()).collect::<Vec<_>>();
+        all(self).iter().any(|reader| reader.secret.is_some() && all(other).contains(reader))
     }
 
     /// What `after` cannot read any more, of the resources and patterns that either configuration names, and of `more`.

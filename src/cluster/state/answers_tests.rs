@@ -38,6 +38,10 @@ fn case(query: Query) -> (Reader, &'static str) {
         Query::RunningPods => (|a| etcd::running_pods::Obstacle::read(a).is_ok(), "etcd=no"),
         Query::EtcdSpace => (|a| super::etcd::space::EtcdSpace::read(a).is_ok(), "end=yes"),
         Query::Stored => (|a| super::files::stored::Stored::read(a).is_ok(), "end"),
+        Query::Encrypted => (
+            |a| crate::action::Spec::is_done(&crate::action::RecordEncryption { is_encrypted: true }, a, &[]),
+            "encrypted",
+        ),
         Query::ExternalEtcd => (|a| external_etcd(a).is_ok(), ""),
         Query::FirewallTable => (|a| network::firewall::loaded(a).is_ok(), ""),
         Query::Identity => (|a| registry_ca(a).is_ok(), "now=1"),

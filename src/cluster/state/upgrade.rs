@@ -24,6 +24,12 @@ pub struct UpgradeState {
     pub components: BTreeMap<String, String>,
     /// The image tag of etcd's static pod.
     pub etcd: Option<String>,
+    /// Whether its API server has an encryption configuration.
+    #[serde(skip)]
+    pub has_encryption: bool,
+    /// Whether its API server writes an audit log.
+    #[serde(skip)]
+    pub has_audit_log: bool,
     /// The version in the cluster's own configuration. `None` when this host could not read it.
     pub configured: Option<String>,
     /// The settings that a running cluster keeps. `None` when this host could not read them.
@@ -43,6 +49,12 @@ pub struct UpgradeState {
 }
 
 impl UpgradeState {
+    /// Whether the host has the static pod of an API server.
+    #[must_use]
+    pub fn has_api_server(&self) -> bool {
+        self.components.contains_key("kube-apiserver")
+    }
+
     /// Whether all static pods of a control plane have this version.
     #[must_use]
     pub fn components_are(&self, version: &str) -> bool {
@@ -75,6 +87,8 @@ pub fn upgrade_state(answer: &Answer) -> Result<UpgradeState> {
         running: fields.has("running", "yes"),
         etcd: fields.optional("etcd"),
         components: COMPONENTS.iter().filter_map(|c| Some(((*c).to_owned(), fields.optional(c)?))).collect(),
+        has_encryption: fields.has("encryption", "yes"),
+        has_audit_log: fields.has("audit", "yes"),
         configured: fields.optional("configured"),
         immutable: configuration.as_deref().and_then(ImmutableSettings::read),
         kept_arguments: configuration.as_deref().and_then(KeptArguments::read),

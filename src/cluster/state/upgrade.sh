@@ -7,6 +7,9 @@ for c in etcd kube-apiserver kube-controller-manager kube-scheduler; do
     i=$(sed -n '/^ *image: */{s///p;q;}' "/etc/kubernetes/manifests/$c.yaml" 2>/dev/null)
     [ -z "$i" ] || echo "$c=${i##*:}"
 done
+a=/etc/kubernetes/manifests/kube-apiserver.yaml
+if grep -qs -e --encryption-provider-config "$a"; then echo encryption=yes; fi
+if grep -qs -e --audit-log-path -e --audit-webhook-config-file "$a"; then echo audit=yes; fi
 [ "$1" != own ] && [ ! -e "${API_FAILED:-}" ] && [ -s /etc/kubernetes/admin.conf ] && command -v kubectl >/dev/null || exit 0
 # kubectl repeats its discovery when the API hangs, which could exceed the time of the probe. No line of YAML begins with @.
 all=$(timeout 50 kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout=8s -n kube-system get configmap/kubeadm-config \

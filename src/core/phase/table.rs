@@ -114,6 +114,8 @@ phases! {
     Addons("addons", "Apply manifests and charts", Cluster, InOrder, None, after_images),
     /// Tests the cluster.
     Verify("verify", "Verify the cluster", Cluster, Concurrent, None),
+    /// Encrypts the Secrets from before the encryption, and creates the first backup.
+    Protect("protect", "Protect the data", ControlPlanes, Concurrent, None),
     /// Removes what earlier bundles have left on the hosts.
     Prune("prune", "Remove old files and images", AllHosts, Concurrent, None),
     /// Installs signed certificates beside the keys of the nodes.

@@ -1,7 +1,7 @@
 //! `[backup]`: who can read a backup, and how many are kept.
 
 use std::io::ErrorKind;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::str::FromStr as _;
 
 use age::x25519;
@@ -14,16 +14,16 @@ use crate::inventory::Inventory;
 use crate::inventory::bundle::trust::Signer;
 use crate::inventory::validate::longest_interval_s;
 
-/// `[backup]`: the files that `etcd snapshot` writes. A backup contains every secret of the cluster, so it needs
-/// recipients.
+/// `[backup]`: the files that `etcd snapshot` writes. A backup contains every secret of the cluster, so it is
+/// encrypted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Backup {
     /// The age public keys, like "age1...", that a backup is encrypted to. The owner of any of these keys can read the
     /// backup.
     pub recipients: Vec<String>,
-    /// A file with further recipients, one on each line, relative to the inventory. Only commands for the cluster need it,
-    /// so the site can create its key: `apply --first-run` does that.
+    /// A file with further recipients, one on each line, relative to the inventory. `apply --first-run` creates it
+    /// with its key. Default without `recipients`: `CLUSTER.keys/backup.pub`, which any `apply` creates.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recipients_file: Option<PathBuf>,
     /// Allows backups without encryption, which anyone who has the file can read. Each run prints a warning.
@@ -31,10 +31,10 @@ pub struct Backup {
     /// How many backups of the cluster to keep in a directory. Older ones are deleted after the new backup is verified.
     pub keep: u32,
     /// When each control plane writes a backup of its own to `/var/lib/provision-backups`: an `OnCalendar=` expression
-    /// of systemd, like "daily" or "*-*-* 02:30". Default: never.
+    /// of systemd, like "daily" or "Mon..Fri 22:00", or "never". Default: "02:30".
     pub schedule: Option<String>,
     /// Whether each control plane proves its scheduled backups: it restores the snapshot into an etcd of its own, and
-    /// reads that one. Default: where a schedule is set. `true` without a schedule only installs the program that
+    /// reads that one. Default: with a schedule. `true` without a schedule only installs the program that
     /// `etcd drill` needs.
     pub drill: Option<bool>,
     /// A command for `sh -c` that copies each scheduled backup off its control plane. It runs there as root, with the paths
@@ -101,23 +101,43 @@ impl Inventory {
     /// Adds the recipients of `backup.recipients_file`, if it exists.
     pub(in crate::inventory) fn read_recipients_file(&mut self) -> Result<()> {
         let Some(file) = self.backup.recipients_file.clone() else { return Ok(()) };
-        let path = self.locate(&file);
-        let unreadable = || Error::invalid(format!("failed to read the recipients in {}", path.display()));
-        let text = match text::read(&path) {
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
-            other => other.map_err(|error| unreadable().source(error))?,
-        };
+        match text::read(self.locate(&file)) {
+            Ok(text) => self.add_recipients(&file, &text),
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+            Err(error) => Err(self.unreadable_recipients(&file).source(error)),
+        }
+    }
 
+    /// Adds the recipients in the text of a file.
+    pub(in crate::inventory) fn add_recipients(&mut self, file: &Path, text: &str) -> Result<()> {
         let keys: Vec<&str> =
             text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
         // The file may be the secret key, so the error shows no line.
         if keys.is_empty() || keys.iter().any(|key| recipient(key).is_none()) {
-            return Err(unreadable().hint("write one public key of age on each line: it begins with age1"));
+            let hint = "write one public key of age on each line: it begins with age1";
+            return Err(self.unreadable_recipients(file).hint(hint));
         }
         self.backup.recipients.extend(keys.into_iter().map(str::to_owned));
-        self.files_read.insert(file, Digest::of(text.as_bytes()));
+        self.files_read.insert(file.into(), Digest::of(text.as_bytes()));
         Ok(())
     }
+
+    fn unreadable_recipients(&self, file: &Path) -> Error {
+        Error::invalid(format!("failed to read the recipients in {}", self.locate(file).display()))
+    }
+
+    /// The secret key beside `backup.recipients_file`, if this machine has it.
+    #[must_use]
+    pub fn backup_identity(&self) -> Option<PathBuf> {
+        let recipients = self.locate(self.backup.recipients_file.as_ref()?);
+        Some(identity_beside(&recipients)).filter(|file| file.exists())
+    }
+}
+
+/// The file of the secret key that is created with a file of recipients.
+#[must_use]
+pub fn identity_beside(recipients: &Path) -> PathBuf {
+    recipients.with_extension("key")
 }
 
 /// The exact text that allows backups without encryption.

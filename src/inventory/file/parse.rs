@@ -71,6 +71,16 @@ pub fn invalid(path: &Path, text: &str, diagnostics: &[Diagnostic]) -> Error {
 /// # Errors
 /// [`crate::core::error::Kind::Invalid`] when the file cannot be read or has errors. The report contains every problem.
 pub fn load(path: &Path) -> Result<Loaded> {
+    let mut loaded = load_without_defaults(path)?;
+    loaded.inventory.protect()?;
+    Ok(loaded)
+}
+
+/// As [`load`], without the audit log, the encryption and the backups that a cluster gets by default.
+///
+/// # Errors
+/// As [`load`].
+pub fn load_without_defaults(path: &Path) -> Result<Loaded> {
     let text = read(path)?;
     let dir = path.parent().unwrap_or(Path::new("")).to_owned();
     let files_read = std::cell::RefCell::new(std::collections::BTreeMap::new());
@@ -216,7 +226,8 @@ fn is_of_ansible(text: &str) -> bool {
     lines().any(is_group) && !lines().any(|line| line.starts_with("[cluster]") || line.starts_with("include"))
 }
 
-/// Parses and validates an inventory without reading any file. The files of the components count as empty.
+/// Parses and validates an inventory without reading any file. The files of the components count as empty, and the
+/// defaults of [`load`] are missing.
 ///
 /// # Errors
 /// All problems of the text, including warnings, in the order of their places.

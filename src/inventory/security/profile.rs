@@ -1,7 +1,7 @@
 //! Adds the arguments and files of `[security]` to the components.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 
@@ -39,9 +39,7 @@ pub(in crate::inventory) fn apply_profile(inv: &mut Inventory) {
     if let Some(source) = &inv.security.encryption
         && !inv.apiserver.extra_args.contains_key(ENCRYPTION)
     {
-        inv.apiserver.extra_args.insert(ENCRYPTION.into(), ENCRYPTION_FILE.into());
-        // The content is read with that of the other files.
-        inv.apiserver.files.push(ComponentFile { path: ENCRYPTION_FILE.into(), source: source.clone(), content: None });
+        add_encryption(&mut inv.apiserver, source);
     }
     let minor = inv.cluster.version.parsed().map_or(0, |v| v.minor);
     inv.secure_kubelets(minor);
@@ -88,6 +86,12 @@ pub(in crate::inventory) fn apply_profile(inv: &mut Inventory) {
     }
 }
 
+/// The content of `source` is read with that of the other files.
+pub(in crate::inventory) fn add_encryption(api_server: &mut Component, source: &Path) {
+    api_server.extra_args.insert(ENCRYPTION.into(), ENCRYPTION_FILE.into());
+    api_server.files.push(ComponentFile { path: ENCRYPTION_FILE.into(), source: source.into(), content: None });
+}
+
 fn defaults(args: &mut BTreeMap<String, String>, all: &[(&str, &str)]) {
     for (name, value) in all {
         args.entry((*name).to_owned()).or_insert_with(|| (*value).to_owned());
@@ -106,7 +110,7 @@ fn file_argument(component: &mut Component, argument: &str, path: &str, text: St
     }
 }
 
-fn audit_log(api_server: &mut Component) {
+pub(in crate::inventory) fn audit_log(api_server: &mut Component) {
     file_argument(
         api_server,
         "audit-policy-file",

@@ -26,8 +26,8 @@ pub struct Starter {
     /// The name and the public key of each signer of bundles.
     pub signers: Vec<(String, String)>,
     pub backup_recipients: Vec<String>,
-    /// Whether backups are scheduled. Without recipients, the site creates their key.
-    pub schedules_backups: bool,
+    /// Whether the inventory names the keys that `apply --first-run` creates, and a schedule.
+    pub names_keys: bool,
     /// The keys of `[network]`.
     pub network: Table,
     pub hosts: Vec<NewHost>,
@@ -49,7 +49,10 @@ impl Starter {
         if !self.network.is_empty() {
             text += &format!("\n[network]\n{}", lines(&self.network));
         }
-        text += "\n[security]\nprofile = \"hardened\"\nencryption = \"encryption.yaml\"\n";
+        text += "\n[security]\nprofile = \"hardened\"\n";
+        if self.names_keys {
+            text += &line("encryption", "encryption.yaml");
+        }
         text += "\n[endpoint]\nmode = \"haproxy\"\n";
 
         let members: Vec<&str> =
@@ -62,10 +65,10 @@ impl Starter {
         }
         if !self.backup_recipients.is_empty() {
             text += &format!("\n[backup]\n{}", line("recipients", self.backup_recipients.clone()));
-        } else if self.schedules_backups {
+        } else if self.names_keys {
             text += &format!("\n[backup]\n{}", line("recipients_file", "backup.pub"));
         }
-        if self.schedules_backups {
+        if self.names_keys {
             text += &line("schedule", "02:30");
         }
         for (name, key) in &self.signers {

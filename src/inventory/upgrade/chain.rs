@@ -6,6 +6,8 @@ use crate::inventory::security::profile::apply_profile;
 
 /// Applies the profile and the platform. What they set depends on the version, so each step gets its own.
 pub(in crate::inventory) fn complete(inv: &mut Inventory) {
+    inv.read_declined_defaults();
+
     let at = |version: &String| {
         let mut step = inv.clone();
         step.cluster.version = version.as_str().into();

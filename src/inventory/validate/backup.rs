@@ -5,6 +5,7 @@ use super::trust::check_signers;
 use crate::inventory::bundle::trust::{PublicKey, Signer};
 use crate::inventory::file::redact::shown;
 use crate::inventory::file::tree::{Finding, at, under};
+use crate::inventory::protection::NO_SCHEDULE;
 use crate::inventory::{Inventory, recipient};
 
 /// The recipient in the examples of age. No site has its secret key.
@@ -70,14 +71,15 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
             "remove this line; test the restore where this etcd runs",
         ));
     }
-    if backup.export.as_ref().is_some_and(|command| command.trim().is_empty() || backup.schedule.is_none()) {
+    let is_scheduled = backup.schedule.as_deref() != Some(NO_SCHEDULE) && inventory.wants_scheduled_backups();
+    if backup.export.as_ref().is_some_and(|command| command.trim().is_empty() || !is_scheduled) {
         found.push(Finding::error(
             at(["backup", "export"]),
             "an export needs a command, and a schedule after which it runs",
             "set both, or remove this line",
         ));
     }
-    let Some(schedule) = &backup.schedule else { return };
+    let Some(schedule) = backup.schedule.as_ref().filter(|schedule| *schedule != NO_SCHEDULE) else { return };
     let mut wrong = |message: &str, help: &str| {
         found.push(Finding::error(at(["backup", "schedule"]), message, help));
     };
@@ -89,12 +91,6 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
         wrong(
             "provision has no schedule for an etcd that other people operate",
             "remove this line; its owner creates the backups",
-        );
-    }
-    if !backup.is_encrypted() && backup.allow_unencrypted.is_none() {
-        wrong(
-            "a backup contains every secret of the cluster, and no recipient is set to encrypt it to",
-            "add recipients = [\"age1...\"]: `provision etcd keygen` creates a key and prints the recipient",
         );
     }
 }

@@ -8,6 +8,7 @@ use crate::core::version::KubeVersion;
 use crate::inventory::certificates::{DEFAULT_VALIDITY_DAYS, authority};
 use crate::inventory::file::redact::shown;
 use crate::inventory::file::tree::{Finding, at};
+use crate::inventory::protection::NO_SCHEDULE;
 use crate::inventory::{EtcdMode, Inventory, KeyAlgorithm, Renewal};
 
 /// How long a renewal waits while provision changes the cluster.
@@ -97,7 +98,7 @@ pub(super) fn check(inventory: &Inventory, found: &mut Vec<Finding>) {
             _ => {}
         }
     }
-    if certificates.is_external() && inventory.backup.schedule.is_some() {
+    if certificates.is_external() && inventory.backup.schedule.as_ref().is_some_and(|time| time != NO_SCHEDULE) {
         found.push(Finding::error(
             at(["backup", "schedule"]),
             "a backup contains the keys of the cluster's CAs, and with external CAs no host has them",

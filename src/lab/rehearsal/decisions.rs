@@ -164,6 +164,7 @@ const DECISIONS: &[(&str, &str, Decision)] = &[
 
     ("security", "allow_weak_arguments always_pull_images exempt_namespaces kubelet_certificates pod_security profile", Keep),
     ("security", "access firewall waivers", Table),
+    ("security", "audit_log", Keep),
     ("security", "encryption", Replace(OWN_KEY)),
     ("security", "oidc", Omit(SERVICE)),
     ("security", "selinux", Omit("the nodes of the lab have no SELinux")),

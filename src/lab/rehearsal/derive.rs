@@ -15,6 +15,7 @@ use super::{cluster, filter, hosts, platform, settings};
 use crate::core::error::{Context as _, Error, Result};
 use crate::core::escape::comment;
 use crate::core::text;
+use crate::inventory::NO_ENCRYPTION;
 use crate::lab::inventory::HEADER;
 use crate::lab::overlay::overlay;
 
@@ -85,6 +86,8 @@ fn replace_keys(draft: &mut Draft<'_>, files: &StandIns<'_>) -> Result<()> {
     let site = &draft.site.inventory;
     if site.security.encryption.is_some() || site.apiserver.extra_args.contains_key("encryption-provider-config") {
         draft.set("security.encryption", files.encryption()?, OWN_KEY);
+    } else if site.protection.declines_encryption {
+        draft.set("security.encryption", NO_ENCRYPTION, "the site does not encrypt");
     }
     if site.backup.is_encrypted() {
         draft.set("backup.recipients", vec![files.backup_recipient()?], &format!("{OWN_KEY}, backup.key"));

@@ -101,6 +101,11 @@ pub trait Operation {
         false
     }
 
+    /// Whether the command creates the default keys that the inventory lacks.
+    fn creates_keys(&self) -> bool {
+        false
+    }
+
     /// Executes the plan, and what follows from it.
     async fn execute(self, run: &Run<'_>, plan: &Plan, planned: Self::Planned) -> Result<Self::Done>;
 }

@@ -1,6 +1,7 @@
 //! The one sequence of every command that changes a cluster: saved plan and approvals, connect, lease, gather, match,
 //! plan, lint, compare with the saved plan, forecast, estimate, show, save or prepare, confirm, journal, execute.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -29,6 +30,7 @@ use crate::ops::apply::package_simulation::simulate_packages;
 use crate::ops::apply::registry_check::check_registry;
 use crate::ops::approval::{Permit, bundle_signers, save};
 use crate::ops::drain::forecast::Forecaster;
+use crate::ops::site_keys::{keep_new_keys, name_new_keys, with_new_keys};
 use crate::ops::survey::{Hosts, refuse_broken};
 use crate::plan::{Change, Loss, Plan, PlannedHost, Subject, absence_warnings, hold_absent};
 
@@ -54,6 +56,7 @@ pub async fn run<O: Operation>(
     operation: O,
 ) -> Result<Outcome<O::Done>> {
     window::refuse_hold(request, &operation)?;
+    let inv = &*if operation.creates_keys() { with_new_keys(inv, request)? } else { Cow::Borrowed(inv) };
     let frame = plan_without_steps(env, inv, request, &operation).await?;
     let mut selected = inv.clone();
     if !request.limit.is_empty() {
@@ -113,6 +116,10 @@ async fn on_hosts<O: Operation>(
         return Box::pin(prepare(site, &permit, operation.bundle(), &plan)).await.map(|()| shown);
     }
     if !request.changes() {
+        if request.save.is_some() {
+            keep_new_keys(env, &inv)?;
+            name_new_keys(env, &inv);
+        }
         return show(env, &hosts, plan, request.save.as_deref());
     }
     let Some(planned) = planned else {
@@ -123,7 +130,10 @@ async fn on_hosts<O: Operation>(
 
     confirm(site, request, &operation, &plan, &planned)?;
     let pace = window::pace(site, request, &operation, &plan, estimator)?;
-    execute(site, &permit, operation, &plan, planned, pace).await
+    keep_new_keys(env, &inv)?;
+    let result = execute(site, &permit, operation, &plan, planned, pace).await;
+    name_new_keys(env, &inv);
+    result
 }
 
 /// The frame of the plan: the command and its inputs, which an approval covers.

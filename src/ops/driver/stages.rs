@@ -7,6 +7,7 @@ use std::sync::Arc;
 use super::content::Content;
 use super::recorder::Recorder;
 use super::site::Site;
+use crate::action::Action;
 use crate::action::execute::Context;
 use crate::cluster::facts::gather_settled;
 use crate::core::PhaseId;
@@ -18,8 +19,14 @@ use crate::ops::survey::{Hosts, refuse_broken, survey};
 use crate::plan::{Coverage, Plan, Step, StepId};
 
 /// The phases that no other phase depends on. A later `apply` can run them.
-const DEFERRABLE: [PhaseId; 5] =
-    [PhaseId::Dns, PhaseId::SettingsControlPlane, PhaseId::SettingsWorker, PhaseId::Addons, PhaseId::Prune];
+const DEFERRABLE: [PhaseId; 6] = [
+    PhaseId::Dns,
+    PhaseId::SettingsControlPlane,
+    PhaseId::SettingsWorker,
+    PhaseId::Addons,
+    PhaseId::Protect,
+    PhaseId::Prune,
+];
 
 /// These phases have steps after a change of the control planes, although nothing differs from the inventory.
 const UNCOMPARED: [PhaseId; 2] = [PhaseId::Addons, PhaseId::Prune];
@@ -105,7 +112,13 @@ impl Run<'_> {
     pub(in crate::ops) async fn execute_later(&self, inv: &Inventory, plan: &Plan) -> Result<()> {
         let coverage = self.site.saved.map(Coverage::of);
         let unseen = plan.steps.iter().filter(|step| coverage.as_ref().is_some_and(|c| !c.allows(step)));
-        let deferred: BTreeSet<PhaseId> = unseen.map(|step| step.phase).filter(|p| DEFERRABLE.contains(p)).collect();
+        let mut deferred: BTreeSet<PhaseId> =
+            unseen.map(|step| step.phase).filter(|p| DEFERRABLE.contains(p)).collect();
+        // Secrets can be encrypted only by API servers that have their settings.
+        let encrypts = plan.steps.iter().any(|step| matches!(step.action, Action::RecordEncryption(_)));
+        if encrypts && deferred.contains(&PhaseId::SettingsControlPlane) {
+            deferred.insert(PhaseId::Protect);
+        }
         self.report_deferred(deferred.iter().copied());
 
         let plan = plan.only(|step| !deferred.contains(&step.phase));

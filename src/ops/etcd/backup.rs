@@ -31,7 +31,7 @@ use crate::host::{Answer, Host, LocalHost, Probe};
 use crate::inventory::{Inventory, Recipient, recipient};
 use crate::ops::driver::recorder::Recorder;
 use crate::ops::{Env, Hosts};
-use file::signature_of;
+use file::{proving_keys, signature_of};
 
 const COMMAND: &str = "etcd snapshot";
 /// A partial file without a write for this time belongs to no running command, not even on another machine.
@@ -61,7 +61,7 @@ pub async fn back_up(
     dry_run: bool,
 ) -> Result<Option<Written>> {
     let (recipients, key) = (may_write(env, inv)?, key.await?);
-    if key.is_none() {
+    if key.is_none() && (recipients.is_empty() || proving_keys(inv).is_none()) {
         env.warn("the backup is not signed: `etcd restore` requires --allow-unsigned; --key FILE signs it");
     }
     let _lock = env.lock(inv, COMMAND)?;
@@ -142,23 +142,30 @@ async fn ca_ids(ctx: &Context, facts: &Facts) -> Result<Vec<String>> {
 ///
 /// Errors (`Refused`): the inventory has no recipients and does not allow unencrypted backups, or provision did not
 /// build etcd.
-fn may_write(env: &Env, inv: &Inventory) -> Result<Vec<Recipient>> {
+fn recipients_of(inv: &Inventory) -> Result<Vec<Recipient>> {
     refuse_foreign(inv)?;
     inv.require_recipients_file()?;
-    if inv.backup.recipients.is_empty() {
-        if inv.backup.allow_unencrypted.is_none() {
-            return Err(Error::refused(
-                "a backup contains every secret of the cluster, and the inventory has no recipient to encrypt it to",
-            )
-            .hint("set [backup] recipients: `provision etcd keygen` creates a key and prints its recipient, age1..."));
-        }
-        env.warn("the backup is not encrypted: anyone who can read the file controls the cluster");
+    if inv.backup.recipients.is_empty() && inv.backup.allow_unencrypted.is_none() {
+        return Err(Error::refused(
+            "a backup contains every secret of the cluster, and the inventory has no recipient to encrypt it to",
+        )
+        .hint(format!("copy {} beside the inventory; the first `provision apply` creates it", inv.keys_dir().display()))
+        .hint("or set [backup] recipients: `provision etcd keygen` creates a key and prints its recipient, age1..."));
     }
     inv.backup
         .recipients
         .iter()
         .map(|text| recipient(text).ok_or_else(|| Error::invalid("a recipient in [backup] is not an age public key")))
         .collect()
+}
+
+/// As [`recipients_of`], with a warning when there is none.
+fn may_write(env: &Env, inv: &Inventory) -> Result<Vec<Recipient>> {
+    let recipients = recipients_of(inv)?;
+    if recipients.is_empty() {
+        env.warn("the backup is not encrypted: anyone who can read the file controls the cluster");
+    }
+    Ok(recipients)
 }
 
 /// The control plane on which the snapshot is taken.

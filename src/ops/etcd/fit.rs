@@ -27,7 +27,8 @@ pub(super) fn has_files_of(manifest: &BackupManifest, configured: &Configured, i
 /// The error for data whose Secrets no API server of the inventory could read.
 pub(super) fn lacks_encryption() -> Error {
     Error::refused("the cluster encrypts its Secrets, and the inventory has no key for them; nothing was changed")
-        .hint(format!("use the inventory that has security.encryption, or {ENCRYPTION_CONFIG} of the API server"))
+        .hint("copy the directory CLUSTER.keys beside the inventory, if `provision apply` has created one")
+        .hint(format!("or use the inventory that has security.encryption, or {ENCRYPTION_CONFIG} of the API server"))
 }
 
 /// Releases before 0.10 wrote the version of their inventory into the manifest, so that of kubeadm counts too.

@@ -29,6 +29,8 @@ pub struct Coverage<'a> {
     upgrades: bool,
     /// The control planes whose upgrade includes their settings.
     with_settings: BTreeSet<&'a str>,
+    /// The control planes that get other settings without an upgrade.
+    reconfigured: BTreeSet<&'a str>,
     /// The hosts whose kubelet restarts with its settings.
     with_kubelet: BTreeSet<&'a str>,
     joining: BTreeSet<&'a str>,
@@ -61,6 +63,7 @@ impl<'a> Coverage<'a> {
             moves_pods: steps().any(|s| s.action.disruption() >= Disruption::MovesPods),
             upgrades: steps().any(|s| matches!(s.action, Action::KubeadmUpgrade(_))),
             with_settings: hosts(|s| matches!(&s.action, Action::KubeadmUpgrade(u) if u.static_pods.is_some())),
+            reconfigured: hosts(|s| matches!(s.action, Action::ControlPlaneSettings(_))),
             with_kubelet: hosts(|s| matches!(s.action, Action::KubeletSettings(_))),
             joining: hosts(|s| matches!(s.action, Action::KubeadmInit(_) | Action::KubeadmJoin(_))),
             cleared: hosts(|s| matches!(s.action, Action::ResetHost(_) | Action::ClearControlPlane(_))),
@@ -134,6 +137,8 @@ impl<'a> Coverage<'a> {
             // the kubelet has removed the record which shows that this configuration has no other settings.
             Action::UploadSettings(_) => self.upgrades || self.with_kubelet.contains(host),
             Action::ControlPlaneSettings(_) if self.with_settings.contains(host) => true,
+            // The first stage of a new encryption leaves a file that the plan could not see.
+            Action::RemoveOtherFiles(_) if self.reconfigured.contains(host) => true,
             // On a member, the last two replace the plain files of a host that has not joined yet.
             Action::ResetPartial(_) | Action::ReplaceEndpointPod(_) | Action::ControlPlaneSettings(_) => {
                 self.joining.contains(host)
@@ -176,6 +181,7 @@ fn is_for_the_cluster(action: &Action) -> bool {
             | Action::NodeMeta(_)
             | Action::ProxySettings(_)
             | Action::PublishCas(_)
+            | Action::RecordEncryption(_)
             | Action::RepairAddon(_)
             | Action::ReplaceTokens(_)
             | Action::SaveEncryptionKey(_)

@@ -9,15 +9,17 @@ use serde_json::json;
 use crate::action;
 use crate::action::Action;
 use crate::backup::ENCRYPTION_CONFIG;
+use crate::bundle::ArtifactKind;
+use crate::cluster::facts::HostFacts;
 use crate::cluster::state::etcd::space::QUOTA;
 use crate::cluster::state::files::template::{snapshot_service, snapshot_timer};
 use crate::core::PhaseId;
-use crate::core::error::{Context as _, Result};
+use crate::core::error::{Context as _, Error, Result};
 use crate::core::escape::shell_quote;
 use crate::core::node_paths::{
     BACKUP_DIR, EXPORT_RESULT, EXPORT_SCRIPT, SNAPSHOT_SERVICE_FILE, SNAPSHOT_SETTINGS, SNAPSHOT_TIMER_FILE,
 };
-use crate::inventory::{EtcdMode, Inventory, Node};
+use crate::inventory::{Arch, EtcdMode, Inventory, Node};
 use crate::plan::desired::HostSteps;
 use crate::plan::input::Input;
 use crate::plan::model::StepId;
@@ -54,6 +56,7 @@ pub(in crate::plan) fn snapshots(
     };
     let file =
         |path: &str, content: String| Action::WriteFile(action::WriteFile { path: path.into(), content, mode: 0o644 });
+    running_program(input, node, phase, steps)?;
     let why = "settings of the scheduled backups";
     steps.add(phase, "backup-settings", file(SNAPSHOT_SETTINGS, settings(input.inv, node)?), why);
     steps.after(after);
@@ -83,6 +86,31 @@ pub(in crate::plan) fn snapshots(
     Ok(())
 }
 
+/// Whether the default backups need a program that the bundle does not contain.
+pub(in crate::plan) fn lacks_program(input: &Input<'_>, arch: Arch) -> bool {
+    input.inv.protection.has_default_schedule && input.parts.get(ArtifactKind::Binary, "provision", arch).is_err()
+}
+
+/// Installs the running program, if the bundle has none.
+///
+/// Errors (`Refused`): it is for another architecture.
+fn running_program(input: &Input<'_>, node: &Node, phase: PhaseId, steps: &mut HostSteps<'_>) -> Result<()> {
+    let arch = input.facts.hosts.get(&node.name).and_then(HostFacts::arch);
+    let Some(arch) = arch.filter(|arch| lacks_program(input, *arch)) else { return Ok(()) };
+    if Arch::from_uname(std::env::consts::ARCH) != Some(arch) {
+        let message = format!("its backups need provision for {}, and the bundle has none", arch.as_str());
+        return Err(Error::refused(format!("{message}; nothing was changed"))
+            .on(&node.name)
+            .hint("run the command on a machine of that architecture")
+            .hint("or set backup.schedule and sources.provision, and build the bundle again")
+            .hint("to go without scheduled backups, set backup.schedule to \"never\""));
+    }
+
+    let install = action::InstallProgram { version: env!("CARGO_PKG_VERSION").into() };
+    steps.add(phase, "backup-program", Action::InstallProgram(install), "it creates the scheduled backups");
+    Ok(())
+}
+
 fn export_script(inv: &Inventory, command: &str) -> String {
     let variables =
         [("cluster", inv.cluster.name.as_str()), ("dir", BACKUP_DIR), ("result", EXPORT_RESULT), ("command", command)];
@@ -98,7 +126,7 @@ fn unscheduled(phase: PhaseId, steps: &mut HostSteps<'_>) {
         active: Some(false),
         started_after: Vec::new(),
     });
-    let why = "the inventory has no schedule for backups any more; existing backups stay";
+    let why = "the inventory turns scheduled backups off; existing backups stay";
     steps.add(phase, "backup-schedule", stop, why);
     for (what, path) in [
         ("backup-settings", SNAPSHOT_SETTINGS),

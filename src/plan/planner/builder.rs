@@ -26,6 +26,7 @@ pub(super) enum Stage {
     Cluster,
     Addons,
     ComponentChecks,
+    Protection,
 }
 
 /// What a stage can wait for. A need covers only the steps that were added before the stage.

@@ -15,6 +15,7 @@ use crate::plan::network::dns::{corefile_step, resolv_conf};
 use crate::plan::network::endpoint::in_waves;
 use crate::plan::nodes::absent::after_restore;
 use crate::plan::nodes::cluster_steps;
+use crate::plan::protection::protection_steps;
 use crate::plan::registry::registry;
 use crate::plan::settings::{component_files, keep_settings, settings_steps};
 use crate::plan::system::{before_join, etcd_alone, images};
@@ -132,5 +133,14 @@ pub(super) fn verify_components(plan: &mut Builder<'_>) -> Result<()> {
 
     let after = plan.after(&[Need::TestsAndAddonsOn(api_host)]);
     plan.add(Stage::ComponentChecks, component_checks(plan.input.inv, api_host, &after));
+    Ok(())
+}
+
+/// Encrypts old Secrets and creates the first backups, when the cluster has all its objects.
+pub(super) fn protect(plan: &mut Builder<'_>) -> Result<()> {
+    let api_host = plan.api_host()?;
+
+    let after = plan.after(&[Need::Nodes, Need::UpdatedMembers, Need::TestsAndAddonsOn(api_host)]);
+    plan.add(Stage::Protection, protection_steps(plan.input, api_host, &after));
     Ok(())
 }

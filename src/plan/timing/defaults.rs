@@ -50,7 +50,8 @@ fn work_s(action: &Action) -> Range<f64> {
         Action::HelmRelease(_) | Action::WaitComponent(_) => 2.0..180.0,
         Action::TestPodNetwork(_) | Action::CheckComponent(_) => 3.0..60.0,
         Action::RunHook(_) => 0.0..60.0,
-        Action::EtcdSnapshot(_) | Action::Prune(_) => 0.5..20.0,
+        Action::EtcdSnapshot(_) | Action::Prune(_) | Action::InstallProgram(_) => 0.5..20.0,
+        Action::RecordEncryption(_) | Action::FirstBackup(_) => 1.0..60.0,
         Action::EncryptObjects(_) | Action::StageSnapshot(_) | Action::CopyEtcdData(_) => 2.0..180.0,
 
         _ => match action.disruption() {

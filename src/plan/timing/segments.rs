@@ -103,7 +103,7 @@ fn is_of_turn(step: &Step) -> bool {
 fn disturbs_cluster(step: &Step) -> bool {
     match step.phase {
         PhaseId::Addons => step.action.is_change(),
-        PhaseId::Verify | PhaseId::Prune => false,
+        PhaseId::Verify | PhaseId::Protect | PhaseId::Prune => false,
         phase => phase > PhaseId::Images && step.disruption > Disruption::Quiet,
     }
 }

@@ -115,6 +115,7 @@ async fn measure(what: &str, fake: &FakeCluster, inv: &Inventory, figures: &mut 
     let mut env = operator.env(fake);
     env.connector = Arc::new(Distant(FakeConnector(fake.clone()), Arc::clone(&counts)));
     env.probing.concurrency = 64;
+    env.skips_backup = true;
     fake.world().is_unchecked = true;
     let request = Request { given: Given { yes: true, name: None }, ..Request::default() };
     let (begun, simulated) = (Instant::now(), tokio::time::Instant::now());

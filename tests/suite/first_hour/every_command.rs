@@ -103,6 +103,7 @@ fn no_output_of_a_command_replaces_its_input() {
     home.run(0, "init --hosts 192.0.2.1 --include site.toml");
     home.write("inventory.toml", &(home.read("inventory.toml") + "ssh_address = '127.0.0.1'\nport = 1\n"));
     let inventory = home.read("inventory.toml");
+    home.write("my-cluster.keys/encryption.yaml", "a key");
 
     let mut refusals = 0;
     for (name, command) in commands("", &Cli::command()) {
@@ -127,7 +128,9 @@ fn no_output_of_a_command_replaces_its_input() {
     }
     assert!(refusals > 30, "{refusals}");
 
-    for line in ["bundle lock -l inventory.toml", "kubeconfig -o encryption.yaml", "status --html site.toml"] {
+    for line in
+        ["bundle lock -l inventory.toml", "kubeconfig -o my-cluster.keys/encryption.yaml", "status --html site.toml"]
+    {
         assert!(home.run(5, line).contains("is an input"));
     }
 }

@@ -115,9 +115,14 @@ fn bad_input_writes_no_inventory() {
 }
 
 #[test]
-fn inventory_without_a_schedule_for_backups_is_announced() {
-    let printed = Home::new().run(0, "init --hosts 192.0.2.1");
-    assert_eq!(printed.matches("schedules no backups").count(), 1, "{printed}");
+fn keys_of_the_site_are_left_to_apply() {
+    for line in ["init", "init --hosts 192.0.2.1"] {
+        let home = Home::new();
+        home.run(0, line);
+
+        let state = home.inventory().inventory.protection;
+        assert!(state.lacks_encryption_key && state.lacks_backup_key && home.read("encryption.yaml").is_empty());
+    }
 }
 
 #[test]

@@ -283,7 +283,12 @@ impl Operator {
         operation: O,
     ) -> Result<Outcome<O::Done>> {
         let request = Request { given: Given { yes: true, name: operation.consent(inv).name }, ..request.clone() };
-        ops::run(&self.env(fake), inv, &request, operation).await
+        let mut env = self.env(fake);
+        // An inventory that was not loaded from a file has no default key for backups.
+        let backs_up = inv.backup.is_encrypted() || inv.backup.allow_unencrypted.is_some();
+        env.skips_backup = operation.creates_keys() && !backs_up && !inv.protection.lacks_backup_key;
+
+        ops::run(&env, inv, &request, operation).await
     }
 
     /// Runs a command with these options. Returns its plan when that was only shown or saved.

@@ -48,8 +48,8 @@ async fn readers_at(ctx: &Context, host: &str, path: &str) -> Result<Readers> {
 }
 
 /// Refuses to remove a key, a KMS or `identity` from a resource while an API server writes with it, or while etcd has
-/// objects that need it.
-pub(crate) async fn refuse_lost_key(ctx: &Context, host: &str) -> Result<()> {
+/// objects that need it. Refuses to write with a key that another API server lacks. `config` is the new one of kubeadm.
+pub(crate) async fn refuse_lost_key(ctx: &Context, host: &str, config: &str) -> Result<()> {
     let inv = &ctx.inventory;
     let file = inv.encryption_file();
     // Without a file in the inventory, the site itself copies the file to the control planes.
@@ -71,10 +71,14 @@ pub(crate) async fn refuse_lost_key(ctx: &Context, host: &str) -> Result<()> {
         (None, None) => Readers::default(),
     };
     let mut lost = before.lost_in(&after, &[]);
+    refuse_writer(host, &on_host, &lost, place)?;
+    // The first stage of a new encryption has another file, with which no API server encrypts.
+    if wanted.as_ref().is_some_and(|path| file.is_none() || config.contains(path)) {
+        refuse_unknown_key(ctx, host, &after, place).await?;
+    }
     if lost.is_empty() {
         return Ok(());
     }
-    refuse_writer(host, &on_host, &lost, place)?;
     // After an interrupted change, another API server may still write with the key.
     for other in inv.control_planes().iter().filter(|n| n.name != host && ctx.hosts.contains_key(&n.name)) {
         if let Running::File(path) = running(ctx, &other.name).await?
@@ -98,6 +102,29 @@ pub(crate) async fn refuse_lost_key(ctx: &Context, host: &str) -> Result<()> {
             .on(host)
             .hint(format!(
                 "keep `{name}` after the first key and apply, run `{get} | kubectl replace -f -`, then remove it"
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Refuses a configuration with which the API server of `host` would write what another one cannot read.
+async fn refuse_unknown_key(ctx: &Context, host: &str, after: &Readers, place: &str) -> Result<()> {
+    for other in ctx.inventory.control_planes().iter().filter(|n| n.name != host && ctx.hosts.contains_key(&n.name)) {
+        let known = match running(ctx, &other.name).await? {
+            Running::Absent => continue,
+            Running::Plain => Readers::default(),
+            Running::File(path) => readers_at(ctx, &other.name, &path).await?,
+        };
+
+        if let Some(Lost { resource, reader, .. }) = after.lost_in(&known, &[]).iter().find(|lost| lost.writes) {
+            let name = &reader.name;
+            return Err(Error::refused(format!(
+                "its API server could not read the {resource} that {host} writes with `{name}`; {UNCHANGED}"
+            ))
+            .on(&other.name)
+            .hint(format!(
+                "put `{name}` into the second place in {place} and apply, then into the first and apply again"
             )));
         }
     }

@@ -8,5 +8,5 @@ mod scan;
 
 pub(crate) use guard::refuse_lost_key;
 pub(crate) use keys::{remove, save, store, use_keys};
-pub(crate) use objects::{check, encrypt_again};
+pub(crate) use objects::{check, encrypt_again, encrypt_plain_secrets};
 pub use read::{ClusterKeys, read_keys};

@@ -12,6 +12,9 @@ use crate::host::Script;
 const TIMEOUT: Duration = Duration::from_secs(900);
 /// The number of names in an error.
 const SHOWN: usize = 10;
+/// The start of every encrypted value in etcd.
+pub(super) const ENCRYPTED: &str = "k8s:enc:";
+const OLD_KEY_STAYS: &str = "are not encrypted with the new key, and the old key was not removed";
 
 /// The output of a scan. `objects.sh` describes the arguments.
 async fn scan(ctx: &Context, host: &str, resource: &str, prefix: &str, mode: &str) -> Result<String> {
@@ -30,14 +33,15 @@ async fn scan(ctx: &Context, host: &str, resource: &str, prefix: &str, mode: &st
 /// Checks that the key of the configuration `new` has encrypted every object.
 pub(super) async fn all_have_new_key(ctx: &Context, host: &str, new: &SecretText) -> Result<()> {
     for Encrypted { resource, prefix } in EncryptionConfig::read(new)?.encrypted() {
-        none_left(&resource, &scan(ctx, host, &resource, &prefix, "check").await?).map_err(|e| e.on(host))?;
+        let left = scan(ctx, host, &resource, &prefix, "check").await?;
+        none_left(&resource, &left, OLD_KEY_STAYS).map_err(|e| e.on(host))?;
     }
     Ok(())
 }
 
 /// The number of objects that only this reader can read, and the first names.
 pub(super) async fn needing(ctx: &Context, host: &str, resource: &str, reader: &Reader) -> Result<(u64, String)> {
-    let (prefix, mode) = reader.prefix.as_deref().map_or(("k8s:enc:", "check"), |prefix| (prefix, "find"));
+    let (prefix, mode) = reader.prefix.as_deref().map_or((ENCRYPTED, "check"), |prefix| (prefix, "find"));
     let said = scan(ctx, host, resource, prefix, mode).await?;
     let (count, names) = counted(resource, &said).map_err(|e| e.on(host))?;
     Ok((count, names.join(", ")))
@@ -61,8 +65,8 @@ fn counted<'a>(resource: &str, said: &'a str) -> Result<(u64, Vec<&'a str>)> {
     Ok((count, lines.take(SHOWN).collect()))
 }
 
-/// Fails when a scan found objects that another key has encrypted.
-fn none_left(resource: &str, said: &str) -> Result<()> {
+/// Fails when a scan found objects. `fault` says what is wrong with them.
+pub(super) fn none_left(resource: &str, said: &str, fault: &str) -> Result<()> {
     let (count, names) = counted(resource, said)?;
     if count == 0 {
         return Ok(());
@@ -70,11 +74,7 @@ fn none_left(resource: &str, said: &str) -> Result<()> {
     let first = names.first().and_then(|name| name.split_once('/')).unwrap_or(("NAMESPACE", "NAME"));
     // The names come from a host, and the command is for a shell.
     let get = shell_line(&["kubectl", "get", resource, "-n", first.0, "-o", "json", "--", first.1]);
-    Err(Error::failed(format!(
-        "{count} {resource} are not encrypted with the new key, and the old key was not removed: {}",
-        names.join(", ")
-    ))
-    .hint(format!(
+    Err(Error::failed(format!("{count} {resource} {fault}: {}", names.join(", "))).hint(format!(
         "`{get} | kubectl replace -f -` shows why it cannot be written; then run the same command again: it continues"
     )))
 }
@@ -85,16 +85,17 @@ mod tests {
 
     #[test]
     fn encryption_is_complete_only_when_zero_unencrypted_objects_are_reported() {
-        assert!(none_left("secrets", "0\n").is_ok());
+        assert!(none_left("secrets", "0\n", OLD_KEY_STAYS).is_ok());
         for (said, why) in [("", "did not report"), ("x\n", "did not report"), ("2\na/b\nc/d\n", "2 secrets")] {
-            let error = none_left("secrets", said).err().map(|e| e.report()).unwrap_or_default();
+            let error = none_left("secrets", said, OLD_KEY_STAYS).err().map(|e| e.report()).unwrap_or_default();
             assert!(error.contains(why), "{said:?}: {error}");
         }
     }
 
     #[test]
     fn names_from_a_host_are_quoted_in_the_command_of_the_hint() {
-        let error = none_left("secrets", "1\na/b;reboot\n").err().map(|e| e.report()).unwrap_or_default();
+        let error =
+            none_left("secrets", "1\na/b;reboot\n", OLD_KEY_STAYS).err().map(|e| e.report()).unwrap_or_default();
         assert!(error.contains("kubectl get secrets -n a -o json -- 'b;reboot' |"), "{error}");
     }
 }

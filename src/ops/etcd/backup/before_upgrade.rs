@@ -2,13 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use super::{may_write, write};
+use super::{may_write, recipients_of, write};
 use crate::action::Action;
 use crate::core::error::{Error, Result};
 use crate::core::escape::shell_path;
 use crate::core::state::path_part;
 use crate::ops::{Run, Site};
 use crate::plan::Plan;
+
+const WITHOUT_BACKUP: &str = "to upgrade without a backup, pass --no-backup";
 
 /// The version that all API servers still have, if the plan upgrades them and etcd is ours.
 fn version_before<'a>(site: &Site<'a>, plan: &Plan) -> Option<&'a str> {
@@ -22,31 +24,28 @@ fn version_before<'a>(site: &Site<'a>, plan: &Plan) -> Option<&'a str> {
     actions.any(upgrades).then_some(version)
 }
 
-/// Why no backup is written.
-fn obstacle(site: &Site<'_>) -> Option<&'static str> {
-    let backup = &site.inv.backup;
-    match (site.env.skips_backup, backup.recipients.is_empty() && backup.allow_unencrypted.is_none()) {
-        (true, _) => Some("--no-backup is given"),
-        (false, true) => Some("[backup] has no recipients"),
-        (false, false) => None,
-    }
-}
-
 /// What the plan of an upgrade says about its rollback.
-pub(in crate::ops) fn rollback_warning(site: &Site<'_>, plan: &Plan) -> Option<String> {
-    version_before(site, plan)?;
-    Some(match obstacle(site) {
-        Some(why) => format!("{why}, so the upgrade writes no backup, and cannot be rolled back without one of yours"),
-        None => {
-            "the upgrade first writes a backup to this machine; keep the old inventory and bundle for a rollback".into()
-        }
-    })
+///
+/// Errors (`Refused`): no backup can be written, and the operator has not passed `--no-backup`.
+pub(in crate::ops) fn rollback_warning(site: &Site<'_>, plan: &Plan) -> Result<Option<String>> {
+    if version_before(site, plan).is_none() {
+        return Ok(None);
+    }
+    if site.env.skips_backup {
+        let result = "the upgrade writes no backup, and cannot be rolled back without one of yours";
+        return Ok(Some(format!("--no-backup is given, so {result}")));
+    }
+
+    recipients_of(site.inv).map_err(|error| error.hint(WITHOUT_BACKUP))?;
+    Ok(Some(
+        "the upgrade first writes a backup to this machine; keep the old inventory and bundle for a rollback".into(),
+    ))
 }
 
 /// Writes the backup if the plan begins an upgrade, and prints the command that returns to it. No command removes it.
 pub(in crate::ops) async fn back_up_before_upgrade(run: &Run<'_>, plan: &Plan) -> Result<()> {
     let Site { env, inv, .. } = *run.site;
-    if version_before(run.site, plan).is_none() || obstacle(run.site).is_some() {
+    if version_before(run.site, plan).is_none() || env.skips_backup {
         return Ok(());
     }
 
@@ -57,11 +56,11 @@ pub(in crate::ops) async fn back_up_before_upgrade(run: &Run<'_>, plan: &Plan) -
         Some(_) => {
             "remove the cause, and run the same command again; a plan without the backup needs --no-backup and new approvals"
         }
-        None => "to upgrade without a backup, pass --no-backup",
+        None => WITHOUT_BACKUP,
     };
     let (file, manifest, _) = written.map_err(|error: Error| error.hint(hint))?;
 
-    let identity = if recipients.is_empty() { "" } else { " --identity KEY" };
+    let identity = if recipients.is_empty() || inv.backup_identity().is_some() { "" } else { " --identity KEY" };
     let text = format!(
         "to roll back to {}: provision etcd restore {}{identity} --allow-unsigned --force-data-loss -i OLD_INVENTORY -b OLD_BUNDLE",
         manifest.kubernetes,

@@ -34,7 +34,7 @@ pub async fn fetch_newest(ctx: &Context, to: &Path, readable: bool) -> Result<Pa
     let Some((_, name, host)) = found.into_iter().max_by_key(|(time, ..)| (*time <= latest, *time)) else {
         return Err(Error::refused(format!("no control plane has a scheduled backup of cluster {cluster}"))
             .hint("name the file of a backup: `provision etcd drill FILE`")
-            .hint("set [backup] schedule, and run `provision apply`"));
+            .hint("run `provision apply`, unless [backup] schedule is \"never\""));
     };
     if name.ends_with(".age") && !readable {
         return Err(Error::new(Kind::Usage, format!("the newest backup, {name}, is encrypted"))

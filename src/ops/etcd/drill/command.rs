@@ -110,7 +110,7 @@ async fn newest(
     let path = tokio::select! {
         biased;
         () = cancel.requested() => Err(Error::new(Kind::Interrupted, "interrupted; no host was changed")),
-        path = crate::ops::etcd::fetch_newest(&ctx, dir.path(), opening.identity.is_some()) => path,
+        path = crate::ops::etcd::fetch_newest(&ctx, dir.path(), opening.identity().is_some()) => path,
     }?;
     env.console.message(&format!("newest scheduled backup: {}", path.file_name().unwrap_or_default().display()));
     open(&path, opening)
