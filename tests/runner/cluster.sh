@@ -2,7 +2,7 @@
 # A part of tests/run: the tests that need root, packages or a lab.
 
 # The last release, whose cluster a lab test takes over.
-release=1ded94a1987a5b1b8f676ac9d2e38b050a2dce0a
+release=93b7e417c0bd415455e9e3501bec64e56a1acf15
 kept=${XDG_CACHE_HOME:-$HOME/.cache}/provision/tests
 # .ci/run sets it, so that the limits of time include the tests before this command.
 run_begun=${PROVISION_TEST_BEGUN:-$(date +%s)}

@@ -244,6 +244,12 @@ fn cluster_of_a_release_is_taken_over_without_outage() {
     takeover::under_load(&Lab::prepare("takeover", 1, 1));
 }
 
+#[test]
+#[ignore = "needs a lab: tests/run --cluster"]
+fn cluster_of_a_release_gets_encryption_without_a_failed_read() {
+    takeover::gets_the_defaults(&Lab::prepare("plain", 3, 2));
+}
+
 /// A host of one cluster is refused for another cluster.
 fn other_cluster_is_refused(lab: &Lab) {
     println!("-- another cluster");

@@ -19,7 +19,7 @@ provision() {
 const ADD_SIGNER: &str = r#"printf '[[trust.signers]]\nname = "release"\nkey = "%s"\n' "$(tail -n 1 release.pub)" >>inventory.toml
 "#;
 
-const CARRY: &str = "mkdir ~/site && cp bundle.tar.* inventory.toml lab.toml encryption.yaml release.pub ~/site\n\
+const CARRY: &str = "mkdir ~/site && cp bundle.tar.* inventory.toml lab.toml release.pub ~/site\n\
                      cd ~/site && rm -rf ~/dmz \"$PROVISION_CACHE\"\n";
 
 /// Shell lines that replace the hosts, the user and the version of the sample by those of the lab.

@@ -35,7 +35,7 @@ fn three_commands_of_the_readme_give_a_hardened_cluster() {
          {CARRY}\
          typing 'yes\\nyes\\n' {apply}\n\
          provision plan --detailed-exitcode\n\
-         provision etcd snapshot; provision etcd drill backups/*.age --identity backup.key --allow-unsigned\n\
+         provision etcd snapshot; provision etcd drill backups/*.age\n\
          mv encryption.yaml kept; provision apply --first-run --yes && exit 1; [ ! -e encryption.yaml ]\n",
         settings = settings_of(&lab)
     );

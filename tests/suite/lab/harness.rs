@@ -345,6 +345,9 @@ impl Lab {
         let inventory: toml::Table = std::fs::read_to_string(self.inventory()).unwrap().parse().unwrap();
         let present = self.dir.join(inventory["cluster"]["version"].as_str().unwrap());
         std::fs::create_dir_all(&present).unwrap();
+        let keys = format!("{}.keys", self.name);
+        // The directory of a version of `--also` has this link already.
+        let _ = std::os::unix::fs::symlink(self.dir.join(&keys), present.join(&keys));
 
         for name in ["inventory.toml", "bundle.lock.toml", "bundle"] {
             std::fs::rename(self.dir.join(name), present.join(name)).unwrap();

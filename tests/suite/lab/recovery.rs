@@ -46,6 +46,8 @@ fn installed(lab: &Lab) {
     }
     let export = r#"cp "$PROVISION_BACKUP" "$PROVISION_SIGNATURE" ~/exported/"#;
     change(lab, |all| drop(all["backup"].as_table_mut().unwrap().insert("export".into(), export.into())));
+    // The export of the first backup fails on cp2.
+    ["cp1", "cp3"].iter().for_each(|node| lab.must(node, "mkdir /root/exported"));
     lab.applied();
 
     lab.must("cp1", &format!("{KUBECTL} apply -f - <<'EOF'\n{}\nEOF", include_str!("../../lab/web.yaml")));
