@@ -65,10 +65,8 @@ fn walkthrough_has_a_valid_inventory_and_only_existing_commands() {
     let page = std::fs::read_to_string(book().join("platform/walkthrough.md")).unwrap();
     let printed = blocks(&page, "toml")[0];
     let errors = parse(printed).err().unwrap().into_iter().filter(|problem| problem.severity == Severity::Error);
-    assert_eq!(errors.count(), 2, "the reader must create both keys");
-    let inventory = printed
-        .replace("RWQ...", "RWQW+o4pUlwAC+4VmavCcAf/wMvRpbmOYbB1KQBIGs6o1vTHsRLZ+bgR")
-        .replace("age1...", "age1wrw69dgujwnmmmfueed65vqhknlwuajuaep4zqna3ytyz7gpk3ysre6fhg");
+    assert_eq!(errors.count(), 1, "the reader must create the key that signs");
+    let inventory = printed.replace("RWQ...", "RWQW+o4pUlwAC+4VmavCcAf/wMvRpbmOYbB1KQBIGs6o1vTHsRLZ+bgR");
     let loaded = parse(&inventory).unwrap_or_else(|all| panic!("{all:#?}"));
     let warnings: Vec<&str> = loaded.warnings.iter().map(|warning| warning.message.as_str()).collect();
     assert_eq!(warnings, ["upstream supports kyverno 3.8.2 up to Kubernetes 1.35, not 1.36"], "the page names it");

@@ -79,6 +79,7 @@ write /etc/provision/cluster /etc/kubernetes/admin.conf $pki/ca.crt $pki/ca.key 
 
 for script in definitions dry-run release; do covers $script "$(blob)" "$hex" web shop; done
 covers manifest "$(blob damaged)" "$hex"
+covers keep-objects provision-release-shop.web
 covers uninstall-release release=web namespace=shop seconds=1
 covers fsync /var/lib/etcd
 covers encrypted-objects secrets k8s check
