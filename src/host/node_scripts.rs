@@ -150,8 +150,16 @@ scripts! {
     Lease "lease": "host/remove.sh", "host/lease.sh";
     LeftOver "left-over": "action/execute/left_over.sh";
     MakeKeys "make-keys": "action/execute/program.sh";
-    KeepObjects "keep-objects": "action/addons/objects.sh", "action/addons/keep_objects.sh";
-    Manifest "manifest": "host/sha256.sh", "action/files/check_blob.sh", "action/addons/objects.sh", "action/addons/manifest.sh";
+    KeepObjects "keep-objects":
+        "cluster/state/addons/unknown_kinds.sh",
+        "action/addons/objects.sh",
+        "action/addons/keep_objects.sh";
+    Manifest "manifest":
+        "host/sha256.sh",
+        "action/files/check_blob.sh",
+        "cluster/state/addons/unknown_kinds.sh",
+        "action/addons/objects.sh",
+        "action/addons/manifest.sh";
     PackagesDeb "packages-deb":
         "host/remove.sh",
         "host/sha256.sh",
@@ -304,7 +312,7 @@ scripts! {
     KubeletVersion "kubelet-version": "cluster/state/nodes/kubelet_version.sh";
     LeaseObject "lease-object": "cluster/api/request.sh", "cluster/state/control_plane/lease_object.sh";
     Manifest "manifest": "cluster/state/addons/manifest.sh";
-    ManifestObjects "manifest-objects": "cluster/state/addons/manifest_objects.sh";
+    ManifestObjects "manifest-objects": "cluster/state/addons/unknown_kinds.sh", "cluster/state/addons/manifest_objects.sh";
     Module "module": "cluster/state/system/module_state.sh", "cluster/state/system/module.sh";
     Names "names": "cluster/api/names.sh";
     NetworkPrograms "network-programs": "cluster/state/network/network_programs.sh";

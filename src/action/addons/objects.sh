@@ -4,7 +4,7 @@ record_objects() {
     record=$1 digest=$2 namespace=$3
     shift 3
     objects=$(kubectl get ${namespace:+-n "$namespace"} -f - --ignore-not-found --no-headers \
-        -o custom-columns=V:.apiVersion,K:.kind,S:.metadata.namespace,N:.metadata.name) || return 1
+        -o custom-columns=V:.apiVersion,K:.kind,S:.metadata.namespace,N:.metadata.name 2>&1) || lacks_only_kinds "$objects" || return 1
     # Jobs and pods may end and be deleted.
     printf '%s\n' "$objects" | awk 'NF == 4 && $2 != "Job" && $2 != "Pod" && !/["\\]/ { print $1, $2, $3, $4 }' |
         kubectl -n kube-system create configmap "$record" --from-literal="digest=$digest" --from-file=objects=/dev/stdin \

@@ -8,11 +8,7 @@ columns=K:.kind,S:.metadata.namespace,N:.metadata.name,R:.status.readyReplicas,W
 present=$(printf '%s\n' "$recorded" | awk '{
     printf "{\"apiVersion\":\"%s\",\"kind\":\"%s\",\"metadata\":{\"namespace\":\"%s\",\"name\":\"%s\"}}\n", $1, $2, ($3 == "<none>" ? "" : $3), $4 }' |
     kube get -f - --ignore-not-found --no-headers -o "custom-columns=$columns,A:.status.numberReady,D:.status.desiredNumberScheduled" 2>&1) ||
-    # The objects of a deleted definition are missing. Any other error leaves them unknown.
-    if printf '%s\n' "$present" | grep -Eiv 'no matches for kind|^ensure CRDs' | grep -Eiq 'error|unable|refused' ||
-        ! printf '%s\n' "$present" | grep -q 'no matches for kind'; then
-        printf '%s\n' "$present" >&2; exit 1
-    fi
+    lacks_only_kinds "$present" || exit 1
 printf '%s\n' "$present" -- "$recorded" | awk '
     function name(namespace, own) { return (namespace == "<none>" ? "" : namespace "/") own }
     NF == 7 { exists[$1, $2, $3] = 1 }
