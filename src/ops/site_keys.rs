@@ -10,18 +10,14 @@ use crate::core::error::{Context as _, Error, Result};
 use crate::core::output::{PRIVATE, PUBLIC, replace, write_new};
 use crate::inventory::{Inventory, identity_beside};
 
-/// The inventory with new keys in place of the missing ones. No file is written.
+/// The inventory with new keys in place of the missing ones. No file is written. A saved plan gets none: it is stale
+/// without the keys with which it was made.
 ///
-/// Errors (`Refused`): a saved plan needs the keys with which it was made, or only the secret key of the backups exists.
+/// Errors (`Refused`): only the secret key of the backups exists.
 pub(super) fn with_new_keys<'a>(inv: &'a Inventory, request: &Request) -> Result<Cow<'a, Inventory>> {
     let (lacks_encryption, lacks_backup) = (inv.protection.lacks_encryption_key, inv.protection.lacks_backup_key);
-    if !lacks_encryption && !lacks_backup {
+    if !lacks_encryption && !lacks_backup || request.saved.is_some() {
         return Ok(Cow::Borrowed(inv));
-    }
-    if request.saved.is_some() {
-        let dir = inv.locate(&inv.keys_dir());
-        return Err(Error::refused(format!("the plan needs keys that {} lacks; nothing was changed", dir.display()))
-            .hint("copy that directory from the machine on which the plan was saved, or save a new plan"));
     }
 
     let mut inv = inv.clone();
@@ -34,6 +30,17 @@ pub(super) fn with_new_keys<'a>(inv: &'a Inventory, request: &Request) -> Result
         add_backup_key(&mut inv)?;
     }
     Ok(Cow::Owned(inv))
+}
+
+/// Adds the missing keys as a possible cause to the refusal of a saved plan.
+pub(super) fn with_missing_keys(refusal: Error, inv: &Inventory) -> Error {
+    let state = &inv.protection;
+    if !(state.lacks_encryption_key || state.lacks_backup_key) || !state.new_keys.is_empty() {
+        return refusal;
+    }
+
+    let dir = inv.keys_dir();
+    refusal.hint(format!("if the machine that saved the plan has {}, copy it beside the inventory", dir.display()))
 }
 
 fn add_backup_key(inv: &mut Inventory) -> Result<()> {

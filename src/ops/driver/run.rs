@@ -30,7 +30,7 @@ use crate::ops::apply::package_simulation::simulate_packages;
 use crate::ops::apply::registry_check::check_registry;
 use crate::ops::approval::{Permit, bundle_signers, save};
 use crate::ops::drain::forecast::Forecaster;
-use crate::ops::site_keys::{keep_new_keys, name_new_keys, with_new_keys};
+use crate::ops::site_keys::{keep_new_keys, name_new_keys, with_missing_keys, with_new_keys};
 use crate::ops::survey::{Hosts, refuse_broken};
 use crate::plan::{Change, Loss, Plan, PlannedHost, Subject, absence_warnings, hold_absent};
 
@@ -63,7 +63,8 @@ pub async fn run<O: Operation>(
         selected.limit(&request.limit)?;
     }
 
-    let permit = Permit::before_hosts(env, inv, request, &frame)?;
+    let permit = Permit::before_hosts(env, inv, request, &frame);
+    let permit = permit.map_err(|error| if request.saved.is_some() { with_missing_keys(error, inv) } else { error })?;
     let mut lease = lock_locally(env, inv, request, &operation)?;
     skip_as_saved(&mut selected, &permit);
 
