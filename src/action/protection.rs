@@ -91,9 +91,8 @@ impl Spec for FirstBackup {
             return Err(Error::failed("failed to create the first backup")
                 .on(host)
                 .command(FailedCommand::new("journalctl -u provision-etcd-snapshot", "last lines", &log))
-                .hint(
-                    "remove the cause, and run `provision apply`; `schedule = \"never\"` in [backup] omits this step",
-                ));
+                .hint("remove the cause, and run `provision apply`; the host needs the static binary of provision")
+                .hint("to go without scheduled backups, set backup.schedule to \"never\""));
         }
 
         if !log.is_empty() {

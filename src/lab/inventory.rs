@@ -90,6 +90,9 @@ pub(super) fn inventory(
     if options.os == super::node::Os::Site {
         out.push_str("[security.firewall]\nmode = \"host\"\n\n");
     }
+    if !cfg!(target_feature = "crt-static") {
+        out.push_str("[backup]\n# Nodes can run only a static provision.\nschedule = \"never\"\n\n");
+    }
     out.push_str("[preflight]\nfree_disk_mib = 2048\n");
     if options.vm {
         out.push_str("\n[verify]\n# In software a node takes minutes to become ready.\ntimeout_s = 900\n");
