@@ -40,9 +40,9 @@ impl<'a> Opening<'a> {
     }
 }
 
-/// The keys for Secrets, if they prove the origin of an encrypted backup that contains them. Nobody can read or change a
-/// part of such a backup without its secret key, so only the cluster or its operators can have written it. An inventory
-/// with signers accepts only their signatures.
+/// The keys for Secrets, if they prove the origin of an encrypted backup that contains them. Reading or changing a
+/// part of such a backup needs its secret key, so only the cluster or a holder of that key can have written it. An
+/// inventory with signers accepts only their signatures.
 pub(super) fn proving_keys(inv: &Inventory) -> Option<(&str, Readers)> {
     let file = inv.encryption_file().filter(|_| inv.backup.signers.is_empty())?;
     Some((&file.path, Readers::read(file.content.as_ref()?.expose())?))
